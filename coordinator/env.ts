@@ -36,6 +36,8 @@ export interface Env {
   readonly HEADERS?: string;
   /** The pages that may read a denial in a browser: `*` (default), `none`, or a list of origins. */
   readonly CORS_ORIGINS?: string | readonly string[];
+  /** The proxies that may name the client: networks, `worker:ZONE` or `header:NAME=SECRET`, and `client:HEADER`. */
+  readonly TRUSTED_PROXIES?: string | readonly string[];
   /** The bearer token of the admin API. Without it the API answers 404. */
   readonly ADMIN_TOKEN?: string;
   /** A token for reading the admin API without changing anything. */

@@ -5,6 +5,7 @@ import { type Objects, objectsOf } from "../coordinator/objects.ts";
 import bundled from "../rules.json";
 import { HEADER_STYLES, type HeaderStyle } from "../shared/headers.ts";
 import { NO_KEY_SECRET, shortToken } from "../shared/keys/weak-secrets.ts";
+import { readProxies, type TrustedProxies } from "../shared/request/proxies.ts";
 import { byCode } from "../shared/rules/answers.ts";
 import { formatProblem, type ParsedRules, parseRules, type Rule } from "../shared/rules/rule.ts";
 import { versionsApart } from "../shared/rules/rule-versions.ts";
@@ -29,6 +30,7 @@ export type Configured = {
   readonly headers: HeaderStyle;
   /** The pages that may read a denial. */
   readonly readers: Readers;
+  readonly proxies: TrustedProxies | undefined;
   /** All that is wrong, in words. */
   readonly problems: readonly string[];
 } & (
@@ -63,7 +65,8 @@ export async function configure(
   if (!parsed.ok) problems.push(...parsed.problems.map(formatProblem));
   const style = settings.headers ?? env.HEADERS;
   const pages = settings.corsOrigins ?? env.CORS_ORIGINS;
-  const wrong = [...variableProblems({ ...env, HEADERS: style }), ...readersProblems(pages)];
+  const { proxies, problems: untrusted } = readProxies(env.TRUSTED_PROXIES);
+  const wrong = [...variableProblems({ ...env, HEADERS: style }), ...readersProblems(pages), ...untrusted];
   problems.push(...wrong.map(formatVariable), ...(settings.problems ?? []));
   const secrets = {
     keys: await secretWords("keys", env.KEY_SECRET),
@@ -76,6 +79,7 @@ export async function configure(
     objects,
     headers: HEADER_STYLES.find((known) => known === style) ?? "draft-10",
     readers: readersOf(pages) ?? ANYONE,
+    proxies,
     problems,
   } as const;
   const rules = settings.costAfter === undefined ? parsed.rules : parsed.rules.map(byCode);

@@ -1,4 +1,5 @@
 /** The parts of a Worker's request that rules look at. Each is read when a rule asks for it: most are never needed. */
+import { senderOf, type TrustedProxies } from "../shared/request/proxies.ts";
 import type { Traits } from "../shared/request/traits.ts";
 import { type HostAndPath, hostAndPath } from "../shared/request/url.ts";
 
@@ -30,11 +31,12 @@ export class RequestTraits implements Traits {
   #parameters: ValuesByName | undefined;
 
   /** @param where the request's host and path */
-  constructor(request: Received, where: HostAndPath) {
+  constructor(request: Received, where: HostAndPath, proxies?: TrustedProxies) {
     this.#request = request;
     this.hostname = where.hostname;
     this.pathname = where.pathname;
     this.client = request.headers.get("CF-Connecting-IP");
+    if (proxies !== undefined) this.client = senderOf(this, proxies);
   }
 
   get method(): string {

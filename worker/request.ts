@@ -91,7 +91,8 @@ export class Visit {
       const now = epochMs(Date.now());
       this.#enteredAt = now;
       config.limiter.listen(request, now, background);
-      return config.limiter.decide(new RequestTraits(request, where), now, background, countedAs);
+      const traits = new RequestTraits(request, where, config.proxies);
+      return config.limiter.decide(traits, now, background, countedAs);
     } catch (error) {
       return this.faulted(error);
     }

@@ -1,4 +1,5 @@
 /** What is wrong with a Worker's variables, beside its rules. */
+import { readProxies } from "../../shared/request/proxies.ts";
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { variableProblems as problemsOf } from "../../shared/rules/variables.ts";
 import { readersProblems } from "../../worker/cors.ts";
@@ -11,9 +12,12 @@ export const VARS = "vars";
 
 /** Their places begin at the file. */
 export function variableProblems({ vars, at }: Scope): readonly RuleProblem[] {
-  const problems = [...problemsOf(vars), ...readersProblems(vars.CORS_ORIGINS)].map(
-    ({ name, found, allowed }) =>
-      withHint({ rule: VARS, field: name, found, allowed, at: [...at, VARS, name] }),
+  const problems = [
+    ...problemsOf(vars),
+    ...readersProblems(vars.CORS_ORIGINS),
+    ...readProxies(vars.TRUSTED_PROXIES).problems,
+  ].map(({ name, found, allowed }) =>
+    withHint({ rule: VARS, field: name, found, allowed, at: [...at, VARS, name] }),
   );
   const repeated = typeof vars.RULES === "string" ? repeatedKeyIn(vars.RULES) : undefined;
   if (repeated === undefined) return problems;

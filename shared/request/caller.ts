@@ -15,15 +15,21 @@ const ZONE = /^[a-z\d][a-z\d.-]{0,252}$/i;
 /** A setting of the zone that hides client addresses. */
 export type Disguise = "removed" | "pseudo-ipv4";
 
+/** The parts of a request that say who connected. */
+export type Connection = Pick<Traits, "client" | "place" | "header">;
+
+export const isOfWorkers = ({ bytes, words }: ClientAddress): boolean =>
+  bytes === 8 && words.every((word, at) => word === WORKERS.words[at]);
+
 /** Reads the client into `client`. Returns the setting that hides its address, if there is one. */
-export function readCaller(client: ClientAddress, traits: Traits): Disguise | undefined {
+export function readCaller(client: ClientAddress, traits: Connection): Disguise | undefined {
   const [first] = client.read(traits.client).words;
   if (traits.client === null) {
     client.alias = traits.place;
     return "removed";
   }
   if (client.bytes === 8 && first === WORKERS.words[0]) {
-    const zone = client.words.every((word, at) => word === WORKERS.words[at]) && traits.header("cf-worker");
+    const zone = isOfWorkers(client) && traits.header("cf-worker");
     if (zone && ZONE.test(zone)) client.alias = `worker:${zone.toLowerCase()}`;
   } else if (client.bytes === 4 && ((first as number) & 0xf0) === 0xf0) {
     // Addresses from 240.0.0.0 on are not assigned. Here they replace an IPv6 address, which is in another

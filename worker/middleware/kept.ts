@@ -15,7 +15,14 @@ const KEPT_MAX = 16;
 const SMALL: TableSize = { sets: 4_096 };
 
 /** The parts of `env` that a limiter reads. Handlers may be given another copy of it each time. */
-const READ = [...Object.keys(VARIABLES), "RULES", "KEY_SECRET", "CORS_ORIGINS", "KEY_OWNER"] as (keyof Env)[];
+const READ = [
+  ...Object.keys(VARIABLES),
+  "RULES",
+  "KEY_SECRET",
+  "CORS_ORIGINS",
+  "TRUSTED_PROXIES",
+  "KEY_OWNER",
+] as (keyof Env)[];
 
 interface KeptLimiters {
   readonly env: Env;
