@@ -89,16 +89,19 @@ function hostIn(hosts: readonly string[]): Condition {
 export function planOf({ plan }: Rule): Condition | undefined {
   if (plan === undefined) return undefined;
   const part = readKeyPart(plan.by);
-  if (part === undefined || part.kind === "ip") return () => false;
+  const isMeant = planTest(plan);
+  return (traits) => isMeant(part === undefined || part.kind === "ip" ? undefined : partOf(part, traits));
+}
+
+/** Tests whether a name means this plan. Names that mean no plan belong to the rule's own limit. */
+export function planTest(plan: NonNullable<Rule["plan"]>): (said: string | undefined) => boolean {
+  const part = readKeyPart(plan.by);
   const { name, like = name, others } = plan;
-  const spell = (value: string): string => canonicalValue(part, value);
+  const spell = (value: string): string =>
+    part === undefined || part.kind === "ip" ? value : canonicalValue(part, value);
   const isOwn = like === undefined ? undefined : oneOf([like], spell);
   const isOther = oneOf(others, spell);
-  return (traits) => {
-    const said = partOf(part, traits);
-    if (said === undefined) return isOwn === undefined;
-    return isOwn?.(said) !== false && !isOther(said);
-  };
+  return (said) => (said === undefined ? isOwn === undefined : isOwn?.(said) !== false && !isOther(said));
 }
 
 /** A list of addresses, address ranges and header values. */

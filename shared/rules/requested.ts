@@ -128,22 +128,22 @@ export class Counting {
   }
 
   /**
-   * The key for a supplied text. A text in the form of `textOf`, also with unescaped values, names that key,
-   * as does a bare address under a rule that counts by address. Any other text is a key of its own. Returns
-   * `undefined` for an empty text.
+   * The key that a supplied text is counted by. A text in the form of `textOf`, also with unescaped values,
+   * names that key, as does a bare address under a rule that counts by address. Any other text is a key of
+   * its own, `key=bob` too: a user of that name must not spend bob's quota. Returns `undefined` for an empty
+   * text.
    */
   keyNamed(text: string): KeyNamed | undefined {
-    if (text === "") return undefined;
-    const counted = (own: string) => (own === "" ? undefined : (this.#keyWritten(own) ?? ownKey(own)));
-    return perhapsPreflight(text, counted) ?? ownKey(text);
+    return text === "" ? undefined : (this.#keyWritten(text) ?? ownKey(text));
   }
 
   /**
-   * The key meant by a person who looks up or changes a client. Returns `undefined` if the text looks like a
+   * The key meant by a person who looks up or changes a client, also as it is shown. Returns `undefined` if the text looks like a
    * request's key but is impossible under this rule: nobody would ever be counted by it.
    */
   keyMeant(text: string): KeyNamed | undefined {
     return perhapsPreflight(text, (own) => {
+      if (own.startsWith(CUSTOM) && own !== CUSTOM) return ownKey(valueMeant(own.slice(CUSTOM.length)));
       const written = this.#keyWritten(own);
       if (written !== undefined) return written;
       const isWrong =
@@ -162,7 +162,6 @@ export class Counting {
   }
 
   #keyWritten(text: string): KeyNamed | undefined {
-    if (text.startsWith(CUSTOM) && text !== CUSTOM) return ownKey(valueMeant(text.slice(CUSTOM.length)));
     // A client that lacks a part is counted by address, so `ip=…` is valid under every rule.
     const isBare = this.isPlain && !text.startsWith(IP) && text !== UNKNOWN_ADDRESS && !isAlias(text);
     const client = this.#clientNamed(isBare ? IP + text : text);

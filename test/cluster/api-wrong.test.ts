@@ -46,7 +46,7 @@ describe("POST /v1/limit and /v1/peek", () => {
     [{ ...A, cost: -1e300 }, '"cost": found -1e+300', COST],
     [{ ...A, drain: 1 }, '"drain": found 1; '],
     [{ ...A, drain: true, holdMs: 5 }, '"drain": found true; there is no such field'],
-    [{ rule: "plans", key: "a", plan: "con" }, '"plan": found "con"; its plans are pro'],
+    [{ rule: "plans", key: "a", plan: 5 }, '"plan": found 5; allowed is the name of a plan'],
     [{ all: [] }, 'a request, "all": found an empty list; allowed is a list of 1 to 100 requests'],
     [{ all: [{ rule: "ip" }] }, 'a request of "all", "key": found nothing; allowed is a text'],
     [{ all: [A], cost: 2 }, 'a request, "cost": found 2; there is no such field'],

@@ -3,7 +3,8 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
-import { RateLimiterClient } from "../../package/client/index.ts";
+import { admittedOr, RateLimiterClient } from "../../package/client/index.ts";
+import type { LimitRequest } from "../../worker/api/limit-request.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
 import { configure, deployed } from "../../worker/config.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
@@ -16,7 +17,7 @@ const RULES = [
   ruleOf({
     ...{ name: "keys", match: false, key: ["header:x-api-key"], limit: 1, threshold: 1 },
     ...{ deny: ["header:x-api-key=leaked"], allow: ["header:x-api-key=ours"] },
-    limits: { by: "header:x-api-key", acme: 3 },
+    limits: { by: "header:x-api-key", acme: 3, like: { "team-*": 2 } },
   }),
   ruleOf({ name: "watched", match: false, mode: "shadow", limit: 1, threshold: 1, ...LISTS }),
 ];
@@ -123,4 +124,33 @@ it("a key that says its plan has that plan's limit, as in its requests", async (
   expect(await client.peek({ rule: "keys", key })).toMatchObject({ limit: 3, remaining: 2 });
   expect(await client.limit({ rule: "keys", key: "header:x-api-key=k3" })).toMatchObject({ limit: 1 });
   expect(await client.limit({ rule: "keys", key, plan: "acme" })).toMatchObject({ remaining: 1 });
+});
+
+it("a plan that the rule does not list has the rule's own limit at every entrance", async () => {
+  const { client, binding } = await entrances();
+  const asked = { rule: "keys", key: "ann", plan: "free" };
+  expect(await client.peek(asked)).toMatchObject({ kind: "admitted", limit: 1 });
+  expect(admittedOr(await client.limit(asked), "open")).toBe(true);
+  expect(admittedOr(await client.limit(asked), "open")).toBe(false);
+  expect(await binding.limit(asked)).toMatchObject({ admitted: false, limit: 1 });
+  expect(await binding.acquire(asked)).toMatchObject({ admitted: false, limit: 1 });
+  expect(await binding.limit({ ...asked, rule: "test" })).toMatchObject({ admitted: true, limit: 1 });
+  expect(await binding.limit({ ...asked, plan: "team-7" })).toMatchObject({ admitted: true, limit: 2 });
+});
+
+it("somebody who calls himself key=bob uses up nothing of bob's", async () => {
+  const { binding } = await entrances();
+  const [bob, other] = ["bob", "key=bob"].map((key) => ({ rule: "keys", key })) as [
+    LimitRequest,
+    LimitRequest,
+  ];
+  expect(await binding.limit(other)).toMatchObject({ admitted: true });
+  expect(await binding.acquire(other)).toMatchObject({ admitted: false });
+  expect(await binding.peek(other)).toMatchObject({ admitted: false });
+  expect(await binding.limit(bob)).toMatchObject({ admitted: true });
+  await binding.limit({ ...other, cost: -1 });
+  expect(await binding.limit(bob)).toMatchObject({ admitted: false });
+  // People go on to name a client as it is shown.
+  await binding.reset("keys", "key=bob");
+  expect(await binding.limit(bob)).toMatchObject({ admitted: true });
 });

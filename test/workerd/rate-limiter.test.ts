@@ -181,8 +181,8 @@ describe("what is wrong", () => {
     ["a function", () => untyped.limit({ rule: "login", key: () => "a" }), '"key": found'],
     [
       "a field too many",
-      () => untyped.peek({ rule: "login", key: "a", plan: "x" }),
-      '"plan": found "x"; it has no plans',
+      () => untyped.peek({ rule: "login", key: "a", tier: "x" }),
+      '"tier": found "x"; there is no such field',
     ],
     ["a batch", () => untyped.limit({ requests: [] }), '"rule": found nothing'],
     ["a key that is no text", () => untyped.inspect("login", 5), '"key": found 5; allowed is a text'],

@@ -31,7 +31,7 @@ export interface LimitRequest {
   readonly key: string;
   /** How many requests it counts as; 1 unless given. Below 0, `limit` gives back so much of what was counted before. */
   readonly cost?: number;
-  /** Of a rule with plans: the one that is meant. */
+  /** Of a rule with plans: the one that is meant. One that is not listed has the rule's own limit. */
   readonly plan?: string;
   /**
    * Holds the cost for so long, in ms, until `settle` says what it was. The decision has a receipt for that. Not together with
@@ -156,7 +156,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   common: "an object of texts",
   who: `your name, of 1 to ${WHO_MAX} characters, or none`,
   cost: `a whole number from 1 to ${COUNT_MAX}; "limit" gives back one below 0`,
-  plan: "the name of one of the rule's plans",
+  plan: "the name of a plan",
   holdMs: `a whole number from 1 to ${HOLD_MS_MAX}, under one rule`,
   drain: "true or false",
   waitMs: `a whole number from 0 to ${WAIT_MS_MAX}`,

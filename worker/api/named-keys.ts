@@ -114,7 +114,8 @@ export class NamedKeys {
 
   /** The name that collectors of usage have for a key; `undefined` for a key that is none, and under rules that keep no usage. */
   usageKey(index: number, key: string): string | undefined {
-    const found = this.#metered(index, key);
+    const { rules, countings } = this.#limiter;
+    const found = rules[index]?.usage && (countings[index]?.keyMeant(key) ?? this.#metered(index, key));
     return found && this.#limiter.usage?.keyOf(index, found.key);
   }
 

@@ -1,6 +1,7 @@
 /** Rules as callers name them. One name stands for several rules where each plan has its own. */
 import { quote } from "../../shared/quote.ts";
 import { explainBound } from "../../shared/rules/bound.ts";
+import { planTest } from "../../shared/rules/conditions.ts";
 import { gridOf } from "../../shared/rules/grid.ts";
 import { isOfPlan } from "../../shared/rules/lists.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
@@ -13,6 +14,12 @@ export interface PlacedRule {
   readonly index: number;
   readonly rule: Rule;
 }
+
+/** @param rules of one name: the first is for clients without a plan */
+export const planNamed = (rules: readonly [PlacedRule, ...PlacedRule[]], plan: string): PlacedRule =>
+  rules.find(({ rule }) => rule.plan?.name === plan) ??
+  rules.find(({ rule }) => rule.plan !== undefined && planTest(rule.plan)(plan)) ??
+  rules[0];
 
 export class RuleNames {
   readonly #rules: readonly Rule[];
@@ -31,16 +38,12 @@ export class RuleNames {
     throw new BadRequest(`found rule ${quote(name)}; the rules are ${names}`, "unknown-rule");
   }
 
-  /** The rule that a request falls under: of its plan, or of the one that its key is in. */
+  /** The rule that a request falls under: of its plan, or of the one that its key is in. An unlisted plan has the rule's own limit. */
   of({ rule: name, plan, key }: LimitRequest): PlacedRule {
     const rules = this.named(name);
-    const found = rules.find(({ rule }) =>
-      plan === undefined ? isOfPlan(rule, key) : rule.plan?.name === plan,
-    );
-    if (found !== undefined) return found;
-    const plans = rules.flatMap(({ rule }) => rule.plan?.name ?? []);
-    const known = plans.length === 0 ? "it has no plans" : `its plans are ${plans.join(", ")}`;
-    throw new BadRequest(`a request, "plan": found ${quote(plan)}; ${known}`);
+    return plan === undefined
+      ? (rules.find(({ rule }) => isOfPlan(rule, key)) ?? rules[0])
+      : planNamed(rules, plan);
   }
 
   /** The rule of a version; `undefined` if it has changed since. */

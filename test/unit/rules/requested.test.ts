@@ -318,7 +318,9 @@ describe("a preflight", () => {
     for (const fields of [{}, { key: ["ip", "path"] }, { key: ["header:x-api-key"] }]) {
       const text = `preflight&${countedBy(fields, { method: "OPTIONS" }).text}`;
       expect(countedBy(fields, preflight).text).toBe(text);
-      expect(namedBy(fields, text)).toEqual(countedBy(fields, preflight));
+      const meant = new Counting(ruleOf(fields)).keyMeant(text);
+      expect(meant && shown(meant.text, meant.key)).toEqual(countedBy(fields, preflight));
+      expect(namedBy(fields, text)?.hash).not.toBe(countedBy(fields, preflight).hash);
       expect(countedBy(fields, preflight).hash).not.toBe(countedBy(fields, { method: "OPTIONS" }).hash);
     }
     const own = new Requested([new Counting(ruleOf({}))]).read(traitsOf(preflight), 1, () => "me");
@@ -335,7 +337,7 @@ describe("a preflight", () => {
     requested.read(traitsOf(preflight), 1);
     const text = "preflight:denied&path=/";
     expect(requested.keyOf(0)).toBe(text);
-    expect(namedBy({ key: ["path"] }, text)?.text).toBe(text);
+    expect(new Counting(ruleOf({ key: ["path"] })).keyMeant(text)?.text).toBe(text);
     isSpent = false;
     const copy = requested.copy();
     expect([requested.keyOf(0), copy.keyOf(0), copy.textOf(0)]).toEqual([text, text, text]);
