@@ -147,6 +147,8 @@ describe.skipIf(before === undefined)("beside the release before", () => {
   let known: Known[] = [];
   /** Barred by hand while hubs were of this release, which store that. */
   const stored: string[] = [];
+  /** Requests under the rule "told" since the first deploy. */
+  let toldInAll = 0;
 
   beforeAll(async () => {
     storage = await mkdtemp(join(tmpdir(), "onecount-storage-"));
@@ -214,6 +216,9 @@ describe.skipIf(before === undefined)("beside the release before", () => {
 
     it("what isolates tell arrives once: metrics, usage, and who is spread thinly", AT_ONCE, async () => {
       const ip = newAddress();
+      // Hubs keep their metrics through every deploy.
+      toldInAll += 4;
+      const expected = [toldInAll, 4];
       expect(await round("/told", ip, 4)).toBe(4);
       // No POP alone would have asked an owner.
       await until("its owner", async () => (await ownerOf(cluster, ip))?.count === 4);
@@ -229,9 +234,9 @@ describe.skipIf(before === undefined)("beside the release before", () => {
           sum(usage.map((one) => one.admitted)),
         ];
       };
-      await until("all of it", async () => (await told()).every((count) => count >= 4), 60);
+      await until("all of it", async () => (await told()).every((count, at) => count >= expected[at]), 60);
       // By now isolates have told some of it again.
-      expect(await told()).toEqual([4, 4]);
+      expect(await told()).toEqual(expected);
     });
 
     it("what is commanded by hand through either Worker is done, and heard everywhere", async () => {
