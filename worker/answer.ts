@@ -68,7 +68,7 @@ interface Body {
   readonly body: string;
 }
 
-function bodyOf({ rule, quotas, unavailable, refused, tooLarge }: Decision): Body {
+function bodyOf({ rule, quotas, unavailable, refused, tooLarge, barred, retryAt }: Decision): Body {
   const { action } = rule;
   if (unavailable) {
     const detail = `The count for "${rule.name}" cannot be reached; the request was refused to be safe.`;
@@ -78,6 +78,11 @@ function bodyOf({ rule, quotas, unavailable, refused, tooLarge }: Decision): Bod
     return { contentType: action.contentType ?? "text/plain; charset=utf-8", body: action.body };
   if (refused === true)
     return { contentType: PROBLEM_TYPE, body: refusedBody(`"${rule.name}" does not admit this client.`) };
+  if (barred !== undefined && tooLarge !== true) {
+    const why = barred === "penalty" ? ", as it went over its limit" : "";
+    const detail = `blocks this client until ${new Date(retryAt).toISOString()}${why}.`;
+    return { contentType: PROBLEM_TYPE, body: problemSaying(rule, detail) };
+  }
   const limit = quotas.find((quota) => quota.rule === rule)?.limit ?? rule.limit;
   const body =
     tooLarge === true && limit > 0 ? problemOf(rule, limit, TOO_LARGE) : quotaExceeded(rule, limit);
@@ -99,9 +104,15 @@ function quotaExceeded(rule: Rule, limit: number): string {
 }
 
 function problemOf(rule: Rule, limit: number, more = ""): string {
-  const { name, action, atOnce, calendar } = rule;
+  const { atOnce, calendar } = rule;
   const how = atOnce === true ? "at once" : `in ${calendar === undefined ? "" : "a "}${windowName(rule)}`;
-  const detail = `"${name}" admits ${limit} ${how}.${more}`;
+  return problemSaying(rule, `admits ${limit} ${how}.${more}`);
+}
+
+/** @param said what the rule does, after its name */
+function problemSaying(rule: Rule, said: string): string {
+  const { name, action } = rule;
+  const detail = `"${name}" ${said}`;
   const status = action.kind === "deny" ? action.status : 429;
   return problemBody({ title: "Quota exceeded", status, detail, violated: [toldName(rule)] });
 }

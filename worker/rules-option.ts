@@ -49,7 +49,7 @@ export interface RuleOption {
         readonly headers?: Values | undefined;
       }
     | undefined;
-  readonly block_for?: string | undefined;
+  readonly block_for?: string | List<string>;
   readonly owners?: number | undefined;
   readonly on_failure?: string | undefined;
   readonly deadline?: string | undefined;

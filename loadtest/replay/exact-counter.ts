@@ -16,6 +16,8 @@ export interface CountedRule {
   readonly cost: number;
   /** How long a denied key stays barred. */
   readonly blockFor?: DurationMs | undefined;
+  /** The same for each further time in a row. */
+  readonly blockAgain?: readonly DurationMs[] | undefined;
 }
 
 /** One rule that a request falls under, and the request's key in it. */
@@ -34,6 +36,8 @@ interface Count {
   tokens: number;
   tokensAt: number;
   barredUntil: number;
+  /** The place of the next block among the rule's, if it came as the last one ends. */
+  step: number;
 }
 
 /** Thirds of a token do not add up in binary. */
@@ -53,8 +57,12 @@ export class ExactCounter {
       return true;
     }
     const count = this.#countOf(denying);
-    const { blockFor } = denying.rule;
-    if (blockFor !== undefined && count.barredUntil <= at) count.barredUntil = at + blockFor;
+    const { blockFor, blockAgain = [] } = denying.rule;
+    if (blockFor === undefined || count.barredUntil > at) return false;
+    const lengths = [blockFor, ...blockAgain];
+    const step = Math.max(0, count.step - Math.floor((at - count.barredUntil) / Math.max(...lengths)));
+    count.barredUntil = at + (lengths[step] ?? 0);
+    count.step = Math.min(step + 1, blockAgain.length);
     return false;
   }
 
@@ -95,7 +103,7 @@ export class ExactCounter {
     const name = `${rule.name} ${key}`;
     const known = this.#counts.get(name);
     if (known !== undefined) return known;
-    const fresh = { admitted: [], spent: 0, tokens: rule.burst, tokensAt: 0, barredUntil: 0 };
+    const fresh = { admitted: [], spent: 0, tokens: rule.burst, tokensAt: 0, barredUntil: 0, step: 0 };
     this.#counts.set(name, fresh);
     return fresh;
   }

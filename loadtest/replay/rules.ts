@@ -55,11 +55,13 @@ export function scaledRules(
   return tables.map((table) => {
     const rule = written.find(({ name }) => name === table.name);
     if (rule === undefined) return table;
-    const { deadline, blockFor } = rule;
+    const { deadline, blockFor, blockAgain = [] } = rule;
     return {
       ...{ ...table, window: divided(rule.window, speed) },
       ...(deadline !== "auto" && { deadline: divided(deadline, speed) }),
-      ...(blockFor !== undefined && { block_for: divided(blockFor, speed) }),
+      ...(blockFor !== undefined && {
+        block_for: [blockFor, ...blockAgain].map((one) => divided(one, speed)),
+      }),
     };
   });
 }

@@ -12,6 +12,7 @@ import { fieldOf } from "../../shared/rules/rule-problem.ts";
 import { isPattern } from "../../shared/rules/value-pattern.ts";
 import { type Served, unseenWarnings } from "./assets.ts";
 import { neverMatchesWarnings } from "./never-matches.ts";
+import { overLimitWarnings } from "./over-limit.ts";
 
 export interface Warning {
   /** What it warns of: a word for programs. */
@@ -44,6 +45,7 @@ export function warningsOf(
       ...keyWarnings(one, written),
       ...accessWarnings(one.rules[0]),
       ...tagWarnings(one.rules[0]),
+      ...overLimitWarnings(one.rules[0]),
       ...neverMatchesWarnings(one.rules[0], one.rules),
       ...withoutEffectWarnings(one.rules[0], tables[one.at]),
     ].map(({ kind, at, text }) => ({ kind, rule: one.name, field: fieldOf(at), text, at: [one.at, ...at] })),

@@ -270,9 +270,11 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'action = { kind = "tag", header = "x-suspect" }',
   },
   block_for: {
-    meaning: "How long a client stays blocked, from its first denial on.",
+    meaning:
+      "How long a client stays blocked, from its first denial on. A list says it for each time in a row.",
+    more: "After a block, each quiet spell as long as the longest of them takes one step back.",
     otherwise: "while out of quota",
-    example: 'block_for = "10m"',
+    example: 'block_for = ["1m", "10m", "1h"]',
   },
   owners: {
     meaning: "How many objects the rule's clients share, against floods of clients.",

@@ -8,6 +8,7 @@ import {
   ACCESS_LIST_MAX,
   ALLOWED,
   ANSWER_FIELD,
+  BLOCK_STEPS_MAX,
   BODY_MAX,
   type Field,
   IPV6_PREFIX_MAX,
@@ -126,7 +127,9 @@ const SHAPES: Readonly<Record<Field, Schema>> = {
   "action.body": { type: "string", maxLength: BODY_MAX },
   "action.content_type": text("^[\\w.+-]+/[\\w.+-]+(; ?[\\w.-]+=[\\w.-]+)*$", 128),
   "action.header": text(`^${TOKEN}+$`, RULE_NAME_MAX),
-  block_for: duration,
+  block_for: {
+    anyOf: [duration, { type: "array", minItems: 1, maxItems: BLOCK_STEPS_MAX, items: duration }],
+  },
   owners: { enum: Array.from({ length: Math.log2(OWNERS_MAX) + 1 }, (_, power) => 2 ** power) },
   on_failure: { enum: entries.on_failure.wrapped.options },
   deadline: text(`^auto$|${DURATION}`),

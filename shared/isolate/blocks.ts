@@ -37,6 +37,8 @@ export class Blocks {
   barredUntil: EpochMs = NEVER;
   /** When this isolate learnt of that. */
   #barredSince: EpochMs = NEVER;
+  /** The bar is the rule's `block_for`, and was not set by hand. For display only. */
+  isPenalty = false;
   /** When larger costs fit, as the owner said when it denied them. */
   readonly #denials = new Map<number, EpochMs>();
   #trustedUntil: EpochMs = NEVER;
@@ -142,6 +144,7 @@ export class Blocks {
     this.#fullUntil = fullMs > 0 ? this.timeOf(durationMs(fullMs), now) : NEVER;
     if (this.barredUntil <= now) this.#barredSince = now;
     this.barredUntil = barredMs > 0 ? after(now, durationMs(barredMs)) : NEVER;
+    this.isPenalty = this.#bars && said.ordered !== true;
     this.#trustedUntil = later(this.#trustedUntil, after(saidAt, BLOCK_TRUST));
     if (!wasBlocked) this.since = now;
     // Who has just used up the limit gets nothing silently for a while: or each isolate would add to it, window after window.

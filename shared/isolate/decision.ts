@@ -45,6 +45,8 @@ export interface Decision {
   readonly cause?: Cause | undefined;
   /** True when the request costs more than the client can ever have: waiting does not help. */
   readonly tooLarge?: true;
+  /** Set when the client is denied whatever its count: by the rule's `block_for`, or by hand. */
+  readonly barred?: "penalty" | "by-hand";
   /** True when the client is on the rule's list of those it denies: waiting does not help. */
   readonly refused?: true;
   /** Under rules that look at answers: the shell tells `Requests.answered` what came. Left out if there are none. */

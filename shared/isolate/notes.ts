@@ -48,9 +48,9 @@ export class Notes {
   ): void {
     if (cost > capacity(rule)) return;
     const admitted = settled?.how === "degraded" ? "unowned" : "admitted";
-    // A rule that bars clients itself does so in an exact count as well.
-    const isBarred =
-      rule.blockFor === undefined && client !== undefined && client.credit.blocks.barredUntil > now;
+    // A rule that bars clients itself does so in an exact count as well, but that knows nothing of blocks that grow.
+    const isModelled = rule.blockFor !== undefined && rule.blockAgain === undefined;
+    const isBarred = !isModelled && client !== undefined && client.credit.blocks.barredUntil > now;
     this.judged.push({
       ...{ ruleIndex: index, hi, lo, at: now, cost },
       outcome: isDenied ? "denied" : admitted,

@@ -365,6 +365,7 @@ export class Requests {
       else quotas.push(quotaDenied(part, quota, retryAt, now));
     }
     const tooLarge = !unavailable && isTooLarge(denied, rule, now);
+    const blocks = how === "degraded" ? undefined : denied.client?.credit.blocks;
     return {
       kind: "decided",
       admitted: false,
@@ -376,6 +377,8 @@ export class Requests {
       tags: NO_RULES,
       due,
       ...(tooLarge && { tooLarge }),
+      ...(blocks !== undefined &&
+        blocks.barredUntil > now && { barred: blocks.isPenalty ? "penalty" : "by-hand" }),
       cause,
     };
   }

@@ -33,6 +33,7 @@ import { after, between, durationMs, type EpochMs, earlier, later, NEVER } from 
 import { algorithmOf, type FormerLimit, inTurn, takeBack } from "./algorithms.ts";
 import { AGAIN, type Awaited, budgetOf, type Grant, grant, roomOf } from "./grant.ts";
 import { type Announced, isExceeded, NOTHING_ANNOUNCED, newsOf, noticeOf } from "./news.ts";
+import { type Penalty, penaltyOf } from "./penalty.ts";
 import { endOverride, fitsFrom, fullUntil, type Override, quotaOf, usedOf } from "./quota.ts";
 import { type GrantedCost, heldBy, lastMoment, type Share, Shares } from "./shares.ts";
 
@@ -58,6 +59,7 @@ export interface Account {
   readonly slots: Spending[];
   readonly shares: Shares;
   barredUntil: EpochMs;
+  penalty: Penalty | undefined;
   override: Override | undefined;
   /** Limits that held before, oldest first; only those of a bucket. */
   former: readonly FormerLimit[];
@@ -114,6 +116,7 @@ export const openAccount = ({ rule, key, label, pop = "", epochSeen = 0 }: Openi
   slots: [],
   shares: new Shares(),
   barredUntil: NEVER,
+  penalty: undefined,
   override: undefined,
   former: [],
   forgivenUntil: NEVER,
@@ -272,8 +275,8 @@ export function serve(account: Account, now: EpochMs, serving: Serving = {}): St
   if (full > now && isExceeded(account, now)) needy.add("");
   const isRecall = needy.size > 0 && shares.recall(needy.size === 1 ? [...needy].join() : "", now);
   const isDenied = decided.some(({ said }) => said?.retryMs.some((ms) => ms > 0));
-  const { barredUntil } = account;
-  if (isDenied) account.barredUntil = barEnds(account, full, now);
+  const penalty = isDenied ? penaltyOf(account, full, now) : undefined;
+  if (penalty !== undefined) Object.assign(account, { penalty, barredUntil: penalty.until });
   const news = newsOf(account, { isDenied, isRecall, isFound: serving.isFound === true }, now, full);
   if (decided.length > 0 && full > account.announced.saidFullUntil)
     account.announced = { ...account.announced, saidFullUntil: full };
@@ -282,7 +285,7 @@ export function serve(account: Account, now: EpochMs, serving: Serving = {}): St
     return { calls, answer: answerOf(account, ask, said, now, full) };
   });
   const isGranted = decided.some(({ said }) => said !== undefined && said.paid + said.lent > 0);
-  const isBarred = account.barredUntil !== barredUntil;
+  const isBarred = penalty !== undefined;
   const store = isGranted || isBarred || tickets.length > 0 || account.epochUnwritten;
   return { answers, store, news, turns: tickets };
 }
@@ -374,12 +377,6 @@ export const nextAt = ({ waiting, shares }: Account): EpochMs =>
     shares.turns.wakeAt,
   );
 
-/** Until when a client is barred once it is denied: that starts the rule's penalty, if it has one and none is running. */
-export function barEnds({ policy, barredUntil }: Account, full: EpochMs, now: EpochMs): EpochMs {
-  const isNew = policy.blockForMs !== undefined && barredUntil <= now && full !== NEVER;
-  return isNew ? after(now, policy.blockForMs) : barredUntil;
-}
-
 function answerOf(
   account: Account,
   ask: Ask,
@@ -429,5 +426,6 @@ export function expiresAt(account: Account, now: EpochMs): EpochMs {
   const counted = empty > now ? empty : NEVER;
   const said = later(announced.claimedUntil, commandedAt);
   const last = [counted, held, barredUntil, override?.until ?? NEVER, said].reduce(later);
-  return after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));
+  const keptUntil = after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));
+  return later(keptUntil, account.penalty?.forgottenAt ?? NEVER);
 }

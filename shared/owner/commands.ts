@@ -9,10 +9,11 @@ import type { News } from "../protocol/messages.ts";
 import { capacity, isCountable } from "../rules/capacity.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, epochMs, later, NEVER, windowAt } from "../time.ts";
-import { type Account, barEnds, charge, expire, nextAt, openAccount, type Step, serve } from "./account.ts";
+import { type Account, charge, expire, nextAt, openAccount, type Step, serve } from "./account.ts";
 import { takeBack } from "./algorithms.ts";
 import { AGAIN, grant } from "./grant.ts";
 import { newsOf, toldToAll } from "./news.ts";
+import { pardon, penaltyOf } from "./penalty.ts";
 import { changeOverride, countedOf, fullUntil, quotaOf, usedOf, withoutOverride } from "./quota.ts";
 import { chargeGranted, isTakenForSpent } from "./shares.ts";
 import { isOfTurns, type TurnAction, turn } from "./turn-commands.ts";
@@ -63,6 +64,7 @@ export function carryOut(account: Account, command: Command, now: EpochMs, busy 
   if (action.kind === "peek")
     return { reply: { result: peek(account, action.cost, now, busy) }, step: nothing };
   const wasFull = fullUntil(account, now) > now;
+  const wasBarred = account.barredUntil > now;
   const found = foundBy(account, action, now);
   const replyOf = (): CommandReply => {
     const shown = peek(account, action.kind === "refund" ? 1 : undefined, now, busy);
@@ -72,7 +74,8 @@ export function carryOut(account: Account, command: Command, now: EpochMs, busy 
   account.label = isForgetting(action) ? undefined : (account.label ?? label);
   account.version += 1;
   account.commandedAt = now;
-  const isReleased = letsIn(action) || (wasFull && fullUntil(account, now) <= now);
+  const wasOut = wasFull || (wasBarred && account.barredUntil <= now);
+  const isReleased = letsIn(action) || (wasOut && fullUntil(account, now) <= now);
   const what = isReleased ? "releases" : action.kind === "block" ? "blocks" : "other";
   // Nobody denies a client for what was given back, unless nothing was left before.
   const isSilent = action.kind === "refund" && !isReleased;
@@ -124,6 +127,7 @@ function change(
       account.shares.turns.forgive();
       account.waiting = account.waiting.map((one) => ({ ...one, kept: 0 }));
       account.barredUntil = NEVER;
+      account.penalty = undefined;
       return true;
     case "refund":
       // Of these no isolate speaks again.
@@ -138,7 +142,10 @@ function change(
     case "override": {
       if (action.limit === null && account.override === undefined) return false;
       const { kind: _, ...override } = action;
+      const before = quotaOf(account).limit;
       changeOverride(account, override.limit === null ? undefined : override, now);
+      // A penalty is for going over a limit that no longer holds.
+      if (quotaOf(account).limit > before) pardon(account);
       return true;
     }
   }
@@ -174,7 +181,7 @@ function peek(account: Account, cost: number | undefined, now: EpochMs, busy: bo
   // AGAIN means that the request would be let in after a recall, or in a moment.
   const [retryMs = AGAIN] = grant(account, ask, circumstances, now).retryMs;
   const isBarred = account.barredUntil > now;
-  const barredUntil = barEnds(account, fullUntil(account, now), now);
+  const barredUntil = penaltyOf(account, fullUntil(account, now), now)?.until ?? account.barredUntil;
   return {
     ...shown,
     remaining: isBarred ? 0 : Math.max(0, capacity(quotaOf(account)) - shown.count),

@@ -5,6 +5,7 @@ import { capacity } from "../rules/capacity.ts";
 import { isLongWindow } from "../rules/loans.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
+import { isPenalty } from "./penalty.ts";
 import { countedOf, fullUntil, quotaOf } from "./quota.ts";
 import { MESSAGE_LIFE_MAX } from "./shares.ts";
 
@@ -39,6 +40,9 @@ export function noticeOf(account: Account, now: EpochMs, full: EpochMs = fullUnt
     version,
     ...(full > now && { fullMs: between(now, full) }),
     ...(barredUntil > now && { barredMs: between(now, barredUntil) }),
+    ...(barredUntil > now &&
+      account.policy.blockForMs !== undefined &&
+      !isPenalty(account) && { ordered: true }),
     ...(askFirst > 0 && { askFirstMs: askFirst }),
     // Of one that admits nothing everybody hears that it is full.
     ...(override !== undefined && override.none !== true && { limit: override.limit }),

@@ -42,6 +42,7 @@ const rowSchema = v.object({
   claimedBy: v.string(),
   epoch: count,
   penaltyUntil: time,
+  penalty: v.exactOptional(v.object({ until: time, forgottenAt: time })),
   override: v.exactOptional(v.object({ limit: positive, none: v.exactOptional(v.boolean()), until: time })),
   former: v.exactOptional(v.array(v.object({ limit: positive, burst: positive, until: time })), []),
   meter: meterSchema,
@@ -78,10 +79,11 @@ const rowSchema = v.object({
  */
 export function encodeRow(account: Account, now: EpochMs, keptUntil = expiresAt(account, now)): Uint8Array {
   const { key, policy, label, claimedBy, epoch, slots, shares, override, former } = account;
-  const { barredUntil, forgivenUntil, commandedAt } = account;
+  const { barredUntil, penalty, forgivenUntil, commandedAt } = account;
   const row = {
     ...FOR_ROLLBACK,
     ...{ key, policy, label, claimedBy, epoch, former, override },
+    penalty,
     penaltyUntil: barredUntil > now ? barredUntil : NEVER,
     slots: writeSpendings(slots),
     shares: Array.from(shares.all, ([source, { seq, spent, unused, until, seenAt, paid }]) => [
@@ -112,6 +114,7 @@ export function decodeRow(bytes: unknown): Account | undefined {
           shares: new Shares(all, rest.foldedUntil, new Turns(rest.turns.map(turnOf))),
         }),
     barredUntil: penaltyUntil,
+    penalty: rest.penalty,
     forgivenUntil: rest.forgivenUntil,
     commandedAt: rest.commandedAt,
     override,

@@ -105,6 +105,8 @@ const notice = {
   fullMs: v.optional(length),
   /** Barred for so long, whatever the count. */
   barredMs: v.optional(length),
+  /** Under a rule with `block_for`: this bar is no penalty, as somebody set it by hand. For display only. */
+  ordered: flag,
   /** For so long nobody admits anything without asking. */
   askFirstMs: v.optional(length),
   /** The client's limit, where it has another than the rule's. It lasts no longer than that. */

@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import type { DurationMs } from "../time.ts";
-import { count, flag, hex, isPositive, length, positive } from "./fields.ts";
+import { count, flag, hex, isPositive, length, list, positive } from "./fields.ts";
 
 export type { KeyHash } from "../keys/hash.ts";
 export type { Algorithm } from "../rules/capacity.ts";
@@ -41,6 +41,8 @@ const fields = v.object({
   atOnce: v.optional(v.literal(true)),
   /** How long a denied key stays barred; left out, no longer than it is full. */
   blockForMs: v.optional(length),
+  /** The same for the second time, the third, and so on. Owners of the release before go by `blockForMs` each time. */
+  blockAgainMs: v.optional(list(length)),
 });
 export type RulePolicy = Readonly<v.InferOutput<typeof fields>>;
 

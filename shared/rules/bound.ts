@@ -63,6 +63,7 @@ type Guaranteed = Pick<
   | "calendar"
   | "onFailure"
   | "blockFor"
+  | "blockAgain"
   | "mode"
 >;
 
@@ -119,9 +120,10 @@ const bucketAllowed = (rule: Guaranteed, window: string): string =>
     ? ""
     : `${allowedPart(rule)}, for each window of ${window} that τ touches; at worst `;
 
-function blockPart({ blockFor }: Guaranteed): readonly string[] {
+function blockPart({ blockFor, blockAgain = [] }: Guaranteed): readonly string[] {
   if (blockFor === undefined) return [];
-  return [`a client that is denied stays blocked for ${formatDuration(blockFor)} from its first denial on`];
+  const lengths = [blockFor, ...blockAgain].map(formatDuration).join(", the next time for ");
+  return [`a client that is denied stays blocked for ${lengths} from its first denial on`];
 }
 
 function leasePart({ lease, limit, window, calendar }: Guaranteed): readonly string[] {

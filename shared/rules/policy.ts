@@ -25,6 +25,7 @@ export const policyOf = (rule: Rule, grid: WindowGrid): RulePolicy => ({
   ...(rule.lease !== 0 && { lease: rule.lease === "auto" ? LEASE_AUTO : rule.lease }),
   ...(rule.algorithm === "token-bucket" && { burst: rule.burst }),
   ...(rule.blockFor !== undefined && { blockForMs: rule.blockFor }),
+  ...(rule.blockAgain !== undefined && { blockAgainMs: rule.blockAgain }),
   ...(rule.costAfter !== undefined && { carries: true as const }),
   ...(rule.atOnce === true && { atOnce: true as const }),
   grid,

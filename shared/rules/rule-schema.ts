@@ -37,6 +37,8 @@ export const REFILL_MAX: DurationMs = durationMs(90 * 86_400_000);
 export const BLOCK_FOR_MIN: DurationMs = durationMs(1_000);
 /** With a longer block, objects and rows of clients that have left would be kept for months. */
 export const BLOCK_FOR_MAX: DurationMs = durationMs(30 * 86_400_000);
+/** Lengths of blocks that grow. A client's row is kept until it has come down all the steps. */
+export const BLOCK_STEPS_MAX = 5;
 /** Shared owner objects of one rule. With more of them, sharing saves nothing. */
 export const OWNERS_MAX = 4_096;
 /** Owners on other continents cannot answer faster than this. */
@@ -154,7 +156,7 @@ export const ALLOWED = {
   "action.body": `a text of at most ${BODY_MAX} characters, with kind = "deny"`,
   "action.content_type": 'a media type such as "text/html", with kind = "deny" and a body',
   "action.header": 'the name of a header, with kind = "tag"; it is taken off requests that come with it',
-  block_for: span(BLOCK_FOR_MIN, BLOCK_FOR_MAX, '"30s" or "10m"'),
+  block_for: `${span(BLOCK_FOR_MIN, BLOCK_FOR_MAX, '"30s" or "10m"')}; or a list of 1 to ${BLOCK_STEPS_MAX} of them`,
   owners: `a power of two from 1 to ${OWNERS_MAX}; left out, an owner for each key`,
   on_failure: listed(ON_FAILURE),
   deadline: `"auto", or ${span(DEADLINE_MIN, DEADLINE_MAX, '"250ms" or "1s"')}`,
@@ -421,6 +423,8 @@ const answers = v.pipe(
   v.check((test) => test.status !== undefined || test.headers !== undefined),
 );
 
+const block = duration(BLOCK_FOR_MIN, BLOCK_FOR_MAX);
+
 const window = v.union([duration(WINDOW_MIN, WINDOW_MAX), v.picklist(CALENDAR_UNITS)]);
 
 /**
@@ -460,7 +464,9 @@ export const ruleSchema = v.object({
     1,
   ),
   count: v.optional(answers),
-  block_for: v.optional(duration(BLOCK_FOR_MIN, BLOCK_FOR_MAX)),
+  block_for: v.optional(
+    v.union([block, v.pipe(v.array(block), v.minLength(1), v.maxLength(BLOCK_STEPS_MAX))]),
+  ),
   owners: v.optional(v.pipe(positive, v.maxValue(OWNERS_MAX), v.check(isPowerOfTwo))),
   on_failure: v.optional(v.picklist(ON_FAILURE), "local"),
   deadline: v.optional(v.union([v.literal("auto"), duration(DEADLINE_MIN, DEADLINE_MAX)]), "auto"),

@@ -152,6 +152,8 @@ export interface Rule {
    * How long a client stays barred after its first denial; `undefined` to admit it as soon as there is room.
    */
   readonly blockFor: DurationMs | undefined;
+  /** The same for the second time, the third, and so on, if these differ; see owner/penalty.ts. */
+  readonly blockAgain?: readonly DurationMs[];
   /** The number of owner objects that share the rule's keys, a power of two; 0 if each key has its own. */
   readonly owners: number;
   /** Decides requests while the owner cannot be reached in time. */
@@ -382,6 +384,7 @@ function complete(said: WrittenRule, own: Pick<Rule, "plan" | "isCandidate"> = {
     written;
   const burst = written.burst ?? limit;
   const { not, ...match } = written.match;
+  const [blockFor, ...blockAgain] = [written.block_for].flat();
   const rule = {
     match: {
       ...conditionsOf(match),
@@ -403,7 +406,8 @@ function complete(said: WrittenRule, own: Pick<Rule, "plan" | "isCandidate"> = {
     ...costOf(written.cost),
     ...(written.count !== undefined && { count: present(written.count) }),
     ...own,
-    blockFor: written.block_for,
+    blockFor,
+    ...(blockAgain.length > 0 && { blockAgain: blockAgain as DurationMs[] }),
     owners: written.owners ?? 0,
     onFailure: written.on_failure,
     deadline,
@@ -486,6 +490,7 @@ function laterMeaning(rule: Omit<Rule, "name" | "version">): unknown[] {
     ...(grace !== 0 && { grace }),
     ...(cost !== 1 && { cost }),
     ...(blockFor !== undefined && { blockFor }),
+    ...(rule.blockAgain !== undefined && { blockAgain: rule.blockAgain }),
     ...(owners !== 0 && { owners }),
     ...(rule.strict !== 0 && { strict: rule.strict }),
     ...(rule.spread !== "off" && { spread: rule.spread }),

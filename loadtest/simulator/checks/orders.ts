@@ -22,9 +22,11 @@ interface Quota {
 }
 
 /** Until when a client is barred after a command, by its owner's clock; undefined if that says nothing about it. */
-export function barredBy({ command: { action }, reply }: CarriedOut): EpochMs | undefined {
+export function barredBy({ command: { action }, reply, account }: CarriedOut): EpochMs | undefined {
   if ("error" in reply) return undefined;
   if (action.kind === "block") return action.until;
+  // A higher limit ends a penalty. `Penalty` checks that no other bar ends with it.
+  if (action.kind === "override" && account?.policy.blockForMs !== undefined) return account.barredUntil;
   return letsIn(action) ? NEVER : undefined;
 }
 

@@ -161,6 +161,7 @@ const keptOf = (account: Account, now: EpochMs): object => {
   return {
     ...{ key, policy, label, claimedBy, epoch, override, former, slots: [...slots] },
     barredUntil: still(account.barredUntil),
+    penalty: account.penalty,
     forgivenUntil: account.forgivenUntil,
     foldedUntil: still(shares.foldedUntil),
     shares: Array.from(shares.all, ([source, { seq, spent, unused, until, seenAt, paid }]) => ({

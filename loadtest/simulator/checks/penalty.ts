@@ -27,11 +27,17 @@ export class Penalty extends Checker {
   readonly name = "penalty";
   readonly #heard = new Map<Isolate, Map<ClientTruth, Heard>>();
   readonly #until = new WeakMap<Account, EpochMs>();
+  readonly #byHand = new WeakMap<Account, EpochMs>();
 
   override commanded({ name, clock }: Owner, done: CarriedOut): void {
     const until = barredBy(done);
     if (done.account === undefined || until === undefined) return;
     const before = this.#until.get(done.account) ?? NEVER;
+    const { action } = done.command;
+    if (action.kind === "block") this.#byHand.set(done.account, until);
+    const isByHand = before === this.#byHand.get(done.account);
+    if (action.kind === "override" && before > clock.now() && until !== before && isByHand)
+      this.fail(`${name} barred by hand until ${before}, and after another limit until ${until}`);
     // Who waits may be denied at once, and be barred anew for that.
     if (until === NEVER && before > clock.now() && done.account.barredUntil === before)
       this.fail(`${name} still bars a client until ${before} after a ${done.command.action.kind}`);

@@ -88,6 +88,7 @@ test.each([
     "tag-block login block_for",
     "nobody is blocked and block_for only prolongs the tag",
   ],
+  [{ block_for: ["1h", "1m"] }, "block-shrinks login block_for", "gets 1m, less than the time before"],
   [{ action: { kind: "tag" }, deny: ["192.0.2.1"] }, "tag-deny login deny", "the list has no effect"],
   [{ action: { kind: "tag" }, missing: "deny" }, "tag-missing login missing", "pass uncounted"],
 ])("%j: %s", (fields, kind, text) => {

@@ -103,7 +103,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 34,
     edits: [
       edit(
-        "owner/account.ts",
+        "owner/penalty.ts",
         "policy.blockForMs !== undefined && barredUntil <= now &&",
         "policy.blockForMs !== undefined &&",
       ),

@@ -306,7 +306,7 @@ export const MUTANTS: readonly Mutant[] = [
     seed: 6,
     edits: [
       edit(
-        "owner/account.ts",
+        "owner/penalty.ts",
         "policy.blockForMs !== undefined && barredUntil <= now &&",
         "policy.blockForMs !== undefined &&",
       ),

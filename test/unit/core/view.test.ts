@@ -5,7 +5,7 @@ import type { Notice } from "../../../shared/protocol/messages.ts";
 import { durationMs, NEVER } from "../../../shared/time.ts";
 import { at, MINUTE, T0 } from "./credit-owner.ts";
 
-type Said = Partial<Record<keyof Notice, number>>;
+type Said = Partial<Record<Exclude<keyof Notice, "ordered">, number>>;
 
 /** What was said at T0 or after, with the time in which it was known. */
 function believing(...all: readonly (readonly [said: Said, ms?: number, saidMs?: number])[]): Blocks {

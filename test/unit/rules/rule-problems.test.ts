@@ -147,7 +147,7 @@ describe("a problem names the rule, the field, what was found and what is allowe
     ],
     [
       { owners: 48, block_for: "500ms" },
-      'block_for: found "500ms"; allowed is a duration from "1s" to "30d", such as "30s" or "10m"',
+      'block_for: found "500ms"; allowed is a duration from "1s" to "30d", such as "30s" or "10m"; or a list of 1 to 5 of them',
       "owners: found 48; allowed is a power of two from 1 to 4096; left out, an owner for each key",
     ],
     [

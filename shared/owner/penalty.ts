@@ -1,0 +1,42 @@
+/**
+ * Penalties: the blocks of `block_for`. With a list of lengths, a client that is blocked again moves one step up the list, and each quiet
+ * spell after a block takes it one step back. A spell lasts as long as the longest block.
+ *
+ *    block_for = ["1m", "10m", "1h"]     1m ──again──▶ 10m ──again──▶ 1h ──again──▶ 1h
+ *                                           ◀─1h quiet─     ◀─1h quiet─
+ */
+import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
+import type { Account } from "./account.ts";
+
+/** A client's last penalty. */
+export interface Penalty {
+  readonly until: EpochMs;
+  /** From then on the next penalty is the first of the list again. Each spell before that is one step up. */
+  readonly forgottenAt: EpochMs;
+}
+
+/** The penalty of a client that is denied now; `undefined` if the rule has none, one is running, or the limit is not used up. */
+export function penaltyOf(
+  { policy, barredUntil, penalty }: Account,
+  full: EpochMs,
+  now: EpochMs,
+): Penalty | undefined {
+  const isNew = policy.blockForMs !== undefined && barredUntil <= now && full !== NEVER;
+  if (!isNew) return undefined;
+  const { blockForMs, blockAgainMs = [] } = policy;
+  const lengths = [blockForMs as DurationMs, ...blockAgainMs];
+  const spellMs = Math.max(...lengths);
+  const spells = Math.ceil(Math.max(0, between(now, penalty?.forgottenAt ?? NEVER)) / spellMs);
+  const step = Math.min(spells, blockAgainMs.length);
+  const until = after(now, lengths[step] as DurationMs);
+  return { until, forgottenAt: after(until, durationMs(Math.min(step + 1, blockAgainMs.length) * spellMs)) };
+}
+
+/** True if the client's bar is a penalty, and was not set by hand. */
+export const isPenalty = ({ penalty, barredUntil }: Account): boolean => penalty?.until === barredUntil;
+
+/** Ends a penalty, and forgets earlier ones. A block by hand stays. */
+export function pardon(account: Account): void {
+  if (isPenalty(account)) account.barredUntil = NEVER;
+  account.penalty = undefined;
+}

@@ -1,0 +1,114 @@
+/** Blocks that grow, and what ends them, at one owner that restarts before every step. */
+import "./seed.ts";
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
+import { parseRules } from "../../../shared/rules/rule.ts";
+import { durationMs } from "../../../shared/time.ts";
+import { ago, at, MINUTE, OneOwner } from "./credit-owner.ts";
+
+const HOUR = 60 * MINUTE;
+const [blockFor, blockAgain] = [MINUTE, [10 * MINUTE, HOUR].map(durationMs)];
+const grid = { lengthMs: durationMs(2_000), offsetMs: durationMs(0) };
+const growing = () =>
+  new OneOwner({
+    algorithm: "sliding-window",
+    limit: 1,
+    grid,
+    blockForMs: blockFor,
+    blockAgainMs: blockAgain,
+  });
+
+/** An isolate has admitted all of the limit, and asks for more. Returns for how long the client is barred. */
+function offend(owner: OneOwner, ms: number, cost = 1): number | undefined {
+  const ask = { source: `isolate${ms}.1`, spent: cost, credit: cost, recent: [ago(0, cost)], want: [1] };
+  return (owner.row === undefined ? owner : owner.restart()).answer(ask, ms).barredMs;
+}
+
+/** The lengths of blocks in minutes, each after a pause from the end of the one before. */
+function blocksAfter(pauses: readonly number[]): number[] {
+  const owner = growing();
+  let ms = 0;
+  return pauses.map((pause) => {
+    const barredMs = offend(owner, ms + pause) ?? 0;
+    ms += pause + barredMs;
+    return barredMs / MINUTE;
+  });
+}
+
+it.each([
+  ["a client that comes right back", [0, 0, 0, 0], [1, 10, 60, 60]],
+  ["just within the quiet spell", [0, HOUR - 1, HOUR - 1], [1, 10, 60]],
+  ["one spell takes one step back", [0, 0, 0, 0, HOUR, 0], [1, 10, 60, 60, 10, 60]],
+  ["two take two", [0, 0, 0, 2 * HOUR], [1, 10, 60, 1]],
+])("%s", (_what, pauses, minutes) => expect(blocksAfter(pauses)).toEqual(minutes));
+
+it("blocks are those of the exact counter", () => {
+  const rule = {
+    name: "a",
+    limit: 1,
+    algorithm: "sliding-window",
+    burst: 1,
+    cost: 1,
+    blockFor,
+    blockAgain,
+  } as const;
+  const charge = { rule, key: "k", grid };
+  fc.assert(
+    fc.property(fc.array(fc.nat(3 * HOUR), { maxLength: 8 }), (pauses) => {
+      const exact = new ExactCounter();
+      let now = 0;
+      const minutes = pauses.map((pause) => {
+        const from = at(now + pause);
+        expect([exact.admits(from, [charge]), exact.admits(from, [charge])]).toEqual([true, false]);
+        const barredMs = exact.fitsFrom(from, charge) - from;
+        now += pause + barredMs;
+        return barredMs / MINUTE;
+      });
+      expect(blocksAfter(pauses)).toEqual(minutes);
+    }),
+  );
+});
+
+it("keeps the row for as long as the next block would be longer, and tells that one to a look", () => {
+  const owner = growing();
+  offend(owner, 0);
+  const expired = (ms: number) => growing().accounts.sweep([["row", owner.row]], at(ms)).expired;
+  expect([expired(MINUTE + HOUR - 1), expired(MINUTE + HOUR)]).toEqual([[], ["row"]]);
+  owner.answer({ spent: 1, credit: 1, recent: [ago(0, 1)] }, MINUTE);
+  expect(owner.result({ kind: "peek", cost: 1 }, MINUTE).retryAt).toBe(at(11 * MINUTE));
+});
+
+it.each([
+  ["a higher limit", { kind: "override", limit: 2, until: at(HOUR) }],
+  ["unblock", { kind: "unblock" }],
+] as const)("%s ends a penalty for everyone, and the next one is the first again", (_what, action) => {
+  const owner = growing();
+  offend(owner, 0);
+  expect(offend(owner, MINUTE)).toBe(10 * MINUTE);
+  const { news, reply } = owner.restart().command(action, 2 * MINUTE);
+  expect([news?.released, news?.barredMs, reply]).toMatchObject([
+    true,
+    undefined,
+    { result: { blockedUntil: null } },
+  ]);
+  expect(offend(owner, 3 * MINUTE, 2)).toBe(MINUTE);
+});
+
+it("a penalty outlasts a limit that is no higher, and a block by hand any limit", () => {
+  const owner = growing();
+  offend(owner, 0);
+  expect(owner.result({ kind: "override", limit: 1, until: at(HOUR) }, 5_000).blockedUntil).toBe(at(MINUTE));
+  expect(owner.command({ kind: "block", until: at(HOUR) }, 6_000).news).toMatchObject({ ordered: true });
+  expect(owner.restart().result({ kind: "override", limit: 9, until: at(HOUR) }, 7_000).blockedUntil).toBe(
+    at(HOUR),
+  );
+});
+
+it("a list of one length is the same rule as that length, and a wrong list is told", () => {
+  const read = (block_for: unknown) => parseRules([{ name: "a", limit: 5, window: "1m", block_for }]);
+  const versions = ["1m", ["1m"], ["1m", "1h"], ["1m", "2h"]].map((one) => read(one).rules[0]?.version);
+  expect(versions.map((one) => versions.indexOf(one))).toEqual([0, 0, 2, 3]);
+  for (const wrong of [[], ["1m", "1y"], Array(6).fill("1m")])
+    expect(read(wrong)).toMatchObject({ problems: [{ field: "block_for" }] });
+});
