@@ -1,5 +1,8 @@
 /** The clients that benchmarks count: addresses as texts, as they stand in a header. */
 
+/** A rule that no client comes near, and whose window hardly ends within a run. */
+export const LIMIT = 10_000_000;
+export const WINDOW_S = 86_400;
 /** Clients of one run. */
 export const CLIENTS = 10_000;
 /** Every so manieth client has an IPv6 address. */

@@ -9,7 +9,7 @@ import { resolvePops } from "../cluster/pops.ts";
 import { World } from "../simulator/world.ts";
 import { seededRandom } from "../tools/random.ts";
 import { releasedModules } from "../tools/released.ts";
-import type { Frame } from "./asks-frames.ts";
+import { readRules } from "./ours.ts";
 
 export interface RecordedLoad {
   readonly pops: readonly string[];
@@ -24,7 +24,8 @@ export interface RecordedLoad {
 }
 
 export interface Recording {
-  readonly frames: readonly Frame[];
+  /** What each isolate said, call by call, in base64. */
+  readonly frames: readonly (readonly string[])[];
   readonly asks: number;
   /** Whether the reply to the last frame of an isolate grants all that it asks for. */
   readonly isGranted: (isolate: number, reply: Uint8Array) => boolean;
@@ -74,33 +75,22 @@ function isGranted(asks: readonly Ask[], bytes: Uint8Array): boolean {
 
 function record(release: Release, load: RecordedLoad): Recording {
   const { pops, clients, rate } = load;
-  const rules = release.parseRules([load.rule]);
-  if (!rules.ok) throw new Error(`a rule cannot be read: ${JSON.stringify(rules.problems)}`);
+  const rules = readRules([load.rule], release.parseRules);
   const places = resolvePops(pops).map(({ city }) => ({
     ...city,
     region: release.regionOf(city.continent, city.longitude),
   }));
   const random = seededRandom(1);
-  const world = new release.World({
-    ...{ rules: rules.rules, places, random },
-    ...{ wire: "values", start: Date.now() },
-  });
-  const frames: Frame[] = [];
-  /** By isolate, in the order in which they came: what each asked last. */
-  const last = new Map<string, readonly Ask[]>();
+  const world = new release.World({ rules, places, random, wire: "values", start: Date.now() });
+  /** The calls of each isolate, in order. */
+  const calls = new Map<string, (readonly Ask[])[]>();
   let count = 0;
-  const note = (asks: readonly Ask[]): void => {
-    const source = asks[0]?.source ?? "";
-    const isolate = source.slice(0, source.lastIndexOf("."));
-    last.set(isolate, asks);
-    const bytes = encodeAsks(asks);
-    frames.push({ isolate: [...last.keys()].indexOf(isolate), bytes });
-    count += asks.length;
-  };
   world.dress = (owner) => {
     const ask = owner.ask.bind(owner);
     owner.ask = (asks, reply) => {
-      note(asks);
+      const isolate = (asks[0]?.source ?? "").replace(/\.[^.]*$/, "");
+      calls.set(isolate, [...(calls.get(isolate) ?? []), structuredClone(asks)]);
+      count += asks.length;
       ask(asks, reply);
     };
   };
@@ -114,10 +104,10 @@ function record(release: Release, load: RecordedLoad): Recording {
     const client = `ip=client-${Math.floor(sent / isolates.length) % clients}`;
     isolates[sent % isolates.length]?.request({ client, rules: [0], cost: 1 }, () => undefined);
   }
-  const lastAsks = [...last.values()];
+  const all = [...calls.values()];
   return {
-    frames,
+    frames: all.map((own) => own.map((asks) => Buffer.from(encodeAsks(asks)).toString("base64"))),
     asks: count,
-    isGranted: (isolate, reply) => isGranted(lastAsks[isolate] ?? [], reply),
+    isGranted: (isolate, reply) => isGranted(all[isolate]?.at(-1) ?? [], reply),
   };
 }

@@ -4,13 +4,13 @@
  */
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { regionOf } from "../../shared/places/region.ts";
-import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { resolvePops } from "../cluster/pops.ts";
 import type { Isolate } from "../simulator/isolate.ts";
 import type { Request } from "../simulator/request.ts";
 import { Witness } from "../simulator/witness.ts";
 import { World } from "../simulator/world.ts";
 import { seededRandom } from "../tools/random.ts";
+import { readRules } from "./ours.ts";
 
 const SEED = 1;
 /** Long enough for every request to be decided, once none comes any more: two of the longest automatic deadlines. */
@@ -94,9 +94,7 @@ export function playVirtual(load: VirtualLoad): VirtualFigures {
 }
 
 function worldOf({ pops, rule }: VirtualLoad, witness: Witness) {
-  const parsed = parseRules([rule]);
-  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
-  const rules: readonly Rule[] = parsed.rules;
+  const rules = readRules([rule]);
   const places = resolvePops(pops).map(({ city }) => ({
     ...city,
     region: regionOf(city.continent, city.longitude),

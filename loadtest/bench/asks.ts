@@ -3,169 +3,152 @@
  * machine goes, and in virtual time up to a million requests a second. What is promised is set by distance alone. And what
  * one object can bear, beside that of the release before.
  */
+import { ms, number, rate } from "../../package/cli/columns.ts";
 import { WAITERS_MAX } from "../../shared/isolate/sender.ts";
 import { WAITERS_MAX_ALL } from "../../shared/isolate/waiting-room.ts";
-import { asksMax, asksPerSecondMax, playedTripsMs, roundTripsMs } from "./asks-bound.ts";
+import { NO_HISTORY } from "../tools/released.ts";
+import { asksMax, asksPerSecondMax, roundTripsMs } from "./asks-bound.ts";
 import { type ClusterFigures, measureCluster } from "./asks-cluster.ts";
-import { callsBefore, type NamedFigures, POPS, playLoads } from "./asks-loads.ts";
-import { measureObjects, type ObjectFigures, objectGoals } from "./asks-object.ts";
-import type { Goal } from "./decide.ts";
+import { leasedCallsBefore, type NamedFigures, POPS, playLoads } from "./asks-loads.ts";
+import { measureObjects, type ObjectFigures } from "./asks-object.ts";
+import type { Columns, Context, Goal, Outcome } from "./part.ts";
+import { AGAINST_ITSELF, atMost, fixed, outcome, percent, step, tabulate, times } from "./part.ts";
+
+const TRIPS = roundTripsMs(POPS);
 
 export interface AsksFigures {
-  readonly pops: readonly string[];
-  /** To the owner, which is next to the first POP. */
-  readonly roundTripsMs: readonly number[];
-  readonly asksPerSecondMax: number;
+  readonly objects: readonly ObjectFigures[];
   readonly cluster: readonly ClusterFigures[];
   readonly virtual: readonly NamedFigures[];
-  readonly objects: readonly ObjectFigures[];
-  /** RPCs to owners under the release before, where the rule leases; left out where there is no history to take it from. */
-  readonly leasedBefore?: number;
-  readonly goals: readonly Goal[];
+  /** RPCs to owners under the release before, where the rule leases. */
+  readonly leasedBefore: number | undefined;
 }
 
-/** @param progress told what share is done, from 0 to 1 */
-export async function benchAsks(
-  rounds: number,
-  progress: (share: number) => void,
-  signal: AbortSignal,
-): Promise<AsksFigures> {
-  const objects = await measureObjects(rounds, (share) => progress(0.4 * share), signal);
-  const cluster = await measureCluster(POPS, (share) => progress(0.4 + 0.3 * share));
-  const virtual = await playLoads((share) => progress(0.7 + 0.3 * share));
-  return asksFigures(cluster, virtual, objects, await callsBefore("leased"));
-}
+const CLUSTER: Columns<ClusterFigures> = {
+  cluster: (one) => `${one.kind}, ${one.rate === undefined ? "flat out" : `${number(one.rate)}/s`}`,
+  "requests/s": ({ requests, seconds }) => rate(requests / seconds),
+  "Asks/s": ({ asks, seconds }) => rate(asks / seconds),
+  "requests per Ask": ({ requests, asks }) => (asks === 0 ? "-" : rate(requests / asks)),
+  "no I/O": ({ decisions, requests }) => percent((decisions.blocked ?? 0) / requests),
+  owner: ({ decisions, requests }) => percent((decisions.owner ?? 0) / requests),
+  degraded: ({ decisions, requests }) => percent((decisions.degraded ?? 0) / requests),
+  "sent twice": ({ repeated }) => number(repeated),
+};
 
-export function asksFigures(
-  cluster: readonly ClusterFigures[],
-  virtual: readonly NamedFigures[],
-  objects: readonly ObjectFigures[] = [],
-  leasedBefore?: number,
-): AsksFigures {
-  const trips = roundTripsMs(POPS);
-  return {
-    pops: POPS,
-    roundTripsMs: trips,
-    asksPerSecondMax: asksPerSecondMax(trips),
-    cluster,
-    virtual,
-    objects,
-    ...(leasedBefore !== undefined && { leasedBefore }),
-    goals: [
-      ...clusterGoals(cluster, trips),
-      ...virtualGoals(virtual, trips),
-      ...(leasedBefore === undefined ? [] : [leasedGoal(virtual, leasedBefore)]),
-      ...objectGoals(objects),
-    ],
+const VIRTUAL: Columns<NamedFigures> = {
+  "virtual time": (one) => `${one.kind}, ${number(one.rate)}/s`,
+  "Asks/s": ({ asks, seconds }) => rate(asks / seconds),
+  "calls/s": ({ calls, seconds }) => rate(calls / seconds),
+  "rows per 1,000": ({ rowsWritten, requests }) => fixed((1000 * rowsWritten) / requests),
+  "announced/s": ({ announcements, seconds }) => rate(announcements / seconds),
+  "no I/O": ({ blocked, credit, requests }) => percent((blocked + credit) / requests),
+  owner: ({ owner, requests }) => percent(owner / requests),
+  "at once": ({ degradedAtOnce, requests }) => percent(degradedAtOnce / requests),
+  "timed out": ({ timedOut, requests }) => percent(timedOut / requests),
+  waiting: ({ waitingMost }) => number(waitingMost),
+  "longest, ms": ({ waitedMostMs }) => waitedMostMs.toFixed(0),
+};
+
+const WORDS = `busy: one client under its limit, so every request needs its owner. blocked: one client over its limit.
+shared: 200 busy clients of one owner object. leased: the same, where the rule leases ("auto"). cut off: 2,000 of
+them without leases, and no Ask reaches the owner.
+calls: RPCs to owners. rows: written per 1,000 requests. announced: RPCs to hubs. at once: on_failure decided on
+arrival, as too many waited. timed out: on_failure decided after a wait. waiting: the most in one isolate at a time.`;
+
+const OBJECT_WORDS = `16 isolates at four POPs ask as fast as they are answered, under a rule that leases nothing. The
+processor time is that of the whole process: the object, its writes, and the way of its Asks.`;
+
+export async function bench({ rounds, progress }: Context): Promise<Outcome> {
+  const figures: AsksFigures = {
+    objects: await measureObjects(rounds, step(progress, 0, 3)),
+    cluster: await measureCluster(step(progress, 1, 3)),
+    virtual: await playLoads(step(progress, 2, 3)),
+    leasedBefore: await leasedCallsBefore(),
   };
+  const sides = figures.objects.flatMap(({ text, today, before }) => [
+    { name: `${text}, today`, ...today, ratio: before?.ratio ?? 1 },
+    ...(before ? [{ name: `${text}, release before`, ...before, ratio: 1 }] : []),
+  ]);
+  const trips = POPS.map((pop, at) => `${pop} ${ms(TRIPS[at] as number)}`).join(", ");
+  const text = [
+    "The load on an owner, whatever the rate",
+    `Round trips to it, ms: ${trips}. The sum of 1/RTT: ${rate(asksPerSecondMax(TRIPS))} a second.`,
+    tabulate(figures.cluster, CLUSTER),
+    tabulate(figures.virtual, VIRTUAL),
+    WORDS,
+    tabulate(sides, {
+      "one object in workerd": ({ name }) => name,
+      "CPU µs per Ask": ({ cpuUs }) => cpuUs.toFixed(0),
+      ...AGAINST_ITSELF,
+      "Asks/s": ({ asksPerSecond }) => number(Math.round(asksPerSecond)),
+      "Asks for the same CPU": ({ ratio }) => times(ratio),
+    }),
+    OBJECT_WORDS,
+    figures.leasedBefore === undefined ? NO_HISTORY : "",
+  ];
+  const bound = { pops: POPS, roundTripsMs: TRIPS, asksPerSecondMax: asksPerSecondMax(TRIPS) };
+  return outcome(text, { ...bound, ...figures }, asksGoals(figures));
 }
 
-/** What both kinds of figures have. */
-interface Asked {
-  readonly kind: string;
-  readonly seconds: number;
-  readonly asks: number;
+/** The largest value of the figures of one kind. Nothing measured is NaN, and meets no goal. */
+function most<T extends { readonly kind: string }>(
+  all: readonly T[],
+  kind: string,
+  value: (one: T) => number,
+): number {
+  const values = all.filter((one) => one.kind === kind).map(value);
+  return values.length === 0 ? Number.NaN : Math.max(...values);
 }
 
-/** Nothing measured meets no goal. */
-const most = (values: readonly number[]): number => (values.length === 0 ? Number.NaN : Math.max(...values));
-const perSecond = ({ asks, seconds }: Asked): number => asks / seconds;
-
-/** That the owner of a busy client gets no more Asks than distance allows. */
-function busyGoal(where: string, figures: readonly Asked[], trips: readonly number[]): Goal {
-  const busy = figures.filter(({ kind }) => kind === "busy");
-  return {
-    text: `${where}, a client under its limit: at most ${asksPerSecondMax(trips).toFixed(1)} Asks a second, the sum of 1/RTT, at any rate`,
-    actual: most(busy.map(perSecond)),
-    met: busy.length > 0 && busy.every(({ asks, seconds }) => asks <= asksMax(trips, seconds)),
-  };
-}
-
-/** Each source has a block confirmed when half of the trust in it is over: every 5 s. */
-function blockedGoal(where: string, figures: readonly Asked[]): Goal {
-  const rates = figures.filter(({ kind }) => kind === "blocked").map(perSecond);
-  return {
-    text: `${where}, a blocked client: at most 1 Ask a second in all, at any rate`,
-    actual: most(rates),
-    met: most(rates) <= 1,
-  };
-}
-
-function leasedGoal(figures: readonly NamedFigures[], before: number): Goal {
-  const calls = most(figures.filter(({ kind }) => kind === "leased").map((leased) => leased.calls));
-  return {
-    text: `virtual, the same where the rule leases: no more calls than the ${before} under the release before`,
-    actual: calls,
-    met: calls <= before,
-  };
-}
-
-/** A count that must be 0. */
-function none<T>(text: string, items: readonly T[], count: (item: T) => number): Goal {
-  const actual = items.length === 0 ? Number.NaN : items.reduce((sum, item) => sum + count(item), 0);
-  return { text, actual, met: actual === 0 };
-}
-
-function clusterGoals(figures: readonly ClusterFigures[], trips: readonly number[]): readonly Goal[] {
-  const blocked = figures.filter(({ kind }) => kind === "blocked");
+/** An owner gets no more Asks than distance allows, and each isolate has a block confirmed every 5 s. */
+function rateGoals(
+  where: string,
+  all: readonly (ClusterFigures | NamedFigures)[],
+  trips = TRIPS,
+): readonly Goal[] {
+  const perSecond = (kind: string): number => most(all, kind, ({ asks, seconds }) => asks / seconds);
   return [
-    busyGoal("cluster, round trips 1 ms shorter as its timers may be", figures, playedTripsMs(trips)),
-    blockedGoal("cluster", figures),
-    none(
-      "cluster, a blocked client: requests that were not denied without I/O",
-      blocked,
-      ({ requests, decisions, failed }) => requests - (decisions.blocked ?? 0) + failed,
-    ),
+    {
+      text: `${where}, a client under its limit: at most ${rate(asksPerSecondMax(trips))} Asks a second, the sum of 1/RTT, at any rate`,
+      actual: perSecond("busy"),
+      met: most(all, "busy", ({ asks, seconds }) => asks - asksMax(trips, seconds)) <= 0,
+    },
+    atMost(`${where}, a blocked client: at most 1 Ask a second in all, at any rate`, perSecond("blocked"), 1),
   ];
 }
 
-function virtualGoals(figures: readonly NamedFigures[], trips: readonly number[]): readonly Goal[] {
-  const of = (...kinds: readonly string[]): readonly NamedFigures[] =>
-    figures.filter(({ kind }) => kinds.includes(kind));
-  const atMost = (text: string, values: readonly number[], bound: number): Goal => ({
-    text: text.replace("#", bound.toLocaleString("en-US")),
-    actual: most(values),
-    met: most(values) <= bound,
-  });
+export function asksGoals({ cluster, virtual, objects, leasedBefore }: AsksFigures): readonly Goal[] {
+  const goal = (kind: string, text: string, bound: number, value: (one: NamedFigures) => number): Goal =>
+    atMost(`virtual, ${kind}: ${text.replace("#", number(bound))}`, most(virtual, kind, value), bound);
+  const waited = most(cluster, "blocked", (one) => one.requests - (one.decisions.blocked ?? 0) + one.failed);
   return [
-    busyGoal("virtual", figures, trips),
-    blockedGoal("virtual", figures),
-    none(
-      "virtual, a blocked client: rows written for it, and requests not denied without I/O",
-      of("blocked"),
-      ({ rowsWritten, requests, blocked }) => rowsWritten + requests - blocked,
+    // The cluster's timers take whole milliseconds, so that each way may be half of one too short.
+    ...rateGoals(
+      "cluster",
+      cluster,
+      TRIPS.map((tripMs) => tripMs - 1),
     ),
-    none(
-      "virtual, a client under its limit: rows written beyond one for each Ask",
-      of("busy"),
-      ({ rowsWritten, asks }) => Math.max(0, rowsWritten - asks),
+    atMost("cluster, a blocked client: requests that were not denied without I/O", waited, 0),
+    ...rateGoals("virtual", virtual),
+    goal("blocked", "rows written", 0, (one) => one.rowsWritten),
+    goal("blocked", "requests not denied without I/O", 0, (one) => one.requests - one.blocked),
+    goal("busy", "rows written beyond one for each Ask", 0, (one) => Math.max(0, one.rowsWritten - one.asks)),
+    goal("busy", "requests that waited until their time was up", 0, (one) => one.timedOut),
+    goal("busy", "at most # requests wait in an isolate", WAITERS_MAX, (one) => one.waitingMost),
+    goal("cut off", "at most # requests wait in an isolate", WAITERS_MAX_ALL, (one) => one.waitingMost),
+    goal(
+      "shared",
+      "calls, as a share of one client's Asks",
+      1,
+      (one) => one.calls / asksMax(TRIPS, one.seconds),
     ),
-    none(
-      "virtual, a client under its limit: requests that waited until their time was up",
-      of("busy"),
-      ({ timedOut }) => timedOut,
-    ),
-    atMost(
-      "virtual, one client: at most # requests wait in an isolate",
-      of("busy").map(({ waitingMost }) => waitingMost),
-      WAITERS_MAX,
-    ),
-    atMost(
-      "virtual, many clients and no owner in reach: at most # requests wait in an isolate",
-      of("cut off").map(({ waitingMost }) => waitingMost),
-      WAITERS_MAX_ALL,
-    ),
-    {
-      text: "virtual, clients that share an owner: no more calls a second than one client's Asks",
-      actual: most(of("shared").map(({ calls, seconds }) => calls / seconds)),
-      met:
-        of("shared").length > 0 &&
-        of("shared").every(({ calls, seconds }) => calls <= asksMax(trips, seconds)),
-    },
-    none(
-      "virtual, the same where the rule leases: requests that waited",
-      of("leased"),
-      ({ requests, credit }) => requests - credit,
-    ),
+    goal("leased", "requests that waited", 0, (one) => one.requests - one.credit),
+    ...(leasedBefore === undefined
+      ? []
+      : [goal("leased", "no more calls than the # of the release before", leasedBefore, (one) => one.calls)]),
+    ...objects.flatMap(({ text, before }) => {
+      const words = `workerd, ${text}: no fewer Asks than the release before for the same processor time`;
+      return before ? [{ text: words, actual: before.ratio, met: before.ratio >= 1 - before.noise }] : [];
+    }),
   ];
 }

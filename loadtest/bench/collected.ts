@@ -1,10 +1,8 @@
 /** What a collector takes to say what clients used in a month: of a thousand clients, and of ten times as many. */
 import { DatabaseSync } from "node:sqlite";
 import { Collector } from "../../coordinator/collector.ts";
-import { table } from "../../package/cli/columns.ts";
-import type { Goal } from "./decide.ts";
-import { formatGoals, section } from "./format.ts";
 import { median } from "./interleave.ts";
+import { atMost, type Context, type Outcome, outcome, tabulate } from "./part.ts";
 
 const HOURS = 24;
 const DAYS = 30;
@@ -17,11 +15,6 @@ const ROUNDS = 10;
 const ANSWER_MAX = 1_000;
 /** What ten times as much may take. */
 const RATIO_MAX = 10;
-
-export interface CollectedFigures {
-  readonly answers: readonly { readonly clients: number; readonly ms: number }[];
-  readonly goals: readonly Goal[];
-}
 
 /** A month in which each client came on every day. */
 function collectorOf(clients: number): Collector {
@@ -44,7 +37,7 @@ function collectorOf(clients: number): Collector {
 }
 
 /** In turn, so that whatever slows the machine down slows both: one answer for many clients, and as many as take as long for few. */
-export function benchCollected(rounds: number, progress: (share: number) => void): CollectedFigures {
+export async function bench({ rounds, progress }: Context): Promise<Outcome> {
   const collectors = CLIENTS.map((clients, at) => {
     const collector = collectorOf(clients);
     progress((at + 1) / (CLIENTS.length + 1));
@@ -61,19 +54,10 @@ export function benchCollected(rounds: number, progress: (share: number) => void
       took.push((performance.now() - start) / times);
     }
   const answers = collectors.map(({ clients, took }) => ({ clients, ms: median(took) }));
-  const [few = { ms: Number.NaN }, many = { ms: Number.NaN }] = answers;
-  const ratio = many.ms / few.ms;
-  return {
-    answers,
-    goals: [
-      { text: "a month of 10,000 clients in ms", actual: many.ms, met: many.ms <= ANSWER_MAX },
-      { text: "times as long for ten times the clients", actual: ratio, met: ratio <= RATIO_MAX },
-    ],
-  };
-}
-
-export const formatCollected = ({ answers, goals }: CollectedFigures): string =>
-  section("What clients used in a month, as one collector answers", [
-    table([["clients", "ms"], ...answers.map(({ clients, ms }) => [String(clients), ms.toFixed(1)])], 1),
-    formatGoals(goals),
+  const [few, many] = answers.map(({ ms }) => ms) as [number, number];
+  const table = tabulate(answers, { clients: ({ clients }) => `${clients}`, ms: ({ ms }) => ms.toFixed(1) });
+  return outcome(["What clients used in a month, as one collector answers", table], { answers }, [
+    atMost("a month of 10,000 clients in ms", many, ANSWER_MAX),
+    atMost("times as long for ten times the clients", many / few, RATIO_MAX),
   ]);
+}

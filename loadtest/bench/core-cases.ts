@@ -1,97 +1,99 @@
 /**
- * What `cores.ts` measures, in a process of its own for each core and case, which this file also is: what else a process has
- * decided changes how fast it decides. Cases of which the difference is asked for have one process together. It runs the case that it is
- * told to, and says what processor time that took, ns.
+ * The process in which `cores.ts` measures one core: what else a process has decided changes how fast it decides. Its
+ * arguments are the core and its cases. It runs the case that a message names, and answers with the nanoseconds of a decision.
  */
-import type { KeyMessage } from "../../shared/keys/key.ts";
-import type { RuleSet } from "../../shared/rules/rule-set.ts";
-import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
+import type * as clientsModule from "../../shared/isolate/clients.ts";
+import type * as requestModule from "../../shared/isolate/request.ts";
+import type * as keyModule from "../../shared/keys/key.ts";
+import type * as addressModule from "../../shared/request/address.ts";
+import type * as ruleModule from "../../shared/rules/rule.ts";
+import type * as setModule from "../../shared/rules/rule-set.ts";
+import { after, durationMs, epochMs } from "../../shared/time.ts";
+import { type MeteredClient, UsageBook } from "../../shared/usage/book.ts";
+import { releasedModules } from "../tools/released.ts";
 import { addressOf, CLIENTS } from "./addresses.ts";
-import { type Core, type MakeCore, todaysCore } from "./core.ts";
-import { processorTime } from "./decide.ts";
-import type { Variant } from "./interleave.ts";
-import { releasedCore } from "./released-core.ts";
+import { processorTime } from "./cpu.ts";
+import { fullNews, PASSES, readRules, SECRET, WHERE } from "./ours.ts";
 
-const PASSES = 5;
 const SITE = { name: "site", limit: 300, window: "1m", threshold: 20 };
-const RULES = [SITE, { name: "all", limit: 10_000_000, window: "1h", threshold: 1_000_000 }];
-
+const ALL = { name: "all", limit: 10_000_000, window: "1h", threshold: 1_000_000 };
 /** So much later with each pass that nobody comes near a limit. */
 const PAUSE = durationMs(20_000);
 
-/** What the clients of one case do. */
-type Case = (core: Core) => Pick<Variant, "operations" | "prepare" | "run">;
+const FILES = [
+  "isolate/clients",
+  "isolate/request",
+  "keys/key",
+  "request/address",
+  "rules/rule",
+  "rules/rule-set",
+];
+/** The release before has these modules as today's are, but takes news with a function of its own. */
+type Core = typeof clientsModule &
+  typeof requestModule &
+  typeof keyModule &
+  typeof addressModule &
+  typeof ruleModule &
+  typeof setModule & { hear?(clients: object, news: object, now: number, jitter: number): void };
 
-const keysOf = ({ keyOf }: Core, from = 0): readonly KeyMessage[] =>
-  Array.from({ length: CLIENTS }, (_, index) => keyOf(addressOf(from + index)));
-
-const quiet =
-  (setOf: (core: Core) => RuleSet): Case =>
-  (core) => {
-    const [clients, set] = [keysOf(core), setOf(core)];
-    let now = epochMs(Date.now());
-    const run = (): void => {
-      for (let pass = 0; pass < PASSES; pass++) {
-        now = after(now, PAUSE);
-        callEach(core, clients, set, now);
-      }
-    };
-    return { operations: PASSES * CLIENTS, run };
+/** Keeps what clients use, as an isolate does. */
+function meter(): requestModule.Meter {
+  const book = new UsageBook("bench");
+  return {
+    count(_charged, { hi, lo, cost }, isAdmitted, now) {
+      const found = book.find(hi, lo, now);
+      book.add(found < 0 ? book.enter(hi, lo, { key: `${hi}.${lo}` }) : found, cost, isAdmitted);
+    },
+    userOf: (_charged, { hi, lo }) => ({ hi, lo, key: `${hi}.${lo}` }),
+    add: (_ruleIndex, user, cost, now) => void book.addFor(user as MeteredClient, cost, now),
   };
-
-export const CASES: Readonly<Record<string, Case>> = {
-  "quiet clients": quiet(({ one }) => one),
-  "two rules": quiet(({ both }) => both),
-  "new clients": (core) => {
-    let [next, now] = [0, epochMs(Date.now())];
-    let fresh: readonly KeyMessage[] = [];
-    const prepare = (): void => {
-      fresh = keysOf(core, next);
-      next += CLIENTS;
-      now = after(now, PAUSE);
-    };
-    return { operations: CLIENTS, prepare, run: () => callEach(core, fresh, core.one, now) };
-  },
-  "a blocked client": (core) => {
-    const now = epochMs(Date.now());
-    const client = core.keyOf(addressOf(0));
-    core.block(client, now);
-    const again = Array.from({ length: PASSES * CLIENTS }, () => client);
-    return { operations: again.length, run: () => callEach(core, again, core.one, now) };
-  },
-};
-
-/** The same clients under two rules that differ in nothing but `usage = true`. */
-export const [WITHOUT, WITH] = ["without usage", "with usage"] as const;
-const USAGE_CASES: typeof CASES = {
-  [WITHOUT]: quiet(({ one }) => one),
-  [WITH]: quiet(({ other }) => other),
-};
-
-function callEach({ decide }: Core, clients: readonly KeyMessage[], set: RuleSet, now: EpochMs): void {
-  for (const client of clients)
-    if (decide(client, set, now) === undefined) throw new Error("a request was not decided at once");
 }
 
-/** The cores by name; undefined for one that is not there. */
-export const MAKERS: Readonly<Record<string, () => Promise<MakeCore | undefined>>> = {
-  today: async () => () => todaysCore(RULES),
-  usage: async () => () => todaysCore([SITE, { ...SITE, name: "used", usage: true }]),
-  "the release before": () => releasedCore(RULES),
-};
+const [which, ...names] = process.argv.slice(2);
+const isToday = which !== "the release before";
+const modules = isToday
+  ? await Promise.all(FILES.map((file) => import(`../../shared/${file}.ts`)))
+  : await releasedModules(...[...FILES, "isolate/asks"].map((file) => `shared/${file}.ts`));
+const core = Object.assign({}, ...(modules ?? [])) as Core;
+const second = which === "usage" ? { ...SITE, name: "used", usage: true } : ALL;
+const rules = readRules([SITE, second], core.parseRules);
+const hashers = rules.map((rule) => new core.KeyHasher(SECRET, rule.version));
+const clients = new core.Clients({ ...WHERE, rules, hashers });
+const requests = new core.Requests(clients, { enforce: true, ...(isToday && { meter: meter() }) });
+const none = core.RuleSet.none(rules);
 
-if (import.meta.main) {
-  const [name = "", ...cases] = process.argv.slice(2);
-  const make = await MAKERS[name]?.();
-  if (make === undefined) throw new Error(`there is no ${name}`);
-  const core = make();
-  const begun = new Map(cases.map((one) => [one, { ...CASES, ...USAGE_CASES }[one]?.(core)]));
-  process.on("message", (one) => {
-    const { operations, prepare, run } = begun.get(String(one)) ?? {};
-    if (operations === undefined || run === undefined) throw new Error(`there is no ${one}`);
-    prepare?.();
+const keysOf = (from: number): readonly keyModule.KeyMessage[] =>
+  Array.from({ length: CLIENTS }, (_, index) => new core.ClientAddress().read(addressOf(from + index)));
+
+function decideEach(keys: readonly keyModule.KeyMessage[], set: setModule.RuleSet, now: number): void {
+  for (const key of keys)
+    if (requests.decide(set, { keyOf: () => key, costOf: () => 1 }, epochMs(now)).kind !== "decided")
+      throw new Error("a request was not decided at once");
+}
+
+/** Returns the function that plays one run of a case. */
+function begin(name: string): () => number {
+  let [keys, next, now] = [keysOf(0), 0, epochMs(Date.now())];
+  const set = name === "two rules" ? none.and(0).and(1) : none.and(name === "with usage" ? 1 : 0);
+  const [isNew, isBlocked] = [name === "new clients", name === "a blocked client"];
+  if (isBlocked) {
+    const key = keys[0] as keyModule.KeyMessage;
+    const news = fullNews((hashers[0] as keyModule.KeyHasher).hash(key), rules[0] as ruleModule.Rule);
+    if (core.hear === undefined) clients.hear(news, now, 0);
+    else core.hear(clients, news, now, 0);
+    keys = keys.map(() => key);
+  }
+  const passes = isNew ? 1 : PASSES;
+  return () => {
+    if (isNew) keys = keysOf(CLIENTS * next++);
     const start = processorTime();
-    run();
-    process.send?.((processorTime() - start) / operations);
-  });
+    for (let pass = 0; pass < passes; pass++) {
+      if (!isBlocked) now = after(now, PAUSE);
+      decideEach(keys, set, now);
+    }
+    return (processorTime() - start) / (passes * CLIENTS);
+  };
 }
+
+const runs = new Map(names.map((name) => [name, begin(name)]));
+process.on("message", (name) => process.send?.(runs.get(String(name))?.()));

@@ -6,10 +6,11 @@
 import { ClientAddress } from "../../shared/request/address.ts";
 import { hostAndPath } from "../../shared/request/url.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
-import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
 import { RequestTraits } from "../../worker/request-traits.ts";
-import type { Goal } from "./decide.ts";
-import { type Interleaved, interleave, type Variant } from "./interleave.ts";
+import { interleave, type Variant } from "./interleave.ts";
+import { readRules } from "./ours.ts";
+import { atMost, type Context, figureColumns, type Outcome, outcome, tabulate } from "./part.ts";
 
 const TIMES = 10;
 const REQUESTS = 200;
@@ -17,24 +18,10 @@ const WARM_UPS = 4;
 /** What ten times as much may take: ten times, and what the machine adds. */
 const RATIO_MAX = 12;
 const RULES = 10;
+const [PATTERNS, CHARACTERS, COOKIES] = [100, 100, 20];
 
-interface Load {
-  readonly patterns: number;
-  readonly characters: number;
-  readonly cookies: number;
-}
-
-const LOAD: Load = { patterns: 100, characters: 100, cookies: 20 };
-
-export interface GrowthFigures extends Interleaved {
-  readonly goals: readonly Goal[];
-}
-
-function parsed(rules: readonly object[]): readonly Rule[] {
-  const read = parseRules(rules.map((rule, at) => ({ name: `r${at}`, limit: 10, window: "1m", ...rule })));
-  if (!read.ok) throw new Error(read.problems.map(formatProblem).join("; "));
-  return read.rules;
-}
+const parsed = (rules: readonly object[]): readonly Rule[] =>
+  readRules(rules.map((rule, at) => ({ name: `r${at}`, limit: 10, window: "1m", ...rule })));
 
 /** Patterns that begin with a parameter, under rules of which each has as many. */
 const byPath = (patterns: number): readonly Rule[] =>
@@ -50,7 +37,7 @@ const byPath = (patterns: number): readonly Rule[] =>
 const byCookie = (): readonly Rule[] =>
   parsed(Array.from({ length: 5 * RULES }, (_, at) => ({ key: [`cookie:c${at}`], missing: "skip" })));
 
-function variant(name: string, rules: readonly Rule[], { characters, cookies }: Load): Variant {
+function variant(name: string, rules: readonly Rule[], characters = CHARACTERS, cookies = COOKIES): Variant {
   const match = compileMatcher(rules);
   const client = new ClientAddress().read("192.0.2.1");
   const url = `https://example.com/t;a=b/p7/${"x".repeat(characters)}`;
@@ -63,34 +50,25 @@ function variant(name: string, rules: readonly Rule[], { characters, cookies }: 
   return { name, operations: REQUESTS, run };
 }
 
-const pathVariant = (name: string, load: Load): Variant => variant(name, byPath(load.patterns), load);
-
-export async function benchGrowth(rounds: number, progress: (share: number) => void): Promise<GrowthFigures> {
-  const { patterns, characters, cookies } = LOAD;
-  const plain = "a path with parameters";
-  const few = `${cookies} cookies, ${5 * RULES} rules by cookies`;
-  const grown = {
-    patterns: `the same, ${TIMES} times the patterns`,
-    characters: `the same, ${TIMES} times the characters`,
-    cookies: `the same, ${TIMES} times the cookies`,
-  };
+export async function bench({ rounds, progress }: Context): Promise<Outcome> {
+  const [plain, few] = ["a path with parameters", `${COOKIES} cookies, ${5 * RULES} rules by cookies`];
+  const grown = (what: string): string => `the same, ${TIMES} times the ${what}`;
   const variants = [
-    pathVariant(plain, LOAD),
-    pathVariant(grown.patterns, { ...LOAD, patterns: TIMES * patterns }),
-    pathVariant(grown.characters, { ...LOAD, characters: TIMES * characters }),
-    variant(few, byCookie(), LOAD),
-    variant(grown.cookies, byCookie(), { ...LOAD, cookies: TIMES * cookies }),
+    variant(plain, byPath(PATTERNS)),
+    variant(grown("patterns"), byPath(TIMES * PATTERNS)),
+    variant(grown("characters"), byPath(PATTERNS), TIMES * CHARACTERS),
+    variant(few, byCookie()),
+    variant(grown("cookies"), byCookie(), CHARACTERS, TIMES * COOKIES),
   ];
   const claims = [
-    { faster: plain, slower: grown.patterns },
-    { faster: plain, slower: grown.characters },
-    { faster: few, slower: grown.cookies },
+    { faster: plain, slower: grown("patterns") },
+    { faster: plain, slower: grown("characters") },
+    { faster: few, slower: grown("cookies") },
   ];
   const measured = await interleave(variants, claims, { rounds, warmUps: WARM_UPS, progress });
-  const goals = measured.claims.map(({ slower, ratio }) => ({
-    text: `${slower}: at most ${RATIO_MAX} times the time`,
-    actual: ratio,
-    met: ratio <= RATIO_MAX,
-  }));
-  return { ...measured, goals };
+  const goals = measured.claims.map(({ slower, ratio }) =>
+    atMost(`${slower}: at most ${RATIO_MAX} times the time`, ratio, RATIO_MAX),
+  );
+  const title = `Finding a request's rules: µs each, medians of ${rounds} rounds`;
+  return outcome([title, tabulate(measured.figures, figureColumns("µs", 1_000))], measured, goals);
 }

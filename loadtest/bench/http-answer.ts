@@ -15,54 +15,41 @@ export interface Answer {
   readonly body: string;
 }
 
-const HEAD_END = "\r\n\r\n";
-
 /**
  * The answer in `text`, one character for each byte; undefined while part of it is missing.
  * Throws on what is no answer, and on bytes after its end: nobody asked for a second one.
  */
 export function readAnswer(text: string): HttpAnswer | undefined {
-  const headEnd = text.indexOf(HEAD_END);
+  const headEnd = text.indexOf("\r\n\r\n");
   if (headEnd < 0) return undefined;
   const head = text.slice(0, headEnd);
   const status = Number(/^HTTP\/1\.1 (\d{3}) /.exec(head)?.[1]);
   if (!(status >= 200)) throw new Error(`no HTTP/1.1 answer: ${head.slice(0, 40)}`);
-  const start = headEnd + HEAD_END.length;
   const length = /\r\ncontent-length: *(\d+)/i.exec(head)?.[1];
-  if (length === undefined) {
-    const body = readChunks(text, start);
-    return body === undefined ? undefined : { status, head, body };
-  }
-  const end = start + Number(length);
-  if (text.length > end) throw new Error("bytes after the end of an answer");
-  return text.length < end ? undefined : { status, head, body: text.slice(start) };
+  let at = headEnd + 4;
+  let body = length === undefined ? "" : text.slice(at);
+  if (length !== undefined) at += Number(length);
+  else
+    for (let size = -1; size !== 0; ) {
+      const lineEnd = text.indexOf("\r\n", at);
+      if (lineEnd < 0) return undefined;
+      size = Number(`0x${text.slice(at, lineEnd)}`);
+      if (Number.isNaN(size)) throw new Error("an answer with neither a Content-Length nor chunks");
+      at = lineEnd + 2 + size + 2;
+      body += text.slice(lineEnd + 2, at - 2);
+    }
+  if (text.length > at) throw new Error("bytes after the end of an answer");
+  return text.length < at ? undefined : { status, head, body };
 }
 
-/** All headers as they are spelled. */
-export const headersOf = (head: string): readonly (readonly [name: string, value: string])[] =>
-  head
-    .split("\r\n")
-    .slice(1)
-    .map((line) => {
-      const colon = line.indexOf(":");
-      return [line.slice(0, colon), line.slice(colon + 1).trim()];
-    });
+const ADDED_BY_HTTP = /^(connection|content-length|date|transfer-encoding):/i;
 
-/** A chunked body from `start` on; undefined while part of it is missing. */
-function readChunks(text: string, start: number): string | undefined {
-  let body = "";
-  for (let at = start; ; ) {
-    const lineEnd = text.indexOf("\r\n", at);
-    if (lineEnd < 0) return undefined;
-    const digits = text.slice(at, lineEnd);
-    if (!/^[0-9a-f]+$/i.test(digits)) throw new Error("an answer with neither a Content-Length nor chunks");
-    const size = Number.parseInt(digits, 16);
-    const from = lineEnd + 2;
-    at = from + size + 2;
-    if (text.length < at) return undefined;
-    if (size === 0) break;
-    body += text.slice(from, from + size);
-  }
-  if (!text.endsWith("0\r\n\r\n")) throw new Error("bytes after the end of an answer");
-  return body;
+/** What a Worker itself put into an answer. */
+export function answerOf({ status, head, body }: HttpAnswer): Answer {
+  const lines = head.split("\r\n").filter((line, at) => at > 0 && !ADDED_BY_HTTP.test(line));
+  return { status, headers: Object.fromEntries(lines.map((line) => line.split(/: (.*)/, 2))), body };
 }
+
+/** How the limiter decided, as `x-onecount` says; "" where nothing says so. */
+export const decisionOf = ({ head }: HttpAnswer): string =>
+  /\r\nx-onecount: decision=(\w+)/i.exec(head)?.[1] ?? "";

@@ -46,13 +46,17 @@ export interface Spread {
   readonly most: number;
 }
 
-/** Nanoseconds per operation: the median of the rounds, and how far they lie apart. */
-export interface Figure {
-  readonly name: string;
+/** The median of the rounds, and how far they lie apart. */
+export interface Summary {
   readonly median: number;
   readonly spread: Spread;
+}
+
+/** Nanoseconds per operation. */
+export interface Figure extends Summary {
+  readonly name: string;
   /** The variant against itself. */
-  readonly same: { readonly median: number; readonly spread: Spread };
+  readonly same: Summary;
 }
 
 export interface ClaimResult extends Claim {
@@ -80,59 +84,57 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[half - 1] ?? Number.NaN) + upper) / 2;
 }
 
-export const spreadOf = (values: readonly number[]): Spread => ({
-  least: Math.min(...values),
-  most: Math.max(...values),
+/** The noise in ratios that ought to be 1: how far from 1 the farthest lies, the same for 2 and for 1/2. */
+export const noiseOf = (ratios: readonly number[]): number =>
+  Math.max(0, ...ratios.map((ratio) => Math.max(ratio, 1 / ratio) - 1));
+
+export const summary = (values: readonly number[]): Summary => ({
+  median: median(values),
+  spread: { least: Math.min(...values), most: Math.max(...values) },
 });
-
-/** How far from 1 ratios lie, the same for 2 and for 1/2. A ratio of 1 is 0 away. */
-export const distance = (ratio: number): number => Math.max(ratio, 1 / ratio) - 1;
-
-/** The noise in ratios that ought to be 1: the distance of the farthest. */
-export const noiseOf = (ratios: readonly number[]): number => Math.max(0, ...ratios.map(distance));
-
-/** A variant's nanoseconds per operation, in the order of the rounds. */
-interface Series {
-  readonly first: number[];
-  readonly second: number[];
-}
 
 /** Runs the variants, whose names differ, and tests the claims. */
 export async function interleave(
   variants: readonly Variant[],
   claims: readonly Claim[],
-  { rounds, warmUps, slices = 1, now = nanoseconds, progress }: InterleaveOptions,
+  { rounds, warmUps, slices = 1, now = () => performance.now() * 1e6, progress }: InterleaveOptions,
 ): Promise<Interleaved> {
-  const series = new Map(variants.map(({ name }): [string, Series] => [name, { first: [], second: [] }]));
-  const runs = variants.length * (warmUps + 2 * rounds * slices);
   let done = 0;
-  const once = async (variant: Variant): Promise<number> => {
-    const took = await timed(variant, variant.now ?? now);
-    done += 1;
-    progress?.(done / runs);
-    // Whoever shows the progress gets a turn.
-    await new Promise(setImmediate);
-    return took / variant.operations;
-  };
-  for (let warmUp = 0; warmUp < warmUps; warmUp++) for (const variant of variants) await once(variant);
-  for (let round = 0; round < rounds; round++) {
-    for (const turn of ["first", "second"] as const) {
-      const took = variants.map(() => 0);
-      for (let slice = 0; slice < slices; slice++) {
-        for (const [at, variant] of variants.entries()) took[at] = (took[at] ?? 0) + (await once(variant));
+  /** Runs all variants in turn, so many times. Returns the nanoseconds of an operation of each. */
+  const turn = async (runs: number): Promise<readonly number[]> => {
+    const took = variants.map(() => 0);
+    for (let run = 0; run < runs; run++)
+      for (const [at, variant] of variants.entries()) {
+        took[at] = (took[at] ?? 0) + (await timed(variant, variant.now ?? now)) / variant.operations;
+        progress?.(++done / (variants.length * (warmUps + 2 * rounds * slices)));
+        // The display of the progress gets a turn.
+        await new Promise(setImmediate);
       }
-      for (const [at, { name }] of variants.entries())
-        series.get(name)?.[turn].push((took[at] ?? 0) / slices);
-    }
-  }
-  return {
-    rounds,
-    warmUps,
-    figures: variants.map(({ name }) => figureOf(name, seriesOf(series, name))),
-    claims: claims.map((claim) =>
-      claimResult(claim, seriesOf(series, claim.faster), seriesOf(series, claim.slower)),
-    ),
+    return took.map((ns) => ns / runs);
   };
+  await turn(warmUps);
+  const turns: (readonly [readonly number[], readonly number[]])[] = [];
+  for (let round = 0; round < rounds; round++) turns.push([await turn(slices), await turn(slices)]);
+  /** A round's figure is the mean of its two turns. */
+  const seriesOf = (name: string): { readonly means: number[]; readonly same: number[] } => {
+    const at = variants.findIndex((variant) => variant.name === name);
+    if (at < 0) throw new Error(`a claim about ${name}, which is not measured`);
+    const pairs = turns.map(([first, second]) => [first[at], second[at]] as [number, number]);
+    return { means: pairs.map(([a, b]) => (a + b) / 2), same: pairs.map(([a, b]) => b / a) };
+  };
+  const figures = variants.map(({ name }): Figure => {
+    const { means, same } = seriesOf(name);
+    return { name, ...summary(means), same: summary(same) };
+  });
+  const results = claims.map((claim): ClaimResult => {
+    const [faster, slower] = [seriesOf(claim.faster), seriesOf(claim.slower)];
+    const { median: ratio, spread } = summary(
+      faster.means.map((ns, at) => (slower.means[at] as number) / ns),
+    );
+    const noise = noiseOf([...faster.same, ...slower.same]);
+    return { ...claim, ratio, spread, noise, beyondNoise: noiseOf([ratio]) > noise };
+  });
+  return { rounds, warmUps, figures, claims: results };
 }
 
 async function timed(variant: Variant, now: () => number): Promise<number> {
@@ -144,36 +146,5 @@ async function timed(variant: Variant, now: () => number): Promise<number> {
   return now() - start;
 }
 
-const nanoseconds = (): number => performance.now() * 1e6;
-
-function seriesOf(all: ReadonlyMap<string, Series>, name: string): Series {
-  const series = all.get(name);
-  if (series === undefined) throw new Error(`a claim about ${name}, which is not measured`);
-  return series;
-}
-
-/** What a round says of a variant: the mean of its two runs. */
-const roundsOf = ({ first, second }: Series): number[] =>
-  first.map((took, round) => (took + (second[round] ?? took)) / 2);
-
-const selfRatios = ({ first, second }: Series): number[] =>
-  first.map((took, round) => (second[round] ?? took) / took);
-
-function figureOf(name: string, series: Series): Figure {
-  const figures = roundsOf(series);
-  const ratios = selfRatios(series);
-  return {
-    name,
-    median: median(figures),
-    spread: spreadOf(figures),
-    same: { median: median(ratios), spread: spreadOf(ratios) },
-  };
-}
-
-function claimResult(claim: Claim, faster: Series, slower: Series): ClaimResult {
-  const slowerRounds = roundsOf(slower);
-  const ratios = roundsOf(faster).map((took, round) => (slowerRounds[round] ?? Number.NaN) / took);
-  const ratio = median(ratios);
-  const noise = noiseOf([...selfRatios(faster), ...selfRatios(slower)]);
-  return { ...claim, ratio, spread: spreadOf(ratios), noise, beyondNoise: distance(ratio) > noise };
-}
+export const figureOf = ({ figures }: Interleaved, name: string): Figure =>
+  figures.find((figure) => figure.name === name) as Figure;

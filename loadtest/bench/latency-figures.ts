@@ -1,29 +1,14 @@
-/** What the runs of the ways say: figures by shape, way and POP. Pure. */
+/** What the runs of a way say, and what a request may wait for the limiter. Pure. */
+import { ms } from "../../package/cli/columns.ts";
 import { percentile } from "../replay/measure.ts";
-import { median, type Spread, spreadOf } from "./interleave.ts";
-import { type Run, SHAPES, type Shape } from "./latency-load.ts";
-import type { Sample } from "./latency-way.ts";
+import { median, type Spread, type Summary, summary } from "./interleave.ts";
+import type { Run, Shape } from "./latency-load.ts";
+import { atMost, type Goal, sum } from "./part.ts";
 
 /** One round of a way: the same run twice. */
 export type Round = readonly [first: Run, second: Run];
 
-export interface MeasuredWay {
-  readonly name: string;
-  readonly rounds: readonly Round[];
-}
-
-/** A POP, with its round trip to the owner. */
-export interface MeasuredPop {
-  readonly name: string;
-  readonly roundTripMs: number;
-}
-
-/** Milliseconds that a way adds to an answer at one POP. */
-export interface LatencyFigure {
-  readonly shape: Shape;
-  readonly way: string;
-  readonly pop: string;
-  readonly roundTripMs: number;
+export interface Added {
   readonly requests: number;
   /** What the same server takes to answer without a limiter: the median of the rounds. */
   readonly zeroMs: number;
@@ -33,63 +18,81 @@ export interface LatencyFigure {
   /** Over the requests of all rounds. */
   readonly p99Ms: number;
   /** The second run's median latency divided by the first's, zero included: 1 on a quiet machine. */
-  readonly same: { readonly median: number; readonly spread: Spread };
+  readonly same: Summary;
   /** How many requests were decided how, as `x-onecount` says; empty where nothing says so. */
   readonly decisions: Readonly<Record<string, number>>;
 }
 
-/** Of every shape, POP and way, in this order. */
-export function latencyFigures(
-  ways: readonly MeasuredWay[],
-  pops: readonly MeasuredPop[],
-): readonly LatencyFigure[] {
-  return SHAPES.flatMap((shape) =>
-    pops.flatMap((_, pop) => ways.map((way) => figureOf(shape, way, pops, pop))),
-  );
+export interface LatencyFigure extends Added {
+  readonly shape: Shape;
+  readonly way: string;
+  readonly pop: string;
+  readonly roundTripMs: number;
 }
 
-function figureOf(shape: Shape, way: MeasuredWay, pops: readonly MeasuredPop[], pop: number): LatencyFigure {
-  const { name = "", roundTripMs = Number.NaN } = pops[pop] ?? {};
-  const at = (samples: readonly Sample[]): number[] =>
-    samples.filter((sample) => sample.pop === pop).map(({ ms }) => ms);
-  const rounds = way.rounds.map(([first, second]) => {
-    const zeroMs = zeroOf([...at(first.free), ...at(second.free)]);
-    const took = [...at(first[shape]), ...at(second[shape])];
-    return {
-      zeroMs,
-      added: took.map((ms) => ms - zeroMs),
-      same: median(at(second[shape])) / median(at(first[shape])),
-    };
-  });
-  const medians = rounds.map(({ added }) => median(added));
-  const all = rounds.flatMap(({ added }) => added);
-  const same = rounds.map((round) => round.same);
+/** The milliseconds that a way adds to an answer at one POP. */
+export function addedBy(rounds: readonly Round[], shape: Shape, pop: number): Added {
+  const samples = (runs: readonly Run[], of: keyof Run) =>
+    runs.flatMap((run) => run[of]).filter((sample) => sample.pop === pop);
+  const took = (runs: readonly Run[], of: keyof Run = shape): number[] =>
+    samples(runs, of).map((one) => one.ms);
+  // A way without a server in between adds to nothing.
+  const zeros = rounds.map((round) => median(took(round, "free")) || 0);
+  const added = rounds.map((round, at) => took(round).map((one) => one - (zeros[at] as number)));
+  const { median: p50Ms, spread } = summary(added.map(median));
+  const decisions: Record<string, number> = {};
+  for (const { decision } of samples(rounds.flat(), shape))
+    if (decision !== "") decisions[decision] = (decisions[decision] ?? 0) + 1;
+  const same = summary(rounds.map(([first, second]) => median(took([second])) / median(took([first]))));
+  const all = added.flat();
   return {
-    shape,
-    way: way.name,
-    pop: name,
-    roundTripMs,
     requests: all.length,
-    zeroMs: median(rounds.map(({ zeroMs }) => zeroMs)),
-    p50Ms: median(medians),
-    spread: spreadOf(medians),
+    zeroMs: median(zeros),
+    p50Ms,
+    spread,
     p99Ms: percentile(all, 0.99),
-    same: { median: median(same), spread: spreadOf(same) },
-    decisions: decisionsOf(
-      way.rounds
-        .flatMap((round) => round.flatMap((run) => run[shape]))
-        .filter((sample) => sample.pop === pop),
-    ),
+    same,
+    decisions,
   };
 }
 
-/** A way without a server in between adds to nothing. */
-const zeroOf = (free: readonly number[]): number => (free.length === 0 ? 0 : median(free));
+/**
+ * One request after another takes one Ask each, and what a machine takes to carry it. But a key has one Ask out: a
+ * request that comes meanwhile waits for the rest of that one, half of it on average, and then for its own.
+ */
+const WAITS = [
+  ["sequential", "one after another", "p50", 1, 5],
+  ["random", "at random moments", "p50", 1.6, 0],
+  ["random", "at random moments", "p99", 2, 25],
+  ["inFlight", "always in flight", "p50", 1.6, 0],
+  ["inFlight", "always in flight", "p99", 2, 25],
+] as const;
 
-function decisionsOf(samples: readonly Sample[]): Record<string, number> {
-  const counts: Record<string, number> = {};
-  for (const { decision } of samples) {
-    if (decision !== "") counts[decision] = (counts[decision] ?? 0) + 1;
-  }
-  return counts;
+const waitGoals = (figures: readonly LatencyFigure[], before = ""): readonly Goal[] =>
+  figures.flatMap((figure) =>
+    WAITS.filter(([shape]) => shape === figure.shape).map(([, when, share, trips, slackMs]) => {
+      const most = trips * figure.roundTripMs + slackMs;
+      const bound = `${trips} RTT${slackMs === 0 ? "" : ` + ${slackMs} ms`}, ${ms(most)} ms`;
+      return atMost(`${before}${when}, ${figure.pop}: ${share} at most ${bound}`, figure[`${share}Ms`], most);
+    }),
+  );
+
+/** @param asking our figures under a rule of which every request of a busy client asks */
+export function latencyGoals(
+  asking: readonly LatencyFigure[],
+  leased: readonly LatencyFigure[],
+): readonly Goal[] {
+  const count = (isQuiet: boolean, of: (figure: LatencyFigure) => number): number => {
+    const figures = asking.filter(({ shape, requests }) => (shape === "quiet") === isQuiet && requests > 0);
+    return figures.length === 0 ? Number.NaN : sum(figures.map(of));
+  };
+  const waited = count(true, ({ requests, decisions }) => requests - (decisions.credit ?? 0));
+  const degraded = count(false, ({ decisions }) => decisions.degraded ?? 0);
+  const together = leased.filter(({ shape }) => shape !== "sequential");
+  return [
+    atMost("no request of a quiet client waits: those not decided by credit", waited, 0),
+    ...waitGoals(asking),
+    atMost("no request of a busy client is degraded on a healthy link", degraded, 0),
+    ...waitGoals(together, "with leases, "),
+  ];
 }

@@ -1,135 +1,69 @@
 /** The requests of one run: what clients do, and what each request took. */
+import { setTimeout } from "node:timers/promises";
 import type { Random } from "../tools/random.ts";
-import type { Sample, Way } from "./latency-way.ts";
+import { inFlight } from "./http-client.ts";
+import type { Sample, Way } from "./latency-ways.ts";
+
+/**
+ * A run takes about 2.3 s. One object takes 200 to 500 requests a second with a write each, on the platform too:
+ * what comes at random moments stays below that in all, or one call for each request would show its queue instead.
+ */
+export const LOAD = {
+  ...{ visits: 10, visitEveryMs: 10, sequentialMs: 500 },
+  ...{ perSecond: 50, randomMs: 600, inFlight: 20, inFlightMs: 350 },
+} as const;
 
 /** Ways in which clients come. */
-export const SHAPES = ["quiet", "sequential", "random", "inFlight"] as const;
-export type Shape = (typeof SHAPES)[number];
+export const SHAPES = {
+  quiet: "Quiet clients: each comes once to every POP",
+  sequential: "A busy client far from its limit, one request after another at each POP",
+  random: `The same client, ${LOAD.perSecond} requests a second at random moments at each POP`,
+  inFlight: `The same client, ${LOAD.inFlight} requests in flight at each POP, the next as soon as one is answered`,
+} as const;
+export type Shape = keyof typeof SHAPES;
 
 /** What one run of a way took, by shape; `free` are answers that call no limiter. */
 export type Run = Readonly<Record<Shape | "free", readonly Sample[]>>;
 
-/** How much of each there is in a run. */
-export interface Load {
-  /** Visits, each a request at the first POP and then one at every other, so far apart. */
-  readonly visits: number;
-  readonly visitEveryMs: number;
-  /** For how long the busy client sends one request after another, at every POP. */
-  readonly sequentialMs: number;
-  /** Requests a second at each POP at random moments, and for how long. */
-  readonly perSecond: number;
-  readonly randomMs: number;
-  /** Requests in flight at each POP, the next as soon as one is answered, and for how long. */
-  readonly inFlight: number;
-  readonly inFlightMs: number;
-}
+export const BUSY_CLIENT = "10.0.0.1";
 
-export interface RunInput {
-  readonly way: Way;
-  readonly pops: number;
-  readonly load: Load;
-  readonly busyClient: string;
-  /** Addresses that no run has used. */
-  readonly newClient: () => string;
-  readonly random: Random;
-  readonly signal: AbortSignal;
-}
-
-/** One run: each shape in turn, at all POPs at once. */
-export async function runOnce(input: RunInput): Promise<Run> {
-  const { way, load, busyClient, signal } = input;
-  const { free: answer } = way;
-  const limited = (pop: number): Promise<Sample> => way.limited(pop, busyClient);
-  const run = {
-    // As quiet clients come, so that what a machine takes to wake up is in both.
-    free: answer === undefined ? [] : await visits(input, () => answer),
-    quiet: await visits(input, () => {
-      const client = input.newClient();
-      return (pop) => way.limited(pop, client);
-    }),
-    sequential: await atPops(input, (pop) => chain(load.sequentialMs, signal, () => limited(pop))),
-    random: await atPops(input, (pop) => {
-      const moments = randomMoments(load.perSecond, load.randomMs, input.random);
-      return atMoments(moments, signal, () => limited(pop));
-    }),
-    inFlight: await atPops(input, (pop) =>
-      inParallel(load.inFlight, () => chain(load.inFlightMs, signal, () => limited(pop))),
-    ),
+/** One run: each shape in turn, at all POPs at once. Its quiet clients are new for each `run`. */
+export async function runOnce(way: Way, pops: readonly number[], run: number, random: Random): Promise<Run> {
+  const atPops = async (load: (pop: number) => Promise<Sample[]>): Promise<Sample[]> =>
+    (await Promise.all(pops.map(load))).flat();
+  /** Each visit goes to the first POP first: what counts for a client stands next to it. */
+  const visits = async (send: (pop: number, client: string) => Promise<Sample>): Promise<Sample[]> => {
+    const visited = Array.from({ length: LOAD.visits }, async (_, visit) => {
+      const client = `10.${1 + (run >> 8)}.${run & 255}.${visit}`;
+      await setTimeout(visit * LOAD.visitEveryMs);
+      return [await send(0, client), ...(await Promise.all(pops.slice(1).map((pop) => send(pop, client))))];
+    });
+    return (await Promise.all(visited)).flat();
   };
-  signal.throwIfAborted();
-  return run;
-}
-
-/** Has the first POP know the busy client first, and every POP know that it is busy. */
-export async function makeBusy(
-  { way, pops, busyClient }: Pick<RunInput, "way" | "pops" | "busyClient">,
-  requests: number,
-): Promise<void> {
-  for (let pop = 0; pop < pops; pop++) await repeat(requests, () => way.limited(pop, busyClient));
-}
-
-/** To the first POP first: what counts for a client stands next to it. */
-async function visits(
-  { pops, load, signal }: RunInput,
-  visitor: () => (pop: number) => Promise<Sample>,
-): Promise<Sample[]> {
-  const moments = Array.from({ length: load.visits }, (_, index) => index * load.visitEveryMs);
-  const visited = await atMoments(moments, signal, async () => {
-    const send = visitor();
-    const first = await send(0);
-    const others = Array.from({ length: pops - 1 }, (_, index) => send(index + 1));
-    return [first, ...(await Promise.all(others))];
-  });
-  return visited.flat();
-}
-
-async function atPops({ pops }: RunInput, load: (pop: number) => Promise<Sample[]>): Promise<Sample[]> {
-  return (await Promise.all(Array.from({ length: pops }, (_, pop) => load(pop)))).flat();
-}
-
-const inParallel = async (chains: number, load: () => Promise<Sample[]>): Promise<Sample[]> =>
-  (await Promise.all(Array.from({ length: chains }, load))).flat();
-
-async function repeat<T>(times: number, send: () => Promise<T>): Promise<T[]> {
-  const all: T[] = [];
-  for (let time = 0; time < times; time++) all.push(await send());
-  return all;
-}
-
-/** One after another, as long as `ms` are not over; at least one. */
-async function chain<T>(ms: number, signal: AbortSignal, send: () => Promise<T>): Promise<T[]> {
-  const all: T[] = [];
-  const until = performance.now() + ms;
-  do all.push(await send());
-  while (performance.now() < until && !signal.aborted);
-  return all;
-}
-
-/** Each at its moment, however slow the answers are. */
-async function atMoments<T>(
-  momentsMs: readonly number[],
-  signal: AbortSignal,
-  send: () => Promise<T>,
-): Promise<T[]> {
-  const start = performance.now();
-  const all: Promise<T>[] = [];
-  for (const moment of momentsMs) {
-    const left = start + moment - performance.now();
-    if (left > 0) await new Promise((resolve) => setTimeout(resolve, left));
-    if (signal.aborted) break;
-    const sent = send();
-    // A failure is told below, also one that comes while later requests still have to leave.
-    sent.catch(() => undefined);
-    all.push(sent);
-  }
-  return Promise.all(all);
+  const chains = (width: number, ms: number): Promise<Sample[]> =>
+    atPops(async (pop) => {
+      const [until, all] = [performance.now() + ms, [] as Sample[]];
+      const send = async (): Promise<unknown> => all.push(await way.limited(pop, BUSY_CLIENT));
+      await inFlight(width, () => performance.now() < until, send);
+      return all;
+    });
+  const atRandom = (pop: number): Promise<Sample[]> =>
+    Promise.all(randomMoments(random).map((ms) => setTimeout(ms).then(() => way.limited(pop, BUSY_CLIENT))));
+  return {
+    // As quiet clients come, so that what a machine takes to wake up is in both.
+    free: way.free === undefined ? [] : await visits(way.free),
+    quiet: await visits(way.limited),
+    sequential: await chains(1, LOAD.sequentialMs),
+    random: await atPops(atRandom),
+    inFlight: await chains(LOAD.inFlight, LOAD.inFlightMs),
+  };
 }
 
 /** Moments of a Poisson process: independent of one another, and so of any message that is out. */
-export function randomMoments(perSecond: number, forMs: number, random: Random): number[] {
+function randomMoments(random: Random): readonly number[] {
   const moments: number[] = [];
   for (let at = 0; ; moments.push(at)) {
-    at += (-Math.log(1 - random()) * 1_000) / perSecond;
-    if (at >= forMs) return moments;
+    at += (-Math.log(1 - random()) * 1_000) / LOAD.perSecond;
+    if (at >= LOAD.randomMs) return moments;
   }
 }

@@ -44,20 +44,17 @@ export function readOptions(parts: readonly string[], args?: string[]): BenchOpt
     0,
     args,
   );
+  const { only = parts.join(), rounds = `${ROUNDS_DEFAULT}`, json = false } = values;
   return {
-    only: values.only === undefined ? parts : partsOf(values.only, parts),
-    rounds:
-      values.rounds === undefined
-        ? ROUNDS_DEFAULT
-        : wholeOf("--rounds", values.rounds, ROUNDS_MIN, ROUNDS_MAX),
-    json: values.json ?? false,
+    only: someOf("--only", only, parts),
+    rounds: wholeOf("--rounds", rounds, ROUNDS_MIN, ROUNDS_MAX),
+    json,
   };
 }
 
-function partsOf(text: string, parts: readonly string[]): readonly string[] {
+function someOf(flag: string, text: string, all: readonly string[]): readonly string[] {
   const wanted = text.split(",");
-  if (wanted.some((name) => !parts.includes(name))) {
-    fail(`--only ${quote(text)}: some of ${parts.join(", ")} are allowed`);
-  }
-  return parts.filter((name) => wanted.includes(name));
+  if (wanted.some((name) => !all.includes(name)))
+    fail(`${flag} ${quote(text)}: some of ${all.join(", ")} are allowed`);
+  return all.filter((name) => wanted.includes(name));
 }

@@ -1,10 +1,7 @@
 /** Other limiters that count in memory, for the same requests as ours. */
 import { MemoryStore, type Options } from "express-rate-limit";
 import { RateLimiterMemory } from "rate-limiter-flexible";
-
-/** So high that credit decides every request. */
-export const LIMIT = 10_000_000;
-export const WINDOW_S = 86_400;
+import { LIMIT, WINDOW_S } from "./addresses.ts";
 
 /** Others, each as one call that counts a request of `address`. Their timers keep no process alive. */
 export const OTHERS: Readonly<Record<string, () => (address: string) => unknown>> = {

@@ -1,67 +1,56 @@
 /** What the live page takes of a browser while a deployment is busy: its weight, its first paint, its longest frame. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import type { Page } from "playwright-core";
+import { ms, number } from "../../package/cli/columns.ts";
 import { buildPage } from "../../package/page.ts";
 import { PAGE_HEADERS } from "../../worker/api/page-headers.ts";
 import { findChromium, NO_CHROMIUM, startChromium } from "../tools/chromium.ts";
-import type { Goal } from "./decide.ts";
 import { PAGE_TOKEN, servePage } from "./page-server.ts";
+import { atMost, type Context, type Outcome, outcome, type Progress, sum } from "./part.ts";
+import { scoped } from "./scope.ts";
 
-const CLAIMS = 500;
-const REQUESTS_PER_SECOND = 500;
-const NEWS_PER_SECOND = 20;
+const LOAD = { claims: 500, requestsPerSecond: 500, newsPerSecond: 20 };
 const EVERY_MS = 1_000;
 const WATCHED_MS = 10_000;
 
-const GZIP_KB_MAX = 250;
-const FIRST_PAINT_MS_MAX = 1_000;
-const FRAME_MS_MAX = 100;
-
-export type PageFigures =
-  | { readonly skipped: string }
-  | {
-      readonly claims: number;
-      readonly requestsPerSecond: number;
-      readonly seconds: number;
-      readonly gzipKb: number;
-      readonly firstPaintMs: number;
-      readonly frames: number;
-      readonly longestFrameMs: number;
-      readonly p99FrameMs: number;
-      readonly goals: readonly Goal[];
-    };
-
-export async function benchPage(
-  progress: (share: number) => void,
-  signal: AbortSignal,
-): Promise<PageFigures> {
-  const program = findChromium(process.env);
-  if (program === undefined) return { skipped: NO_CHROMIUM };
-  const folder = mkdtempSync(join(tmpdir(), "onecount-page-"));
-  try {
+export const bench = ({ progress }: Context): Promise<Outcome> =>
+  scoped(async (scope) => {
+    const program = findChromium(process.env);
+    if (program === undefined)
+      return { figures: { skipped: NO_CHROMIUM }, text: `The live page: SKIPPED (${NO_CHROMIUM})` };
+    const folder = await scope.folder();
     await buildPage(folder);
-    const load = { claims: CLAIMS, requestsPerSecond: REQUESTS_PER_SECOND, newsPerSecond: NEWS_PER_SECOND };
-    const server = await servePage(folder, load, PAGE_HEADERS, EVERY_MS);
-    try {
-      const browser = await startChromium(program);
-      const stop = (): void => void browser.close();
-      signal.addEventListener("abort", stop, { once: true });
-      try {
-        const page = await browser.newPage({ viewport: { width: 1280, height: 900 } });
-        return figures(folder, await watch(page, server.url, progress));
-      } finally {
-        await browser.close();
-      }
-    } finally {
-      await server.stop();
-    }
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
+    const server = scope.keep(await servePage(folder, LOAD, PAGE_HEADERS, EVERY_MS));
+    const browser = await startChromium(program);
+    scope.signal.addEventListener("abort", scope.keep({ stop: () => browser.close() }).stop);
+    const page = await browser.newPage({ viewport: { width: 1280, height: 900 } });
+    const { firstPaintMs, frames } = await watch(page, server.url, progress);
+    const gzipKb =
+      sum(readdirSync(folder).map((file) => gzipSync(readFileSync(join(folder, file))).length)) / 1e3;
+    const longestFrameMs = Math.max(...frames);
+    const p99FrameMs = frames.toSorted((a, b) => a - b)[Math.floor(0.99 * frames.length)] ?? Number.NaN;
+    const seconds = WATCHED_MS / 1_000;
+    const text = [
+      `The live page with ${LOAD.claims} claims and ${LOAD.requestsPerSecond} requests a second, a story open, for ${seconds} s`,
+      `${number(frames.length)} frames, p99 ${ms(p99FrameMs)} ms`,
+    ];
+    const figures = {
+      ...LOAD,
+      seconds,
+      gzipKb,
+      firstPaintMs,
+      frames: frames.length,
+      longestFrameMs,
+      p99FrameMs,
+    };
+    return outcome(text, figures, [
+      atMost("at most 250 KB compressed, with all its files: KB", gzipKb, 250),
+      atMost("first contentful paint within 1000 ms", firstPaintMs, 1_000),
+      atMost("no frame over 100 ms while a client's story is open: the longest", longestFrameMs, 100),
+    ]);
+  });
 
 interface Watched {
   readonly firstPaintMs: number;
@@ -69,7 +58,7 @@ interface Watched {
   readonly frames: readonly number[];
 }
 
-async function watch(page: Page, url: string, progress: (share: number) => void): Promise<Watched> {
+async function watch(page: Page, url: string, progress: Progress): Promise<Watched> {
   await page.goto(url);
   // It may not be painted yet.
   const firstPaintMs: number = await page.evaluate(`new Promise((resolve) => {
@@ -98,31 +87,4 @@ async function watch(page: Page, url: string, progress: (share: number) => void)
     });
   })`);
   return { firstPaintMs, frames };
-}
-
-function figures(folder: string, { firstPaintMs, frames }: Watched): PageFigures {
-  const files = readdirSync(folder).map((file) => readFileSync(join(folder, file)));
-  const gzipKb = files.reduce((sum, file) => sum + gzipSync(file).length, 0) / 1_000;
-  const sorted = frames.toSorted((a, b) => a - b);
-  const longestFrameMs = sorted.at(-1) ?? Number.NaN;
-  const goal = (text: string, actual: number, most: number): Goal => ({ text, actual, met: actual <= most });
-  return {
-    claims: CLAIMS,
-    requestsPerSecond: REQUESTS_PER_SECOND,
-    seconds: WATCHED_MS / 1_000,
-    gzipKb,
-    firstPaintMs,
-    frames: frames.length,
-    longestFrameMs,
-    p99FrameMs: sorted[Math.floor(0.99 * sorted.length)] ?? Number.NaN,
-    goals: [
-      goal(`at most ${GZIP_KB_MAX} KB compressed, with all its files: KB`, gzipKb, GZIP_KB_MAX),
-      goal(`first contentful paint within ${FIRST_PAINT_MS_MAX} ms`, firstPaintMs, FIRST_PAINT_MS_MAX),
-      goal(
-        `no frame over ${FRAME_MS_MAX} ms while a client's story is open: the longest`,
-        longestFrameMs,
-        FRAME_MS_MAX,
-      ),
-    ],
-  };
 }

@@ -3,21 +3,31 @@
  * minified, under quiet clients. V8 tells what it compiles; what workerd does in C++ is `(program)`.
  */
 import { readFile } from "node:fs/promises";
-import { chooseFree, HOST } from "../cluster/ports.ts";
-import { startLimiter } from "./bench-server.ts";
-import { type CpuProfile, profileWhile } from "./inspector.ts";
-import { SCENARIOS } from "./throughput-scenarios.ts";
+import { join } from "node:path";
+import { number } from "../../package/cli/columns.ts";
+import { Session } from "../cluster/heap.ts";
+import { type Columns, type Context, fixed, type Outcome, outcome, percent, sum, tabulate } from "./part.ts";
+import { scoped } from "./scope.ts";
+import { limiterOf, SOURCE, serve } from "./servers.ts";
+import { QUIET } from "./throughput-scenarios.ts";
 import { Side } from "./throughput-side.ts";
 
-/** Requests before the profile, until all code is compiled, and those that are profiled. */
-const WARM_REQUESTS = 30_000;
+/** Requests before the profile, until all code is compiled, and as many that are profiled. */
 const REQUESTS = 30_000;
+const SAMPLE_EVERY_US = 100;
 /** Functions that are listed. */
 const LISTED = 20;
-
-/** workerd's own functions have no name where no script can call them: it begins and ends a request in them. */
-const UNNAMED = "(unnamed)";
 const NATIVE = "V8 and workerd";
+
+/** A `Profiler.Profile` of the DevTools protocol: at each sample the node that ran, and microseconds since the sample before. */
+export interface CpuProfile {
+  readonly nodes: readonly {
+    readonly id: number;
+    readonly callFrame: { readonly functionName: string; readonly url: string; readonly lineNumber: number };
+  }[];
+  readonly samples: readonly number[];
+  readonly timeDeltas: readonly number[];
+}
 
 export interface Share {
   readonly name: string;
@@ -40,87 +50,77 @@ export interface ProfileFigures {
   readonly folders: readonly Share[];
 }
 
-/** @param progress told what share is done, from 0 to 1 */
-export async function benchProfile(
-  progress: (share: number) => void,
-  signal: AbortSignal,
-): Promise<ProfileFigures> {
-  const [scenario] = SCENARIOS;
-  if (scenario === undefined) throw new Error("no scenario");
-  const [port = 0] = await chooseFree(1);
-  const args = [`--inspector-addr=${HOST}:${port}`];
-  const server = await startLimiter(scenario.rules, signal, { readable: true, args });
-  const side = new Side("with", scenario, server, signal);
-  try {
+const COLUMNS: Columns<Share> = {
+  itself: ({ share }) => percent(share),
+  "µs a request": ({ selfUs }) => fixed(selfUs),
+};
+
+export const bench = ({ progress }: Context): Promise<Outcome> =>
+  scoped(async (scope) => {
+    const server = await serve(scope, [limiterOf(SOURCE, { RULES: QUIET.rules })], { isProfiled: true });
+    const side = new Side("with", QUIET, server, scope.signal);
     const answer = await side.sample();
-    await side.load(WARM_REQUESTS, answer);
+    await side.load(REQUESTS, answer);
     progress(0.5);
-    const profile = await profileWhile(port, () => side.load(REQUESTS, answer));
-    return sharesOf(profile, REQUESTS, fileAt(await readFile(server.module, "utf8")));
-  } finally {
-    await side.stop();
-  }
-}
-
-/** Finds the source file of a line, from 0, of a bundle: esbuild opens each file's part with a comment. */
-export function fileAt(bundle: string): (line: number) => string | undefined {
-  let file: string | undefined;
-  const files = bundle.split("\n").map((line) => {
-    file = /^\/\/ (?:\.\.\/)*(\S+\.(?:[cm]?[jt]s))$/.exec(line)?.[1] ?? file;
-    return file;
+    const targets = await (await fetch(`${server.inspectorUrl}/json`)).json();
+    const session = await Session.open(...(targets as Parameters<typeof Session.open>));
+    scope.keep({ stop: () => session.close() });
+    await session.call("Profiler.enable");
+    await session.call("Profiler.setSamplingInterval", { interval: SAMPLE_EVERY_US });
+    await session.call("Profiler.start");
+    await side.load(REQUESTS, answer);
+    const { profile } = (await session.call("Profiler.stop")) as { readonly profile: CpuProfile };
+    const figures = sharesOf(profile, REQUESTS, await readFile(join(server.folder, "core.js"), "utf8"));
+    const { samples, idle, functions, folders } = figures;
+    const text = [
+      `Where the Worker's time goes, quiet clients, ${number(REQUESTS)} requests, ${number(samples)} samples, ${percent(idle)} of the time idle`,
+      tabulate(
+        functions,
+        { function: ({ name }) => name, file: ({ file }) => file ?? NATIVE, ...COLUMNS },
+        2,
+      ),
+      tabulate(folders, { folder: ({ name }) => name, ...COLUMNS }),
+    ];
+    return outcome(text, figures, []);
   });
-  return (line) => files[line];
-}
 
-/**
- * Sums a profile by function, and by folder.
- * @param file the source file of a line of the module
- */
+/** Sums a profile by function, and by folder. @param bundle the module's text, in which esbuild opens each file with a comment */
 export function sharesOf(
   { nodes, samples, timeDeltas }: CpuProfile,
   requests: number,
-  file: (line: number) => string | undefined,
+  bundle: string,
 ): ProfileFigures {
+  let current: string | undefined;
+  const files = bundle.split("\n").map((line) => {
+    current = /^\/\/ (?:\.\.\/)*(\S+\.[cm]?[jt]s)$/.exec(line)?.[1] ?? current;
+    return current;
+  });
   const frames = new Map(nodes.map(({ id, callFrame }) => [id, callFrame]));
-  const functions = new Map<string, Sum>();
-  const folders = new Map<string, Sum>();
-  let [busyUs, idleUs] = [0, 0];
-  for (const [index, id] of samples.entries()) {
-    const { functionName, url = "", lineNumber = -1 } = frames.get(id) ?? {};
-    const us = timeDeltas[index] ?? 0;
-    if (functionName === "(idle)") {
-      idleUs += us;
-      continue;
-    }
-    busyUs += us;
-    const source = url === "" ? undefined : file(lineNumber);
-    add(functions, functionName || UNNAMED, source, us);
-    add(folders, source === undefined ? NATIVE : folderOf(source), undefined, us);
-  }
-  const listed = (sums: ReadonlyMap<string, Sum>): readonly Share[] =>
-    [...sums.values()]
-      .toSorted((a, b) => b.us - a.us)
-      .map(({ us, ...sum }) => ({ ...sum, selfUs: us / requests, share: us / busyUs }));
-  return {
-    requests,
-    samples: samples.length,
-    idle: idleUs / (busyUs + idleUs),
-    functions: listed(functions).slice(0, LISTED),
-    folders: listed(folders),
+  const all = samples.map((id, at) => {
+    const { functionName, url, lineNumber = -1 } = frames.get(id) ?? {};
+    // The functions in which workerd begins and ends a request have no name.
+    return {
+      name: functionName || "(unnamed)",
+      file: url ? files[lineNumber] : undefined,
+      us: timeDeltas[at] ?? 0,
+    };
+  });
+  const busy = all.filter(({ name }) => name !== "(idle)");
+  const busyUs = sum(busy.map(({ us }) => us));
+  const shares = (pieces: typeof all): readonly Share[] => {
+    const sums = new Map<string, (typeof all)[number]>();
+    for (const { name, file, us } of pieces)
+      sums.set(name + file, { name, file, us: us + (sums.get(name + file)?.us ?? 0) });
+    const sorted = [...sums.values()].toSorted((a, b) => b.us - a.us);
+    return sorted.map(({ us, ...piece }) => ({ ...piece, selfUs: us / requests, share: us / busyUs }));
   };
-}
-
-interface Sum {
-  readonly name: string;
-  readonly file: string | undefined;
-  us: number;
-}
-
-function add(sums: Map<string, Sum>, name: string, file: string | undefined, us: number): void {
-  const key = `${name} ${file ?? ""}`;
-  const sum = sums.get(key) ?? { name, file, us: 0 };
-  sums.set(key, sum);
-  sum.us += us;
+  return {
+    ...{ requests, samples: samples.length, idle: 1 - busyUs / sum(timeDeltas) },
+    functions: shares(busy).slice(0, LISTED),
+    folders: shares(
+      busy.map(({ file, us }) => ({ name: file ? folderOf(file) : NATIVE, file: undefined, us })),
+    ),
+  };
 }
 
 /** `worker`, `shared/isolate`; a package by its name. */

@@ -12,8 +12,6 @@ export interface Scenario {
   /** The address of the client that sends request `index`, counted over the whole scenario. */
   readonly address: (index: number) => string;
   readonly status: 200 | 429;
-  /** The entry that does the same without a limiter, in `workerd/`. */
-  readonly plain: "plain-passing" | "plain-refusing";
   /** Owner objects that there are at the end: none where credit decides, one where its client was denied. */
   readonly owners: number;
 }
@@ -38,54 +36,19 @@ const otherRules = (): readonly object[] =>
     return { ...SITE, name: `other-${index}`, match: { path } };
   });
 
-export const SCENARIOS: readonly Scenario[] = [
-  {
-    name: "quiet",
-    text: "quiet clients",
-    goal: 0.9,
-    rules: [SITE],
-    path: "/orders/17",
-    address: quietClient,
-    status: 200,
-    plain: "plain-passing",
-    owners: 0,
-  },
-  {
-    name: "blocked",
-    text: "one blocked client",
-    goal: 0.9,
-    // Blocked for longer than the benchmark takes, so that no window ends in the midst of it.
-    rules: [{ ...SITE, name: "login", limit: 20, threshold: 1, block_for: "1h" }],
-    path: "/orders/17",
-    address: () => addressOf(0),
-    status: 429,
-    plain: "plain-refusing",
-    owners: 1,
-  },
-  {
-    name: "flood",
-    text: "a flood of clients",
-    goal: 0.85,
-    rules: [SITE],
-    path: "/orders/17",
-    address: addressOf,
-    status: 200,
-    plain: "plain-passing",
-    owners: 0,
-  },
-  {
-    name: "rules",
-    text: "quiet clients, 40 rules",
-    goal: 0.85,
-    rules: [...otherRules(), SITE],
-    path: "/api/orders/17",
-    address: quietClient,
-    status: 200,
-    plain: "plain-passing",
-    owners: 0,
-  },
-];
+export const QUIET: Scenario = {
+  ...{ name: "quiet", text: "quiet clients", goal: 0.9, rules: [SITE] },
+  ...{ path: "/orders/17", address: quietClient, status: 200, owners: 0 },
+};
 
-/** A request as a small client sends it. `host`: with its port. */
-export const requestText = (host: string, path: string, address: string): string =>
-  `GET ${path} HTTP/1.1\r\nHost: ${host}\r\nUser-Agent: onecount-bench\r\nAccept: */*\r\nCF-Connecting-IP: ${address}\r\n\r\n`;
+const MANY_RULES = { goal: 0.85, rules: [...otherRules(), SITE], path: "/api/orders/17" };
+/** Blocked for longer than the benchmark takes, so that no window ends in the midst of it. */
+const LOGIN = { ...SITE, name: "login", limit: 20, threshold: 1, block_for: "1h" };
+const BLOCKED = { rules: [LOGIN], address: () => addressOf(0), status: 429, owners: 1 } as const;
+
+export const SCENARIOS: readonly Scenario[] = [
+  QUIET,
+  { ...QUIET, name: "blocked", text: "one blocked client", ...BLOCKED },
+  { ...QUIET, name: "flood", text: "a flood of clients", goal: 0.85, address: addressOf },
+  { ...QUIET, name: "rules", text: "quiet clients, 40 rules", ...MANY_RULES },
+];

@@ -1,22 +1,18 @@
 /**
  * The deployable Worker in workerd, against the same Worker without a limiter that answers the same, with a trivial one, and
- * with the release before: processor time of the server for each request. Requests per second would also measure this client, and
- * everybody else who uses the machine; they are told besides.
+ * with the release before: processor time of the server for each request.
  */
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
 import { fail } from "../../package/cli/cli.ts";
+import { number } from "../../package/cli/columns.ts";
 import { releasedSource } from "../tools/released.ts";
-import { startLimiter, startPlain } from "./bench-server.ts";
-import { cpuNanoseconds } from "./cpu.ts";
-import type { Goal } from "./decide.ts";
-import type { Answer } from "./http-answer.ts";
-import {
-  type Figure,
-  type Interleaved,
-  interleave,
-  noiseOf,
-  type Spread,
-  type Variant,
-} from "./interleave.ts";
+import { type ClaimResult, interleave, noiseOf, type Spread, type Summary } from "./interleave.ts";
+import type { Columns, Context, Goal, Outcome } from "./part.ts";
+import { AGAINST_ITSELF, fixed, outcome, percent, range, step, tabulate } from "./part.ts";
+import { type Scope, scoped } from "./scope.ts";
+import { type Served, served } from "./served.ts";
+import { entryOf, limiterOf, type Service, SOURCE, serve } from "./servers.ts";
 import { SCENARIOS, type Scenario } from "./throughput-scenarios.ts";
 import { CONNECTIONS, Side } from "./throughput-side.ts";
 
@@ -25,229 +21,128 @@ const REQUESTS = 500;
 /** Runs before the first round: so many that all code is compiled. */
 const WARM_UPS = 80;
 /**
- * Runs in one turn. V8 collects all garbage once in some 7,000 to 11,000 requests (see `bench-server.ts`), which is part of
+ * Runs in one turn. V8 collects all garbage once in some 7,000 to 11,000 requests (see `servers.ts`), which is part of
  * the cost: so every turn has two or three of that, not one turn of two.
  */
 const SLICES = 45;
-
 /** Figures are told for so many requests. */
-export const PER_REQUESTS = 100_000;
-
-const [WITH, WITHOUT, TRIVIAL, BEFORE] = [
-  "with",
-  "without",
-  "with a trivial one",
-  "with the release before",
-] as const;
+const PER_REQUESTS = 100_000;
 
 export interface SideFigures {
-  /** Processor seconds of the server process for 100,000 requests, and the least and most of the rounds. */
+  readonly name: string;
+  /** Processor seconds of the server for 100,000 requests, and the least and most of the rounds. */
   readonly cpuSeconds: number;
   readonly spread: Spread;
-  /** The side against itself in the same round. */
-  readonly same: Figure["same"];
+  readonly same: Summary;
   readonly requestsPerSecond: number;
 }
+
+/** Another side. `ratio` is its processor time, divided by ours. */
+export type Beside = ClaimResult & { readonly side: SideFigures };
 
 export interface ScenarioFigures {
   readonly name: string;
   readonly text: string;
   readonly without: SideFigures;
   readonly with: SideFigures;
-  /** Processor time without a limiter, divided by that with it: the share of the throughput that is left. */
+  /** The share of the throughput that is left. */
   readonly ratio: number;
   readonly spread: Spread;
   /** How far from 1 the medians of the two sides against themselves are, as a share. */
   readonly noise: number;
   readonly trivial: Beside;
-  /** With the release before; left out where there is no history to take it from. */
-  readonly before?: Beside;
+  /** Undefined without a history. */
+  readonly before: Beside | undefined;
 }
 
-/** Another limiter. */
-export interface Beside {
-  readonly side: SideFigures;
-  /** Its processor time, divided by today's. */
-  readonly ratio: number;
-  readonly noise: number;
-}
+const COLUMNS: Columns<SideFigures> = {
+  "": ({ name }) => name,
+  "CPU s": ({ cpuSeconds }) => fixed(cpuSeconds),
+  rounds: ({ spread }) => range(spread, fixed),
+  ...AGAINST_ITSELF,
+  "requests/s": ({ requestsPerSecond }) => number(Math.round(requestsPerSecond)),
+};
 
-export interface ThroughputFigures {
-  readonly rounds: number;
-  readonly warmUps: number;
-  readonly requestsPerTurn: number;
-  readonly connections: number;
-  readonly scenarios: readonly ScenarioFigures[];
-  readonly goals: readonly Goal[];
-}
-
-/** @param progress told what share is done, from 0 to 1 */
-export async function benchThroughput(
-  rounds: number,
-  progress: (share: number) => void,
-  signal: AbortSignal,
-): Promise<ThroughputFigures> {
+export async function bench({ rounds, progress }: Context): Promise<Outcome> {
   const scenarios: ScenarioFigures[] = [];
   const goals: Goal[] = [];
   for (const [done, scenario] of SCENARIOS.entries()) {
-    const figures = await compare(
-      scenario,
-      rounds,
-      (share) => progress((done + share) / SCENARIOS.length),
-      signal,
-    );
+    const context = { rounds, progress: step(progress, done, SCENARIOS.length) };
+    const figures = await scoped((scope) => compare(scope, scenario, context));
     scenarios.push(figures);
     goals.push(...goalsOf(scenario, figures));
   }
-  return {
-    rounds,
-    warmUps: WARM_UPS,
-    requestsPerTurn: SLICES * REQUESTS,
-    connections: CONNECTIONS,
-    scenarios,
+  const requestsPerTurn = SLICES * REQUESTS;
+  const text = [
+    `The Worker in workerd without a limiter and with it, over ${CONNECTIONS} connections: processor seconds of the server
+for ${number(PER_REQUESTS)} requests, medians of ${rounds} rounds of 2 × ${number(requestsPerTurn)} requests`,
+    ...scenarios.map(({ text, ratio, spread, noise, trivial, before, ...sides }) => {
+      const table = tabulate(
+        [sides.without, sides.with, trivial.side, ...(before ? [before.side] : [])],
+        COLUMNS,
+      );
+      return `${text}: ${fixed(ratio)} of the throughput is left (${range(spread, fixed)}), noise ${percent(noise)}\n${table}`;
+    }),
+  ];
+  return outcome(
+    text,
+    { rounds, warmUps: WARM_UPS, requestsPerTurn, connections: CONNECTIONS, scenarios },
     goals,
-  };
-}
-
-async function compare(
-  scenario: Scenario,
-  rounds: number,
-  progress: (share: number) => void,
-  signal: AbortSignal,
-): Promise<ScenarioFigures> {
-  const limited = new Side(WITH, scenario, await startLimiter(scenario.rules, signal), signal);
-  try {
-    const answer = await limited.sample();
-    const plain = new Side(WITHOUT, scenario, await startPlain(scenario.plain, answer, signal), signal);
-    const trivial = new Side(TRIVIAL, scenario, await startPlain("trivial", answer, signal), signal);
-    const released = await startReleased(scenario, signal);
-    try {
-      const sides = [
-        sideVariant(WITHOUT, plain, answer),
-        sideVariant(WITH, limited, answer),
-        sideVariant(TRIVIAL, trivial, answer),
-      ];
-      if (released !== undefined) sides.push(sideVariant(BEFORE, released, await released.sample()));
-      const figures = await measure(scenario, sides, rounds, progress);
-      await checkOwners(scenario, limited);
-      return figures;
-    } finally {
-      await Promise.all([plain.stop(), trivial.stop(), released?.stop()]);
-    }
-  } finally {
-    await limited.stop();
-  }
-}
-
-/** The same with the release before; undefined where there is no history. */
-async function startReleased(scenario: Scenario, signal: AbortSignal): Promise<Side | undefined> {
-  const source = releasedSource();
-  if (source === undefined) return undefined;
-  return new Side(BEFORE, scenario, await startLimiter(scenario.rules, signal, { source }), signal);
-}
-
-async function measure(
-  scenario: Scenario,
-  sides: readonly SideVariant[],
-  rounds: number,
-  progress: (share: number) => void,
-): Promise<ScenarioFigures> {
-  const others = sides.map(({ variant }) => variant.name).filter((name) => name !== WITH);
-  const measured = await interleave(
-    sides.map(({ variant }) => variant),
-    others.map((slower) => ({ faster: WITH, slower })),
-    { rounds, warmUps: WARM_UPS, slices: SLICES, progress },
   );
-  const perSecond = sides.map(({ runs }) => REQUESTS / mean(runs.slice(WARM_UPS)));
-  return figuresOf(scenario, measured, perSecond);
 }
 
-const mean = (values: readonly number[]): number =>
-  values.reduce((sum, value) => sum + value, 0) / values.length;
-
-/** A variant whose clock is the server's processor time; `runs` gets the seconds that each run took. */
-interface SideVariant {
-  readonly variant: Variant;
-  readonly runs: number[];
-}
-
-function sideVariant(name: string, side: Side, answer: Answer): SideVariant {
-  const runs: number[] = [];
-  const run = async (): Promise<void> => {
-    const start = performance.now();
-    await side.load(REQUESTS, answer);
-    runs.push((performance.now() - start) / 1000);
+async function compare(scope: Scope, scenario: Scenario, context: Context): Promise<ScenarioFigures> {
+  const { name, text, rules, owners } = scenario;
+  const variants: Served[] = [];
+  const start = async (sideName: string, service: Service) => {
+    const server = await serve(scope, [service]);
+    const side = new Side(sideName, scenario, server, scope.signal);
+    const answer = await side.sample();
+    variants.push(served(sideName, server.pid, REQUESTS, () => side.load(REQUESTS, answer)));
+    return { answer, folder: server.folder };
   };
-  return { variant: { name, operations: REQUESTS, run, now: () => cpuNanoseconds(side.server.pid) }, runs };
-}
-
-/** Answers alone do not tell whether an owner was asked: on this machine it answers at once. */
-async function checkOwners({ text, owners }: Scenario, limited: Side): Promise<void> {
-  const found = await limited.server.owners();
-  // Some of the clients may be counted exactly besides: by one object for the rule, which is no client's.
+  const { answer, folder } = await start("with", limiterOf(SOURCE, { RULES: rules }));
+  // In each scenario one rule matches, however many there are.
+  const policy = answer.headers["RateLimit-Policy"] ?? "";
+  if (policy === "" || policy.includes(",")) fail(`${text}: falls under ${policy || "no rule"}`);
+  await start("without", { entry: entryOf("plain"), vars: { ANSWER: answer } });
+  await start("a trivial one", { entry: entryOf("trivial"), vars: { ANSWER: answer } });
+  const released = releasedSource();
+  if (released !== undefined) await start("release before", limiterOf(released, { RULES: rules }));
+  const claims = variants.slice(1).map((other) => ({ faster: "with", slower: other.name }));
+  const measured = await interleave(variants, claims, { ...context, warmUps: WARM_UPS, slices: SLICES });
+  // Answers do not tell whether an owner was asked. One more object may count some clients exactly besides.
+  const files = await readdir(join(folder, "storage", "KeyOwner")).catch(() => []);
+  const found = files.filter((file) => /^[0-9a-f]{64}\.sqlite$/.test(file)).length;
   if (found !== owners && found !== owners + 1)
     fail(`${text}: ${found} clients have an owner in place of ${owners}`);
-}
-
-/** @param requestsPerSecond without a limiter, with it, with a trivial one, and with the release before if that was measured */
-export function figuresOf(
-  { name, text }: Scenario,
-  { figures, claims }: Interleaved,
-  requestsPerSecond: readonly number[],
-): ScenarioFigures {
-  const sides = figures.map((figure, at) => sideFigures(figure, requestsPerSecond[at] ?? 0));
-  const [without, limited] = sides;
-  const [claim, ...others] = claims;
-  const [trivial, before] = others.map(({ ratio, noise }, at) => ({
-    side: sides[at + 2] as SideFigures,
-    ratio,
-    noise,
+  const seconds = (ns: number): number => (ns * PER_REQUESTS) / 1e9;
+  const [ours, ...others] = measured.figures.map(({ median, spread, ...figure }, at) => ({
+    ...{ ...figure, cpuSeconds: seconds(median), requestsPerSecond: variants[at]?.perSecond() },
+    spread: { least: seconds(spread.least), most: seconds(spread.most) },
+  })) as [SideFigures];
+  const besides = measured.claims.map((claim, at) => ({
+    ...claim,
+    side: others[at] as unknown as SideFigures,
   }));
-  if (without === undefined || limited === undefined || claim === undefined || trivial === undefined)
-    throw new Error("three sides, and what is said of them");
-  return {
-    name,
-    text,
-    without,
-    with: limited,
-    ratio: claim.ratio,
-    spread: claim.spread,
-    noise: noiseOf([without.same.median, limited.same.median]),
-    trivial,
-    ...(before !== undefined && { before }),
-  };
+  const [{ side: without, ratio, spread }, trivial, before] = besides as [Beside, Beside, Beside?];
+  const noise = noiseOf([without.same.median, ours.same.median]);
+  return { name, text, without, with: ours, ratio, spread, noise, trivial, before };
 }
 
-function sideFigures({ median: ns, spread, same }: Figure, requestsPerSecond: number): SideFigures {
-  const scale = PER_REQUESTS / 1e9;
-  return {
-    cpuSeconds: ns * scale,
-    spread: { least: spread.least * scale, most: spread.most * scale },
-    same,
-    requestsPerSecond,
-  };
+export function goalsOf(
+  { text, goal }: Scenario,
+  { ratio, noise, trivial, before }: ScenarioFigures,
+): readonly Goal[] {
+  const noWorse = (other: string, beside: Beside): Goal => ({
+    text: `${text}: no less is left than by ${other}, but for a noise of ${percent(beside.noise)}, as a ratio`,
+    actual: beside.ratio,
+    met: beside.ratio * (1 + beside.noise) >= 1,
+  });
+  const left = `${text}: at least ${fixed(goal)} of the throughput is left, beyond the noise`;
+  return [
+    { text: left, actual: ratio, met: ratio / (1 + noise) >= goal },
+    noWorse("a trivial limiter", trivial),
+    ...(before ? [noWorse("the release before", before)] : []),
+  ];
 }
-
-const goalsOf = (scenario: Scenario, figures: ScenarioFigures): readonly Goal[] => [
-  goalOf(scenario, figures),
-  noWorse(`${scenario.text}: no less is left than by a trivial limiter, as a ratio`, figures.trivial),
-  ...(figures.before === undefined
-    ? []
-    : [noWorse(`${scenario.text}: no less is left than by the release before, as a ratio`, figures.before)]),
-];
-
-/** Met only where the ratio is above the goal by more than a side differs from itself. */
-export function goalOf({ text, goal }: Scenario, { ratio, noise }: ScenarioFigures): Goal {
-  return {
-    text: `${text}: at least ${goal.toFixed(2)} of the throughput is left, beyond the noise`,
-    actual: ratio,
-    met: ratio / (1 + noise) >= goal,
-  };
-}
-
-/** As much as the other one leaves in the same run, but for the noise. */
-const noWorse = (text: string, { ratio, noise }: Beside): Goal => ({
-  text,
-  actual: ratio,
-  met: ratio * (1 + noise) >= 1,
-});

@@ -60,7 +60,7 @@ interface Answer {
 }
 
 /** A DevTools connection to one isolate. */
-class Session {
+export class Session {
   readonly isolate: string;
   readonly #socket: WebSocket;
   readonly #answers = new Map<number, (answer: Answer) => void>();
@@ -88,12 +88,12 @@ class Session {
     return new Session(id, socket);
   }
 
-  async call(method: string): Promise<unknown> {
+  async call(method: string, params: object = {}): Promise<unknown> {
     this.#calls += 1;
     const id = this.#calls;
     const answered = new Promise<Answer>((resolve) => this.#answers.set(id, resolve));
     const timer = setTimeout(() => this.#settle(id, { error: { message: "no answer" } }), ANSWER_TIMEOUT_MS);
-    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.send(JSON.stringify({ id, method }));
+    if (this.#socket.readyState === WebSocket.OPEN) this.#socket.send(JSON.stringify({ id, method, params }));
     else this.#settle(id, { error: { message: "the connection is closed" } });
     const { error, result } = await answered;
     clearTimeout(timer);

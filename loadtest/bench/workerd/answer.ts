@@ -1,5 +1,10 @@
-/** What the Workers without a limiter are told: an answer of the one with a limiter, so that theirs look the same. */
+/** What the Workers without our limiter are told: an answer of the one with it, so that theirs look the same. */
 import { env } from "cloudflare:workers";
 import type { Answer } from "../http-answer.ts";
 
-export const answer: Answer = (env as unknown as { readonly ANSWER: Answer }).ANSWER;
+const { ANSWER } = env as unknown as { readonly ANSWER: Answer };
+export const { status } = ANSWER;
+export const body: { readonly pop?: string } = JSON.parse(ANSWER.body);
+/** `Response.json` brings the type of an answer that is no denial. */
+const { "Content-Type": _, ...passed } = ANSWER.headers;
+export const headers: Answer["headers"] = status === 200 ? passed : ANSWER.headers;

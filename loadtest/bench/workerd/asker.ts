@@ -3,31 +3,26 @@
  * little is measured but the object and the way to it.
  */
 import type { KeyOwner } from "../../../coordinator/key-owner.ts";
-import { readFrames } from "../asks-frames.ts";
 
 interface Env {
-  readonly KEY_OWNER: DurableObjectNamespace<KeyOwner>;
+  readonly OWNER: DurableObjectNamespace<KeyOwner>;
+  /** The frames of each isolate in order, in base64. An isolate has one out at a time. */
+  readonly FRAMES: readonly (readonly string[])[];
 }
 
-/** Frames of each isolate, in order: it has one out at a time. */
-let isolates: readonly (readonly Uint8Array[])[] = [];
+const bytesOf = (frame: string): Uint8Array => Uint8Array.from(atob(frame), (byte) => byte.charCodeAt(0));
+let isolates: readonly (readonly Uint8Array[])[] | undefined;
 
 export default {
-  /** Takes frames, or asks all of them of the object that the URL names. Answers with the last answer to each isolate. */
-  async fetch(request: Request, { KEY_OWNER }: Env): Promise<Response> {
-    const name = new URL(request.url).searchParams.get("object");
-    if (name === null) {
-      isolates = readFrames(await request.arrayBuffer());
-      return new Response(null, { status: 204 });
-    }
-    const owner = KEY_OWNER.getByName(name);
-    const last = await Promise.all(
-      isolates.map(async (frames) => {
-        let answer: ArrayLike<number> = [];
-        for (const frame of frames) answer = await owner.ask(frame);
-        return Array.from(answer);
-      }),
-    );
-    return Response.json(last);
+  /** Asks the object that the URL names. Answers with the last answer to each isolate. */
+  async fetch({ url }: Request, { OWNER, FRAMES }: Env): Promise<Response> {
+    isolates ??= FRAMES.map((frames) => frames.map(bytesOf));
+    const owner = OWNER.getByName(url);
+    const last = isolates.map(async (frames) => {
+      let answer: ArrayLike<number> = [];
+      for (const frame of frames) answer = await owner.ask(frame);
+      return Array.from(answer);
+    });
+    return Response.json(await Promise.all(last));
   },
 } satisfies ExportedHandler<Env>;

@@ -2,14 +2,10 @@
  * The least that a limiter has to do: it reads the client's address and the clock, looks into a Map once, and says in one header
  * what is left. It knows nothing of other places, and forgets everybody at the end of a window. Its answers are the same otherwise.
  */
-import { answer } from "./answer.ts";
+import { body, headers, status } from "./answer.ts";
 
 const LIMIT = 300;
 const WINDOW_MS = 60_000;
-
-const { status, headers } = answer;
-const body: object = JSON.parse(answer.body);
-const { "Content-Type": _, ...passed } = headers;
 
 const counts = new Map<string, number>();
 let ends = 0;
@@ -27,7 +23,7 @@ export default {
     counts.set(client, count);
     const RateLimit = `"site";r=${Math.max(0, LIMIT - count)};t=${Math.ceil((ends - now) / 1_000)}`;
     return status === 200
-      ? Response.json({ ...body, path: pathname }, { headers: { ...passed, RateLimit } })
+      ? Response.json({ ...body, path: pathname }, { headers: { ...headers, RateLimit } })
       : Response.json(body, { status, headers: { ...headers, RateLimit } });
   },
 } satisfies ExportedHandler;

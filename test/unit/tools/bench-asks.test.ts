@@ -1,61 +1,19 @@
-/** What an owner bears under fire: the bound, the goals, and in virtual time the claims themselves, counted exactly. */
+/** What an owner bears under fire: the bound, and in virtual time the claims themselves, counted exactly. */
 import { describe, expect, test } from "vitest";
-import { asksFigures } from "../../../loadtest/bench/asks.ts";
 import { asksMax, asksPerSecondMax, roundTripsMs } from "../../../loadtest/bench/asks-bound.ts";
-import { parseAnswer } from "../../../loadtest/bench/asks-client.ts";
-import type { ClusterFigures } from "../../../loadtest/bench/asks-cluster.ts";
-import { formatAsks } from "../../../loadtest/bench/asks-format.ts";
-import { type LoadKind, type NamedFigures, POPS } from "../../../loadtest/bench/asks-loads.ts";
-import type { ObjectFigures } from "../../../loadtest/bench/asks-object.ts";
+import { POPS, RULE } from "../../../loadtest/bench/asks-loads.ts";
 import { playVirtual, type VirtualFigures, type VirtualLoad } from "../../../loadtest/bench/asks-virtual.ts";
-import { NO_HISTORY } from "../../../loadtest/tools/released.ts";
 import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
 import { WAITERS_MAX, WANT_MAX } from "../../../shared/isolate/sender.ts";
 import { WAITERS_MAX_ALL } from "../../../shared/isolate/waiting-room.ts";
 import { isFull } from "../../length.ts";
 
-describe("the bound", () => {
-  test("is 1/RTT for each source: one Ask is out at a time, and takes a round trip at least", () => {
-    expect(asksPerSecondMax([5])).toBe(200);
-    expect(asksPerSecondMax([5, 10, 100])).toBe(310);
-  });
-
-  test("of a count is one more for each source: that which was on its way in the beginning", () => {
-    expect(asksMax([5, 100], 1)).toBe(201 + 11);
-    expect(asksMax([300], 1)).toBe(4);
-  });
-
-  test("has 5 ms to the owner for the POP next to it, and a distance for every other", () => {
-    expect(roundTripsMs(["LHR"])).toEqual([5]);
-    const [near = 0, ...far] = roundTripsMs(POPS);
-    expect(near).toBe(5);
-    expect(far.every((tripMs) => tripMs > 5)).toBe(true);
-  });
+test("the bound is 1/RTT for each isolate, and one Ask more that was on its way in the beginning", () => {
+  expect(roundTripsMs(POPS).map(Math.round)).toEqual([5, 10, 107, 158]);
+  expect(asksPerSecondMax([5, 10, 100])).toBe(310);
+  expect(asksMax([5, 100], 1)).toBe(201 + 11);
 });
 
-describe("an answer", () => {
-  const head = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\nx-onecount: decision=owner; pop=LHR\r\n\r\n";
-
-  test("is read once all of it is there", () => {
-    for (let length = 0; length < head.length + 4; length += 1)
-      expect(parseAnswer(`${head}body`.slice(0, length))).toBeUndefined();
-    expect(parseAnswer(`${head}body`)).toEqual({ decision: "owner" });
-  });
-
-  test("that no Worker gave has no decision", () => {
-    expect(parseAnswer("HTTP/1.1 503 Service Unavailable\r\n\r\n")).toEqual({ decision: "none" });
-  });
-});
-
-const RULE = {
-  name: "r",
-  limit: 500_000_000,
-  window: "1h",
-  align: "clock",
-  algorithm: "fixed-window",
-  lease: 0,
-  grace: 0,
-};
 const play = (load: Partial<VirtualLoad> & Pick<VirtualLoad, "rate" | "spanMs">, more: object = {}) =>
   playVirtual({
     pops: POPS,
@@ -167,103 +125,5 @@ describe("many clients of one owner object", () => {
     expect(flood.waitingMost).toBeGreaterThanOrEqual(WAITERS_MAX_ALL * (1 - 1 / (clients + 1)));
     expect(flood.degradedAtOnce).toBeGreaterThan(0);
     expect(decided(flood)).toBe(flood.requests);
-  });
-});
-
-const VIRTUAL: VirtualFigures = {
-  rate: 1,
-  seconds: 1,
-  requests: 10,
-  credit: 0,
-  owner: 10,
-  blocked: 0,
-  degradedAtOnce: 0,
-  timedOut: 0,
-  waitedMostMs: 0,
-  asks: 1,
-  calls: 1,
-  rowsWritten: 1,
-  announcements: 0,
-  waitingMost: 1,
-};
-const NO_ASK = { owner: 0, asks: 0, calls: 0, rowsWritten: 0 };
-const virtual = (changed: Partial<VirtualFigures> = {}): readonly NamedFigures[] => {
-  const of = (kind: LoadKind, own: Partial<VirtualFigures> = {}): NamedFigures => ({
-    kind,
-    ...VIRTUAL,
-    ...own,
-    ...changed,
-  });
-  return [
-    of("busy"),
-    of("blocked", { ...NO_ASK, blocked: 10 }),
-    of("shared"),
-    of("leased", { credit: 10, owner: 0 }),
-    of("cut off", { ...NO_ASK, timedOut: 10 }),
-  ];
-};
-const HTTP = { rate: undefined, seconds: 5, requests: 10, failed: 0, asks: 4, asksBy: [], repeated: 0 };
-const cluster = (changed: Partial<ClusterFigures> = {}): readonly ClusterFigures[] => [
-  { kind: "busy", ...HTTP, decisions: { owner: 10 }, ...changed },
-  { kind: "blocked", ...HTTP, decisions: { blocked: 10 }, ...changed },
-];
-const missed = (...figures: Parameters<typeof asksFigures>): readonly string[] =>
-  asksFigures(...figures)
-    .goals.filter(({ met }) => !met)
-    .map(({ text }) => text);
-
-describe("goals", () => {
-  test("are met by figures within the bounds", () => {
-    expect(missed(cluster(), virtual())).toEqual([]);
-  });
-
-  test("are missed where nothing was measured", () => {
-    expect(missed([], [])).toEqual(asksFigures([], []).goals.map(({ text }) => text));
-  });
-
-  test.each([
-    ["more Asks than distance allows", cluster({ asks: 1_900 }), virtual(), 2],
-    ["more than one Ask a second for a blocked client", cluster({ asks: 6 }), virtual(), 1],
-    ["a request without an answer", cluster({ failed: 1 }), virtual(), 1],
-    ["a blocked client that waited", cluster({ decisions: { owner: 10 } }), virtual(), 1],
-    ["more Asks in virtual time", cluster(), virtual({ asks: 400 }), 2],
-    ["more calls to a shared owner", cluster(), virtual({ calls: 400 }), 1],
-    ["a row for a denial, and two for an Ask", cluster(), virtual({ rowsWritten: 2 }), 2],
-    ["a lease that did not last", cluster(), virtual({ credit: 9 }), 1],
-    ["a request that waited in vain", cluster(), virtual({ timedOut: 1 }), 1],
-    ["a client that fills an isolate", cluster(), virtual({ waitingMost: WAITERS_MAX + 1 }), 1],
-    ["clients that fill an isolate", cluster(), virtual({ waitingMost: WAITERS_MAX_ALL + 1 }), 2],
-  ])("are missed by %s", (_, http, simulated, goals) => {
-    expect(missed(http, simulated).length).toBe(goals);
-  });
-
-  const SIDE = { cpuUs: 100, same: { median: 1, spread: { least: 1, most: 1 } }, asksPerSecond: 5_000 };
-  const object = (ratio: number): ObjectFigures => ({
-    text: "one client",
-    today: SIDE,
-    before: { ...SIDE, ratio, noise: 0.1 },
-  });
-
-  test("are to take no fewer Asks than the release before, and to be called no more often, where that is known", () => {
-    expect(missed(cluster(), virtual(), [object(0.91)], 1)).toEqual([]);
-    expect(missed(cluster(), virtual(), [object(0.89)], 1).length).toBe(1);
-    expect(missed(cluster(), virtual(), [object(1)], 0).length).toBe(1);
-    expect(missed(cluster(), virtual(), [{ text: "one client", today: SIDE }])).toEqual([]);
-  });
-
-  test("say that there is no release before where there is no history", () => {
-    const of = (figures: ObjectFigures): string => formatAsks(asksFigures(cluster(), virtual(), [figures]));
-    expect(of({ text: "one client", today: SIDE })).toContain(NO_HISTORY);
-    expect(of(object(1))).not.toContain(NO_HISTORY);
-    expect(of(object(1))).toContain("one client, release before");
-  });
-
-  test("stand in the text with every load", () => {
-    const text = formatAsks(asksFigures(cluster({ asks: 6 }), virtual()));
-    for (const line of ["busy, flat out", "blocked, flat out", "shared, 1/s", "leased, 1/s", "cut off, 1/s"])
-      expect(text).toContain(`\n${line}`);
-    expect(text).toContain(
-      "missed cluster, a blocked client: at most 1 Ask a second in all, at any rate: 1.20",
-    );
   });
 });

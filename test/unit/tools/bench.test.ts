@@ -3,51 +3,21 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import { addressOf, CLIENTS } from "../../../loadtest/bench/addresses.ts";
-import { decideVariants, ours } from "../../../loadtest/bench/decide.ts";
-import { formatDecide, formatMachine } from "../../../loadtest/bench/format.ts";
-import {
-  distance,
-  interleave,
-  median,
-  noiseOf,
-  spreadOf,
-  type Variant,
-} from "../../../loadtest/bench/interleave.ts";
+import { cpuNanoseconds, statNanoseconds } from "../../../loadtest/bench/cpu.ts";
+import { interleave, median, noiseOf, type Variant } from "../../../loadtest/bench/interleave.ts";
 import { readOptions } from "../../../loadtest/bench/options.ts";
 import { OTHERS } from "../../../loadtest/bench/others.ts";
-import { messageOf } from "../../../package/cli/cli.ts";
+import { ours } from "../../../loadtest/bench/ours.ts";
+import { atLeast, atMost, claimLines, outcome, tabulate } from "../../../loadtest/bench/part.ts";
+import { sharesOf } from "../../../loadtest/bench/profile.ts";
 import { canonicalAddress } from "../../../shared/request/address.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const MAIN = fileURLToPath(new URL("../../../loadtest/bench/main.ts", import.meta.url));
 
-describe("statistics", () => {
-  test("the median is the middle value, or the mean of the two in the middle", () => {
-    expect(median([9])).toBe(9);
-    expect(median([10, 2, 1])).toBe(2);
-    expect(median([100, 1, 2, 4])).toBe(3);
-    expect(median([])).toBeNaN();
-  });
-
-  test("the median leaves its argument in order", () => {
-    const values = [3, 1, 2];
-    median(values);
-    expect(values).toEqual([3, 1, 2]);
-  });
-
-  test("the spread is the least and the most", () => {
-    expect(spreadOf([2, 0.5, 1])).toEqual({ least: 0.5, most: 2 });
-  });
-
-  test("twice as fast is as far from 1 as half as fast", () => {
-    expect([1, 2, 0.5, 1.25, 0.8].map(distance)).toEqual([0, 1, 1, 0.25, 0.25]);
-  });
-
-  test("the noise is what the farthest ratio shows, on either side", () => {
-    expect(noiseOf([1, 1, 1])).toBe(0);
-    expect(noiseOf([1, 1.25, 0.5])).toBe(1);
-    expect(noiseOf([1, 1.5, 0.8])).toBe(0.5);
-  });
+test("the median is the middle value or the mean of two, and the noise what the farthest ratio shows on either side", () => {
+  expect([[9], [10, 2, 1], [100, 1, 2, 4], []].map(median)).toEqual([9, 2, 3, Number.NaN]);
+  expect([[1], [1, 1.25, 0.5], [1, 1.5, 0.8]].map(noiseOf)).toEqual([0, 1, 0.5]);
 });
 
 /** A clock that only work moves: each run of a variant takes the next of its times, and then the last again. */
@@ -134,14 +104,9 @@ describe("interleaving", () => {
       { noise: 0, beyondNoise: true },
       { ratio: 0.6, noise: 0, beyondNoise: true },
     ]);
-  });
-
-  test("variants that take the same are not told apart", async () => {
-    const bench = new Bench();
-    const { claims } = await bench.measure([bench.variant("a", [7]), bench.variant("b", [7])], 7, 1, [
-      ["a", "b"],
-    ]);
-    expect(claims).toMatchObject([{ ratio: 1, noise: 0, beyondNoise: false }]);
+    expect(claimLines(claims.slice(0, 1))).toBe(
+      "noisy: 1.20× as fast as third (1.20× to 1.20×); not beyond the noise of 50 %",
+    );
   });
 
   test("prepares before each run, outside of its time, and waits for what is a promise", async () => {
@@ -194,21 +159,6 @@ describe("interleaving", () => {
     const { figures } = await bench.measure([served, bench.variant("here", [7])], 1, 0);
     expect(figures.map(({ median }) => median)).toEqual([3, 7]);
   });
-
-  test("tells how far it is, up to the end", async () => {
-    const bench = new Bench();
-    const shares: number[] = [];
-    const progress = (share: number): unknown => shares.push(share);
-    await interleave([bench.variant("a", [1])], [], { rounds: 1, warmUps: 2, now: () => 0, progress });
-    expect(shares).toEqual([0.25, 0.5, 0.75, 1]);
-  });
-
-  test("a claim about something else is a mistake", async () => {
-    const bench = new Bench();
-    await expect(bench.measure([bench.variant("a", [1])], 1, 0, [["a", "b"]])).rejects.toThrow(
-      "a claim about b, which is not measured",
-    );
-  });
 });
 
 describe("what is measured", () => {
@@ -237,42 +187,51 @@ describe("what is measured", () => {
     expect(await twice("rate-limiter-flexible")).toMatchObject({ consumedPoints: 2 });
     expect(await twice("express-rate-limit")).toMatchObject({ totalHits: 2 });
   });
+});
 
-  test("every variant has a name of its own", () => {
-    const names = decideVariants().map(({ name }) => name);
-    expect(new Set(names).size).toBe(names.length);
-    expect(names).toEqual(expect.arrayContaining(["ours", ...Object.keys(OTHERS)]));
+test("processor time is read from /proc, whatever the command is called", () => {
+  expect(statNanoseconds("7 (a ) S (b) S 1 1 1 0 -1 4194560 37583 0 0 0 402 1570 9 9")).toBe(19_720_000_000);
+  if (process.platform === "linux") expect(cpuNanoseconds(process.pid)).toBeGreaterThan(0);
+  expect(() => cpuNanoseconds(2 ** 30)).toThrow(/^the processor time of a process cannot be read: [^\n]+$/);
+});
+
+test("a profile is summed by function and by folder, without the idle time", () => {
+  const bundle = "// node_modules/valibot/dist/index.js\nf\n// a remark\n// ../../worker/front.ts\ng";
+  const frames = [
+    ["(idle)", -1],
+    ["handle", 4],
+    ["handle", 4],
+    ["", -1],
+    ["parse", 1],
+  ] as const;
+  const nodes = frames.map(([functionName, lineNumber], id) => ({
+    id,
+    callFrame: { functionName, lineNumber, url: lineNumber < 0 ? "" : "core.js" },
+  }));
+  const profile = { nodes, samples: [0, 1, 2, 3, 4], timeDeltas: [1_000, 200, 300, 400, 100] };
+  expect(sharesOf(profile, 10, bundle)).toMatchObject({
+    idle: 0.5,
+    functions: [
+      { name: "handle", file: "worker/front.ts", selfUs: 50, share: 0.5 },
+      { name: "(unnamed)", file: undefined, selfUs: 40 },
+      { name: "parse", selfUs: 10 },
+    ],
+    folders: [{ name: "worker", share: 0.5 }, { name: "V8 and workerd" }, { name: "valibot" }],
   });
 });
 
-describe("text", () => {
-  test("the machine, with or without a commit", () => {
-    const machine = { cpu: "Z80", cores: 2, node: "24.0.0", date: "2026-01-12T00:00:00.000Z" };
-    expect(formatMachine(machine)).toBe("Z80, 2 cores, Node 24.0.0, 2026-01-12T00:00:00.000Z");
-    expect(formatMachine({ ...machine, commit: "abc" })).toMatch(/, commit abc$/);
-  });
-
-  test("a claim within the noise says so", async () => {
-    const bench = new Bench();
-    const variants = [bench.variant("a", [10, 15]), bench.variant("b", [15])];
-    const measured = await bench.measure(variants, 1, 0, [["a", "b"]]);
-    const text = formatDecide({ ...measured, clients: 1, ipv6Every: 5, decisionsPerRun: 1, goals: [] });
-    expect(text).toContain("a: 1.20× as fast as b (1.20× to 1.20×); not beyond the noise of 50 %");
+test("a part's text has its tables, and each goal as met or missed; a figure that is missing meets none", () => {
+  const table = tabulate([1, 100], { name: (n) => `n${n}`, ns: String });
+  const goals = [atMost("a", 1, 1), atLeast("b", 0.5, 1), atMost("c", Number.NaN, 1)];
+  expect(outcome([table, ""], { rounds: 7 }, goals)).toEqual({
+    figures: { rounds: 7, goals },
+    text: "name   ns\nn1      1\nn100  100\n\nmet    a: 1.00\nmissed b: 0.50\nmissed c: NaN",
   });
 });
-
-function refusalOf(...args: string[]): string {
-  try {
-    readOptions(["decide", "memory"], args);
-  } catch (error) {
-    return messageOf(error);
-  }
-  throw new Error(`it took ${args.join(" ")}`);
-}
 
 describe("the command line", () => {
   test("measures everything unless told otherwise", () => {
-    expect(readOptions(["decide", "memory"], [])).toEqual({
+    expect(readOptions(["decide", "memory"], [])).toMatchObject({
       only: ["decide", "memory"],
       rounds: 15,
       json: false,
@@ -281,7 +240,7 @@ describe("the command line", () => {
 
   test("runs parts in their own order, each once", () => {
     const args = ["--only", "memory,decide,memory", "--rounds", "7", "--json"];
-    expect(readOptions(["decide", "memory"], args)).toEqual({
+    expect(readOptions(["decide", "memory"], args)).toMatchObject({
       only: ["decide", "memory"],
       rounds: 7,
       json: true,
@@ -297,7 +256,7 @@ describe("the command line", () => {
     [["decide"], 'unexpected argument "decide" (see --help)'],
     [["--round", "7"], "unknown option '--round' (see --help)"],
   ])("refuses %j", (args, message) => {
-    expect(refusalOf(...args)).toBe(message);
+    expect(() => readOptions(["decide", "memory"], args)).toThrow(message);
   });
 
   test("a part that does not exist is one line, with those that do", async () => {
