@@ -6,7 +6,7 @@ export { KeyOwner } from "../coordinator/key-owner.ts";
 export { RegionHub } from "../coordinator/region-hub.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
 export { RateLimiter } from "../worker/api/service-binding.ts";
-export type { Denied, Options } from "../worker/middleware/options.ts";
+export type { Customer, Denied, Options } from "../worker/middleware/options.ts";
 export { rateLimitOf, withRateLimit } from "../worker/middleware/plain.ts";
 export type { RateLimitInfo } from "../worker/middleware/rate-limit-info.ts";
 export type { RuleOption, RulesOption } from "../worker/rules-option.ts";

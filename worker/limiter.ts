@@ -21,7 +21,6 @@ import { hex64 } from "../shared/keys/hash.ts";
 import { KeyHasher, type KeyMessage } from "../shared/keys/key.ts";
 import { type Region, regionOf } from "../shared/places/region.ts";
 import type { KeyHash } from "../shared/protocol/policy.ts";
-import { isPreflight } from "../shared/request/preflight.ts";
 import type { Traits } from "../shared/request/traits.ts";
 import { compileMatcher, type Matcher } from "../shared/rules/match.ts";
 import { type Countable, Counting, Requested } from "../shared/rules/requested.ts";
@@ -48,13 +47,8 @@ export interface CountedAs {
   readonly cost?: number | undefined;
   /** A key to count by under a rule, instead of what the rule's `key` says; `undefined` for that. */
   readonly keyOf?: ((ruleIndex: number) => string | undefined) | undefined;
-  /**
-   * Looks for the keys under these rules; a promise if `keyOf` cannot say them yet. Gives the rules that refuse the request, as nobody can say
-   * whose it is.
-   */
-  readonly findKeys?:
-    | ((ruleIndexes: readonly number[]) => Promise<readonly number[]> | undefined)
-    | undefined;
+  /** Asks the site's code, and gives the rules that decide the request then. A promise if `keyOf` cannot say the keys yet. */
+  readonly rulesFor?: ((set: RuleSet, requested: Countable) => RuleSet | Promise<RuleSet>) | undefined;
 }
 
 const AS_RULES_SAY: CountedAs = {};
@@ -160,20 +154,16 @@ export class Limiter {
     traits: Traits,
     now: EpochMs,
     background: Background,
-    { cost = 1, keyOf, findKeys }: CountedAs = AS_RULES_SAY,
+    { cost = 1, keyOf, rulesFor }: CountedAs = AS_RULES_SAY,
   ): Decision | undefined | Promise<Decision | undefined> {
     const requested = this.#requested.read(traits, cost, keyOf);
     if (requested.disguise !== undefined) this.#disguises.seen(requested.disguise);
     const set = this.#match(traits, requested.client);
-    const found = findKeys?.(set.indexes);
-    if (found === undefined) return this.decideUnder(set, requested, now, background);
+    const own = rulesFor?.(set, requested) ?? set;
+    if (own instanceof RuleSet) return this.decideUnder(own, requested, now, background);
     // Other requests are read into `requested` meanwhile.
     const copy = requested.copy();
-    return found.then((refusing) => {
-      // `keyOf` may need the body, which a preflight does not have: refusing it would keep out the request after it.
-      const rules = isPreflight(traits) ? set : refusing.reduce((all, index) => all.refusing(index), set);
-      return this.decideUnder(rules, copy, epochMs(Date.now()), background);
-    });
+    return own.then((rules) => this.decideUnder(rules, copy, epochMs(Date.now()), background));
   }
 
   /** Decides a request under the rules that cover it; `undefined` when there are none. */

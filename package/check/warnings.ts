@@ -163,11 +163,13 @@ function keyWarnings({ rules, ...one }: RuleWithPlans, all: readonly RuleWithPla
   if (all.some((other) => other.at !== one.at && isPairOf(other, rule))) return [];
   const parts = chosen.join(", ");
   const pair = 'add a rule with key = ["ip"] for the same requests';
+  const isOfProxy = /forwarded|-ip\b/.test(parts);
+  const advice = isOfProxy ? 'behind a proxy set the variable TRUSTED_PROXIES, and key = ["ip"]' : pair;
   const warnings: Finding[] = [
     {
       kind: "key-chosen",
       at: ["key"],
-      text: `a client that changes ${parts} gets a new count; ${pair}`,
+      text: `a client that changes ${parts} gets a new count; ${advice}`,
     },
   ];
   if (rule.missing === "skip") {

@@ -118,6 +118,7 @@ function missingPart(part: string, fields: Fields): string | undefined {
   if (kind === "header") return fields.hasHeader(name.toLowerCase()) ? undefined : header(name);
   if (kind === "cookie") return fields.hasHeader("cookie") ? undefined : `the cookie ${name}`;
   if (kind === "country") return fields.country ? undefined : "countries";
+  if (kind === "code") return "the plans that your code names";
   if (kind === "host") return fields.host ? undefined : "hosts";
   return kind === "asn" ? "networks (asn)" : undefined;
 }

@@ -208,8 +208,8 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'limits = { by = "header:x-tenant", like = { "acme-*" = 500 } }',
   },
   "limits.by": {
-    meaning: "The part that names the plan.",
-    more: "A request of none of the plans has `limit`.",
+    meaning: 'The part that names the plan, or `"code"`.',
+    more: "Code names it with `customerOf`, or with `plan` in a call. A request of none of the plans has `limit`.",
     otherwise: undefined,
     example: 'limits = { by = "country", DE = 100 }',
   },

@@ -115,7 +115,7 @@ const SHAPES: Readonly<Record<Field, Schema>> = {
   missing: { enum: entries.missing.wrapped.options },
   limits: { type: "object", minProperties: 2, maxProperties: PLANS_MAX + 1, additionalProperties: limit },
   "limits.like": { anyOf: [limit, tableOf({ pattern: "[*]" }, limit)] },
-  "limits.by": part("country|asn|host|path|method", header),
+  "limits.by": part("code|country|asn|host|path|method", header),
   allow: { type: "array", maxItems: ACCESS_LIST_MAX, items: value },
   deny: { type: "array", maxItems: ACCESS_LIST_MAX, items: value },
   candidate: { type: "object" },

@@ -141,6 +141,7 @@ function change(
       return true;
     case "override": {
       if (action.limit === null && account.override === undefined) return false;
+      if (action.byCode === true && stands(account, action, now)) return false;
       const { kind: _, ...override } = action;
       const before = quotaOf(account).limit;
       changeOverride(account, override.limit === null ? undefined : override, now);
@@ -149,6 +150,14 @@ function change(
       return true;
     }
   }
+}
+
+/** Whether the override stays as it is, whatever a site's code says: it was given by hand, or says the same and has most of its time left. */
+function stands({ override }: Account, said: CommandAction & { kind: "override" }, now: EpochMs): boolean {
+  if (override?.byCode !== true) return override !== undefined;
+  return (
+    said.limit !== null && said.limit === override.limit && override.until - now > 0.75 * (said.until - now)
+  );
 }
 
 /**

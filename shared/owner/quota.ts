@@ -11,6 +11,8 @@ export interface Override {
   /** As a policy has it. */
   readonly none?: boolean | undefined;
   readonly until: EpochMs;
+  /** A site's code gave it, and every isolate repeats that. It never replaces one that was given by hand. */
+  readonly byCode?: boolean | undefined;
 }
 
 /** So many limits that held before are known; what came before them is taken for one. */

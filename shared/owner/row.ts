@@ -43,7 +43,14 @@ const rowSchema = v.object({
   epoch: count,
   penaltyUntil: time,
   penalty: v.exactOptional(v.object({ until: time, forgottenAt: time })),
-  override: v.exactOptional(v.object({ limit: positive, none: v.exactOptional(v.boolean()), until: time })),
+  override: v.exactOptional(
+    v.object({
+      limit: positive,
+      none: v.exactOptional(v.boolean()),
+      until: time,
+      byCode: v.exactOptional(v.boolean()),
+    }),
+  ),
   former: v.exactOptional(v.array(v.object({ limit: positive, burst: positive, until: time })), []),
   meter: meterSchema,
   slots: v.exactOptional(spendings),

@@ -34,10 +34,10 @@ const actionSchema = v.union([
   v.object({ kind: v.literal("refund"), cost: positive }),
   /** Bars the key until then, whatever its count. It replaces a penalty or block that stands, also by a shorter one. */
   v.object({ kind: v.literal("block"), until: time }),
-  /** Another limit for this key until then; a token bucket holds as much, too. `none` is as in a policy. */
-  v.object({ kind: v.literal("override"), limit: positive, until: time, none: flag }),
+  /** Another limit for this key until then; a token bucket holds as much, too. `none` is as in a policy. `byCode`: see `Override`. */
+  v.object({ kind: v.literal("override"), limit: positive, until: time, none: flag, byCode: flag }),
   /** The rule's limit again. */
-  v.object({ kind: v.literal("override"), limit: v.null() }),
+  v.object({ kind: v.literal("override"), limit: v.null(), byCode: flag }),
   v.object({
     /** Somebody asks for a turn, or comes again for it. What he is given is held until it is settled, or for `holdMs`. */
     kind: v.literal("acquire"),

@@ -142,7 +142,7 @@ export const ALLOWED = {
   limits: `a table such as { by = "header:x-plan", free = 100, pro = 1000 }, with 1 to ${PLANS_MAX} plans`,
   "limits.like": 'a table such as { "acme-*" = 500 }',
   "limits.by":
-    '"header:NAME", "country", "asn", "host", "path" or "method": what a client writes at will, a cookie or a parameter, may not choose its limit',
+    '"code", "header:NAME", "country", "asn", "host", "path" or "method": what a client writes at will, a cookie or a parameter, may not choose its limit',
   allow: accessList("that the rule does not cover"),
   deny: accessList("that are refused"),
   candidate:
@@ -314,12 +314,15 @@ const costPart = v.union([
   v.pipe(v.string(), v.regex(ANSWER_FIELD)),
 ]);
 /** Selects a plan. Clients must not be able to choose the value freely. */
-const planPart = v.pipe(
-  keyPart,
-  v.check(
-    (part) => part.startsWith("header:") || ["country", "asn", "host", "path", "method"].includes(part),
+const planPart = v.union([
+  v.literal("code"),
+  v.pipe(
+    keyPart,
+    v.check(
+      (part) => part.startsWith("header:") || ["country", "asn", "host", "path", "method"].includes(part),
+    ),
   ),
-);
+]);
 
 /** `192.0.2.7`, `2001:db8::/32`, `header:x-api-key=secret`. */
 const access = v.pipe(

@@ -228,7 +228,7 @@ describe("hono-rate-limiter", () => {
     expect(await seenBy(now, tried)).toEqual(tried.wanted);
   });
 
-  it("what the context knows is counted by, in a limiter that each request makes", async () => {
+  it("what the context knows is counted by", async () => {
     const asks = ["ann", "ann", "ann", "ann", "ann", "ann", "bob"].map((authorization) => ({
       headers: { authorization },
     }));

@@ -32,6 +32,12 @@ describe("in `wrangler dev`", () => {
   it.concurrent.each(NAMES)("the example %s limits, and tells of it", async (name) => {
     await expectLimits(expect, name, sites);
   });
+
+  it.concurrent.each(["hono", "itty"])("the example %s knows who pays", async (name) => {
+    const headers = { "X-Site": name, Authorization: "Bearer ann-secret" };
+    const answer = await fetch(`${sites.url}/hello/ann`, { headers });
+    expect(answer.headers.get("RateLimit-Policy")).toBe('"site";q=50;w=60');
+  });
 });
 
 let typed: readonly string[] = [];

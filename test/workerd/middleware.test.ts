@@ -199,7 +199,7 @@ describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
     expect(error.mock.calls.map(([line]) => JSON.parse(line).problem).toSorted()).toEqual([
       'returned "no", not a Response',
       'returned "no", not a boolean',
-      "returned a promise, not a whole number from 1 on",
+      "threw Error: late",
       "threw Error: late",
     ]);
   });

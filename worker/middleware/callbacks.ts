@@ -1,50 +1,112 @@
 /** Calls a site's own functions. One that throws, or returns something else than it should, costs the site no more than a line in the log. */
+import { within } from "../../coordinator/timer.ts";
 import { quote } from "../../shared/quote.ts";
+import { isCountable } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import type { CountedAs } from "../limiter.ts";
-import type { SiteCode } from "../request.ts";
+import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import type { CountedAs, Limiter } from "../limiter.ts";
+import type { SiteCode, Visit } from "../request.ts";
 import type { CostFunction } from "../settle.ts";
 import { bodyOfRequest, type OwnKey, PassingBody, REFUSE, type SmallBody } from "../small-body.ts";
-import type { Denied, Options } from "./options.ts";
+import { type Customer, type Denied, type Options, timeoutOf } from "./options.ts";
+import { OrderWatch } from "./order.ts";
+import { type OwnWord, ownRules } from "./own-rules.ts";
+
+/** A request as the site's functions are asked about it. */
+export interface Question<Env, Context> {
+  readonly request: Request;
+  readonly body: SmallBody;
+  /** False if the site had read the body before the limiter came. */
+  readonly isBodyUnread: boolean;
+  readonly env: Env;
+  readonly context: Context;
+}
 
 /** A candidate counts by the same key as the rule beside it. */
 const writtenName = ({ name, isCandidate }: Rule): string =>
   isCandidate ? name.slice(0, name.lastIndexOf(".")) : name;
 
-export class Callbacks<Env> implements SiteCode {
-  readonly #options: Options<Env>;
+/** Goes on with a value, at once unless it is a promise. */
+const withValue = <T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> =>
+  value instanceof Promise ? value.then(next) : next(value);
+
+export class Callbacks<Env, Context> implements SiteCode {
+  readonly #options: Options<Env, Context>;
   /** Functions that were logged. One that fails may do so on every request. */
   readonly #reported = new Set<string>();
+  /** `undefined` without `customerOf`. */
+  readonly order: OrderWatch | undefined;
 
-  constructor(options: Options<Env>) {
+  constructor(options: Options<Env, Context>) {
     this.#options = options;
+    this.order = options.customerOf && new OrderWatch();
   }
 
   /** The site's function itself: limiters that share it count by the same keys. */
   get keyOf(): unknown {
-    return this.#options.keyOf;
+    return this.#options.customerOf ?? this.#options.keyOf;
   }
 
-  /** The body of a request for those functions that may read it; `undefined` where there are none. */
-  bodyFor(request: Request): SmallBody | undefined {
-    const { skip, keyOf } = this.#options;
-    return skip === undefined && keyOf === undefined ? undefined : bodyOfRequest(request);
+  /** `undefined` where the site has no function to ask before a decision. */
+  questionOf(request: Request, env: Env, context: Context): Question<Env, Context> | undefined {
+    const { skip, keyOf, costOf, customerOf } = this.#options;
+    if ((skip ?? keyOf ?? costOf ?? customerOf) === undefined) return undefined;
+    return { request, body: bodyOfRequest(request), isBodyUnread: !request.bodyUsed, env, context };
   }
 
-  skips(request: Request, body: SmallBody | undefined): boolean | Promise<boolean> {
+  skips(question: Question<Env, Context>): boolean | undefined | Promise<boolean | undefined> {
     const { skip } = this.#options;
-    if (skip === undefined || body === undefined) return false;
-    const said = this.#ask("skip", "a boolean", isBoolean, () => skip(request, body));
-    return said instanceof Promise ? said.then((isSkipped) => isSkipped ?? false) : (said ?? false);
+    const { request, body, context } = question;
+    return (
+      skip && this.#askInTime(question, "skip", "a boolean", isBoolean, () => skip(request, body, context))
+    );
   }
 
-  /** Asks `keyOf` and `costOf` how a request is counted; `undefined` where there is neither. */
-  countedAs(request: Request, rules: readonly Rule[], body: SmallBody | undefined): CountedAs | undefined {
-    const { keyOf, costOf } = this.#options;
-    if (keyOf === undefined && costOf === undefined) return undefined;
-    const cost = costOf && this.#call("costOf", "a whole number from 1 on", isCost, () => costOf(request));
-    if (keyOf === undefined || body === undefined) return { cost };
-    return { cost, ...this.#keys(rules, (ruleName) => keyOf(request, ruleName, body)) };
+  /** Asks `costOf` what a request costs. `keyOf` and `customerOf` are asked later, for the rules that cover it. */
+  countedAs(
+    question: Question<Env, Context>,
+    visit: Visit,
+    limiter: Limiter,
+  ): CountedAs | Promise<CountedAs> {
+    const { keyOf, costOf, customerOf } = this.#options;
+    const { request, body, context } = question;
+    const wanted = "a whole number from 1 on";
+    const said =
+      costOf && this.#askInTime(question, "costOf", wanted, isCost, () => costOf(request, body, context));
+    const own =
+      (keyOf ?? customerOf) && ownRules(visit, limiter, (rule) => this.#wordOf(question, visit, rule));
+    return withValue(said, (cost) => ({ cost, ...own }));
+  }
+
+  /** Asks `customerOf`, and `keyOf` if that names no key. */
+  #wordOf(question: Question<Env, Context>, visit: Visit, rule: Rule): OwnWord | Promise<OwnWord> {
+    const { keyOf } = this.#options;
+    const { request, body, context } = question;
+    return withValue(this.#customerOf(question, visit, rule), (word) => {
+      if (word.key || keyOf === undefined) return word;
+      const ask = () => keyOf(request, writtenName(rule), body, context);
+      const said = this.#askInTime(question, "keyOf", "a text, REFUSE or undefined", isKey, ask);
+      return withValue(said, (key) => ({ ...word, key }));
+    });
+  }
+
+  #customerOf(question: Question<Env, Context>, visit: Visit, rule: Rule): OwnWord | Promise<OwnWord> {
+    const { customerOf } = this.#options;
+    if (customerOf === undefined) return { key: undefined };
+    // Nobody becomes `{}`, as `undefined` stands for a failure.
+    const ask = () =>
+      withValue(customerOf(question.context, writtenName(rule), question.env), (said) => said ?? {});
+    const wanted =
+      "{ key, limit } with a plan or a whole number that the rule can count, REFUSE or undefined";
+    const is = (value: unknown): value is Customer | typeof REFUSE =>
+      value === REFUSE || isCustomer(value, rule);
+    return withValue(this.#askInTime(question, "customerOf", wanted, is, ask), (said): OwnWord => {
+      if (said === REFUSE) return { key: said };
+      const key = said?.key?.toString();
+      if (!key) this.order?.stranger(visit, async () => knowsMore(await ask(), said));
+      // A candidate tries a limit of its own.
+      return said === undefined || rule.isCandidate ? { key } : { key, limit: said.limit ?? null };
+    });
   }
 
   /** `costAfter` for one request; `undefined` where the site has none. */
@@ -85,31 +147,22 @@ export class Callbacks<Env> implements SiteCode {
     return undefined;
   }
 
-  /** Each rule's key is asked for once: a decision reads it more often, and must not read two. */
-  #keys(
-    rules: readonly Rule[],
-    keyOf: (ruleName: string) => unknown,
-  ): Required<Pick<CountedAs, "keyOf" | "findKeys">> {
-    const known = new Map<number, string>();
-    const refusing: number[] = [];
-    const keep = (ruleIndex: number, key: OwnKey): void => {
-      if (key === REFUSE) refusing.push(ruleIndex);
-      else if (key) known.set(ruleIndex, key);
-    };
-    const find = (ruleIndex: number): Promise<unknown> | undefined => {
-      const name = writtenName(rules[ruleIndex] as Rule);
-      const key = this.#ask("keyOf", "a text, REFUSE or undefined", isKey, () => keyOf(name));
-      if (key instanceof Promise) return key.then((later) => keep(ruleIndex, later));
-      keep(ruleIndex, key);
-      return undefined;
-    };
-    return {
-      keyOf: (ruleIndex) => known.get(ruleIndex),
-      findKeys: (ruleIndexes) => {
-        const later = ruleIndexes.map(find).filter((one) => one !== undefined);
-        return later.length + refusing.length === 0 ? undefined : Promise.all(later).then(() => refusing);
-      },
-    };
+  /** As `#ask`, and a promise that takes too long counts as a failure. */
+  #askInTime<T>(
+    question: Question<Env, Context>,
+    name: string,
+    wanted: string,
+    is: (value: unknown) => value is T,
+    callback: () => unknown,
+  ): T | undefined | Promise<T | undefined> {
+    const said = this.#ask(name, wanted, is, callback);
+    if (!(said instanceof Promise)) return said;
+    const ms = timeoutOf(this.#options);
+    const done = said.then((value) => ({ value }));
+    return inTime(done, question, ms).then((result) => {
+      if (result === undefined) this.#report(name, `took longer than timeoutMs, ${ms}`);
+      return result?.value;
+    });
   }
 
   /** Calls a function that may also return a promise of its value, and checks either as `#call` does. */
@@ -155,6 +208,36 @@ export class Callbacks<Env> implements SiteCode {
     console.error(JSON.stringify({ event: "callback-fault", callback, problem }));
   }
 }
+
+/**
+ * Waits for a site's function, which may itself wait for the request's body. The time in which the client sends that does not count, or a
+ * slow upload would be a way around `keyOf` and `costOf`.
+ */
+async function inTime<T extends object>(
+  done: Promise<T>,
+  { request, body, isBodyUnread }: Question<unknown, unknown>,
+  ms: number,
+): Promise<T | undefined> {
+  const result = await within(done, ms);
+  if (result !== undefined || !isBodyUnread || request.body === null) return result;
+  const arrived = body.text().catch(() => undefined);
+  return Promise.race([done, arrived.then((text) => (text === undefined ? done : within(done, ms)))]);
+}
+
+function isCustomer(value: unknown, { window, calendar }: Rule): value is Customer {
+  if (typeof value !== "object" || value === null) return false;
+  const { key, limit, ...others } = value as Customer;
+  const isText = (one: unknown): boolean => typeof (one ?? "") === "string";
+  const isNumber =
+    limit === 0 || (isCost(limit) && limit <= LIMIT_MAX && isCountable(limit, window, calendar));
+  return (
+    Object.keys(others).length === 0 && (isText(key) || Number.isFinite(key)) && (isText(limit) || isNumber)
+  );
+}
+
+/** Whether `customerOf` has a key or another limit for a request that was a stranger's before. */
+const knowsMore = (now: Customer | typeof REFUSE, before: Customer | undefined): boolean =>
+  now !== REFUSE && (Boolean(now.key) || (before !== undefined && now.limit !== before.limit));
 
 const isBoolean = (value: unknown): value is boolean => typeof value === "boolean";
 

@@ -16,7 +16,7 @@ declare module "hono" {
 }
 
 /**
- * The limiter as a middleware of Hono 4: `app.use(rateLimiter())`. Put it before whatever should not run for denied
+ * The limiter as a middleware of Hono 4: `app.use(rateLimiter())`. Put it after the log-in that `customerOf` reads, and before whatever should not run for denied
  * requests; it covers the routes it is used on, and among those the requests that a rule matches.
  *
  * Denied requests are answered here; admitted ones get the fields that tell of quotas, and `c.get("rateLimit")` tells handlers.
@@ -25,10 +25,10 @@ declare module "hono" {
  * Call it once for a Worker. In a handler it finds the limiter of the first call that said the same. Without objects see
  * `withRateLimit`.
  */
-export function rateLimiter<Env = unknown>(options: Options<Env> = {}): MiddlewareHandler {
+export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}): MiddlewareHandler {
   const middleware = new Middleware(options);
   return async (c, next) => {
-    const entered = await middleware.enter(c.req.raw, c.env, contextOf(c));
+    const entered = await middleware.enter(c.req.raw, c.env, contextOf(c), c);
     if (entered === undefined) {
       await next();
       return undefined;
@@ -51,6 +51,7 @@ export function rateLimiter<Env = unknown>(options: Options<Env> = {}): Middlewa
       entered.failed();
       throw error;
     }
+    middleware.order?.answered(entered);
     const told = entered.answered(c.res);
     if (told !== c.res) {
       // Hono merges the headers of a response that is set over another one.

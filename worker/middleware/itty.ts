@@ -9,7 +9,7 @@ export type { RateLimitInfo };
 
 /**
  * The limiter for the routers of itty-router 5 that have stages: `AutoRouter({ ...rateLimit() })`, or `Router`. Beside
- * stages of your own: `before: [...limit.before, mine]`. Call the router with `(request, env, ctx)`, all three. A `Router` needs a `catch`,
+ * stages of your own: `before: [logIn, ...limit.before, mine]`. Call the router with `(request, env, ctx)`, all three. A `Router` needs a `catch`,
  * or nobody hears that a route has failed.
  *
  * Denied requests are answered in `before`, and no route sees them; admitted ones get the fields that tell of quotas in
@@ -20,7 +20,7 @@ export type { RateLimitInfo };
  * `withRateLimit`.
  */
 export function rateLimit<Env = unknown>(
-  options: Options<Env> = {},
+  options: Options<Env, IRequest> = {},
 ): { before: RequestHandler[]; finally: ResponseHandler[] } {
   const middleware = new Middleware(options);
   /**
@@ -33,7 +33,7 @@ export function rateLimit<Env = unknown>(
     env: Env,
     ctx: ExecutionContext,
   ): Promise<Response | undefined> => {
-    const entered = await middleware.enter(request as unknown as Request, env, ctx);
+    const entered = await middleware.enter(request as unknown as Request, env, ctx, request);
     if (!(entered instanceof Visit)) return entered;
     Reflect.set(request, VISIT, entered);
     const { rateLimit, before } = pass(entered, request) ?? {};
@@ -48,6 +48,7 @@ export function rateLimit<Env = unknown>(
   };
   const last = (response: unknown, request: IRequest): Response | undefined => {
     const visit: Visit | undefined = Reflect.get(request, VISIT);
+    if (visit !== undefined) middleware.order?.answered(visit);
     return visit !== undefined && response instanceof Response ? visit.answered(response) : undefined;
   };
   return { before: [before], finally: [last] };

@@ -8,7 +8,7 @@ import type { TableSize } from "../../shared/isolate/quiet-table.ts";
 import { VARIABLES } from "../../shared/rules/variables.ts";
 import { Configuration } from "../config.ts";
 import { reportOnce } from "./misplaced.ts";
-import { type Options, optionProblems } from "./options.ts";
+import { optionProblems } from "./options.ts";
 
 /** More than a site has. The first has room for as many clients as any limiter, and the others take 1.3 MB each at most. */
 const KEPT_MAX = 16;
@@ -51,7 +51,7 @@ const configurationOf = (options: object, table?: TableSize): Configuration =>
   });
 
 /** Finds the limiter once there are bindings. */
-export function configurationFor<SiteEnv>(options: Options<SiteEnv>): (env: Env) => Configuration {
+export function configurationFor(options: object): (env: Env) => Configuration {
   // While modules are read the clock stands at 0.
   let own = Date.now() === 0 ? configurationOf(options) : undefined;
   return (env) => {

@@ -2,8 +2,8 @@
  * The part that all middlewares share: a limiter in front of the code of a site, which may have functions of its own asked on the way.
  * One middleware is one limiter in each isolate.
  *
- *   request ─▶ the live page's? ─▶ `skip`? ─▶ `keyOf`, `costOf` ─▶ the way of every request (request.ts)
- *                                                                   └─▶ denied ─▶ `onDenied`
+ *   request ─▶ the live page's? ─▶ `skip`? ─▶ `costOf`, `customerOf`, `keyOf` ─▶ the way of every request (request.ts)
+ *                                                                                 └─▶ denied ─▶ `onDenied`
  */
 
 import type { Env } from "../../coordinator/env.ts";
@@ -19,6 +19,7 @@ import { Callbacks } from "./callbacks.ts";
 import { configurationFor } from "./kept.ts";
 import { reportOnce } from "./misplaced.ts";
 import type { LivePage, Options } from "./options.ts";
+import type { OrderWatch } from "./order.ts";
 import { passageOf } from "./passage.ts";
 
 /** `livePage` of the package is given this, as an `object`: its type is no business of a site. */
@@ -28,16 +29,19 @@ export interface LimiterAtHand {
   readonly background: Background;
 }
 
-export class Middleware<SiteEnv> {
+export class Middleware<SiteEnv, Context> {
   readonly #configurationIn: (env: Env) => Configuration;
-  readonly #callbacks: Callbacks<SiteEnv>;
+  readonly #callbacks: Callbacks<SiteEnv, Context>;
+  /** Wants to hear when the site has answered; `undefined` for most sites. */
+  readonly order: OrderWatch | undefined;
   readonly #livePage: LivePage | undefined;
   #reported = false;
 
-  constructor(options: Options<SiteEnv>) {
+  constructor(options: Options<SiteEnv, Context>) {
     this.#livePage = options.livePage;
     this.#configurationIn = configurationFor(options);
     this.#callbacks = new Callbacks(options);
+    this.order = this.#callbacks.order;
   }
 
   /**
@@ -48,6 +52,7 @@ export class Middleware<SiteEnv> {
     request: Request,
     siteEnv: SiteEnv,
     ctx: ExecutionContext | undefined,
+    context: Context,
   ): Promise<Visit | Response | undefined> {
     // Which bindings there are is looked at when the limiter is configured.
     const env = (siteEnv ?? {}) as unknown as Env;
@@ -63,9 +68,11 @@ export class Middleware<SiteEnv> {
     const ofPage = this.#livePage?.(request, { env, config, background } satisfies LimiterAtHand);
     if (ofPage !== undefined) return ofPage;
     const visit = new Visit(request, env, config, background, this.#callbacks);
-    const body = this.#callbacks.bodyFor(request);
-    if (await this.#callbacks.skips(request, body)) return visit;
-    const countedAs = config.ok ? this.#callbacks.countedAs(request, config.limiter.rules, body) : undefined;
+    const question = this.#callbacks.questionOf(request, siteEnv, context);
+    if (question !== undefined && (await this.#callbacks.skips(question))) return visit;
+    const said =
+      question && config.ok ? this.#callbacks.countedAs(question, visit, config.limiter) : undefined;
+    const countedAs = said instanceof Promise ? await said : said;
     const refused = await visit.enter(whereTo(request), countedAs);
     const { decision } = visit;
     const again = decision && passageOf(request)?.countedAgain(decision, this.#callbacks.keyOf);

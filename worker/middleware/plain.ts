@@ -22,7 +22,7 @@ type Asked<Ask> = unknown extends Ask ? unknown : { request: Ask };
  */
 export function withRateLimit<Env = unknown, Message = unknown, Ask = unknown>(
   handler: (SiteHandler<Env, Message> & { request?: Ask }) | Fetch<Env>,
-  options: Options<Env> = {},
+  options: Options<Env, Request> = {},
 ): SiteHandler<Env, Message> & { fetch: Fetch<Env> } & Asked<Ask> {
   const middleware = new Middleware(options);
   const others = (typeof handler === "function" ? { ...handler } : bound(handler)) as Asked<Ask>;
@@ -30,7 +30,7 @@ export function withRateLimit<Env = unknown, Message = unknown, Ask = unknown>(
   return {
     ...others,
     async fetch(request, env, ctx) {
-      const entered = await middleware.enter(request, env, ctx);
+      const entered = await middleware.enter(request, env, ctx, request);
       if (entered !== undefined && !(entered instanceof Visit)) return entered;
       if (site === undefined) throw new Error("onecount: the handler has no fetch function");
       if (entered === undefined) return site(request, env, ctx);

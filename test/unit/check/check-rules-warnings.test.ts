@@ -81,6 +81,7 @@ test.each([
     "key-chosen login key",
     "that changes header:x, query:q gets a new count",
   ],
+  [{ key: ["header:x-forwarded-for"] }, "key-chosen login key", "set the variable TRUSTED_PROXIES"],
   [{ key: ["ip", "cookie:sid"] }, "key-chosen login key", 'add a rule with key = ["ip"]'],
   [{ key: ["header:x"], match: { headers: { x: ["a", "*"] } } }, "key-chosen login key", "changes header:x"],
   [

@@ -1,0 +1,209 @@
+/** A site's code says whose a request is and which limit it has. */
+import { createExecutionContext } from "cloudflare:test";
+import { env } from "cloudflare:workers";
+import { Hono } from "hono";
+import { afterEach, describe, expect, it, vi } from "vitest";
+import type { Env } from "../../coordinator/env.ts";
+import { RateLimiter } from "../../worker/api/service-binding.ts";
+import { configure, deployed } from "../../worker/config.ts";
+import { rateLimiter } from "../../worker/middleware/hono.ts";
+import type { Customer, Options } from "../../worker/middleware/options.ts";
+import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { REFUSE } from "../../worker/small-body.ts";
+import { freshSite, type Site } from "./fresh-site.ts";
+import { ruleOf } from "./fresh-worker.ts";
+
+afterEach(() => vi.restoreAllMocks());
+
+const RULES = [ruleOf({ limit: 3, limits: { by: "code", pro: 6, like: { "team-*": 4 } } })];
+
+function siteOf(options: Options<unknown, Request>, bindings: Record<string, unknown> = {}): Site {
+  const site = withRateLimit(() => new Response(null), { rules: RULES, timeoutMs: 30_000, ...options });
+  return freshSite((request, env, ctx) => site.fetch(request as never, env, ctx), bindings);
+}
+
+/** How many requests pass before the first denial. */
+async function passing(site: Site): Promise<number> {
+  let admitted = 0;
+  while (admitted < 20 && (await site.fetch()).status === 200) admitted += 1;
+  return admitted;
+}
+
+function faults(): () => readonly string[] {
+  const { mock } = vi.spyOn(console, "error").mockImplementation(() => undefined);
+  return () => mock.calls.map(([line]) => JSON.parse(line)).flatMap((line) => line.problem ?? line.problems);
+}
+
+/** Isolates of one Worker, and the API of the same. */
+async function deployment(bindings: Record<string, unknown> = {}) {
+  const variables = { KEY_SECRET: crypto.randomUUID(), RULES };
+  const all = { ...env, ...variables } as unknown as Env;
+  vi.spyOn(deployed, "for").mockReturnValue(await configure(all));
+  const ann: { limit: Customer["limit"] } = { limit: undefined };
+  const customerOf = () => ({ key: "ann", ...ann });
+  // The limiters of one isolate know each other by their bindings.
+  const isolate = () => siteOf({ customerOf }, { ...variables, RULES: [...RULES], ...bindings });
+  return { ann, isolate, api: new RateLimiter(createExecutionContext(), all) };
+}
+
+describe("a limit from code", () => {
+  it.each<[Customer["limit"], number]>([
+    ["pro", 6],
+    ["team-7", 4],
+    ["unlisted", 3],
+    ["constructor", 3],
+    [null, 3],
+    [3, 3],
+    [8, 8],
+    [1, 1],
+    [0, 0],
+  ])("that is %j admits %i", async (limit, admitted) => {
+    expect(await passing(siteOf({ customerOf: () => ({ key: 7, limit }) }))).toBe(admitted);
+  });
+
+  it("comes before the plan in a header, and leaves a candidate its own limit", async () => {
+    const rule = {
+      limit: 3,
+      limits: { by: "header:x-plan", pro: 6 },
+      candidate: { limit: 1, window: "30d" },
+    };
+    const site = siteOf({ rules: [ruleOf(rule)], customerOf: () => ({ key: "ann", limit: "free" }) });
+    const { headers } = await site.fetch("/", { headers: { "x-plan": "pro" } });
+    expect(headers.get("RateLimit-Policy")).toContain(";q=3;");
+    expect((await site.fetch()).headers.get("x-onecount")).toContain("test.candidate");
+  });
+
+  it("changes with the next request, and the count goes on", async () => {
+    const { ann, isolate } = await deployment();
+    const site = isolate();
+    expect(await passing(site)).toBe(3);
+    ann.limit = 5;
+    expect(await passing(site)).toBe(2);
+    ann.limit = 9;
+    expect((await site.fetch()).headers.get("RateLimit")).toContain(";r=3;");
+    ann.limit = undefined;
+    expect(await passing(site)).toBe(0);
+  });
+
+  it("holds at an isolate that begins later, also below the threshold", async () => {
+    const { ann, isolate } = await deployment();
+    ann.limit = 1;
+    expect([await passing(isolate()), await passing(isolate())]).toEqual([1, 0]);
+  });
+
+  it("gives way to an override and a block by hand", async () => {
+    const { ann, isolate, api } = await deployment();
+    ann.limit = 5;
+    await api.override("test", "ann", { limit: 7, seconds: 600 });
+    const site = isolate();
+    expect(await passing(site)).toBe(7);
+    ann.limit = undefined;
+    expect(await passing(site)).toBe(0);
+    expect(await api.inspect("test", "ann")).toContainEqual(expect.objectContaining({ limit: 7, count: 7 }));
+    await api.override("test", "ann", null);
+    await api.block("test", "ann", 600);
+    ann.limit = 15;
+    expect(await passing(isolate())).toBe(0);
+  });
+
+  it.each([0, 2])("is back when an override by hand of %i is taken back", async (limit) => {
+    const { ann, isolate, api } = await deployment();
+    ann.limit = 8;
+    await api.override("test", "ann", { limit, seconds: 600 });
+    const site = isolate();
+    expect(await passing(site)).toBe(limit);
+    await api.override("test", "ann", null);
+    const policy = async () => (await site.fetch()).headers.get("RateLimit-Policy");
+    await vi.waitFor(async () => expect(await policy()).toContain(";q=8;"), {
+      timeout: 20_000,
+      interval: 250,
+    });
+  });
+
+  it("is told to the owner once, however many requests come together", async () => {
+    let commands = 0;
+    const getByName = (name: string) => ({
+      ask: (frame: Uint8Array) => env.KEY_OWNER.getByName(name).ask(frame),
+      command: (frame: Uint8Array) => {
+        commands += 1;
+        return env.KEY_OWNER.getByName(name).command(frame);
+      },
+    });
+    const { ann, isolate } = await deployment({ KEY_OWNER: { getByName } });
+    const site = isolate();
+    // An isolate's first requests each read the rules.
+    await site.fetch();
+    ann.limit = 10;
+    const answers = await Promise.all(Array.from({ length: 15 }, () => site.fetch()));
+    expect([answers.filter(({ ok }) => ok).length, commands]).toEqual([9, 1]);
+  });
+
+  it("is the rule's while the owner is out of reach", async () => {
+    vi.spyOn(console, "warn").mockImplementation(() => undefined);
+    const fail = () => Promise.reject(new Error("out of reach"));
+    const rules = [ruleOf({ limit: 3, deadline: "100ms" })];
+    const KEY_OWNER = { getByName: () => ({ ask: fail, command: fail }) };
+    expect(await passing(siteOf({ rules, customerOf: () => ({ limit: 9 }) }, { KEY_OWNER }))).toBe(3);
+  });
+});
+
+describe("customerOf", () => {
+  it("may refuse, and leaves strangers to keyOf", async () => {
+    expect((await siteOf({ customerOf: () => REFUSE }).fetch()).status).toBe(403);
+    const site = siteOf({ customerOf: () => undefined, keyOf: () => "all" });
+    await passing(site);
+    expect((await site.fetch("/", { ip: "192.0.2.1" })).status).toBe(429);
+  });
+
+  it.each<[unknown]>([
+    ["pro"],
+    [{ plan: "pro" }],
+    [{ limit: -1 }],
+    [{ limit: 1.5 }],
+    [{ limit: 1e9 }],
+    [{ key: {} }],
+  ])("that returns %j is logged, and the rule's limit holds", async (said) => {
+    const logged = faults();
+    expect(await passing(siteOf({ customerOf: () => said as Customer }))).toBe(3);
+    expect(logged()).toEqual([expect.stringContaining("not { key, limit }")]);
+  });
+
+  it("that never answers is logged, and the rule's limit holds", async () => {
+    const logged = faults();
+    const site = siteOf({ timeoutMs: 5, customerOf: () => new Promise(() => {}) });
+    expect((await site.fetch("/", { method: "POST", body: "{}" })).status).toBe(200);
+    expect(await passing(site)).toBe(2);
+    expect(logged()).toEqual(["took longer than timeoutMs, 5"]);
+  });
+});
+
+it("says which timeoutMs is allowed", async () => {
+  const logged = faults();
+  await siteOf({ timeoutMs: "1s" as never }).fetch();
+  expect(logged()).toEqual(['options, timeoutMs: found "1s"; allowed is a number from 1 to 60000']);
+});
+
+it.each(["the limiter's copy", "Hono's context"])(
+  "a slow upload is no way around a keyOf that reads %s",
+  async (from) => {
+    const app = new Hono();
+    const keyOf: Options<unknown, { req: { text(): Promise<string> } }>["keyOf"] = (
+      _request,
+      _rule,
+      body,
+      c,
+    ) => (from === "Hono's context" ? c.req.text() : body.text());
+    app.use(rateLimiter({ rules: [ruleOf({ limit: 1, threshold: 1 })], timeoutMs: 20, keyOf }));
+    app.all("*", async (c) => c.text(await c.req.text()));
+    const site = freshSite((request, env, ctx) => app.fetch(request, env as object, ctx as never));
+    expect(await (await site.fetch("/", { method: "POST", body: "ann" })).text()).toBe("ann");
+    const body = new ReadableStream({
+      async pull(controller) {
+        await scheduler.wait(100);
+        controller.enqueue(new TextEncoder().encode("ann"));
+        controller.close();
+      },
+    });
+    expect((await site.fetch("/", { method: "POST", body, ip: "192.0.2.1" })).status).toBe(429);
+  },
+);
