@@ -1,5 +1,5 @@
 /** The formats of their own that load balancers and CDNs write, one line for a request. */
-import { clientAddress, firstClient } from "./address.ts";
+import { originIn } from "./address.ts";
 import {
   type ClientPlace,
   given,
@@ -61,14 +61,13 @@ export function balancerLines(place: ClientPlace | undefined): readonly LineKind
       if (typeof time === "string") return time;
       const { client: own = "", request = "", status = "", method, target = "" } = groups;
       // HAProxy's pattern has taken the port off, and what is left could be read as an address with one.
-      const client =
-        place === "last" ? lastQuoted(line) : own.includes(",") ? firstClient(own) : clientAddress(own);
-      if (client === undefined) return own === "-" ? 'no client, just "-"' : NO_CLIENT;
+      const origin = place === "last" ? lastQuoted(line) : originIn(copyOf(own));
+      if (origin === undefined) return own === "-" ? 'no client, just "-"' : NO_CLIENT;
       const host = given(groups.host)?.replace(/:\d+$/, "") ?? hostOfUrl(request.split(" ")[1] ?? "");
       const agent = given(groups.agent);
       return {
         ...time,
-        client: copyOf(client),
+        ...origin,
         request: method === undefined ? requests.get(request) : sendable(method, copyOf(target)),
         ...(host !== undefined && { host: copyOf(host) }),
         ...(/^[1-5]\d\d$/.test(status) && { status: Number(status) }),

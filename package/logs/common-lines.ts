@@ -3,7 +3,7 @@
  * proxies in front, and with the client that a proxy named at the end, as nginx's own example has it.
  */
 import { isIP } from "node:net";
-import { clientAddress, firstClient } from "./address.ts";
+import { clientAddress, originIn } from "./address.ts";
 import type { LogEntry } from "./entry.ts";
 import {
   type ClientPlace,
@@ -35,6 +35,7 @@ const HOST = /^([A-Za-z\d][\w.-]*)(?::\d+)?$/;
 
 interface Who {
   readonly client: string | undefined;
+  readonly forwarded?: string;
   readonly host: string | undefined;
 }
 
@@ -47,7 +48,7 @@ export function commonLines(place: ClientPlace | undefined): LineKind {
   const requests = new Memo(quotedRequest);
   const times = new Memo((stamp) => ({ time: loggedTime(stamp) }));
   const agents = new Memo(agentIn);
-  const forwarded = new Memo((list) => ({ list, client: firstClient(list) }));
+  const forwarded = new Memo((list) => ({ list }));
   return {
     name: "common or combined log format (nginx, Apache)",
     read(line): Parsed | undefined {
@@ -59,8 +60,10 @@ export function commonLines(place: ClientPlace | undefined): LineKind {
       const who = whoIn(head, place);
       const list = rest === "" ? undefined : given(FORWARDED.exec(rest)?.[1]);
       const named = list === undefined ? undefined : forwarded.get(list);
+      const origin = place === "last" ? lastQuoted(line) : who;
+      // A server behind a socket has no connecting address.
       const client =
-        place === "last" ? lastQuoted(line) : (place === undefined && named?.client) || who.client;
+        origin?.client ?? (place === undefined && named ? originIn(named.list)?.client : undefined);
       if (client === undefined)
         return place === "last" ? "no client in the last field in quotes" : problemOf(head);
       const entry: Writable<LogEntry> = {
@@ -69,6 +72,8 @@ export function commonLines(place: ClientPlace | undefined): LineKind {
         client,
         request: requests.get(request),
       };
+      const through = origin?.forwarded ?? (place === undefined ? named?.list : undefined);
+      if (through !== undefined) entry.forwarded = through;
       if (who.host !== undefined) entry.host = who.host;
       if (status !== undefined && status !== "-") entry.status = Number(status);
       if (agent !== undefined) {
@@ -90,7 +95,7 @@ function whoIn(head: string, place: ClientPlace | undefined): Who {
     return { client: copyOf(head.slice(0, end)), host: undefined };
   }
   const list = /^(?:[^\s,]+, ?)+[^\s,]+/.exec(head)?.[0];
-  if (list !== undefined) return { client: firstClient(copyOf(list)), host: undefined };
+  if (list !== undefined) return { client: undefined, ...originIn(copyOf(list)), host: undefined };
   const [first = "", second = ""] = head.split(" ", 2);
   const one = clientAddress(copyOf(first));
   // What follows the client is the answer of an ident server or "-", never an address.

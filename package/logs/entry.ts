@@ -7,6 +7,8 @@ export interface LogEntry {
   readonly wholeSecond: boolean;
   /** The client's address, without a port. */
   readonly client: string;
+  /** The list of `X-Forwarded-For`. Only until `Senders` has read it: so long `client` is the address that connected. */
+  readonly forwarded?: string;
   readonly request: LoggedRequest;
   readonly host?: string;
   readonly userAgent?: string;

@@ -7,11 +7,11 @@ export const FIELDS = {
   time:
     "edgestarttimestamp proxytimestamp startutc starttime timestart startlocal eventtimestamp eventtimestampms " +
     "edgeendtimestamp datetime timestamp ts @timestamp timeiso8601 timelocal time msec date",
-  /** What a proxy says of the client before what the connection says: behind a proxy that is the proxy. */
+  /** What a proxy says of the client before what the connection says. Lists, which clients can begin, come last. */
   client:
-    "header:cfconnectingip header:xforwardedfor xff header:trueclientip header:xrealip clientip cip proxyclientip " +
+    "header:cfconnectingip header:trueclientip header:xrealip clientip cip proxyclientip " +
     "clientipaddress realip sourceip clientaddress clientaddr clienthost client remoteip remoteaddr remoteaddress " +
-    "remotehost sourceaddress downstreamremoteaddress ipaddress ip",
+    "remotehost sourceaddress downstreamremoteaddress ipaddress ip header:xforwardedfor xff",
   /** The whole request line; some put the path or the method there. */
   line: "request requestline",
   method: "clientrequestmethod proxymethod requestmethod httprequestmethod httpmethod csmethod method verb",

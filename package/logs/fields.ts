@@ -99,6 +99,12 @@ export class Fields {
     return this.find(field, asIs);
   }
 
+  /** The list of `X-Forwarded-For`, unless it was said which field has the client. */
+  forwarded(): string | undefined {
+    const list = this.named("header:xforwardedfor") ?? this.named("xff");
+    return this.#wish.client === undefined && typeof list === "string" && list !== "-" ? list : undefined;
+  }
+
   /** The value under one of the known names. */
   named(name: string): Value | undefined {
     return this.#values[SLOTS.get(name) ?? -1];

@@ -1,5 +1,5 @@
 /** What the kinds of logs that have one line for a request have in common. */
-import { firstClient } from "./address.ts";
+import { type Origin, originIn } from "./address.ts";
 import type { LogEntry } from "./entry.ts";
 import { copyOf } from "./memo.ts";
 import { type LoggedRequest, parseRequestLine, unescapeLogged } from "./request-line.ts";
@@ -33,10 +33,10 @@ export const clientPlace = (field: string): ClientPlace | undefined =>
   (["first", "last"] as const).find((place) => PLACES[place].test(field));
 
 /** The client in the last field in quotes. */
-export function lastQuoted(line: string): string | undefined {
+export function lastQuoted(line: string): Origin | undefined {
   const end = line.lastIndexOf('"');
   const start = line.lastIndexOf('"', end - 1);
-  return start < 0 ? undefined : firstClient(copyOf(line.slice(start + 1, end)));
+  return start < 0 ? undefined : originIn(copyOf(line.slice(start + 1, end)));
 }
 
 export const NO_CLIENT = "the client is no IP address";

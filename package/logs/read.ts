@@ -7,6 +7,7 @@ import type { Field } from "./field-names.ts";
 import type { Parsed } from "./line-kind.ts";
 import { LineReader } from "./line-reader.ts";
 import { ProxyWatch } from "./proxies.ts";
+import { Senders } from "./senders.ts";
 import { bytesOf, nameOf, STDIN } from "./source.ts";
 import { splitter } from "./split.ts";
 import type { FileSummary, LogSummary } from "./summary.ts";
@@ -31,7 +32,9 @@ export async function readLogs(
   const files: FileSummary[] = [];
   let lines = 0;
   for (const path of paths) {
-    const file = await readFile(path, fields, use, (inFile) => progress(lines + inFile));
+    const file = await readFile(path, fields, new Senders(wish.proxies), use, (inFile) =>
+      progress(lines + inFile),
+    );
     lines += file.lines;
     files.push(file);
   }
@@ -53,6 +56,7 @@ function requireFile(path: string): void {
 async function readFile(
   path: string,
   fields: Readonly<Partial<Record<Field, string>>>,
+  senders: Senders,
   use: (entry: LogEntry) => void | Promise<void>,
   progress: (lines: number) => void,
 ): Promise<FileSummary> {
@@ -67,7 +71,6 @@ async function readFile(
       return;
     }
     tally.parsed++;
-    proxies.see(parsed);
     entries.push(parsed);
   };
   const lines = splitter((line, lineNumber, isRecord) => {
@@ -79,10 +82,11 @@ async function readFile(
     if (Array.isArray(parsed)) for (const one of parsed as readonly Parsed[]) sort(one, line, lineNumber);
     else sort(parsed as Parsed, line, lineNumber);
   });
-  const handOver = async (): Promise<void> => {
-    const ready = entries;
+  const handOver = async (isLast: boolean): Promise<void> => {
+    const ready = senders.take(entries, isLast);
     entries = [];
     for (const entry of ready) {
+      proxies.see(entry);
       const done = use(entry);
       if (done !== undefined) await done;
     }
@@ -90,10 +94,10 @@ async function readFile(
   };
   for await (const text of textOf(bytesOf(path, () => `line ${lastLine}`))) {
     lines.take(text);
-    await handOver();
+    await handOver(false);
   }
   lines.end();
-  await handOver();
+  await handOver(true);
   return {
     path,
     kind: reader.kind ?? (lastLine === 0 ? EMPTY : "unknown"),
@@ -101,7 +105,7 @@ async function readFile(
     parsed: tally.parsed,
     leftOut: tally.leftOut,
     reasons: tally.reasons,
-    warnings: proxies.warnings(fields.client !== undefined),
+    warnings: [...senders.warnings(), ...proxies.warnings()],
   };
 }
 

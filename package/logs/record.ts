@@ -1,5 +1,5 @@
 /** Makes a request of a record's fields, whatever names they had. */
-import { clientAddress, firstClient } from "./address.ts";
+import { clientAddress, type Origin, originIn } from "./address.ts";
 import type { LogEntry } from "./entry.ts";
 import type { Fields } from "./fields.ts";
 import { hostOfUrl, NO_CLIENT, type Parsed, type Writable } from "./line-kind.ts";
@@ -11,16 +11,18 @@ import { isMethod, type LoggedRequest, parseRequestLine, sendable } from "./requ
 export function entryFrom(fields: Fields): Parsed {
   const time = timeIn(fields);
   if (typeof time === "string") return time;
-  const client = clientIn(fields);
-  if (client === undefined) return fields.first("client") === undefined ? fields.lack("client") : NO_CLIENT;
+  const origin = originOf(fields);
+  if (origin === undefined) return fields.first("client") === undefined ? fields.lack("client") : NO_CLIENT;
   const found = requestIn(fields);
   if (typeof found === "string") return found;
   const entry: Writable<LogEntry> = {
     at: time.at,
     wholeSecond: time.wholeSecond,
-    client,
+    client: origin.client,
     request: found.request,
   };
+  const forwarded = origin.forwarded ?? fields.forwarded();
+  if (forwarded !== undefined) entry.forwarded = forwarded;
   const host = found.host ?? hostIn(fields);
   if (host !== undefined) entry.host = host;
   const agent = fields.first("agent");
@@ -51,10 +53,8 @@ function timeIn(fields: Fields): LoggedTime | string {
   return loggedTime(`${date} ${clock}`);
 }
 
-const clientIn = (fields: Fields): string | undefined =>
-  fields.find("client", (value) =>
-    typeof value === "string" ? (clientAddress(value) ?? firstClient(value)) : undefined,
-  );
+const originOf = (fields: Fields): Origin | undefined =>
+  fields.find("client", (value) => (typeof value === "string" ? originIn(value) : undefined));
 
 interface Found {
   readonly request: LoggedRequest;

@@ -1,5 +1,6 @@
 /** What the command line says of the logs' own names: `--client visitor --fields time=when,path=page`. */
 import { quote } from "../../shared/quote.ts";
+import type { TrustedProxies } from "../../shared/request/proxies.ts";
 import { fail } from "../cli/cli.ts";
 import { FIELDS, type Field } from "./field-names.ts";
 
@@ -8,6 +9,8 @@ export interface FieldWish {
   readonly client?: string;
   /** The log's own names, by what the fields hold. */
   readonly fields?: Readonly<Record<string, string>>;
+  /** Of the Worker whose rules are tried. */
+  readonly proxies?: TrustedProxies | undefined;
 }
 
 /** The names by field; ends the command when there is no such field. */

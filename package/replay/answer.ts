@@ -7,7 +7,7 @@ import { count, number } from "../cli/columns.ts";
 import type { LogSummary } from "../logs/summary.ts";
 import { requestsAtMost } from "./at-most.ts";
 import type { Ranked } from "./ranked.ts";
-import type { Answer, ClientStory, Counted, DecisionRow, LimitRow, RuleAnswer } from "./report.ts";
+import type { Answer, ClientStory, Counted, DecisionRow, Denials, LimitRow, RuleAnswer } from "./report.ts";
 import type { Deployment } from "./rules.ts";
 import type { Outcome, Wish } from "./run.ts";
 import { SHOWN_MAX } from "./selected.ts";
@@ -144,8 +144,15 @@ function storyOf(key: string, story: Story, tally: RuleTally): ClientStory {
     pathCount: paths.size,
     agents: counted(agents, AGENTS_SHOWN),
     timeline,
+    ...(denied > 0 && { denials: denialsOf(story) }),
   };
 }
+
+const denialsOf = ({ firstDenied, lastDenied, deniedPaths, usedBy }: Story): Denials => ({
+  ...{ first: isoTime(firstDenied), last: isoTime(lastDenied) },
+  ...{ paths: counted(deniedPaths, PATHS_SHOWN), pathCount: deniedPaths.size },
+  ...{ usedBy: counted(usedBy, PATHS_SHOWN), usedByCount: usedBy.size },
+});
 
 const counted = (ranked: Ranked, most: number): readonly Counted[] =>
   ranked.top(most).map(({ text, value }) => ({ text, requests: value }));

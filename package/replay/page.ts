@@ -8,10 +8,12 @@ import type { Answer, ClientStory, Counted, RuleAnswer } from "./report.ts";
 import type { Axis } from "./timeline.ts";
 import {
   clientName,
+  denialLists,
   eachOf,
   gapText,
   logWarnings,
   moment,
+  pathList,
   quota,
   share,
   shown,
@@ -94,10 +96,13 @@ ${chart(story.timeline, axis, clientName(story.key))}
 <ul class="did">${deeds(story)}</ul></div>
 </details>`;
 
-function deeds({ paths, pathCount, agents }: ClientStory): readonly Html[] {
+function deeds({ paths, pathCount, agents, denials }: ClientStory): readonly Html[] {
   const item = ({ text, requests }: Counted): Html =>
     html`<li><span>${number(requests)} ×</span>${shown(text)}</li>`;
-  const others = pathCount - paths.length;
-  const more = others > 0 ? [html`<li><span></span>and ${count(others, "other path")}</li>`] : [];
-  return [...paths.map(item), ...more, ...agents.map(item)];
+  const lists = denials === undefined ? [pathList("asked for:", paths, pathCount)] : denialLists(denials);
+  return [...lists, ...(agents.length === 0 ? [] : [pathList("user agents:", agents, 0)])].flatMap((list) => [
+    html`<li class="muted">${capital(list.title)}</li>`,
+    ...list.paths.map(item),
+    list.others === "" ? NOTHING : html`<li><span></span>${list.others}</li>`,
+  ]);
 }

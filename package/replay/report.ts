@@ -37,6 +37,20 @@ export interface ClientStory {
   readonly pathCount: number;
   readonly agents: readonly Counted[];
   readonly timeline: Course;
+  /** Absent if nothing was denied. */
+  readonly denials?: Denials;
+}
+
+/** What a rule denied a client. Files are counted by their endings. */
+export interface Denials {
+  readonly first: string;
+  readonly last: string;
+  readonly paths: readonly Counted[];
+  /** Different ones. */
+  readonly pathCount: number;
+  /** What was charged within a window before a denial. */
+  readonly usedBy: readonly Counted[];
+  readonly usedByCount: number;
 }
 
 export interface LimitRow {

@@ -1,5 +1,6 @@
 /** The rules to be tried: those that `check` finds, of one deployment. */
 import { existsSync } from "node:fs";
+import { readProxies, type TrustedProxies } from "../../shared/request/proxies.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { readSwitch } from "../../shared/rules/variables.ts";
@@ -22,6 +23,7 @@ export interface Deployment {
   /** False where the variable ENFORCE makes every rule a shadow. */
   readonly enforce: boolean;
   readonly secret: string | undefined;
+  readonly proxies?: TrustedProxies | undefined;
 }
 
 /** What is tried where there are no rules: each client by its address. */
@@ -40,7 +42,7 @@ export function findRules(
 ): Deployment {
   const path = file ?? defaultFile();
   if (file === undefined && env === undefined && !existsSync(path))
-    return ownRule(wanted, "there is no file of them here");
+    return { ...ownRule(wanted, "there is no file of them here"), proxies: trustedBy() };
   const source = readSource(path);
   if (source.rulesIn !== undefined && env !== undefined)
     fail(`--env ${env}: a file of rules has no environments`);
@@ -48,10 +50,11 @@ export function findRules(
   const unread = code?.files.length === 0 ? rulesBeside(path) : undefined;
   const options = { env, code, unread };
   const lists = deployed(ruleLists(source, options), path);
+  const proxies = trustedBy(lists[0]?.vars);
   // A project that is to get its first rule.
   const isNew = lists.every(({ tables, vars }) => tables.length === 0 && vars.RULES === undefined);
   if (file === undefined && isNew && source.rulesIn === undefined && code?.ownRules === undefined)
-    return ownRule(wanted, `${path} has none`);
+    return { ...ownRule(wanted, `${path} has none`), proxies };
   const { problems, ...report } = checkSource(source, options);
   const own = problems.filter((problem) => problem.env === lists[0]?.env);
   if (own.length > 0) {
@@ -64,7 +67,15 @@ export function findRules(
     tables: lists.flatMap(({ tables }) => tables.filter(isTable)),
     enforce: readSwitch(vars.ENFORCE ?? true) !== false,
     secret: typeof vars.KEY_SECRET === "string" ? vars.KEY_SECRET : undefined,
+    proxies,
   };
+}
+
+/** `TRUSTED_PROXIES` of the environment comes first: a Worker's secret is in no file. */
+export function trustedBy(vars: RuleList["vars"] = {}): TrustedProxies | undefined {
+  const { proxies, problems } = readProxies(process.env.TRUSTED_PROXIES ?? vars.TRUSTED_PROXIES);
+  for (const { name, found, allowed } of problems) fail(`${name} has ${found}: ${allowed} is allowed`);
+  return proxies;
 }
 
 /** The lists that are deployed together: of the top level, or of the only environment that has some. */

@@ -76,7 +76,13 @@ export async function run(deployment: Deployment, wish: Wish, live?: Live): Prom
     const range: Range = { first: Number.POSITIVE_INFINITY, last: Number.NEGATIVE_INFINITY };
     const summary = await withProgress(
       (lines) => `replay: ${lines} lines read`,
-      (progress) => readLogs(wish.logs, wish.fields, taker(wish, log, seen, range), progress),
+      (progress) =>
+        readLogs(
+          wish.logs,
+          { ...wish.fields, proxies: deployment.proxies },
+          taker(wish, log, seen, range),
+          progress,
+        ),
     );
     if (log.count === 0) fail(`no request lies in that time: the log holds ${rangeOf(range)}`);
     const fields = live?.fields ?? seen;

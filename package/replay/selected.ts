@@ -21,12 +21,15 @@ export function select(
   seen: Seen,
   axis: Axis,
 ): Selected {
-  const wanted = deployed.map(
-    (_, at) =>
+  const wanted = tallies.slice(0, deployed.length).map(
+    ({ byName, denied }) =>
       new Map(
-        Array.from(tallies[at]?.byName ?? [], ([name, tally]) => {
+        Array.from(byName, ([name, tally]) => {
           const shown = [...tally.clients.top(SHOWN_MAX), ...tally.nearest.top(SHOWN_MAX)];
-          return [name, { tally, stories: new Map(shown.map(({ text }) => [text, new Story(axis)])) }];
+          return [
+            name,
+            { tally, denied, stories: new Map(shown.map(({ text }) => [text, new Story(axis)])) },
+          ];
         }),
       ),
   );

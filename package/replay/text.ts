@@ -1,7 +1,18 @@
 /** The answer as plain text: what each rule would do comes first. */
 import { count, duration, number, table } from "../cli/columns.ts";
 import type { Answer, ClientStory, Counted, RuleAnswer } from "./report.ts";
-import { clientName, gapText, logWarnings, moment, quota, share, shown, used, verdict } from "./words.ts";
+import {
+  clientName,
+  denialLists,
+  gapText,
+  logWarnings,
+  moment,
+  quota,
+  share,
+  shown,
+  used,
+  verdict,
+} from "./words.ts";
 
 /** @param measured what was measured besides */
 export function formatAnswer(answer: Answer, measured: readonly string[] = []): string {
@@ -42,15 +53,14 @@ function ruleParts(rule: RuleAnswer): readonly string[] {
 
 const indented = (text: string): string => text.replace(/^/gm, "  ");
 
-function deniedClient({ key, requests, denied, first, last, paths, pathCount, agents }: ClientStory): string {
-  const lines = [
-    `${clientName(key)}: ${number(denied)} of ${count(requests, "request")} denied`,
-    `  ${moment(first)} to ${moment(last)}`,
-    ...paths.map(times),
-    ...(pathCount > paths.length ? [`  … and ${count(pathCount - paths.length, "other path")}`] : []),
-    ...agents.map(({ text }) => `  ${shown(text)}`),
-  ];
-  return indented(lines.join("\n"));
+function deniedClient({ key, requests, denied, denials, agents }: ClientStory): string {
+  const lines = [`${clientName(key)}: ${number(denied)} of ${count(requests, "request")} denied`];
+  for (const { title, paths, others } of denialLists(denials))
+    lines.push(
+      `  ${title}`,
+      ...[...paths.map(times), ...(others === "" ? [] : [`  … ${others}`])].map(indented),
+    );
+  return indented([...lines, ...agents.map(({ text }) => `  ${shown(text)}`)].join("\n"));
 }
 
 const times = ({ text, requests }: Counted): string => `  ${number(requests)} × ${shown(text)}`;

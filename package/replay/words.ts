@@ -2,7 +2,7 @@
 import { visible } from "../../shared/quote.ts";
 import { count, number } from "../cli/columns.ts";
 import type { Gap } from "./gaps.ts";
-import type { Answer, ClientStory, LimitRow, RuleAnswer } from "./report.ts";
+import type { Answer, ClientStory, Counted, Denials, LimitRow, RuleAnswer } from "./report.ts";
 
 /** Characters of a text from the log that are shown. */
 const SHOWN_CHARS = 120;
@@ -52,6 +52,29 @@ export const used = (
 
 /** `2026-01-12 07:27:00`. */
 export const moment = (iso: string): string => iso.replace("T", " ").replace(/(\.\d+)?Z$/, "");
+
+export interface PathList {
+  readonly title: string;
+  readonly paths: readonly Counted[];
+  /** Empty if all are listed. */
+  readonly others: string;
+}
+
+export const pathList = (title: string, paths: readonly Counted[], all: number): PathList => ({
+  ...{ title, paths },
+  others: all > paths.length ? `and ${count(all - paths.length, "other path")}` : "",
+});
+
+/** What a client was denied and when, and what used its limit up. */
+export function denialLists(denials: Denials | undefined): readonly PathList[] {
+  if (denials === undefined) return [];
+  const { first, last, paths, pathCount, usedBy, usedByCount } = denials;
+  const when = first === last ? `at ${moment(first)}` : `from ${moment(first)} to ${moment(last)}`;
+  return [
+    pathList(`denied ${when}:`, paths, pathCount),
+    ...(usedBy.length === 0 ? [] : [pathList("the limit was used up by:", usedBy, usedByCount)]),
+  ];
+}
 
 export const gapText = ({ rule, lacks, instead }: Gap): string =>
   `rule ${rule}: the log does not have ${lacks}, so ${instead}`;

@@ -260,15 +260,13 @@ describe("the client of a log from behind a proxy", () => {
     }
   });
 
-  test("may be made up by the client where no proxy names it", async () => {
+  test("is not the one that a client makes up where no proxy names it", async () => {
     const log = all
       .map((client, index) => `${from(client)} "-" "curl/8" "${index === 7 ? "203.0.113.1" : "-"}"\n`)
       .join("");
     const { entries, file } = await readText(log);
-    expect(entries[7]?.client).toBe("203.0.113.1");
-    expect(file.warnings).toEqual([
-      expect.stringMatching(/^1 of the first 200 requests .*--client remote_addr/),
-    ]);
+    expect(entries.map(({ client }) => client)).toEqual(all);
+    expect(file.warnings).toEqual([expect.stringMatching(/of 192\.0\.2\.7 was not believed/)]);
     const plain = await readText(log, { client: "remote_addr" });
     expect(plain.entries.map(({ client }) => client)).toEqual(all);
     expect(plain.file.warnings).toEqual([]);
@@ -276,7 +274,9 @@ describe("the client of a log from behind a proxy", () => {
 
   test("is asked for where nearly all requests come from a few addresses", async () => {
     const log = all.map(behind).join("");
-    expect((await readText(log)).file.warnings).toEqual([]);
+    expect((await readText(log)).file.warnings).toEqual([
+      expect.stringMatching(/behind a proxy \(198\.51\.100\.9\).*TRUSTED_PROXIES/),
+    ]);
     const { file } = await readText(log, { client: "first" });
     expect(file.warnings).toEqual([
       expect.stringMatching(/^100 % of the requests come from 198\.51\.100\.9.*--client/),

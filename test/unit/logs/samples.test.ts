@@ -93,7 +93,10 @@ describe.each(Object.entries(KINDS))("%s", (name, { kind, has = "", fine = false
     );
     // Workers Logs have records that repeat a request.
     expect(file.leftOut).toBe(name === "workers-logs.txt" ? 3 : 0);
-    expect(file.warnings).toEqual([]);
+    const isBehindProxy = ["combined-behind-proxy.log", "envoy.ndjson", "nginx-escapes.ndjson"].includes(
+      name,
+    );
+    expect(file.warnings).toEqual(isBehindProxy ? [expect.stringContaining("behind a proxy")] : []);
   });
 
   test("says the same when it was saved again by an editor, by Windows or by a packer", async () => {

@@ -59,9 +59,31 @@ describe("npx onecount replay", () => {
     const text = await replay(LOG, ...RULES);
     expect(text.split("\n\n")[0]).toBe("login (5 per 1m) would deny 1 client, 7 of 16 requests");
     expect(text).toContain(
-      "203.0.113.9: 7 of 12 requests denied\n    2026-01-12 07:27:00 to 2026-01-12 07:27:11\n    12 × POST /login\n",
+      "203.0.113.9: 7 of 12 requests denied\n    denied from 2026-01-12 07:27:05 to 2026-01-12 07:27:11:\n      7 × POST /login\n",
     );
     expect(text).toMatch(/198\.51\.100\.7 +4 of 5 +4 {2}POST \/login/);
+  });
+
+  it("names what was denied and what used the limit up, and nothing else of the client's day", async () => {
+    const at = (second: number, request: string): string =>
+      line("203.0.113.9", second, `${request} HTTP/1.1`);
+    const log = [
+      at(0, "GET /earlier").replace(":07:", ":05:"),
+      at(1, "GET /cart"),
+      times(4, (file) => at(2, `GET /static/${file}.js`)),
+      at(3, "POST /pay"),
+      at(0, "GET /later").replace(":07:", ":09:"),
+    ];
+    const rules = file("five.toml", LOGIN.replace(/match.*\n/, ""));
+    expect(await replay(file("pay.log", log.join("")), "--rules", rules)).toContain(`
+  203.0.113.9: 1 of 8 requests denied
+    denied at 2026-01-12 07:27:03:
+      1 × POST /pay
+    the limit was used up by:
+      4 × GET files *.js
+      1 × GET /cart
+    curl/8.5
+`);
   });
 
   it("tells what other limits would do", async () => {
