@@ -29,7 +29,7 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
     "Requests.resume",
     "Requests.#deny",
   ],
-  "shared/isolate/clients.ts": ["Clients.weigh", "Clients.countQuietly", HEARD],
+  "shared/isolate/clients.ts": ["Clients.weigh", "Clients.recordOf", HEARD],
   "shared/isolate/blocks.ts": ["Blocks.until"],
   "shared/isolate/client.ts": ["Credit.spend", "Credit.weigh", "Credit.ask", "Credit.answered"],
   "shared/isolate/sender.ts": ["Sender.enqueue", "Sender.next", "Sender.ended"],
@@ -107,6 +107,8 @@ function formatted({ number, status, events }: TracedRequest, known: Set<string>
     }
     const { file, name, comment } = event;
     const full = `${file} ${name}`;
+    // Under an admitted request an answer only compares the block before with the one after.
+    if (status === 200 && name === "Blocks.until" && !isWhole) continue;
     if (!(isStep(event) || (isWhole && comment !== "")) || told.has(full)) continue;
     told.add(full);
     lines.push(`  ${(file === last ? "" : file).padEnd(FILE_WIDTH)}${name}`);

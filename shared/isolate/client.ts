@@ -13,7 +13,7 @@
  *    fits ─────────▶ `spend`; little of what was lent is left, or the threshold is reached: `ask` in the background
  *    does not fit ─▶ full, as everyone was told? denied : `ask`, and wait ──▶ `answered` with new credit, or `unanswered`
  *
- * There are two kinds of credit, and the larger one counts. *Lent* credit comes from the owner and ends after one window.
+ * There are two kinds of credit, and the larger one counts. *Lent* credit comes from the owner and ends after one window at most.
  * *Silent* credit needs no owner: threshold − 1 + grace, less all that was admitted here in the last window, whoever
  * paid for it. The request that reaches the threshold makes the isolate ask. The grace, by default half the threshold, pays
  * for it and for those that come before the answer, so that they need not wait.
@@ -121,7 +121,7 @@ export class Credit {
   #moreAt: EpochMs = NEVER;
   /** The next Ask returns all that is not spent. */
   #returns = false;
-  /** Because somebody waits for it elsewhere. */
+  /** The owner wants the credit back, as a request waits for it at another isolate. */
   isRecalled = false;
   readonly blocks: Blocks;
   claimedUntil: EpochMs = NEVER;

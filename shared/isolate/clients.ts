@@ -182,7 +182,7 @@ export class Clients {
     return true;
   }
 
-  /** The record of the part's client, made if there is none; undefined when all are in use. */
+  /** Finds or makes the client's record, which can hold credit and ask an owner. Undefined when all records are in use. */
   recordOf(
     part: RulePart,
     charged: Charged,
@@ -225,7 +225,7 @@ export class Clients {
     return 1 + allowance.quiet;
   }
 
-  /** The record of the client that stands there, made if there is none; undefined when all are in use. */
+  /** As `recordOf`, for the client of an entry in the table. */
   open(slot: number, key: string, label: string | undefined, now: EpochMs): Client | undefined {
     const known = this.at(slot);
     if (known !== undefined) {

@@ -81,7 +81,7 @@ const rowSchema = v.object({
 });
 
 /**
- * Writes the account's row. A denial changes none.
+ * Writes the account's row. A denial needs none, unless it bars the client.
  * @param keptUntil until when it is worth keeping
  */
 export function encodeRow(account: Account, now: EpochMs, keptUntil = expiresAt(account, now)): Uint8Array {

@@ -1,6 +1,7 @@
 /** What an owner must know of a rule. It travels in every Ask, so that an owner needs no configuration. */
 import * as v from "valibot";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
+import { ALGORITHM_NAMES } from "../rules/algorithm-names.ts";
 import type { DurationMs } from "../time.ts";
 import { count, flag, hex, isPositive, length, list, positive } from "./fields.ts";
 
@@ -12,7 +13,7 @@ const fields = v.object({
   version: hex(16),
   /** The rule's name, for display only. */
   name: v.string(),
-  algorithm: v.picklist(["fixed-window", "sliding-window", "token-bucket"]),
+  algorithm: v.picklist(ALGORITHM_NAMES),
   /** Cost admitted per window, worldwide. A limit of 0 would have no one to admit: see `none`. */
   limit: positive,
   /** Nothing is admitted. Owners of the release before do not know that, and go by `limit`, which is 1 then. */

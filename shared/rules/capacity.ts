@@ -1,10 +1,11 @@
 /** The largest amount that a rule can grant at once. */
 import type { Calendar } from "../calendar.ts";
 import type { DurationMs } from "../time.ts";
+import type { ALGORITHM_NAMES } from "./algorithm-names.ts";
 import { LIMIT_TIMES_WINDOW_MAX } from "./rule-schema.ts";
 
 /** The algorithms an owner can meter with. */
-export type Algorithm = "fixed-window" | "sliding-window" | "token-bucket";
+export type Algorithm = (typeof ALGORITHM_NAMES)[number];
 
 /**
  * The largest cost that can ever be granted: a full bucket, or the limit. Requests above it are always

@@ -6,6 +6,7 @@ import * as v from "valibot";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import { readKeyPart } from "../request/key-parts.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../time.ts";
+import { ALGORITHM_NAMES } from "./algorithm-names.ts";
 import { readIpRange } from "./ip-ranges.ts";
 import { patternProblem, RULE_PATH_MAX } from "./path-pattern.ts";
 import { isPattern, patternOf } from "./value-pattern.ts";
@@ -77,7 +78,7 @@ export const PLAN_PART = "by";
 /** The field in `limits` for plans whose names are patterns. */
 export const PLANS_ALIKE = "like";
 
-const ALGORITHMS = ["fixed-window", "sliding-window", "token-bucket", "concurrent"] as const;
+const ALGORITHMS = [...ALGORITHM_NAMES, "concurrent"] as const;
 const ON_FAILURE = ["local", "open", "closed"] as const;
 const ALIGN = ["key", "clock"] as const;
 const SPREAD = ["auto", "off"] as const;

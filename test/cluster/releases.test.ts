@@ -234,7 +234,11 @@ describe.skipIf(before === undefined)("beside the release before", () => {
           sum(usage.map((one) => one.admitted)),
         ];
       };
-      await until("all of it", async () => (await told()).every((count, at) => count >= expected[at]), 60);
+      await until(
+        "all of it",
+        async () => (await told()).every((count, at) => count >= (expected[at] ?? 0)),
+        60,
+      );
       // By now isolates have told some of it again.
       expect(await told()).toEqual(expected);
     });
