@@ -20,6 +20,11 @@ export interface Env {
   readonly ASSETS?: Fetcher;
   /** Receives a data point for each denial and each claim. */
   readonly ANALYTICS?: AnalyticsEngineDataset;
+  /** Receives a message when a client reaches a rule's `warn_at`. */
+  readonly WARN_QUEUE?: Queue;
+  /** The webhook that receives the same, and the secret, in base64, that it is signed under. */
+  readonly WARN_URL?: string;
+  readonly WARN_SECRET?: string;
   /** The secret for hashing keys. Without it a public default is used, and anybody can compute the hashes. */
   readonly KEY_SECRET?: string;
   /** How people see keys: `hash` (default) hides them, `masked` shortens them, `plain` shows them. */

@@ -26,7 +26,16 @@ import { decodeCommand, encodeCommandReply } from "../shared/protocol/commands.t
 import { type Answer, type News, RECALL_MAX } from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
 import type { AccuracyFigures } from "../shared/telemetry/live.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../shared/time.ts";
+import {
+  after,
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  earlier,
+  epochMs,
+  NEVER,
+} from "../shared/time.ts";
 import type { UsageAnswer, UsageQuery } from "../shared/usage/parts.ts";
 import { Announcer } from "./announcer.ts";
 import { AUDIT_KEEP, Audit } from "./audit.ts";
@@ -37,6 +46,7 @@ import { nameOf, requireName } from "./object-name.ts";
 import { RegionHub } from "./region-hub.ts";
 import { hasReports } from "./report-store.ts";
 import { sleep, within } from "./timer.ts";
+import { WARNING_PREFIX, Warnings } from "./warnings.ts";
 
 /**
  * How long to wait for isolates to report silent spending before an account is shown or reset. The question
@@ -78,6 +88,7 @@ export class KeyOwner extends RegionHub {
   readonly #surveys = new Gathering<Surveyed>((clients) => this.#survey(clients), SURVEYS_APART);
   readonly #announcer = new Announcer(this.env);
   readonly #journal = new Journal(this.env);
+  readonly #warnings = new Warnings(this.ctx, this.env);
   /** Only for objects that audit a rule: see `auditorName`. */
   readonly #audit = new Audit(this.ctx.storage);
   /** Only for objects that collect usage: see `shared/usage/collectors.ts`. */
@@ -128,6 +139,8 @@ export class KeyOwner extends RegionHub {
     const { news, ...commanded } = this.#accounts.command(command.value, now);
     const { reply } = commanded;
     const { action } = command.value;
+    if (action.kind === "reset" && action.forget)
+      this.ctx.storage.kv.delete(WARNING_PREFIX + accountName(command.value));
     const isWaited = news.length > 0 && action.kind !== "block";
     await this.#carryOut({ ...commanded, news: isWaited ? [] : news }, now);
     const isHeard = !isWaited || (await this.#tell(news));
@@ -225,8 +238,11 @@ export class KeyOwner extends RegionHub {
   }
 
   /** Stores first: the platform lets neither answers nor news leave before the rows are durable. */
-  async #carryOut({ rows, alarmAt, answers, news, changes, turns }: Effects, now: EpochMs): Promise<void> {
+  async #carryOut(effects: Effects, now: EpochMs): Promise<void> {
+    const { rows, alarmAt, answers, news, changes, turns, warnings } = effects;
     for (const [name, row] of rows) this.ctx.storage.kv.put(ROW_PREFIX + name, row);
+    let repeatAt: EpochMs | undefined;
+    for (const [name, warning] of warnings) repeatAt = this.#warnings.add(name, warning, now);
     for (const { calls, answer } of answers) {
       for (const call of calls) {
         this.#asked.get(call)?.(answer);
@@ -236,6 +252,9 @@ export class KeyOwner extends RegionHub {
     for (const ticket of turns) this.#turns.get(ticket)?.();
     this.#serveInTime();
     if (alarmAt !== undefined) await this.#wakeBy(alarmAt);
+    // The alarm that stands may be weeks away.
+    if (repeatAt !== undefined)
+      await this.ctx.storage.setAlarm(Math.min(repeatAt, (await this.ctx.storage.getAlarm()) ?? repeatAt));
     if (news.length > 0) this.ctx.waitUntil(this.#announcer.announce(news));
     for (const change of changes) this.#journal.write(change, now);
   }
@@ -292,8 +311,9 @@ export class KeyOwner extends RegionHub {
     const { expired, unreadable, nextAt } = this.#accounts.sweep(this.#rows(), epochMs(Date.now()));
     if (unreadable !== undefined) this.#reportUnreadable(unreadable);
     for (const name of expired) this.ctx.storage.kv.delete(ROW_PREFIX + name);
-    if (nextAt === undefined) await this.ctx.storage.deleteAll();
-    else await this.#wakeBy(nextAt);
+    const wakeAt = this.#warnings.repeat(epochMs(Date.now())) ?? nextAt;
+    if (wakeAt === undefined) await this.ctx.storage.deleteAll();
+    else await this.#wakeBy(earlier(wakeAt, nextAt ?? wakeAt));
   }
 
   /**

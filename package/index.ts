@@ -5,6 +5,7 @@ export type { Env as RateLimitEnv } from "../coordinator/env.ts";
 export { KeyOwner } from "../coordinator/key-owner.ts";
 export { RegionHub } from "../coordinator/region-hub.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
+export type { QuotaWarning } from "../shared/owner/warning.ts";
 export { RateLimiter } from "../worker/api/service-binding.ts";
 export type { Customer, Denied, Options } from "../worker/middleware/options.ts";
 export { rateLimitOf, withRateLimit } from "../worker/middleware/plain.ts";

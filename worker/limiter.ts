@@ -32,6 +32,7 @@ import { Tally } from "../shared/telemetry/tally.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { Watch } from "./hub/connection.ts";
 import { Outbox } from "./hub/outbox.ts";
+import { Lines, type WaitEnd } from "./lines.ts";
 import { Disguises } from "./observe/disguises.ts";
 import { Observer } from "./observe/observer.ts";
 import { UnreadCosts } from "./observe/unread-costs.ts";
@@ -50,6 +51,9 @@ export interface CountedAs {
   /** Asks the site's code, and gives the rules that decide the request then. A promise if `keyOf` cannot say the keys yet. */
   readonly rulesFor?: ((set: RuleSet, requested: Countable) => RuleSet | Promise<RuleSet>) | undefined;
 }
+
+/** Tells the site of the rules under which a request's client has reached `warn_at`. */
+export const NEAR_LIMIT = "x-near-limit";
 
 const AS_RULES_SAY: CountedAs = {};
 
@@ -75,6 +79,7 @@ export class Limiter {
   readonly #requests: Requests;
   readonly #match: Matcher;
   readonly #owners: OwnerClient;
+  readonly #lines: Lines;
   readonly #watch: Watch;
   readonly #observer: Observer;
   readonly #tally: Tally;
@@ -99,6 +104,7 @@ export class Limiter {
     this.rules = rules;
     this.tagHeaders = [
       ...new Set(rules.flatMap(({ action }) => (action.kind === "tag" ? [action.header] : []))),
+      ...(rules.some(({ warnAt }) => warnAt !== undefined) ? [NEAR_LIMIT] : []),
     ];
     this.#match = compileMatcher(rules, enforce);
     this.noRules = RuleSet.none(rules, enforce);
@@ -132,6 +138,7 @@ export class Limiter {
     );
     this.#tally = new Tally(rules);
     this.#owners = new OwnerClient(env, this.#tally);
+    this.#lines = new Lines(env);
     this.#outbox = new Outbox(env, this.#tally, this.usage, {
       isolate: this.isolate,
       clients: this.clients,
@@ -181,22 +188,44 @@ export class Limiter {
       return this.#told(refusal(set.refusedBy), set, requested, now, background);
     const outcome = this.#requests.decide(set, requested, now);
     this.shown.remember(set, requested);
-    if (outcome.kind === "decided") return this.#told(outcome, set, requested, now, background);
+    if (outcome.kind === "decided" && outcome.over === undefined)
+      return this.#told(outcome, set, requested, now, background);
     // The request waits, and `requested` is reused for the next one: copy it.
-    const decided = this.#wait(outcome, requested.copy(), background);
+    const decided = this.#wait(outcome, set, requested.copy(), now, background);
     // A request whose client hangs up must still be decided: others may stand behind it.
     background.waitUntil(decided);
     return decided;
   }
 
-  async #wait(first: WaitingRequest, requested: Countable, background: Background): Promise<Decision> {
-    let outcome: Decision | WaitingRequest = { ...first, charged: requested };
-    while (outcome.kind === "waiting") {
-      this.#owners.drive(outcome.client, background);
-      await this.#owners.pause(outcome, background);
-      outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
+  /** Waits for owners' answers, and in line where a rule has `over = "wait"`. */
+  async #wait(
+    first: Decision | WaitingRequest,
+    set: RuleSet,
+    requested: Countable,
+    since: EpochMs,
+    background: Background,
+  ): Promise<Decision> {
+    let outcome: Decision | WaitingRequest =
+      first.kind === "waiting" ? { ...first, charged: requested } : first;
+    let waited: WaitEnd | undefined;
+    for (;;) {
+      while (outcome.kind === "waiting") {
+        this.#owners.drive(outcome.client, background);
+        await this.#owners.pause(outcome, background);
+        outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
+      }
+      waited?.settle(outcome);
+      if (outcome.over === undefined) break;
+      // Credit that other rules had reserved goes back before the request waits.
+      for (const client of outcome.due) this.#owners.drive(client, background);
+      waited = await this.#lines.wait(outcome, since, background);
+      if (waited === undefined) break;
+      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), waited.turn);
     }
-    return this.#told(outcome, first.set, requested, epochMs(Date.now()), background);
+    const now = epochMs(Date.now());
+    if (outcome.over !== undefined && outcome.rule.usage)
+      this.usage?.count(requested, outcome.over, false, now);
+    return this.#told(outcome, set, requested, now, background);
   }
 
   /** After each decision: sends the Asks that are due, and tells what observes. */

@@ -18,11 +18,12 @@
 import { type Env, isOn } from "../coordinator/env.ts";
 import type { Decision } from "../shared/isolate/decision.ts";
 import type { HostAndPath } from "../shared/request/url.ts";
+import { capacity } from "../shared/rules/capacity.ts";
 import { statusWithoutRules } from "../shared/status.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { denial, notConfigured, tell, unreadable } from "./answer.ts";
 import type { Configured } from "./config.ts";
-import type { CountedAs } from "./limiter.ts";
+import { type CountedAs, NEAR_LIMIT } from "./limiter.ts";
 import { writeLog } from "./log.ts";
 import type { Background } from "./owners/courier.ts";
 import { RequestTraits } from "./request-traits.ts";
@@ -144,6 +145,11 @@ export class Visit {
     for (const header of tagHeaders) headers.delete(header);
     for (const { name, action } of this.decision?.tags ?? [])
       if (action.kind === "tag") headers.append(action.header, name);
+    for (const { rule, limit, remaining } of this.decision?.quotas ?? []) {
+      const most = limit === rule.limit ? capacity(rule) : limit;
+      if (rule.warnAt !== undefined && (most - remaining) / most >= rule.warnAt)
+        headers.append(NEAR_LIMIT, rule.name);
+    }
     return headers;
   }
 

@@ -50,6 +50,9 @@ export interface RuleOption {
       }
     | undefined;
   readonly block_for?: string | List<string>;
+  readonly warn_at?: number | undefined;
+  readonly over?: string | undefined;
+  readonly wait_max?: string | undefined;
   readonly owners?: number | undefined;
   readonly on_failure?: string | undefined;
   readonly deadline?: string | undefined;

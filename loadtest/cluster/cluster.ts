@@ -51,6 +51,8 @@ export interface ClusterOptions {
   readonly limits?: Limits;
   /** For tests of upgrades: an existing folder for what the objects store, kept at the end. Default: nothing is kept. */
   readonly storage?: string;
+  /** For tests of webhooks: a server of the test's own on 127.0.0.1, which gets all that is fetched. Default: nothing leaves. */
+  readonly webhookPort?: number;
   /** Offers the DevTools protocol of every isolate, at the cluster's `inspectorUrl`. Default: not. */
   readonly inspector?: boolean;
   /** Gets each line that the Workers print; default: nobody. */
@@ -170,6 +172,7 @@ async function prepare(options: ClusterOptions): Promise<Launch> {
         setup: { pops, distance },
         address: new URL(url).host,
         vars,
+        webhookPort: options.webhookPort,
         moduleOf: (pop) => popModule(pop, options.sources),
         pageInfo: pageInfo(pops, parsed.ok ? parsed.rules : [], randomBytes(32).toString("hex")),
         compatibilityDate: file.compatibilityDate ?? "2026-10-01",

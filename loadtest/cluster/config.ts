@@ -19,6 +19,8 @@ export interface ConfigInput extends Compatibility {
   readonly pageInfo: ClusterInfo;
   /** The module that a POP runs, by its name. */
   readonly moduleOf: (pop: string) => string;
+  /** The port of this machine that gets all that Workers and objects fetch. */
+  readonly webhookPort?: number | undefined;
 }
 
 /** Name of the socket of page and API. */
@@ -60,7 +62,9 @@ function* services(input: ConfigInput): Generator<string> {
     yield worker(popService(pop), input.moduleOf(pop.name), input, popBindings(input, pop));
   yield storage(input.storageFolder);
   yield `(name = "page", disk = (path = ${text(input.pageFolder)}))`;
-  yield NO_INTERNET;
+  yield input.webhookPort === undefined
+    ? NO_INTERNET
+    : `(name = "internet", external = (address = "127.0.0.1:${input.webhookPort}", http = ()))`;
 }
 
 /** The service that `objects` store in. */

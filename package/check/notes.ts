@@ -16,6 +16,7 @@ export const notesOf = ({ checked, withoutRules }: Scopes, { forwards }: Code): 
     checked.flatMap(({ vars }) => [
       ...tokenNotes(vars.ADMIN_TOKEN, "ADMIN_TOKEN"),
       ...tokenNotes(vars.VIEW_TOKEN, "VIEW_TOKEN"),
+      ...(vars.WARN_SECRET === undefined ? [] : [WARN_SECRET]),
     ]),
   ),
   ...checked.flatMap(({ env, vars }) => (readSwitch(vars.ENFORCE) === false ? [offNote(env)] : [])),
@@ -24,6 +25,9 @@ export const notesOf = ({ checked, withoutRules }: Scopes, { forwards }: Code): 
   ),
   ...(forwards === undefined && checked.some(callsItself) ? [DOMAIN] : []),
 ];
+
+const WARN_SECRET =
+  "WARN_SECRET stands in the file for anybody to read; make it a secret (wrangler secret put WARN_SECRET)";
 
 const TOP_WITHOUT_RULES =
   "the top level has no RULES: a deploy that names no environment goes out without any";

@@ -1,7 +1,9 @@
 /** What is wrong with a Worker's variables, beside its rules. */
+
+import { quote } from "../../shared/quote.ts";
 import { readProxies } from "../../shared/request/proxies.ts";
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
-import { variableProblems as problemsOf } from "../../shared/rules/variables.ts";
+import { variableProblems as problemsOf, type VariableProblem } from "../../shared/rules/variables.ts";
 import { readersProblems } from "../../worker/cors.ts";
 import { withHint } from "./hints.ts";
 import { repeatedKeyIn } from "./json.ts";
@@ -15,6 +17,7 @@ export function variableProblems({ vars, at }: Scope): readonly RuleProblem[] {
   const problems = [
     ...problemsOf(vars),
     ...readersProblems(vars.CORS_ORIGINS),
+    ...webhookProblems(vars.WARN_URL),
     ...readProxies(vars.TRUSTED_PROXIES).problems,
   ].map(({ name, found, allowed }) =>
     withHint({ rule: VARS, field: name, found, allowed, at: [...at, VARS, name] }),
@@ -24,4 +27,12 @@ export function variableProblems({ vars, at }: Scope): readonly RuleProblem[] {
   const found = `${JSON.stringify(repeated)} twice in one table`;
   const allowed = "each field once, for only the last one would count";
   return [...problems, { rule: VARS, field: "RULES", found, allowed, at: [...at, VARS, "RULES"] }];
+}
+
+function webhookProblems(url: unknown): readonly VariableProblem[] {
+  if (url === undefined || url === "" || (typeof url === "string" && /^https?:\/\/[^\s/]+\S*$/.test(url)))
+    return [];
+  return [
+    { name: "WARN_URL", found: quote(url), allowed: 'an address such as "https://example.com/warnings"' },
+  ];
 }

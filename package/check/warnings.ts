@@ -45,7 +45,7 @@ export function warningsOf(
       ...keyWarnings(one, written),
       ...accessWarnings(one.rules[0]),
       ...tagWarnings(one.rules[0]),
-      ...overLimitWarnings(one.rules[0]),
+      ...overLimitWarnings(one.rules[0], tables[one.at]),
       ...neverMatchesWarnings(one.rules[0], one.rules),
       ...withoutEffectWarnings(one.rules[0], tables[one.at]),
     ].map(({ kind, at, text }) => ({ kind, rule: one.name, field: fieldOf(at), text, at: [one.at, ...at] })),

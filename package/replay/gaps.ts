@@ -30,6 +30,11 @@ export function asLogged(rule: Rule, fields: Fields): Fitted {
     lacking(["how long requests took"], "it was left out, as it limits how many are under way at once");
     return { rule: undefined, gaps };
   }
+  if (rule.waitMax !== undefined)
+    lacking(
+      ["how long clients would wait"],
+      "requests that would wait for their turn were counted as denied",
+    );
   const { not, ...match } = rule.match;
   const asked = withoutMissing(match, fields);
   lacking(asked.lacks, "all requests that it would otherwise cover were counted");

@@ -276,6 +276,23 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     otherwise: "while out of quota",
     example: 'block_for = ["1m", "10m", "1h"]',
   },
+  warn_at: {
+    meaning: "The share of its limit at which you are warned of a client.",
+    more: "The warning goes to WARN_URL and WARN_QUEUE, and the site gets the header x-near-limit.",
+    otherwise: "",
+    example: "warn_at = 0.8",
+  },
+  over: {
+    meaning: "Whether a request beyond the limit waits for its turn.",
+    more: "With wait, threshold is 1 and lease is 0 by default.",
+    otherwise: '`"deny"`',
+    example: 'over = "wait"',
+  },
+  wait_max: {
+    meaning: "How long it may wait, up to a minute.",
+    otherwise: '`"10s"`',
+    example: 'wait_max = "5s"',
+  },
   owners: {
     meaning: "How many objects the rule's clients share, against floods of clients.",
     otherwise: "one a client",

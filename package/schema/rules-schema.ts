@@ -130,6 +130,9 @@ const SHAPES: Readonly<Record<Field, Schema>> = {
   block_for: {
     anyOf: [duration, { type: "array", minItems: 1, maxItems: BLOCK_STEPS_MAX, items: duration }],
   },
+  warn_at: { type: "number", exclusiveMinimum: 0, maximum: 1 },
+  over: { enum: entries.over.wrapped.options },
+  wait_max: duration,
   owners: { enum: Array.from({ length: Math.log2(OWNERS_MAX) + 1 }, (_, power) => 2 ** power) },
   on_failure: { enum: entries.on_failure.wrapped.options },
   deadline: text(`^auto$|${DURATION}`),

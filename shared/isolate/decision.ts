@@ -47,6 +47,8 @@ export interface Decision {
   readonly tooLarge?: true;
   /** Set when the client is denied whatever its count: by the rule's `block_for`, or by hand. */
   readonly barred?: "penalty" | "by-hand";
+  /** The part that a rule with `over = "wait"` has denied. The shell may let the request wait, or else counts the denial as usage. */
+  readonly over?: RulePart;
   /** True when the client is on the rule's list of those it denies: waiting does not help. */
   readonly refused?: true;
   /** Under rules that look at answers: the shell tells `Requests.answered` what came. Left out if there are none. */

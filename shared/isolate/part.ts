@@ -1,5 +1,6 @@
 /** One rule's part of a request: whose count it is, what it costs, and what is known of it so far. */
 import type { Client, Verdict } from "./client.ts";
+import type { Quota } from "./decision.ts";
 import type { How } from "./how.ts";
 import type { Reservation } from "./reservation.ts";
 import type { Cause } from "./sender.ts";
@@ -29,6 +30,8 @@ export interface SettledPart {
   /** A rule that denies nobody would have denied it. */
   readonly isDenied?: true;
   readonly cause?: Cause;
+  /** The request holds a turn, which its owner charges: the quota as that told it. */
+  readonly turn?: Quota;
 }
 
 export const newPart = (index: number): RulePart => ({

@@ -94,9 +94,16 @@ export class Requests {
     this.judged = this.#notes.judged;
   }
 
-  /** Decides a request under all its rules, or says whose owner it waits for. */
-  decide(set: RuleSet, charged: Charged, now: EpochMs): Decision | WaitingRequest {
+  /**
+   * Decides a request under all its rules, or says whose owner it waits for.
+   * @param turn the quota of a rule under which the request has waited, and holds a turn
+   */
+  decide(set: RuleSet, charged: Charged, now: EpochMs, turn?: Quota): Decision | WaitingRequest {
     const parts = set.indexes.map((index) => this.#parts[index] as RulePart);
+    if (turn !== undefined) {
+      const index = this.#clients.rules.indexOf(turn.rule);
+      parts[set.indexes.indexOf(index)] = { ...newPart(index), settled: { how: "owner", turn } };
+    }
     // All of them before any is looked up: then the processor fetches their entries together.
     for (const part of parts) this.#clients.identify(part, charged);
     return this.#look({ set, charged, parts }, now);
@@ -291,9 +298,9 @@ export class Requests {
     return client?.sender.isNeeded(now) === true && this.#clients.mayAsk(client, charged, now);
   }
 
-  /** Notes what a rule made of a client that is counted exactly. An exact count of requests knows nothing of their answers. */
+  /** Notes what a rule made of a client that is counted exactly. An exact count of requests knows nothing of their answers, nor of waiting. */
   #judge(part: RulePart, rule: Rule, isDenied: boolean, now: EpochMs): void {
-    if (!awaitsAnswer(rule) && this.#options.sampled?.(part.hi, part.lo))
+    if (!awaitsAnswer(rule) && rule.waitMax === undefined && this.#options.sampled?.(part.hi, part.lo))
       this.#notes.judge(part, rule, isDenied, now);
   }
 
@@ -321,6 +328,7 @@ export class Requests {
   /** Counts a part as spent. Returns the client's record, if it has one. */
   #charge(part: RulePart, request: Undecided, now: EpochMs): Client | undefined {
     const { cost, settled } = part;
+    if (settled?.turn !== undefined) return undefined;
     if (settled?.client !== undefined && settled.reservation !== undefined) {
       if (settled.client.credit.settle(settled.reservation, cost, now)) this.#notes.silent(part);
       return settled.client;
@@ -347,7 +355,8 @@ export class Requests {
     const unavailable = how === "degraded" && cause !== "claim-budget" && rule.onFailure === "closed";
     const retryAt = later(until, now);
     this.#judge(denied, rule, true, now);
-    if (rule.usage === true) this.#options.meter?.count(charged, denied, false, now);
+    const mayWait = rule.waitMax !== undefined;
+    if (rule.usage === true && !mayWait) this.#options.meter?.count(charged, denied, false, now);
     let due = this.#isDue(denied.client, charged, now) ? [denied.client] : NONE_DUE;
     const quotas: Quota[] = [];
     for (const part of parts) {
@@ -377,6 +386,7 @@ export class Requests {
       tags: NO_RULES,
       due,
       ...(tooLarge && { tooLarge }),
+      ...(mayWait && { over: { ...denied } }),
       ...(blocks !== undefined &&
         blocks.barredUntil > now && { barred: blocks.isPenalty ? "penalty" : "by-hand" }),
       cause,

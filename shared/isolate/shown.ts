@@ -15,6 +15,7 @@ import type { RulePart } from "./part.ts";
 /** The client's quota, once the request is decided. */
 export function shownQuota(part: RulePart, rule: Rule, { table }: Clients, now: EpochMs): Quota {
   const { client, slot, hi, lo, used } = part;
+  if (part.settled?.turn !== undefined) return part.settled.turn;
   const most = capacity(rule);
   if (client !== undefined) {
     const limit = client.credit.limitAt(now);

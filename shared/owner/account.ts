@@ -60,6 +60,8 @@ export interface Account {
   readonly shares: Shares;
   barredUntil: EpochMs;
   penalty: Penalty | undefined;
+  /** The end of the window for which a warning was given. */
+  warnedUntil: EpochMs;
   override: Override | undefined;
   /** Limits that held before, oldest first; only those of a bucket. */
   former: readonly FormerLimit[];
@@ -117,6 +119,7 @@ export const openAccount = ({ rule, key, label, pop = "", epochSeen = 0 }: Openi
   shares: new Shares(),
   barredUntil: NEVER,
   penalty: undefined,
+  warnedUntil: NEVER,
   override: undefined,
   former: [],
   forgivenUntil: NEVER,

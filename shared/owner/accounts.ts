@@ -27,6 +27,7 @@ import { carryOut, inspect, inspectNone, needsSurvey, opens, survey } from "./co
 import { OwnerLoad } from "./load.ts";
 import { type AccountEvent, eventsSince } from "./news.ts";
 import { decodeRow, encodeRow, keepUnreadableUntil, ROW_KEEP_MAX } from "./row.ts";
+import { type QuotaWarning, warn } from "./warning.ts";
 
 /** Accounts a shared owner keeps in memory: about 1 KB each; an object has 128 MB. */
 export const ACCOUNTS_MAX = 16_384;
@@ -46,6 +47,8 @@ export interface Effects {
   readonly changes: readonly AccountEvent[];
   /** Tickets of turns that have come: whoever stands there for one is to ask again. */
   readonly turns: readonly string[];
+  /** By account name. They are to be stored with the rows. */
+  readonly warnings: readonly (readonly [string, QuotaWarning])[];
 }
 
 /** An Ask, and the shell's name for the call that brought it. */
@@ -228,7 +231,13 @@ function effectsOf(steps: Readonly<Steps>, now: EpochMs, isBusy = false): Effect
   const rows = new Map<string, Uint8Array>();
   let alarmAt = NEVER;
   const stored = new Map<string, Account>();
-  for (const { name, account, step } of steps) if (step.store) stored.set(name, account);
+  const warnings: [string, QuotaWarning][] = [];
+  for (const { name, account, step } of steps) {
+    const warning =
+      account.policy.warnAt === undefined ? undefined : warn(account, account.policy.warnAt, now);
+    if (warning !== undefined) warnings.push([name, warning]);
+    if (step.store || warning !== undefined) stored.set(name, account);
+  }
   // Once for all that was done to it.
   for (const [name, account] of stored) {
     const keptUntil = expiresAt(account, now);
@@ -243,6 +252,7 @@ function effectsOf(steps: Readonly<Steps>, now: EpochMs, isBusy = false): Effect
     news: steps.flatMap(({ step }) => step.news ?? []),
     changes: steps.flatMap(({ changes }) => changes),
     turns: steps.flatMap(({ step }) => step.turns ?? []),
+    warnings,
   };
 }
 

@@ -116,7 +116,7 @@ function waitOf(
   const retryMs = unpaid.map(({ cost, isOpen }) => {
     const fitsAt = fitsFrom(account, cost, paid - open + goesFirst(awaited, cost), now);
     const isElsewhere = fitsAt <= now && (isHeld || isKept);
-    if (!isElsewhere && (fitsAt > soon || barredUntil > now))
+    if (account.policy.waits === true || (!isElsewhere && (fitsAt > soon || barredUntil > now)))
       return durationMs(Math.max(1, between(now, fitsAt)));
     if (isElsewhere && isLast === true && !shares.hasAnswers(source, now)) return OPEN_RETRY;
     if (isElsewhere) needsRecall = isHeld;

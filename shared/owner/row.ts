@@ -75,6 +75,7 @@ const rowSchema = v.object({
     ),
     [],
   ),
+  warnedUntil: v.exactOptional(time, NEVER),
   foldedUntil: v.exactOptional(time),
   forgivenUntil: v.exactOptional(time, NEVER),
   commandedAt: v.exactOptional(time, NEVER),
@@ -100,6 +101,7 @@ export function encodeRow(account: Account, now: EpochMs, keptUntil = expiresAt(
     turns: shares.turns.all.map(writtenTurn),
     foldedUntil: shares.foldedUntil > now ? shares.foldedUntil : undefined,
     forgivenUntil: forgivenUntil || undefined,
+    warnedUntil: account.warnedUntil || undefined,
     commandedAt: commandedAt || undefined,
   };
   return encode(row, SCHEMA, keptUntil);
@@ -122,6 +124,7 @@ export function decodeRow(bytes: unknown): Account | undefined {
         }),
     barredUntil: penaltyUntil,
     penalty: rest.penalty,
+    warnedUntil: rest.warnedUntil,
     forgivenUntil: rest.forgivenUntil,
     commandedAt: rest.commandedAt,
     override,

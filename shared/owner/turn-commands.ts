@@ -24,7 +24,7 @@ export function turn(account: Account, action: TurnAction, now: EpochMs, busy: b
 
 function acquire(
   account: Account,
-  { ticket, cost, waitedMs, waitMs, holdMs }: Extract<TurnAction, { kind: "acquire" }>,
+  { ticket, cost, waitedMs, waitMs, holdMs, places }: Extract<TurnAction, { kind: "acquire" }>,
   now: EpochMs,
   busy: boolean,
 ): Turned {
@@ -32,7 +32,8 @@ function acquire(
   const isNever = cost > capacity(quotaOf(account));
   const asked = { ticket, cost, holdMs, askedAt: after(now, durationMs(-waitedMs)) };
   const isNew = turns.of(ticket) === undefined;
-  const isAsked = !isNever && turns.ask(asked, waitMs, now);
+  const isCrowded = isNew && places !== undefined && turns.waiting(now) >= places;
+  const isAsked = !isNever && !isCrowded && turns.ask(asked, waitMs, now);
   const step = serve(account, now, { busy });
   const given = turns.of(ticket);
   if (given !== undefined && given.heldAt !== NEVER) {

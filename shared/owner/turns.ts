@@ -97,6 +97,11 @@ export class Turns {
     );
   }
 
+  /** How many callers wait and are connected. */
+  waiting(now: EpochMs): number {
+    return this.#all.filter((turn) => isWaiting(turn) && isThere(turn, now)).length;
+  }
+
   /** The last moment at which a turn is held. Callers only wait while something else of the account counts. */
   get endsAt(): EpochMs {
     return this.#all.map(heldUntil).reduce(later, NEVER);

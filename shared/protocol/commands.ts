@@ -49,6 +49,8 @@ const actionSchema = v.union([
     /** So long he stands there now; 0: he does not wait. */
     waitMs: length,
     holdMs: length,
+    /** There is no place for a new ticket while so many wait. Owners of the release before do not know that. */
+    places: v.optional(positive),
   }),
   /** What became of a turn: so much is charged; left out, what it held. */
   v.object({ kind: v.literal("settle"), ticket: hex(16), cost: v.optional(count) }),

@@ -44,6 +44,10 @@ const fields = v.object({
   blockForMs: v.optional(length),
   /** The same for the second time, the third, and so on. Owners of the release before go by `blockForMs` each time. */
   blockAgainMs: v.optional(list(length)),
+  /** The share of the limit at which the owner warns. Owners of the release before warn of nothing. */
+  warnAt: v.optional(v.number()),
+  /** Requests without room wait for turns, so they are denied at once, and wait in no Ask. */
+  waits: flag,
 });
 export type RulePolicy = Readonly<v.InferOutput<typeof fields>>;
 

@@ -10,7 +10,7 @@ const CONCURRENT = "concurrent";
 /** Fields about windows or charging, which do not apply here. */
 const MEANINGLESS: readonly string[] = [
   ...["window", "threshold", "excess_max", "lease", "grace", "burst", "block_for"],
-  ...["align", "strict", "spread", "candidate", "count", "cost"],
+  ...["align", "strict", "spread", "candidate", "count", "cost", "warn_at"],
 ];
 
 export interface Reread {

@@ -26,6 +26,8 @@ export const policyOf = (rule: Rule, grid: WindowGrid): RulePolicy => ({
   ...(rule.algorithm === "token-bucket" && { burst: rule.burst }),
   ...(rule.blockFor !== undefined && { blockForMs: rule.blockFor }),
   ...(rule.blockAgain !== undefined && { blockAgainMs: rule.blockAgain }),
+  ...(rule.warnAt !== undefined && rule.mode === "enforce" && { warnAt: rule.warnAt }),
+  ...(rule.waitMax !== undefined && { waits: true }),
   ...(rule.costAfter !== undefined && { carries: true as const }),
   ...(rule.atOnce === true && { atOnce: true as const }),
   grid,

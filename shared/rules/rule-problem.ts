@@ -157,6 +157,17 @@ export function sizeProblems(written: Record<string, unknown>, label: string): R
     const most = Math.floor(LIMIT_TIMES_WINDOW_MAX / span);
     report(at, size, `a whole number from 1 to ${most} with a window of ${formatDuration(span)}`);
   }
+  // A turn is charged as its request is let in, and a request that waits is no offence.
+  const isSaidLater = typeof cost === "object" && !cost.by.startsWith("header:");
+  if (
+    written.over === "wait" &&
+    (written.block_for || written.count || isSaidLater || named === "concurrent")
+  )
+    report(
+      ["over"],
+      "wait",
+      '"deny" with block_for, count, a cost that the answer says, or algorithm = "concurrent"',
+    );
   const thresholdIsGood = written.threshold === undefined || saidThreshold !== undefined;
   if (excessMax !== undefined && saidThreshold !== "auto" && thresholdIsGood)
     report(["excess_max"], excessMax, 'nothing without threshold = "auto", the one that keeps to it');
@@ -205,7 +216,6 @@ export function sizeProblems(written: Record<string, unknown>, label: string): R
   const burstIsBad = written.burst !== undefined && burst === undefined;
   if (cost === undefined || algorithm === undefined || (!isWindowed && burstIsBad)) return problems;
   const costMost = capacity({ algorithm, limit, ...(burst !== undefined && { burst }) });
-  const isSaidAfter = typeof cost !== "number" && !cost.by.startsWith("header:");
   const [at, highest] = typeof cost === "number" ? [["cost"], cost] : [["cost", "max"], cost.max];
   if (typeof cost !== "number") {
     const { by, max, hold } = cost;
@@ -221,7 +231,7 @@ export function sizeProblems(written: Record<string, unknown>, label: string): R
     if (isAfter && !isWindowed)
       report(["cost", "by"], by, `"header:NAME" with algorithm = "token-bucket", which forgives large debts`);
   }
-  if (isSaidAfter) {
+  if (isSaidLater) {
     const most = OWED_MAX * limit;
     if (highest > most) report(at, highest, `a whole number from 1 to ${most}, ${OWED_MAX} times the limit`);
     const { hold = 1 } = cost;

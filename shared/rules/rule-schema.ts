@@ -40,6 +40,8 @@ export const BLOCK_FOR_MIN: DurationMs = durationMs(1_000);
 export const BLOCK_FOR_MAX: DurationMs = durationMs(30 * 86_400_000);
 /** Lengths of blocks that grow. A client's row is kept until it has come down all the steps. */
 export const BLOCK_STEPS_MAX = 5;
+/** Callers give up long before this, and each request that waits calls its owner every few seconds. */
+export const WAIT_FOR_MAX: DurationMs = durationMs(60_000);
 /** Shared owner objects of one rule. With more of them, sharing saves nothing. */
 export const OWNERS_MAX = 4_096;
 /** Owners on other continents cannot answer faster than this. */
@@ -83,6 +85,7 @@ const ON_FAILURE = ["local", "open", "closed"] as const;
 const ALIGN = ["key", "clock"] as const;
 const SPREAD = ["auto", "off"] as const;
 const MODES = ["enforce", "shadow"] as const;
+const OVER = ["deny", "wait"] as const;
 const MISSING = ["ip", "skip", "deny"] as const;
 const ACTIONS = ["deny", "tag"] as const;
 
@@ -158,6 +161,9 @@ export const ALLOWED = {
   "action.content_type": 'a media type such as "text/html", with kind = "deny" and a body',
   "action.header": 'the name of a header, with kind = "tag"; it is taken off requests that come with it',
   block_for: `${span(BLOCK_FOR_MIN, BLOCK_FOR_MAX, '"30s" or "10m"')}; or a list of 1 to ${BLOCK_STEPS_MAX} of them`,
+  warn_at: "a share of the limit above 0 and up to 1",
+  over: listed(OVER),
+  wait_max: span(WINDOW_MIN, WAIT_FOR_MAX, '"10s"'),
   owners: `a power of two from 1 to ${OWNERS_MAX}; left out, an owner for each key`,
   on_failure: listed(ON_FAILURE),
   deadline: `"auto", or ${span(DEADLINE_MIN, DEADLINE_MAX, '"250ms" or "1s"')}`,
@@ -471,6 +477,9 @@ export const ruleSchema = v.object({
   block_for: v.optional(
     v.union([block, v.pipe(v.array(block), v.minLength(1), v.maxLength(BLOCK_STEPS_MAX))]),
   ),
+  warn_at: v.optional(v.pipe(v.number(), v.gtValue(0), v.maxValue(1))),
+  over: v.optional(v.picklist(OVER), "deny"),
+  wait_max: v.optional(duration(WINDOW_MIN, WAIT_FOR_MAX), "10s"),
   owners: v.optional(v.pipe(positive, v.maxValue(OWNERS_MAX), v.check(isPowerOfTwo))),
   on_failure: v.optional(v.picklist(ON_FAILURE), "local"),
   deadline: v.optional(v.union([v.literal("auto"), duration(DEADLINE_MIN, DEADLINE_MAX)]), "auto"),

@@ -154,6 +154,10 @@ export interface Rule {
   readonly blockFor: DurationMs | undefined;
   /** The same for the second time, the third, and so on, if these differ; see owner/penalty.ts. */
   readonly blockAgain?: readonly DurationMs[];
+  /** The share of the limit at which a client is warned. Not part of the version, so adding it keeps the counts. */
+  readonly warnAt?: number;
+  /** Only with `over = "wait"`: how long a request beyond the limit may wait for its turn. */
+  readonly waitMax?: DurationMs;
   /** The number of owner objects that share the rule's keys, a power of two; 0 if each key has its own. */
   readonly owners: number;
   /** Decides requests while the owner cannot be reached in time. */
@@ -288,7 +292,9 @@ function parseRule(
   if (!isTable(written)) {
     return { problems: [bad(label, "", quote(written), `a table with name, limit and window at least`)] };
   }
-  const reread = asWindowed(written, label);
+  // Credit that isolates spend without asking would go past the requests that wait.
+  const inOrder = written.over === "wait" && written.hold_max === undefined && { threshold: 1, lease: 0 };
+  const reread = asWindowed({ ...inOrder, ...written }, label);
   const sizes = sizeProblems(reread.written, label).map((problem) => moved(problem, reread.placeOf));
   const problems = [
     ...unknownFields(written, label),
@@ -408,6 +414,8 @@ function complete(said: WrittenRule, own: Pick<Rule, "plan" | "isCandidate"> = {
     ...own,
     blockFor,
     ...(blockAgain.length > 0 && { blockAgain: blockAgain as DurationMs[] }),
+    ...(written.warn_at !== undefined && { warnAt: written.warn_at }),
+    ...(written.over === "wait" && { waitMax: written.wait_max }),
     owners: written.owners ?? 0,
     onFailure: written.on_failure,
     deadline,
@@ -491,6 +499,7 @@ function laterMeaning(rule: Omit<Rule, "name" | "version">): unknown[] {
     ...(cost !== 1 && { cost }),
     ...(blockFor !== undefined && { blockFor }),
     ...(rule.blockAgain !== undefined && { blockAgain: rule.blockAgain }),
+    ...(rule.waitMax !== undefined && { waitMax: rule.waitMax }),
     ...(owners !== 0 && { owners }),
     ...(rule.strict !== 0 && { strict: rule.strict }),
     ...(rule.spread !== "off" && { spread: rule.spread }),

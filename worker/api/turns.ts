@@ -27,22 +27,31 @@ const STAND_MAX: DurationMs = durationMs(COMMAND_MAX - 2_000);
 /** Pauses after failed calls: an owner that died is back at once, and one that is out of reach should not be asked all the time. */
 const PAUSES_MS = [0, 50, 200, 500, 1_000];
 
+interface TurnAsked extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
+  readonly cost: number;
+  /** From then on the caller has waited; now unless given. */
+  readonly since?: EpochMs;
+  /** The caller does not wait behind so many others. */
+  readonly places?: number;
+}
+
 /** @param key the rule's key that is meant */
-export async function acquire(
-  env: Env,
-  rule: Rule,
-  key: NamedKey,
-  asked: Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> & { readonly cost: number },
-): Promise<LimitDecision> {
-  const { waitMs = 0, holdMs = HOLD_MS, ticket = newTicket(), cost } = asked;
-  const since = epochMs(Date.now());
+export async function acquire(env: Env, rule: Rule, key: NamedKey, asked: TurnAsked): Promise<LimitDecision> {
+  const {
+    waitMs = 0,
+    holdMs = HOLD_MS,
+    ticket = newTicket(),
+    cost,
+    since = epochMs(Date.now()),
+    places,
+  } = asked;
   let failures = 0;
   for (;;) {
     const waitedMs = between(since, epochMs(Date.now()));
     const leftMs = durationMs(Math.max(0, waitMs - waitedMs));
     try {
       const result = await command(env, rule, key, {
-        ...{ kind: "acquire", ticket, cost, waitedMs, holdMs: durationMs(holdMs) },
+        ...{ kind: "acquire", ticket, cost, waitedMs, places, holdMs: durationMs(holdMs) },
         waitMs: durationMs(Math.min(leftMs, STAND_MAX)),
       });
       failures = 0;
@@ -58,7 +67,7 @@ export async function acquire(
   }
 }
 
-const newTicket = (): string => {
+export const newTicket = (): string => {
   const [hi = 0, lo = 0] = crypto.getRandomValues(new Uint32Array(2));
   return hex64(hi, lo);
 };

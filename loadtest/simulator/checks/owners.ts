@@ -162,6 +162,7 @@ const keptOf = (account: Account, now: EpochMs): object => {
     ...{ key, policy, label, claimedBy, epoch, override, former, slots: [...slots] },
     barredUntil: still(account.barredUntil),
     penalty: account.penalty,
+    warnedUntil: account.warnedUntil,
     forgivenUntil: account.forgivenUntil,
     foldedUntil: still(shares.foldedUntil),
     shares: Array.from(shares.all, ([source, { seq, spent, unused, until, seenAt, paid }]) => ({

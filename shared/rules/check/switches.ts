@@ -3,13 +3,23 @@
  * not mention them.
  */
 
+import { formatDuration } from "../../time.ts";
 import type { Rule } from "../rule.ts";
 import { missProbability, spreadPlan } from "../spread-plan.ts";
 import { SOURCES_FLOOR } from "../threshold.ts";
 
 type Switched = Pick<
   Rule,
-  "limit" | "threshold" | "excessMax" | "lease" | "grace" | "strict" | "spread" | "algorithm"
+  | "limit"
+  | "threshold"
+  | "excessMax"
+  | "lease"
+  | "grace"
+  | "strict"
+  | "spread"
+  | "algorithm"
+  | "warnAt"
+  | "waitMax"
 >;
 
 /** One sentence for each switch that is on. */
@@ -19,6 +29,8 @@ export const explainSwitches = (rule: Switched): readonly string[] => [
   ...lease(rule),
   ...strict(rule),
   ...spread(rule),
+  ...warning(rule),
+  ...waiting(rule),
 ];
 
 function automatic({ threshold, excessMax }: Switched): readonly string[] {
@@ -63,6 +75,20 @@ function spread(rule: Switched): readonly string[] {
   const odds = missed === 0 ? "is always found" : `is missed with a probability of ${share(missed)}`;
   return [
     `spread = auto: a client that reaches the threshold nowhere is claimed once ${reports} of its requests in a window were picked, each with a probability of ${share(probability)}; at its limit it ${odds}. What it sends until all have heard of the claim is admitted`,
+  ];
+}
+
+function warning({ warnAt }: Switched): readonly string[] {
+  if (warnAt === undefined) return [];
+  return [
+    `warn_at = ${warnAt}: the site gets the header x-near-limit; a warning goes out only if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
+  ];
+}
+
+function waiting({ waitMax }: Switched): readonly string[] {
+  if (waitMax === undefined) return [];
+  return [
+    `over = wait: requests beyond the limit wait for their turn, for ${formatDuration(waitMax)} at most`,
   ];
 }
 

@@ -90,6 +90,14 @@ test.each([
     "nobody is blocked and block_for only prolongs the tag",
   ],
   [{ block_for: ["1h", "1m"] }, "block-shrinks login block_for", "gets 1m, less than the time before"],
+  [{ warn_at: 0.1 }, "warns-late login warn_at", "admits 3 of 20 before it tells anybody"],
+  [{ over: "wait", action: { kind: "tag" } }, "without-effect login over", "lets every request in at once"],
+  [{ over: "wait", threshold: 2 }, "wait-overtaken login over", "go past those that wait"],
+  [
+    { over: "wait", threshold: 1, lease: 0 },
+    "wait-too-short login over",
+    "no room for 1m, and requests wait 10s",
+  ],
   [{ action: { kind: "tag" }, deny: ["192.0.2.1"] }, "tag-deny login deny", "the list has no effect"],
   [{ action: { kind: "tag" }, missing: "deny" }, "tag-missing login missing", "pass uncounted"],
 ])("%j: %s", (fields, kind, text) => {

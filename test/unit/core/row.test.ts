@@ -45,6 +45,7 @@ describe("the row of an account", () => {
     Object.assign(account, { epoch: 4, version: 8, label: "ip=203.0.113.*", barredUntil: later(9) });
     Object.assign(account, { override: { limit: 9, until: later(1) }, forgivenUntil: epochMs(NOW - 3) });
     Object.assign(account, { former: [{ limit: 7, burst: 8, until: NOW }], commandedAt: epochMs(NOW - 2) });
+    account.warnedUntil = later(5);
     account.penalty = { until: later(9), forgottenAt: later(99) };
     account.slots.push({ at: NOW, cost: 2, spanMs: durationMs(7) });
     account.shares.all.set("3f9c21d07ab84e55.7", share);

@@ -190,7 +190,7 @@ describe("a problem names the rule, the field, what was found and what is allowe
   test("and an unknown field is answered with all the known ones", () => {
     const parsed = parseRules([{ ...LOGIN, bursts: 1, match: { host: 1 } }]);
     expect(parsed.ok ? [] : parsed.problems.map((problem) => problem.allowed)).toEqual([
-      "one of name, match, key, ipv6_prefix, limit, window, time_zone, threshold, excess_max, lease, grace, algorithm, hold_max, burst, cost, count, missing, limits, allow, deny, candidate, action, block_for, owners, on_failure, deadline, align, strict, spread, mode, usage",
+      "one of name, match, key, ipv6_prefix, limit, window, time_zone, threshold, excess_max, lease, grace, algorithm, hold_max, burst, cost, count, missing, limits, allow, deny, candidate, action, block_for, warn_at, over, wait_max, owners, on_failure, deadline, align, strict, spread, mode, usage",
       "one of path, methods, hosts, headers, query, country, asn, not",
     ]);
   });

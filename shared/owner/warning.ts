@@ -1,0 +1,40 @@
+/** Warnings of `warn_at`. Only a client's owner decides on one, so there is one for a client and window in the whole world. */
+import { capacity } from "../rules/capacity.ts";
+import { after, type DurationMs, durationMs, type EpochMs } from "../time.ts";
+import type { Account } from "./account.ts";
+import { algorithmOf } from "./algorithms.ts";
+import { countedOf, quotaOf } from "./quota.ts";
+
+/**
+ * The shortest pause before a warning is sent again. Pauses are as long as the warning is old, so they double. Each alarm
+ * also looks through all rows of the object, which must not happen more often.
+ */
+export const WARNING_PAUSE: DurationMs = durationMs(10_000);
+
+/** A client has used the share of its limit that the rule's `warn_at` names. The body of the webhook or the queue's message. */
+export interface QuotaWarning {
+  /** The same in every repeat of this warning. */
+  readonly id: string;
+  /** The rule's name. */
+  readonly rule: string;
+  /** The readable key where `KEY_DISPLAY` allows it, else its hash. */
+  readonly key: string;
+  readonly used: number;
+  readonly limit: number;
+  /** When the owner learnt of it, in ms since 1970. */
+  readonly at: number;
+}
+
+/** The warning that is due now, if any. The account notes it, so its row has to be stored. */
+export function warn(account: Account, warnAt: number, now: EpochMs): QuotaWarning | undefined {
+  const { policy, key, label = key, shares, warnedUntil } = account;
+  if (warnedUntil > now) return undefined;
+  const quota = quotaOf(account);
+  const limit = capacity(quota);
+  const used = countedOf(account, shares.gone(now), now);
+  // A product would be rounded: 0.55 × 100 is more than 55.
+  if (limit === 0 || used / limit < warnAt) return undefined;
+  // Credit ends with a fixed window, and else after the length of one: so does the warning.
+  account.warnedUntil = after(now, algorithmOf(policy).lendMs(policy, now));
+  return { id: `${policy.version}-${key}-${now}`, rule: policy.name, key: label, used, limit, at: now };
+}

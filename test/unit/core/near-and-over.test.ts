@@ -1,0 +1,134 @@
+/** What an owner does for `warn_at` and `over = "wait"`, and how rules say these. */
+import { describe, expect, it } from "vitest";
+import { overLimitWarnings } from "../../../package/check/over-limit.ts";
+import type { RulePolicy } from "../../../shared/protocol/policy.ts";
+import { policyOf } from "../../../shared/rules/policy.ts";
+import { parseRules } from "../../../shared/rules/rule.ts";
+import { durationMs, NEVER } from "../../../shared/time.ts";
+import { askWith } from "./credit-asks.ts";
+import { ago, at, MINUTE, OneOwner } from "./credit-owner.ts";
+
+const read = (fields: object) => parseRules([{ name: "api", limit: 100, window: "1m", ...fields }]);
+
+describe("warn_at", () => {
+  /** Each cost is reported by another isolate, to an owner that has just restarted. Returns what was used at each warning, and when. */
+  function warnings(rule: Partial<RulePolicy>, requests: readonly (readonly [ms: number, cost: number])[]) {
+    const owner = new OneOwner({ limit: 100, warnAt: 0.55, ...rule });
+    return requests.flatMap(([ms, cost], call) => {
+      const ask = askWith({
+        source: `isolate${call}.1`,
+        rule: owner.rule,
+        spent: cost,
+        credit: cost,
+        recent: [ago(0, cost)],
+      });
+      const done = owner.restart().accounts.take([{ ask, call }], at(ms));
+      if (done === "stale") throw new Error(done);
+      owner.row = [...done.rows.values()][0] ?? owner.row;
+      return done.warnings.map(([, warning]) => [warning.used, warning.at - at(0)]);
+    });
+  }
+
+  it("warns at the share exactly, once in a fixed window", () => {
+    const requests = [
+      [0, 54],
+      [50_000, 1],
+      [55_000, 45],
+      [MINUTE - 1, 1],
+      [MINUTE, 60],
+    ] as const;
+    expect(warnings({}, requests)).toEqual([
+      [55, 50_000],
+      [60, MINUTE],
+    ]);
+  });
+
+  it("warns once in the length of a sliding window, though the count falls and rises again", () => {
+    const requests = [
+      [0, 50],
+      [30_000, 10],
+      [MINUTE + 1, 50],
+      [89_999, 1],
+      [90_000, 10],
+    ] as const;
+    expect(warnings({ algorithm: "sliding-window" }, requests)).toEqual([
+      [60, 30_000],
+      [61, 90_000],
+    ]);
+  });
+
+  it("goes by the burst of a bucket, and says nothing under a limit of 0", () => {
+    expect(
+      warnings({ algorithm: "token-bucket", burst: 200 }, [
+        [0, 109],
+        [0, 1],
+      ]),
+    ).toEqual([[110, 0]]);
+    expect(warnings({ limit: 1, none: true }, [[0, 1]])).toEqual([]);
+  });
+
+  it("keeps a rule's counts, and is not for shadows and candidates", () => {
+    expect(read({ warn_at: 0.8 }).rules[0]?.version).toBe(read({}).rules[0]?.version);
+    const grid = { lengthMs: MINUTE, offsetMs: durationMs(0) };
+    const { rules } = read({ warn_at: 0.8, candidate: { limit: 10, window: "1m" } });
+    expect(rules.map((rule) => policyOf(rule, grid).warnAt)).toEqual([0.8, undefined]);
+  });
+});
+
+describe("over = wait", () => {
+  it("an Ask never waits at the owner, where it would stand outside the line", () => {
+    const retries = [false, true].map((waits) => {
+      const owner = new OneOwner({ waits });
+      owner.answer({ want: [10] });
+      return owner.answer({ source: "other.1", want: [1], patienceMs: durationMs(0) }, MINUTE - 100).retryMs;
+    });
+    expect(retries).toEqual([[0], [100]]);
+  });
+
+  it("a line takes no more than its places, and those in it keep theirs", () => {
+    const owner = new OneOwner({ limit: 1 });
+    const ask = (ticket: number, ms = 0) => {
+      const times = { waitedMs: durationMs(0), waitMs: durationMs(3_000), holdMs: MINUTE };
+      const action = {
+        kind: "acquire",
+        ticket: `${ticket}`.repeat(16),
+        cost: 1,
+        places: 2,
+        ...times,
+      } as const;
+      return owner.result(action, ms).turn?.state;
+    };
+    expect([1, 2, 3, 4, 3].map((ticket) => ask(ticket))).toEqual(["held", "waits", "waits", "none", "waits"]);
+    // Those who waited have gone with their isolate.
+    expect(ask(4, 5_000)).toBe("waits");
+    expect(owner.accounts.nextAt).not.toBe(NEVER);
+  });
+
+  it("the check warns of wait_max without it", () => {
+    const found = read({}).rules.flatMap((rule) => overLimitWarnings(rule, { wait_max: "5s" }));
+    expect(found).toMatchObject([{ kind: "without-effect", at: ["wait_max"] }]);
+  });
+
+  it("has every request ask, unless the rule says otherwise", () => {
+    expect(read({ over: "wait" }).rules).toMatchObject([
+      { threshold: 1, grace: 0, lease: 0, waitMax: 10_000 },
+    ]);
+    expect(read({ over: "wait", threshold: 4, wait_max: "3s" }).rules).toMatchObject([
+      { threshold: 4, waitMax: 3_000 },
+    ]);
+  });
+});
+
+it.each([
+  [{ warn_at: 80 }, "warn_at"],
+  [{ warn_at: 0 }, "warn_at"],
+  [{ warn_at: 0.8, algorithm: "concurrent", hold_max: "1m", window: undefined }, "warn_at"],
+  [{ over: "queue" }, "over"],
+  [{ over: "wait", wait_max: "2m" }, "wait_max"],
+  [{ over: "wait", block_for: "1m" }, "over"],
+  [{ over: "wait", count: { status: 401 } }, "over"],
+  [{ over: "wait", cost: { by: "response-header:x", max: 5 } }, "over"],
+  [{ over: "wait", algorithm: "concurrent", hold_max: "1m", window: undefined }, "over"],
+])("%j is wrong in %s, and the rule holds without that field", (fields, field) => {
+  expect(read(fields)).toMatchObject({ ok: false, problems: [{ field }], leftOut: [] });
+});

@@ -1,0 +1,111 @@
+/** Webhooks under `over = "wait"`, with real owners. The clock is the test's, so a machine that stands still changes nothing. */
+import { env } from "cloudflare:workers";
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { decodeCommand } from "../../shared/protocol/commands.ts";
+import { freshWorker } from "./fresh-worker.ts";
+
+const HOOKS = { name: "hooks", limit: 5, window: "1s", over: "wait", deadline: "10s" };
+const PATIENCE = { timeout: 60_000, interval: 5 };
+let now = 0;
+beforeEach(() => {
+  now = Date.now();
+  vi.spyOn(Date, "now").mockImplementation(() => now);
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+});
+
+/** Isolates of one deployment, what its site has got, and the tickets that were asked for and settled at owners. */
+async function deployment(isolates: number, ...RULES: readonly object[]) {
+  const delivered: { readonly body: string; readonly at: number }[] = [];
+  const tickets = { acquire: new Set<string>(), settle: new Set<string>() };
+  const ORIGIN = {
+    async fetch(request: Request) {
+      const at = now;
+      delivered.push({ body: await request.text(), at });
+      return new Response("taken");
+    },
+  };
+  const getByName = (name: string) => ({
+    ask: (frame: Uint8Array) => env.KEY_OWNER.getByName(name).ask(frame),
+    async command(frame: Uint8Array) {
+      const read = decodeCommand(frame);
+      const action = read.ok ? read.value.action : undefined;
+      if (action?.kind === "acquire") tickets.acquire.add(action.ticket);
+      const reply = await env.KEY_OWNER.getByName(name).command(frame);
+      if (action?.kind === "settle") tickets.settle.add(action.ticket);
+      return reply;
+    },
+  });
+  const vars = { RULES, ORIGIN, KEY_OWNER: { getByName }, KEY_SECRET: crypto.randomUUID() };
+  const workers = await Promise.all(Array.from({ length: isolates }, () => freshWorker(vars)));
+  const answers: Response[] = [];
+  const post = async (at: number, ip = "203.0.113.9"): Promise<Response> => {
+    const response = await (workers[at % isolates] as (typeof workers)[0]).fetch("/", {
+      method: "POST",
+      body: `${at}`,
+      ip,
+    });
+    answers.push(response);
+    return response;
+  };
+  const answered = (status: number): number => answers.filter((one) => one.status === status).length;
+  return { post, delivered, tickets, answers, answered };
+}
+
+it("30 webhooks in 2 s under 5 a second, over four isolates: each is delivered in order, as soon as there is room", async () => {
+  const { post, delivered, tickets, answers, answered } = await deployment(4, HOOKS);
+  const start = now;
+  const comesAt = Array.from({ length: 30 }, (_, at) => start + 66 * at);
+  const fitsAt = comesAt.map((_, at) => start + 66 * (at % 5) + 1_000 * Math.floor(at / 5));
+  for (now of [...new Set([...comesAt, ...fitsAt])].sort((a, b) => a - b)) {
+    if (comesAt.includes(now)) void post(comesAt.indexOf(now));
+    const [come = 0, fit = 0] = [comesAt, fitsAt].map((times) => times.filter((at) => at <= now).length);
+    const isDone = () =>
+      answers.length >= fit && tickets.acquire.size >= come - 5 && tickets.settle.size >= fit - 5;
+    await vi.waitUntil(isDone, PATIENCE);
+  }
+  expect(answered(200)).toBe(30);
+  expect(delivered).toEqual(fitsAt.map((at, place) => ({ body: `${place}`, at })));
+  expect(answers.at(-1)?.headers.get("RateLimit")).toMatch(/^"hooks";r=0;/);
+}, 120_000);
+
+it("of 10,000 at once 50 wait, the others get 429 before any time has passed, and a quiet client gets in", async () => {
+  // All isolates share this test's context, which has timers for the requests of two.
+  const { post, tickets, answered } = await deployment(2, HOOKS);
+  const all = Promise.all(Array.from({ length: 10_000 }, (_, at) => post(at)));
+  await vi.waitUntil(() => answered(429) >= 9_945 && answered(200) >= 5, { ...PATIENCE, interval: 50 });
+  expect((await post(0, "198.51.100.7")).status).toBe(200);
+  expect([answered(200), answered(429)]).toEqual([5 + 1, 9_945]);
+  // No isolate asks for more places than there are.
+  expect(tickets.acquire.size).toBeLessThanOrEqual(2 * 50);
+  now += 1_000;
+  await vi.waitUntil(() => answered(200) === 11, PATIENCE);
+  now += 60_000;
+  await all;
+}, 120_000);
+
+it("a request that cannot have room in time does not wait, and one whose time is over gives its place back", async () => {
+  const { post, tickets } = await deployment(1, { ...HOOKS, limit: 1, window: "2s", wait_max: "1s" });
+  expect([(await post(0)).status, (await post(1)).status, tickets.acquire.size]).toEqual([200, 429, 0]);
+  const two = await deployment(1, { ...HOOKS, limit: 1, window: "2s", wait_max: "2100ms" });
+  const statuses = Promise.all([0, 1, 2].map(async (at) => (await two.post(at)).status));
+  await vi.waitUntil(() => two.tickets.acquire.size === 2, PATIENCE);
+  now += 2_000;
+  await vi.waitUntil(() => two.answered(200) === 2, PATIENCE);
+  now += 100;
+  expect((await statuses).sort()).toEqual([200, 200, 429]);
+  await vi.waitFor(() => expect(two.tickets.settle).toEqual(two.tickets.acquire), PATIENCE);
+}, 120_000);
+
+it("a turn is given back where another rule denies the request that waited for it", async () => {
+  const byAddress = { name: "address", limit: 1, window: "1h", threshold: 1, lease: 0, deadline: "10s" };
+  const { post, tickets } = await deployment(1, { ...HOOKS, key: ["all"], limit: 1 }, byAddress);
+  await post(0);
+  const again = post(1);
+  await vi.waitUntil(() => tickets.acquire.size === 1, PATIENCE);
+  now += 1_000;
+  expect(await (await again).json()).toMatchObject({ "violated-policies": ["address"] });
+  // Without any more time passing.
+  expect((await post(2, "198.51.100.7")).status).toBe(200);
+}, 120_000);

@@ -1,0 +1,83 @@
+/** `warn_at` as the site and a queue see it. */
+import { runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
+import { env } from "cloudflare:workers";
+import { afterEach, expect, it, vi } from "vitest";
+import type { Env } from "../../coordinator/env.ts";
+import { Warnings } from "../../coordinator/warnings.ts";
+import { epochMs } from "../../shared/time.ts";
+import { freshWorker, ruleOf } from "./fresh-worker.ts";
+
+afterEach(() => {
+  vi.restoreAllMocks();
+});
+
+it("the site hears from the share on which rule is near, and never from the client", async () => {
+  const got: (string | null)[] = [];
+  const fetch = async ({ headers }: Request) => new Response(`${got.push(headers.get("x-near-limit"))}`);
+  const worker = await freshWorker({ RULES: [ruleOf({ warn_at: 0.8 })], ORIGIN: { fetch } });
+  for (let sent = 0; sent < 6; sent += 1) await worker.fetch("/", { headers: { "x-near-limit": "forged" } });
+  expect(got).toEqual([null, null, null, "test", "test"]);
+});
+
+it("a queue that fails gets the warning again after pauses that double, for a day, and nothing is left of it", async () => {
+  const logged = vi.spyOn(console, "error").mockImplementation(() => {});
+  const start = Date.now();
+  const warning = { id: "one", rule: "api", key: "k", used: 4, limit: 5, at: start };
+  const owner = env.KEY_OWNER.getByName(crypto.randomUUID());
+  const seconds = await runInDurableObject(owner, async (_owner, state) => {
+    let now: number | undefined = start;
+    const tries: number[] = [];
+    const send = async (message: unknown): Promise<void> => {
+      expect(message).toEqual(warning);
+      tries.push(((now ?? 0) - start) / 1_000);
+      throw new Error("the queue is full");
+    };
+    const bindings = { WARN_QUEUE: { send } } as unknown as Env;
+    expect(
+      new Warnings(state, { ...bindings, ENFORCE: false }).add("account", warning, epochMs(now)),
+    ).toBeUndefined();
+    now = new Warnings(state, bindings).add("account", warning, epochMs(now));
+    while (now !== undefined) now = new Warnings(state, bindings).repeat(epochMs(now));
+    return tries;
+  });
+  expect(seconds).toEqual([0, ...Array.from({ length: 15 }, (_, doubled) => 10 * 2 ** doubled)]);
+  await vi.waitFor(() => expect(logged).toHaveBeenCalledTimes(16));
+  expect(JSON.parse(logged.mock.calls[0]?.[0])).toMatchObject({ event: "warning-failed", rule: "api" });
+});
+
+it("an owner keeps a warning that is not taken yet beyond its client's row", async () => {
+  const owner = env.KEY_OWNER.getByName(crypto.randomUUID());
+  const repeatAt = Date.now() + 3_600_000;
+  await runInDurableObject(owner, async (_owner, { storage }) => {
+    storage.kv.put("warning:account", [{ id: "one", at: Date.now() }, repeatAt]);
+    await storage.setAlarm(repeatAt);
+  });
+  await runDurableObjectAlarm(owner);
+  const kept = await runInDurableObject(owner, async (_owner, { storage }) => [
+    [...storage.kv.list()].length,
+    await storage.getAlarm(),
+  ]);
+  expect(kept).toEqual([1, repeatAt]);
+});
+
+it("a warning that is taken is deleted, but not the client's next one", async () => {
+  const left = await runInDurableObject(
+    env.KEY_OWNER.getByName(crypto.randomUUID()),
+    async (_owner, state) => {
+      const takers: (() => void)[] = [];
+      const send = () => new Promise<void>((resolve) => takers.push(resolve));
+      const warnings = new Warnings(state, { WARN_QUEUE: { send } } as unknown as Env);
+      const now = epochMs(Date.now());
+      for (const id of ["one", "two"])
+        warnings.add("account", { id, rule: "api", key: "k", used: 4, limit: 5, at: now }, now);
+      const stored: boolean[] = [];
+      for (const take of takers) {
+        take();
+        await scheduler.wait(0);
+        stored.push(warnings.repeat(now) !== undefined);
+      }
+      return stored;
+    },
+  );
+  expect(left).toEqual([true, false]);
+});

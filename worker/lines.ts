@@ -1,0 +1,104 @@
+/**
+ * Requests beyond the limit of a rule with `over = "wait"`. They stand in line for a turn at their client's owner, as callers of `acquire` do.
+ *
+ *    denied ─┬─ no place, or no room in time ─▶ 429
+ *            └─▶ waits for a turn ─┬─ it comes ─────▶ the other rules decide ─▶ the turn is charged, or given back
+ *                                  └─ time is over ─▶ decided once more, for good
+ *
+ * The owner keeps the order, and the bound on a client's places in the whole world. The isolate keeps to that bound too, so that a flood
+ * costs no call for each request, and to one of its own for all clients.
+ */
+import type { Env } from "../coordinator/env.ts";
+import type { Client } from "../shared/isolate/client.ts";
+import type { Decision, Quota } from "../shared/isolate/decision.ts";
+import { COMMAND_MAX } from "../shared/protocol/commands.ts";
+import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
+import { command } from "./api/command.ts";
+import { keyOfHash } from "./api/named-keys.ts";
+import { acquire, newTicket } from "./api/turns.ts";
+import type { Background } from "./owners/courier.ts";
+
+/** Places of one client. Its owner writes all of them with each change of one. */
+export const LINE_MAX = 256;
+/** Places in one isolate. A client gets one more while it has fewer than are left, so no flood takes them all. */
+export const LINES_MAX = 1_024;
+/** After an owner had no place for a request, the isolate asks it for none for so long. */
+const CLOSED: DurationMs = durationMs(250);
+
+interface LinePlace {
+  readonly client: Client;
+  /** The place is free then at the latest: a request whose context has ended cannot give it back. */
+  until: EpochMs;
+  /** It stands for all places of its client while the owner has none. */
+  weight: number;
+}
+
+/** How a wait has ended. */
+export interface WaitEnd {
+  /** The client's quota with the turn that the request holds; `undefined` if it got none. */
+  readonly turn: Quota | undefined;
+  /** Call it once the request is decided. It gives the turn back, or has it charged. */
+  settle(decision: Decision): void;
+}
+
+export class Lines {
+  readonly #env: Env;
+  readonly #places = new Set<LinePlace>();
+
+  constructor(env: Env) {
+    this.#env = env;
+  }
+
+  /**
+   * Lets a denied request wait for its turn. Returns `undefined` at once if the denial stands.
+   * @param since when the request came
+   */
+  async wait(denial: Decision, since: EpochMs, background: Background): Promise<WaitEnd | undefined> {
+    const { rule, over, how, tooLarge, retryAt, quotas } = denial;
+    const { waitMax = durationMs(0), window } = rule;
+    const until = after(since, waitMax);
+    if (over?.client === undefined || how === "degraded" || tooLarge || retryAt >= until) return undefined;
+    const { client, cost } = over;
+    const { limit } = quotas.find((quota) => quota.rule === rule) ?? rule;
+    // More than these cannot get a turn in time.
+    const places = Math.min(LINE_MAX, Math.ceil(limit / cost) * Math.ceil(waitMax / window));
+    const place = { client, until, weight: 1 };
+    if (!this.#enter(place, places)) return undefined;
+    const key = { ...keyOfHash(client.key), label: client.label };
+    const ticket = newTicket();
+    const asked = { ticket, cost, since, places, waitMs: waitMax, holdMs: COMMAND_MAX };
+    const said = await acquire(this.#env, rule, key, asked).catch(() => undefined);
+    const isHeld = said?.admitted === true;
+    const hasTicket = isHeld || said?.ticket !== undefined;
+    if (hasTicket) this.#places.delete(place);
+    else Object.assign(place, { until: after(epochMs(Date.now()), CLOSED), weight: LINE_MAX });
+    return {
+      turn: isHeld
+        ? { rule, limit: said.limit, remaining: said.remaining ?? 0, resetAt: epochMs(said.resetAt ?? 0) }
+        : undefined,
+      settle: ({ admitted }) => {
+        const settled = () =>
+          command(this.#env, rule, key, { kind: "settle", ticket, cost: admitted && isHeld ? cost : 0 });
+        // An owner that died is back at once. A turn that is never settled is charged when its time is over.
+        if (hasTicket)
+          background.waitUntil(
+            settled()
+              .catch(settled)
+              .catch(() => {}),
+          );
+      },
+    };
+  }
+
+  /** False if the client has as many places as it may have. */
+  #enter(place: LinePlace, most: number): boolean {
+    const now = Date.now();
+    let own = 0;
+    for (const other of this.#places)
+      if (other.until <= now) this.#places.delete(other);
+      else if (other.client === place.client) own += other.weight;
+    const isFree = own < Math.min(most, LINES_MAX - this.#places.size);
+    if (isFree) this.#places.add(place);
+    return isFree;
+  }
+}
