@@ -31,7 +31,8 @@ const PACKAGE = /^onecount(?:$|\/(?!client$))/;
 const WRITTEN_OUT = /\brules["']?\s*:\s*["'[{]/;
 const PASSED_ON = /[{,]\s*rules\s*[:,}]/;
 /** What limits: each middleware, the service by name, and the whole Worker. */
-const LIMITS = /\b(?:withRateLimit|rateLimit|rateLimiter|RateLimiter)\b|["']onecount\/worker["']/;
+const LIMITS =
+  /\b(?:withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)\b|["']onecount\/worker["']/;
 
 /** Its own entry, in whose place it takes the project's `src/server.ts` if there is one. */
 const FRAMEWORK = /^@tanstack\/[\w-]+\/server-entry$/;

@@ -1,6 +1,6 @@
 /** The chat of the examples at four POPs, as people use it. */
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
 import { type Chat, startChat } from "../../loadtest/chat/chat.ts";
 import { isFull } from "../length.ts";
 import {
@@ -20,23 +20,18 @@ import {
 
 const WIDE: Look = { width: 1280, scheme: "light" };
 
-/** The example's own rule for senders, with another limit for some of them. */
-const sending = (name: string, sender: string, limit: number, window: string) => ({
-  ...{ name, match: { path: `/${sender}/to/:addressee`, methods: ["POST"] }, key: ["cookie:key"] },
-  ...{ limit, window, threshold: 1 },
+/** The example's own rule for senders, with another limit. */
+const sending = (limit: number, window: string) => ({
+  distance: 0.1,
+  rules: [{ name: "sending", match: false, limit, window, threshold: 1 }],
 });
-const RULES = [
-  sending("sending", ":name", 100_000, "1h"),
-  sending("sending-ten", "eve", 10, "1h"),
-  sending("sending-slowly", "gus", 3, "1s"),
-];
 
 let browser: Browser;
 let chat: Chat;
 beforeAll(async () => {
   if (CHROMIUM === undefined) return;
   // Cities are close, so that nothing takes long. Each test has people of its own.
-  [browser, chat] = await Promise.all([openBrowser(), startChat({ distance: 0.1, rules: RULES })]);
+  [browser, chat] = await Promise.all([openBrowser(), startChat(sending(100_000, "1h"))]);
 });
 afterAll(async () => {
   await browser?.close();
@@ -44,7 +39,14 @@ afterAll(async () => {
 });
 
 /** The URL of a POP. */
-const at = (pop: string): string => chat.pops.find(({ name }) => name === pop)?.url ?? "";
+const at = (pop: string, { pops } = chat): string => pops.find(({ name }) => name === pop)?.url ?? "";
+
+/** A chat with a limit that a test reaches. */
+async function limitedChat(test: TestContext, limit: number, window: string): Promise<Chat> {
+  const own = await startChat(sending(limit, window));
+  test.onTestFinished(() => own.stop());
+  return own;
+}
 
 const isIn = (page: Page) => page.waitForSelector("#write:not([hidden])");
 
@@ -172,12 +174,13 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
   });
 
   it("takes ten of fifty that somebody sends at once from three POPs, and tells why the others wait", async (test) => {
-    const fay = await enter(test, at("CDG"), "fay");
-    const eve = await enter(test, at("LHR"), "eve");
+    const own = await limitedChat(test, 10, "1h");
+    const fay = await enter(test, at("CDG", own), "fay");
+    const eve = await enter(test, at("LHR", own), "eve");
     const windows = [
       eve.page,
-      await openWindow(eve.page, at("CHI"), "eve"),
-      await openWindow(eve.page, at("TYO"), "eve"),
+      await openWindow(eve.page, at("CHI", own), "eve"),
+      await openWindow(eve.page, at("TYO", own), "eve"),
     ];
     const shares = [17, 17, 16].map((count, window) =>
       Array.from({ length: count }, (_, index) => ["fay", `${window}: ${index}`] as const),
@@ -185,12 +188,11 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
     await Promise.all(windows.map((page, index) => send(page, shares[index] ?? [])));
     for (const page of windows) await page.getByText(/^That was quick! You may go on in \d+ s\./).waitFor();
     expect(await shown(fay.page, 10)).toHaveLength(10);
-    const isDenial = (wrong: string) => wrong.includes("the server responded with a status of 429");
-    expect([...eve.wrongs.filter((wrong) => !isDenial(wrong)), ...fay.wrongs]).toEqual([]);
+    expect([...eve.wrongs, ...fay.wrongs]).toEqual([]);
   });
 
   it("sends what waited by itself, in order", async (test) => {
-    const { page } = await enter(test, at("LHR"), "gus");
+    const { page } = await enter(test, at("LHR", await limitedChat(test, 3, "1s")), "gus");
     const texts = Array.from({ length: 8 }, (_, index) => `note ${index}`);
     await send(
       page,

@@ -14,7 +14,7 @@ import { rateLimiter } from "onecount/hono";
 import { rateLimit } from "onecount/itty";
 export { KeyOwner, RegionHub } from "onecount";
 
-const rule = (name) => ({ name, limit: 5, limits: { by: "code", paying: 50 }, window: "1h", threshold: 1, deadline: "10s" });
+const rule = (name) => ({ name, limit: 5, limits: { by: "code", paying: 50 }, window: "1h", threshold: 1, lease: 0, deadline: "10s" });
 const userOf = async (request) => JSON.parse(request.headers.get("Authorization"));
 const optionsOf = (name, user) => ({ rules: [rule(name)], timeoutMs: 30000, customerOf: user });
 const customer = (user) => user && { key: user.id, limit: user.plan };

@@ -53,6 +53,31 @@ it("streams a message that came twice once, and limits who sends more than ten",
   socket.close();
 });
 
+it("counts the messages of a connection together with requests, and takes none of a stranger", async () => {
+  const Cookie = await enter("sam");
+  const statusesOf = async (headers: object, frames: readonly unknown[]): Promise<number[]> => {
+    const socket = new WebSocket(`${site.url.replace("http", "ws")}/sam/outbox`, { headers } as never);
+    await once(socket, "open");
+    const statuses: number[] = [];
+    for (const frame of frames) {
+      socket.send(JSON.stringify(frame));
+      statuses.push(JSON.parse((await once(socket, "message"))[0].data).status);
+    }
+    socket.close();
+    return statuses;
+  };
+  const messages = [1, 2, 3, 4, 5, 6, 7, 8].map((number) => ({
+    addressee: "sam",
+    window: "w",
+    number,
+    text: "hi",
+  }));
+  expect(await statusesOf({}, messages.slice(0, 1))).toEqual([401]);
+  expect((await post("/sam/to/sam", { window: "v", number: 1, text: "hi" }, { Cookie })).status).toBe(200);
+  const frames = [null, "x".repeat(10_000), ...messages];
+  expect(await statusesOf({ Cookie }, frames)).toEqual([404, 413, ...Array(7).fill(200), 429]);
+});
+
 it("takes ten messages of one sender, however he writes his cookie, and wherever he is", async () => {
   const key = await enter("mal");
   const forms = [

@@ -83,22 +83,47 @@ const ownId = crypto.randomUUID();
 /** @type {Outbox<{ to: string, text: string }>} */
 const outbox = new Outbox();
 let isSending = false;
+/** @type {WebSocket | undefined} */
+let line;
+
+/**
+ * Sends over the window's connection, which is opened if there is none. `undefined` if no answer comes.
+ * @param {object} frame
+ * @returns {Promise<{ status: number, error?: string, retryAfterSeconds?: number } | undefined>}
+ */
+function ask(frame) {
+  const url = new URL(`/${me}/outbox`, location.href).href.replace(/^http/, "ws");
+  const socket = line?.readyState === WebSocket.OPEN ? line : new WebSocket(url);
+  line = socket;
+  const go = () => socket.send(JSON.stringify(frame));
+  if (socket.readyState === WebSocket.OPEN) go();
+  else socket.onopen = go;
+  return new Promise((resolve) => {
+    /** @param {{ status: number, isLast: boolean }} [answer] */
+    const end = (answer) => {
+      clearTimeout(timer);
+      socket.onclose = socket.onmessage = null;
+      // A late answer would be taken for that of the next message.
+      if (answer?.isLast !== false) socket.close();
+      resolve(answer);
+    };
+    const timer = setTimeout(() => end(), 10_000);
+    socket.onclose = () => end();
+    socket.onmessage = ({ data }) => end(JSON.parse(data));
+  });
+}
 
 async function send() {
   if (isSending) return;
   isSending = true;
   for (let next = outbox.next; next !== undefined; next = outbox.next) {
     const { number, message } = next;
-    const answer = await fetch(`/${me}/to/${encodeURIComponent(message.to)}`, {
-      method: "POST",
-      body: JSON.stringify({ window: ownId, number, text: message.text }),
-      signal: AbortSignal.timeout(10_000),
-    }).catch(() => undefined);
-    if (answer?.ok) {
+    const answer = await ask({ addressee: message.to, window: ownId, number, text: message.text });
+    if (answer?.status === 200) {
       outbox.acknowledge(number);
       say("");
     } else if (answer?.status === 429) {
-      const seconds = Number(answer.headers.get("Retry-After"));
+      const seconds = answer.retryAfterSeconds ?? 1;
       say(`That was quick! You may go on in ${seconds} s. What you have written goes out by itself then.`);
       await wait(1_000 * seconds);
     } else if (answer === undefined || answer.status >= 500) {
@@ -106,8 +131,7 @@ async function send() {
       await wait(1_000);
     } else {
       outbox.acknowledge(number);
-      const { error } = await read(answer);
-      say(`“${message.text}” was not sent: ${error}`);
+      say(`“${message.text}” was not sent: ${answer.error}`);
       if (answer.status === 401) show(false);
       // What comes next would take these words away.
       if (outbox.next !== undefined) await wait(5_000);

@@ -1,4 +1,5 @@
 import { AutoRouter, error, type IRequest, StatusError } from "itty-router";
+import { messageLimiter } from "onecount";
 import { rateLimit } from "onecount/itty";
 import type { Person } from "./person.js";
 import { keyIn, keyOf, proofOf } from "./proof.js";
@@ -12,6 +13,9 @@ interface Env {
 
 const BODY_MAX = 10_000;
 const TEXT_MAX = 2_000;
+/** To the platform a connection is one request, which may make only so many calls. After these messages the page connects anew. */
+const MESSAGES_MAX = 100;
+const AGAIN = "Enter again, with your password.";
 
 /** Other alphabets have letters that look like these, and somebody could pass for somebody else. */
 const isName = (name: unknown): name is string => typeof name === "string" && /^[a-z0-9-]{1,20}$/.test(name);
@@ -20,7 +24,11 @@ async function read(request: IRequest): Promise<Record<string, unknown>> {
   // What does not say its length could fill the Worker's memory.
   if (!(Number(request.headers.get("Content-Length") ?? Number.NaN) <= BODY_MAX))
     throw new StatusError(413, "That is too long.");
-  const body = await request.text();
+  return fieldsIn(await request.text());
+}
+
+function fieldsIn(body: unknown): Record<string, unknown> {
+  if (typeof body !== "string" || body.length > BODY_MAX) throw new StatusError(413, "That is too long.");
   try {
     return Object(JSON.parse(body));
   } catch {
@@ -49,6 +57,7 @@ const persist = <T>(call: () => Promise<T>): Promise<T> =>
 const limit = rateLimit({
   keyOf: (request, rule) => (rule === "sending" ? keyIn(request) : undefined),
 });
+const limitMessage = messageLimiter();
 const router = AutoRouter<IRequest, [Env]>({
   before: [ownPagesOnly, ...limit.before],
   finally: limit.finally,
@@ -87,29 +96,76 @@ router.get("/:name/inbox", async (request, env) => {
   });
 });
 
+const speaksAs = async (name: string, request: IRequest, env: Env): Promise<boolean> => {
+  const proof = await proofIn(request);
+  return isName(name) && persist(() => env.PERSON.getByName(name).knows(proof));
+};
+
 /** Wherever this runs, it finds the addressee. It answers when both have the message stored. */
-router.post("/:name/to/:addressee", async (request, env) => {
-  const { name, addressee } = request.params;
-  const { window, number, text } = await read(request);
-  if (!isName(name) || !isName(addressee)) return error(404, `Nobody is called ${addressee}.`);
+async function deliver(
+  sender: string,
+  fields: Record<string, unknown>,
+  env: Env,
+): Promise<{ stored: number }> {
+  const { addressee, window, number, text } = fields;
+  if (!isName(addressee)) throw new StatusError(404, `Nobody is called ${JSON.stringify(addressee)}.`);
   if (typeof text !== "string" || text === "" || text.length > TEXT_MAX)
-    return error(400, `A message has 1 to ${TEXT_MAX} characters.`);
+    throw new StatusError(400, `A message has 1 to ${TEXT_MAX} characters.`);
   if (
     typeof window !== "string" ||
     window.length > 36 ||
     !(Number.isSafeInteger(number) && Number(number) > 0)
   )
-    return error(400, "A message has its window and its number there.");
-  const proof = await proofIn(request);
-  if (!(await persist(() => env.PERSON.getByName(name).knows(proof))))
-    return error(401, "Enter again, with your password.");
-  const message = { sender: name, addressee, text, window, number: Number(number) };
+    throw new StatusError(400, "A message has its window and its number there.");
+  const message = { sender, addressee, text, window, number: Number(number) };
   const outcome = await persist(() => env.PERSON.getByName(addressee).take(message));
-  if (outcome === "nobody") return error(404, `Nobody is called ${addressee}.`);
-  if (outcome === "full") return error(409, `Too many messages wait for ${addressee} already.`);
+  if (outcome === "nobody") throw new StatusError(404, `Nobody is called ${addressee}.`);
+  if (outcome === "full") throw new StatusError(409, `Too many messages wait for ${addressee} already.`);
   // His other windows show it, too.
-  await persist(() => env.PERSON.getByName(name).take(message));
-  return { stored: number };
+  await persist(() => env.PERSON.getByName(sender).take(message));
+  return { stored: message.number };
+}
+
+/** A window sends over one connection, which ends at its POP. Each message is answered with a status, as a request would be. */
+router.get("/:name/outbox", async (request, env) => {
+  const { name } = request.params;
+  if (request.headers.get("Upgrade") !== "websocket") return error(400, "A WebSocket is expected.");
+  const key = (await speaksAs(name, request, env)) ? keyIn(request) : undefined;
+  const { 0: client, 1: server } = new WebSocketPair();
+  server.accept();
+  const answerTo = async (data: unknown): Promise<object> => {
+    if (key === undefined) throw new StatusError(401, AGAIN);
+    // By the same rule and key as his requests, so both share one count.
+    const { admitted, retryAfterSeconds } = await limitMessage(server, env, {
+      rule: "sending",
+      key,
+      request,
+    });
+    if (!admitted) return { status: 429, retryAfterSeconds };
+    return { status: 200, ...(await deliver(name, fieldsIn(data), env)) };
+  };
+  let messages = 0;
+  server.addEventListener("message", async ({ data }) => {
+    messages += 1;
+    if (messages > MESSAGES_MAX) return;
+    const isLast = messages === MESSAGES_MAX;
+    const answer = await answerTo(data).catch((reason) =>
+      reason instanceof StatusError ? { status: reason.status, error: reason.message } : { status: 500 },
+    );
+    if (server.readyState !== WebSocket.OPEN) return;
+    server.send(JSON.stringify({ ...answer, isLast }));
+    if (isLast) server.close(1000, "connect anew");
+  });
+  server.addEventListener("close", () => server.close());
+  return new Response(null, { status: 101, webSocket: client });
+});
+
+/** For programs that send one message. */
+router.post("/:name/to/:addressee", async (request, env) => {
+  const { name, addressee } = request.params;
+  const fields = await read(request);
+  if (!(await speaksAs(name, request, env))) return error(401, AGAIN);
+  return deliver(name, { ...fields, addressee }, env);
 });
 
 export default router;
