@@ -67,10 +67,15 @@ describe.concurrent.each(Object.entries(GUARANTEES))("the example %s", (name, gu
   });
 });
 
+it("the recipes compile", () => {
+  const folder = exampleOf("recipes");
+  expect(compile(folder, [folder])).toBe("");
+});
+
 it("the examples ask for the versions that they are tried with", () => {
   const read = (file: string) => JSON.parse(readFileSync(new URL(`../../${file}`, import.meta.url), "utf8"));
   const own = read("package.json");
-  for (const name of Object.keys(GUARANTEES)) {
+  for (const name of [...Object.keys(GUARANTEES), "recipes"]) {
     const { dependencies, devDependencies } = read(`examples/${name}/package.json`);
     expect(dependencies.onecount).toBe(`file:../onecount-${own.version}.tgz`);
     for (const [wanted, range] of Object.entries({ ...dependencies, ...devDependencies })) {

@@ -1,0 +1,151 @@
+/** Each file of examples/recipes as it stands, in front of a site. */
+import { once } from "node:events";
+import { readdirSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { afterAll, expect, it } from "vitest";
+import { ENTRIES, ROOT } from "../../package/entries.ts";
+import { startWorkers } from "./workers.ts";
+
+/** The site, the model and Turnstile's server in one: the Workers can reach nothing else. */
+const outside = createServer(async (request, response) => {
+  const sent = await text(request);
+  const { pathname, searchParams } = new URL(request.url ?? "", "http://site");
+  const usage = { input_tokens: 50_000, output_tokens: 10_000 };
+  const success = sent === "secret=of-turnstile&response=solved";
+  response.statusCode = Number(searchParams.get("status") ?? 200);
+  response.end(JSON.stringify(pathname.endsWith("siteverify") ? { success } : { usage, sent }));
+}).listen(0, "127.0.0.1");
+await once(outside, "listening");
+afterAll(() => void outside.close());
+
+const FOLDER = join(ROOT, "examples/recipes/src");
+/** Only Cloudflare can set `request.cf`. Here a header does. */
+const codeOf = (file: string): string => `
+  import recipe from ${JSON.stringify(join(FOLDER, file))};
+  export { KeyOwner, RegionHub } from "onecount";
+  export default {
+    fetch: (request, env, ctx) => recipe.fetch(new Request(request, { cf: JSON.parse(request.headers.get("x-cf") ?? "{}") }), env, ctx),
+  };`;
+const variables = {
+  ...{ KEY_SECRET: "of keys", TEST_SECRET: "of tests", PASS_SECRET: "of passes" },
+  ...{ TURNSTILE_SITE_KEY: "site-key", TURNSTILE_SECRET: "of-turnstile" },
+};
+const logged: string[] = [];
+const urls = await startWorkers(
+  Object.fromEntries(
+    readdirSync(FOLDER).map((file) => [file.replace(".ts", ""), { code: codeOf(file), variables }]),
+  ),
+  {
+    outside: `127.0.0.1:${(outside.address() as AddressInfo).port}`,
+    alias: { onecount: join(ROOT, ENTRIES.index), "onecount/hono": join(ROOT, ENTRIES.hono) },
+    onOutput: (line) => logged.push(line),
+  },
+);
+afterAll(() => expect(logged.filter((line) => /bad-config|-fault|misplaced/.test(line))).toEqual([]));
+
+interface Sent {
+  readonly from?: number;
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | URLSearchParams;
+}
+
+/** @param where the recipe's name, and a path */
+async function ask(where: string, { from = 1, headers, ...init }: Sent = {}) {
+  const [, name = "", path] = /^(\w+)(.*)$/.exec(where) ?? [];
+  const all = { "CF-Connecting-IP": `203.0.113.${from}`, ...headers };
+  const answer = await fetch(`${urls[name]}${path}`, { ...init, headers: all, redirect: "manual" });
+  return { status: answer.status, headers: answer.headers, body: await answer.text() };
+}
+
+/** How many of so many requests pass before the first denial. */
+async function passing(most: number, where: string, sent?: Sent): Promise<number> {
+  let admitted = 0;
+  while (admitted < most && (await ask(where, sent)).status === 200) admitted += 1;
+  return admitted;
+}
+
+it("verified crawlers have more, and those that only say so do not", async () => {
+  expect(await passing(40, "crawlers/", { headers: { "User-Agent": "Googlebot/2.1" } })).toBe(30);
+  for (const cf of [
+    { verifiedBotCategory: "Search Engine Crawler" },
+    { botManagement: { verifiedBot: true } },
+  ]) {
+    const { status, headers } = await ask("crawlers/", { headers: { "x-cf": JSON.stringify(cf) } });
+    expect([status, headers.get("RateLimit-Policy")]).toEqual([200, '"pages";q=300;w=60']);
+  }
+});
+
+it("tests with the secret pass uncounted, and others do not", async () => {
+  expect(await passing(25, "tests/", { headers: { "x-test-secret": "of tests" } })).toBe(25);
+  expect(await passing(25, "tests/", { headers: { "x-test-secret": "a guess" } })).toBe(20);
+});
+
+it("health checks pass while their address is denied, and are no way to other pages", async () => {
+  expect(await passing(25, "health/")).toBe(20);
+  expect(await passing(25, "health/health")).toBe(25);
+  expect((await ask("health/health/..%2Fsearch")).status).toBe(429);
+  expect((await ask("health/health", { method: "POST" })).status).toBe(429);
+});
+
+it("each call of a batch counts", async () => {
+  const calls = (count: number, between: string): string => Array(count).fill("user.get").join(between);
+  expect(await passing(5, `batches/trpc/${calls(30, ",")}?batch=1`)).toBe(3);
+  expect(await passing(5, `batches/trpc/${calls(30, "%2C")}?batch=1`, { from: 2 })).toBe(3);
+  expect(await passing(1, "batches/trpc/logOut", { method: "POST", from: 2 })).toBe(1);
+  const batch = (count: number) => ({
+    method: "POST",
+    body: JSON.stringify(Array(count).fill({ query: "{ me }" })),
+  });
+  expect(JSON.parse((await ask("batches/graphql", batch(10))).body).sent).toBe(batch(10).body);
+  expect(await passing(1, "batches/graphql", batch(1))).toBe(0);
+  for (const count of [101, 10_000])
+    expect(await passing(1, "batches/graphql", { ...batch(count), from: 3 })).toBe(0);
+  expect(await passing(5, "batches/graphql", { ...batch(40), from: 3 })).toBe(2);
+});
+
+it("$10 pay for answers of 30 cents while 50 are left to hold, and errors are free", async () => {
+  const headers = { Authorization: "Bearer ann" };
+  for (let request = 0; request < 3; request += 1)
+    expect((await ask("dollars/?status=500", { headers })).status).toBe(500);
+  expect(await passing(40, "dollars/", { headers })).toBe(32);
+  expect((await ask("dollars/")).status).toBe(403);
+});
+
+it("a browser over the limit solves a challenge, and has a quota of its own", async () => {
+  const headers = { Accept: "text/html" };
+  expect(await passing(25, "challenge/")).toBe(20);
+  expect((await ask("challenge/")).status).toBe(429);
+  const page = await ask("challenge/shop?a=1&b=2", { headers });
+  expect(page).toMatchObject({ status: 403, body: expect.stringContaining('data-sitekey="site-key"') });
+  expect(page.body).toContain("/shop?a=1&amp;b=2");
+  const solve = (answer: string, to: string) =>
+    ask("challenge/challenge", {
+      method: "POST",
+      body: new URLSearchParams({ "cf-turnstile-response": answer, to }),
+    });
+  const to = `${urls.challenge}/shop`;
+  expect((await solve("guessed", to)).headers.has("Set-Cookie")).toBe(false);
+  expect((await solve("solved", "https://example.org/")).headers.get("Location")).toBe("/");
+  const solved = await solve("solved", to);
+  expect(solved.headers.get("Location")).toBe(to);
+  const Cookie = solved.headers.get("Set-Cookie")?.split(";")[0] ?? "";
+  expect((await ask("challenge/", { headers: { Cookie: Cookie.replace("=", "=9") } })).status).toBe(429);
+  expect(await passing(25, "challenge/", { headers: { ...headers, Cookie } })).toBe(20);
+  expect((await ask("challenge/", { headers: { ...headers, Cookie } })).status).toBe(429);
+});
+
+it("a crowd leaves the reserve to the checkout", async () => {
+  const crowd = async (first: number, clients: number, where: string, method: string): Promise<number> => {
+    let admitted = 0;
+    for (let from = first; from < first + clients; from += 1)
+      admitted += await passing(12, where, { from, method });
+    return admitted;
+  };
+  expect(await crowd(1, 30, "reserve/", "GET")).toBe(80);
+  expect(await crowd(100, 1, "reserve/checkout", "POST")).toBe(10);
+  expect(await crowd(101, 3, "reserve/checkout", "POST")).toBe(10);
+});
