@@ -47,6 +47,12 @@ function hasRoom(folder: string): boolean {
   }
 }
 
+/** The repository's Worker, with the default headers: tests read a client's quota from its first answer on. */
+const WORKER = {
+  wrangler: { configPath: "./wrangler.toml" },
+  miniflare: { bindings: { HEADERS: "draft-10" } },
+};
+
 export default defineConfig({
   test: {
     // A run prints its results, and of a test that fails what it logged.
@@ -69,7 +75,7 @@ export default defineConfig({
       },
       // The Worker and its objects, in workerd.
       {
-        plugins: [cloudflareTest({ wrangler: { configPath: "./wrangler.toml" } })],
+        plugins: [cloudflareTest(WORKER)],
         test: {
           ...inWorkerd,
           name: "workerd",
@@ -79,7 +85,7 @@ export default defineConfig({
         },
       },
       {
-        plugins: [cloudflareTest({ wrangler: { configPath: "./wrangler.toml" } })],
+        plugins: [cloudflareTest(WORKER)],
         test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE },
       },
       // The whole thing over HTTP, in a local cluster. Most files of a process share one.

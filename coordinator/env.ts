@@ -36,7 +36,7 @@ export interface Env {
   /** `false` makes every rule act as shadow. */
   readonly ENFORCE?: string | boolean;
   /**
-   * The quota headers: `draft-10` (default), `draft-12`, `draft-7`, `draft-6`, `legacy`, `both` or `none`.
+   * The quota headers: `draft-10` (default), `draft-12`, `draft-7`, `draft-6`, `legacy`, `both`, `near` or `none`.
    */
   readonly HEADERS?: string;
   /** The pages that may read a denial in a browser: `*` (default), `none`, or a list of origins. */

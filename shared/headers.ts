@@ -5,6 +5,7 @@
  * Rule names are tokens, which rule.ts ensures, so they need no escapes in quotes.
  */
 import { calendarGrid } from "./calendar.ts";
+import { capacity } from "./rules/capacity.ts";
 import type { Rule } from "./rules/rule.ts";
 import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
 
@@ -108,6 +109,10 @@ export function scarcestOf<T extends Pick<ToldQuota, "remaining">>(quotas: reado
   return scarcest;
 }
 
+/** True once half of a quota is used: of the limit, of a bucket's burst, or of a limit that the client has for itself. */
+export const isNear = ({ rule, limit, remaining }: ToldQuota & { readonly rule: Rule }): boolean =>
+  2 * remaining <= (limit === rule.limit ? capacity(rule) : limit);
+
 const leftOf = ({ remaining }: ToldQuota): string => `${Math.max(0, Math.floor(remaining))}`;
 
 /**
@@ -171,7 +176,7 @@ export const refusedBody = (detail: string): string =>
 
 /**
  * The quota headers to send: one of the IETF drafts, the older headers (`legacy`), those together with
- * draft-10 (`both`), or none.
+ * draft-10 (`both`), draft-10 for clients that are near a limit or denied (`near`), or none.
  */
 export const HEADER_STYLES = [
   "draft-10",
@@ -180,6 +185,7 @@ export const HEADER_STYLES = [
   "draft-6",
   "legacy",
   "both",
+  "near",
   "none",
 ] as const;
 export type HeaderStyle = (typeof HEADER_STYLES)[number];

@@ -4,6 +4,7 @@ import { isOn } from "../coordinator/env.ts";
 import { windowName } from "../shared/calendar.ts";
 import {
   debugHeader,
+  isNear,
   legacyHeaders,
   olderHeaders,
   PROBLEM_TYPE,
@@ -120,7 +121,7 @@ function problemSaying(rule: Rule, said: string): string {
 /** Adds the headers that tell a client what was decided, and what it has left. */
 export function told(visit: Visit, now: EpochMs, headers: HeaderValues = {}): HeaderValues {
   const { request, env, config, decision, decidedInMs } = visit;
-  if (decision !== undefined && decision.quotas.length > 0)
+  if (decision !== undefined && isTold(decision, config.headers))
     tellQuotas(headers, decision.quotas, config.headers, now);
   const how = decision?.how ?? "unlimited";
   if (decidedInMs !== undefined) headers[SERVER_TIMING] = serverTiming(how, decidedInMs);
@@ -132,13 +133,17 @@ export function told(visit: Visit, now: EpochMs, headers: HeaderValues = {}): He
   return headers;
 }
 
+/** The two headers are most of what the limiter costs a request, and a client with most of its quota left has no use for them. */
+const isTold = ({ admitted, quotas }: Decision, style: Configured["headers"]): boolean =>
+  style === "near" && admitted ? quotas.some(isNear) : quotas.length > 0;
+
 function tellQuotas(
   headers: HeaderValues,
   quotas: readonly Quota[],
   style: Configured["headers"],
   now: EpochMs,
 ): void {
-  if (style === "draft-10" || style === "both") {
+  if (style === "draft-10" || style === "both" || style === "near") {
     headers["RateLimit-Policy"] = rateLimitPolicy(quotas, now);
     headers.RateLimit = rateLimit(quotas, now);
   } else if (style === "draft-12") {

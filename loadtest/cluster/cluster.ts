@@ -158,6 +158,8 @@ async function prepare(options: ClusterOptions): Promise<Launch> {
   const vars = {
     ADMIN_TOKEN: LOCAL_TOKEN,
     ...file.vars,
+    // The sandbox and the replay read a client's window from its first answer.
+    ...(file.vars.HEADERS === "near" && { HEADERS: "draft-10" }),
     RULES: rules,
     DEBUG_HEADERS: "true",
     KEY_DISPLAY: "plain",

@@ -92,7 +92,14 @@ function limit(
   return scopes.flatMap((scope) => {
     const rules = scope.vars.RULES ?? known ?? [rule];
     const own = { at: [...textsOf(scope.at), "vars", "RULES"], value: rules };
-    return [...(scope.vars.RULES === undefined ? [own] : []), ...answerFirst(config, scope, rules, isFile)];
+    // A project that has rules keeps the headers that its clients know.
+    const isNew = known === undefined && scope.vars.HEADERS === undefined;
+    const near = isNew ? [{ at: [...textsOf(scope.at), "vars", "HEADERS"], value: "near" }] : [];
+    return [
+      ...(scope.vars.RULES === undefined ? [own] : []),
+      ...near,
+      ...answerFirst(config, scope, rules, isFile),
+    ];
   });
 }
 

@@ -20,7 +20,7 @@ const TSCONFIG = {
 const ANEW = `
 it.each([1, 2, 3, 4, 5, 4, 3, 2, 1])("%i requests are counted from the first on", async (requests) => {
   for (let left = 4; left > 4 - requests; left -= 1)
-    expect((await ask()).headers.get("RateLimit")).toContain(\`;r=\${left};\`);
+    expect((await ask()).headers.get("RateLimit")?.split(";")[1]).toBe(left > 2 ? undefined : \`r=\${left}\`);
 });
 `;
 

@@ -32,12 +32,12 @@ describe("a limiter", () => {
     [
       { HEADERS: "Legacy" },
       {},
-      'HEADERS: found "Legacy"; allowed is one of draft-10, draft-12, draft-7, draft-6, legacy, both, none',
+      'HEADERS: found "Legacy"; allowed is one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none',
     ],
     [
       {},
       { headers: "draft-5" },
-      'HEADERS: found "draft-5"; allowed is one of draft-10, draft-12, draft-7, draft-6, legacy, both, none',
+      'HEADERS: found "draft-5"; allowed is one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none',
     ],
     [
       {},

@@ -42,6 +42,27 @@ describe.each([
   });
 });
 
+describe("near", () => {
+  it("tells of all quotas once half of one is used, and with the denial", async () => {
+    const ORIGIN = { fetch: async () => new Response("") };
+    const worker = await freshWorker({ RULES: [RULES[0], ruleOf({ limit: 6 })], HEADERS: "near", ORIGIN });
+    const seen: Response[] = [];
+    while (seen.length < 7) seen.push(await worker.fetch("/"));
+    expect(seen.map(told)).toEqual([[], [], DRAFT, DRAFT, DRAFT, DRAFT, DRAFT]);
+    expect(seen[2]?.headers.get("RateLimit")).toMatch(/^"wide";r=97;t=\d+, "test";r=3;t=\d+$/);
+  });
+
+  it("tells a client that is denied with most of its quota left", async () => {
+    const worker = await freshWorker({
+      RULES: [ruleOf({ cost: { by: "header:x-cost", max: 5 } })],
+      HEADERS: "near",
+    });
+    expect(told(await worker.fetch("/"))).toEqual([]);
+    const response = await worker.fetch("/", { headers: { "x-cost": "5" } });
+    expect([response.status, told(response)]).toEqual([429, DRAFT]);
+  });
+});
+
 describe("the fields of before the draft", () => {
   it("are of the quota that is nearest to its end, with its end in seconds since 1970", async () => {
     const worker = await freshWorker({ RULES, HEADERS: "both" });

@@ -132,7 +132,7 @@ test("variables that take one of a few words are checked, too", () => {
       "vars",
       "HEADERS",
       '"Legacy"',
-      'one of draft-10, draft-12, draft-7, draft-6, legacy, both, none; did you mean "legacy"?',
+      'one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none; did you mean "legacy"?',
     ],
     ["vars", "KEY_DISPLAY", '"all"', "one of hash, masked, plain"],
     ["vars", "JURISDICTION", '"EU"', 'one of eu, us, fedramp, fedramp-high; did you mean "eu"?'],

@@ -81,7 +81,8 @@ describe("a Worker", () => {
 				"window": "1m",
 				"threshold": 1
 			}
-		]
+		],
+		"HEADERS": "near"
 	},
 }
 `);

@@ -1,0 +1,71 @@
+/** `HEADERS = "near"`: a client that runs into its limit has had two answers with its quota before the first denial. */
+import { expect, it } from "vitest";
+import { readRules } from "../../../loadtest/clients/rules.ts";
+import { DEFAULT_POPS, resolvePops } from "../../../loadtest/cluster/pops.ts";
+import { World } from "../../../loadtest/simulator/world.ts";
+import { seededRandom } from "../../../loadtest/tools/random.ts";
+import { isNear } from "../../../shared/headers.ts";
+import type { Decision } from "../../../shared/isolate/decision.ts";
+import { regionOf } from "../../../shared/places/region.ts";
+
+const WINDOW_MS = 60_000;
+/** Times the rate that the limit allows. */
+const PACES = [1.5, 3, 10, 1_000];
+const places = resolvePops(DEFAULT_POPS).map(({ city }) => ({
+  ...city,
+  region: regionOf(city.continent, city.longitude),
+}));
+
+/** Whether each answer before the first denial has the quota. The client goes to the isolates in turn, and waits for each answer. */
+function toldUntilDenied(
+  rule: { readonly limit: number },
+  isolates: number,
+  pace: number,
+): readonly boolean[] {
+  const rules = readRules([{ ...rule, window: `${WINDOW_MS}ms` }]);
+  const world = new World({ rules, places, random: seededRandom(rule.limit) });
+  const all = Array.from({ length: isolates }, (_, at) => world.bear(at, { table: { sets: 16 } }));
+  const decisions: Decision[] = [];
+  while (decisions.at(-1)?.admitted !== false) {
+    const sent = decisions.length;
+    if (sent > 10 * rule.limit)
+      throw new Error(`${JSON.stringify(rule)} denies nothing at a pace of ${pace}`);
+    const arrival = { client: "ip=a", rules: [0], cost: 1 };
+    all[sent % isolates]?.request(arrival, ({ decision }) => decisions.push(decision as Decision));
+    while (decisions.length === sent) world.step();
+    world.runUntil(world.agenda.now + WINDOW_MS / rule.limit / pace);
+  }
+  return decisions.slice(0, -1).map(({ quotas }) => quotas.some(isNear));
+}
+
+// Isolates that count a client alone cannot know how near it is: a small limit at four of them needs a threshold to match.
+it.each([
+  [1, {}, [4, 5, 7, 20, 60]],
+  [4, { threshold: "auto" }, [4, 5, 7, 20]],
+  [4, {}, [40]],
+])(
+  "at %i isolates, with %j, under limits of %j, by every algorithm and at every pace",
+  (isolates, more, limits) => {
+    for (const algorithm of ["fixed-window", "sliding-window", "token-bucket"])
+      for (const limit of limits)
+        for (const pace of PACES) {
+          const rule = { limit, algorithm, ...more };
+          const told = toldUntilDenied(rule, isolates, pace);
+          const story = `${JSON.stringify(rule)} at ${pace} times its rate`;
+          expect(told.slice(0, Math.ceil(limit / 2) - 1), story).not.toContain(true);
+          expect(told.filter(Boolean).length, story).toBeGreaterThanOrEqual(2);
+        }
+  },
+);
+
+it("half is that of a bucket's burst, and of a limit that a client has for itself", () => {
+  const [bucket] = readRules([{ limit: 100, window: "1m", algorithm: "token-bucket", burst: 10 }]);
+  const near = (limit: number, remaining: number): boolean | undefined =>
+    bucket && isNear({ rule: bucket, limit, remaining, resetAt: 0 as never });
+  expect([near(100, 6), near(100, 5), near(1_000, 501), near(1_000, 500)]).toEqual([
+    false,
+    true,
+    false,
+    true,
+  ]);
+});
