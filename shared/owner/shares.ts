@@ -61,7 +61,7 @@ export class Shares {
   readonly turns: Turns;
   #lookedAt: EpochMs = NEVER;
 
-  constructor(all: Map<string, Share> = new Map(), foldedUntil: EpochMs = NEVER, turns = new Turns()) {
+  constructor(all: Map<string, Share> = new Map(), foldedUntil: EpochMs = NEVER, turns: Turns = new Turns()) {
     this.all = all;
     this.foldedUntil = foldedUntil;
     this.turns = turns;
