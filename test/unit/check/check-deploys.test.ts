@@ -1,41 +1,11 @@
 /** Configurations as projects have them: what a deploy would not limit is said, and what to add can be pasted as it is. */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join, relative } from "node:path";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { checkRules } from "../../../package/check/command.ts";
+
+import { rmSync } from "node:fs";
+import { beforeEach, describe, expect, it } from "vitest";
 import { pasted } from "./pasted.ts";
+import { BINDINGS as bindings, check, enterProject, MIGRATIONS as migrations } from "./project.ts";
 
-let folder: string;
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "onecount-deploys-"));
-});
-afterEach(() => rmSync(folder, { recursive: true }));
-
-/** Runs the command as if in the folder of the project, but in this process: there are many. */
-function check(files: Readonly<Record<string, string | object>>, ...args: string[]) {
-  for (const [name, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), typeof content === "string" ? content : JSON.stringify(content));
-  }
-  const said = { log: "", error: "" };
-  for (const stream of ["log", "error"] as const)
-    vi.spyOn(console, stream).mockImplementation((text: string) => {
-      said[stream] += `${text}\n`;
-    });
-  const file = readdirSync(folder).find((name) => /^wrangler\./i.test(name)) ?? "wrangler.toml";
-  let status = 1;
-  try {
-    status = checkRules([join(folder, file), ...args], "onecount check");
-  } catch (error) {
-    said.error += `onecount: ${(error as Error).message}\n`;
-  } finally {
-    vi.restoreAllMocks();
-  }
-  const local = (text: string): string =>
-    text.replaceAll(`${folder}/`, "").replaceAll(`${relative("", folder)}/`, "");
-  return { status, stdout: local(said.log), stderr: local(said.error) };
-}
+beforeEach(enterProject);
 
 const home = { name: "home", match: { path: "/" }, limit: 5, window: "1h", threshold: 1 };
 const owner = { type: "durable-object", storage: "sqlite" };
@@ -48,11 +18,6 @@ const shop = {
   vars: { RULES: [home] },
 };
 const { exports: _, ...undeclared } = shop;
-const migrations = [{ tag: "v1", new_sqlite_classes: ["KeyOwner", "RegionHub"] }];
-const bindings = [
-  { name: "KEY_OWNER", class_name: "KeyOwner" },
-  { name: "REGION_HUB", class_name: "RegionHub" },
-];
 
 it("a new project gets a verdict, a line for its rule, and no costs unless it asks", () => {
   const { status, stdout } = check({ "wrangler.jsonc": shop });
@@ -325,7 +290,7 @@ describe("what is deployed without limits is named", () => {
   });
 
   it("a file whose name ends in capitals, which Wrangler takes for empty", () => {
-    const { stdout } = check({ "WRANGLER.JSONC": shop });
+    const { stdout } = check({ "WRANGLER.JSONC": shop }, "WRANGLER.JSONC");
     expect(stdout).toContain("\nWRANGLER.JSONC: warning: wrangler takes this file for empty, ");
   });
 
@@ -338,7 +303,7 @@ describe("what is deployed without limits is named", () => {
     expect(check({ "wrangler.jsonc": { ...shop, routes, services } }).stdout).toContain(", all right\n");
     const own = 'import { withRateLimit } from "onecount";\nexport { KeyOwner } from "onecount";\n';
     expect(check({ ...files, "src/index.ts": own }).stdout).not.toContain("Custom Domain");
-    rmSync(join(folder, "src"), { recursive: true });
+    rmSync("src", { recursive: true });
     expect(check({}).stdout).toContain("\nnote: on a Custom Domain this Worker is the origin: ");
   });
 

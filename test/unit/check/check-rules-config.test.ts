@@ -1,29 +1,24 @@
 /** What the rules check finds in a configuration: bindings, migrations, sizes, environments. */
+
 import { describe, expect, test } from "vitest";
 import { checkSource } from "../../../package/check/check.ts";
+import { BINDINGS as bindings, MIGRATIONS } from "./project.ts";
 
 describe("the check of a configuration", () => {
   const checkConfig = (config: Record<string, unknown>, env?: string) =>
     checkSource({ file: "x", format: "toml", config, rulesIn: undefined, placeOf: () => undefined }, { env });
 
-  const bindings = [
-    { name: "KEY_OWNER", class_name: "KeyOwner" },
-    { name: "REGION_HUB", class_name: "RegionHub" },
-  ];
   const good = {
     durable_objects: { bindings },
-    migrations: [{ tag: "v1", new_sqlite_classes: ["KeyOwner", "RegionHub"] }],
+    migrations: MIGRATIONS,
     vars: { RULES: [{ name: "login", limit: 20, window: "1m" }] },
   };
   const messages = (config: Record<string, unknown>) => checkConfig(config).bindings.map((b) => b.message);
 
-  test("finds nothing wrong with a good one", () => {
-    expect(checkConfig(good)).toMatchObject({ ok: true, problems: [], bindings: [] });
-  });
-
   test("never throws, whatever stands where tables should", () => {
-    for (const odd of [undefined, null, 5, "x", [], [5], {}, { bindings: 5 }, { bindings: [5] }]) {
-      const report = checkConfig({ durable_objects: odd, migrations: odd, vars: odd, env: odd });
+    for (const odd of [undefined, null, 5, "x", [], [5], {}, { bindings: 5 }, { bindings: [5] }, { x: 5 }]) {
+      const tables = "vars env previews exports migrations assets routes durable_objects".split(" ");
+      const report = checkConfig(Object.fromEntries(tables.map((table) => [table, odd])));
       expect(report.ok).toBe(false);
     }
   });

@@ -1,18 +1,16 @@
 /** Files as editors, Windows and programs save them: read right, or refused with the cause. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+
+import { beforeEach, describe, expect, test } from "vitest";
 import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
+import { cases } from "../../length.ts";
+import { BINDINGS, enterProject, MIGRATIONS, OBJECTS_TOML, write } from "./project.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-files-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+beforeEach(enterProject);
 
 /** What the check makes of a file: its rules, or the one line with which it ends. */
-function checked(name: string, content: string | Uint8Array): unknown {
-  const file = join(mkdtempSync(join(folder, "case-")), name);
-  writeFileSync(file, content);
+function checked(file: string, content: string | Uint8Array): unknown {
+  write({ [file]: content });
   try {
     const { rules, problems, bindings, warnings } = checkSource(readSource(file));
     return { rules, problems, bindings, warnings };
@@ -24,8 +22,6 @@ function checked(name: string, content: string | Uint8Array): unknown {
 const RULE = { name: "login", match: { path: "/login", methods: ["POST"] }, limit: 20, window: "1m" };
 const BODY = "Später – wieder";
 const JSON_RULES = JSON.stringify([{ ...RULE, action: { kind: "deny", body: BODY } }], undefined, 2);
-const BINDINGS = `{ "bindings": [{ "name": "KEY_OWNER", "class_name": "KeyOwner" }, { "name": "REGION_HUB", "class_name": "RegionHub" }] }`;
-const MIGRATIONS = `[{ "tag": "v1", "new_sqlite_classes": ["KeyOwner", "RegionHub"] }]`;
 const tomlRules = (list: string): string => `# Überall
 [[${list}]]
 name = "login"
@@ -38,22 +34,12 @@ action = { kind = "deny", body = "${BODY}" }
 const FILES: Readonly<Record<string, string>> = {
   "rules.toml": tomlRules("rules"),
   "rules.json": `{\n  "rules": ${JSON_RULES}\n}\n`,
-  "wrangler.toml": `${tomlRules("vars.RULES")}
-[[durable_objects.bindings]]
-name = "KEY_OWNER"
-class_name = "KeyOwner"
-[[durable_objects.bindings]]
-name = "REGION_HUB"
-class_name = "RegionHub"
-[[migrations]]
-tag = "v1"
-new_sqlite_classes = ["KeyOwner", "RegionHub"]
-`,
+  "wrangler.toml": tomlRules("vars.RULES") + OBJECTS_TOML,
   "wrangler.jsonc": `// Überall
 {
   "vars": { "RULES": ${JSON_RULES} },
-  "durable_objects": ${BINDINGS},
-  "migrations": ${MIGRATIONS},
+  "durable_objects": { "bindings": ${JSON.stringify(BINDINGS)} },
+  "migrations": ${JSON.stringify(MIGRATIONS)},
 }
 `,
 };
@@ -62,10 +48,10 @@ const utf16 = (text: string): Buffer => Buffer.from(text, "utf16le");
 const cp1252 = (text: string): Buffer => Buffer.from(text.replaceAll("–", "\u0096"), "latin1");
 
 describe.each(Object.entries(FILES))("%s", (name, text) => {
-  const right = checked(name, text);
+  const right = () => checked(name, text);
 
   test("is right as it is", () => {
-    expect(right).toMatchObject({
+    expect(right()).toMatchObject({
       rules: [{ name: "login", limit: 20, action: { body: BODY } }],
       ...{ problems: [], bindings: [], warnings: [] },
     });
@@ -78,7 +64,7 @@ describe.each(Object.entries(FILES))("%s", (name, text) => {
     ["spaces at the ends of lines", name, text.replaceAll("\n", "  \n")],
     ["a name in capitals", name.toUpperCase(), text],
   ])("is read the same with %s", (_how, as, content) => {
-    expect(checked(as, content)).toEqual(right);
+    expect(checked(as, content)).toEqual(right());
   });
 
   test.each([
@@ -105,7 +91,7 @@ describe.each(Object.entries(FILES))("%s", (name, text) => {
   test("with lines that end in CR alone is read where they are lines", () => {
     const isToml = name.endsWith(".toml");
     const said = checked(name, text.replaceAll("\n", "\r"));
-    expect(said).toEqual(isToml ? expect.stringMatching(/^, line 1: it ends in CR alone, /) : right);
+    expect(said).toEqual(isToml ? expect.stringMatching(/^, line 1: it ends in CR alone, /) : right());
   });
 });
 
@@ -165,7 +151,7 @@ describe("a file without end is refused", () => {
 test("as many addresses as there may be, one a line, are looked at once each", () => {
   const list = (second: number) =>
     Array.from({ length: 2_000 }, (_, at) => `10.${second}.${at >> 8}.${at & 255}`);
-  const rules = Array.from({ length: 64 }, (_, at) => ({
+  const rules = Array.from({ length: cases(64) }, (_, at) => ({
     ...{ name: `r${at}`, limit: 20 + at, window: "1m" },
     ...{
       allow: [...list(at).slice(1), "172.16.0.0/12"],
@@ -176,5 +162,7 @@ test("as many addresses as there may be, one a line, are looked at once each", (
   const { warnings } = checked("rules.json", JSON.stringify({ rules }, undefined, 1)) as {
     warnings: object[];
   };
-  expect(warnings.filter((warning) => "kind" in warning && warning.kind === "deny-allowed")).toHaveLength(64);
+  expect(warnings.filter((warning) => "kind" in warning && warning.kind === "deny-allowed")).toHaveLength(
+    cases(64),
+  );
 }, 60_000);

@@ -1,46 +1,21 @@
 /** What the rules check reads in a project that has the package: what its Worker would read, and nothing else. */
-import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { built } from "../built.ts";
 
-const COMMAND = await built("package/check/main.ts");
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { beforeEach, describe, expect, it } from "vitest";
+import { BINDINGS, check, enterProject, MIGRATIONS, OBJECTS_TOML, write } from "./project.ts";
+
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 
-let folder: string;
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "onecount-project-"));
-});
-afterEach(() => rmSync(folder, { recursive: true }));
-
-function write(files: Readonly<Record<string, string>>): void {
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), text);
-  }
-}
-
-function check(cwd = ".", ...args: string[]): { status: number | null; stdout: string; stderr: string } {
-  const options = { cwd: join(folder, cwd), encoding: "utf8" } as const;
-  const { status, stdout, stderr } = spawnSync(process.execPath, [COMMAND, ...args], options);
-  return { status, stdout, stderr };
-}
+beforeEach(enterProject);
 
 const rulesOf = (name: string): object[] => [{ name, limit: 5, window: "1m", threshold: 1 }];
 /** A configuration as JSON, which may stand in a wrangler.json and a wrangler.jsonc. */
 const configOf = (vars: object, more: object = {}): string =>
   JSON.stringify({
     main: "src/index.ts",
-    durable_objects: {
-      bindings: [
-        { name: "KEY_OWNER", class_name: "KeyOwner" },
-        { name: "REGION_HUB", class_name: "RegionHub" },
-      ],
-    },
-    migrations: [{ tag: "v1", new_sqlite_classes: ["KeyOwner", "RegionHub"] }],
+    durable_objects: { bindings: BINDINGS },
+    migrations: MIGRATIONS,
     vars,
     ...more,
   });
@@ -178,7 +153,7 @@ describe("an environment without rules", () => {
     const named = /^wrangler\.jsonc:1:\d+: warning: a deploy to the environment "staging" limits nobody: /m;
     write({ "wrangler.jsonc": configOf({ RULES: rulesOf("a") }, { env: { staging: {} } }) });
     expect(check()).toMatchObject({ status: 0, stdout: expect.stringMatching(named) });
-    expect(check(".", "--strict").status).toBe(1);
+    expect(check({}, "--strict").status).toBe(1);
     write({ "wrangler.jsonc": configOf({ RULES: 5 }, { env: { staging: {} } }) });
     expect(check()).toMatchObject({ status: 1, stderr: expect.stringMatching(named) });
   });
@@ -186,14 +161,15 @@ describe("an environment without rules", () => {
 
 describe("of several configurations", () => {
   /** The rule that is checked in a folder. */
-  const checkedIn = (cwd: string): string | undefined => /^(\S+): all methods/m.exec(check(cwd).stdout)?.[1];
+  function checkedIn(folder: string): string | undefined {
+    const top = process.cwd();
+    process.chdir(folder);
+    const { stdout } = check();
+    process.chdir(top);
+    return /^(\S+): all methods/m.exec(stdout)?.[1];
+  }
   const toml = (name: string): string =>
-    `[vars]\nRULES = [{ name = "${name}", limit = 5, window = "1m", threshold = 1 }]
-[durable_objects]
-bindings = [{ name = "KEY_OWNER", class_name = "KeyOwner" }, { name = "REGION_HUB", class_name = "RegionHub" }]
-[[migrations]]
-tag = "v1"
-new_sqlite_classes = ["KeyOwner", "RegionHub"]\n`;
+    `${OBJECTS_TOML}[vars]\nRULES = [{ name = "${name}", limit = 5, window = "1m", threshold = 1 }]\n`;
 
   it("the one that wrangler reads is checked: json, jsonc, toml, each also in the folders above", () => {
     write({ "a/b/wrangler.toml": toml("toml") });
@@ -209,7 +185,7 @@ new_sqlite_classes = ["KeyOwner", "RegionHub"]\n`;
     write({ "wrangler.toml": toml("toml"), "wrangler.jsonc": jsonc });
     const unread = "wrangler.toml: warning: nobody reads the rules here: wrangler reads wrangler.jsonc, ";
     expect(check().stdout).toContain(`\n${unread}`);
-    expect(check(".", "wrangler.toml").stdout).toContain(`\n${unread}`);
+    expect(check({}, "wrangler.toml").stdout).toContain(`\n${unread}`);
     write({ "wrangler.toml": 'name = "other"\n' });
     const note = "note: wrangler reads wrangler.jsonc; wrangler.toml counts only where --config names it\n";
     expect(check().stdout).toContain(note);

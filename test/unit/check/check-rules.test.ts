@@ -1,46 +1,19 @@
-import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { afterAll, describe, expect, test } from "vitest";
-import { built } from "../built.ts";
+import { beforeEach, describe, expect, test } from "vitest";
+import { check, enterProject, OBJECTS_TOML } from "./project.ts";
 
-const COMMAND = await built("package/check/main.ts");
 const REPOSITORY = fileURLToPath(new URL("../../../", import.meta.url));
-const folder = mkdtempSync(join(tmpdir(), "onecount-check-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const file = "wrangler.toml";
 
-interface Outcome {
-  readonly exitCode: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
+beforeEach(enterProject);
 
-const checkRules = (...args: string[]): Promise<Outcome> =>
-  new Promise((resolve) => {
-    execFile(process.execPath, [COMMAND, ...args], { cwd: REPOSITORY }, (error, stdout, stderr) => {
-      resolve({ exitCode: error === null ? 0 : Number(error.code), stdout, stderr });
-    });
-  });
+/** Checks a wrangler.toml that has its objects, and these rules. */
+const checkRules = (rules: string, ...args: string[]) => check({ [file]: OBJECTS_TOML + rules }, ...args);
+/** Runs the command in a process of its own, in the repository. */
+const started = (...args: string[]) =>
+  spawnSync(process.execPath, ["package/check/main.ts", ...args], { cwd: REPOSITORY, encoding: "utf8" });
 
-function fileWith(text: string | Uint8Array, name = "wrangler.toml"): string {
-  const file = join(mkdtempSync(join(folder, "case-")), name);
-  writeFileSync(file, text);
-  return file;
-}
-
-const BINDINGS = `
-[[durable_objects.bindings]]
-name = "KEY_OWNER"
-class_name = "KeyOwner"
-[[durable_objects.bindings]]
-name = "REGION_HUB"
-class_name = "RegionHub"
-[[migrations]]
-tag = "v1"
-new_sqlite_classes = ["KeyOwner", "RegionHub"]
-`;
 const RULES = `
 [[vars.RULES]]
 name = "login"
@@ -52,16 +25,15 @@ window = "1m"
 const ASKING = `${RULES}lease = 0\ngrace = 0\n`;
 
 describe("npm run check-rules", () => {
-  test("accepts the repository's own wrangler.toml", async () => {
-    const { exitCode, stdout, stderr } = await checkRules();
-    expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: "" });
+  test("accepts the repository's own wrangler.toml, without a warning", () => {
+    const { status, stdout, stderr } = started("--strict");
+    expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     expect(stdout).toMatch(/^wrangler\.toml: \d+ rules?, all right\n/);
   });
 
-  test("prints each rule with its guarantee, and what it cannot see", async () => {
-    const file = fileWith(BINDINGS + ASKING);
-    const { exitCode, stdout, stderr } = await checkRules(file, "--verbose");
-    expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: "" });
+  test("prints each rule with its guarantee, and what it cannot see", () => {
+    const { status, stdout, stderr } = checkRules(ASKING, "--verbose");
+    expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     const lines = stdout.split("\n");
     expect(lines[0]).toBe(`${file}: 1 rule, all right`);
     expect(lines[2]).toBe("login: POST on /login, 20 per 1m, threshold 4, sliding-window");
@@ -79,10 +51,10 @@ describe("npm run check-rules", () => {
     expect(stdout).toMatch(/^note: KEY_SECRET is a secret and cannot be seen here; .*fixed key/m);
   });
 
-  test("prints what else a rule says of buckets, costs, blocks and owners", async () => {
+  test("prints what else a rule says of buckets, costs, blocks and owners", () => {
     const more = 'algorithm = "token-bucket"\nburst = 50\ncost = 2\nblock_for = "10m"\nowners = 64\n';
-    const { exitCode, stdout } = await checkRules(fileWith(BINDINGS + ASKING + more), "--verbose");
-    expect(exitCode).toBe(0);
+    const { status, stdout } = checkRules(ASKING + more, "--verbose");
+    expect(status).toBe(0);
     const lines = stdout.split("\n");
     expect(lines[2]).toBe(
       "login: POST on /login, 20 per 1m, threshold 4, token-bucket, burst 50, cost 2, 64 shared owners",
@@ -92,9 +64,9 @@ describe("npm run check-rules", () => {
     );
   });
 
-  test("prints what a rule lends unless it says otherwise, and what grace adds to the guarantee", async () => {
-    const { exitCode, stdout } = await checkRules(fileWith(BINDINGS + RULES), "--verbose");
-    expect(exitCode).toBe(0);
+  test("prints what a rule lends unless it says otherwise, and what grace adds to the guarantee", () => {
+    const { status, stdout } = checkRules(RULES, "--verbose");
+    expect(status).toBe(0);
     const lines = stdout.split("\n");
     expect(lines[2]).toBe(
       "login: POST on /login, 20 per 1m, threshold 4, grace 2, lease auto, sliding-window",
@@ -125,18 +97,18 @@ describe("npm run check-rules", () => {
       "(up to 4, ",
       /^threshold = auto: 4 while no more than 4 isolates /,
     ],
-  ])("says of %j what it changes and costs", async (more, shown, words) => {
-    const { exitCode, stdout } = await checkRules(fileWith(`${BINDINGS}${ASKING}${more}\n`), "--verbose");
-    expect(exitCode).toBe(0);
+  ])("says of %j what it changes and costs", (more, shown, words) => {
+    const { status, stdout } = checkRules(`${ASKING}${more}\n`, "--verbose");
+    expect(status).toBe(0);
     const [, , rule, , line] = stdout.split("\n");
     expect(rule).toContain(shown);
     expect(line?.trim()).toMatch(words);
   });
 
-  test("prints a rule's plans and its candidate under it, each with its guarantee", async () => {
+  test("prints a rule's plans and its candidate under it, each with its guarantee", () => {
     const more = `limits = { by = "country", DE = 40 }\ncandidate = { limit = 10, window = "1h" }\n`;
-    const file = fileWith(BINDINGS + ASKING + more + ASKING.replace("login", "other").replace("20", "30"));
-    const { stdout } = await checkRules(file, "--verbose");
+    const rules = ASKING + more + ASKING.replace("login", "other").replace("20", "30");
+    const { stdout } = checkRules(rules, "--verbose");
     expect(stdout).toMatch(/^[^\n]+: 2 rules, 1 warning\n/);
     expect(stdout.split("\n").filter((line) => /^ {0,2}\S/.test(line) && line.includes("per"))).toEqual([
       "  no plan: 20 per 1m, threshold 4, sliding-window",
@@ -150,8 +122,8 @@ describe("npm run check-rules", () => {
     );
   });
 
-  test("tells every error of every rule and every missing class at once, each at its place", async () => {
-    const file = fileWith(`
+  test("tells every error of every rule and every missing class at once, each at its place", () => {
+    const text = `
 [[vars.RULES]]
 name = "a b"
 limit = -1
@@ -161,9 +133,9 @@ name = "c"
 limit = 1
 window = "1y"
 bursts = 3
-`);
-    const { exitCode, stdout, stderr } = await checkRules(file);
-    expect({ exitCode, stdout }).toEqual({ exitCode: 1, stdout: "" });
+`;
+    const { status, stdout, stderr } = check({ [file]: text });
+    expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
     for (const part of [
       `${file}:3:1: rule #1, name: found "a b"; allowed is a token`,
       `${file}:4:1: rule #1, limit: found -1; allowed is a whole number up to 1000000000; 0 denies every request\n`,
@@ -177,9 +149,9 @@ bursts = 3
     expect(stderr).toMatch(/^onecount: .*wrangler\.toml: 5 problems\n/);
   });
 
-  test("with --json prints one document, also when something is wrong", async () => {
-    const good = await checkRules(fileWith(BINDINGS + ASKING), "--json");
-    expect(good.exitCode).toBe(0);
+  test("with --json prints one document, also when something is wrong", () => {
+    const good = checkRules(ASKING, "--json");
+    expect(good.status).toBe(0);
     expect(JSON.parse(good.stdout)).toMatchObject({
       ok: true,
       rules: [{ name: "login", limit: 20, window: 60_000, guarantee: expect.stringContaining("at most 20") }],
@@ -189,8 +161,8 @@ bursts = 3
       notes: [expect.stringContaining("KEY_SECRET"), expect.stringContaining('"/login{.:format}?"')],
       cost: { requests: 1_000_000, rules: [{ rule: "login", ownerRequests: 390_832, usd: 0.5648 }] },
     });
-    const bad = await checkRules("--json", fileWith(`${BINDINGS}${RULES}threshold = 21\n`));
-    expect({ exitCode: bad.exitCode, stderr: bad.stderr }).toEqual({ exitCode: 1, stderr: "" });
+    const bad = checkRules(`${RULES}threshold = 21\n`, "--json");
+    expect({ status: bad.status, stderr: bad.stderr }).toEqual({ status: 1, stderr: "" });
     const { ok, rules, problems } = JSON.parse(bad.stdout);
     expect({ ok, rules, problems }).toEqual({
       ok: false,
@@ -208,9 +180,9 @@ bursts = 3
     });
   });
 
-  test("has --help, on stdout and with exit 0", async () => {
-    const { exitCode, stdout, stderr } = await checkRules("--nonsense", "--help");
-    expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: "" });
+  test("has --help, on stdout and with exit 0", () => {
+    const { status, stdout, stderr } = started("--nonsense", "--help");
+    expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     expect(stdout).toMatch(/^Usage: npm run check-rules/);
   });
 
@@ -219,7 +191,7 @@ bursts = 3
     ["a value where none belongs", ["--json=yes"], "option '--json' does not take an argument (see --help)"],
     ["a second file", ["wrangler.toml", "b.toml"], 'unexpected argument "b.toml" (see --help)'],
     ["a file that is missing", ["/nowhere/x.toml"], "cannot read /nowhere/x.toml: there is no such file"],
-    ["a folder", [folder], `cannot read ${folder}: it is a directory`],
+    ["a folder", ["docs"], "cannot read docs: it is a directory"],
     ["a file of another kind", ["package-lock.yaml"], "cannot read package-lock.yaml: there is no such file"],
     ["a text that is no such file", ["README.md"], "README.md: a .toml, .json or .jsonc file is expected"],
     [
@@ -233,44 +205,39 @@ bursts = 3
       ["--busy", "0.1", "--blocked", "0.2"],
       "--blocked 0.2: at most --busy is allowed, 0.1, for who is blocked was claimed",
     ],
-  ])("answers %s with one line and exit 1", async (_, args, message) => {
-    expect(await checkRules(...args)).toEqual({ exitCode: 1, stdout: "", stderr: `onecount: ${message}\n` });
+  ])("answers %s with one line and exit 1", (_, args, message) => {
+    const files = { "README.md": "", "docs/a.md": "", "rules.json": [] };
+    expect(check(files, ...args)).toEqual({ status: 1, stdout: "", stderr: `onecount: ${message}\n` });
   });
 
-  test("answers TOML that cannot be parsed with its line, and bytes that are no text with one line", async () => {
-    const file = fileWith("a = 1\nb = = 2\n");
-    const { exitCode, stderr } = await checkRules(file);
-    expect(exitCode).toBe(1);
+  test("answers TOML that cannot be parsed with its line, and bytes that are no text with one line", () => {
+    const { status, stderr } = check({ [file]: "a = 1\nb = = 2\n" });
+    expect(status).toBe(1);
     expect(stderr).toMatch(/^onecount: .*wrangler\.toml, line 2, column 5: [^\n]+\n$/);
-    const binary = await checkRules(fileWith(Uint8Array.of(0xff, 0xfe, 0, 1, 0x80)));
-    expect(binary.exitCode).toBe(1);
+    const binary = check({ [file]: Uint8Array.of(0xff, 0xfe, 0, 1, 0x80) });
+    expect(binary.status).toBe(1);
     expect(binary.stderr).toMatch(/^onecount: [^\n]+\n$/);
   });
 });
 
 describe("warnings", () => {
-  const warned = `${BINDINGS}${RULES}candidate = { limit = 20, window = "1m" }\n`;
+  const warned = `${RULES}candidate = { limit = 20, window = "1m" }\n`;
 
-  test("are printed at their place, and change the exit code with --strict alone", async () => {
-    const file = fileWith(warned);
-    const { exitCode, stdout, stderr } = await checkRules(file);
-    expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: "" });
+  test("are printed at their place, and change the exit code with --strict alone", () => {
+    const { status, stdout, stderr } = checkRules(warned);
+    expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     const text = "the candidate has the rule's own limit and window; give it another, or remove it";
     expect(stdout).toContain(`\n${file}:17:1: warning: rule "login", candidate: ${text}\n`);
-    const strict = await checkRules("--strict", file);
-    expect(strict.exitCode).toBe(1);
+    const strict = checkRules(warned, "--strict");
+    expect(strict.status).toBe(1);
     expect(strict.stdout).toBe(stdout);
     expect(strict.stderr).toBe(`onecount: ${file}: 1 warning (--strict)\n`);
-    const json = await checkRules("--strict", "--json", file);
-    expect(json.exitCode).toBe(1);
+    const json = checkRules(warned, "--strict", "--json");
+    expect(json.status).toBe(1);
     const { ok, warnings } = JSON.parse(json.stdout);
     expect({ ok, warnings }).toEqual({
       ok: true,
       warnings: [{ kind: "candidate-same", rule: "login", field: "candidate", text, line: 17, column: 1 }],
     });
-  });
-
-  test("there are none of the repository's own rules", async () => {
-    expect((await checkRules("--strict")).exitCode).toBe(0);
   });
 });

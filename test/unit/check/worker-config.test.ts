@@ -86,19 +86,3 @@ it.each([
 ])("%j reaches its classes without bindings: %s", (config, expected) => {
   expect(scopesIn(config)[0]?.hasExports).toBe(expected);
 });
-
-it("nothing throws, whatever stands where tables should", () => {
-  for (const odd of [null, 5, "x", [], [5], {}, { x: 5 }]) {
-    const fields = [
-      "vars",
-      "env",
-      "previews",
-      "exports",
-      "migrations",
-      "assets",
-      "routes",
-      "durable_objects",
-    ];
-    expect(() => scopesIn(Object.fromEntries(fields.map((field) => [field, odd])))).not.toThrow();
-  }
-});
