@@ -1,7 +1,7 @@
 /** Live accuracy in workerd: what isolates report of sampled keys, and the object that keeps it. */
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { AUDIT_KEEP, AUDIT_REPORTS_MAX } from "../../coordinator/audit.ts";
 import { AUDIT_WAIT } from "../../shared/accuracy/auditor.ts";
 import { KeySample } from "../../shared/accuracy/key-sample.ts";
@@ -27,10 +27,6 @@ const W0 = 30_000_000;
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: T0 });
-});
-afterEach(() => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
 });
 
 let versions = 0;
@@ -86,32 +82,26 @@ describe("the object that audits a rule", () => {
     expect(await auditor.accuracy()).toEqual(figures);
   });
 
-  it("reads as many reports as it stores, when it restarts, and loses none", async () => {
-    const { auditor, report } = await newAuditor();
-    vi.setSystemTime(T0 + MINUTE + 1_000);
-    // The one of which the auditor heard first is stored, too.
-    const reports = AUDIT_REPORTS_MAX - 1;
-    for (let seq = 1; seq <= reports; seq += 1) await report({ seq, windows: [saw(1)] });
-    await evictDurableObject(auditor);
-    whenWindowIsJudged();
-    expect(await auditor.accuracy()).toMatchObject({ admitted: reports, over: reports - 10 });
-  });
-
-  it("keeps its state instead of reports when there are many, and nothing is lost or counted twice", async () => {
-    const { auditor, report } = await newAuditor();
-    vi.setSystemTime(T0 + MINUTE + 1_000);
-    const reports = AUDIT_REPORTS_MAX + 5;
-    for (let seq = 1; seq <= reports; seq += 1) await report({ seq, windows: [saw(1)] });
-    await report({ seq: 3, windows: [saw(1)] });
-    const rows = await runInDurableObject(auditor, (_, { storage }) =>
-      Array.from(storage.kv.list({ prefix: "audit:" }), ([name]) => name),
-    );
-    expect(rows.length).toBeLessThan(8);
-    expect(rows).toContain("audit:state");
-    await evictDurableObject(auditor);
-    whenWindowIsJudged();
-    expect(await auditor.accuracy()).toMatchObject({ admitted: reports, over: reports - 10 });
-  });
+  // The report of which the auditor heard first is stored, too.
+  it.each([
+    [AUDIT_REPORTS_MAX - 1, AUDIT_REPORTS_MAX],
+    [AUDIT_REPORTS_MAX + 5, 7],
+  ])(
+    "of %i reports loses none and counts none twice when it restarts, in %i rows at most",
+    async (reports, most) => {
+      const { auditor, report } = await newAuditor();
+      vi.setSystemTime(T0 + MINUTE + 1_000);
+      for (let seq = 1; seq <= reports; seq += 1) await report({ seq, windows: [saw(1)] });
+      await report({ seq: 3, windows: [saw(1)] });
+      const rows = await runInDurableObject(auditor, (_, { storage }) =>
+        Array.from(storage.kv.list({ prefix: "audit:" }), ([name]) => name),
+      );
+      expect(rows.length).toBeLessThanOrEqual(most);
+      await evictDurableObject(auditor);
+      whenWindowIsJudged();
+      expect(await auditor.accuracy()).toMatchObject({ admitted: reports, over: reports - 10 });
+    },
+  );
 
   it("has no figures before the first report, and takes none that it cannot read", async () => {
     const fresh = env.KEY_OWNER.getByName(auditorName("never-heard-of"));

@@ -1,7 +1,9 @@
 /** Who may use the HTTP API, and what everyone else sees of it: nothing. */
-import { afterEach, describe, expect, it, vi } from "vitest";
+
+import { describe, expect, it, vi } from "vitest";
 import { tokenOf } from "../../worker/api/admin-token.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { wholeOf } from "./seen.ts";
 
 const TOKEN = "correct horse battery staple";
 const right = { Authorization: `Bearer ${TOKEN}` };
@@ -26,14 +28,6 @@ const PATHS: readonly [method: string, path: string][] = [
   ["PUT", "/v1/overrides/test/a"],
   ["DELETE", "/v1/overrides/test/a"],
 ];
-
-/** All that a client can see of an answer. */
-async function seen(response: Response): Promise<unknown> {
-  const bytes = [...new Uint8Array(await response.arrayBuffer())];
-  return { status: response.status, text: response.statusText, headers: [...response.headers], bytes };
-}
-
-afterEach(() => vi.restoreAllMocks());
 
 describe("without the token", () => {
   const CASES: readonly [string, string | undefined, HeadersInit | undefined][] = [
@@ -60,8 +54,10 @@ describe("without the token", () => {
     "where %s, each path answers byte for byte as one that is none",
     async (_case, token, headers) => {
       const worker = await freshWorker({ RULES: [ruleOf()], ADMIN_TOKEN: token });
-      const nothing = await seen(await worker.fetch("/_onecount/nothing", { ...(headers && { headers }) }));
-      expect(nothing).toMatchObject({ status: 404 });
+      const nothing = await wholeOf(
+        await worker.fetch("/_onecount/nothing", { ...(headers && { headers }) }),
+      );
+      expect(nothing).toMatch(/^\[404,/);
       for (const [method, path] of PATHS) {
         const body = method === "GET" || method === "DELETE" ? {} : { body: "{}" };
         const response = await worker.fetch(`/_onecount${path}`, {
@@ -69,7 +65,7 @@ describe("without the token", () => {
           ...(headers && { headers }),
           ...body,
         });
-        expect([path, await seen(response)]).toEqual([path, nothing]);
+        expect([path, await wholeOf(response)]).toEqual([path, nothing]);
       }
       expect([worker.ownerCalls(), worker.hubCalls()]).toEqual([0, 0]);
     },

@@ -1,9 +1,11 @@
 /** Points for Analytics Engine. workerd has none of it: the binding is an object that remembers what it gets. */
+
 import { describe, expect, it } from "vitest";
 import { Journal } from "../../coordinator/journal.ts";
 import { epochMs, NEVER } from "../../shared/time.ts";
 import { popHere } from "../../worker/place.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { statusesOf } from "./seen.ts";
 
 type Point = { blobs?: unknown[]; doubles?: unknown[]; indexes?: unknown[] };
 
@@ -21,9 +23,7 @@ describe("a point for each denial", () => {
     const { points, ANALYTICS } = dataset();
     const rules = [ruleOf({ limit: 5, threshold: 1, cost: 2 })];
     const worker = await freshWorker({ ANALYTICS, RULES: rules });
-    const seen: number[] = [];
-    for (let sent = 0; sent < 4; sent += 1) seen.push((await worker.fetch("/")).status);
-    expect(seen).toEqual([200, 200, 429, 429]);
+    expect(await statusesOf(worker, 4)).toEqual([200, 200, 429, 429]);
     const point = (how: string) => ({
       blobs: ["denial", "test", here(), how, hash],
       doubles: [2, 1],
@@ -47,8 +47,7 @@ describe("a point for each denial", () => {
       },
     };
     const worker = await freshWorker({ ANALYTICS, RULES: [ruleOf({ limit: 1, threshold: 1 })] });
-    const seen = [await worker.fetch("/"), await worker.fetch("/")].map(({ status }) => status);
-    expect(seen).toEqual([200, 429]);
+    expect(await statusesOf(worker, 2)).toEqual([200, 429]);
   });
 });
 

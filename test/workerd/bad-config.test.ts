@@ -1,6 +1,6 @@
 /** A mistake in the configuration is told in the log, and takes no more protection away than it has to. */
 import { withExports } from "cloudflare:workers";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
@@ -13,9 +13,6 @@ beforeEach(() => {
       const { event, problems, leftOut } = JSON.parse(line);
       if (event === "bad-config") lines.push({ problems, leftOut });
     });
-});
-afterEach(() => {
-  vi.restoreAllMocks();
 });
 
 const ONE = ruleOf({ limit: 1, threshold: 1 });

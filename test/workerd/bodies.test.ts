@@ -1,14 +1,10 @@
 /** Functions of a site that look into bodies, and rules that charge by what an answer says in its own. */
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Options } from "../../worker/middleware/options.ts";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { REFUSE, type SmallBody } from "../../worker/small-body.ts";
 import { freshSite, SITES } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
-
-afterEach(() => {
-  vi.restoreAllMocks();
-});
 
 const rules = [ruleOf({ limit: 2, threshold: 1 })];
 const post = (body: BodyInit) => ({ method: "POST", body });

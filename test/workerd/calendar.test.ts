@@ -1,17 +1,14 @@
 /** A quota by the day, in a time zone, in the deployable Worker. */
-import { afterEach, expect, it, vi } from "vitest";
+
+import { expect, it, vi } from "vitest";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { logged } from "./seen.ts";
 
 /** In New York 7 November 2027 has 25 hours. */
 const END = Date.parse("2027-11-08T05:00Z");
 const RULE = ruleOf({ threshold: 1, limit: 3, window: "day", time_zone: "America/New_York" });
-
-afterEach(() => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-});
 
 it("is used up until midnight there, and whole again then", async () => {
   vi.useFakeTimers({ toFake: ["Date"], now: END - 90_000 });
@@ -44,13 +41,11 @@ it("is listed with its zone, and the length of this day", async () => {
 });
 
 it("is left out where nobody knows the zone, and the log says so", async () => {
-  const lines: string[] = [];
-  for (const how of ["info", "warn", "error"] as const)
-    vi.spyOn(console, how).mockImplementation((line) => lines.push(String(line)));
+  const lines = logged("info", "warn", "error");
   const other = ruleOf({ name: "other" });
   const rules = [{ ...RULE, time_zone: "America/Gotham" }, other];
   const site = freshSite(withRateLimit(() => new Response("hello"), { rules }).fetch as never);
   const { headers } = await site.fetch();
   expect(headers.get("RateLimit-Policy")).toBe('"other";q=5;w=2592000');
-  expect(lines.join()).toMatch(/bad-config.*time_zone.*America\/Gotham/);
+  expect(JSON.stringify(lines)).toMatch(/bad-config.*time_zone.*America\/Gotham/);
 });

@@ -1,19 +1,15 @@
 /** Clients that Cloudflare does not tell by their address: Workers, and everybody where a setting hides addresses. */
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { beforeEach, describe, expect, it } from "vitest";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { type Line, logged, statusesOf } from "./seen.ts";
 
 const RULES = [ruleOf({ limit: 2, threshold: 1 })];
 const WORKERS = "2a06:98c0:3600::103";
 
-let warnings: Record<string, unknown>[];
+let warnings: Line[];
 beforeEach(() => {
-  warnings = [];
-  vi.spyOn(console, "warn").mockImplementation((line: string) => {
-    warnings.push(JSON.parse(line) as Record<string, unknown>);
-  });
-});
-afterEach(() => {
-  vi.restoreAllMocks();
+  warnings = logged("warn");
 });
 
 type Sent = Parameters<Awaited<ReturnType<typeof freshWorker>>["fetch"]>[1];
@@ -22,11 +18,7 @@ type Sent = Parameters<Awaited<ReturnType<typeof freshWorker>>["fetch"]>[1];
 async function statuses(many: number, ...clients: Sent[]): Promise<number[][]> {
   const worker = await freshWorker({ RULES });
   const all: number[][] = [];
-  for (const client of clients) {
-    const own: number[] = [];
-    for (let sent = 0; sent < many; sent += 1) own.push((await worker.fetch("/", client)).status);
-    all.push(own);
-  }
+  for (const client of clients) all.push(await statusesOf(worker, many, client));
   return all;
 }
 
@@ -122,9 +114,7 @@ describe("preflights", () => {
   it("are not refused for lacking what browsers leave out of them", async () => {
     const rules = [ruleOf({ limit: 2, threshold: 1, key: ["header:x-api-key"], missing: "deny" })];
     const worker = await freshWorker({ RULES: rules });
-    const answers = [];
-    for (let sent = 0; sent < 3; sent += 1) answers.push((await worker.fetch("/", preflight)).status);
-    expect(answers).toEqual([200, 200, 429]);
+    expect(await statusesOf(worker, 3, preflight)).toEqual([200, 200, 429]);
     expect((await worker.fetch("/", { method: "OPTIONS" })).status).toBe(403);
   });
 });

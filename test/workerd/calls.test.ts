@@ -1,7 +1,7 @@
 /** Calls to objects: each is made once, and ends in time, whoever is called. */
 import { evictDurableObject, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { CALL_MAX, ending } from "../../coordinator/calls.ts";
 import { KeyOwner } from "../../coordinator/key-owner.ts";
 import { RegionHub } from "../../coordinator/region-hub.ts";
@@ -15,10 +15,6 @@ import { ask, askOf, newOwner } from "./owners.ts";
 
 // No time passes unless a test says so.
 beforeEach(() => void vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] }));
-afterEach(() => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-});
 
 /** Owners as they are reached on Cloudflare: what fails is repeated, unless the caller wants none of that. Local runtimes never do it. */
 const KEY_OWNER = {

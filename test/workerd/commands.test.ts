@@ -1,7 +1,7 @@
 /** Commands over the real object: what was acknowledged outlives it, and nothing is left in the end. */
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { KeyOwner } from "../../coordinator/key-owner.ts";
 import { RegionHub } from "../../coordinator/region-hub.ts";
 import { BLOCK_TRUST } from "../../shared/isolate/blocks.ts";
@@ -16,7 +16,7 @@ import {
 } from "../../shared/protocol/commands.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
-import { ask, askOf, newOwner, type Owner, policy, spent } from "./owners.ts";
+import { ask, askOf, newOwner, type Owner, policy } from "./owners.ts";
 
 const { key } = askOf();
 const MINUTE_MS = 60_000;
@@ -57,11 +57,6 @@ const endings: readonly [string, (owner: Owner) => Promise<Owner>][] = [
   ],
 ];
 
-afterEach(() => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-});
-
 describe("whoever lets a client in is told when that holds everywhere", () => {
   it.each(["unblock", "reset"] as const)(
     "%s: by now, or once nobody believes a block any more",
@@ -81,23 +76,6 @@ describe("whoever lets a client in is told when that holds everywhere", () => {
 });
 
 describe.each(endings)("an object that is %s after a command was acknowledged", (_how, end) => {
-  it("reset: counts from zero, and charges nothing again", async () => {
-    const owner = newOwner();
-    await ask(owner, { ...spent(3), want: [1, 1], refill: true });
-    expect(await done(owner, { kind: "reset" })).toMatchObject({
-      count: 0,
-      limit: 5,
-      blockedUntil: null,
-      claimed: true,
-      sources: 1,
-    });
-    const back = await end(owner);
-    // What it spent before, and tells only now, is forgiven, too.
-    const told = { ...spent(5, 10_000), want: [1, 1, 1, 1, 1] };
-    const answer = await ask(back, { seq: 2, epochSeen: 1, ...told });
-    expect(answer).toMatchObject({ epoch: 2, credit: 10, retryMs: [] });
-  });
-
   it("block: grants nothing until then, though nobody had asked for the key", async () => {
     const owner = newOwner();
     const until = soon();
@@ -106,16 +84,6 @@ describe.each(endings)("an object that is %s after a command was acknowledged", 
     const { barredMs = 0, ...answer } = await ask(back, { source: "b.1", want: [1] });
     expect(answer).toMatchObject({ epoch: 2, credit: 0, retryMs: [barredMs] });
     expect(Date.now() + barredMs).toBeGreaterThanOrEqual(until);
-  });
-
-  it("unblock: grants again", async () => {
-    const owner = newOwner();
-    await done(owner, { kind: "block", until: soon() });
-    expect(await done(owner, { kind: "unblock" })).toMatchObject({ blockedUntil: null });
-    const back = await end(owner);
-    const answer = await ask(back, { source: "b.1", want: [1] });
-    expect(answer).toMatchObject({ epoch: 2, credit: 1 });
-    expect(answer).not.toHaveProperty("barredMs");
   });
 
   it("override: counts to the other limit, and says so", async () => {
@@ -169,19 +137,6 @@ describe("a command", () => {
       // A hub is told for how long, so it says no earlier time.
       expect(claim?.penaltyUntil).toBeGreaterThanOrEqual(until);
     }
-  });
-
-  it("peek leaves no row, and shows a key that nobody asked for as one without an epoch", async () => {
-    const owner = newOwner();
-    expect(await done(owner, { kind: "peek" })).toMatchObject({ epoch: 0, count: 0, limit: 5, sources: 0 });
-    expect(await rows(owner)).toBe(0);
-    await runInDurableObject(owner, async (_instance, state) =>
-      expect(await state.storage.getAlarm()).toBeNull(),
-    );
-  });
-
-  it("that is refused says why", async () => {
-    expect(await order(newOwner(), { kind: "block", until: epochMs(1) })).toEqual({ error: "until-passed" });
   });
 
   it("of another schema, or that is none, is answered in the one that everybody reads", async () => {

@@ -1,10 +1,12 @@
 /** A site on the Free plan that has used up its day: the platform fails every call of an object until midnight UTC. */
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { beforeEach, describe, expect, it } from "vitest";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { LiveMessage } from "../../shared/telemetry/live.ts";
 import { refusals } from "../../worker/page/refusals.ts";
 import { emptyState, fold } from "../../worker/page/state.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { type Line, logged, statusesOf } from "./seen.ts";
 
 const WORDS = "Exceeded allowed volume of requests in Durable Objects free tier.";
 const fail = () => Promise.reject(new Error(WORDS));
@@ -21,16 +23,9 @@ const site = (rule = {}) =>
     RULES: [ruleOf({ threshold: 1, ...rule })],
   });
 
-let lines: Record<string, unknown>[];
+let lines: Line[];
 beforeEach(() => {
-  lines = [];
-  for (const how of ["info", "warn", "error"] as const)
-    vi.spyOn(console, how).mockImplementation((line: string) => {
-      lines.push(JSON.parse(line));
-    });
-});
-afterEach(() => {
-  vi.restoreAllMocks();
+  lines = logged("info", "warn", "error");
 });
 
 describe("when the Free plan's day is used up", () => {
@@ -40,9 +35,7 @@ describe("when the Free plan's day is used up", () => {
     ["closed", [503, 503, 503, 503, 503, 503, 503]],
   ])("on_failure = %s decides", async (on_failure, expected) => {
     const worker = await site({ on_failure });
-    const statuses = [];
-    for (let sent = 0; sent < expected.length; sent += 1) statuses.push((await worker.fetch("/")).status);
-    expect(statuses).toEqual(expected);
+    expect(await statusesOf(worker, expected.length)).toEqual(expected);
   });
 
   it("the log says so, in the platform's words", async () => {
@@ -64,7 +57,9 @@ describe("when the Free plan's day is used up", () => {
 
   it("the metrics name it as the cause, and repeat no words from outside", async () => {
     const worker = await site();
-    const text = await (await worker.fetch("/_onecount/metrics", { headers })).text();
+    const metrics = await worker.fetch("/_onecount/metrics", { headers });
+    // workerd warns of `text()` for a type that it does not know.
+    const text = new TextDecoder().decode(await metrics.arrayBuffer());
     for (const region of REGIONS)
       expect(text).toContain(`\nonecount_hub_up{region="${region}",cause="free-plan"} 0\n`);
     expect(text).not.toContain("Exceeded");

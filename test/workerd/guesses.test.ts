@@ -1,7 +1,9 @@
 /** Whoever guesses the admin token is slowed and stands in the log; whoever has it notices nothing. */
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { GUESS_PAUSE, GUESSES_APART, GUESSES_VERSION } from "../../worker/api/guesses.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
+import { wholeOf } from "./seen.ts";
 
 const TOKEN = "correct horse battery staple";
 const [GUESSER, OTHER] = ["203.0.113.9", "203.0.113.10"];
@@ -21,22 +23,14 @@ beforeEach(() => {
   for (const how of ["info", "warn", "error", "log"] as const)
     vi.spyOn(console, how).mockImplementation((line: string) => void lines.push(line));
 });
-afterEach(() => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-});
 
 const call = (worker: FreshWorker, token: string | undefined, ip = GUESSER, path = "/v1/rules") =>
   worker.fetch(`/_onecount${path}`, { ip, ...(token && { headers: { Authorization: `Bearer ${token}` } }) });
 
-/** All that a client can see of an answer. */
-const seen = async (response: Response) =>
-  JSON.stringify([response.status, response.statusText, [...response.headers], await response.text()]);
-
 async function guess(worker: FreshWorker, times: number, ip = GUESSER): Promise<Set<string>> {
   const answers = new Set<string>();
   for (let sent = 0; sent < times; sent += 1)
-    answers.add(await seen(await call(worker, `guess ${sent}`, ip)));
+    answers.add(await wholeOf(await call(worker, `guess ${sent}`, ip)));
   return answers;
 }
 
@@ -48,7 +42,7 @@ describe.each([
 ])("where %s", (_where, variables) => {
   it("who guesses more often than people do is answered the same, and late", async () => {
     const worker = await freshWorker(variables);
-    const nothing = await seen(await call(worker, undefined));
+    const nothing = await wholeOf(await call(worker, undefined));
     expect([...(await guess(worker, FREE))]).toEqual([nothing]);
     expect(pauses).toBe(0);
     expect([...(await guess(worker, 320))]).toEqual([nothing]);

@@ -5,7 +5,7 @@
 import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Hono } from "hono";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
 import { configure, deployed } from "../../worker/config.ts";
@@ -20,11 +20,6 @@ const statusesOf = async (site: Site, ...paths: readonly string[]): Promise<numb
   for (const path of paths) statuses.push((await site.fetch(path)).status);
   return statuses;
 };
-
-afterEach(() => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-});
 
 describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
   it("has all of its quota again after each window, however often a client asked in vain", async () => {

@@ -1,7 +1,7 @@
 /** What isolates counted, as their hub keeps it over restarts and shows it to who looks. */
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { OWNER_ASKS_HIGH } from "../../shared/owner/load.ts";
 import { decodeFeed, encodeNews } from "../../shared/protocol/news.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
@@ -127,10 +127,6 @@ describe("reports", () => {
 });
 
 describe("an isolate", () => {
-  afterEach(() => {
-    vi.useRealTimers();
-  });
-
   it("tells its hub of all that it counted, also that its owner had much to do", async () => {
     // An owner counts Asks by the second, and here none ends.
     vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: 1_900_000_000_000 });
@@ -183,10 +179,6 @@ describe("an isolate", () => {
 });
 
 describe("an isolate without a connection", () => {
-  afterEach(() => {
-    vi.useRealTimers();
-  });
-
   it("reports to one hub, wherever its requests come in: at two it would count twice", async () => {
     vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: 1_900_000_000_000 });
     const told: string[] = [];

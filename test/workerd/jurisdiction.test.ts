@@ -1,4 +1,5 @@
 /** With `JURISDICTION` no object is asked for outside it: neither by the Worker nor by other objects. */
+
 import { env } from "cloudflare:workers";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { objectsOf } from "../../coordinator/objects.ts";
@@ -7,6 +8,7 @@ import { REGIONS } from "../../shared/places/region.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { hourAt } from "../../shared/usage/parts.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { statusesOf } from "./seen.ts";
 
 type Ask = (name: string, options?: { readonly locationHint?: string }) => unknown;
 
@@ -94,15 +96,12 @@ it.each([
 it("a local runtime has one place, and counts there", async () => {
   vi.restoreAllMocks();
   const worker = await freshWorker({ JURISDICTION: "eu", RULES });
-  const statuses = [];
-  for (let times = 0; times < 6; times += 1) statuses.push((await worker.fetch("/")).status);
-  expect(statuses).toEqual([200, 200, 200, 200, 200, 429]);
+  expect(await statusesOf(worker, 6)).toEqual([200, 200, 200, 200, 200, 429]);
 });
 
 it.each(["EU", "", "de"])(
   "with %o, which is none, nobody is asked, and the problem says what is allowed",
   async (JURISDICTION) => {
-    const log = vi.spyOn(console, "error").mockImplementation(() => {});
     const worker = await freshWorker({ JURISDICTION, ADMIN_TOKEN, RULES });
     for (let times = 0; times < 8; times += 1) expect((await worker.fetch("/")).status).toBe(200);
     const answer = await worker.fetch("/_onecount/v1/rules", { headers });
@@ -114,6 +113,5 @@ it.each(["EU", "", "de"])(
     const guess = { headers: { Authorization: "Bearer wrong" } };
     expect((await worker.fetch("/_onecount/v1/rules", guess)).status).toBe(404);
     expect([inside, outside]).toEqual([[], []]);
-    log.mockRestore();
   },
 );

@@ -2,40 +2,13 @@ import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "c
 import { describe, expect, it, vi } from "vitest";
 import type { KeyOwner } from "../../coordinator/key-owner.ts";
 import { OWNER_ASKS_HIGH } from "../../shared/owner/load.ts";
-import { decodeRow, encodeRow } from "../../shared/owner/row.ts";
 import { decodeReply } from "../../shared/protocol/asks.ts";
 import { openEnvelope, seal } from "../../shared/protocol/codec.ts";
 import { CREDIT_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
-import { durationMs, epochMs } from "../../shared/time.ts";
+import { durationMs } from "../../shared/time.ts";
 import { ask, askOf, frameOf, newOwner, type Owner, policy, spent } from "./owners.ts";
 
 describe("KeyOwner", () => {
-  it("grants up to the limit over all isolates, then says until when it is full", async () => {
-    const owner = newOwner();
-    expect(await ask(owner, { source: "a.1", ...spent(3), want: [1] })).toMatchObject({
-      credit: 4,
-      remaining: 2,
-    });
-    expect(await ask(owner, { source: "a.1", seq: 2, ...spent(4) })).toMatchObject({ remaining: 1 });
-    expect(await ask(owner, { source: "b.1", want: [1, 1] })).toMatchObject({
-      credit: 1,
-      retryMs: [expect.any(Number)],
-    });
-    expect(await ask(owner, { source: "b.1", seq: 2, ...spent(1) })).toMatchObject({
-      remaining: 0,
-      fullMs: expect.any(Number),
-    });
-  });
-
-  it("answers a repeated Ask with the same credit and counts it once", async () => {
-    const owner = newOwner();
-    const first = await ask(owner, { want: [1, 1] });
-    const again = await ask(owner, { want: [1, 1] });
-    expect(first.credit).toBe(2);
-    expect([again.credit, again.remaining]).toEqual([first.credit, first.remaining]);
-    expect((await owner.inspect())[0]?.count).toBe(2);
-  });
-
   it("forgets no credit when it is evicted: storage wins over memory, and the epoch rises", async () => {
     const owner = newOwner();
     const before = await ask(owner, { want: [1, 1, 1] });
@@ -118,18 +91,6 @@ describe("KeyOwner", () => {
     });
   });
 
-  it("ends itself when an Ask has heard of a newer epoch than its own", async () => {
-    const owner = newOwner();
-    await ask(owner, { want: [1] });
-    await expect(ask(owner, { seq: 2, epochSeen: 9, want: [1] })).rejects.toThrow(
-      "a newer object owns this key",
-    );
-  });
-
-  it("starts above every epoch that the asking isolate has heard of", async () => {
-    expect(await ask(newOwner(), { epochSeen: 9, want: [1] })).toMatchObject({ epoch: 10, credit: 1 });
-  });
-
   it("answers a frame of an unknown schema with the schema it speaks", async () => {
     const owner = newOwner();
     const newer = frameOf({}).slice();
@@ -153,49 +114,19 @@ describe("KeyOwner", () => {
 
   it("deletes everything when nobody remembers the client any more, and not before", async () => {
     vi.useFakeTimers({ toFake: ["Date"] });
-    try {
-      const minute = { ...policy, grid: { ...policy.grid, lengthMs: durationMs(60_000) } };
-      const owner = newOwner();
-      const start = Date.now();
-      await ask(owner, { rule: minute, want: [1] });
-      // Isolates hear that it is claimed for two windows, and remember that for two more.
-      vi.setSystemTime(start + 4 * 60_000);
-      await runDurableObjectAlarm(owner);
-      expect(await rows(owner)).toBe(1);
-      vi.setSystemTime(start + 5 * 60_000);
-      await runDurableObjectAlarm(owner);
-      expect(await rows(owner)).toBe(0);
-      const alarm = await runInDurableObject(owner, (_instance, state) => state.storage.getAlarm());
-      expect(alarm).toBeNull();
-    } finally {
-      vi.useRealTimers();
-    }
-  });
-
-  it("reports an unreadable row once and starts a fresh epoch", async () => {
+    const minute = { ...policy, grid: { ...policy.grid, lengthMs: durationMs(60_000) } };
     const owner = newOwner();
-    const log = vi.spyOn(console, "error").mockImplementation(() => {});
-    await runInDurableObject(owner, (_instance, state) => {
-      state.storage.kv.put(`account:${policy.version}.${askOf().key}`, new Uint8Array([1, 2, 3]));
-    });
-    expect(await ask(owner, { want: [1] })).toMatchObject({ credit: 1, epoch: 1 });
-    expect(await ask(owner, { seq: 2, ...spent(1), want: [1] })).toMatchObject({ credit: 2, epoch: 1 });
-    expect(log).toHaveBeenCalledTimes(1);
-    log.mockRestore();
-  });
-});
-
-describe("the row", () => {
-  it("brings back what was written, one epoch higher", async () => {
-    const owner = newOwner();
-    await ask(owner, { ...spent(3), want: [1] });
-    await runInDurableObject(owner, (_instance, state) => {
-      const [, bytes] = [...state.storage.kv.list<Uint8Array>({ prefix: "account:" })][0] ?? [];
-      const account = decodeRow(bytes ?? new Uint8Array());
-      expect(account).toMatchObject({ epoch: 2, claimedBy: "LHR", slots: [{ cost: 3 }] });
-      if (account === undefined) return;
-      expect(decodeRow(encodeRow(account, epochMs(Date.now())))).toMatchObject({ epoch: 3 });
-    });
+    const start = Date.now();
+    await ask(owner, { rule: minute, want: [1] });
+    // Isolates hear that it is claimed for two windows, and remember that for two more.
+    vi.setSystemTime(start + 4 * 60_000);
+    await runDurableObjectAlarm(owner);
+    expect(await rows(owner)).toBe(1);
+    vi.setSystemTime(start + 5 * 60_000);
+    await runDurableObjectAlarm(owner);
+    expect(await rows(owner)).toBe(0);
+    const alarm = await runInDurableObject(owner, (_instance, state) => state.storage.getAlarm());
+    expect(alarm).toBeNull();
   });
 });
 

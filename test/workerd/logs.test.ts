@@ -1,22 +1,17 @@
 /** What stands in the log: events of owners and isolates, each once, and never an address. */
+
 import { env } from "cloudflare:workers";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { DEGRADED_QUIET } from "../../shared/telemetry/degraded.ts";
 import { Configuration } from "../../worker/config.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { type Line, logged } from "./seen.ts";
 
 const IP = "203.0.113.9";
-let lines: Record<string, unknown>[];
+let lines: Line[];
 beforeEach(() => {
-  lines = [];
-  for (const how of ["info", "warn", "error"] as const)
-    vi.spyOn(console, how).mockImplementation((line: string) => {
-      lines.push(JSON.parse(line) as Record<string, unknown>);
-    });
-});
-afterEach(() => {
-  vi.restoreAllMocks();
+  lines = logged("info", "warn", "error");
 });
 
 const common = { at: expect.stringMatching(/^\d{4}-.*Z$/), rule: "test", pop: "local" };

@@ -1,23 +1,20 @@
 /** What every middleware does, tried with each: they are one guard, and three ways to put it in front of a site. */
+
 import { createExecutionContext } from "cloudflare:test";
 import { env, withExports } from "cloudflare:workers";
 import { Hono } from "hono";
 import { Router } from "itty-router";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
 import type { Denied } from "../../worker/middleware/options.ts";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite, SITES } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
+import { logged, statusesOf } from "./seen.ts";
 
 const ONE = { rules: [ruleOf({ limit: 1, threshold: 1 })] };
 const TWO = { rules: [ruleOf({ limit: 2, threshold: 1 })] };
-
-const logged = () => vi.spyOn(console, "error").mockImplementation(() => undefined);
-afterEach(() => {
-  vi.restoreAllMocks();
-});
 
 describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
   it("admits up to the limit, tells of the quota, and denies what is over it before the site sees it", async () => {
@@ -174,29 +171,24 @@ describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
   });
 
   it("goes on as if a function were not there when it throws, and logs that once", async () => {
-    const error = logged();
+    const errors = logged("error");
     const boom = () => {
       throw new Error("boom");
     };
     const site = freshSite(siteOf({ ...ONE, onDenied: boom, keyOf: boom, costOf: boom, skip: boom }));
-    const statuses: number[] = [];
-    for (let request = 0; request < 3; request += 1) statuses.push((await site.fetch()).status);
-    expect(statuses).toEqual([200, 429, 429]);
-    const lines = error.mock.calls.map(([line]) => JSON.parse(line));
-    expect(lines.map(({ callback, problem }) => [callback, problem]).toSorted()).toEqual(
+    expect(await statusesOf(site, 3)).toEqual([200, 429, 429]);
+    expect(errors.map(({ callback, problem }) => [callback, problem]).toSorted()).toEqual(
       ["costOf", "keyOf", "onDenied", "skip"].map((name) => [name, "threw Error: boom"]),
     );
   });
 
   it("takes what a function should not return for nothing", async () => {
-    const error = logged();
+    const errors = logged("error");
     const later = async () => Promise.reject(new Error("late"));
     const wrong = { onDenied: () => "no", keyOf: later, costOf: later, skip: async () => "no" } as object;
     const site = freshSite(siteOf({ ...ONE, ...wrong }));
-    const statuses: number[] = [];
-    for (let request = 0; request < 3; request += 1) statuses.push((await site.fetch()).status);
-    expect(statuses).toEqual([200, 429, 429]);
-    expect(error.mock.calls.map(([line]) => JSON.parse(line).problem).toSorted()).toEqual([
+    expect(await statusesOf(site, 3)).toEqual([200, 429, 429]);
+    expect(errors.map(({ problem }) => problem).toSorted()).toEqual([
       'returned "no", not a Response',
       'returned "no", not a boolean',
       "threw Error: late",
@@ -205,23 +197,20 @@ describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
   });
 
   it("limits by the Worker's own objects where none are bound", async () => {
-    const error = logged();
+    const errors = logged("error");
     const site = freshSite(siteOf(ONE), { KEY_OWNER: undefined, REGION_HUB: undefined });
     expect([(await site.fetch()).status, (await site.fetch()).status]).toEqual([200, 429]);
-    expect(error).not.toHaveBeenCalled();
+    expect(errors).toEqual([]);
   });
 
   it("goes on un-limited without objects, and says once what to add", async () => {
-    const error = logged();
+    const errors = logged("error");
     const site = freshSite(siteOf(ONE), { KEY_OWNER: undefined, REGION_HUB: undefined });
     // What a Worker is given whose configuration declares no class.
     const fetch = (): Promise<Response> => withExports({}, () => site.fetch()) as Promise<Response>;
     for (let request = 0; request < 3; request += 1) expect((await fetch()).status).toBe(200);
-    expect(error).toHaveBeenCalledTimes(1);
-    const [[line]] = error.mock.calls as [[string]];
-    const { event, problems } = JSON.parse(line) as { event: string; problems: string[] };
-    expect(event).toBe("bad-config");
-    const [message = ""] = problems;
+    expect(errors).toMatchObject([{ event: "bad-config" }]);
+    const message = String(errors[0]?.problems);
     for (const part of [
       '\n"exports": { "KeyOwner": { "type": "durable-object", "storage": "sqlite" } }\n',
       '\n{ "tag": "v2", "new_sqlite_classes": ["KeyOwner"] }\n',
@@ -232,7 +221,6 @@ describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
   });
 
   it("refuses every request that is not skipped when its rules are wrong and that is wanted", async () => {
-    logged();
     const options = { rules: [], skip: (request: Request) => request.url.endsWith("/health") };
     const site = freshSite(siteOf(options), { FAIL_CLOSED_ON_BAD_CONFIG: "true" });
     expect([(await site.fetch("/")).status, (await site.fetch("/health")).status]).toEqual([503, 200]);
@@ -296,12 +284,14 @@ describe("a guard", () => {
 
 describe("rateLimit for itty-router", () => {
   it("is un-limited, with one line in the log, where the router is called without a context", async () => {
-    const error = logged();
+    const errors = logged("error");
     const router = Router({ ...rateLimit(ONE) });
     router.all("*", () => new Response("hello"));
     for (let request = 0; request < 3; request += 1)
       expect((await router.fetch(new Request("https://site.example/"), env)).status).toBe(200);
-    expect(error.mock.calls).toEqual([[expect.stringContaining("pass (request, env, ctx) on")]]);
+    expect(errors.map((line) => JSON.stringify(line))).toEqual([
+      expect.stringContaining("pass (request, env, ctx) on"),
+    ]);
   });
 
   it("leaves alone what is no Response, and answers no one in place of a missing route", async () => {
@@ -362,7 +352,5 @@ it.each([
       () => new Response(null, { status: 502 }),
     ),
   );
-  const seen: number[] = [];
-  for (const _ of wanted) seen.push((await site.fetch()).status);
-  expect(seen).toEqual(wanted);
+  expect(await statusesOf(site, 3)).toEqual(wanted);
 });

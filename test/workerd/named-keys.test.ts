@@ -1,7 +1,7 @@
 /** Who names a rule and a key is under the same lists and plans as the requests of that client. */
 import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { admittedOr, RateLimiterClient } from "../../package/client/index.ts";
 import type { LimitRequest } from "../../worker/api/limit-request.ts";
@@ -41,8 +41,6 @@ async function entrances(): Promise<Entrance> {
     binding: new RateLimiter(createExecutionContext(), bindings),
   };
 }
-
-afterEach(() => vi.restoreAllMocks());
 
 describe("a key on the list of those that a rule denies", () => {
   it.each(["test", "keys"])("is denied at every entrance, for good: rule %s", async (rule) => {

@@ -1,13 +1,15 @@
 /** What a handler behind the limiter is told, and limiters that are put into a site in the wrong place or twice. */
+
 import { Hono } from "hono";
 import { AutoRouter, type IRequest } from "itty-router";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
 import type { Options } from "../../worker/middleware/options.ts";
 import { rateLimitOf, withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite, SITES } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
+import { logged, statusesOf } from "./seen.ts";
 
 const TWO_RULES = [
   ruleOf({ name: "wide", limit: 100, threshold: 1 }),
@@ -64,12 +66,6 @@ it("a route of Hono's that fails without an answer leaves its place", async () =
   for (let times = 0; times < 3; times += 1) await expect(site.fetch("/")).rejects.toBe("out of order");
 });
 
-const lines = (how: "error" | "warn") => {
-  const spy = vi.spyOn(console, how).mockImplementation(() => undefined);
-  return () => spy.mock.calls.map(([line]) => JSON.parse(String(line)) as { event: string });
-};
-afterEach(() => vi.restoreAllMocks());
-
 describe.each(Object.entries(TELLING))("%s", (_name, siteOf) => {
   it("tells of the rule with the least left", async () => {
     const site = freshSite(siteOf({ rules: TWO_RULES }));
@@ -110,12 +106,10 @@ describe.each(Object.entries(SITES))("%s whose limiter each request makes anew",
   };
 
   it("limits as one that is made once", async () => {
-    const warned = lines("warn");
+    const warned = logged("warn");
     const site = freshSite(each(() => ({ rules: [ruleOf({ limit: 5 })], keyOf: () => "all" })));
-    const statuses: number[] = [];
-    for (let request = 0; request < 20; request += 1) statuses.push((await site.fetch()).status);
-    expect(statuses).toEqual([...Array(5).fill(200), ...Array(15).fill(429)]);
-    expect(warned()).toEqual([]);
+    expect(await statusesOf(site, 20)).toEqual([...Array(5).fill(200), ...Array(15).fill(429)]);
+    expect(warned).toEqual([]);
   });
 
   it("keeps limiters apart that say something else", async () => {
@@ -130,18 +124,18 @@ describe.each(Object.entries(SITES))("%s whose limiter each request makes anew",
 });
 
 it("options that are no JSON are said in the log, and cost the site nothing", async () => {
-  const logged = lines("error");
+  const errors = logged("error");
   const rules: unknown[] = [ruleOf({ limit: 5n })];
   rules.push(rules);
   const site = freshSite((request, bindings, ctx) =>
     withRateLimit(() => new Response(), { rules } as Options).fetch(request as never, bindings, ctx),
   );
   expect((await site.fetch()).status).toBe(200);
-  expect(logged()).toMatchObject([{ event: "bad-config" }]);
+  expect(errors).toMatchObject([{ event: "bad-config" }]);
 });
 
 it("more limiters than are kept are said once in the log, and limit as well as they can", async () => {
-  const warned = lines("warn");
+  const warned = logged("warn");
   const site = freshSite((request, bindings, ctx) => {
     const name = new URL(request.url).pathname.slice(1);
     const rules = [ruleOf({ name, limit: 1, threshold: 1 })];
@@ -150,7 +144,7 @@ it("more limiters than are kept are said once in the log, and limit as well as t
   for (let round = 0; round < 2; round += 1)
     for (let limiter = 0; limiter < 20; limiter += 1)
       expect((await site.fetch(`/r${limiter}`)).status).toBe(round === 0 ? 200 : 429);
-  expect(warned()).toMatchObject([
+  expect(warned).toMatchObject([
     { event: "misplaced-limiter", problem: expect.stringContaining("16 are kept") },
   ]);
 });
@@ -166,12 +160,12 @@ describe("a request that two limiters count under one rule", () => {
   };
 
   it("is said once in the log, with the rule", async () => {
-    const warned = lines("warn");
+    const warned = logged("warn");
     const site = twice({ rules }, { rules });
     expect((await site.fetch("/")).status).toBe(200);
-    expect(warned()).toEqual([]);
+    expect(warned).toEqual([]);
     for (const _ of [1, 2]) await site.fetch("/api/a");
-    expect(warned()).toMatchObject([
+    expect(warned).toMatchObject([
       {
         event: "misplaced-limiter",
         problem: 'rule "test" counts a request twice: two limiters are on its way',
@@ -180,17 +174,17 @@ describe("a request that two limiters count under one rule", () => {
   });
 
   it("is nothing to tell of where they count by other keys, or other rules", async () => {
-    const warned = lines("warn");
+    const warned = logged("warn");
     await twice({ rules }, { rules, keyOf: () => "all" }).fetch("/api/a");
     await twice({ rules }, { rules: [ruleOf({ name: "other", limit: 3 })] }).fetch("/api/a");
-    expect(warned()).toEqual([]);
+    expect(warned).toEqual([]);
   });
 
   it("is found in nested handlers and in routers within routers, too", async () => {
-    const warned = lines("warn");
+    const warned = logged("warn");
     const inner = withRateLimit(() => new Response(), { rules });
     const outer = withRateLimit(inner, { rules });
     await freshSite((request, bindings, ctx) => outer.fetch(request as never, bindings, ctx)).fetch("/");
-    expect(warned()).toMatchObject([{ event: "misplaced-limiter" }]);
+    expect(warned).toMatchObject([{ event: "misplaced-limiter" }]);
   });
 });

@@ -1,18 +1,12 @@
 /** The live page: who gets it, from where, and what a browser may do with it. */
+
 import { env } from "cloudflare:workers";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { wholeOf } from "./seen.ts";
 
 const ADMIN_TOKEN = "correct horse battery staple";
 const RULES = [ruleOf()];
-
-afterEach(() => vi.restoreAllMocks());
-
-/** All that a client can see of an answer. */
-async function seen(response: Response): Promise<unknown> {
-  // A file is long: its beginning tells it from a problem.
-  return [response.status, [...response.headers], (await response.text()).slice(0, 200)];
-}
 
 describe("with a token set and its files bound", () => {
   it("is below the API's prefix, and names its files relative to itself", async () => {
@@ -115,9 +109,9 @@ describe("where there is none", () => {
     ["its files are not bound", { ADMIN_TOKEN, ASSETS: undefined }],
   ])("because %s, its paths answer as one that is none", async (_why, overrides) => {
     const worker = await freshWorker({ RULES, ...overrides });
-    const nothing = await seen(await worker.fetch("/_onecount/nothing"));
+    const nothing = await wholeOf(await worker.fetch("/_onecount/nothing"));
     for (const path of ["/live", "/live/", "/live/page.js", "/live/index.html"])
-      expect([path, await seen(await worker.fetch(`/_onecount${path}`))]).toEqual([path, nothing]);
+      expect([path, await wholeOf(await worker.fetch(`/_onecount${path}`))]).toEqual([path, nothing]);
   });
 
   it("browsers are not let in to the API either", async () => {
@@ -136,16 +130,16 @@ describe("where there is none", () => {
     vi.spyOn(console, "error").mockImplementation(() => undefined);
     const ASSETS = { fetch: () => Promise.reject(new Error("out of reach")) };
     const worker = await freshWorker({ RULES, ADMIN_TOKEN, ASSETS });
-    const nothing = await seen(await worker.fetch("/_onecount/nothing"));
-    expect(await seen(await worker.fetch("/_onecount/live/"))).toEqual(nothing);
+    const nothing = await wholeOf(await worker.fetch("/_onecount/nothing"));
+    expect(await wholeOf(await worker.fetch("/_onecount/live/"))).toEqual(nothing);
   });
 
   it("nor for a file that it has not, another method, or a way out of its folder", async () => {
     expect(env.ASSETS).toBeDefined();
     const worker = await freshWorker({ RULES, ADMIN_TOKEN });
-    const nothing = await seen(await worker.fetch("/_onecount/nothing"));
+    const nothing = await wholeOf(await worker.fetch("/_onecount/nothing"));
     for (const path of ["/live/none.js", "/live/../page.js", "/live//page.js", "/live/%2e%2e/page.js"])
-      expect([path, await seen(await worker.fetch(`/_onecount${path}`))]).toEqual([path, nothing]);
-    expect(await seen(await worker.fetch("/_onecount/live/", { method: "POST" }))).toEqual(nothing);
+      expect([path, await wholeOf(await worker.fetch(`/_onecount${path}`))]).toEqual([path, nothing]);
+    expect(await wholeOf(await worker.fetch("/_onecount/live/", { method: "POST" }))).toEqual(nothing);
   });
 });

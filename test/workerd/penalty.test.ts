@@ -1,7 +1,7 @@
 /** A block that outlasts its window, to the millisecond: the clock is the test's, objects die when it says so. */
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { ownerName } from "../../shared/rules/owner-name.ts";
@@ -59,9 +59,6 @@ beforeEach(() => {
   // In the first half of a window: all that happens before the block is over in it.
   jump(Math.ceil(realNow() / 2_000) * 2_000 + 300);
   vi.spyOn(Date, "now").mockImplementation(() => now());
-});
-afterEach(() => {
-  vi.restoreAllMocks();
 });
 
 describe("block_for = 30s on a window of 2 s", () => {

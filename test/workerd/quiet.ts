@@ -1,5 +1,5 @@
 /** What the product logs in a test is printed if the test fails. Between results nobody looks for it. */
-import { beforeEach } from "vitest";
+import { afterEach, beforeEach, vi } from "vitest";
 
 const said: string[] = [];
 const print = console.log;
@@ -9,4 +9,10 @@ for (const how of ["debug", "log", "info", "warn", "error"] as const)
 beforeEach(({ onTestFailed }) => {
   said.length = 0;
   onTestFailed(() => print(said.join("\n")));
+});
+
+// Files share an isolate: no test leaves its clock or its spies to the next.
+afterEach(() => {
+  vi.useRealTimers();
+  vi.restoreAllMocks();
 });

@@ -4,7 +4,7 @@
  */
 import { createExecutionContext } from "cloudflare:test";
 import { env, exports } from "cloudflare:workers";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
 import { configure, deployed } from "../../worker/config.ts";
@@ -22,8 +22,6 @@ async function fresh(overrides: object): Promise<RateLimiter> {
   vi.spyOn(deployed, "for").mockReturnValue(config);
   return new RateLimiter(createExecutionContext(), bindings);
 }
-
-afterEach(() => vi.restoreAllMocks());
 
 describe("the service binding", () => {
   it("counts, and denies what is more than the limit", async () => {

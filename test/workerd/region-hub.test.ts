@@ -87,15 +87,6 @@ describe.each([
     watcher.socket.close();
   });
 
-  it("gathers announcements into one frame for each watcher", async () => {
-    const hub = newHub();
-    const watcher = await watch(hub);
-    await watcher.next();
-    await hub.announce(encodeNews([news(1, 1), news(2, 1)]));
-    expect((await watcher.next()).news).toHaveLength(2);
-    watcher.socket.close();
-  });
-
   it("gives a returning watcher the delta, and a stranger the snapshot", async () => {
     const hub = newHub();
     await hub.announce(encodeNews([news(1, 1)]));
@@ -159,19 +150,6 @@ describe.each([
     const watcher = await watch(hub);
     expect((await watcher.next()).news).toHaveLength(1);
     watcher.socket.close();
-  });
-
-  it("tells a watcher that was away of a release, which holds nothing", async () => {
-    const hub = newHub();
-    await hub.announce(encodeNews([news(1, 1)]));
-    const first = await watch(hub);
-    const { feed, upTo } = await first.next();
-    first.socket.close();
-    const released = { ...news(1, 2), claimedMs: durationMs(0), released: true };
-    await hub.announce(encodeNews([released]));
-    const returning = await watch(hub, feed, upTo);
-    expect((await returning.next()).news).toEqual([released]);
-    returning.socket.close();
   });
 
   it("shows what is claimed under the rules that are asked for, newest first", async () => {

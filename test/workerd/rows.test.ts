@@ -1,8 +1,9 @@
 /** Rows that another release wrote, or nobody: an owner goes on, counts again what isolates report, and forgets in the end. */
+
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Packr } from "msgpackr/pack";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { Accounts } from "../../shared/owner/accounts.ts";
 import { ROW_KEEP_MAX } from "../../shared/owner/row.ts";
 import { encodeAsks } from "../../shared/protocol/asks.ts";
@@ -12,16 +13,14 @@ import { hourAt } from "../../shared/usage/parts.ts";
 import { releaseBefore } from "../unit/protocol/release-before.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf, policy, ask as send, spent } from "./owners.ts";
+import { type Line, logged } from "./seen.ts";
 
 const { key } = askOf();
 const ROW = `account:${policy.version}.${key}`;
 const packr = new Packr({ useRecords: false });
-const log = vi.spyOn(console, "error").mockImplementation(() => {});
+let errors: Line[];
 beforeEach(() => {
-  log.mockClear();
-});
-afterEach(() => {
-  vi.useRealTimers();
+  errors = logged("error");
 });
 
 let names = 0;
@@ -75,7 +74,7 @@ describe("a row of schema 1", () => {
     expect(await owner.inspect()).toMatchObject([{ count: 5, epoch: 8 }]);
     const [row] = await storedRows(owner);
     expect((row as Uint8Array)[1]).toBe(SCHEMA);
-    expect(log).not.toHaveBeenCalled();
+    expect(errors).toEqual([]);
   });
 
   it("learns from the next Ask what it does not say of the rule: a busy client stays claimed", async () => {
@@ -106,7 +105,7 @@ describe.each<[string, () => unknown]>([
       retryMs: [expect.any(Number)],
     });
     expect(await owner.inspect()).toMatchObject([{ count: 5, sources: 2 }]);
-    expect(log.mock.calls).toEqual([[JSON.stringify({ event: "unreadable-row", rule: policy.version })]]);
+    expect(errors).toEqual([{ event: "unreadable-row", rule: policy.version }]);
   });
 
   it("is replaced by the first grant: the owner that comes after forgets nothing", async () => {
@@ -117,7 +116,7 @@ describe.each<[string, () => unknown]>([
       credit: 2,
       epoch: 2,
     });
-    expect(log).toHaveBeenCalledTimes(1);
+    expect(errors).toHaveLength(1);
   });
 
   it("is gone in the end, and the storage with it", async () => {
@@ -149,7 +148,7 @@ describe("the alarm", () => {
     expect(await storedRows(owner)).toEqual([Uint8Array.from(newerRow())]);
     const alarm = await runInDurableObject(owner, (_instance, { storage }) => storage.getAlarm());
     expect(alarm).toBe(Date.now() + 60_000);
-    expect(log).toHaveBeenCalledTimes(1);
+    expect(errors).toHaveLength(1);
   });
 
   it.each([
@@ -192,7 +191,7 @@ it("many rows that cannot be read make one line in the log, whatever meets them"
   await owner.inspect();
   await runDurableObjectAlarm(owner);
   await send(owner, { want: [1] });
-  expect(log).toHaveBeenCalledTimes(1);
+  expect(errors).toHaveLength(1);
 });
 
 it("an owner rolled back to older code gets every count back from a Worker that goes on, and holds the limit", async () => {
@@ -224,7 +223,7 @@ it("an owner rolled back to older code gets every count back from a Worker that 
   }
   for (let request = 5; request <= 8; request += 1) statuses.push((await worker.fetch("/")).status);
   expect(statuses).toEqual([200, 200, 200, 200, 200, 200, 429, 429]);
-  expect(log).toHaveBeenCalledTimes(1);
+  expect(errors).toHaveLength(1);
 });
 
 it("a collector rolled back to older code, which knows of accounts alone, keeps what clients used", async () => {

@@ -1,8 +1,9 @@
 /** Workers, owners and hubs of different releases: what one cannot read it refuses, and nobody waits for it. */
+
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Packr } from "msgpackr/pack";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { Announcer } from "../../coordinator/announcer.ts";
 import type { Env } from "../../coordinator/env.ts";
 import { REGIONS } from "../../shared/places/region.ts";
@@ -13,6 +14,7 @@ import { CREDIT_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.
 import { durationMs } from "../../shared/time.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf } from "./owners.ts";
+import { logged } from "./seen.ts";
 
 const packr = new Packr({ useRecords: false });
 /** The schema a frame is written in. */
@@ -25,18 +27,11 @@ const frameOf = (version: number): Uint8Array => encodeNews([newsOf(version)]);
 /** News as a release to come would write it. */
 const newerNews = (): Uint8Array => packr.pack([CREDIT_SCHEMA + 1, []]);
 
-const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
-beforeEach(() => {
-  warn.mockClear();
-});
-afterEach(() => {
-  vi.useRealTimers();
-});
-
 describe("a Worker whose owners are of another release", () => {
   it.each([1, SCHEMA, CREDIT_SCHEMA + 1])(
     "that speaks %d: `on_failure` decides, and nobody waits longer for it",
     async (speaks) => {
+      const warned = logged("warn");
       let calls = 0;
       const ask = async (): Promise<Uint8Array> => {
         calls += 1;
@@ -47,10 +42,7 @@ describe("a Worker whose owners are of another release", () => {
       expect((await worker.fetch("/")).status).toBe(503);
       // The Ask, and its one repetition.
       expect(calls).toBe(2);
-      expect(warn.mock.calls.map(([line]) => JSON.parse(line).event)).toEqual([
-        "unreadable-reply",
-        "degraded-start",
-      ]);
+      expect(warned.map(({ event }) => event)).toEqual(["unreadable-reply", "degraded-start"]);
     },
   );
 });
@@ -120,7 +112,6 @@ describe("a hub", () => {
     expect(said).toEqual([CREDIT_SCHEMA, CREDIT_SCHEMA]);
     expect(log).toHaveBeenCalledTimes(1);
     expect(await hub.announce(frameOf(1))).toBe(CREDIT_SCHEMA);
-    log.mockRestore();
   });
 
   it.each([`${CREDIT_SCHEMA}`, "99"])(

@@ -1,18 +1,14 @@
 /** Rules that tag: the origin is told of a request over the limit, by a header that is the limiter's alone. */
+
 import { describe, expect, it } from "vitest";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { origin } from "./seen.ts";
 
 /** An origin that remembers what it got, and a Worker before it. */
 async function tagging(rules: Record<string, unknown>[], vars: Record<string, unknown> = {}) {
-  const got: Headers[] = [];
-  const ORIGIN = {
-    fetch: async (request: Request) => {
-      got.push(new Headers(request.headers));
-      return new Response("from the origin");
-    },
-  };
+  const { ORIGIN, got } = origin();
   return { worker: await freshWorker({ ...vars, RULES: rules, ORIGIN }), got };
 }
 

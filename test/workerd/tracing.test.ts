@@ -1,28 +1,20 @@
 /** What traces need: the context of one goes through to the origin, and an answer says what the decision took. */
+
 import { env } from "cloudflare:workers";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
+import { origin } from "./seen.ts";
 
 const TRACE = {
   traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
   tracestate: "congo=t61rcWkgMzE,rojo=00f067aa0ba902b7",
 };
 
-afterEach(() => {
-  vi.restoreAllMocks();
-});
-
 /** A Worker before an origin that remembers what it got. */
 async function withOrigin(vars: Record<string, unknown>, answer: HeadersInit = {}) {
-  const got: Headers[] = [];
-  const ORIGIN = {
-    fetch: async (request: Request) => {
-      got.push(new Headers(request.headers));
-      return new Response("from the origin", { headers: answer });
-    },
-  };
+  const { ORIGIN, got } = origin(answer);
   return { worker: await freshWorker({ ...vars, ORIGIN }), got };
 }
 

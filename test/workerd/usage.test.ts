@@ -193,5 +193,4 @@ it("a collector that is reached by its id takes nothing", async () => {
     .then(String, ({ message }) => message);
   expect(said).toContain("reach hubs and collectors by their names");
   expect(log).toHaveBeenCalledOnce();
-  log.mockRestore();
 });

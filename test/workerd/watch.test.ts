@@ -1,6 +1,6 @@
 import { runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { beforeEach, expect, it, vi } from "vitest";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";
 
@@ -13,9 +13,6 @@ const sockets = (): Promise<number> =>
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] });
-});
-afterEach(() => {
-  vi.useRealTimers();
 });
 
 it("a watch closes itself between 26 and 28 s after it was opened, before the platform would end it", async () => {

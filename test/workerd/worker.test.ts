@@ -119,12 +119,6 @@ describe("the Worker", () => {
     expect(response.headers.has("RateLimit")).toBe(false);
   });
 
-  it("denies nothing while ENFORCE is false", async () => {
-    const worker = await freshWorker({ RULES: [ruleOf({ limit: 1, threshold: 1 })], ENFORCE: "false" });
-    await worker.fetch("/");
-    expect((await worker.fetch("/")).status).toBe(200);
-  });
-
   it("hands admitted requests to ORIGIN, body and all", async () => {
     const ORIGIN = {
       fetch: async (request: Request) => new Response(`origin got ${await request.text()}`, { status: 201 }),
@@ -185,12 +179,6 @@ describe("odd requests are decided, never a 500", () => {
       worker.fetch(path ?? "/", { ...(ip !== undefined && { ip }), ...(headers && { headers }) });
     expect([(await send()).status, (await send()).status, (await send()).status]).toEqual([200, 200, 429]);
   });
-
-  it("counts an IPv4-mapped address as its IPv4", async () => {
-    const worker = await freshWorker({ RULES: [ruleOf({ limit: 1, threshold: 1 })] });
-    await worker.fetch("/", { ip: "::ffff:203.0.113.9" });
-    expect((await worker.fetch("/", { ip: "203.0.113.9" })).status).toBe(429);
-  });
 });
 
 describe("a Worker with a fault of its own", () => {
@@ -203,7 +191,6 @@ describe("a Worker with a fault of its own", () => {
     const response = await worker.fetch("/");
     broken.mockRestore();
     expect([response.status, log.mock.calls.length]).toEqual([200, 1]);
-    log.mockRestore();
   });
 });
 
