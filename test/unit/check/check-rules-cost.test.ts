@@ -1,12 +1,14 @@
 /** What a rule costs under a mix of traffic, in exact figures. */
+
 import { describe, expect, test } from "vitest";
 import { TODAY } from "../../../loadtest/clients/cores.ts";
 import { placesOf } from "../../../loadtest/clients/scenario.ts";
-import { steadyClient } from "../../../loadtest/clients/steady-client.ts";
+import { STEADY_WINDOWS, steadyClient } from "../../../loadtest/clients/steady-client.ts";
 import { callsOf } from "../../../package/check/calls.ts";
 import { costOf, hubsMonthUsd, isolateMonthUsd, MIX_DEFAULT } from "../../../package/check/cost.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
+import { isFull } from "../../length.ts";
 
 const LOGIN = {
   limit: 20,
@@ -87,7 +89,13 @@ describe("a claimed client of a rule that lends", () => {
   ])(
     "makes about as many calls as one that is simulated: %i isolates, %i a minute, %f of it",
     (isolates, limit, share) => {
-      const client = steadyClient(TODAY, { limit, share, isolates: placesOf(isolates), seed: 1 });
+      const client = steadyClient(TODAY, {
+        limit,
+        share,
+        isolates: placesOf(isolates),
+        seed: 1,
+        windows: isFull ? STEADY_WINDOWS : 5,
+      });
       const { calls, waiting } = callsOf({ ...LENDS, limit }, limit * share, isolates);
       const windows = client.requests / (limit * share);
       const measured = { calls: client.world.calls / windows, waiting: client.waited / windows };

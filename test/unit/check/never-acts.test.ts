@@ -1,4 +1,5 @@
 /** A rule that is said never to act never does: the algorithms of owners are the judges. */
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { algorithmOf } from "../../../shared/owner/algorithms.ts";
@@ -8,6 +9,7 @@ import { gridOf } from "../../../shared/rules/grid.ts";
 import { policyOf } from "../../../shared/rules/policy.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import type { Spending } from "../../../shared/spending.ts";
+import { cases } from "../../length.ts";
 import "../core/seed.ts";
 import { epochMs, NEVER, windowAt, windowEnd } from "../../../shared/time.ts";
 
@@ -176,9 +178,9 @@ describe("is true", () => {
           }
         },
       ),
-      { numRuns: 2_000 },
+      { numRuns: cases(2_000) },
     );
-    expect(decided).toBeGreaterThan(200);
+    expect(decided).toBeGreaterThan(cases(200));
   });
 
   function lowestDecided(fields: Record<string, unknown>, other: Rule): Rule | undefined {

@@ -14,7 +14,7 @@ const sizeUpTo = (max: number) =>
   fc.integer({ min: 1, max }).chain((limit) =>
     fc.record({
       limit: fc.constant(limit),
-      threshold: fc.integer({ min: 1, max: limit }),
+      threshold: fc.oneof(fc.constant(1), fc.integer({ min: 1, max: limit })),
       window,
       algorithm,
     }),
@@ -29,27 +29,6 @@ function expectWithin(
 }
 
 describe("in any world, with messages lost, repeated, reordered and late, clocks apart, and owners dying", () => {
-  it(
-    "threshold 1 admits no more than the limit",
-    () => {
-      fc.assert(
-        fc.property(
-          chaos,
-          fc.integer({ min: 1, max: 6 }),
-          window,
-          algorithm,
-          (happened, limit, window, algorithm) => {
-            const rule = ruleWith({ limit, threshold: 1, window, algorithm });
-            for (const { admitted } of admittedInWindows(happened, rule))
-              expect(admitted).toBeLessThanOrEqual(limit);
-          },
-        ),
-        RUNS,
-      );
-    },
-    SLOW_MS,
-  );
-
   it(
     "a window admits no more than limit + (isolates − 1) × (threshold − 1), whether or not credit is lent ahead",
     () => {

@@ -1,12 +1,11 @@
 /** The fixed window against a log of every event. */
-import fc from "fast-check";
+
 import { describe, expect, it } from "vitest";
-import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
+import { algorithmOf } from "../../../shared/owner/algorithms.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, epochMs, windowAt, windowEnd } from "../../../shared/time.ts";
-import { cases } from "../../length.ts";
 import { ago, at, B, MINUTE, OneOwner, T0 } from "./credit-owner.ts";
-import { compare, happenings, policies, SEQUENCES, untilEnd } from "./meter-oracle.ts";
+import { agreesWith, policies, untilEnd } from "./meter-oracle.ts";
 
 const counted = untilEnd((at, { grid }) => windowEnd(grid, windowAt(grid, at)));
 
@@ -15,20 +14,7 @@ const policy = { version: "", name: "", algorithm: "fixed-window" as const, limi
 const window = algorithmOf(policy);
 
 describe("the fixed window", () => {
-  it.each([
-    [12, cases(SEQUENCES)],
-    [SLOTS, 100],
-  ])(
-    "agrees with a log of every event, whatever is spent, lent, returned or late: up to %i of them",
-    (most, numRuns) => {
-      fc.assert(
-        fc.property(policies("fixed-window"), happenings(most), (policy, happened) => {
-          compare(policy, happened, counted);
-        }),
-        { numRuns },
-      );
-    },
-  );
+  agreesWith(counted, policies("fixed-window"));
 
   it("counts what was spent until the window's last millisecond, and nothing of it after", () => {
     const slots = [{ at: T0, cost: 5 }];

@@ -1,7 +1,10 @@
 /** Runs what an owner remembers of a client's spending beside a log of every moment, and compares them after everything that happens. */
+
+import { SLOTS } from "../../../shared/owner/algorithms.ts";
+import { cases } from "../../length.ts";
 import "./seed.ts";
 import fc from "fast-check";
-import { expect } from "vitest";
+import { expect, it } from "vitest";
 import { algorithmOf } from "../../../shared/owner/algorithms.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { capacity } from "../../../shared/rules/capacity.ts";
@@ -10,7 +13,7 @@ import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { T0 } from "./credit-owner.ts";
 
 /** Sequences for each algorithm. They are short: what goes wrong, goes wrong within a few steps. */
-export const SEQUENCES = 20_000;
+const SEQUENCES = 20_000;
 
 /** What happens to a client: time passes in hundredths of a window, and what comes late was spent so long ago. */
 type Happening =
@@ -50,7 +53,7 @@ function happening(n: number): Happening {
   }
 }
 
-export const happenings = (maxLength = 12): fc.Arbitrary<readonly Happening[]> =>
+const happenings = (maxLength = 12): fc.Arbitrary<readonly Happening[]> =>
   fc
     .array(fc.nat({ max: 16 * 900 - 1 }), { maxLength, size: "max" })
     .map((numbers) => numbers.map(happening));
@@ -91,7 +94,7 @@ function same(actual: number, expected: number, what: string): void {
 }
 
 /** Lets things happen to an owner's memory and to a log, and compares them after each. */
-export function compare(policy: RulePolicy, happened: readonly Happening[], counted: Counted): void {
+function compare(policy: RulePolicy, happened: readonly Happening[], counted: Counted): void {
   const { lengthMs } = policy.grid;
   const isBucket = policy.algorithm === "token-bucket";
   const algorithm = algorithmOf(policy);
@@ -142,4 +145,20 @@ export function compare(policy: RulePolicy, happened: readonly Happening[], coun
         same(Number(counted(all, policy, epochMs(then - 1)) > most), 1, "1 ms before there is not");
     }
   }
+}
+
+/** The tests that an algorithm counts what its definition says. */
+export function agreesWith(counted: Counted, anyPolicy: fc.Arbitrary<RulePolicy>): void {
+  it.each([
+    [12, cases(SEQUENCES)],
+    [SLOTS, cases(100)],
+  ])(
+    "agrees with a log of every event, whatever is spent, lent, returned or late: up to %i of them",
+    (most, numRuns) => {
+      const agrees = fc.property(anyPolicy, happenings(most), (policy, happened) =>
+        compare(policy, happened, counted),
+      );
+      fc.assert(agrees, { numRuns });
+    },
+  );
 }

@@ -1,4 +1,5 @@
 /** The sliding window against a log of every event. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
@@ -7,7 +8,7 @@ import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { ago, at, MINUTE, OneOwner, T0 } from "./credit-owner.ts";
-import { compare, happenings, policies, SEQUENCES, untilEnd } from "./meter-oracle.ts";
+import { agreesWith, policies, untilEnd } from "./meter-oracle.ts";
 
 const counted = untilEnd((at, { grid }) => at + grid.lengthMs);
 
@@ -16,20 +17,7 @@ const policy: RulePolicy = { version: "", name: "", algorithm: "sliding-window",
 const window = algorithmOf(policy);
 
 describe("the sliding window", () => {
-  it.each([
-    [12, cases(SEQUENCES)],
-    [SLOTS, 100],
-  ])(
-    "agrees with a log of every event, whatever is spent, lent, returned or late: up to %i of them",
-    (most, numRuns) => {
-      fc.assert(
-        fc.property(policies("sliding-window"), happenings(most), (policy, happened) => {
-          compare(policy, happened, counted);
-        }),
-        { numRuns },
-      );
-    },
-  );
+  agreesWith(counted, policies("sliding-window"));
 
   it("agrees to the millisecond on the largest limits and longest windows a rule may have", () => {
     const sizes = fc.constantFrom<[number, number]>(

@@ -1,7 +1,8 @@
 /** The token bucket against one that is filled by hand, millisecond by millisecond. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
+import { algorithmOf } from "../../../shared/owner/algorithms.ts";
 import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { capacity } from "../../../shared/rules/capacity.ts";
@@ -9,7 +10,7 @@ import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { ago, at, B, MINUTE, OneOwner, T0 } from "./credit-owner.ts";
-import { type Counted, compare, happenings, policies, SEQUENCES } from "./meter-oracle.ts";
+import { agreesWith, type Counted, policies } from "./meter-oracle.ts";
 
 /** Windows so short that every one of their milliseconds can be stepped through. */
 const SHORT = [1, 7, 10, 13, 29];
@@ -48,20 +49,7 @@ const spent = (cost: number): Spending[] => {
 };
 
 describe("the token bucket", () => {
-  it.each([
-    [12, cases(SEQUENCES)],
-    [SLOTS, 50],
-  ])(
-    "agrees with one filled by hand, whatever is spent, lent, returned or late: up to %i of them",
-    (most, numRuns) => {
-      fc.assert(
-        fc.property(policies("token-bucket", SHORT), happenings(most), (policy, happened) => {
-          compare(policy, happened, filledByHand);
-        }),
-        { numRuns },
-      );
-    },
-  );
+  agreesWith(filledByHand, policies("token-bucket", SHORT));
 
   it("agrees to the millisecond on the largest limits, bursts and longest windows a rule may have", () => {
     const sizes = fc.constantFrom<[number, number, number]>(

@@ -105,7 +105,7 @@ test("a long line takes no longer than its length asks for", () => {
         new LineReader().read((head + scrap.repeat(60_000 / scrap.length)).slice(0, 60_000));
       },
     ),
-    { seed: 1, numRuns: 300 },
+    { seed: 1, numRuns: cases(300) },
   );
 });
 

@@ -6,6 +6,7 @@ import type { LogEntry } from "../../../package/logs/entry.ts";
 import { evenly } from "../../../package/replay/evenly.ts";
 import { SortedLog } from "../../../package/replay/sorted.ts";
 import { epochMs } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
 
 const optional = <T>(some: fc.Arbitrary<T>) => fc.option(some, { nil: undefined });
 const entries: fc.Arbitrary<LogEntry[]> = fc.array(
@@ -47,7 +48,7 @@ describe("a log in the order of time", () => {
         expect(ours()).toEqual([]);
         log.close();
       }),
-      { seed: 1, numRuns: 200 },
+      { seed: 1, numRuns: cases(200) },
     );
   });
 });

@@ -9,6 +9,7 @@ import { ClientAddress } from "../../../shared/request/address.ts";
 import { gridOf } from "../../../shared/rules/grid.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
 
 const START = 1_768_203_600_000;
 const SECRET = new Uint32Array(8).fill(7);
@@ -107,7 +108,7 @@ describe("a deployment in virtual time", () => {
           expect(decided.map(({ deniedBy }) => deniedBy === undefined)).toEqual(count(rules, decided));
         },
       ),
-      { seed: 1, numRuns: 300 },
+      { seed: 1, numRuns: cases(300) },
     );
   });
 

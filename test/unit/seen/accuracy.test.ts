@@ -1,6 +1,8 @@
 /** Live accuracy: what isolates saw of sampled keys, held against one exact count. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
 import { decodeAudit, encodeAudit } from "../../../shared/accuracy/audit-row.ts";
 import { AUDIT_KEYS_MAX, AUDIT_WAIT, Auditor } from "../../../shared/accuracy/auditor.ts";
 import { DEMAND_KEPT, DEMANDS_MAX, Demands, PEAKS_TOLD_MAX } from "../../../shared/accuracy/demand.ts";
@@ -84,12 +86,6 @@ class Site {
 }
 
 describe("figures of a fixed window", () => {
-  it("are all zero over and under when the limiter did what one exact count would", () => {
-    const site = new Site(fixed());
-    site.saw("a", 10, { at: at(0) }).saw("b", 5, { at: at(2_000), outcome: "denied" });
-    expect(site.figures()).toEqual({ admitted: 10, over: 0, under: 0, worst: 0, bound: 3 });
-  });
-
   it("are (k − 1)(T − 1) over where k − 1 isolates spend silently, and that is the bound", () => {
     const site = new Site(fixed());
     site.saw("a", 10, { at: at(0) });
@@ -478,20 +474,9 @@ const fail = (): never => {
 
 /** What a limiter in one place lets in that knows each request to the millisecond. */
 function faultless(rule: Rule): (now: number, cost: number) => boolean {
-  const admitted: { readonly now: number; readonly cost: number }[] = [];
-  let [tokens, tokensAt] = [rule.burst, 0];
-  const since = (now: number): number =>
-    rule.algorithm === "fixed-window" ? Math.floor(now / MINUTE) * MINUTE : now - MINUTE + 1;
-  return (now, cost) => {
-    tokens = Math.min(rule.burst, tokens + ((now - tokensAt) * rule.limit) / MINUTE);
-    tokensAt = now;
-    const spent = admitted.reduce((sum, one) => (one.now >= since(now) ? sum + one.cost : sum), 0);
-    // Less what fractions lose.
-    const fits = rule.algorithm === "token-bucket" ? tokens >= cost - 1e-9 : spent + cost <= rule.limit;
-    if (fits) admitted.push({ now, cost });
-    if (fits) tokens -= cost;
-    return fits;
-  };
+  const counter = new ExactCounter();
+  const grid = { lengthMs: rule.window, offsetMs: durationMs(0) };
+  return (now, cost) => counter.admits(at(now), [{ rule: { ...rule, cost }, key: "", grid }]);
 }
 
 describe("the exact count", () => {

@@ -1,4 +1,5 @@
 /** What a hub remembers: counts once whatever dies or repeats itself, in rows that are as many on the second day as on the first. */
+
 import { describe, expect, it } from "vitest";
 import {
   CHANGES_LASTING_MAX,
@@ -7,16 +8,15 @@ import {
   lasts,
   RegionMemory,
 } from "../../../coordinator/memory.ts";
-import { type Kv, ReportStore } from "../../../coordinator/report-store.ts";
-import { PRICES } from "../../../package/check/prices.ts";
+import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { HOUR_MS, MINUTE_MS } from "../../../shared/hub/minutes.ts";
-import { Reports } from "../../../shared/hub/reports.ts";
 import { keep } from "../../../shared/protocol/news.ts";
 import { Denials, EPISODE_GAP } from "../../../shared/telemetry/denials.ts";
 import type { ChangeTold } from "../../../shared/telemetry/live.ts";
-import { decodeReport, encodeReport, type Report } from "../../../shared/telemetry/report.ts";
+import { encodeReport, type Report } from "../../../shared/telemetry/report.ts";
 import { Roster } from "../../../shared/telemetry/roster.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
+import { Hub, readReport, reportOf } from "./hub.ts";
 
 const T0 = epochMs(Date.UTC(2026, 10, 25));
 const RULE = "00112233445566aa";
@@ -26,76 +26,6 @@ const hashOf = (client: number): string => client.toString(16).padStart(32, "0")
 
 /** A hash that begins with the client's tag. */
 const taggedAs = (client: number): string => client.toString(16).padStart(8, "0").padEnd(32, "0");
-
-/** What is stored of a value. `structuredClone` alone would copy all of the buffer that bytes are a part of. */
-const copyOf = (value: unknown): unknown => {
-  if (value instanceof Uint8Array) return value.slice();
-  if (Array.isArray(value)) return value.map(copyOf);
-  if (typeof value !== "object" || value === null) return structuredClone(value);
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, copyOf(part)]));
-};
-
-class Storage implements Kv {
-  readonly values = new Map<string, unknown>();
-  writes = 0;
-  get = (name: string): unknown => this.values.get(name);
-  put = (name: string, value: unknown): void => {
-    this.writes += 1;
-    this.values.set(name, copyOf(value));
-  };
-  delete = (name: string): boolean => this.values.delete(name);
-  list = <T>({ prefix }: { readonly prefix: string }) =>
-    [...this.values].filter(([name]) => name.startsWith(prefix)) as [string, T][];
-  get bytes(): number {
-    const sizeOf = (value: unknown): number =>
-      value instanceof Uint8Array
-        ? value.length
-        : typeof value === "object" && value !== null
-          ? Object.values(value).reduce((sum: number, part) => sum + sizeOf(part), 0)
-          : 8;
-    return sizeOf([...this.values.values()]);
-  }
-}
-
-/** A hub that can lose its memory, wired as `RegionHub` does it. */
-class Hub {
-  readonly storage = new Storage();
-  reports = new Reports();
-  memory: RegionMemory;
-  store: ReportStore;
-  now = T0;
-
-  constructor() {
-    [this.memory, this.store] = this.#begin();
-  }
-
-  #begin(): [RegionMemory, ReportStore] {
-    const memory = new RegionMemory({ kv: this.storage });
-    return [memory, new ReportStore({ kv: this.storage }, this.reports, this.now, memory)];
-  }
-
-  die(): void {
-    this.reports = new Reports();
-    [this.memory, this.store] = this.#begin();
-  }
-
-  /** As its alarm does. */
-  forget(): boolean {
-    const isLeft = this.memory.forget(this.now);
-    this.store.storeNow(this.now);
-    return isLeft;
-  }
-
-  take({ denied, ...report }: Report): void {
-    if (this.reports.isNews(report))
-      this.memory.take(
-        this.reports.lastOf(report.source),
-        { ...report, ...(denied && { denied }) },
-        this.now,
-      );
-    this.store.take(report, () => undefined, this.now);
-  }
-}
 
 /** An isolate that counts, and says all of it each time. */
 class Isolate {
@@ -129,21 +59,13 @@ class Isolate {
   report(now: EpochMs): Report {
     this.#seq += 1;
     const denied = this.denials.read(now);
-    const frame = encodeReport({
-      ...{ source: `${this.name}.1`, seq: this.#seq, pop: this.pop, unlimited: 0, faults: 0, heard: 0 },
-      rules: [
-        {
-          ...{ version: RULE, name: "login", mode: "enforce" },
-          counts: [0, this.#admitted, 0, 0, this.#denied, 0, 0, 0],
-          ...{ degraded: [0, 0, 0, 0, 0], further: [0, 0] },
-        },
-      ],
-      ...{ busy: 0, asks: Array<number>(10).fill(0), askMs: 0, watchAgeMs: 0, entries: 1, capacity: 8 },
-      ...{ replacements: 0, keys: [], denied: [...denied] },
-    });
-    const read = decodeReport(frame);
-    if (!read.ok) throw new Error(read.error);
-    return read.value;
+    const rule = {
+      ...{ version: RULE, name: "login", mode: "enforce" as const },
+      counts: [0, this.#admitted, 0, 0, this.#denied, 0, 0, 0],
+      ...{ degraded: [0, 0, 0, 0, 0], further: [0, 0] },
+    };
+    const counted = { seq: this.#seq, pop: this.pop, rules: [rule], denied: [...denied] };
+    return readReport(encodeReport(reportOf(`${this.name}.1`, counted)));
   }
 }
 
@@ -152,7 +74,7 @@ const deniedIn = (hub: Hub) =>
 
 describe("an episode", () => {
   it("has the sum of what isolates counted, also when they repeat it, and the hub dies in between", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const [london, paris] = [new Isolate("a", "LHR"), new Isolate("b", "CDG")];
     for (let second = 0; second < 90; second += 1) {
       hub.now = later(T0, second * 1_000);
@@ -163,7 +85,7 @@ describe("an episode", () => {
         hub.take(report);
         if (second % 5 === 0) hub.take(report);
       }
-      if (second === 40) hub.die();
+      if (second === 40) hub.restart();
     }
     expect(deniedIn(hub)).toEqual([{ key: "key=7", denied: 120, pops: { LHR: 90, CDG: 30 } }]);
     const [told] = hub.memory.episodes.told(hub.now);
@@ -176,7 +98,7 @@ describe("an episode", () => {
   });
 
   it("is over after a pause, and another one follows: two lines, both with their own counts", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolate = new Isolate("a", "LHR");
     const deny = (count: number): void => {
       for (let one = 0; one < count; one += 1) isolate.request(7, true, hub.now);
@@ -201,7 +123,7 @@ describe("a client that somebody let in", () => {
   };
 
   it("has another episode when it is denied again, also 33 seconds later", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolate = new Isolate("a", "LHR");
     for (let second = 0; second < 60; second += 1) {
       hub.now = later(T0, second * 1_000);
@@ -223,7 +145,7 @@ describe("a client that somebody let in", () => {
   });
 
   it("is forgotten with the episode that this ended a moment ago", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolate = new Isolate("a", "LHR");
     isolate.request(7, true, hub.now);
     hub.take(isolate.report(hub.now));
@@ -239,15 +161,15 @@ describe("what people changed", () => {
   });
 
   it("has a bound, also where code of the site blocks one client after the other", () => {
-    const hub = new Hub();
+    const memory = new RegionMemory({ kv: new MemoryRows() });
     for (let client = 0; client < CHANGES_LASTING_MAX + 10; client += 1)
-      hub.memory.changed(change("block", later(T0, client), { seconds: 86_400, hash: hashOf(client) }));
-    const kept = hub.memory.changes();
+      memory.changed(change("block", later(T0, client), { seconds: 86_400, hash: hashOf(client) }));
+    const kept = memory.changes();
     expect([kept.length, kept.at(-1)?.hash]).toEqual([CHANGES_LASTING_MAX, hashOf(CHANGES_LASTING_MAX + 9)]);
   });
 
   it("is kept for as long as it holds, whatever else is changed", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     hub.memory.changed(change("override", T0, { seconds: 90 * 86_400, limit: 400 }));
     for (let client = 0; client < 2 * CHANGES_MAX; client += 1)
       hub.memory.changed(change("unblock", later(T0, client), { hash: hashOf(client) }));
@@ -260,7 +182,7 @@ describe("what people changed", () => {
   });
 
   it("holds no more once somebody takes it back, also in another region", () => {
-    const [here, there] = [new Hub(), new Hub()];
+    const [here, there] = [new Hub(T0), new Hub(T0)];
     here.memory.changed(change("block", T0, { seconds: 30 * 86_400 }));
     here.memory.changed(change("override", T0, { seconds: 30 * 86_400, limit: 400 }));
     const ending = change("unblock", later(T0, 1_000));
@@ -275,7 +197,7 @@ describe("what people changed", () => {
 
 describe("who is limited", () => {
   it("is known after a hub has begun anew, and stored in no more rows", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolate = new Isolate("a", "LHR");
     const roster = new Roster();
     for (let client = 0; client < 300; client += 1) {
@@ -293,14 +215,14 @@ describe("who is limited", () => {
     hub.take(isolate.report(T0));
     const { writes } = hub.storage;
     hub.now = later(T0, 180_000);
-    hub.die();
+    hub.restart();
     expect(hub.memory.roster.members(hub.now)).toHaveLength(300);
-    expect([writes, hub.storage.values.size]).toEqual([1, 1]);
+    expect([writes, hub.storage.rows.size]).toEqual([1, 1]);
   });
 });
 
 it("forgets within eight days who is limited, though he is for a month", () => {
-  const hub = new Hub();
+  const hub = new Hub(T0);
   const isolate = new Roster();
   const who = () => ({ id: 7, hash: taggedAs(7), texts: ["login", "GET /", "curl", "", "GB"], regular: 0 });
   isolate.note({ hi: 7, lo: 0 }, later(T0, 30 * 24 * HOUR_MS), T0, who);
@@ -312,20 +234,20 @@ it("forgets within eight days who is limited, though he is for a month", () => {
     hub.now = later(T0, day * 24 * HOUR_MS);
     expect(hub.forget()).toBe(left);
   }
-  hub.die();
+  hub.restart();
   expect(hub.memory.roster.members(hub.now)).toEqual([]);
 });
 
 describe("minutes", () => {
   it("have each request once, whenever the hub dies", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolates = [new Isolate("a", "LHR"), new Isolate("b", "CDG")];
     const seconds = 7 * 60;
     for (let second = 0; second < seconds; second += 1) {
       hub.now = later(T0, second * 1_000);
       for (const isolate of isolates) isolate.request(1, second % 4 === 0, hub.now);
       if (second % 3 === 2) for (const isolate of isolates) hub.take(isolate.report(hub.now));
-      if (second % 50 === 49) hub.die();
+      if (second % 50 === 49) hub.restart();
     }
     for (const isolate of isolates) hub.take(isolate.report(hub.now));
     const { minutes } = hub.memory.history(0, hub.now);
@@ -342,7 +264,7 @@ describe("minutes", () => {
   });
 
   it("take as many rows and bytes on the second day as on the first, and sum up to hours", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolates = ["LHR", "CDG", "FRA", "AMS"].map((pop) => new Isolate(pop, pop));
     const days = [0, 1].map((day) => {
       const before = hub.storage.writes;
@@ -355,12 +277,10 @@ describe("minutes", () => {
           hub.take(isolate.report(hub.now));
         }
       }
-      const { values, writes, bytes } = hub.storage;
-      return { rows: values.size, bytes, written: writes - before };
+      const { rows, writes } = hub.storage;
+      return { rows: rows.size, bytes: flat([...rows.values()]).length, written: writes - before };
     });
     const [first, second] = days as [Day, Day];
-    const usd = (30 * second.written * PRICES.rowsWritten) / 1e6;
-    console.log(`one hub, each day: ${JSON.stringify(days)}; $${usd.toFixed(2)} a month`);
     expect(second.rows).toBeLessThanOrEqual(first.rows + 1);
     expect(second.bytes).toBeLessThan(1.05 * first.bytes);
     expect(second.written).toBeLessThan(1.01 * first.written);
@@ -400,7 +320,7 @@ describe("who is denied most", () => {
     // The others come while it goes on.
     { attackers: 1, denials: 500, others: 6_000, pauseMs: 1_000 },
   ])("is forgotten last: $attackers with $denials denials before $others others", (attack) => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolate = new Isolate("a", "LHR");
     deny(isolate, attack.attackers, 1, attack.denials, hub.now);
     hub.take(isolate.report(hub.now));
@@ -409,7 +329,7 @@ describe("who is denied most", () => {
   });
 
   it("is remembered also if there are more than the hub counts at once, and isolates repeat themselves", () => {
-    const hub = new Hub();
+    const hub = new Hub(T0);
     const isolates = [
       [5, 2],
       [10, 3],
@@ -437,14 +357,14 @@ interface Day {
 }
 
 it("forgets whom it denied after seven days, and leaves no trace of it", () => {
-  const hub = new Hub();
+  const hub = new Hub(T0);
   const isolate = new Isolate("a", "LHR");
   isolate.request(7, true, hub.now);
   hub.take(isolate.report(hub.now));
   const change = { by: "25bf8e1a", who: "Anna", what: "block", rule: "login", hash: hashOf(7), key: "key=7" };
   hub.memory.changed({ ...change, at: hub.now });
   const holds = (): boolean =>
-    [...hub.storage.values.values()].some((value) => /key=7|Anna/.test(Buffer.from(flat(value)).toString()));
+    [...hub.storage.rows.values()].some((value) => /key=7|Anna/.test(Buffer.from(flat(value)).toString()));
   expect(hub.forget()).toBe(true);
   expect(holds()).toBe(true);
   hub.now = later(hub.now, EPISODES_KEPT_MS + 1);

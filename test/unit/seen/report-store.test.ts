@@ -1,51 +1,22 @@
 /** Isolates that report over connections, and a hub that stores many reports in one row and may forget the newest. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type Kv, REPORT_ROWS_BURST, ReportStore } from "../../../coordinator/report-store.ts";
+import { REPORT_ROWS_BURST, ReportStore } from "../../../coordinator/report-store.ts";
 import { billFor, playToday } from "../../../loadtest/replay/at-rest.ts";
 import { type Letters, LOOK_PAUSE } from "../../../shared/hub/letters.ts";
 import { REPORTER_KEPT, Reports } from "../../../shared/hub/reports.ts";
-import { decodeReport, encodeReport, type Receipt, type Report } from "../../../shared/telemetry/report.ts";
+import { encodeReport, type Receipt, type Report } from "../../../shared/telemetry/report.ts";
 import { REPORT_IDLE_MAX, Reporting } from "../../../shared/telemetry/reporting.ts";
 import { Tally } from "../../../shared/telemetry/tally.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { T0 } from "../core/credit-owner.ts";
+import { Hub, readReport, reportOf, SITUATION, Storage } from "./hub.ts";
 import { lettersOf } from "./letters.ts";
 
-const situation = { pop: "LHR", watchAgeMs: 0, entries: 0, capacity: 8, replacements: 0, keys: [] };
-
-/** Storage that counts what is written. */
-class Storage implements Kv {
-  readonly values = new Map<string, unknown>();
-  writes = 0;
-  get = (name: string): unknown => this.values.get(name);
-  put = (name: string, value: unknown): void => {
-    this.writes += 1;
-    this.values.set(name, structuredClone(value));
-  };
-  delete = (name: string): boolean => this.values.delete(name);
-  list = <T>({ prefix }: { readonly prefix: string }) =>
-    [...this.values].filter(([name]) => name.startsWith(prefix)) as [string, T][];
-}
-
-/** A hub that can lose its memory. */
-class Hub {
-  readonly storage = new Storage();
-  reports = new Reports();
-  store = new ReportStore({ kv: this.storage }, this.reports, epochMs(T0));
-
-  restart(now: EpochMs): void {
-    this.reports = new Reports();
-    this.store = new ReportStore({ kv: this.storage }, this.reports, now);
-  }
-}
-
-const readOf = (frame: Uint8Array): Report => {
-  const read = decodeReport(frame);
-  if (!read.ok) throw new Error(read.error);
-  return read.value;
-};
+/** The report of one of many isolates. */
+const nth = (number: number, unlimited = 0): Report => reportOf(`r${number}.1`, { unlimited });
 
 /** An isolate, with a connection while there is one. */
 class Isolate {
@@ -55,7 +26,7 @@ class Isolate {
   #endsAt: EpochMs = NEVER;
 
   constructor(name: string) {
-    this.reporting = new Reporting(this.tally, name, () => situation);
+    this.reporting = new Reporting(this.tally, name, () => SITUATION);
     this.#letters = lettersOf(this.reporting);
   }
 
@@ -74,8 +45,7 @@ class Isolate {
   /** Looks until then what there is to tell. */
   pass(hub: Hub, from: EpochMs, to: EpochMs): void {
     for (let at = from; at <= Math.min(to, this.#endsAt); at = after(at, LOOK_PAUSE))
-      for (const { body } of this.#letters.take(at))
-        hub.store.take(readOf(body as Uint8Array), this.#told, at);
+      for (const { body } of this.#letters.take(at)) hub.store.take(readReport(body), this.#told, at);
     if (to >= this.#endsAt) this.disconnect();
   }
 
@@ -120,10 +90,10 @@ describe("reports over connections", () => {
   it("count each request once, whatever the hub forgets between two rows", () => {
     fc.assert(
       fc.property(events, (happened) => {
-        const hub = new Hub();
+        const hub = new Hub(epochMs(T0));
         // No row to spare: reports are stored when the budget has one again.
         for (let spent = 0; spent < REPORT_ROWS_BURST; spent += 1)
-          hub.store.take(readOf(emptyReport(spent)), () => {}, epochMs(T0));
+          hub.store.take(nth(spent), () => {}, epochMs(T0));
         const isolates = ["a", "b", "c"].map((name) => new Isolate(name));
         let now = epochMs(T0);
         let sent = 0;
@@ -154,16 +124,16 @@ describe("reports over connections", () => {
   });
 
   it("of isolates that are gone outlive the hub as one sum, of all that they counted", () => {
-    const hub = new Hub();
+    const hub = new Hub(epochMs(T0));
     const asks = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
     const counted = { faults: 1, heard: 2, busy: 3, replacements: 4, unlimited: 5, asks, askMs: 6 };
     const rule = {
       ...{ version: "00112233445566aa", name: "login", mode: "enforce" as const },
       ...{ counts: [1, 2, 3, 4, 5, 6, 7, 8], degraded: [1, 2, 3, 4, 5], further: [6, 7] },
     };
-    hub.store.store({ ...readOf(emptyReport(1)), ...counted, rules: [rule] }, epochMs(T0));
+    hub.store.store({ ...nth(1), ...counted, rules: [rule] }, epochMs(T0));
     const later = epochMs(T0 + REPORTER_KEPT);
-    hub.store.store(readOf(emptyReport(2)), later);
+    hub.store.store(nth(2), later);
     expect(hub.reports.size).toBe(1);
     hub.restart(later);
     expect(hub.reports.metrics(later)).toMatchObject({ ...counted, rules: [rule] });
@@ -172,19 +142,19 @@ describe("reports over connections", () => {
   });
 
   it("are acknowledged to an isolate that left before it heard, as soon as it is back and they are stored", () => {
-    const hub = new Hub();
+    const hub = new Hub(epochMs(T0));
     const told: string[] = [];
     const tell = ({ source, seq }: Receipt) => told.push(`${source} ${seq}`);
-    hub.store.store(readOf(emptyReport(1)), epochMs(T0));
+    hub.store.store(nth(1), epochMs(T0));
     hub.store.recall("r1.1", tell, epochMs(T0));
     expect(told).toEqual(["r1.1 1"]);
     // There is no row to spare, so the next one has to wait.
     for (let number = 2; hub.storage.writes <= REPORT_ROWS_BURST; number += 1)
-      hub.store.take(readOf(emptyReport(number)), () => {}, epochMs(T0));
-    hub.store.take(readOf(emptyReport(99)), () => {}, epochMs(T0));
+      hub.store.take(nth(number), () => {}, epochMs(T0));
+    hub.store.take(nth(99), () => {}, epochMs(T0));
     hub.store.recall("r99.1", tell, epochMs(T0));
     expect(told).toEqual(["r1.1 1"]);
-    hub.store.take(readOf(emptyReport(100)), () => {}, epochMs(T0 + 20_000));
+    hub.store.take(nth(100), () => {}, epochMs(T0 + 20_000));
     expect(told).toEqual(["r1.1 1", "r99.1 1"]);
     // Nobody reported under that name.
     hub.store.recall("r0.1", tell, epochMs(T0));
@@ -192,13 +162,13 @@ describe("reports over connections", () => {
   });
 
   it("of many isolates share a row", () => {
-    const hub = new Hub();
+    const hub = new Hub(epochMs(T0));
     const told: string[] = [];
     for (let number = 0; number < 500; number += 1)
-      hub.store.take(readOf(emptyReport(number)), ({ source }) => told.push(source), epochMs(T0));
+      hub.store.take(nth(number), ({ source }) => told.push(source), epochMs(T0));
     expect(hub.storage.writes).toBe(REPORT_ROWS_BURST);
     expect(told).toHaveLength(REPORT_ROWS_BURST);
-    hub.store.take(readOf(emptyReport(500)), ({ source }) => told.push(source), epochMs(T0 + 20_000));
+    hub.store.take(nth(500), ({ source }) => told.push(source), epochMs(T0 + 20_000));
     expect(hub.storage.writes).toBe(REPORT_ROWS_BURST + 1);
     expect(told).toHaveLength(501);
   });
@@ -206,12 +176,12 @@ describe("reports over connections", () => {
   it("take over what the release before stored, a row for each isolate", () => {
     const storage = new Storage();
     for (let number = 0; number < 3; number += 1)
-      storage.put(`report:r${number}.1`, { at: T0, report: emptyReport(number, 7) });
+      storage.put(`report:r${number}.1`, { at: T0, report: encodeReport(nth(number, 7)) });
     const reports = new Reports();
     const store = new ReportStore({ kv: storage }, reports, epochMs(T0));
     expect(reports.metrics(epochMs(T0)).unlimited).toBe(21);
-    store.store(readOf(emptyReport(9, 2)), epochMs(T0));
-    expect([...storage.values.keys()]).toEqual(["reporters:0"]);
+    store.store(nth(9, 2), epochMs(T0));
+    expect([...storage.rows.keys()]).toEqual(["reporters:0"]);
     const again = new Reports();
     new ReportStore({ kv: storage }, again, epochMs(T0));
     expect(again.metrics(epochMs(T0)).unlimited).toBe(23);
@@ -223,8 +193,3 @@ describe("reports over connections", () => {
     expect(billFor(playToday(resting), resting).total).toBeLessThan(10);
   });
 });
-
-function emptyReport(number: number, unlimited = 0): Uint8Array {
-  const nothing = { faults: 0, heard: 0, busy: 0, asks: Array<number>(10).fill(0), askMs: 0 };
-  return encodeReport({ source: `r${number}.1`, seq: 1, ...situation, rules: [], unlimited, ...nothing });
-}

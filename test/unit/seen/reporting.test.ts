@@ -1,4 +1,5 @@
 /** Isolates that report and a hub that restarts, over a link that loses and repeats: every count arrives, and once. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Letter, LOOK_PAUSE } from "../../../shared/hub/letters.ts";
@@ -12,9 +13,7 @@ import {
 import { type Decision, refusal } from "../../../shared/isolate/decision.ts";
 import {
   decodeReceipt,
-  decodeReport,
   encodeReceipt,
-  encodeReport,
   KEYS_REPORTED_MAX,
   type Report,
   type ReportedKey,
@@ -32,34 +31,24 @@ import { USAGE_PAUSE } from "../../../shared/usage/parts.ts";
 import { cases } from "../../length.ts";
 import { T0 } from "../core/credit-owner.ts";
 import { ruleWith } from "../rules/rule-with.ts";
+import { Hub, readReport, reportOf, SITUATION } from "./hub.ts";
 import { lettersOf } from "./letters.ts";
 
 const rules = [ruleWith({ name: "a" }), ruleWith({ name: "b", limit: 7 })];
 const decision = (index: number): Decision => refusal(rules[index] as (typeof rules)[number]);
 const at = (ms: number): EpochMs => epochMs(T0 + ms);
 
-const situation = () => ({
-  pop: "LHR",
-  watchAgeMs: 0,
-  entries: 0,
-  capacity: 8,
-  replacements: 0,
-  keys: [],
-});
-
+const situation = () => SITUATION;
 /** Says that one request was under no rule. */
-const emptyReport = (source: string): Report => ({
-  source,
-  seq: 1,
-  ...situation(),
-  rules: [],
-  unlimited: 1,
-  faults: 0,
-  heard: 0,
-  busy: 0,
-  asks: Array<number>(10).fill(0),
-  askMs: 0,
-});
+const emptyReport = (source: string): Report => reportOf(source, { unlimited: 1 });
+const readOf = (letter: Letter | undefined): Report => readReport(letter?.body);
+
+/** Requests that a hub has counted in all, by rule, and those under none. */
+function totals({ reports }: Hub, now: EpochMs): Record<string, number> {
+  const { rules: counted, unlimited } = reports.metrics(now);
+  const byRule = counted.map(({ name, counts }) => [name, counts.reduce((a, b) => a + b, 0)]);
+  return { ...Object.fromEntries(byRule), unlimited };
+}
 
 const keyOf = (used: number): ReportedKey => ({
   rule: "0".repeat(16),
@@ -86,57 +75,6 @@ function isolateOf(name: string) {
   /** What leaves now, if anything does. */
   const look = (ms: number): Letter | undefined => letters.take(at(ms))[0];
   return { tally, reporting, letters, begin, look };
-}
-
-const readOf = (letter: Letter | undefined): Report => {
-  const read = decodeReport(letter?.body);
-  if (!read.ok) throw new Error(read.error);
-  return read.value;
-};
-
-/** A hub as its shell has it: what is stored survives, what is not does not. */
-class Hub {
-  #reports = new Reports();
-  readonly #rows = new Map<string, { readonly at: EpochMs; readonly frame: Uint8Array }>();
-  #base: Uint8Array | undefined;
-
-  report(frame: Uint8Array, now: EpochMs) {
-    const read = decodeReport(frame);
-    if (!read.ok) throw new Error(read.error);
-    const report = read.value;
-    if (this.#reports.take(report, now)) {
-      this.#rows.set(report.source, { at: now, frame: encodeReport(report) });
-      const { gone, base } = this.#reports.tidy(now);
-      for (const source of gone) this.#rows.delete(source);
-      if (base) this.#base = this.#reports.encodeBase();
-    }
-    return this.#reports.receiptOf(report);
-  }
-
-  restart(now: EpochMs): void {
-    this.#reports = new Reports();
-    const stored = [...this.#rows.values()].map(({ at: seenAt, frame }) => {
-      const read = decodeReport(frame);
-      if (!read.ok) throw new Error(read.error);
-      return { report: read.value, seenAt };
-    });
-    this.#reports.restore(stored, this.#base, now);
-  }
-
-  isolates(now: EpochMs): number {
-    return this.#reports.metrics(now).pops.reduce((all, { isolates }) => all + isolates, 0);
-  }
-
-  metrics(now: EpochMs) {
-    return this.#reports.metrics(now);
-  }
-
-  /** Requests counted in all, by rule, and those under none. */
-  totals(now: EpochMs): Record<string, number> {
-    const { rules: counted, unlimited } = this.#reports.metrics(now);
-    const byRule = counted.map(({ name, counts }) => [name, counts.reduce((a, b) => a + b, 0)]);
-    return { ...Object.fromEntries(byRule), unlimited };
-  }
 }
 
 describe("an isolate's reports", () => {
@@ -302,7 +240,7 @@ const eventArbitrary: fc.Arbitrary<Event> = fc.oneof(
 /** Plays events, delivers what is left, and returns what was counted and what the hub says. */
 function play(events: readonly Event[]) {
   const isolates = [0, 1, 2].map((index) => isolateOf(`isolate${index}`));
-  const hub = new Hub();
+  const hub = new Hub(at(0));
   const sent: Uint8Array[] = [];
   const expected: Record<string, number> = { unlimited: 0 };
   let now = 0;
@@ -317,8 +255,8 @@ function play(events: readonly Event[]) {
       return;
     }
     sent.push(letter.body);
-    const receipt = hub.report(letter.body, at(now));
-    if (fate === "twice") hub.report(letter.body, at(now));
+    const receipt = hub.store.store(readReport(letter.body), at(now));
+    if (fate === "twice") hub.store.store(readReport(letter.body), at(now));
     letters.answered(letter, fate === "unheard" ? undefined : { value: encodeReceipt(receipt) }, at(now));
   };
   for (const event of events) {
@@ -335,14 +273,14 @@ function play(events: readonly Event[]) {
     else {
       // A call that was under way for very long.
       const frame = sent[event.index % Math.max(1, sent.length)];
-      if (frame !== undefined) hub.report(frame, at(now));
+      if (frame !== undefined) hub.store.store(readReport(frame), at(now));
     }
   }
   // Twice: a report that nobody acknowledged goes first, then what was counted since.
   for (const round of [0, 1])
     for (const index of isolates.keys()) report(index, round === 0 ? "ok" : "twice");
   hub.restart(at(now));
-  return { expected, said: hub.totals(at(now)) };
+  return { expected, said: totals(hub, at(now)) };
 }
 
 describe("the clients that a hub is told of", () => {
@@ -365,15 +303,15 @@ describe("the clients that a hub is told of", () => {
 
 describe("a restarted hub", () => {
   it("takes nobody for alive who was silent for long", () => {
-    const hub = new Hub();
+    const hub = new Hub(at(0));
     const { tally, reporting } = isolateOf("x");
     tally.passed();
-    hub.report(reporting.report(at(0)), at(0));
+    hub.store.store(readReport(reporting.report(at(0))), at(0));
     hub.restart(at(KEYS_SHOWN_FOR - 1));
-    expect(hub.isolates(at(KEYS_SHOWN_FOR - 1))).toBe(1);
+    expect(hub.reports.metrics(at(KEYS_SHOWN_FOR - 1)).pops).toMatchObject([{ isolates: 1 }]);
     hub.restart(at(KEYS_SHOWN_FOR + 1));
-    expect(hub.isolates(at(KEYS_SHOWN_FOR + 1))).toBe(0);
-    expect(hub.totals(at(KEYS_SHOWN_FOR + 1))).toEqual({ unlimited: 1 });
+    expect(hub.reports.metrics(at(KEYS_SHOWN_FOR + 1)).pops).toEqual([]);
+    expect(totals(hub, at(KEYS_SHOWN_FOR + 1))).toEqual({ unlimited: 1 });
   });
 });
 
@@ -392,7 +330,7 @@ describe("counts", () => {
     const tally = new Tally(rules);
     let replacements = 0;
     const reporting = new Reporting(tally, "x", () => ({ ...situation(), replacements }));
-    const hub = new Hub();
+    const hub = new Hub(at(0));
     let now = 0;
     for (const [waited, pushedOut] of [
       [0, 3],
@@ -402,9 +340,9 @@ describe("counts", () => {
       now += waited;
       replacements += pushedOut;
       tally.passed();
-      reporting.answered(hub.report(reporting.report(at(now)), at(now)));
+      reporting.answered(hub.store.store(readReport(reporting.report(at(now))), at(now)));
     }
-    expect(hub.metrics(at(now))).toMatchObject({ unlimited: 3, replacements: 9 });
+    expect(hub.reports.metrics(at(now))).toMatchObject({ unlimited: 3, replacements: 9 });
   });
 
   it("arrive once when an isolate was put away before its last report was delivered", () => {

@@ -1,4 +1,5 @@
 /** How many clients are limited: each once, over isolates and regions, exactly up to a bound and about right beyond it. */
+
 import { describe, expect, it } from "vitest";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
 import { summaryOf } from "../../../shared/telemetry/limited-summary.ts";
@@ -6,6 +7,7 @@ import type { RosterTold } from "../../../shared/telemetry/live.ts";
 import { rosterSchema } from "../../../shared/telemetry/report.ts";
 import { LIMITED_FOR, ROSTER_MAX, Roster } from "../../../shared/telemetry/roster.ts";
 import { after, durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
+import { isFull } from "../../length.ts";
 
 const T0 = epochMs(Date.UTC(2026, 11, 24));
 const at = (ms: number): EpochMs => after(T0, durationMs(ms));
@@ -120,23 +122,26 @@ describe("limited clients", () => {
     expect(told).toBeLessThan(15);
   });
 
-  it.each([3, 10, 40])("are estimated within 5 percent when they are %d times too many", (times) => {
-    const [hub, all] = [new Roster(), times * ROSTER_MAX];
-    const isolates = [new Roster(), new Roster(), new Roster()];
-    for (let client = 0; client < all; client += 1)
-      // One sees few of them, and knows those exactly.
-      for (const [index, isolate] of isolates.entries())
-        if (index > 0 || client < 1_000) deny(isolate, at(Math.floor((10_000 * client) / all)), { client });
-    for (const isolate of isolates) hub.take(sent(isolate.tell(NEVER, at(10_000))), at(10_001));
-    const { clients, isEstimate } = countOf(hub, at(10_001));
-    expect(isEstimate).toBe(true);
-    expect(Math.abs(clients - all) / all).toBeLessThan(0.05);
-    expect(hub.members(at(10_001)).length).toBeLessThanOrEqual(2 * ROSTER_MAX);
-  });
+  it.each(isFull ? [3, 10, 40] : [3, 10])(
+    "are estimated within 5 percent when they are %d times too many",
+    (times) => {
+      const [hub, all] = [new Roster(), times * ROSTER_MAX];
+      const isolates = [new Roster(), new Roster(), new Roster()];
+      for (let client = 0; client < all; client += 1)
+        // One sees few of them, and knows those exactly.
+        for (const [index, isolate] of isolates.entries())
+          if (index > 0 || client < 1_000) deny(isolate, at(Math.floor((10_000 * client) / all)), { client });
+      for (const isolate of isolates) hub.take(sent(isolate.tell(NEVER, at(10_000))), at(10_001));
+      const { clients, isEstimate } = countOf(hub, at(10_001));
+      expect(isEstimate).toBe(true);
+      expect(Math.abs(clients - all) / all).toBeLessThan(0.05);
+      expect(hub.members(at(10_001)).length).toBeLessThanOrEqual(2 * ROSTER_MAX);
+    },
+  );
 
   it("are counted exactly again when the flood is over, though some of it go on", () => {
     const roster = new Roster();
-    for (let client = 0; client < 20 * ROSTER_MAX; client += 1) deny(roster, T0, { client });
+    for (let client = 0; client < (isFull ? 20 : 5) * ROSTER_MAX; client += 1) deny(roster, T0, { client });
     for (let second = 1; second < 180; second += 1) {
       for (let client = 0; client < 100; client += 1) deny(roster, at(1_000 * second), { client });
       roster.tell(at(1_000 * second), at(1_000 * second));
