@@ -1,18 +1,18 @@
 /** The live page in an attack, as somebody reads it whom an alert wakes: how many, who is a customer, and what we did about it. */
+
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
+import { isFull } from "../length.ts";
 import {
   CHROMIUM,
   closePages,
+  expectUsable,
   type Look,
   openBrowser,
   openPage,
-  outOfReach,
   screenshot,
-  turn,
   until,
-  violations,
 } from "./browser.ts";
 
 const WIDE: Look = { width: 1280, scheme: "light" };
@@ -23,8 +23,8 @@ const RULES = [
   { ...base, name: "api", match: { path: "/api" }, key: ["header:x-api-key"], limit: 10 },
   { ...base, name: "site", match: { path: "/**" }, key: ["ip"], limit: 10_000, threshold: 100 },
 ];
-/** Hubs name a hundred of each region: more than all of those, and far more. */
-const BOTS = { plain: 2_000, hash: 450 } as const;
+/** Hubs name a hundred clients of their region, and half of the bots are in one: with hashes there are more than that. */
+const BOTS = isFull ? { plain: 2_000, hash: 450 } : { plain: 40, hash: 210 };
 /** More would only wait for each other, and the reports for them. */
 const AT_ONCE = 16;
 const SHOWN = { plain: /^header:x-api-key=acme-prod$/, hash: /^[0-9a-f]{32}$/ } as const;
@@ -54,7 +54,7 @@ async function attack(cluster: Cluster, bots: number): Promise<void> {
   const one = async (): Promise<void> => {
     while (next < bots) {
       const bot = next++;
-      const headers = { "CF-Connecting-IP": `198.18.${bot >> 8}.${bot & 255}`, "User-Agent": "botnet/1" };
+      const headers = { "CF-Connecting-IP": `198.18.${bot & 255}.${bot >> 8}`, "User-Agent": "botnet/1" };
       await ask(cluster, bot, "/search", headers);
       if ((await ask(cluster, bot, "/search", headers)) === 429) denied += 1;
       const visitor = { "CF-Connecting-IP": `192.0.2.${bot % 200}` };
@@ -112,9 +112,7 @@ describe.skipIf(CHROMIUM === undefined).each(["plain", "hash"] as const)(
       for (let sent = 0; sent < 10; sent += 1) expect(await customer(cluster, sent)).toBe(200);
       await attack(cluster, BOTS[display]);
       for (let sent = 0; sent < 12; sent += 1) expect(await customer(cluster, sent)).toBe(429);
-      const beganAt = Date.now();
       await until(page, (text) => document.querySelector("#headline")?.textContent?.startsWith(text), total);
-      console.log(`the total was right ${Date.now() - beganAt} ms after the last denial`);
       const told = await watchHeadlines(page);
       expect(await headline(page)).toMatch(/ clients limited · [\d.]+ denied\/s · nearly all search$/);
 
@@ -133,9 +131,7 @@ describe.skipIf(CHROMIUM === undefined).each(["plain", "hash"] as const)(
       // Two minutes without a word of them: they were told to come back in an hour.
       await cluster.fault({ skewMs: 120_000 });
       await ask(cluster, 0, "/", { "CF-Connecting-IP": "192.0.2.1" });
-      await page.waitForFunction(() =>
-        document.querySelector("#headline")?.textContent?.includes("· 0 denied/s"),
-      );
+      await until(page, () => document.querySelector("#headline")?.textContent?.includes("· 0 denied/s"));
       for (const text of await told()) expect(text.startsWith(total), text).toBe(true);
       expect(wrongs).toEqual([]);
     });
@@ -259,30 +255,38 @@ describe.skipIf(CHROMIUM === undefined).each(["plain", "hash"] as const)(
       },
     );
 
-    it("shows everything and no button to a token that only looks, and is never stale as it begins", async () => {
-      const context = await browser.newContext({ reducedMotion: "reduce" });
-      await context.route("**/cluster.json", (route) => route.fulfill({ json: null }));
-      await context.addInitScript(() => {
-        const said: string[] = [];
-        Object.assign(window, { said });
-        const note = (): void => void said.push(document.querySelector("#status-text")?.textContent ?? "");
-        new MutationObserver(note).observe(document, { subtree: true, childList: true, characterData: true });
-      });
-      const guest = await context.newPage();
-      await guest.goto(cluster.url);
-      await guest.fill("#token", VIEW_TOKEN);
-      await guest.keyboard.press("Enter");
-      await guest.getByText("this token only looks").waitFor();
-      await lines(guest).locator(".link").first().click();
-      await until(guest, () => document.querySelector("#story-sentence")?.textContent !== "");
-      for (const name of ["Let in", "Block", "Raise the limit", "Let all in", "Block all", "End"])
-        expect(await guest.getByRole("button", { name, exact: true }).count(), name).toBe(0);
-      const said = await guest.evaluate(() => (window as unknown as { said: string[] }).said);
-      expect(said.filter((text) => text.startsWith("Stale"))).toEqual([]);
-      await context.close();
-    });
+    // These two are the same however keys are shown.
+    it.runIf(display === "plain")(
+      "shows everything and no button to a token that only looks, and is never stale as it begins",
+      async () => {
+        const context = await browser.newContext({ reducedMotion: "reduce" });
+        await context.route("**/cluster.json", (route) => route.fulfill({ json: null }));
+        await context.addInitScript(() => {
+          const said: string[] = [];
+          Object.assign(window, { said });
+          const note = (): void => void said.push(document.querySelector("#status-text")?.textContent ?? "");
+          new MutationObserver(note).observe(document, {
+            subtree: true,
+            childList: true,
+            characterData: true,
+          });
+        });
+        const guest = await context.newPage();
+        await guest.goto(cluster.url);
+        await guest.fill("#token", VIEW_TOKEN);
+        await guest.keyboard.press("Enter");
+        await guest.getByText("this token only looks").waitFor();
+        await lines(guest).locator(".link").first().click();
+        await until(guest, () => document.querySelector("#story-sentence")?.textContent !== "");
+        for (const name of ["Let in", "Block", "Raise the limit", "Let all in", "Block all", "End"])
+          expect(await guest.getByRole("button", { name, exact: true }).count(), name).toBe(0);
+        const said = await guest.evaluate(() => (window as unknown as { said: string[] }).said);
+        expect(said.filter((text) => text.startsWith("Stale"))).toEqual([]);
+        await context.close();
+      },
+    );
 
-    it("says that it looks back, and comes back to now with a click", async () => {
+    it.runIf(display === "plain")("says that it looks back, and comes back to now with a click", async () => {
       await page.locator("#time").focus();
       await page.keyboard.press("ArrowLeft");
       await page.getByText(/^You see \d\d:\d\d$/).waitFor();
@@ -297,11 +301,7 @@ describe.skipIf(CHROMIUM === undefined).each(["plain", "hash"] as const)(
       { width: 1280, scheme: "dark" },
       { width: 390, scheme: "light" },
     ] as const)("can be read and reached in all its parts, $width px wide, $scheme", async (look) => {
-      await turn(page, look);
-      await screenshot(page, `attack-${display}-${look.width}`, false);
-      expect(await outOfReach(page)).toEqual([]);
-      expect(await violations(page)).toEqual([]);
-      expect(wrongs).toEqual([]);
+      await expectUsable({ page, wrongs }, look, `attack-${display}`);
     });
   },
 );

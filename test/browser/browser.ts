@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
-import type { TestContext } from "vitest";
+import { expect, type TestContext } from "vitest";
 import { findChromium, NO_CHROMIUM, startChromium } from "../../loadtest/tools/chromium.ts";
 
 /** The browser's program; without it the tests of a file are skipped, and stderr says so. */
@@ -147,3 +147,10 @@ export const outOfReach = (page: Page): Promise<readonly string[]> =>
     scrollTo(0, 0);
     return wrong;
   });
+
+/** Gives a page a look, and expects that all of it can be read and reached, and that nothing went wrong on it. */
+export async function expectUsable({ page, wrongs }: Watched, look: Look, picture: string): Promise<void> {
+  await turn(page, look);
+  await screenshot(page, `${picture}-${look.width}-${look.scheme}`);
+  expect([await outOfReach(page), await violations(page), wrongs]).toEqual([[], [], []]);
+}

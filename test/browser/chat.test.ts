@@ -1,4 +1,5 @@
 /** The chat of the examples at four POPs, as people use it. */
+
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
 import { type Chat, startChat } from "../../loadtest/chat/chat.ts";
@@ -6,15 +7,12 @@ import { isFull } from "../length.ts";
 import {
   CHROMIUM,
   type Ending,
+  expectUsable,
   LOOKS,
   type Look,
   openBrowser,
   openPage,
-  outOfReach,
-  screenshot,
-  turn,
   until,
-  violations,
   type Watched,
 } from "./browser.ts";
 
@@ -250,10 +248,8 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
     ]);
     await shown(page, 2);
     for (const look of LOOKS) {
-      await Promise.all([turn(door.page, look), turn(page, look)]);
-      expect([await outOfReach(door.page), await violations(door.page)]).toEqual([[], []]);
-      await screenshot(page, `chat-${look.scheme}-${look.width}`);
-      expect([await outOfReach(page), await violations(page), wrongs]).toEqual([[], [], []]);
+      await expectUsable(door, look, "chat-door");
+      await expectUsable({ page, wrongs }, look, "chat");
     }
   });
 });

@@ -1,19 +1,17 @@
 /** The live page of a running cluster, as a person uses it. */
+
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
 import {
   CHROMIUM,
   closePages,
+  expectUsable,
   LOOKS,
   type Look,
   openBrowser,
   openPage,
-  outOfReach,
-  screenshot,
-  turn,
   until,
-  violations,
   type Watched,
 } from "./browser.ts";
 
@@ -80,16 +78,12 @@ describe.skipIf(CHROMIUM === undefined)("the slide on the page of a cluster", ()
   });
 
   it.each(LOOKS)("can be read and reached in all its parts, $width px wide, $scheme", async (look) => {
-    const { page, wrongs } = opened;
-    await turn(page, look);
+    const { page } = opened;
     // On a busy machine its minute may be over.
     if ((await page.locator(".badge.blocks").count()) < POPS.length) await playTheSlide(page);
     await page.waitForSelector("#events .blocked");
     for (const pop of POPS) await page.waitForSelector(`[data-pop="${pop}"] .badge.blocks`);
-    await screenshot(page, `cluster-${look.width}-${look.scheme}`);
-    expect(await outOfReach(page)).toEqual([]);
-    expect(await violations(page)).toEqual([]);
-    expect(wrongs).toEqual([]);
+    await expectUsable(opened, look, "cluster");
   });
 });
 

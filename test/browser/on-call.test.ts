@@ -178,6 +178,10 @@ describe.skipIf(CHROMIUM === undefined)("somebody on call", AT_ONCE, () => {
         .getByText(/let in under site by Anna \(token [0-9a-f]{8}\)/)
         .waitFor();
       expect(page.url()).toMatch(/#rule=site&client=[0-9a-f]{32}$/);
+      expect(wrongs).toEqual([]);
+      // The rest is the same however keys are shown.
+      if (display !== "plain") return;
+
       // Also when the object that remembers it dies meanwhile.
       await here.fault({ kill: "hub", region: "weur" });
       await page.reload();
@@ -249,7 +253,6 @@ describe.skipIf(CHROMIUM === undefined)("somebody on call", AT_ONCE, () => {
     const { page, wrongs } = await visit(test, here, WIDE);
     await page.waitForSelector('#status[data-kind="live"]');
     await here.fault({ cut: ["TYO", "owner"] });
-    const cutAt = Date.now();
     let denied = 0;
     const banner = page.locator("#banner");
     const isSeen = async (): Promise<boolean> => {
@@ -257,7 +260,6 @@ describe.skipIf(CHROMIUM === undefined)("somebody on call", AT_ONCE, () => {
       return denied > 0 && (await banner.isVisible());
     };
     await test.expect.poll(isSeen, { interval: 200, timeout: 60_000 }).toBe(true);
-    console.log(`the banner was there ${Date.now() - cutAt} ms after the link was cut`);
     expect(await banner.textContent()).toMatch(
       /^TYO cannot reach who counts for login since .* Meanwhile each isolate there counts alone, and admits 5 an hour of each client\./,
     );

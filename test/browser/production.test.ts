@@ -1,9 +1,10 @@
 /** The page as a deployed Worker serves it: it asks for the token, follows the stream, and comes back when that ends. */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Browser } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { PAGE_TOKEN, type PageServer, servePage } from "../../loadtest/bench/page-server.ts";
 import { buildPage } from "../../package/page.ts";
 import { REGIONS } from "../../shared/places/region.ts";
@@ -12,13 +13,11 @@ import { PAGE_HEADERS } from "../../worker/api/page-headers.ts";
 import {
   CHROMIUM,
   closePages,
+  expectUsable,
   LOOKS,
   type Look,
   openBrowser,
   openWhole,
-  outOfReach,
-  screenshot,
-  turn,
   until,
   violations,
   type Watched,
@@ -41,6 +40,21 @@ afterAll(async () => {
   await server.stop();
   rmSync(folder, { recursive: true, force: true });
 });
+
+/** Opens the page and gives it the token. */
+async function enter(url: string, look = WIDE): Promise<Watched> {
+  const watched = await openWhole(browser, url, look);
+  await watched.page.fill("#token", PAGE_TOKEN);
+  await watched.page.keyboard.press("Enter");
+  return watched;
+}
+
+/** A server for one test, with so many made-up clients. */
+async function ownServer(claims: number, everyMs = EVERY_MS): Promise<PageServer> {
+  const own = await servePage(folder, { ...LOAD, claims }, PAGE_HEADERS, everyMs);
+  onTestFinished(() => own.stop());
+  return own;
+}
 
 /** What a hub tells of a client that was claimed. */
 const claimOf = (key: string, index = 0): LiveNews => ({
@@ -94,19 +108,8 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
     await again;
   });
 
-  it("has nothing that only a cluster has", async () => {
-    const { page } = await openWhole(browser, server.url, WIDE);
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
-    await page.waitForSelector("[data-pop] .badge");
-    expect(await page.locator("#panel").isVisible()).toBe(false);
-    expect(await page.locator("[data-pop] button").count()).toBe(0);
-  });
-
   it("says that it is stale when the stream ends, and follows it again by itself", async () => {
-    const { page } = await openWhole(browser, server.url, WIDE);
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
+    const { page } = await enter(server.url);
     await page.waitForSelector('#status[data-kind="live"]');
     server.pause();
     await until(page, () => document.querySelector("#status-text")?.textContent?.startsWith("Stale"));
@@ -115,14 +118,17 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
     await page.waitForSelector('#status[data-kind="live"]');
   });
 
-  it("shows no client as another one, whatever characters are in its key", async () => {
-    const few = await servePage(folder, { ...LOAD, claims: 5 }, PAGE_HEADERS, EVERY_MS);
+  it("shows no client as another one, and nothing as markup, whatever characters are in its key", async () => {
+    const few = await ownServer(5);
+    const evil = "ip=<img src=x onerror=document.title='!'><b>9</b>";
     const keys = ["key=victim", "key=victim\u200b", "key=\u202emitciv", "key=victim "];
-    few.say({ kind: "news", at: Date.now(), standing: false, news: keys.map(claimOf) });
-    const { page } = await openWhole(browser, few.url, WIDE);
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
-    for (const shown of ["key=victim", "key=victim\\u200b", "key=\\u202emitciv", "key=victim\\u0020"]) {
+    const news = [
+      ...keys.map(claimOf),
+      { ...claimOf(evil, 4), rule: "<i>rule</i>", claimedBy: "<u>LHR</u>" },
+    ];
+    few.say({ kind: "news", at: Date.now(), standing: false, news });
+    const { page, wrongs } = await enter(few.url);
+    for (const shown of ["key=victim", "key=victim\\u200b", "key=\\u202emitciv", "key=victim\\u0020", evil]) {
       await page.getByText(shown, { exact: true }).first().click();
       await until(page, (text) => document.querySelector("#story-key")?.textContent === text, shown);
       await until(
@@ -131,11 +137,12 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
         `of ${shown} that`,
       );
     }
-    await few.stop();
+    expect(await page.locator("main img, main u, main b b").count()).toBe(0);
+    expect([await page.title(), wrongs]).toEqual(["Onecount live", []]);
   });
 
   it("tells who is limited in text, whatever their names are made of", async () => {
-    const few = await servePage(folder, { ...LOAD, claims: 0 }, PAGE_HEADERS, EVERY_MS);
+    const few = await ownServer(0);
     const names = [
       "ip=<img src=x onerror=document.title='!'>",
       `key=${"w".repeat(2_000)}`,
@@ -168,9 +175,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
         },
       ],
     });
-    const { page, wrongs } = await openWhole(browser, few.url, { width: 390, scheme: "light" });
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
+    const { page, wrongs } = await enter(few.url, { width: 390, scheme: "light" });
     await until(page, () => document.querySelectorAll("#limited li").length === 4);
     const shown = await page.locator("#limited .who").allTextContents();
     expect(shown).toEqual(expect.arrayContaining([markup, long, "key=\\u202e9.9.9.9\\u2066"]));
@@ -185,49 +190,29 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
     ).toBe(0);
     expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
     expect([await page.title(), wrongs]).toEqual(["Onecount live", []]);
-    await few.stop();
   });
 
   it("says in Cloudflare's words why no hub answers, once for all regions", async () => {
-    const none = await servePage(folder, { ...LOAD, claims: 0 }, PAGE_HEADERS, 60_000);
+    const none = await ownServer(0, 60_000);
     const error = "Error: Exceeded allowed volume of requests in Durable Objects free tier.";
     for (const region of REGIONS) none.say({ kind: "silent", at: Date.now(), region, error });
-    const { page } = await openWhole(browser, none.url, WIDE);
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
+    const { page } = await enter(none.url);
     await page.locator("#banner").waitFor();
     const words = (await page.locator("#banner").textContent()) ?? "";
     expect(words.split(error)).toHaveLength(2);
     expect(words).toMatch(
       /^Nothing comes from wnam, .* and me: .* Until midnight UTC .* on_failure decides\.$/,
     );
-    await none.stop();
-  });
-
-  it("says what another limit would have done, and how sure that is", async () => {
-    const { page } = await openWhole(browser, server.url, WIDE);
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
-    await page.getByText("20 a minute, as now").waitFor();
-    const answer = page.locator("#what-answer");
-    expect(await answer.textContent()).toMatch(
-      /^It would have denied about 800 clients .* between 344 and 1,576: 8 of the 250 /,
-    );
-    await page.locator("#what-limit").focus();
-    await page.keyboard.press("End");
-    expect(await answer.textContent()).toMatch(/^Probably nobody .* hardly more than 367 clients/);
   });
 
   it("shows the rule that a link names in all its parts, and counts on when another one is chosen", async () => {
-    const few = await servePage(folder, { ...LOAD, claims: 5 }, PAGE_HEADERS, EVERY_MS);
+    const few = await ownServer(5);
     const rules = ["login", "search"].map((name, index) => ({
       ...{ version: String(index + 1).repeat(16), name, limit: 20, windowMs: 60_000, threshold: 4 },
       ...{ algorithm: "sliding-window", mode: "enforce", guarantee: "", usage: true },
     }));
     few.say({ kind: "hello", now: Date.now(), pop: "LHR", rules } as LiveMessage);
-    const { page } = await openWhole(browser, `${few.url}#only=search`, WIDE);
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
+    const { page } = await enter(`${few.url}#only=search`);
     await page.getByText("20 a minute, as now").waitFor();
     await page.locator("#usage-card").waitFor();
     expect([await page.inputValue("#what-rule"), await page.inputValue("#usage-rule")]).toEqual([
@@ -251,53 +236,40 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
     await page.getByRole("button", { name: /^login/ }).click();
     await creditIs(30, 65);
     expect(await page.inputValue("#what-rule")).toBe("login");
-    await few.stop();
-  });
-
-  it("shows what comes from outside as text, whatever it looks like", async () => {
-    const evil = "ip=<img src=x onerror=document.title='!'><b>9</b>";
-    const few = await servePage(folder, { ...LOAD, claims: 5 }, PAGE_HEADERS, EVERY_MS);
-    few.say({
-      kind: "news",
-      at: Date.now(),
-      standing: false,
-      news: [{ ...claimOf(evil), rule: "<i>rule</i>", claimedBy: "<u>LHR</u>" }],
-    });
-    const { page, wrongs } = await openWhole(browser, few.url, WIDE);
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
-    await page.getByText(evil, { exact: true }).first().click();
-    await until(page, (text) => document.querySelector("#story-key")?.textContent === text, evil);
-    expect(
-      await page.evaluate(() => [
-        document.title,
-        document.querySelectorAll("main img, main u, main b b").length,
-      ]),
-    ).toEqual(["Onecount live", 0]);
-    expect(wrongs).toEqual([]);
-    await few.stop();
   });
 });
 
 describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker, in use", () => {
   let opened: Watched;
   beforeAll(async () => {
-    opened = await openWhole(browser, server.url, WIDE);
+    opened = await enter(server.url);
     const { page } = opened;
-    await page.fill("#token", PAGE_TOKEN);
-    await page.keyboard.press("Enter");
     await page.locator("#clients button").first().click();
     await until(page, () => document.querySelectorAll("#events li").length >= 5);
   });
   afterAll(() => closePages(browser));
 
+  it("has nothing that only a cluster has", async () => {
+    const { page } = opened;
+    await page.waitForSelector("[data-pop] .badge");
+    expect(await page.locator("#panel").isVisible()).toBe(false);
+    expect(await page.locator("[data-pop] button").count()).toBe(0);
+  });
+
+  it("says what another limit would have done, and how sure that is", async () => {
+    const { page } = opened;
+    await page.getByText("20 a minute, as now").waitFor();
+    const answer = page.locator("#what-answer");
+    expect(await answer.textContent()).toMatch(
+      /^It would have denied about 800 clients .* between 344 and 1,576: 8 of the 250 /,
+    );
+    await page.locator("#what-limit").focus();
+    await page.keyboard.press("End");
+    expect(await answer.textContent()).toMatch(/^Probably nobody .* hardly more than 367 clients/);
+  });
+
   it.each(LOOKS)("can be read and reached in all its parts, $width px wide, $scheme", async (look) => {
-    const { page, wrongs } = opened;
-    await turn(page, look);
-    await screenshot(page, `deployed-${look.width}-${look.scheme}`);
-    expect(await page.locator("#clients tr").count()).toBe(50);
-    expect(await outOfReach(page)).toEqual([]);
-    expect(await violations(page)).toEqual([]);
-    expect(wrongs).toEqual([]);
+    await expectUsable(opened, look, "deployed");
+    expect(await opened.page.locator("#clients tr").count()).toBe(50);
   });
 });

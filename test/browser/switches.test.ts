@@ -1,18 +1,9 @@
 /** What the live page shows of a rule's switches, and of what they do to a client. */
+
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
-import {
-  CHROMIUM,
-  closePages,
-  type Look,
-  openBrowser,
-  openWhole,
-  outOfReach,
-  screenshot,
-  until,
-  violations,
-} from "./browser.ts";
+import { CHROMIUM, closePages, expectUsable, type Look, openBrowser, openWhole, until } from "./browser.ts";
 
 const RULE = { lease: 0, grace: 0, window: "30d", algorithm: "fixed-window" };
 const RULES = [
@@ -112,13 +103,10 @@ describe.skipIf(CHROMIUM === undefined)("the switches of a rule", () => {
     expect(wrongs).toEqual([]);
   });
 
-  it.each(LOOKS)("can be read and reached, $width px wide, $scheme", async (look) => {
+  it("can be read and reached, wide and narrow", async () => {
     await send(30, "/api", "203.0.113.4");
-    const { page, wrongs } = await openWhole(browser, cluster.url, look);
+    const { page, wrongs } = await openWhole(browser, cluster.url, LOOKS[0] as Look);
     await choose(page, "203.0.113.4");
-    await screenshot(page, `switches-${look.width}-${look.scheme}`);
-    expect(await outOfReach(page)).toEqual([]);
-    expect(await violations(page)).toEqual([]);
-    expect(wrongs).toEqual([]);
+    for (const look of LOOKS) await expectUsable({ page, wrongs }, look, "switches");
   });
 });
