@@ -3,9 +3,13 @@ import { fileURLToPath } from "node:url";
 import { cloudflareTest } from "@cloudflare/vitest-pool-workers";
 import { defineConfig } from "vitest/config";
 
-/** Tests of what an isolate does once, such as to log something: each of these files has one of its own, all others of workerd share theirs. */
+/**
+ * Each of these files has an isolate of its own; all others of workerd share theirs. They test what an isolate does once, such as
+ * to log something, or they fake timers, which would catch those of objects that earlier files left running.
+ */
 const FIRST_IN_ISOLATE = [
   ...[
+    "accuracy",
     "bad-config",
     "calendar",
     "callers",
@@ -17,6 +21,7 @@ const FIRST_IN_ISOLATE = [
     "logs",
     "place",
     "schemas",
+    "usage",
     "watch",
     "worker",
   ],
@@ -106,7 +111,7 @@ export default defineConfig({
           name: "browser",
           include: ["test/browser/**/*.test.ts"],
           sequence: { groupOrder: 1 },
-          maxWorkers: 2,
+          maxWorkers: 3,
           isolate: false,
           testTimeout: 120_000,
           hookTimeout: 60_000,
@@ -118,6 +123,8 @@ export default defineConfig({
           name: "package",
           include: ["test/package/**/*.test.ts"],
           globalSetup: ["test/package/setup.ts"],
+          // These two helpers of `wrangler dev` take a third of its time. The README's commands are tried with them.
+          env: { X_LOCAL_EXPLORER: "false", X_LOCAL_OBSERVABILITY: "false" },
           testTimeout: 180_000,
           hookTimeout: 60_000,
         },

@@ -1,11 +1,11 @@
 /** The rules check and Wrangler say the same of a configuration, and what the check says to add makes both content. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { pasted } from "../unit/check/pasted.ts";
-import { bin, projectOf, type Ran, run } from "./tools.ts";
+import { bin, onecount, projectOf, type Ran, run } from "./tools.ts";
 
-const ONECOUNT = "../node_modules/.bin/onecount";
 const CODE = `import { withRateLimit } from "onecount";
 export { KeyOwner, RegionHub } from "onecount";
 export default withRateLimit({ fetch: () => new Response("hello") });
@@ -25,7 +25,7 @@ const shop = {
   vars: { RULES: [{ name: "all", limit: 5, window: "1m" }] },
 };
 
-const checked = (folder: string): Promise<Ran> => run(folder, ONECOUNT, "check");
+const checked = (folder: string): Promise<Ran> => onecount(folder, "check");
 const deployed = (folder: string): Promise<Ran> => run(folder, bin("wrangler"), "deploy", "--dry-run");
 
 /** Runs both over a project of its own. */

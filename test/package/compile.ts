@@ -1,8 +1,10 @@
 /** The compilers that the package's users have. */
+
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { ROOT } from "./tools.ts";
+import { expect } from "vitest";
+import { bin, ROOT, run } from "./tools.ts";
 
 /** By the packages that bring them: today's, and the release before it, which takes far longer. */
 export type Compiler = "typescript" | "typescript-api";
@@ -18,6 +20,25 @@ const ask = (compiler: Compiler, cwd: string, args: readonly string[]): string =
 
 /** What `tsc --noEmit` prints with these arguments: nothing if all is well. */
 export const tsc = (cwd: string, ...args: string[]): string => ask("typescript", cwd, args);
+
+/** By compatibility date, what `wrangler types` wrote first. */
+const generated = new Map<string, Promise<string>>();
+
+/** Runs `wrangler types`. To write the platform's part takes seconds, unless a file is there that has it for the same date. */
+export async function generateTypes(folder: string): Promise<void> {
+  const file = join(folder, "worker-configuration.d.ts");
+  const config = readdirSync(folder).find((name) => name.startsWith("wrangler.")) ?? "";
+  const [date = ""] = /\d{4}-\d\d-\d\d/.exec(readFileSync(join(folder, config), "utf8")) ?? [];
+  const generate = async (): Promise<string> => {
+    expect(await run(folder, bin("wrangler"), "types")).toMatchObject({ code: 0 });
+    return readFileSync(file, "utf8");
+  };
+  const first = generated.get(date);
+  if (first !== undefined) writeFileSync(file, await first);
+  const own = generate();
+  generated.set(date, first ?? own);
+  await own;
+}
 
 const printed = new Map<string, string>();
 

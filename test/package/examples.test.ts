@@ -1,13 +1,11 @@
 /** Each example, with the package as it is published, as its people would use it. */
+
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
 import { compile } from "./compile.ts";
 import { expectLimits, NAMES, type Sites, startSites, stopSites } from "./sites.ts";
-import { bin, exampleOf, run } from "./tools.ts";
-
-/** As `npx` finds it from within a project. */
-const ONECOUNT = "../node_modules/.bin/onecount";
+import { bin, exampleOf, onecount, run } from "./tools.ts";
 
 /** What the check says of each. */
 const GUARANTEES = {
@@ -61,7 +59,7 @@ describe.concurrent.each(Object.entries(GUARANTEES))("the example %s", (name, gu
   });
 
   it("has rules that `onecount check` finds good", async () => {
-    const checked = await run(exampleOf(name, `${name}-check`), ONECOUNT, "check", "--strict");
+    const checked = await onecount(exampleOf(name, `${name}-check`), "check", "--strict");
     expect(checked).toMatchObject({ code: 0, stderr: "" });
     for (const guarantee of guarantees) expect(checked.stdout).toContain(guarantee);
   });

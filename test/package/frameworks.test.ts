@@ -1,9 +1,10 @@
 /** docs/frameworks.md, as far as it can be tried without the frameworks: `npm run frameworks` tries it with them. */
+
 import { cpSync, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { blocksOf, filesIn, README, readManual } from "./manual.ts";
-import { bin, type Dev, dev, projectOf, ROOT, run } from "./tools.ts";
+import { bin, type Dev, dev, onecount, projectOf, ROOT } from "./tools.ts";
 
 const PAGE = readManual("docs/frameworks.md");
 
@@ -29,7 +30,7 @@ it.each(Object.entries(LIMITED))(
     const template = join(ROOT, "test/package/templates", name);
     const folder = projectOf(`frameworks/${name}`, {});
     cpSync(template, folder, { recursive: true });
-    const limited = await run(folder, "npx", "--no-install", "onecount", "init");
+    const limited = await onecount(folder, "init");
     expect(limited).toMatchObject({ code: 0 });
     const differ = readdirSync(folder, { recursive: true, encoding: "utf8" })
       .filter((file) => statSync(join(folder, file)).isFile() && !/\.(?:dev\.vars|gitignore)$/.test(file))

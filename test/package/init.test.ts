@@ -1,10 +1,11 @@
 /** `npx onecount init` in new projects, from the first command to the first 429. */
+
 import { mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
-import { tsc } from "./compile.ts";
+import { generateTypes, tsc } from "./compile.ts";
 import { filesIn, readManual } from "./manual.ts";
-import { bin, changed, dev, projectOf, ROOT, run } from "./tools.ts";
+import { bin, changed, dev, onecount, projectOf, ROOT, run } from "./tools.ts";
 
 const HELLO = filesIn(readManual("test/package/template.md"));
 const configOf = (more: object): string =>
@@ -97,9 +98,6 @@ export default class extends WorkerEntrypoint<Env> {
   nothing: [{ "package.json": '{ "name": "hello" }' }, "/"],
 } as const;
 
-const onecount = (folder: string, ...args: string[]) =>
-  run(folder, "npx", "--no-install", "onecount", ...args);
-
 /** @param config the file that has the rule */
 async function expectLimit(config: string, path: string, ...options: string[]): Promise<void> {
   // However slow the machine is, nothing is forgotten meanwhile.
@@ -127,7 +125,7 @@ it.concurrent.each(Object.entries(PROJECTS))(
     const config = readdirSync(folder).find((file) => file.startsWith("wrangler.")) ?? "";
     await expectLimit(join(folder, config), path, ...options);
     if ("tsconfig.json" in files) {
-      expect(await run(folder, bin("wrangler"), "types")).toMatchObject({ code: 0 });
+      await generateTypes(folder);
       expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
     }
     const deployed = await run(folder, bin("wrangler"), "deploy", "--dry-run", ...options);
@@ -196,7 +194,7 @@ it.each(Object.entries(AROUND))(
       code: 0,
       stderr: expect.stringMatching(/^.*: npx wrangler types\n$/),
     });
-    expect(await run(folder, bin("wrangler"), "types")).toMatchObject({ code: 0 });
+    await generateTypes(folder);
     expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
     expect(readFileSync(join(folder, main), "utf8")).toContain("withRateLimit");
   },

@@ -1,10 +1,12 @@
 /** A Worker that is killed again and again, as in `wrangler dev`: its clients keep what they have left of their limits. */
+
 import { setTimeout as wait } from "node:timers/promises";
 import { expect, it } from "vitest";
+import { isFull } from "../length.ts";
 import { bin, dev, projectOf } from "./tools.ts";
 
 const LIMITS = [10, 20, 100];
-const LIVES = 4;
+const LIVES = isFull ? 4 : 2;
 const REQUESTS = 3;
 
 const folder = projectOf("lives", {

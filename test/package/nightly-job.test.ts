@@ -38,7 +38,7 @@ it("three Workers at once get all their orders through, and the provider never r
   const [port = 0] = await chooseFree(1);
   const others = ["second", "third"];
   const configs = others.map((name) => otherOf(name, `http://127.0.0.1:${port}`));
-  const settings = [`PROVIDER_PORT=${port}`, `PROVIDER_WINDOW_MS=${WINDOW_MS}`];
+  const settings = ["X_LOCAL_EXPLORER=true", `PROVIDER_PORT=${port}`, `PROVIDER_WINDOW_MS=${WINDOW_MS}`];
   const command = ["npm", "start", "--", ...["wrangler.toml", ...configs].flatMap((file) => ["-c", file])];
   site = await dev(jobOf("first"), "env", ...settings, ...command);
   const { url, printed } = site;

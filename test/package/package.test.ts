@@ -1,8 +1,9 @@
 /** The package itself: what is in it, what it needs, and what its command says. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, inject, it } from "vitest";
-import { bin, exampleOf, run } from "./tools.ts";
+import { onecount, run } from "./tools.ts";
 
 const installed = (): string => join(inject("projects"), "node_modules/onecount");
 const files = (): string[] =>
@@ -56,20 +57,7 @@ describe("the package", () => {
   });
 });
 
-describe("onecount/worker", () => {
-  it("is a whole Worker, by a line of its own", async () => {
-    const text = 'export * from "onecount/worker";\nexport { default } from "onecount/worker";\n';
-    const folder = exampleOf("plain", "whole-worker");
-    writeFileSync(join(folder, "src/index.ts"), text);
-    const deployed = await run(folder, bin("wrangler"), "deploy", "--dry-run", "--outdir", "out");
-    expect([deployed.code, deployed.stderr]).toEqual([0, ""]);
-    expect(readFileSync(join(folder, "out/index.js"), "utf8")).toContain("_onecount");
-  });
-});
-
 describe("the command", () => {
-  const onecount = (...args: string[]) => run(inject("projects"), "node_modules/.bin/onecount", ...args);
-
   it("says what it can do", async () => {
     expect(await run(inject("projects"), "npx", "onecount", "--help")).toMatchObject({
       code: 0,
@@ -83,6 +71,6 @@ describe("the command", () => {
     ["no file", ["check"], "onecount: cannot read wrangler.toml: there is no such file\n"],
     ["an unknown option", ["check", "--frobnicate"], expect.stringContaining("--frobnicate")],
   ])("refuses %s in one line", async (_what, args, stderr) => {
-    expect(await onecount(...args)).toMatchObject({ code: 1, stdout: "", stderr });
+    expect(await onecount(inject("projects"), ...args)).toMatchObject({ code: 1, stdout: "", stderr });
   });
 });

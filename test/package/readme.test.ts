@@ -35,7 +35,15 @@ async function started(cwd: string, block: Block | undefined, ...more: string[])
   const before = lines(block).slice(0, -1);
   const [command = "", ...args] = (lines(block).at(-1) ?? "").split(" ");
   for (const line of before) await typed(cwd, line);
-  const site = await dev(cwd, command, ...args, ...more);
+  const site = await dev(
+    cwd,
+    "env",
+    "X_LOCAL_EXPLORER=true",
+    "X_LOCAL_OBSERVABILITY=true",
+    command,
+    ...args,
+    ...more,
+  );
   running.push(site);
   return site.url;
 }

@@ -26,6 +26,8 @@ async function flagsOf(folder: string, script: string): Promise<readonly string[
   return Array.from(stdout.matchAll(/(?<![\w-])--[a-z][\w-]+/g), ([flag]) => flag);
 }
 
+const flagsToday = new Map<string, readonly string[]>();
+
 describe.skipIf(releasedSource() === undefined).each(RELEASES)("what worked with %s", (release, source) => {
   const before = source ?? "";
   let sites: Sites | undefined;
@@ -42,7 +44,8 @@ describe.skipIf(releasedSource() === undefined).each(RELEASES)("what worked with
     async (script) => {
       const was = await flagsOf(before, script);
       expect(was.length).toBeGreaterThan(0);
-      expect(await flagsOf(ROOT, script)).toEqual(expect.arrayContaining([...was]));
+      flagsToday.set(script, flagsToday.get(script) ?? (await flagsOf(ROOT, script)));
+      expect(flagsToday.get(script)).toEqual(expect.arrayContaining([...was]));
     },
   );
 

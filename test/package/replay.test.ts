@@ -1,8 +1,9 @@
 /** The published replay, as somebody runs it who has nothing but a log. */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { projectOf, run } from "./tools.ts";
+import { onecount, projectOf } from "./tools.ts";
 
 const line = (second: number, client: string, request: string, agent: string): string =>
   `${client} - - [12/Jan/2026:07:27:${`${second}`.padStart(2, "0")} +0000] "${request} HTTP/1.1" 200 9 "-" "${agent}"\n`;
@@ -13,10 +14,9 @@ it("names who would have been denied, and writes the page, in a folder without a
     ...(at % 5 === 0 ? [line(at, "192.0.2.44", "GET /", "Firefox")] : []),
   ]);
   const folder = projectOf("replay", { "access.log": log.flat().join("") });
-  const { code, stdout, stderr } = await run(
+  const { code, stdout, stderr } = await onecount(
     folder,
-    "npx",
-    ...["onecount", "replay", "access.log", "--limit", "20,40", "--html", "page.html"],
+    ...["replay", "access.log", "--limit", "20,40", "--html", "page.html"],
   );
   expect([code, stderr]).toEqual([0, ""]);
   expect(stdout.split("\n")[0]).toBe("all (20 per 1m) would deny 1 client, 30 of 60 requests");

@@ -41,6 +41,10 @@ export const run = (cwd: string, command: string, ...args: string[]): Promise<Ra
     });
   });
 
+/** Runs the installed command. `npx` would find the same, and take longer than the command does. */
+export const onecount = (cwd: string, ...args: string[]): Promise<Ran> =>
+  run(cwd, join(inject("projects"), "node_modules/.bin/onecount"), ...args);
+
 /** A copy of one of the examples, where the package is installed. */
 export function exampleOf(name: string, copy: string = name, projects = inject("projects")): string {
   const folder = join(projects, copy);

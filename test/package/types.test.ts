@@ -1,26 +1,11 @@
 /** What the compilers of the package's users make of its types. */
-import { copyFileSync, existsSync, mkdirSync, readdirSync, renameSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { isFull } from "../length.ts";
-import { compileWith, tsc } from "./compile.ts";
+import { compileWith, generateTypes, tsc } from "./compile.ts";
 import { recipeIn } from "./recipe.ts";
-import { bin, exampleOf, projectOf, ROOT, run } from "./tools.ts";
-
-/** What `wrangler types` wrote last, in any run. */
-const GENERATED = join(ROOT, "node_modules/.cache/onecount-types/worker-configuration.d.ts");
-
-/** Runs it: it takes the platform's part from the file that is there if that is for the same date and version. */
-async function generateIn(folder: string): Promise<void> {
-  const file = join(folder, "worker-configuration.d.ts");
-  if (existsSync(GENERATED)) copyFileSync(GENERATED, file);
-  expect(await run(folder, bin("wrangler"), "types")).toMatchObject({ code: 0 });
-  // Whole or not at all, whoever else does the same at this moment.
-  const fresh = `${GENERATED}-${process.pid}`;
-  mkdirSync(dirname(GENERATED), { recursive: true });
-  copyFileSync(file, fresh);
-  renameSync(fresh, GENERATED);
-}
+import { exampleOf, projectOf, ROOT, run } from "./tools.ts";
 
 const NODE = { "package.json": '{ "type": "module" }' };
 const STRICT = ["--noEmit", "--strict", "--skipLibCheck", "false", "--target", "es2022", "--lib", "es2022"];
@@ -48,7 +33,7 @@ describe("the client", () => {
 describe("a Worker's project", () => {
   it("compiles with the types that `wrangler types` makes, and with an Env and handlers of its own", async () => {
     const folder = exampleOf("plain", "generated-types");
-    await generateIn(folder);
+    await generateTypes(folder);
     const options = ["--ignoreConfig", ...STRICT, ...BUNDLED];
     const typed = projectOf("generated-types/more", {
       "typed.ts": `
@@ -132,7 +117,7 @@ describe("a Worker's project", () => {
 describe("the recipe of docs/testing.md", () => {
   it("compiles with the types that it names", async () => {
     const folder = recipeIn("testing-types");
-    await generateIn(folder);
+    await generateTypes(folder);
     expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
   });
 });
