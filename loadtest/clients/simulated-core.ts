@@ -143,7 +143,7 @@ class SimulatedCore<I extends SimulatedIsolate> implements ClientWorld {
   }
 }
 
-function placeOf(code: string): WorldPlace {
+export function placeOf(code: string): WorldPlace {
   const city = cityOf(code);
   if (city === undefined) throw new RangeError(`there is no place ${code}`);
   const { latitude, longitude, continent } = city;

@@ -191,7 +191,7 @@ bursts = 3
     ["a value where none belongs", ["--json=yes"], "option '--json' does not take an argument (see --help)"],
     ["a second file", ["wrangler.toml", "b.toml"], 'unexpected argument "b.toml" (see --help)'],
     ["a file that is missing", ["/nowhere/x.toml"], "cannot read /nowhere/x.toml: there is no such file"],
-    ["a folder", ["docs"], "cannot read docs: it is a directory"],
+    ["a folder", ["folder"], "cannot read folder: it is a directory"],
     ["a file of another kind", ["package-lock.yaml"], "cannot read package-lock.yaml: there is no such file"],
     ["a text that is no such file", ["README.md"], "README.md: a .toml, .json or .jsonc file is expected"],
     [
@@ -206,7 +206,7 @@ bursts = 3
       "--blocked 0.2: at most --busy is allowed, 0.1, for who is blocked was claimed",
     ],
   ])("answers %s with one line and exit 1", (_, args, message) => {
-    const files = { "README.md": "", "docs/a.md": "", "rules.json": [] };
+    const files = { "README.md": "", "folder/file": "", "rules.json": [] };
     expect(check(files, ...args)).toEqual({ status: 1, stdout: "", stderr: `onecount: ${message}\n` });
   });
 

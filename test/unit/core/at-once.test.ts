@@ -147,8 +147,7 @@ describe("three at once", () => {
 
 it("a place counts for as long as its rule lets a request hold it, with nothing said meanwhile", () => {
   const world = worldOf(2, { limit: 1, window: durationMs(600_000) });
-  const long = world.request(0);
-  world.settle();
+  const long = world.ask(0);
   expect(isAdmitted(long)).toBe(true);
   // Nobody else comes for minutes.
   world.tick(300_000);

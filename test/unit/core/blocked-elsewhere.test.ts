@@ -1,21 +1,15 @@
 /** Whoever is blocked by hand is denied where he comes next, also if connections to hubs end just then, or hubs have restarted. */
+
 import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
+import { placeOf } from "../../../loadtest/clients/simulated-core.ts";
 import type { Isolate } from "../../../loadtest/simulator/isolate.ts";
-import { World, type WorldPlace } from "../../../loadtest/simulator/world.ts";
+import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { cityOf } from "../../../shared/places/cities.ts";
-import { regionOf } from "../../../shared/places/region.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const HOUR_MS = 3_600_000;
 const ELSEWHERE = ["NRT", "ORD", "SYD", "CDG"];
-
-const placeOf = (code: string): WorldPlace => {
-  const city = cityOf(code);
-  if (city === undefined) throw new RangeError(`there is no place ${code}`);
-  return { ...city, region: regionOf(city.continent, city.longitude) };
-};
 
 /** Somebody in London blocks clients. */
 function newWorld(wire: "bytes" | "values") {

@@ -89,19 +89,14 @@ describe("a token bucket of several isolates", () => {
     const sizes = { limit: 1, burst: 2, threshold: 1 };
     const rule = ruleWith({ ...sizes, algorithm: "token-bucket", window: durationMs(10_000) });
     const world = new World({ rules: [rule] });
-    world.request(0, { cost: 2 });
-    world.settle();
+    world.ask(0, { cost: 2 });
     // No report arrives for longer than a window. Then one token is there, and most of the next.
     for (let ms = 0; ms < 15_000; ms += 50) {
       world.network = [];
       world.tick(50);
     }
     world.pass(2_500);
-    const requests = [0, 1].map(() => {
-      const request = world.request(0);
-      world.settle();
-      return request;
-    });
+    const requests = [0, 1].map(() => world.ask(0));
     expect(requests.map(isAdmitted)).toEqual([true, false]);
   });
 });

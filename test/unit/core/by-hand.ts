@@ -24,8 +24,7 @@ import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { T0 } from "./credit-owner.ts";
 
 /** What a property of thousands of runs may take on a busy machine; alone it takes a tenth of that. */
-export const SLOW_MS = 30_000;
-const SECRET = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);
+export const SECRET = new Uint32Array([1, 2, 3, 4, 5, 6, 7, 8]);
 
 const [PLAIN] = readRules([
   {
@@ -160,6 +159,13 @@ export class World {
     const charged = { keyOf: (index: number) => `ip=${clients?.[index] ?? client}`, costOf };
     this.#decided(request, node.requests.decide(set, charged, this.clockOf(node)));
     this.send(node);
+    return request;
+  }
+
+  /** The same, and all messages arrive at once. */
+  ask(at: number, asked: Wish = {}): Request {
+    const request = this.request(at, asked);
+    this.settle();
     return request;
   }
 

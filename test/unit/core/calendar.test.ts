@@ -65,8 +65,7 @@ describe("1,000 in a month", () => {
       }
     }
     goTo(world, END);
-    const first = world.request(1);
-    world.settle();
+    const first = world.ask(1);
     expect([isAdmitted(first), first.decidedAt]).toEqual([true, END]);
     expect(first.decision?.quotas).toMatchObject([{ remaining: LIMIT - 1 }]);
     expect(admitted(world, LIMIT + 50)).toBe(LIMIT - 1);

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { bound } from "../../../shared/rules/bound.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
-import { ruleWith, SLOW_MS } from "./by-hand.ts";
+import { ruleWith } from "./by-hand.ts";
 import { type Admitted, admittedByRule, admittedInWindows, chaos } from "./chaos.ts";
 
 const RUNS = { numRuns: cases(3_000) };
@@ -29,35 +29,27 @@ function expectWithin(
 }
 
 describe("in any world, with messages lost, repeated, reordered and late, clocks apart, and owners dying", () => {
-  it(
-    "a window admits no more than limit + (isolates − 1) × (threshold − 1), whether or not credit is lent ahead",
-    () => {
-      fc.assert(
-        fc.property(chaos, sizeUpTo(8), fc.constantFrom("auto" as const, 0), (happened, size, lease) =>
-          expectWithin(size, admittedInWindows(happened, ruleWith({ ...size, lease }))),
-        ),
-        RUNS,
-      );
-    },
-    SLOW_MS,
-  );
+  it("a window admits no more than limit + (isolates − 1) × (threshold − 1), whether or not credit is lent ahead", () => {
+    fc.assert(
+      fc.property(chaos, sizeUpTo(8), fc.constantFrom("auto" as const, 0), (happened, size, lease) =>
+        expectWithin(size, admittedInWindows(happened, ruleWith({ ...size, lease }))),
+      ),
+      RUNS,
+    );
+  });
 
-  it(
-    "two rules that requests meet alone or together: neither admits more, whatever is kept, denied and handed back",
-    () => {
-      fc.assert(
-        fc.property(chaos, sizeUpTo(5), sizeUpTo(5), (happened, first, second) => {
-          const rules = [
-            ruleWith({ ...first, version: "a".repeat(16) }),
-            ruleWith({ ...second, version: "b".repeat(16) }),
-          ] as const;
-          const [underFirst = [], underSecond = []] = admittedByRule(happened, rules);
-          expectWithin(first, underFirst);
-          expectWithin(second, underSecond);
-        }),
-        RUNS,
-      );
-    },
-    SLOW_MS,
-  );
+  it("two rules that requests meet alone or together: neither admits more, whatever is kept, denied and handed back", () => {
+    fc.assert(
+      fc.property(chaos, sizeUpTo(5), sizeUpTo(5), (happened, first, second) => {
+        const rules = [
+          ruleWith({ ...first, version: "a".repeat(16) }),
+          ruleWith({ ...second, version: "b".repeat(16) }),
+        ] as const;
+        const [underFirst = [], underSecond = []] = admittedByRule(happened, rules);
+        expectWithin(first, underFirst);
+        expectWithin(second, underSecond);
+      }),
+      RUNS,
+    );
+  });
 });

@@ -67,8 +67,7 @@ describe("an isolate under a flood of clients", () => {
     const [refused] = floodOf(world, CLAIMS_BURST + 1);
     expect(refused).toBe(`c${CLAIMS_BURST}`);
     world.tick(1_000);
-    const request = world.request(0, { client: refused ?? "" });
-    world.settle();
+    const request = world.ask(0, { client: refused ?? "" });
     expect(request.decision).toMatchObject({ admitted: true, how: "owner" });
     const owner = [...world.owners.values()].at(-1);
     expect(owner?.accounts.inspect(world.now)).toMatchObject([{ count: 2 }]);
@@ -76,12 +75,10 @@ describe("an isolate under a flood of clients", () => {
 
   it("keeps asking for the clients that it claimed, or that others did", () => {
     const world = new World(flood);
-    world.request(1, { client: "elsewhere" });
-    world.settle();
+    world.ask(1, { client: "elsewhere" });
     floodOf(world, CLAIMS_BURST + 1);
     for (const client of ["c0", "c1", "elsewhere"]) {
-      const request = world.request(0, { client });
-      world.settle();
+      const request = world.ask(0, { client });
       expect(request.decision).toMatchObject({ admitted: true, how: "owner" });
     }
   });
@@ -113,8 +110,7 @@ describe("an isolate under a flood of clients", () => {
     const clients = cases(50_000);
     for (let client = 0; client < clients; client += 1) {
       world.request(client % 4, { client: `c${client}` });
-      const second = world.request(client % 4, { client: `c${client}` });
-      world.settle();
+      const second = world.ask(client % 4, { client: `c${client}` });
       // Nothing of this client is left to send; the world would look through all of them at every step.
       for (const node of world.nodes) node.known.clear();
       const { how } = second.decision ?? {};

@@ -47,8 +47,7 @@ describe("an isolate that hears of a release", () => {
     "by %s lets in again whom a block kept out, and asks for him",
     (kind) => {
       const world = new World({ nodes: 2, rules: [ruleWith({ threshold: 1 })] });
-      world.request(0);
-      world.settle();
+      world.ask(0);
       world.command({ kind: "block", until: at(30_000) });
       world.settle();
       expect(world.request(1).decision).toMatchObject({ how: "blocked" });
@@ -65,21 +64,14 @@ describe("an isolate that hears of a release", () => {
 
   it("by reset lets in whom a full count kept out, and charges nothing twice", () => {
     const world = new World({ nodes: 2, rules: [ruleWith({ limit: 3, threshold: 1 })] });
-    for (let n = 0; n < 4; n += 1) {
-      world.request(0);
-      world.settle();
-    }
+    for (let n = 0; n < 4; n += 1) world.ask(0);
     // Its owner has told everybody of the first denial.
     expect(world.request(1).decision).toMatchObject({ how: "blocked", retryAt: at(MINUTE) });
     world.command({ kind: "reset" });
     world.settle();
     // What is spent in the same millisecond is forgiven.
     world.tick(1);
-    const granted = [0, 0, 1, 0].map((node) => {
-      const request = world.request(node);
-      world.settle();
-      return request.decision?.admitted;
-    });
+    const granted = [0, 0, 1, 0].map((node) => world.ask(node).decision?.admitted);
     expect(granted).toEqual([true, true, true, false]);
     expect(world.count()).toBe(3);
   });
@@ -89,8 +81,7 @@ describe("an isolate that hears of a release", () => {
     world.command({ kind: "block", until: at(5 * MINUTE) });
     world.settle();
     world.tick(BLOCK_TRUST);
-    world.request(0);
-    world.settle();
+    world.ask(0);
     world.command({ kind: "unblock" });
     world.settle();
     const alone = world.request(0);
@@ -120,11 +111,7 @@ describe("an override", () => {
     const world = new World({ nodes: 2, rules: [ruleWith({ limit: 10, threshold: 4 })] });
     world.command({ kind: "override", limit: 2, until: at(90_000) });
     world.settle();
-    const decisions = [0, 1, 0].map((node) => {
-      const request = world.request(node);
-      world.settle();
-      return request.decision;
-    });
+    const decisions = [0, 1, 0].map((node) => world.ask(node).decision);
     expect(decisions).toMatchObject([
       { admitted: true, how: "owner", quotas: [{ limit: 2, remaining: 1 }] },
       { admitted: true, how: "owner", quotas: [{ limit: 2, remaining: 0 }] },
@@ -132,13 +119,11 @@ describe("an override", () => {
     ]);
     // The limit holds in the next window, too.
     world.pass(MINUTE);
-    const next = world.request(0);
-    world.settle();
+    const next = world.ask(0);
     expect(next.decision).toMatchObject({ how: "owner", quotas: [{ limit: 2, remaining: 1 }] });
     // When it has ended, the owner says nothing of another limit.
     world.pass(30_000);
-    const last = world.request(0);
-    world.settle();
+    const last = world.ask(0);
     expect(last.decision).toMatchObject({ how: "owner", quotas: [{ limit: 10, remaining: 8 }] });
   });
 
@@ -156,8 +141,7 @@ describe("an override", () => {
     const world = new World({ nodes: 1, rules: [rule] });
     world.command({ kind: "override", limit: 2, until: at(90_000) });
     world.settle();
-    world.request(0);
-    world.settle();
+    world.ask(0);
     const admitted = [1, 2].map(() => {
       const request = world.request(0);
       for (let ms = 0; ms < 1_000 && request.decision === undefined; ms += 50) {

@@ -12,7 +12,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
-import { ruleWith, SLOW_MS } from "./by-hand.ts";
+import { ruleWith } from "./by-hand.ts";
 import { at, MINUTE } from "./credit-owner.ts";
 
 const START = 1_700_000_000_000;
@@ -179,37 +179,33 @@ const flood: fc.Arbitrary<readonly Event[]> = fc.array(
   { minLength: 20, maxLength: 60 },
 );
 
-it(
-  "nobody admits more silently in any interval of one window than threshold − 1, however many clients push him out",
-  () => {
-    const windowMs = 1_000;
-    fc.assert(
-      fc.property(flood, fc.integer({ min: 1, max: 6 }), (events, threshold) => {
-        const rule = ruleWith({ threshold, window: durationMs(windowMs), limit: 10 });
-        const { table, spend, hear } = isolateWith(2, rule);
-        const silent = new Map<number, History>();
-        const claimedUntil = new Map<number, number>();
-        let ms = 0;
-        for (const [version, event] of events.entries()) {
-          if (event.kind === "pass") ms += event.ms;
-          else if (event.kind === "hear") {
-            hear(event.client, ms, version + 1, windowMs);
-            claimedUntil.set(event.client, ms + windowMs);
-          } else if (spend(event.client, ms, event.cost)) {
-            const history = silent.get(event.client) ?? [];
-            silent.set(event.client, history);
-            history.push({ at: ms, cost: event.cost });
-            if (exact(history, windowMs, ms) >= threshold) throw new Error(`${event.client} spent too much`);
-            if ((claimedUntil.get(event.client) ?? 0) > ms) throw new Error(`${event.client} is claimed`);
-          }
+it("nobody admits more silently in any interval of one window than threshold − 1, however many clients push him out", () => {
+  const windowMs = 1_000;
+  fc.assert(
+    fc.property(flood, fc.integer({ min: 1, max: 6 }), (events, threshold) => {
+      const rule = ruleWith({ threshold, window: durationMs(windowMs), limit: 10 });
+      const { table, spend, hear } = isolateWith(2, rule);
+      const silent = new Map<number, History>();
+      const claimedUntil = new Map<number, number>();
+      let ms = 0;
+      for (const [version, event] of events.entries()) {
+        if (event.kind === "pass") ms += event.ms;
+        else if (event.kind === "hear") {
+          hear(event.client, ms, version + 1, windowMs);
+          claimedUntil.set(event.client, ms + windowMs);
+        } else if (spend(event.client, ms, event.cost)) {
+          const history = silent.get(event.client) ?? [];
+          silent.set(event.client, history);
+          history.push({ at: ms, cost: event.cost });
+          if (exact(history, windowMs, ms) >= threshold) throw new Error(`${event.client} spent too much`);
+          if ((claimedUntil.get(event.client) ?? 0) > ms) throw new Error(`${event.client} is claimed`);
         }
-        expect([...table.slots()].length).toBeLessThanOrEqual(2 * SET_SIZE);
-      }),
-      { numRuns: cases(3_000) },
-    );
-  },
-  SLOW_MS,
-);
+      }
+      expect([...table.slots()].length).toBeLessThanOrEqual(2 * SET_SIZE);
+    }),
+    { numRuns: cases(3_000) },
+  );
+});
 
 describe("what a client leaves behind who is pushed out", () => {
   it("holds for all of the set until it is a window old, and no longer", () => {

@@ -32,9 +32,7 @@ describe("when the owner is not reached in time", () => {
     const world = onFailure({ onFailure: "local" });
     expect(three(world).map(howOf)).toEqual(["degraded", "degraded", "denied (degraded)"]);
     // What is under way was lost: it is given up, and then probed.
-    for (let ms = 0; ms < 2 * PROBE_UNREACHED_MAX; ms += 100) {
-      world.pass(100);
-    }
+    for (let ms = 0; ms < 2 * PROBE_UNREACHED_MAX; ms += 100) world.pass(100);
     expect(world.count()).toBe(2);
   });
 
@@ -110,8 +108,7 @@ describe("when the owner is not reached in time", () => {
     world.tick(100);
     expect([lost, behind].map(howOf)).toEqual(["denied (degraded)", "denied (degraded)"]);
     world.pass(PROBE_UNREACHED_MAX);
-    const next = world.request(0);
-    world.settle();
+    const next = world.ask(0);
     expect(howOf(next)).toBe("owner");
   });
 });
@@ -133,8 +130,7 @@ describe("requests that wait", () => {
 
   it("who is queued when the owner is full is denied without asking again", () => {
     const world = new World({ nodes: 2, rules: rulesOf({ limit: 1, threshold: 1 }), announces: false });
-    world.request(1);
-    world.settle();
+    world.ask(1);
     world.request(0);
     const queued = world.request(0);
     world.deliver(world.take("ask"));

@@ -29,11 +29,9 @@ describe("several rules on one request", () => {
   it("a denied request charges none of them, neither here nor at an owner", () => {
     const rules = rulesOf({ limit: 5, threshold: 4 }, { limit: 9, threshold: 1 }, { limit: 1, threshold: 1 });
     const world = new World({ nodes: 2, rules, announces: false });
-    world.request(1, { rules: [2] });
-    world.settle();
+    world.ask(1, { rules: [2] });
     // Nobody here has heard that the last rule is full: the owner of the second one grants first.
-    const denied = world.request(0);
-    world.settle();
+    const denied = world.ask(0);
     expect(denied.decision).toMatchObject({
       admitted: false,
       how: "owner",
@@ -46,10 +44,7 @@ describe("several rules on one request", () => {
 
   it("asks no owner for a request that a later rule blocks without I/O", () => {
     const world = new World({ rules: rulesOf({ threshold: 1 }, { limit: 1, threshold: 1 }) });
-    for (let n = 0; n < 2; n += 1) {
-      world.request(0, { rules: [1] });
-      world.settle();
-    }
+    for (let n = 0; n < 2; n += 1) world.ask(0, { rules: [1] });
     expect(world.request(0).decision).toMatchObject({
       admitted: false,
       how: "blocked",
@@ -71,19 +66,14 @@ describe("several rules on one request", () => {
 
   it("a shadow rule counts but never denies; what it would have said is noted", () => {
     const world = new World({ rules: rulesOf({}, { limit: 1, threshold: 1, mode: "shadow" }) });
-    const requests = [0, 1].map(() => {
-      const request = world.request(0);
-      world.settle();
-      return request;
-    });
+    const requests = [0, 1].map(() => world.ask(0));
     expect(requests.map(isAdmitted)).toEqual([true, true]);
     expect(requests[1]?.decision).toMatchObject({
       rule: { name: "b" },
       quotas: [{ rule: { name: "a" }, remaining: 8 }],
     });
     expect(world.request(0, { rules: [1] }).decision).toMatchObject({ admitted: true, how: "blocked" });
-    const large = world.request(0, { cost: 2, rules: [1] });
-    world.settle();
+    const large = world.ask(0, { cost: 2, rules: [1] });
     expect(isAdmitted(large)).toBe(true);
     expect([usedAt(world, 0), usedAt(world, 1)]).toEqual([[2], [1]]);
   });

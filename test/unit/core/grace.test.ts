@@ -15,17 +15,12 @@ const lending: Rule = { ...plain, lease: "auto" };
 const usedIn = (clients: Clients, now: EpochMs): number =>
   [...clientStates(clients, now)].reduce((sum, [, { used }]) => sum + used, 0);
 const use = (world: World, at: number, count: number): Request[] =>
-  Array.from({ length: count }, () => {
-    const request = world.request(at);
-    world.settle();
-    return request;
-  });
+  Array.from({ length: count }, () => world.ask(at));
 /** The limit is used up at node 0, and its owner denies a request of node 2: now everybody knows. Node 1 has not seen the client. */
 function full(rule: Rule): World {
   const world = new World({ nodes: 3, rules: [rule] });
   use(world, 0, rule.limit);
-  const denied = world.request(2, { cost: 5 });
-  world.settle();
+  const denied = world.ask(2, { cost: 5 });
   expect(howOf(denied)).toBe("denied (owner)");
   return world;
 }

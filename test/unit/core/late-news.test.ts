@@ -45,10 +45,6 @@ it("whoever comes too early is denied by the owner, and from then on everywhere 
     nodes: 3,
     rules: readRules([{ name: "a", limit: 3, window: "6s", threshold: 3 }]),
   });
-  const seen = [0, 0, 0, 1, 2, 0].map((node) => {
-    const request = world.request(node);
-    world.settle();
-    return howOf(request);
-  });
+  const seen = [0, 0, 0, 1, 2, 0].map((node) => howOf(world.ask(node)));
   expect(seen.slice(3)).toEqual(["denied (owner)", "denied (blocked)", "denied (blocked)"]);
 });

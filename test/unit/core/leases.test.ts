@@ -7,7 +7,7 @@ import { loansMax } from "../../../shared/rules/loans.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
-import { howOf, isAdmitted, type Request, rulesOf, ruleWith, SLOW_MS, World } from "./by-hand.ts";
+import { howOf, isAdmitted, type Request, rulesOf, ruleWith, World } from "./by-hand.ts";
 import { MINUTE } from "./credit-owner.ts";
 
 const leasing = (limit: number, more: Partial<Rule> = {}): Rule =>
@@ -17,11 +17,7 @@ const held = (world: World, at: number): number => {
   const [client] = world.node(at).known;
   return client?.credit.free(0, world.now) ?? 0;
 };
-const ask = (world: World, at: number, cost = 1): Request => {
-  const request = world.request(at, { cost });
-  world.settle();
-  return request;
-};
+const ask = (world: World, at: number, cost = 1): Request => world.ask(at, { cost });
 const worldOf = (rule: Rule, nodes = 1): World => new World({ nodes, rules: [rule] });
 
 describe("what is lent", () => {
@@ -326,8 +322,7 @@ describe("what a request held that another rule denied", () => {
     });
     // The other rule's limit is used up at another node, which nobody here has heard of.
     const world = new World({ nodes: 2, rules: [leasing(7, { lease: 0.5 }), other], announces: false });
-    world.request(1, { rules: [1] });
-    world.settle();
+    world.ask(1, { rules: [1] });
     const only = { rules: [0] };
     const admitted = [world.request(0, only), world.request(0, only)];
     const both = [world.request(0), world.request(0)];
@@ -377,48 +372,39 @@ function mostIn(requests: readonly Request[], { algorithm }: Pick<Rule, "algorit
   );
 }
 
-it(
-  "whatever is lost, repeated, late or dead: no more is admitted than the limit and what is silent",
-  () => {
-    fc.assert(
-      fc.property(steps, sizes, (sequence, size) => {
-        const world = worldOf(ruleWith(size), 3);
-        const requests: Request[] = [];
-        for (const { at, cost, fate, ms } of sequence) {
-          requests.push(world.request(at, { cost }));
-          if (fate === "settle") world.settle();
-          else if (fate === "swap") world.network.reverse();
-          else if (fate === "lose") world.network.shift();
-          else if (fate === "repeat" && world.network[0] !== undefined) world.deliver(world.network[0]);
-          else if (fate === "die" && world.owners.size > 0) world.kill();
-          world.tick(ms);
-        }
-        expect(mostIn(requests, size)).toBeLessThanOrEqual(bound({ ...size, sources: 3 }));
-      }),
-      { numRuns: cases(600) },
-    );
-  },
-  SLOW_MS,
-);
+it("whatever is lost, repeated, late or dead: no more is admitted than the limit and what is silent", () => {
+  fc.assert(
+    fc.property(steps, sizes, (sequence, size) => {
+      const world = worldOf(ruleWith(size), 3);
+      const requests: Request[] = [];
+      for (const { at, cost, fate, ms } of sequence) {
+        requests.push(world.request(at, { cost }));
+        if (fate === "settle") world.settle();
+        else if (fate === "swap") world.network.reverse();
+        else if (fate === "lose") world.network.shift();
+        else if (fate === "repeat" && world.network[0] !== undefined) world.deliver(world.network[0]);
+        else if (fate === "die" && world.owners.size > 0) world.kill();
+        world.tick(ms);
+      }
+      expect(mostIn(requests, size)).toBeLessThanOrEqual(bound({ ...size, sources: 3 }));
+    }),
+    { numRuns: cases(600) },
+  );
+});
 
-it(
-  "while nothing is lost nobody is denied who has room, whatever others hold",
-  () => {
-    const sent = fc.array(fc.record({ at: fc.nat(2), ms: fc.constantFrom(30, 60, 400) }), { maxLength: 40 });
-    fc.assert(
-      fc.property(sent, sizes, (sequence, size) => {
-        const world = new World({ nodes: 3, rules: [ruleWith(size)], sets: 1 });
-        let count = 0;
-        for (const { at, ms } of sequence) {
-          const request = world.request(at);
-          world.settle();
-          world.pass(ms);
-          if (isAdmitted(request)) count += 1;
-          else expect(count + 1).toBeGreaterThan(size.limit);
-        }
-      }),
-      { numRuns: cases(600) },
-    );
-  },
-  SLOW_MS,
-);
+it("while nothing is lost nobody is denied who has room, whatever others hold", () => {
+  const sent = fc.array(fc.record({ at: fc.nat(2), ms: fc.constantFrom(30, 60, 400) }), { maxLength: 40 });
+  fc.assert(
+    fc.property(sent, sizes, (sequence, size) => {
+      const world = new World({ nodes: 3, rules: [ruleWith(size)], sets: 1 });
+      let count = 0;
+      for (const { at, ms } of sequence) {
+        const request = world.ask(at);
+        world.pass(ms);
+        if (isAdmitted(request)) count += 1;
+        else expect(count + 1).toBeGreaterThan(size.limit);
+      }
+    }),
+    { numRuns: cases(600) },
+  );
+});

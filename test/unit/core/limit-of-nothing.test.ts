@@ -40,11 +40,7 @@ describe("a rule with limit = 0", () => {
     const world = new World({ nodes: 2, rules: closed() });
     world.command({ kind: "override", limit: 2, until: at(90_000) });
     world.settle();
-    const asked = [0, 1, 0].map((node) => {
-      const request = world.request(node);
-      world.settle();
-      return request;
-    });
+    const asked = [0, 1, 0].map((node) => world.ask(node));
     expect(asked.map(howOf)).toEqual(["owner", "owner", "denied (owner)"]);
     expect(isAdmitted(world.request(0, { client: "other" }))).toBe(false);
     world.pass(90_000);
@@ -63,13 +59,11 @@ describe("an override of 0", () => {
     world.command(nothing);
     world.settle();
     for (const node of [0, 1, 0]) {
-      const request = world.request(node);
-      world.settle();
+      const request = world.ask(node);
       expect(request.decision).toMatchObject({ admitted: false, retryAt: at(90_000) });
     }
     world.pass(90_000);
-    const last = world.request(1);
-    world.settle();
+    const last = world.ask(1);
     expect(isAdmitted(last)).toBe(true);
   });
 

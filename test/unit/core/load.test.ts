@@ -59,12 +59,13 @@ describe("a busy owner", () => {
     const looks = (ms: number) => [
       owner.accounts.inspect(at(ms))[0]?.busy,
       owner.result({ kind: "peek" }, ms).busy,
+      owner.result({ kind: "peek", cost: 1 }, ms).busy,
       owner.result({ kind: "block", until: at(60_000) }, ms).busy,
     ];
-    expect(looks(0)).toEqual([false, false, false]);
+    expect(looks(0)).toEqual([false, false, false, false]);
     press(owner, OWNER_ASKS_HIGH);
-    expect(looks(0)).toEqual([true, true, true]);
-    expect(looks(5_000)).toEqual([false, false, false]);
+    expect(looks(0)).toEqual([true, true, true, true]);
+    expect(looks(5_000)).toEqual([false, false, false, false]);
   });
 
   it("lends nothing where the rule does not lease", () => {

@@ -126,8 +126,7 @@ describe("an isolate", () => {
   it("leaves it to the owner that has counted the client", () => {
     const one = world();
     const ask = (cost = 1): boolean | undefined => {
-      const request = one.request(0, { cost });
-      one.settle();
+      const request = one.ask(0, { cost });
       return isAdmitted(request);
     };
     expect([ask(20), ask()]).toEqual([true, false]);
@@ -164,8 +163,7 @@ describe("an isolate", () => {
               left -= back;
             }
           } else {
-            const request = one.request(node, { cost });
-            one.settle();
+            const request = one.ask(node, { cost });
             expect(isAdmitted(request)).toBe(count + cost <= 9);
             if (count + cost <= 9) spent.push({ at: one.now, cost });
           }

@@ -492,13 +492,11 @@ it("a request that is told to ask again and again is decided within WAIT_MAX", (
 
 it("a client need not wait until an isolate that holds credit has the answer to a mere report", () => {
   const world = new World({ nodes: 2, rules: [ruleWith({ limit: 20, threshold: 1, lease: "auto" })] });
-  world.request(0);
-  world.settle();
+  world.ask(0);
   let spent = 1;
   // Much of the loan is used: a report leaves, and its way is slow.
   for (; world.network.length === 0; spent += 1) world.request(0);
   expect(world.take("ask").ask.want).toEqual([]);
-  const elsewhere = world.request(1, { cost: 20 - spent });
-  world.settle();
+  const elsewhere = world.ask(1, { cost: 20 - spent });
   expect(isAdmitted(elsewhere)).toBe(true);
 });

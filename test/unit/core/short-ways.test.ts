@@ -10,7 +10,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
-import { type Request, rulesOf, ruleWith, SLOW_MS, World } from "./by-hand.ts";
+import { type Request, rulesOf, ruleWith, World } from "./by-hand.ts";
 import { MINUTE, T0 } from "./credit-owner.ts";
 
 const ruleShape: fc.Arbitrary<Partial<Rule>> = fc
@@ -57,43 +57,37 @@ const known = (world: World): unknown => {
   return [...clientStates(clients, world.now)].map(([slot, state]) => [tagAt(clients, slot), state]).sort();
 };
 
-it(
-  "decides the same for a client that it has a record of as for a quiet one",
-  () => {
-    fc.assert(
-      fc.property(steps, fc.array(ruleShape, { minLength: 3, maxLength: 3 }), (sequence, shapes) => {
-        const rules = rulesOf(...shapes);
-        const [quiet, recorded] = [new World({ rules, sets: 64 }), new World({ rules, sets: 64 })];
-        let requests: [Request, Request][] = [];
-        for (const { rules: set, client, cost, ms, fate } of sequence) {
-          // Here each client has a record before anything is known of it.
-          const { clients } = recorded.node(0);
-          for (const index of set) {
-            const hasher = clients.hashers[index];
-            hasher?.tag(`ip=${client}`);
-            const slot = clients.table.find(index, hasher?.hi ?? 0, hasher?.lo ?? 0, recorded.now);
-            clients.open(slot, hasher?.hash(`ip=${client}`) ?? "", undefined, recorded.now);
-          }
-          const [one, other] = [quiet, recorded].map((world) =>
-            world.request(0, { client, cost, rules: set }),
-          );
-          requests.push([one as Request, other as Request]);
-          for (const world of [quiet, recorded]) {
-            if (fate === "arrive") world.settle();
-            else if (fate === "are lost") world.network = [];
-            world.tick(ms);
-          }
-          for (const [first, second] of requests) expect(told(first)).toEqual(told(second));
-          requests = requests.filter(([{ decision }]) => decision === undefined);
-          expect(known(quiet)).toEqual(known(recorded));
-          expect(counted(quiet)).toEqual(counted(recorded));
+it("decides the same for a client that it has a record of as for a quiet one", () => {
+  fc.assert(
+    fc.property(steps, fc.array(ruleShape, { minLength: 3, maxLength: 3 }), (sequence, shapes) => {
+      const rules = rulesOf(...shapes);
+      const [quiet, recorded] = [new World({ rules, sets: 64 }), new World({ rules, sets: 64 })];
+      let requests: [Request, Request][] = [];
+      for (const { rules: set, client, cost, ms, fate } of sequence) {
+        // Here each client has a record before anything is known of it.
+        const { clients } = recorded.node(0);
+        for (const index of set) {
+          const hasher = clients.hashers[index];
+          hasher?.tag(`ip=${client}`);
+          const slot = clients.table.find(index, hasher?.hi ?? 0, hasher?.lo ?? 0, recorded.now);
+          clients.open(slot, hasher?.hash(`ip=${client}`) ?? "", undefined, recorded.now);
         }
-      }),
-      { numRuns: cases(200) },
-    );
-  },
-  SLOW_MS,
-);
+        const [one, other] = [quiet, recorded].map((world) => world.request(0, { client, cost, rules: set }));
+        requests.push([one as Request, other as Request]);
+        for (const world of [quiet, recorded]) {
+          if (fate === "arrive") world.settle();
+          else if (fate === "are lost") world.network = [];
+          world.tick(ms);
+        }
+        for (const [first, second] of requests) expect(told(first)).toEqual(told(second));
+        requests = requests.filter(([{ decision }]) => decision === undefined);
+        expect(known(quiet)).toEqual(known(recorded));
+        expect(counted(quiet)).toEqual(counted(recorded));
+      }
+    }),
+    { numRuns: cases(200) },
+  );
+});
 
 it("counts each rule of a request once, though their clients push each other out of a set that is too small", () => {
   const rules = Array.from({ length: 9 }, (_, index) =>

@@ -69,8 +69,7 @@ describe("an isolate that hears", () => {
     world.settle();
     world.tick(100);
     expect(world.network).toEqual([]);
-    const first = world.request(1);
-    world.settle();
+    const first = world.ask(1);
     expect(howOf(first)).toBe("owner");
   });
 

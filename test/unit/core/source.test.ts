@@ -6,7 +6,7 @@ import { PROBE_UNREACHED_MAX } from "../../../shared/isolate/sender.ts";
 import { clientStates } from "../../../shared/isolate/view.ts";
 import { after, durationMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
-import { howOf, isAdmitted, type Message, rulesOf, ruleWith, SLOW_MS, World } from "./by-hand.ts";
+import { howOf, isAdmitted, type Message, rulesOf, ruleWith, World } from "./by-hand.ts";
 import { at, MINUTE, T0 } from "./credit-owner.ts";
 
 const exact = (limit: number) => ruleWith({ limit, threshold: 1 });
@@ -15,19 +15,16 @@ describe("an isolate", () => {
   it("does not spend again what its Ask handed back, when the answer is lost and another was given it", () => {
     const rules = rulesOf({ limit: 1, threshold: 1 }, { limit: 1, threshold: 1 });
     const world = new World({ nodes: 2, rules, announces: false });
-    world.request(1, { rules: [1] });
-    world.settle();
+    world.ask(1, { rules: [1] });
     const denied = world.request(0);
     while (denied.decision === undefined) world.deliver(world.network.shift() ?? world.take("ask"));
     // What the first rule granted goes back; that this was heard gets lost.
     expect(world.network).toMatchObject([{ kind: "ask", ask: { spent: 0, kept: 0, credit: 0 } }]);
     world.deliver(world.take("ask", 0));
     world.take("answer", 0);
-    const taker = world.request(1, { rules: [0] });
-    world.settle();
+    const taker = world.ask(1, { rules: [0] });
     world.pass(PROBE_UNREACHED_MAX);
-    const again = world.request(0, { rules: [0] });
-    world.settle();
+    const again = world.ask(0, { rules: [0] });
     expect([denied, taker, again].map(isAdmitted)).toEqual([false, true, false]);
   });
 
@@ -37,17 +34,14 @@ describe("an isolate", () => {
     world.fail(world.take("ask"));
     world.tick(PROBE_UNREACHED_MAX);
     expect(world.take("ask")).toMatchObject({ ask: { spent: 5, confirmed: 0 } });
-    for (let ms = 0; ms < 2 * PROBE_UNREACHED_MAX; ms += 100) {
-      world.pass(100);
-    }
+    for (let ms = 0; ms < 2 * PROBE_UNREACHED_MAX; ms += 100) world.pass(100);
     world.request(0);
     expect(world.take("ask")).toMatchObject({ ask: { spent: 5, confirmed: 5, want: [1] } });
   });
 
   it("nor does an answer confirm what was spent after its Ask left", () => {
     const world = new World({ rules: [ruleWith({ limit: 80, threshold: 1, lease: "auto" })] });
-    world.request(0);
-    world.settle();
+    world.ask(0);
     while (world.network.length === 0) world.request(0);
     const { ask } = world.network[0] as Extract<Message, { kind: "ask" }>;
     world.request(0);
@@ -73,11 +67,7 @@ describe("an isolate", () => {
       const world = new World({ nodes: 2, rules: [exact(3)] });
       world.node(0).skewMs = skewMs;
       world.tick(MINUTE);
-      const ways = [1, 0, 0, 0].map((node) => {
-        const request = world.request(node);
-        world.settle();
-        return howOf(request);
-      });
+      const ways = [1, 0, 0, 0].map((node) => howOf(world.ask(node)));
       expect(ways).toEqual(["owner", "owner", "owner", "denied (owner)"]);
       expect(world.count()).toBe(3);
     },
@@ -129,8 +119,7 @@ describe("an isolate", () => {
 
   it("an answer that comes late prolongs no trust in a block beyond what it was when the Ask left", () => {
     const world = new World({ nodes: 2, rules: [exact(1)], announces: false });
-    world.request(1);
-    world.settle();
+    world.ask(1);
     const waits = world.request(0);
     world.deliver(world.take("ask"));
     const full = world.take("answer");
@@ -167,37 +156,32 @@ describe("an isolate", () => {
     expect(() => kept && client?.credit.settle(kept, 1, at(2_000))).not.toThrow();
   });
 
-  it(
-    "while nothing is lost nobody is denied as long as the true count is within the limit",
-    () => {
-      const requests = fc.array(fc.record({ at: fc.nat(3), cost: fc.constantFrom(1, 1, 2) }), {
-        maxLength: 30,
-      });
-      const sizes = fc.integer({ min: 2, max: 12 }).chain((limit) =>
-        fc.record({
-          limit: fc.constant(limit),
-          threshold: fc.integer({ min: 1, max: limit }),
-          lease: fc.constantFrom(0, "auto" as const),
-        }),
-      );
-      fc.assert(
-        fc.property(requests, sizes, (sent, size) => {
-          const world = new World({ nodes: 4, rules: [ruleWith(size)], sets: 1 });
-          let count = 0;
-          for (const { at: node, cost } of sent) {
-            const request = world.request(node, { cost });
-            world.settle();
-            world.pass(30);
-            if (isAdmitted(request)) count += cost;
-            else expect(count + cost).toBeGreaterThan(size.limit);
-          }
-          expect(count).toBeLessThanOrEqual(size.limit + 3 * (size.threshold - 1));
-        }),
-        { numRuns: cases(1_000) },
-      );
-    },
-    SLOW_MS,
-  );
+  it("while nothing is lost nobody is denied as long as the true count is within the limit", () => {
+    const requests = fc.array(fc.record({ at: fc.nat(3), cost: fc.constantFrom(1, 1, 2) }), {
+      maxLength: 30,
+    });
+    const sizes = fc.integer({ min: 2, max: 12 }).chain((limit) =>
+      fc.record({
+        limit: fc.constant(limit),
+        threshold: fc.integer({ min: 1, max: limit }),
+        lease: fc.constantFrom(0, "auto" as const),
+      }),
+    );
+    fc.assert(
+      fc.property(requests, sizes, (sent, size) => {
+        const world = new World({ nodes: 4, rules: [ruleWith(size)], sets: 1 });
+        let count = 0;
+        for (const { at: node, cost } of sent) {
+          const request = world.ask(node, { cost });
+          world.pass(30);
+          if (isAdmitted(request)) count += cost;
+          else expect(count + cost).toBeGreaterThan(size.limit);
+        }
+        expect(count).toBeLessThanOrEqual(size.limit + 3 * (size.threshold - 1));
+      }),
+      { numRuns: cases(1_000) },
+    );
+  });
 
   it("tells of each client what it believes, and nothing once that is over", () => {
     const world = new World({ rules: [ruleWith({ limit: 4, threshold: 4, deadline: durationMs(200) })] });

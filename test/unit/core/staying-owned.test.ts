@@ -96,18 +96,11 @@ describe("a claim", () => {
   /** A busy window, heard by everyone; then the time is in the window after `quiet` ones without a request. */
   function busyThenQuiet(quiet: number, rule: Partial<Rule> = {}): World {
     const world = new World({ nodes: NODES, rules: [ruleWith(rule)] });
-    for (let number = 0; number < 3 * LIMIT; number += 1) {
-      world.request(number % NODES);
-      world.settle();
-    }
+    for (let number = 0; number < 3 * LIMIT; number += 1) world.ask(number % NODES);
     world.pass((quiet + 1) * MINUTE);
     return world;
   }
-  const howAt = (world: World, node: number): string | undefined => {
-    const request = world.request(node);
-    world.settle();
-    return howOf(request);
-  };
+  const howAt = (world: World, node: number): string | undefined => howOf(world.ask(node));
   const newsUntil = (world: World, requests: number): News[] => {
     const news: News[] = [];
     for (let number = 1; number <= requests; number += 1) {
@@ -203,12 +196,8 @@ describe("the row", () => {
         settleWithout2();
       }
       expect(world.sweep()).toBe(true);
-      for (let number = 0; number < THRESHOLD; number += 1) {
-        world.request(2);
-        world.settle();
-      }
-      const request = world.request(1);
-      world.settle();
+      for (let number = 0; number < THRESHOLD; number += 1) world.ask(2);
+      const request = world.ask(1);
       expect([world.account().epoch, world.stale]).toEqual([1, 0]);
       expect(isAdmitted(request)).toBe(true);
       expect([...world.node(1).known].at(-1)?.credit.blocks.epoch).toBe(1);

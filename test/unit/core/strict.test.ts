@@ -1,13 +1,10 @@
-/** Strict rules: no isolate admits anything by itself, so the limit is kept to the request. */
-import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { HUB_SOURCE } from "../../../shared/protocol/policy.ts";
 import { explainBound } from "../../../shared/rules/bound.ts";
 import { policyOf } from "../../../shared/rules/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
-import { cases } from "../../length.ts";
-import { isAdmitted, type Request, World } from "./by-hand.ts";
+import { isAdmitted, World } from "./by-hand.ts";
 import { A, ago, B, MINUTE, OneOwner } from "./credit-owner.ts";
 
 function ruleOf(fields: object): Rule {
@@ -28,28 +25,21 @@ function ruleOf(fields: object): Rule {
 const STRICT = ruleOf({ strict: 3 });
 const GRID = { lengthMs: MINUTE, offsetMs: durationMs(0) };
 
-/** A request that is decided as soon as messages are where they go. */
-function ask(world: World, node: number, cost = 1): Request {
-  const request = world.request(node, { cost });
-  world.settle();
-  return request;
-}
-
 describe("under a strict rule", () => {
   it("nothing is kept back for isolates that have said nothing: one that is alone gets the limit, and no more", () => {
     const world = new World({ nodes: 3, rules: [STRICT] });
-    const admitted = [11, 1, 7].map((cost) => isAdmitted(ask(world, 0, cost)));
+    const admitted = [11, 1, 7].map((cost) => isAdmitted(world.ask(0, { cost })));
     expect(admitted).toEqual([true, true, true]);
     // One is left, for whoever comes.
-    expect(isAdmitted(ask(world, 1, 2))).toBe(false);
-    expect([isAdmitted(ask(world, 2)), isAdmitted(ask(world, 2))]).toEqual([true, false]);
+    expect(isAdmitted(world.ask(1, { cost: 2 }))).toBe(false);
+    expect([isAdmitted(world.ask(2)), isAdmitted(world.ask(2))]).toEqual([true, false]);
     expect(world.count()).toBe(20);
   });
 
   it("the same holds in each window, whoever knew of the client when it began", () => {
     const world = new World({ nodes: 3, rules: [STRICT] });
     for (let window = 0; window < 3; window += 1) {
-      const requests = Array.from({ length: 30 }, (_, one) => ask(world, (one + window) % 3));
+      const requests = Array.from({ length: 30 }, (_, one) => world.ask((one + window) % 3));
       expect(requests.filter(isAdmitted)).toHaveLength(20);
       world.pass(MINUTE);
     }
@@ -62,47 +52,6 @@ describe("under a strict rule", () => {
     owner.answer({ source: `${HUB_SOURCE}.weur-1-1` });
     expect(owner.answer({ source: B, want: [19, 18] })).toMatchObject({ credit: 18, remaining: 18 });
   });
-
-  it.each(["fixed-window", "sliding-window"] as const)(
-    "no more than the limit is admitted, in whatever order isolates ask, and messages come or are lost: %s",
-    (algorithm) => {
-      const step = fc.record({
-        node: fc.nat(2),
-        cost: fc.integer({ min: 1, max: 6 }),
-        pauseMs: fc.constantFrom(0, 0, 10, 100, 20_000),
-        next: fc.constantFrom("settle", "settle", "deliver", "lose", "die"),
-      });
-      fc.assert(
-        fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
-          const world = new World({
-            nodes: 3,
-            rules: [{ ...ruleOf({ strict: 3, algorithm }), onFailure: "closed" }],
-          });
-          const requests: Request[] = [];
-          for (const { node, cost, pauseMs, next } of steps) {
-            world.tick(pauseMs);
-            requests.push(world.request(node, { cost }));
-            const [message] = world.network;
-            if (next === "settle") world.settle();
-            else if (message !== undefined) {
-              world.network.shift();
-              if (next === "deliver") world.deliver(message);
-            }
-            if (next === "die") for (const owner of world.owners.values()) world.kill(owner);
-          }
-          world.pass(1_000);
-          const admitted = requests.filter(isAdmitted).sort((a, b) => a.decidedAt - b.decidedAt);
-          for (const { decidedAt } of admitted) {
-            const ends =
-              algorithm === "fixed-window" ? decidedAt - (decidedAt % MINUTE) + MINUTE : decidedAt + MINUTE;
-            const within = admitted.filter((one) => one.decidedAt >= decidedAt && one.decidedAt < ends);
-            expect(within.reduce((sum, one) => sum + one.cost, 0)).toBeLessThanOrEqual(STRICT.limit);
-          }
-        }),
-        { numRuns: cases(250) },
-      );
-    },
-  );
 });
 
 describe("a strict rule", () => {

@@ -13,7 +13,7 @@ import type { Rule } from "../../../shared/rules/rule.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { after, durationMs, type EpochMs, windowAt, windowEnd } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
-import { type Message, type Owner, rulesOf, SLOW_MS, World } from "./by-hand.ts";
+import { type Message, type Owner, rulesOf, World } from "./by-hand.ts";
 import { at, MINUTE, T0 } from "./credit-owner.ts";
 
 /** All that was admitted, and until when it counts in a window. */
@@ -189,36 +189,32 @@ function same(told: unknown, exact: unknown, what: string): void {
 const sameTime = (told: EpochMs, exact: EpochMs, what: string): void =>
   same(told === exact + 1 ? exact : told, exact, what);
 
-it(
-  "one isolate tells exactly what is left, when it is back, and when to come again",
-  () => {
-    fc.assert(
-      fc.property(rules, steps, (rule, sequence) => {
-        const world = new World({ rules: [rule] });
-        const history: History = [];
-        for (const { cost, parts } of sequence) {
-          world.pass(timeOf(rule, parts));
-          const request = world.request(0, { cost });
-          while (request.decision === undefined) world.pass(10);
-          const { decision, decidedAt: now } = request;
-          if (decision.admitted) history.push({ at: now, cost, until: untilOf(rule, now) });
-          const [quota] = decision.quotas as [Quota];
-          const left = capacity(rule) - countedAt(rule, history, now);
-          same(decision.admitted, decision.admitted || left >= cost, "there was room");
-          same(quota.limit, rule.limit, "limit");
-          same(quota.remaining, left, "remaining");
-          if (decision.admitted) sameTime(quota.resetAt, fallsTo(rule, history, 0, now), "reset");
-          else if (cost <= capacity(rule)) {
-            sameTime(quota.resetAt, fallsTo(rule, history, capacity(rule) - cost, now), "when it fits");
-            same(decision.retryAt, quota.resetAt, "when to come again");
-          }
+it("one isolate tells exactly what is left, when it is back, and when to come again", () => {
+  fc.assert(
+    fc.property(rules, steps, (rule, sequence) => {
+      const world = new World({ rules: [rule] });
+      const history: History = [];
+      for (const { cost, parts } of sequence) {
+        world.pass(timeOf(rule, parts));
+        const request = world.request(0, { cost });
+        while (request.decision === undefined) world.pass(10);
+        const { decision, decidedAt: now } = request;
+        if (decision.admitted) history.push({ at: now, cost, until: untilOf(rule, now) });
+        const [quota] = decision.quotas as [Quota];
+        const left = capacity(rule) - countedAt(rule, history, now);
+        same(decision.admitted, decision.admitted || left >= cost, "there was room");
+        same(quota.limit, rule.limit, "limit");
+        same(quota.remaining, left, "remaining");
+        if (decision.admitted) sameTime(quota.resetAt, fallsTo(rule, history, 0, now), "reset");
+        else if (cost <= capacity(rule)) {
+          sameTime(quota.resetAt, fallsTo(rule, history, capacity(rule) - cost, now), "when it fits");
+          same(decision.retryAt, quota.resetAt, "when to come again");
         }
-      }),
-      { numRuns: cases(300) },
-    );
-  },
-  SLOW_MS,
-);
+      }
+    }),
+    { numRuns: cases(300) },
+  );
+});
 
 /** Several isolates, and all that was admitted at each. */
 class Several {
@@ -290,27 +286,23 @@ class Several {
   }
 }
 
-it(
-  "several isolates tell that within what the others did since an owner was heard; who looks is told exactly, and decided the same",
-  () => {
-    fc.assert(
-      fc.property(rules, steps, fc.nat(9), (rule, sequence, resetAt) => {
-        const several = new Several(rule);
-        for (const [step, { node, cost, parts }] of sequence.entries()) {
-          several.pass(timeOf(rule, parts));
-          if (step % 10 === resetAt) several.reset();
-          const peeked = step % 4 === 0 ? several.peek(cost) : undefined;
-          const { left } = several;
-          const { admitted, how, retryAt } = several.request(node, cost);
-          if (peeked === undefined) continue;
-          same(peeked.remaining, Math.max(0, left), "what is left, by the owner");
-          if (how === "owner") same(admitted, peeked.retryAt === null, "whether it is admitted");
-          if (how === "owner" && !admitted && cost <= capacity(rule))
-            sameTime(peeked.retryAt as EpochMs, retryAt, "when to come again");
-        }
-      }),
-      { numRuns: cases(300) },
-    );
-  },
-  SLOW_MS,
-);
+it("several isolates tell that within what the others did since an owner was heard; who looks is told exactly, and decided the same", () => {
+  fc.assert(
+    fc.property(rules, steps, fc.nat(9), (rule, sequence, resetAt) => {
+      const several = new Several(rule);
+      for (const [step, { node, cost, parts }] of sequence.entries()) {
+        several.pass(timeOf(rule, parts));
+        if (step % 10 === resetAt) several.reset();
+        const peeked = step % 4 === 0 ? several.peek(cost) : undefined;
+        const { left } = several;
+        const { admitted, how, retryAt } = several.request(node, cost);
+        if (peeked === undefined) continue;
+        same(peeked.remaining, Math.max(0, left), "what is left, by the owner");
+        if (how === "owner") same(admitted, peeked.retryAt === null, "whether it is admitted");
+        if (how === "owner" && !admitted && cost <= capacity(rule))
+          sameTime(peeked.retryAt as EpochMs, retryAt, "when to come again");
+      }
+    }),
+    { numRuns: cases(300) },
+  );
+});

@@ -136,8 +136,7 @@ describe("requests that wait in one isolate", () => {
       [1, said.limit - 1],
       [0, 1],
     ] as const) {
-      world.request(node, { cost });
-      world.settle();
+      world.ask(node, { cost });
     }
     // They come before the owner can answer the first of them.
     const flood = Array.from({ length: WAITERS_MAX_ALL }, () => world.request(0));

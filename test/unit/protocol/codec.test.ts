@@ -20,8 +20,6 @@ import { askWith, NOW } from "../core/credit-asks.ts";
 import { answer, ask, command, commandReply, count, news, text } from "./arbitrary-messages.ts";
 import { firstRelease } from "./first-release.ts";
 
-/** What a property of thousands of runs may take on a busy machine. */
-const SLOW_MS = 60_000;
 const pack = (frame: unknown): Uint8Array => new Packr({ useRecords: false }).pack(frame);
 const sample = <T>(of: fc.Arbitrary<T>): T => fc.sample(of, { numRuns: 1, seed: 1 })[0] as T;
 const schema = CREDIT_SCHEMA;
@@ -159,34 +157,30 @@ describe("a message", () => {
     expect(decodeReply(encodeReply([]), [asked])).toEqual(malformed);
   });
 
-  it(
-    "that is garbage, or has any bytes flipped, never throws",
-    () => {
-      const messages = fc.oneof(
-        ask.map((one) => encodeAsks([one])),
-        news.map((one) => encodeNews([one])),
-        news.map((one) => encodeFeed({ feed: "f", after: 0, upTo: 1, news: [one] })),
-        answer.map((one) => pack([3, { answers: [one] }])),
-        command.map((one) => encodeCommand(one)),
-        fc.constantFrom(...Object.values(firstRelease)),
-      );
-      const flips = fc.array(fc.tuple(fc.nat(600), fc.nat(255)), { minLength: 1, maxLength: 4 });
-      const damaged = fc.tuple(messages, flips).map(([message, flips]) => {
-        const copy = Uint8Array.from(message);
-        for (const [at, value] of flips) copy[at % copy.length] = value;
-        return copy;
-      });
-      const asked = askWith({ want: [1] });
-      fc.assert(
-        fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged), (bytes) => {
-          expect(typeof decodeReply(bytes, [asked]).ok).toBe("boolean");
-          for (const read of [decodeAsks, decodeNews, decodeFeed, decodeCommand, decodeCommandReply])
-            expect(typeof read(bytes).ok).toBe("boolean");
-          expect(() => [decodeRow(bytes), keepUnreadableUntil(bytes, NOW)]).not.toThrow();
-        }),
-        { numRuns: cases(2_000) },
-      );
-    },
-    SLOW_MS,
-  );
+  it("that is garbage, or has any bytes flipped, never throws", () => {
+    const messages = fc.oneof(
+      ask.map((one) => encodeAsks([one])),
+      news.map((one) => encodeNews([one])),
+      news.map((one) => encodeFeed({ feed: "f", after: 0, upTo: 1, news: [one] })),
+      answer.map((one) => pack([3, { answers: [one] }])),
+      command.map((one) => encodeCommand(one)),
+      fc.constantFrom(...Object.values(firstRelease)),
+    );
+    const flips = fc.array(fc.tuple(fc.nat(600), fc.nat(255)), { minLength: 1, maxLength: 4 });
+    const damaged = fc.tuple(messages, flips).map(([message, flips]) => {
+      const copy = Uint8Array.from(message);
+      for (const [at, value] of flips) copy[at % copy.length] = value;
+      return copy;
+    });
+    const asked = askWith({ want: [1] });
+    fc.assert(
+      fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged), (bytes) => {
+        expect(typeof decodeReply(bytes, [asked]).ok).toBe("boolean");
+        for (const read of [decodeAsks, decodeNews, decodeFeed, decodeCommand, decodeCommandReply])
+          expect(typeof read(bytes).ok).toBe("boolean");
+        expect(() => [decodeRow(bytes), keepUnreadableUntil(bytes, NOW)]).not.toThrow();
+      }),
+      { numRuns: cases(2_000) },
+    );
+  });
 });

@@ -8,7 +8,6 @@ import { cases } from "../../length.ts";
 import { type Code, Fleet, type Release } from "../core/fleet.ts";
 import { released } from "./released.ts";
 
-const SLOW_MS = 60_000;
 const WINDOW = 60_000;
 const LIMIT = 5;
 
@@ -77,6 +76,5 @@ describe.skipIf(released === undefined)("a mixed fleet", () => {
         { numRuns: cases(150) },
       );
     },
-    SLOW_MS,
   );
 });

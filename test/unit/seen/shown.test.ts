@@ -5,7 +5,6 @@ import { Stories } from "../../../shared/hub/stories.ts";
 import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
 import { clientStates } from "../../../shared/isolate/view.ts";
 import { inspect } from "../../../shared/owner/commands.ts";
-import { OWNER_ASKS_HIGH } from "../../../shared/owner/load.ts";
 import { decodeAsks, decodeReply, encodeAsks, encodeReply } from "../../../shared/protocol/asks.ts";
 import { encode } from "../../../shared/protocol/codec.ts";
 import { decodeCommandReply, encodeCommandReply } from "../../../shared/protocol/commands.ts";
@@ -19,7 +18,7 @@ import { durationMs } from "../../../shared/time.ts";
 import { switchesText, switchFacts } from "../../../worker/page/switches.ts";
 import { ruleWith, World } from "../core/by-hand.ts";
 import { askWith } from "../core/credit-asks.ts";
-import { ago, at, B, C, MINUTE, OneOwner, T0 } from "../core/credit-owner.ts";
+import { ago, at, B, MINUTE, OneOwner, T0 } from "../core/credit-owner.ts";
 
 const { key: KEY } = askWith();
 const leasing = ruleWith({ limit: 1_000, threshold: 1, lease: "auto", grace: 0 });
@@ -59,24 +58,6 @@ describe("an owner is shown to have lent", () => {
     expect(owner.restart().shown()).toMatchObject({ count: 1, lent: credit - 1 });
     expect(owner.result({ kind: "reset" })).toMatchObject({ count: 0, lent: credit - 1 });
   });
-});
-
-test("a strict owner is shown to keep nothing back: whoever is denied finds the limit spent", () => {
-  const owner = new OneOwner({ limit: 20, threshold: 1 });
-  const first = { spent: 3, credit: 3, recent: [ago(0, 3)], want: [11, 1, 7] };
-  expect(owner.answer(first)).toMatchObject({ credit: 15, retryMs: [MINUTE], remaining: 17 });
-  expect(owner.shown()).toMatchObject({ count: 15, reserved: 0 });
-  expect(owner.answer({ source: C, want: [5] })).toMatchObject({ credit: 5 });
-  expect(owner.shown()).toMatchObject({ count: 20, reserved: 0 });
-});
-
-test("an owner that has much to do is shown so, in its state and in what commands are answered", () => {
-  const owner = new OneOwner();
-  for (let seq = 0; seq <= OWNER_ASKS_HIGH; seq += 1) owner.ask({ seq });
-  expect(owner.accounts.inspect(T0)).toMatchObject([{ busy: true }]);
-  expect(owner.result({ kind: "peek" })).toMatchObject({ busy: true });
-  expect(owner.result({ kind: "peek", cost: 1 })).toMatchObject({ busy: true });
-  expect(owner.accounts.inspect(at(2_000))).toMatchObject([{ busy: false }]);
 });
 
 describe("a client that a hub claimed", () => {
@@ -140,8 +121,7 @@ describe("an isolate is shown", () => {
 
   it("what it holds ahead, and its threshold", () => {
     const world = new World({ rules: [leasing] });
-    world.request(0);
-    world.settle();
+    world.ask(0);
     const [state] = statesOf(world);
     const ahead = state?.ahead ?? 0;
     expect(ahead).toBeGreaterThan(0);
@@ -153,8 +133,7 @@ describe("an isolate is shown", () => {
   it("to hold no more than its owner lent it, whenever one looks", () => {
     const world = new World({ rules: [leasing] });
     const differences = Array.from({ length: 200 }, () => {
-      world.request(0);
-      world.settle();
+      world.ask(0);
       world.tick(100);
       return (inspect(world.account(), world.now).lent ?? 0) - (statesOf(world)[0]?.ahead ?? 0);
     });
@@ -221,10 +200,7 @@ it("a blocked client is shown when its window is over, with nothing used in the 
 describe("requests that credit held ahead paid for", () => {
   const paid = (world: World) => [...world.node(0).clients.paidByLoan];
   const requests = (world: World, many: number): void => {
-    for (let sent = 0; sent < many; sent += 1) {
-      world.request(0);
-      world.settle();
-    }
+    for (let sent = 0; sent < many; sent += 1) world.ask(0);
   };
 
   it("are counted under a lease, but not the one that waited", () => {

@@ -2,9 +2,10 @@
  * The judges judged: a limiter with one exact count and no distances must pass every scenario, and one with a planted flaw
  * must not.
  */
+
 import { expect, it } from "vitest";
 import { CLIENT_VIEW_CASES, clientView, PATTERNS } from "../../../loadtest/clients/client-view.ts";
-import { TODAY } from "../../../loadtest/clients/cores.ts";
+import { releaseBefore, TODAY } from "../../../loadtest/clients/cores.ts";
 import { ALGORITHMS, ENDS, endsOfWindows, ruleFor } from "../../../loadtest/clients/ends-of-windows.ts";
 import { IN_A_ROW_CASES, inARow } from "../../../loadtest/clients/in-a-row.ts";
 import { isolateEnds } from "../../../loadtest/clients/isolate-ends.ts";
@@ -19,6 +20,7 @@ import { retryAfter } from "../../../loadtest/clients/retry-after.ts";
 import { placesOf } from "../../../loadtest/clients/scenario.ts";
 import { STEADY_CLIENT, STEADY_WINDOWS, steadyClient } from "../../../loadtest/clients/steady-client.ts";
 import type { OpenClientWorld } from "../../../loadtest/clients/world.ts";
+import { releasedSource } from "../../../loadtest/tools/released.ts";
 import { cases } from "../../length.ts";
 import { type Flaw, openNaiveCore } from "./naive-core.ts";
 
@@ -117,3 +119,10 @@ it("steady clients beside a release: to wait where nobody did is a step back, to
   expect(STEADY_CLIENT.beside?.(nobodyWaits, nobodyWaits, 1, windows).isMet).toBe(true);
   expect(STEADY_CLIENT.beside?.(TODAY, nobodyWaits, 1, windows).isMet).toBe(false);
 });
+
+it.skipIf(releasedSource() === undefined)(
+  "the core of the release before is found in the history",
+  async () => {
+    expect(await releaseBefore()).toBeDefined();
+  },
+);

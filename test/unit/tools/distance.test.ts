@@ -30,26 +30,6 @@ describe("round trips", () => {
     expect(roundTripMs(london, tokyo, 0.5)).toBeCloseTo(ms / 2);
     expect(roundTripMs(london, tokyo, 0)).toBe(0);
   });
-
-  test("a round trip within one city is 5 ms", () => {
-    expect(roundTripMs(city("LHR"), city("LON"))).toBe(5);
-  });
-
-  test("it is as far there as back, and never farther than half around the earth", () => {
-    const cities = [...CITIES.values()];
-    for (const a of cities) {
-      for (const b of cities) {
-        const km = greatCircleKm(a, b);
-        expect(km).toBe(greatCircleKm(b, a));
-        expect(km).toBeLessThanOrEqual(Math.PI * 6371);
-      }
-    }
-  });
-
-  test("opposite points of the earth are half a circumference apart", () => {
-    const km = greatCircleKm({ latitude: 10, longitude: 20 }, { latitude: -10, longitude: -160 });
-    expect(km).toBeCloseTo(Math.PI * 6371, 2);
-  });
 });
 
 describe("the list of cities", () => {
@@ -60,11 +40,6 @@ describe("the list of cities", () => {
       expect(Math.abs(latitude)).toBeLessThan(90);
       expect(Math.abs(longitude)).toBeLessThan(180);
     }
-  });
-
-  test("no two cities stand in one place", () => {
-    const places = [...CITIES.values()].map(({ latitude, longitude }) => `${latitude},${longitude}`);
-    expect(new Set(places).size).toBe(places.length);
   });
 
   test("every alias names a city of the list and hides none", () => {

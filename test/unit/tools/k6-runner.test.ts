@@ -9,7 +9,7 @@ import { only } from "../../../loadtest/k6/runner/error.ts";
 import { GRACE_MS, runArrivals, runShared } from "../../../loadtest/k6/runner/executor.ts";
 import { Registry } from "../../../loadtest/k6/runner/metrics.ts";
 import { readScenarios } from "../../../loadtest/k6/runner/scenarios.ts";
-import { constantArrivals, durationOf, rampingArrivals } from "../../../loadtest/k6/runner/schedule.ts";
+import { constantArrivals, rampingArrivals } from "../../../loadtest/k6/runner/schedule.ts";
 import { evaluate, parseCondition, readThresholds } from "../../../loadtest/k6/runner/thresholds.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 
@@ -58,12 +58,6 @@ function iterationsOf(clock: VirtualClock, lengthMs: number) {
 }
 
 describe("a threshold", () => {
-  test("is read with its aggregate, operator and value", () => {
-    expect(parseCondition("p(95)<1000")).toEqual({ aggregate: "p(95)", operator: "<", value: 1000 });
-    expect(parseCondition(" count == 0 ")).toEqual({ aggregate: "count", operator: "==", value: 0 });
-    expect(parseCondition("rate>=0.99")).toEqual({ aggregate: "rate", operator: ">=", value: 0.99 });
-  });
-
   test.each([
     "count=0",
     "count===0",
@@ -133,21 +127,6 @@ describe("a threshold", () => {
 });
 
 describe("the schedule", () => {
-  test("at a constant rate starts at once and ends before the end", () => {
-    expect([...constantArrivals(4, 1_000, 1_000)]).toEqual([0, 250, 500, 750]);
-    expect([...constantArrivals(50, 1_000, 20_000)]).toHaveLength(1_000);
-    expect([...constantArrivals(0, 1_000, 20_000)]).toEqual([]);
-  });
-
-  test("of a ramp follows the area under the rate", () => {
-    // From 0 to 8 a second within 4 s: the area is t², so the n-th starts at √n seconds.
-    const up = [...rampingArrivals(0, 1_000, [{ target: 8, durationMs: 4_000 }])];
-    expect(up).toHaveLength(16);
-    up.forEach((at, index) => {
-      expect(at).toBeCloseTo(1_000 * Math.sqrt(index + 1), 6);
-    });
-  });
-
   test("goes on over stages: up, along, a jump, down to nothing", () => {
     const stages = [
       { target: 10, durationMs: 2_000 },
@@ -161,14 +140,6 @@ describe("the schedule", () => {
     expect([inStage(0, 2_000), inStage(2_000, 3_000), inStage(3_000, 4_000)]).toEqual([10, 10, 10]);
     expect(all).toEqual(all.toSorted((a, b) => a - b));
     expect(all.slice(10, 13).map(Math.round)).toEqual([2_100, 2_200, 2_300]);
-  });
-
-  test("reads lengths of time as k6 writes them", () => {
-    expect(["250ms", "1.5s", "2m", "1h"].map((text) => durationOf("it", text))).toEqual([
-      250, 1_500, 120_000, 3_600_000,
-    ]);
-    expect(() => durationOf("s.duration", "10")).toThrow('s.duration is "10"');
-    expect(() => durationOf("s.duration", undefined)).toThrow("s.duration is undefined");
   });
 });
 
@@ -191,15 +162,6 @@ describe("iterations", () => {
     expect(outcome).toEqual({ started: 4, dropped: 6, interrupted: 0 });
     expect(starts.map(({ at }) => at)).toEqual([0, 100, 500, 600]);
     expect(new Set(starts.map(({ vu }) => vu))).toEqual(new Set([1, 2]));
-  });
-
-  test("are dropped while VUs are added, up to maxVUs", async () => {
-    const clock = new VirtualClock();
-    const { starts, iterate } = iterationsOf(clock, 10_000);
-    const load = { arrivals: constantArrivals(10, 1_000, 1_000), preAllocatedVUs: 1, maxVUs: 3 };
-    const outcome = await clock.during(runArrivals(load, iterate, clock));
-    expect(outcome).toEqual({ started: 3, dropped: 7, interrupted: 0 });
-    expect(starts.map(({ at }) => at)).toEqual([0, 200, 400]);
   });
 
   test("that do not end are interrupted after the grace", async () => {

@@ -1,10 +1,10 @@
 /** One busy client at several POPs in virtual time, at their real distances and without faults: what leases are for. */
-import { resolvePops } from "../../../loadtest/cluster/pops.ts";
+import { placeOf } from "../../../loadtest/clients/simulated-core.ts";
+import { DEFAULT_POPS } from "../../../loadtest/cluster/pops.ts";
 import type { Isolate } from "../../../loadtest/simulator/isolate.ts";
 import type { Request } from "../../../loadtest/simulator/request.ts";
-import { World, type WorldPlace } from "../../../loadtest/simulator/world.ts";
+import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom, seedFor } from "../../../loadtest/tools/random.ts";
-import { regionOf } from "../../../shared/places/region.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 
 export interface BusyClient {
@@ -12,8 +12,6 @@ export interface BusyClient {
   /** Requests per window, evenly spread with jitter. */
   readonly pace: number;
   readonly windows: number;
-  /** Where each request goes; any POP unless given. */
-  readonly pops?: readonly string[];
 }
 
 export interface BusyFigures {
@@ -32,13 +30,8 @@ export interface BusyFigures {
   readonly asks: number;
 }
 
-export const POPS = ["LHR", "CDG", "CHI", "TYO"];
-
-export function busyClient({ rule, pace, windows, pops = POPS }: BusyClient): BusyFigures {
-  const places: WorldPlace[] = resolvePops(pops).map(({ city }) => ({
-    ...city,
-    region: regionOf(city.continent, city.longitude),
-  }));
+export function busyClient({ rule, pace, windows }: BusyClient): BusyFigures {
+  const places = DEFAULT_POPS.map(placeOf);
   const world = new World({
     rules: [rule],
     places,

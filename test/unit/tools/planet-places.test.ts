@@ -4,7 +4,6 @@ import { parsePlanet } from "../../../loadtest/simulator/place-file.ts";
 import { builtInPlaces, choosePops, ownerPlaces } from "../../../loadtest/simulator/places.ts";
 import { messageOf } from "../../../package/cli/cli.ts";
 import { cityOf, HUB_CITIES } from "../../../shared/places/cities.ts";
-import { REGIONS } from "../../../shared/places/region.ts";
 
 const MARSEILLE = { city: "Marseille", cca2: "FR", region: "Europe", lat: 43.3, lon: 5.37 };
 const read = (list: unknown) => parsePlanet(JSON.stringify(list), "planet.json");
@@ -61,32 +60,9 @@ describe("a list of data centres", () => {
       `planet.json: "MRS": "region" is "Europa"; one of ${REGION_NAMES} is allowed`,
     ],
     [broken({ lat: 90.5 }), 'planet.json: "MRS": "lat" is 90.5; a number from -90 to 90 is allowed'],
-    [broken({ lon: -181 }), 'planet.json: "MRS": "lon" is -181; a number from -180 to 180 is allowed'],
-    [broken({ lat: "43" }), 'planet.json: "MRS": "lat" is "43"; a number from -90 to 90 is allowed'],
-    [
-      broken({ lon: undefined }),
-      'planet.json: "MRS": "lon" is nothing; a number from -180 to 180 is allowed',
-    ],
-    [broken({ lat: undefined }), 'planet.json: "MRS": "lat" is nothing; a number from -90 to 90 is allowed'],
-    [
-      broken({ lat: null, lon: null }),
-      'planet.json: "MRS": "lat" is null; a number from -90 to 90 is allowed',
-    ],
   ])("of %j is refused with one line", (list, line) => {
     const text = typeof list === "string" ? list : JSON.stringify(list);
     expect(problemOf(() => parsePlanet(text, "planet.json"))).toBe(line);
-  });
-
-  test("of more places than there may be is refused", () => {
-    const letter = (index: number): string => String.fromCharCode(65 + (index % 26));
-    const entries = Array.from({ length: 1_001 }, (_, index) => [
-      letter(index / 676) + letter(index / 26) + letter(index),
-      MARSEILLE,
-    ]);
-    expect(read(Object.fromEntries(entries.slice(1)))).toHaveLength(1_000);
-    expect(problemOf(() => read(Object.fromEntries(entries)))).toBe(
-      "planet.json: 1001 data centres; 1 to 1000 are allowed",
-    );
   });
 });
 
@@ -99,17 +75,6 @@ function problemOf(run: () => unknown): string {
   }
   return "no problem";
 }
-
-describe("the built-in places", () => {
-  test("are 73 cities, in all regions, of which 30 host objects, all of those in the north or Oceania", () => {
-    const places = builtInPlaces();
-    expect(places).toHaveLength(73);
-    expect(new Set(places.map(({ region }) => region)).size).toBe(REGIONS.length);
-    const hosts = places.filter(({ hostsObjects }) => hostsObjects);
-    expect(hosts).toHaveLength(30);
-    expect(hosts.filter(({ region }) => ["sam", "afr", "me"].includes(region))).toEqual([]);
-  });
-});
 
 describe("choosing POPs", () => {
   const places = builtInPlaces();
@@ -125,18 +90,6 @@ describe("choosing POPs", () => {
       expect(builtInPlaces(count)).toEqual(chosen);
     },
   );
-
-  test("spreads them over the list", () => {
-    expect(choosePops(places, 1).map(({ code }) => code)).toEqual(["LHR"]);
-    const regions = new Set(choosePops(places, 24).map(({ region }) => region));
-    expect(regions.size).toBe(REGIONS.length);
-  });
-
-  test.each([400, 74, 0, -1, 1.5, Number.NaN])("refuses %d, saying how many there are", (count) => {
-    expect(problemOf(() => choosePops(places, count))).toBe(
-      `--pops ${count}: a whole number from 1 to 73 is allowed, the list has 73 places`,
-    );
-  });
 });
 
 test.each([

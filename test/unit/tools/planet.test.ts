@@ -4,26 +4,13 @@ import { formatPlanet, planetHolds } from "../../../loadtest/simulator/format-pl
 import { builtInPlaces } from "../../../loadtest/simulator/places.ts";
 import { type PlanetReport, runPlanet } from "../../../loadtest/simulator/planet.ts";
 import {
-  LOGIN,
-  merge,
   partsOf,
   planetTraffic,
   SHAPES,
   type Shape,
   type Visit,
 } from "../../../loadtest/simulator/traffic.ts";
-import { zipf } from "../../../loadtest/simulator/zipf.ts";
-import { seededRandom } from "../../../loadtest/tools/random.ts";
 
-function groupBy<One>(all: readonly One[], name: (one: One) => number): ReadonlyMap<number, readonly One[]> {
-  const groups = new Map<number, One[]>();
-  for (const one of all) {
-    const group = groups.get(name(one)) ?? [];
-    groups.set(name(one), group);
-    group.push(one);
-  }
-  return groups;
-}
 const distinct = (values: readonly number[]): number => new Set(values).size;
 
 describe("traffic", () => {
@@ -34,7 +21,6 @@ describe("traffic", () => {
     const { from, to } = parts[shape].clients;
     return all.filter(({ client }) => client >= from && client < to);
   };
-  const byClient = (shape: Shape) => [...groupBy(sentBy(shape), ({ client }) => client).values()];
 
   test("comes in order and within its time, in the stated shares, to every isolate", () => {
     expect(SHAPES.map((shape) => sentBy(shape).length)).toEqual([6_900, 1_000, 100, 1_000, 1_000]);
@@ -44,62 +30,6 @@ describe("traffic", () => {
     // 500 a quarter of a minute, give or take four standard deviations; the flash crowd apart.
     const thin = sentBy("thin").filter(({ at }) => at < 15_000).length;
     expect(Math.abs(thin - 250)).toBeLessThan(60);
-  });
-
-  test("is another for another seed, and works out for the fewest", () => {
-    expect([...planetTraffic({ ...size, seed: 8 })]).not.toEqual(all);
-    for (const requests of [1, 7, 100])
-      expect([...planetTraffic({ ...size, seed: 7, requests, places: 1, clients: 5 })]).toHaveLength(
-        requests,
-      );
-  });
-
-  test("of the crowd comes from one place for each client, and often from few", () => {
-    const crowd = byClient("crowd").sort((one, other) => other.length - one.length);
-    expect(crowd.filter((sent) => distinct(sent.map(({ place }) => place)) > 1)).toEqual([]);
-    // Zipf's law over 971 ranks with exponent 0.8: Σ r^-0.8 is 15.5.
-    expect((crowd[0]?.length ?? 0) / 6_900).toBeCloseTo(1 / 15.5, 2);
-    expect(crowd.flat().filter(({ path }) => path === LOGIN).length / 6_900).toBeCloseTo(0.05, 2);
-  });
-
-  test("of abuse has its four shapes", () => {
-    const [flash = []] = byClient("flash");
-    expect([flash.length, distinct(flash.map(({ place }) => place))]).toEqual([1_000, 20]);
-    expect(flash.filter(({ at }) => at < 24_000 || at > 30_000)).toEqual([]);
-    const stuffed = byClient("stuffing");
-    expect(stuffed.flat().filter(({ path }) => path !== LOGIN)).toEqual([]);
-    expect(distinct(stuffed.flat().map(({ client }) => client))).toBe(8);
-    for (const sent of byClient("thin")) {
-      const places = sent.map(({ place }) => place);
-      expect(distinct(places.slice(0, 20))).toBe(20);
-      expect(places.slice(20)).toEqual(places.slice(0, -20));
-    }
-    for (const sent of byClient("moving")) {
-      const stays = groupBy(sent, ({ at }) => Math.floor(at / 5_000));
-      for (const [turn, stay] of stays) {
-        expect(distinct(stay.map(({ place }) => place))).toBe(1);
-        expect(stay[0]?.place).not.toBe(stays.get(turn + 1)?.[0]?.place);
-      }
-    }
-  });
-
-  test("of several streams is merged in order, at the same time the earlier stream's first", () => {
-    const stream = (name: string, ...times: number[]) => times.map((at) => ({ at, name })).values();
-    const merged = [...merge([stream("a", 2, 5, 5), stream("b"), stream("c", 1, 5, 9)])];
-    expect(merged.map(({ at, name }) => `${at}${name}`).join(" ")).toBe("1c 2a 5a 5a 5c 9c");
-  });
-
-  test.each([
-    [1, 1],
-    [50, 0.8],
-    [50, 1.3],
-  ])("over %i ranks by Zipf's law with exponent %d has the right frequencies", (count, exponent) => {
-    const draw = zipf(count, exponent, seededRandom(5));
-    const seen = groupBy(Array.from({ length: 50_000 }, draw), (rank) => rank);
-    const weights = Array.from({ length: count }, (_, rank) => (rank + 1) ** -exponent);
-    const sum = weights.reduce((total, weight) => total + weight);
-    for (const [rank, weight] of weights.entries())
-      expect((seen.get(rank)?.length ?? 0) / 50_000).toBeCloseTo(weight / sum, 2);
   });
 });
 

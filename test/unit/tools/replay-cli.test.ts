@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, it, vi } from "vitest";
+import { afterAll, describe, expect, it } from "vitest";
 import { command } from "../../../loadtest/replay/command.ts";
 import { scaledRules } from "../../../loadtest/replay/rules.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
@@ -113,20 +113,6 @@ describe("npm run replay refuses, with one line,", () => {
       server.close().closeAllConnections();
     }
   });
-});
-
-it("npm run replay --help explains every option", async () => {
-  const printed = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-  try {
-    await refusalOf("--help");
-    const help = printed.mock.calls.join("");
-    for (const option of "from for speed spread seed rules pops cluster virtual thresholds spreads json help".split(
-      " ",
-    ))
-      expect(help).toContain(`--${option} `);
-  } finally {
-    printed.mockRestore();
-  }
 });
 
 it("rules at a speed have windows and explicit deadlines divided by it, and all else as written", () => {

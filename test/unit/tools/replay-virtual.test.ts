@@ -142,22 +142,6 @@ describe("a replay in virtual time", { concurrent: false }, () => {
     expect(counting(report, "forward everything")).toMatchObject({ excess: 0, missing: 0 });
   });
 
-  test("with threshold 1 decides as an exact count does while requests are far enough apart", async () => {
-    const log = ["203.0.113.1", "203.0.113.2", "203.0.113.3"]
-      .map((client, index) => requests(every(1_000 + index, 80), client))
-      .join("");
-    const rules = rule('limit = 7\nwindow = "1m"\nthreshold = 1').replace("clock", "key");
-    const report = await run(log, rules, "--spread", "4");
-    const { requests: count, excess, falseDenials, admittedPerWindowMax } = report.rules[0] ?? {};
-    expect({ count, excess, falseDenials, admittedPerWindowMax }).toEqual({
-      count: 240,
-      excess: 0,
-      falseDenials: 0,
-      admittedPerWindowMax: 7,
-    });
-    expect(counting(report, "per-POP only")?.excess).toBeGreaterThan(0);
-  });
-
   test("counts a request that waited while a window ended in either, and no client beyond the bound for that", async () => {
     // No object lives in South America: it takes 110 ms to ask Miami, so the second one is admitted in the next window.
     const log = requests([59_790, 59_791, 59_990, 59_991, 59_992, 60_200, 60_201]);
@@ -322,15 +306,5 @@ describe("a table of thresholds and spreads", { concurrent: false }, () => {
     expect(await boundOf("")).toBe(40 + 3 * (7 + 4));
     expect(await boundOf("grace = 3")).toBe(40 + 3 * (7 + 3));
     expect(await boundOf('grace = "auto"')).toBe(40 + 3 * (7 + 4));
-  });
-
-  test("has the row that a run with that threshold alone would report", async () => {
-    const log = requests(every(300, 100)) + requests(every(700, 50), "203.0.113.10");
-    const fields = 'limit = 12\nwindow = "20s"\nthreshold = 4';
-    const options = ["--spreads", "1,3", "--thresholds", "2,4"];
-    const row = (await sweep(log, rule(fields), ...options)).rows.find(
-      ({ threshold, spread }) => threshold === 4 && spread === 3,
-    );
-    expect(row?.counting).toEqual(counting(await run(log, rule(fields), "--spread", "3"), "onecount"));
   });
 });

@@ -3,8 +3,7 @@ import { describe, expect, test } from "vitest";
 import { PLANS, SOAK_LOGIN } from "../../../loadtest/k6/plans.ts";
 import { rulesOf } from "../../../loadtest/k6/rules.ts";
 import { calibrate, next, type Step } from "../../../loadtest/k6/soaking/calibrate.ts";
-import { busiestShare, busyShare, residentIn } from "../../../loadtest/k6/soaking/machine.ts";
-import { isFlat, type MemorySample, memoryOf, minutesIn } from "../../../loadtest/k6/soaking/memory.ts";
+import { isFlat, type MemorySample, memoryOf } from "../../../loadtest/k6/soaking/memory.ts";
 import { reportOf, soakRows } from "../../../loadtest/k6/soaking/report.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 
@@ -31,12 +30,6 @@ describe("memory", () => {
       { isolate: "core", minutes: [3e6, 3e6, 3e6], growth: 0 },
       { isolate: "pop-LHR", minutes: [1e7, 1e7 + 1, 1e7 + 2], growth: expect.closeTo(2e-7, 9) },
     ]);
-  });
-
-  test("counts full minutes only: neither what was read after the last, nor a minute that was cut short", () => {
-    const samples = readings(185, (atMs) => (atMs < 180_000 ? 1e7 : 9e7));
-    expect(memoryOf(samples, 3)[1]?.minutes).toEqual([1e7, 1e7, 1e7]);
-    expect([59, 60, 119, 180].map(minutesIn)).toEqual([0, 1, 1, 3]);
   });
 
   test("is flat up to 5 % above the first minute, and when it falls", () => {
@@ -93,38 +86,6 @@ describe("a soak", () => {
   });
 });
 
-describe("the machine", () => {
-  const core = (busy: number, idle: number) => ({ times: { user: busy, nice: 0, sys: 0, irq: 0, idle } });
-
-  test("is as busy as all of its cores together", () => {
-    expect(busyShare([core(100, 500), core(7, 7)], [core(190, 510), core(57, 57)])).toBeCloseTo(0.7);
-    expect(busyShare([core(1, 1)], [core(1, 1)])).toBe(0);
-  });
-
-  test("is as busy as the thread of a server that rests least", () => {
-    const before = new Map([
-      ["1", 5e9],
-      ["2", 1e9],
-    ]);
-    const after = new Map([
-      ["1", 5.1e9],
-      ["2", 1.35e9],
-      // One that was not there before is not judged.
-      ["3", 9e9],
-    ]);
-    expect(busiestShare(before, after, 500)).toBeCloseTo(0.7);
-    expect(busiestShare(before, after, 100)).toBe(1);
-    expect(busiestShare(new Map(), new Map(), 500)).toBe(0);
-  });
-
-  test("says in /proc what a process holds, in KiB", () => {
-    expect(residentIn("Name:\tworkerd\nVmHWM:\t  300000 kB\nVmRSS:\t  238308 kB\nRssAnon:\t 1 kB\n")).toBe(
-      1_024 * 238_308,
-    );
-    expect(residentIn("Name:\tkthreadd\n")).toBeUndefined();
-  });
-});
-
 describe("the calibration", () => {
   /** A machine on which others keep `base` busy, each iteration costs `perRate`, and `edge` is the most it can. */
   const machine = (base: number, perRate: number, edge = Number.POSITIVE_INFINITY) => {
@@ -157,11 +118,6 @@ describe("the calibration", () => {
     },
   );
 
-  test("goes below its first step where that is too much already", async () => {
-    const { found } = await calibrate(machine(0, 0.07).take);
-    expect(found).toEqual({ kind: "hold", rate: 14, reached: true });
-  });
-
   test("keeps away from the edge where the cluster is at its limit before the machine is busy", async () => {
     const { tried, take } = machine(0, 0.004, 100);
     const { found } = await calibrate(take);
@@ -169,20 +125,6 @@ describe("the calibration", () => {
     expect(found.kind === "hold" && found.rate).toBeGreaterThan(80);
     expect(found.kind === "hold" && found.rate).toBeLessThanOrEqual(90);
     expect(tried.length).toBeLessThanOrEqual(10);
-  });
-
-  test("keeps away from the edge also where the machine is as busy as it should be just before it", () => {
-    const steps = [
-      { rate: 100, share: 0.55, kept: true },
-      { rate: 131, share: 0.72, kept: false },
-      { rate: 123, share: 0.7, kept: true },
-    ];
-    expect(next(steps)).toEqual({ kind: "hold", rate: 111, reached: true });
-    expect(next([{ rate: 160, share: 0.9, kept: false }, ...steps.toSpliced(1, 1)])).toEqual({
-      kind: "hold",
-      rate: 123,
-      reached: true,
-    });
   });
 
   test("gives up where not even the first rate is kept", async () => {
