@@ -9,6 +9,7 @@
  * costs no call for each request, and to one of its own for all clients.
  */
 import type { Env } from "../coordinator/env.ts";
+import { sleep } from "../coordinator/timer.ts";
 import type { Client } from "../shared/isolate/client.ts";
 import type { Decision, Quota } from "../shared/isolate/decision.ts";
 import { COMMAND_MAX } from "../shared/protocol/commands.ts";
@@ -24,6 +25,13 @@ export const LINE_MAX = 256;
 export const LINES_MAX = 1_024;
 /** After an owner had no place for a request, the isolate asks it for none for so long. */
 const CLOSED: DurationMs = durationMs(250);
+
+/**
+ * Turns that come together may be heard of in any order, so a request looks this often whether those before it in the isolate have gone.
+ * It gives up soon, as one of them may have ended, and the turn keeps others waiting.
+ */
+const LOOK: DurationMs = durationMs(5);
+const LOOKS_MAX = 50;
 
 interface LinePlace {
   readonly client: Client;
@@ -66,9 +74,13 @@ export class Lines {
     if (!this.#enter(place, places)) return undefined;
     const key = { ...keyOfHash(client.key), label: client.label };
     const ticket = newTicket();
-    const asked = { ticket, cost, since, places, waitMs: waitMax, holdMs: COMMAND_MAX };
+    const asked = { ticket, cost, cameAt: since, places, waitMs: waitMax, holdMs: COMMAND_MAX };
     const said = await acquire(this.#env, rule, key, asked).catch(() => undefined);
     const isHeld = said?.admitted === true;
+    const isBefore = (other: LinePlace): boolean =>
+      other.client === client && other.weight === 1 && other.until < until;
+    for (let looks = 0; isHeld && looks < LOOKS_MAX && [...this.#places].some(isBefore); looks += 1)
+      await sleep(LOOK);
     const hasTicket = isHeld || said?.ticket !== undefined;
     if (hasTicket) this.#places.delete(place);
     else Object.assign(place, { until: after(epochMs(Date.now()), CLOSED), weight: LINE_MAX });

@@ -24,13 +24,13 @@ export function turn(account: Account, action: TurnAction, now: EpochMs, busy: b
 
 function acquire(
   account: Account,
-  { ticket, cost, waitedMs, waitMs, holdMs, places }: Extract<TurnAction, { kind: "acquire" }>,
+  { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt }: Extract<TurnAction, { kind: "acquire" }>,
   now: EpochMs,
   busy: boolean,
 ): Turned {
   const { turns } = account.shares;
   const isNever = cost > capacity(quotaOf(account));
-  const asked = { ticket, cost, holdMs, askedAt: after(now, durationMs(-waitedMs)) };
+  const asked = { ticket, cost, holdMs, askedAt: cameAt ?? after(now, durationMs(-waitedMs)) };
   const isNew = turns.of(ticket) === undefined;
   const isCrowded = isNew && places !== undefined && turns.waiting(now) >= places;
   const isAsked = !isNever && !isCrowded && turns.ask(asked, waitMs, now);

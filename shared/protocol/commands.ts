@@ -51,6 +51,8 @@ const actionSchema = v.union([
     holdMs: length,
     /** There is no place for a new ticket while so many wait. Owners of the release before do not know that. */
     places: v.optional(positive),
+    /** When a request came, by its isolate's clock. It only orders the line: clocks differ by less than the ways of two calls do. */
+    cameAt: v.optional(time),
   }),
   /** What became of a turn: so much is charged; left out, what it held. */
   v.object({ kind: v.literal("settle"), ticket: hex(16), cost: v.optional(count) }),

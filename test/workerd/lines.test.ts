@@ -26,13 +26,18 @@ async function deployment(isolates: number, ...RULES: readonly object[]) {
       return new Response("taken");
     },
   };
+  /** A test may hold up the calls for turns on their way there, or back. */
+  const way = { owner: "", there: async (_ticket: string) => {}, back: async (_ticket: string) => {} };
   const getByName = (name: string) => ({
     ask: (frame: Uint8Array) => env.KEY_OWNER.getByName(name).ask(frame),
     async command(frame: Uint8Array) {
       const read = decodeCommand(frame);
       const action = read.ok ? read.value.action : undefined;
       if (action?.kind === "acquire") tickets.acquire.add(action.ticket);
+      way.owner = name;
+      if (action?.kind === "acquire") await way.there(action.ticket);
       const reply = await env.KEY_OWNER.getByName(name).command(frame);
+      if (action?.kind === "acquire") await way.back(action.ticket);
       if (action?.kind === "settle") tickets.settle.add(action.ticket);
       return reply;
     },
@@ -50,7 +55,7 @@ async function deployment(isolates: number, ...RULES: readonly object[]) {
     return response;
   };
   const answered = (status: number): number => answers.filter((one) => one.status === status).length;
-  return { post, delivered, tickets, answers, answered };
+  return { post, delivered, tickets, answers, answered, way };
 }
 
 it("30 webhooks in 2 s under 5 a second, over four isolates: each is delivered in order, as soon as there is room", async () => {
@@ -69,6 +74,39 @@ it("30 webhooks in 2 s under 5 a second, over four isolates: each is delivered i
   expect(delivered).toEqual(fitsAt.map((at, place) => ({ body: `${place}`, at })));
   expect(answers.at(-1)?.headers.get("RateLimit")).toMatch(/^"hooks";r=0;/);
 }, 120_000);
+
+it.each([
+  ["there", 1],
+  ["back", 2],
+] as const)(
+  "a request whose call is slow on the way %s keeps its place",
+  async (slow, limit) => {
+    const { post, delivered, tickets, way } = await deployment(1, { ...HOOKS, limit });
+    for (let at = 0; at < limit; at += 1) await post(0);
+    let hasPassed = false;
+    way[slow] = async (ticket) => {
+      if (ticket !== [...tickets.acquire][0] || hasPassed) return;
+      await vi.waitUntil(() => tickets.acquire.size === 2, PATIENCE);
+      await scheduler.wait(30);
+      now += 100;
+      hasPassed = true;
+    };
+    const first = post(1);
+    await vi.waitUntil(() => tickets.acquire.size === 1, PATIENCE);
+    now += 1;
+    const second = post(2);
+    await vi.waitUntil(() => tickets.acquire.size === 2 && (hasPassed || slow === "back"), PATIENCE);
+    // This call is behind both of theirs.
+    await env.KEY_OWNER.getByName(way.owner).inspect();
+    now += 1_000;
+    await Promise.race([first, second]);
+    await vi.waitUntil(() => tickets.settle.size > 0, PATIENCE);
+    now += 1_000;
+    await Promise.all([first, second]);
+    expect(delivered.slice(limit).map(({ body }) => body)).toEqual(["1", "2"]);
+  },
+  120_000,
+);
 
 it("of 10,000 at once 50 wait, the others get 429 before any time has passed, and a quiet client gets in", async () => {
   // All isolates share this test's context, which has timers for the requests of two.

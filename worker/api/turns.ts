@@ -29,29 +29,23 @@ const PAUSES_MS = [0, 50, 200, 500, 1_000];
 
 interface TurnAsked extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
   readonly cost: number;
-  /** From then on the caller has waited; now unless given. */
-  readonly since?: EpochMs;
+  /** Of a request: it has waited since then. */
+  readonly cameAt?: EpochMs;
   /** The caller does not wait behind so many others. */
   readonly places?: number;
 }
 
 /** @param key the rule's key that is meant */
 export async function acquire(env: Env, rule: Rule, key: NamedKey, asked: TurnAsked): Promise<LimitDecision> {
-  const {
-    waitMs = 0,
-    holdMs = HOLD_MS,
-    ticket = newTicket(),
-    cost,
-    since = epochMs(Date.now()),
-    places,
-  } = asked;
+  const { waitMs = 0, holdMs = HOLD_MS, ticket = newTicket(), cost, cameAt, places } = asked;
+  const since = cameAt ?? epochMs(Date.now());
   let failures = 0;
   for (;;) {
     const waitedMs = between(since, epochMs(Date.now()));
     const leftMs = durationMs(Math.max(0, waitMs - waitedMs));
     try {
       const result = await command(env, rule, key, {
-        ...{ kind: "acquire", ticket, cost, waitedMs, places, holdMs: durationMs(holdMs) },
+        ...{ kind: "acquire", ticket, cost, waitedMs, places, cameAt, holdMs: durationMs(holdMs) },
         waitMs: durationMs(Math.min(leftMs, STAND_MAX)),
       });
       failures = 0;
