@@ -8,7 +8,9 @@
  * The platform lets nothing leave before the rows are durable, so every repeat has the id of the first. A client has one stored warning:
  * its next one replaces one that was never taken.
  */
-import { type QuotaWarning, WARNING_PAUSE } from "../shared/owner/warning.ts";
+
+import { WARNING_PAUSE } from "../shared/owner/warning.ts";
+import type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
 import { CALL_MAX } from "./calls.ts";
 import { type Env, isOn } from "./env.ts";

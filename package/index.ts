@@ -5,7 +5,7 @@ export type { Env as RateLimitEnv } from "../coordinator/env.ts";
 export { KeyOwner } from "../coordinator/key-owner.ts";
 export { RegionHub } from "../coordinator/region-hub.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
-export type { QuotaWarning } from "../shared/owner/warning.ts";
+export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 export { RateLimiter } from "../worker/api/service-binding.ts";
 export { type LimitedMessage, type LimitMessage, messageLimiter } from "../worker/middleware/messages.ts";
 export type { Customer, Denied, Options } from "../worker/middleware/options.ts";

@@ -10,6 +10,7 @@
 
 import type { Command, CommandReply, CommandResult } from "../protocol/commands.ts";
 import type { Ask, News } from "../protocol/messages.ts";
+import type { QuotaWarning } from "../protocol/quota-warning.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, earlier, epochMs, later, NEVER } from "../time.ts";
 import {
@@ -27,7 +28,7 @@ import { carryOut, inspect, inspectNone, needsSurvey, opens, survey } from "./co
 import { OwnerLoad } from "./load.ts";
 import { type AccountEvent, eventsSince } from "./news.ts";
 import { decodeRow, encodeRow, keepUnreadableUntil, ROW_KEEP_MAX } from "./row.ts";
-import { type QuotaWarning, warn } from "./warning.ts";
+import { warn } from "./warning.ts";
 
 /** Accounts a shared owner keeps in memory: about 1 KB each; an object has 128 MB. */
 export const ACCOUNTS_MAX = 16_384;

@@ -1,4 +1,5 @@
 /** Warnings of `warn_at`. Only a client's owner decides on one, so there is one for a client and window in the whole world. */
+import type { QuotaWarning } from "../protocol/quota-warning.ts";
 import { capacity } from "../rules/capacity.ts";
 import { after, type DurationMs, durationMs, type EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
@@ -10,20 +11,6 @@ import { countedOf, quotaOf } from "./quota.ts";
  * also looks through all rows of the object, which must not happen more often.
  */
 export const WARNING_PAUSE: DurationMs = durationMs(10_000);
-
-/** A client has used the share of its limit that the rule's `warn_at` names. The body of the webhook or the queue's message. */
-export interface QuotaWarning {
-  /** The same in every repeat of this warning. */
-  readonly id: string;
-  /** The rule's name. */
-  readonly rule: string;
-  /** The readable key where `KEY_DISPLAY` allows it, else its hash. */
-  readonly key: string;
-  readonly used: number;
-  readonly limit: number;
-  /** When the owner learnt of it, in ms since 1970. */
-  readonly at: number;
-}
 
 /** The warning that is due now, if any. The account notes it, so its row has to be stored. */
 export function warn(account: Account, warnAt: number, now: EpochMs): QuotaWarning | undefined {
