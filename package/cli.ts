@@ -6,10 +6,11 @@ import { fail, runCli } from "./cli/cli.ts";
 const HELP = `Usage: npx --no-install onecount COMMAND [options]
 
 Commands:
-  init           puts the limiter into the Worker's project in this folder
+  init [LOG...]  puts the limiter into the Worker's project in this folder, with rules that fit the access logs
   check [FILE]   says whether a deploy of a wrangler.jsonc, wrangler.json or wrangler.toml (by default the one that
                  wrangler reads here) limits as its rules say, and what to add; also checks a rules.json alone
-  replay LOG...  puts the requests of access logs through these rules, and tells who would have been denied
+  replay LOG...  puts the requests of access logs through these rules, tells who would have been denied, and
+                 proposes rules
 
 Each command has --help.
 `;

@@ -69,12 +69,15 @@ export interface RuleList {
   readonly tables: readonly unknown[];
   /** Of the Worker that has it; none in a file of rules alone. */
   readonly vars: Scope["vars"];
+  /** The file that it is in. */
+  readonly source: Source;
+  readonly served: Part["served"];
 }
 
 export function ruleLists(source: Source, options: CheckOptions): readonly RuleList[] {
   const { scopes, parts } = contentsOf(source, options);
   const varsOf = (env: string | undefined) => scopes?.checked.find((scope) => scope.env === env)?.vars ?? {};
-  return parts.map(({ env, tables }) => ({ env, tables, vars: varsOf(env) }));
+  return parts.map(({ env, tables, source, served }) => ({ env, tables, source, served, vars: varsOf(env) }));
 }
 
 /** Checks what stands in a file. */

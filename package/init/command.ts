@@ -5,20 +5,28 @@ import { createInterface } from "node:readline/promises";
 import { quote } from "../../shared/quote.ts";
 import { fail, options } from "../cli/cli.ts";
 import { builtFor, programFor, wranglerFileFor } from "../cli/wrangler-place.ts";
+import { fieldWishOf, LOGS_MAX } from "../replay/options.ts";
+import type { Table } from "../replay/rules.ts";
 import type { ByHand } from "./entries.ts";
 import { writeAll } from "./files.ts";
 import { isRulePath } from "./first-rule.ts";
-import { planFor, planForNew, planForProgram } from "./project.ts";
+import { planFromLogs } from "./from-logs.ts";
+import { type Plan, planFor, planForNew, planForProgram } from "./project.ts";
 import { diffOf, farewell } from "./words.ts";
 
-const help = (usage: string): string => `Usage: ${usage} [--path PATH] [--dry-run] [--yes]
+const help = (usage: string): string => `Usage: ${usage} [LOG... | --path PATH] [--dry-run] [--yes]
 
 Puts the limiter into the Worker's project in this folder: it adds the class that counts, a first rule and a secret for
 \`wrangler dev\`, and wraps what the Worker exports. You see the changes first,
 and a second run changes nothing.
 
+LOG            access logs of the site: the rules are then those that the replay proposes for them. Rules that the
+               project has already stay as they are
+
 Options:
   --path PATH  what the first rule limits, such as /login or "/api/*" (by default a path that the Worker answers)
+  --client FIELD, --fields LIST
+               the logs' own names of fields, as for the replay
   --dry-run    show the changes, and write nothing
   --yes        do not ask. In CI, and where no terminal is, nobody is asked either
   --help       this text
@@ -29,23 +37,32 @@ Exit code: 0 if all is done, 1 if something is left for you to write.`;
 export async function init(args: string[], usage: string): Promise<number> {
   const spec = {
     path: { type: "string" },
+    client: { type: "string" },
+    fields: { type: "string" },
     "dry-run": { type: "boolean" },
     yes: { type: "boolean" },
   } as const;
-  const { values } = options(spec, help(usage), 0, args);
+  const { values, positionals: logs } = options(spec, help(usage), LOGS_MAX, args);
   const { path } = values;
   if (path !== undefined && !isRulePath(path))
     fail(`--path ${quote(path)}: a path such as /login or "/api/*" is allowed`);
+  if (path !== undefined && logs.length > 0) fail("--path and logs both say what is limited: leave one out");
+  if (logs.length === 0 && (values.client ?? values.fields) !== undefined)
+    fail("--client and --fields are about logs: name one");
   const found = wranglerFileFor(".");
   // The next build would write over a change of a configuration that a build made.
   const file = found === builtFor(".") ? undefined : found;
   const program = programFor(".");
-  const plan =
+  const planWith = (proposed?: readonly Table[]): Plan =>
     file !== undefined
-      ? planFor(relative("", file), path)
+      ? planFor(relative("", file), path, proposed)
       : program !== undefined
-        ? planForProgram(relative("", program), path)
-        : planForNew("", path);
+        ? planForProgram(relative("", program), path, proposed)
+        : planForNew("", path, proposed);
+  const plan =
+    logs.length === 0
+      ? planWith()
+      : await planFromLogs(logs, fieldWishOf(values), file && relative("", file), planWith);
   for (const change of plan.changes) console.log(diffOf(change));
   for (const one of plan.byHand) console.error(byHandText(one));
   for (const note of plan.notes) console.error(`onecount: ${note}`);

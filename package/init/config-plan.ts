@@ -2,6 +2,7 @@
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { bindingProblems, findsOwner } from "../check/bindings.ts";
 import { type Assets, type Config, type Scope, scopesIn } from "../check/worker-config.ts";
+import type { Table } from "../replay/rules.ts";
 import type { ConfigChange } from "./config-change.ts";
 import type { FirstRule } from "./first-rule.ts";
 import { workerFirst } from "./static-files.ts";
@@ -17,6 +18,8 @@ export interface Surroundings {
   readonly hasRules: boolean;
   /** The version of Wrangler that the project has; `undefined` where npx takes the newest. */
   readonly wrangler: string | undefined;
+  /** Rules that were proposed for the project's logs. They take the place of the first rule, and join those that are there. */
+  readonly proposed?: readonly Table[] | undefined;
 }
 
 /** A project with nothing but its configuration, and the newest Wrangler. */
@@ -26,13 +29,13 @@ export const PLAIN: Surroundings = { isFile: () => false, hasRules: false, wrang
 export function configChanges(
   config: Config,
   rule: FirstRule,
-  { isFile, hasRules, wrangler }: Surroundings = PLAIN,
+  { isFile, hasRules, wrangler, proposed }: Surroundings = PLAIN,
 ): readonly ConfigChange[] {
   const scopes = scopesIn(config);
   const changes = [
     ...scopes.flatMap((scope) => declare(scope, wrangler)),
     ...scopes.flatMap((scope) => reach(config, scope)),
-    ...(hasRules ? [] : limit(config, scopes, rule, isFile)),
+    ...(hasRules ? [] : limit(config, scopes, proposed ?? [rule], proposed ?? [], isFile)),
     ...scopes.flatMap((scope) => requireSecret(config, scope)),
   ];
   const seen = new Set<string>();
@@ -85,23 +88,32 @@ function reach(config: Config, scope: Scope): readonly ConfigChange[] {
 function limit(
   config: Config,
   scopes: readonly Scope[],
-  rule: FirstRule,
+  first: readonly unknown[],
+  proposed: readonly Table[],
   isFile: IsFile,
 ): readonly ConfigChange[] {
   const known = scopes.find(({ vars }) => vars.RULES !== undefined)?.vars.RULES;
   return scopes.flatMap((scope) => {
-    const rules = scope.vars.RULES ?? known ?? [rule];
-    const own = { at: [...textsOf(scope.at), "vars", "RULES"], value: rules };
+    const before = scope.vars.RULES ?? known ?? first;
+    const added = missingIn(before, proposed);
+    const rules = Array.isArray(before) ? [...before, ...added] : before;
+    const at = [...textsOf(scope.at), "vars", "RULES"];
+    const own =
+      scope.vars.RULES === undefined
+        ? [{ at, value: rules }]
+        : added.map((value) => ({ at, value, isItem: true }));
     // A project that has rules keeps the headers that its clients know.
     const isNew = known === undefined && scope.vars.HEADERS === undefined;
     const near = isNew ? [{ at: [...textsOf(scope.at), "vars", "HEADERS"], value: "near" }] : [];
-    return [
-      ...(scope.vars.RULES === undefined ? [own] : []),
-      ...near,
-      ...answerFirst(config, scope, rules, isFile),
-    ];
+    return [...own, ...near, ...answerFirst(config, scope, rules, isFile)];
   });
 }
+
+/** A rule of the project's own is never replaced. None can be added to rules that are written as a text. */
+const missingIn = (rules: unknown, proposed: readonly Table[]): readonly Table[] =>
+  Array.isArray(rules)
+    ? proposed.filter(({ name }) => !rules.some((rule) => isTable(rule) && rule.name === name))
+    : [];
 
 /** Lets the code answer where rules are, unless a file does so now: then the code may have nothing there. */
 function answerFirst(

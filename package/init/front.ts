@@ -6,6 +6,7 @@ import { basename, dirname, join } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import type { Source } from "../check/source.ts";
 import { wranglerVersion } from "../cli/wrangler-place.ts";
+import type { Table } from "../replay/rules.ts";
 import type { ConfigChange } from "./config-change.ts";
 import { configChanges, PLAIN } from "./config-plan.ts";
 import { editConfig } from "./edit-config.ts";
@@ -39,7 +40,11 @@ export interface Front {
   readonly changes: readonly FileChange[];
 }
 
-export function frontOf({ file, format, config }: Source, rule: FirstRule): Front {
+export function frontOf(
+  { file, format, config }: Source,
+  rule: FirstRule,
+  proposed?: readonly Table[],
+): Front {
   const folder = join(dirname(file), FOLDER);
   const front = join(folder, basename(file));
   // The author may have changed it since.
@@ -54,7 +59,7 @@ export function frontOf({ file, format, config }: Source, rule: FirstRule): Fron
   };
   const changes: readonly ConfigChange[] = [
     ...Object.entries(own).map(([key, value]) => ({ at: [key], value })),
-    ...configChanges(own, rule, { ...PLAIN, wrangler: wranglerVersion(dirname(file)) }),
+    ...configChanges(own, rule, { ...PLAIN, proposed, wrangler: wranglerVersion(dirname(file)) }),
   ];
   const text = editConfig(format === "json" ? "{}" : "", format, changes) ?? "";
   return {

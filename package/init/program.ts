@@ -4,7 +4,6 @@ import { readCode } from "./code.ts";
 import { type ByHand, type Entries, NONE } from "./entries.ts";
 import { editEntry } from "./entry-edit.ts";
 import { textOf } from "./files.ts";
-import type { FirstRule } from "./first-rule.ts";
 import { routesIn } from "./routes.ts";
 
 /** The module that the program names as the Worker's, by an import of its own kind. */
@@ -25,11 +24,11 @@ export function entryOfProgram(file: string): Entries {
 }
 
 /** The lines that the program lacks, if it does. */
-export function leftInProgram(file: string, rule: FirstRule): readonly ByHand[] {
+export function leftInProgram(file: string, rules: readonly object[]): readonly ByHand[] {
   if (textOf(file)?.includes("KeyOwner")) return [];
   const lines = `// in \`worker\`
 exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
-env: { RULES: { type: "json", value: [${JSON.stringify(rule)}] } },
+env: { RULES: { type: "json", value: ${JSON.stringify(rules)} } },
 `;
   return [{ file, problem: "it is a program, which only its author can change", lines }];
 }

@@ -11,6 +11,7 @@ import { readSource, type Source } from "../check/source.ts";
 import { type Config, scopesIn } from "../check/worker-config.ts";
 import { fail } from "../cli/cli.ts";
 import { wranglerVersion } from "../cli/wrangler-place.ts";
+import type { Table } from "../replay/rules.ts";
 import { changedConfig } from "./config-change.ts";
 import { configChanges, type IsFile } from "./config-plan.ts";
 import { type Dev, devOf, PORT } from "./dev.ts";
@@ -41,18 +42,19 @@ export interface Plan {
 /**
  * Ends the command with one line for a project that cannot have a limiter of its own.
  * @param path what the first rule limits, if somebody says so
+ * @param proposed rules for the project's logs, in place of a first rule
  */
-export function planFor(file: string, path: string | undefined): Plan {
+export function planFor(file: string, path: string | undefined, proposed?: readonly Table[]): Plan {
   const source = readSource(file);
   refuse(source);
-  if (isBuilt(source)) return planForFront(source, path);
-  return planOf(source, textOf(file), entriesOf(source), path);
+  if (isBuilt(source)) return planForFront(source, path, proposed);
+  return planOf(source, textOf(file), entriesOf(source), path, proposed);
 }
 
 /** A Worker of its own in front of one that nobody should change by hand. */
-function planForFront(source: Source, path: string | undefined): Plan {
+function planForFront(source: Source, path: string | undefined, proposed?: readonly Table[]): Plan {
   const rule = firstRule(path ?? "/");
-  const { config, changes } = frontOf(source, rule);
+  const { config, changes } = frontOf(source, rule, proposed);
   const secret = secretPlan(dirname(config), dirname(source.file));
   return {
     rulesIn: config,
@@ -70,7 +72,7 @@ function planForFront(source: Source, path: string | undefined): Plan {
 }
 
 /** For a configuration that is a program. */
-export function planForProgram(file: string, path: string | undefined): Plan {
+export function planForProgram(file: string, path: string | undefined, proposed?: readonly Table[]): Plan {
   const folder = dirname(file);
   const entries = entryOfProgram(file);
   const rule = firstRule(path ?? firstPath(entries.routes, undefined, folder));
@@ -78,7 +80,7 @@ export function planForProgram(file: string, path: string | undefined): Plan {
   return {
     rulesIn: file,
     changes: [...entries.changes, ...changes],
-    byHand: [...leftInProgram(file, rule), ...entries.byHand],
+    byHand: [...leftInProgram(file, proposed ?? [rule]), ...entries.byHand],
     notes: [note ?? []].flat(),
     options: " --name NAME",
     dev: { command: "npx wrangler dev --experimental-new-config", port: PORT },
@@ -87,10 +89,10 @@ export function planForProgram(file: string, path: string | undefined): Plan {
 }
 
 /** For a folder that has no Worker yet. */
-export function planForNew(folder: string, path: string | undefined): Plan {
+export function planForNew(folder: string, path: string | undefined, proposed?: readonly Table[]): Plan {
   const { file, config, entry } = newProject(folder);
   const source: Source = { file, format: "json", config, rulesIn: undefined, placeOf: () => undefined };
-  return planOf(source, undefined, { ...NONE, changes: [entry] }, path);
+  return planOf(source, undefined, { ...NONE, changes: [entry] }, path, proposed);
 }
 
 function planOf(
@@ -98,6 +100,7 @@ function planOf(
   before: string | undefined,
   entries: Entries,
   path: string | undefined,
+  proposed: readonly Table[] | undefined,
 ): Plan {
   const { file, config, format } = source;
   const folder = dirname(file);
@@ -108,7 +111,7 @@ function planOf(
   const isAnswered: IsFile = (at, assets) => !entries.haveFiles && isFile(at, assets, folder);
   const { files, ownRules } = readCode(source);
   const hasRules = files.length > 0 || ownRules !== undefined;
-  const surroundings = { isFile: isAnswered, hasRules, wrangler: wranglerVersion(folder) };
+  const surroundings = { isFile: isAnswered, hasRules, proposed, wrangler: wranglerVersion(folder) };
   const all = [...entries.config, ...configChanges(config, rule, surroundings)];
   const after = editConfig(before ?? `${JSON.stringify(config, undefined, 2)}\n`, format, all);
   const left: ByHand = {

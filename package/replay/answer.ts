@@ -65,6 +65,7 @@ export function answerOf(deployment: Deployment, wish: Wish, outcome: Outcome, s
     timeline: axis,
     gaps: trials.gaps,
     notes: notesOf(outcome, rules),
+    ...(outcome.proposal !== undefined && { proposal: outcome.proposal }),
   };
 }
 

@@ -33,7 +33,7 @@ Options:
 ${more}`;
 
 const DOES = `Tells who would have been denied: it puts the requests of access logs through the limiter, in the log's own time, and says
-what each rule would do to whom. Nothing is sent anywhere.`;
+what each rule would do to whom. It ends with rules that fit these requests, and the reasons for them. Nothing is sent anywhere.`;
 
 export const SPEC = {
   rules: { type: "string" },
@@ -69,18 +69,19 @@ type Given = { readonly [Name in keyof typeof SPEC]?: Name extends "json" ? bool
 
 export function wishOf(values: Given, logs: readonly string[], usage: string): ReplayWish {
   if (logs.length === 0) fail(`which log? ${usage} LOG (see --help)`);
-  const fields: FieldWish = {
-    ...(values.client !== undefined && { client: values.client }),
-    ...(values.fields !== undefined && { fields: namesOf(values.fields) }),
-  };
   return {
-    ...{ logs, fields, rules: values.rules, env: values.env, rule: values.rule },
+    ...{ logs, fields: fieldWishOf(values), rules: values.rules, env: values.env, rule: values.rule },
     quotas: values.limit === undefined ? [] : quotasOf(values.limit),
     from: values.from === undefined ? undefined : timeOf(values.from),
     length: values.for === undefined ? undefined : lengthOf(values.for),
     ...{ html: values.html, json: values.json === true },
   };
 }
+
+export const fieldWishOf = ({ client, fields }: Pick<Given, "client" | "fields">): FieldWish => ({
+  ...(client !== undefined && { client }),
+  ...(fields !== undefined && { fields: namesOf(fields) }),
+});
 
 /** `time=when,path=page` as a table. */
 function namesOf(text: string): Readonly<Record<string, string>> {

@@ -45,6 +45,7 @@ th:first-child, td:first-child { text-align: left; }
 td { white-space: nowrap; }
 td:last-child, th:last-child { padding-right: 0; }
 thead th { border: 0; color: var(--muted); font-size: .875rem; }
+pre { margin: .75rem 0 0; font-size: .875rem; white-space: pre-wrap; }
 .own { font-weight: 600; }
 .notes li { padding: .35rem 0; white-space: pre-line; }
 `;

@@ -1,6 +1,8 @@
 /** The answer as one page that asks nobody for anything: no script, no font, no picture from elsewhere. */
 import { createHash } from "node:crypto";
 import { count, duration, number } from "../cli/columns.ts";
+import type { Proposal } from "../propose/proposal.ts";
+import { pasteTitle, sectionsOf } from "../propose/words.ts";
 import { chart } from "./chart.ts";
 import { Html, html, NOTHING } from "./html.ts";
 import { STYLE } from "./page-style.ts";
@@ -50,6 +52,7 @@ export function pageOf(answer: Answer): string {
 <main>
 ${[...rules].sort((a, b) => b.denied - a.denied).map((rule) => ruleSection(rule, timeline))}
 ${notes.length === 0 ? NOTHING : html`<section><h2>To know</h2><ul class="notes">${notes.map((note) => html`<li>${note}</li>`)}</ul></section>`}
+${answer.proposal === undefined ? NOTHING : proposalSections(answer.proposal)}
 </main>
 </body>
 </html>
@@ -68,6 +71,17 @@ ${clients("Who would be denied", rule.most, axis, ({ denied, requests }) => `${n
 ${rule.deniedClients > rule.most.length ? html`<p class="muted">and ${count(rule.deniedClients - rule.most.length, "other client")}</p>` : NOTHING}
 ${clients("Who came closest without a denial", rule.nearest, axis, (client) => `used ${used(client, rule)}`)}
 </section>`;
+
+const proposalSections = (proposal: Proposal): readonly Html[] => [
+  ...sectionsOf(proposal).map(
+    ({ title, items }) => html`<section><h2>${capital(title)}</h2><ul class="notes">
+${items.map(({ head, lines }) => html`<li>${head}${lines.map((line) => html`<p class="muted">${line}</p>`)}</li>`)}
+</ul></section>`,
+  ),
+  proposal.text === ""
+    ? NOTHING
+    : html`<section><h2>${capital(pasteTitle(proposal))}</h2><pre>${proposal.text}</pre></section>`,
+];
 
 const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 

@@ -5,6 +5,7 @@
 import type { How } from "../../shared/isolate/how.ts";
 import type { Algorithm } from "../../shared/protocol/policy.ts";
 import type { FileSummary } from "../logs/summary.ts";
+import type { Proposal } from "../propose/proposal.ts";
 import type { Gap } from "./gaps.ts";
 import type { Axis } from "./timeline.ts";
 
@@ -178,4 +179,5 @@ export interface Answer {
   readonly gaps: readonly Gap[];
   /** What is not exact, and other things to know: sentences. */
   readonly notes: readonly string[];
+  readonly proposal?: Proposal;
 }

@@ -11,6 +11,7 @@ import { readSource, rulesBeside } from "../check/source.ts";
 import { fail } from "../cli/cli.ts";
 import { count } from "../cli/columns.ts";
 import { defaultFile } from "../cli/wrangler-place.ts";
+import { type Home, homeOf, NEW_HOME } from "../propose/home.ts";
 import type { Quota } from "./quota.ts";
 
 /** A rule as it is written, by the names of its fields. */
@@ -24,6 +25,7 @@ export interface Deployment {
   readonly enforce: boolean;
   readonly secret: string | undefined;
   readonly proxies?: TrustedProxies | undefined;
+  readonly home: Home;
 }
 
 /** What is tried where there are no rules: each client by its address. */
@@ -51,10 +53,11 @@ export function findRules(
   const options = { env, code, unread };
   const lists = deployed(ruleLists(source, options), path);
   const proxies = trustedBy(lists[0]?.vars);
+  const home = homeOf(source, lists[0]);
   // A project that is to get its first rule.
   const isNew = lists.every(({ tables, vars }) => tables.length === 0 && vars.RULES === undefined);
   if (file === undefined && isNew && source.rulesIn === undefined && code?.ownRules === undefined)
-    return { ...ownRule(wanted, `${path} has none`), proxies };
+    return { ...ownRule(wanted, `${path} has none`), proxies, home };
   const { problems, ...report } = checkSource(source, options);
   const own = problems.filter((problem) => problem.env === lists[0]?.env);
   if (own.length > 0) {
@@ -68,6 +71,7 @@ export function findRules(
     enforce: readSwitch(vars.ENFORCE ?? true) !== false,
     secret: typeof vars.KEY_SECRET === "string" ? vars.KEY_SECRET : undefined,
     proxies,
+    home,
   };
 }
 
@@ -96,5 +100,6 @@ function ownRule({ limit, window = WINDOW }: Quota, why: string): Deployment {
     tables: [table],
     enforce: true,
     secret: undefined,
+    home: NEW_HOME,
   };
 }

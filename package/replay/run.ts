@@ -16,6 +16,9 @@ import type { LogEntry } from "../logs/entry.ts";
 import { readLogs } from "../logs/read.ts";
 import type { LogSummary } from "../logs/summary.ts";
 import type { FieldWish } from "../logs/wish.ts";
+import type { Proposal } from "../propose/proposal.ts";
+import { Proposer } from "../propose/proposer.ts";
+import { Survey } from "../propose/survey.ts";
 import { evenly } from "./evenly.ts";
 import type { Quota } from "./quota.ts";
 import type { Deployment } from "./rules.ts";
@@ -49,6 +52,8 @@ export interface Outcome {
   readonly tallies: readonly TrialTally[];
   readonly selected: Selected;
   readonly requests: number;
+  /** Left out where one rule is told of, or a cluster decides. */
+  readonly proposal: Proposal | undefined;
 }
 
 /** What decides the requests under the rules as they are deployed. */
@@ -73,6 +78,7 @@ export async function run(deployment: Deployment, wish: Wish, live?: Live): Prom
   const log = new SortedLog();
   try {
     const seen = new Seen();
+    const survey = live === undefined && wish.rule === undefined ? new Survey() : undefined;
     const range: Range = { first: Number.POSITIVE_INFINITY, last: Number.NEGATIVE_INFINITY };
     const summary = await withProgress(
       (lines) => `replay: ${lines} lines read`,
@@ -80,7 +86,7 @@ export async function run(deployment: Deployment, wish: Wish, live?: Live): Prom
         readLogs(
           wish.logs,
           { ...wish.fields, proxies: deployment.proxies },
-          taker(wish, log, seen, range),
+          taker(wish, log, seen, survey, range),
           progress,
         ),
     );
@@ -99,8 +105,10 @@ export async function run(deployment: Deployment, wish: Wish, live?: Live): Prom
     const left = isLive ? 1 : 0;
     await decideAll(log, seen, all.slice(left), tallies.slice(left), secret);
     const selected = select(trials, tallies, seen, axis);
-    await tellAll({ entries, count: log.count }, trials, selected);
-    return { summary, seen, trials, axis, tallies, selected, requests: log.count };
+    const proposer = survey && new Proposer(survey.site);
+    await tellAll({ entries, count: log.count }, trials, selected, proposer);
+    const proposal = proposer?.proposal(deployment.home);
+    return { summary, seen, trials, axis, tallies, selected, requests: log.count, proposal };
   } finally {
     log.close();
   }
@@ -119,6 +127,7 @@ function taker(
   { length, ...wish }: Wish,
   log: SortedLog,
   seen: Seen,
+  survey: Survey | undefined,
   range: Range,
 ): (entry: LogEntry) => void {
   let { from } = wish;
@@ -129,6 +138,7 @@ function taker(
     if (from !== undefined && entry.at < from) return;
     if (from !== undefined && length !== undefined && entry.at >= after(from, length)) return;
     seen.add(entry);
+    survey?.add(entry);
     log.add(entry);
   };
 }
@@ -168,11 +178,17 @@ interface Requests {
   readonly count: number;
 }
 
-const tellAll = (requests: Requests, { deployed }: Trials, { wanted, overall }: Selected): Promise<void> => {
+const tellAll = (
+  requests: Requests,
+  { deployed }: Trials,
+  { wanted, overall }: Selected,
+  proposer: Proposer | undefined,
+): Promise<void> => {
   const teller = new StoryTeller(deployed, wanted);
   return inTurn(requests, "looked at", (entry, _, number) => {
     teller.add(entry, number);
     overall.add(entry, number);
+    proposer?.add(entry);
   });
 };
 

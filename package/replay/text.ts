@@ -1,5 +1,6 @@
 /** The answer as plain text: what each rule would do comes first. */
 import { count, duration, number, table } from "../cli/columns.ts";
+import { proposalText } from "../propose/words.ts";
 import type { Answer, ClientStory, Counted, RuleAnswer } from "./report.ts";
 import {
   clientName,
@@ -24,6 +25,7 @@ export function formatAnswer(answer: Answer, measured: readonly string[] = []): 
     [...answer.gaps.map(gapText), ...answer.notes, ...logWarnings(answer)]
       .map((note) => `! ${note}`)
       .join("\n"),
+    answer.proposal === undefined ? "" : proposalText(answer.proposal),
   ];
   return `${parts.filter((part) => part !== "").join("\n\n")}\n`;
 }

@@ -263,6 +263,10 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker, in use",
     expect(await answer.textContent()).toMatch(
       /^It would have denied about 800 clients .* between 344 and 1,576: 8 of the 250 /,
     );
+    expect(await page.textContent("#what-proposal")).toMatch(
+      /^Proposed: \d+ a minute \(busiest honest client: /,
+    );
+    expect(await page.textContent("#what-trial")).toMatch(/^candidate = \{ limit = \d+, window = "1m" \}$/);
     await page.locator("#what-limit").focus();
     await page.keyboard.press("End");
     expect(await answer.textContent()).toMatch(/^Probably nobody .* hardly more than 367 clients/);

@@ -105,7 +105,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a replay", () => {
   it("shows what clients sent as text, and lets nothing of it act", async () => {
     const { page, wrongs } = await openPage(browser, url, { width: 1280, scheme: "light" });
     await page.getByText("203.0.113.66", { exact: true }).click();
-    await page.getByText(EVIL).waitFor();
+    await page.locator("details").getByText(EVIL).waitFor();
     expect(await page.locator("script, img, iframe, link, [style]").count()).toBe(0);
     expect(await page.title()).toBe("Who would have been denied");
     expect(wrongs).toEqual([]);

@@ -145,6 +145,7 @@ describe("the service binding", () => {
     expect(await limiter.rules()).toMatchObject([
       { name: "login", limit: 20 },
       { name: "site", limit: 300 },
+      { name: "files", limit: 5000 },
     ]);
   });
 });

@@ -346,7 +346,7 @@ function draw(): void {
     () => map.draw(past ? mapOf(seen, past) : seen, past?.rates ?? state.series.rates),
     () => chart.draw(state.series),
     () => tables.draw(seen, state.accuracy, crowd.rules),
-    () => whatIf.draw(state.rules.values(), state.accuracy, crowd.rules),
+    () => whatIf.draw(state.rules.values(), state.accuracy, crowd, now),
     () => usage.draw(state.rules.values(), access),
     () => story.draw(shown, seen, state.client, knownOf(shown)),
     () => setText(byId("map-hint", HTMLElement), mapHint(shown)),

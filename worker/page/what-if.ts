@@ -1,7 +1,9 @@
 /** Estimates how many clients another limit would have denied, from the clients that are counted exactly. */
 import type { Accuracy, DemandTold, LiveRule } from "../../shared/telemetry/live.ts";
+import type { Crowd } from "./crowd.ts";
 import { byId, setAttribute, setText } from "./dom.ts";
 import { answerOf } from "./hypothesis.ts";
+import { customersOf, proposalOf } from "./proposal.ts";
 import { RuleChoice } from "./rule-choice.ts";
 import { quota } from "./words.ts";
 
@@ -15,18 +17,20 @@ export class WhatIf {
   #rules = new Map<string, LiveRule>();
   #demands = new Map<string, DemandTold>();
   #limited = new Map<string, number>();
+  #customersOf: (rule: string) => readonly number[] = () => [];
 
   constructor() {
     this.#limit.addEventListener("input", () => this.#tell());
   }
 
-  /** @param limited the number of limited clients for each rule */
   draw(
     rules: Iterable<LiveRule>,
     accuracy: Accuracy | null,
-    limited: readonly { readonly rule: string; readonly clients: number }[],
+    crowd: Pick<Crowd, "rules" | "lines">,
+    now: number,
   ): void {
-    this.#limited = new Map(limited.map(({ rule, clients }) => [rule, clients]));
+    this.#limited = new Map(crowd.rules.map(({ rule, clients }) => [rule, clients]));
+    this.#customersOf = (rule) => customersOf(crowd, rule, now);
     this.#rules = new Map(Array.from(rules, (rule) => [rule.name, rule]));
     const told =
       accuracy?.rules.flatMap(({ rule, demand }) => (demand ? [[rule, demand] as const] : [])) ?? [];
@@ -64,5 +68,8 @@ export class WhatIf {
     setAttribute(this.#limit, "aria-valuetext", words);
     const now = limit <= rule.limit ? (this.#limited.get(rule.name) ?? 0) : 0;
     setText(byId("what-answer", HTMLElement), answerOf(demand, limit, now));
+    const proposal = proposalOf(rule, demand, this.#customersOf(rule.name));
+    setText(byId("what-proposal", HTMLElement), proposal.words);
+    setText(byId("what-trial", HTMLElement), proposal.line);
   }
 }

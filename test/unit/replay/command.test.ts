@@ -164,12 +164,12 @@ describe("npx onecount replay", () => {
     });
   });
 
-  it("ends with the lines that were left out, if they are many, and three of them", async () => {
+  it("tells of the lines that were left out, if they are many, and three of them", async () => {
     const few = file("few.log", `${readFileSync(LOG, "utf8")}no request\n`);
     expect(await replay(few, ...RULES)).not.toContain("left out");
     const many = file("many.log", `${line("192.0.2.1", 1)}${"no request\n".repeat(9)}`);
     const text = await replay(many, ...RULES);
-    expect(text.trimEnd().split("\n").slice(-4)).toEqual([
+    expect(text.split("\n\nproposed rules")[0]?.split("\n").slice(-4)).toEqual([
       `! ${many}: 9 of 10 lines were left out (90 %), such as`,
       ...[2, 3, 4].map((at) => expect.stringMatching(new RegExp(`^ {2}line ${at}: .+: no request$`))),
     ]);

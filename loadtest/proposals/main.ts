@@ -1,0 +1,58 @@
+/** `npm run proposals -- [LOG...]`: how proposed rules treat clients that were labelled beforehand. */
+import { options, runCli } from "../../package/cli/cli.ts";
+import { table } from "../../package/cli/columns.ts";
+import { SITES } from "./days.ts";
+import { type Line, madeUpLog, realLog } from "./logs.ts";
+import { type Outcome, score } from "./score.ts";
+import { isTuning, MADE_UP_DAYS } from "./terms.ts";
+
+const HELP = `npm run proposals -- [LOG...] [--tuning]
+
+Proposes rules for every second day of labelled logs, enforces them on the other days, and counts who is denied. Labels are
+model-labelled. "Told apart" are the others that sent over three times what any honest client did (terms.ts).
+
+LOG       the real logs that labels.txt names, besides three made-up sites
+--tuning  use the tuning days only, half of them against the other half: for work on the proposals
+
+Exit code: 1 if an honest client is denied, or fewer than nine in ten of those that can be told apart.
+`;
+
+const fraction = ({ denied, passed }: Outcome): string =>
+  `${denied.length} of ${denied.length + passed.length}`;
+
+function listed(names: readonly string[]): string {
+  const counts = new Map(names.map((name) => [name, names.filter((one) => one === name)]));
+  return Array.from(counts, ([name, { length }]) => (length > 1 ? `${name} (${length})` : name)).join(", ");
+}
+
+void runCli(async () => {
+  const { values, positionals } = options({ tuning: { type: "boolean" } }, HELP, 2);
+  const days = Array.from({ length: MADE_UP_DAYS }, (_, day) => day);
+  const logs = [...positionals.map(realLog), ...SITES.map((site) => madeUpLog(site, days))];
+  const rows = [["log", "rules", "shadow", "honest denied", "told apart, denied", "all others", "unclear"]];
+  const misses: string[] = [];
+  let isMet = true;
+  for (const { name, lines } of logs) {
+    const whole = values.tuning ? lines.filter(({ at }) => isTuning(at)) : lines;
+    const isLearnt = ({ at }: Line): boolean => isTuning(values.tuning ? at / 2 : at);
+    const found = await score(
+      whole.filter(isLearnt),
+      whole.filter((line) => !isLearnt(line)),
+      whole,
+    );
+    const { proposal, honest, toldApart, others, unclear } = found;
+    const shadows = proposal.rules.filter(({ doubts }) => doubts.length > 0);
+    rows.push([
+      name,
+      `${proposal.rules.length}`,
+      `${shadows.length}`,
+      ...[honest, toldApart, others, unclear].map(fraction),
+    ]);
+    if (honest.denied.length > 0) misses.push(`${name}: honest, but denied: ${listed(honest.denied)}`);
+    if (toldApart.passed.length > 0)
+      misses.push(`${name}: told apart, but never denied: ${listed(toldApart.passed)}`);
+    isMet &&= honest.denied.length === 0 && toldApart.denied.length >= 9 * toldApart.passed.length;
+  }
+  console.log([table(rows, 1), "", ...misses].join("\n").trimEnd());
+  return isMet ? 0 : 1;
+});

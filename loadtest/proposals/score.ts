@@ -1,0 +1,81 @@
+/** Proposes rules for some days, puts other days through the limiter under them, and counts the denied clients by their labels. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { NEW_HOME } from "../../package/propose/home.ts";
+import { proposalFor } from "../../package/propose/logs.ts";
+import type { Proposal } from "../../package/propose/proposal.ts";
+import { run } from "../../package/replay/run.ts";
+import type { Line } from "./logs.ts";
+import { toldApart } from "./terms.ts";
+
+/** Clients, each by `Line.who`. */
+export interface Outcome {
+  readonly denied: readonly string[];
+  readonly passed: readonly string[];
+}
+
+export interface Score {
+  readonly proposal: Proposal;
+  readonly honest: Outcome;
+  readonly unclear: Outcome;
+  readonly others: Outcome;
+  /** Those of the others that the log can tell from honest clients. */
+  readonly toldApart: Outcome;
+}
+
+/**
+ * Rules in shadow mode are enforced, too.
+ * @param whole all days, whose honest clients others have to be told from
+ */
+export async function score(
+  learnt: readonly Line[],
+  tried: readonly Line[],
+  whole: readonly Line[],
+): Promise<Score> {
+  const folder = mkdtempSync(join(tmpdir(), "onecount-proposals-"));
+  const logOf = (name: string, lines: readonly Line[]): readonly string[] => {
+    writeFileSync(join(folder, name), lines.map(({ text }) => `${text}\n`).join(""));
+    return [join(folder, name)];
+  };
+  try {
+    const proposal = await proposalFor(logOf("learnt", learnt), {}, NEW_HOME);
+    const tables = proposal.rules.map(({ rule }) => ({ ...rule, mode: "enforce" }));
+    const { tallies, requests } = await run(
+      { from: "", tables, enforce: true, secret: undefined, home: NEW_HOME },
+      {
+        logs: logOf("tried", tried),
+        fields: {},
+        from: undefined,
+        length: undefined,
+        quotas: [],
+        rule: undefined,
+      },
+    );
+    if (requests !== tried.length) throw new Error(`${requests} of ${tried.length} lines were replayed`);
+    const denied = new Set(
+      tried.filter((_, number) => tallies[0]?.denied.has(number)).map(({ client }) => client),
+    );
+    const clients = [...new Map(tried.map((line) => [line.client, line])).values()];
+    const told = toldApart(
+      tried,
+      whole.filter(({ label }) => label === "honest"),
+    );
+    const outcome = (label: Line["label"], among = clients): Outcome => {
+      const those = (isDenied: boolean): readonly string[] =>
+        among
+          .filter((one) => one.label === label && denied.has(one.client) === isDenied)
+          .map(({ who }) => who);
+      return { denied: those(true), passed: those(false) };
+    };
+    return {
+      ...{ proposal, honest: outcome("honest"), unclear: outcome("unclear"), others: outcome("other") },
+      toldApart: outcome(
+        "other",
+        clients.filter(({ client }) => told.has(client)),
+      ),
+    };
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}

@@ -1,0 +1,101 @@
+/** The figures behind proposals: against a naive count, in bounded memory, and the same from hubs as from a log. */
+import { expect, it } from "vitest";
+import { peaks } from "../../../loadtest/proposals/terms.ts";
+import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
+import { Census } from "../../../package/propose/census.ts";
+import { NEW_HOME } from "../../../package/propose/home.ts";
+import { Pace, WINDOW_NAMES, WINDOWS } from "../../../package/propose/pace.ts";
+import { Proposer } from "../../../package/propose/proposer.ts";
+import { Survey } from "../../../package/propose/survey.ts";
+import { reasonsText } from "../../../package/propose/words.ts";
+import { Auditor } from "../../../shared/accuracy/auditor.ts";
+import { Observations } from "../../../shared/accuracy/observations.ts";
+import { decodeReport } from "../../../shared/accuracy/report.ts";
+import type { DemandTold, LiveRule } from "../../../shared/telemetry/live.ts";
+import { epochMs } from "../../../shared/time.ts";
+import { proposalOf } from "../../../worker/page/proposal.ts";
+import { readText } from "../logs/read-text.ts";
+import { ruleWith } from "../rules/rule-with.ts";
+import { line, START, times } from "./lines.ts";
+
+it.each([2, 30, 200])(
+  "a peak is never too low, and too high by two sixtieths of a window at most (pauses to %i s)",
+  (pause) => {
+    const random = seededRandom(pause);
+    let at = 0;
+    const requests = Array.from({ length: 4_000 }, () => {
+      at += drawBelow(random, pause + 1);
+      return { at, client: "", method: "", path: "", status: 0 };
+    });
+    const pace = new Pace(requests[0]?.at ?? 0);
+    for (const request of requests.slice(1)) pace.add(request.at);
+    for (const window of WINDOW_NAMES) {
+      const exact = (length: number): number => peaks(requests, length).get("") ?? 0;
+      const length = WINDOWS[window];
+      expect(pace.peaks[window], window).toBeGreaterThanOrEqual(exact(length));
+      expect(pace.peaks[window], window).toBeLessThanOrEqual(
+        exact(length + Math.floor(length / 30) * Number(length > 60)),
+      );
+    }
+  },
+);
+
+it("a busy client stays exact while a flood of others is forgotten", async () => {
+  const log = times(500, (at) =>
+    line(at % 5 ? `10.0.${at >> 8}.${at & 255}` : "192.0.2.1", at / 10, "GET /"),
+  );
+  const census = new Census(new Survey().site, 20);
+  for (const entry of (await readText(log)).entries)
+    census.add(entry.client, entry.client, entry, { groups: ["pages"], path: 0 }, (entry.at - START) / 1_000);
+  census.end();
+  expect([census.honest.get("pages")?.peaks["1m"], census.cutAt]).toEqual([100, 1]);
+});
+
+const RULE: LiveRule = {
+  ...{ version: "", name: "pages", limit: 300, windowMs: 60_000, threshold: 4 },
+  ...{ algorithm: "sliding-window", mode: "enforce", guarantee: "" },
+};
+
+it("the page says the replay's words and figures for the same requests", async () => {
+  const program = { agent: "curl/8", referer: "-" };
+  const log = [
+    times(41, (person) =>
+      times(person + 1, (page) => line(`192.0.2.${person}`, 600 + page, `GET /p/${page}`)),
+    ),
+    ...[900, 2_000, 4_000].map((all, at) =>
+      times(all, (page) => line(`192.0.2.${100 + at}`, 600 + (40 * page) / all, "GET /", program)),
+    ),
+  ];
+  const entries = (await readText(log.join(""))).entries.sort((a, b) => a.at - b.at);
+  const survey = new Survey();
+  for (const entry of entries) survey.add(entry);
+  const proposer = new Proposer(survey.site);
+  const seen = new Observations("isolate", [ruleWith({ algorithm: "sliding-window", limit: 5_000 })]);
+  const auditor = new Auditor();
+  for (const [number, entry] of entries.entries()) {
+    proposer.add(entry);
+    const hi = Number(entry.client.split(".")[3]);
+    seen.note({ at: entry.at, ruleIndex: 0, hi, lo: 0, cost: 1, outcome: "admitted", byHand: false });
+    const bytes = entries[number + 1]?.at === entry.at ? undefined : seen.take(0, entry.at);
+    if (bytes === undefined) continue;
+    const report = decodeReport(bytes);
+    if (report.ok) auditor.take(report.value, entry.at);
+    seen.acknowledged(0, bytes);
+  }
+  const later = epochMs(START + 3_600_000);
+  auditor.advance(later);
+  const figures = "busiest honest client: 41 a minute; 3 that are no people: 900 to 4,000";
+  expect(reasonsText(proposer.proposal(NEW_HOME))).toContain(
+    `pages: 100 a minute (pages, for each address)\n    ${figures}\n`,
+  );
+  const page = proposalOf(RULE, auditor.demand(later) as DemandTold, []);
+  expect(page.words).toContain(`Proposed: 100 a minute (${figures}).`);
+  expect(page.line).toBe('candidate = { limit = 100, window = "1m" }');
+});
+
+it("the page leaves room for a limited customer, and calls nobody a program among a few clients", () => {
+  const few = { share: 0.01, clients: 2, peaks: [400, 3] };
+  expect(proposalOf(RULE, few, []).words).toMatch(/^Proposed: 800 a minute .* only 2 clients, one in 100,/);
+  expect(proposalOf({ ...RULE, mode: "shadow" }, few, [700]).line).toBe("limit = 1500");
+  expect(proposalOf(RULE, { ...few, clients: 0, peaks: [] }, [])).toEqual({ words: "", line: "" });
+});

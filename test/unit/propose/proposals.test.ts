@@ -1,0 +1,125 @@
+/** Rules that are proposed for a log: whom they deny on another day, and what they say of it. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parse } from "smol-toml";
+import { afterAll, describe, expect, it } from "vitest";
+import { SITES } from "../../../loadtest/proposals/days.ts";
+import { madeUpLog } from "../../../loadtest/proposals/logs.ts";
+import { score } from "../../../loadtest/proposals/score.ts";
+import { checkSource } from "../../../package/check/check.ts";
+import { readSource } from "../../../package/check/source.ts";
+import type { Proposal } from "../../../package/propose/proposal.ts";
+import { proposalText } from "../../../package/propose/words.ts";
+import { replayLogs } from "../../../package/replay/command.ts";
+import type { Answer } from "../../../package/replay/report.ts";
+import { BROWSER, line, times } from "./lines.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "onecount-propose-"));
+afterAll(() => rmSync(folder, { recursive: true }));
+const file = (name: string, text: string): string => {
+  writeFileSync(join(folder, name), text);
+  return join(folder, name);
+};
+const NONE = file("none.toml", '[[rules]]\nname = "all"\nlimit = 100000\nwindow = "1m"\n');
+const replay = (log: string, ...args: string[]): Promise<string> =>
+  replayLogs([file("access.log", log), "--rules", NONE, ...args], "replay");
+const proposalOf = async (log: string): Promise<Proposal> => JSON.parse(await replay(log, "--json")).proposal;
+
+/** What only this site has to get right. */
+const SAID = {
+  shop: [
+    /wrong-login: \d+ in 10 minutes.*\n {4}busiest honest client: \d+ in 10 minutes; 2 that are no people: \d+ to \d+\n/,
+    /Googlebot: 700 requests, verified.*\n.*allow = \["66\.249\.64\.0\/19"\]/,
+    /agent: calls itself Googlebot, from no network/,
+    /breadth: 100 or more different paths\n {4}no nights: requests in each of 24 hours/,
+    /pace: 600 pages a minute\n.*\n {4}agent: calls itself Scrapy/,
+    /failures: (\d+) of \1 log-ins failed/,
+  ],
+  dashboard: [/failures: \d+ log-ins, and hardly anything after them/, /files: \d,000 a minute/],
+  api: [/"key": \["header:x-api-key"\]/, /^(?!.*key-\d)/s],
+};
+
+it.each(SITES)(
+  "rules for one day of the %s deny no honest client on the next, and nine in ten others",
+  async (site) => {
+    const [learnt = [], tried = []] = [0, 1].map((day) => madeUpLog(site, [day]).lines);
+    const { proposal, honest, toldApart } = await score(learnt, tried, [...learnt, ...tried]);
+    expect(honest.denied).toEqual([]);
+    expect(toldApart.denied.length).toBeGreaterThan(Math.max(2, 9 * toldApart.passed.length - 1));
+    for (const said of SAID[site]) expect(proposalText(proposal)).toMatch(said);
+    const { ok, warnings, rules } = checkSource(readSource(file("rules.json", `{ ${proposal.text} }`)));
+    expect([ok, warnings, rules.length]).toEqual([true, [], proposal.rules.length]);
+  },
+);
+
+/** 25 people over a day, of whom the busiest reads 25 pages in a minute. */
+const PEOPLE = times(25, (person) =>
+  times(person + 1, (page) => line(`192.0.2.${person}`, person * 3_600 + page, `GET /p/${page}`)),
+);
+
+describe("the replay", () => {
+  it("ends with rules to paste, in the language of the project's file", async () => {
+    const text = await replay(PEOPLE);
+    expect(text).toContain(
+      "pages: 50 a minute (pages, for each address)\n    busiest honest client: 25 a minute;",
+    );
+    expect(parse(text.slice(text.indexOf("[[rules]]")))).toEqual({
+      rules: [{ name: "pages", limit: 50, window: "1m", threshold: 5 }],
+    });
+  });
+
+  it.each([
+    ["covers only 25 s", times(25, (at) => line(`192.0.2.${at}`, at, "GET /"))],
+    ["has only 2 honest clients", line("192.0.2.1", 0, "GET /") + line("192.0.2.2", 80_000, "GET /")],
+    ["has no user agents", PEOPLE.replaceAll(BROWSER, "-")],
+    ["has Cloudflare's addresses", PEOPLE.replaceAll("192.0.2.", "162.158.0.")],
+  ])("proposes shadow mode for a log that %s", async (why, log) => {
+    const { rules } = await proposalOf(log);
+    expect(rules.map(({ rule, doubts }) => [rule.mode, doubts])).toEqual([
+      ["shadow", [expect.stringContaining(why)]],
+    ]);
+  });
+
+  it("takes no browser for a scraper, even with all files in its cache, and no feed reader", async () => {
+    const eager = times(200, (page) => line("203.0.113.1", page / 4, `GET /p/${page}`));
+    const feed = times(144, (turn) =>
+      line("203.0.113.2", 600 * turn, "GET /feed", { agent: "FeedBot/1", referer: "-" }),
+    );
+    const { suspects, rules } = await proposalOf(PEOPLE + eager + feed + line("192.0.2.1", 1, "GET /a.css"));
+    expect([suspects, rules[0]?.limit, rules[0]?.busiest]).toEqual([[], 400, "203.0.113.1"]);
+  });
+
+  it("counts all log-ins where a rare refusal is no wrong password", async () => {
+    const logins = times(40, (at) =>
+      line(`192.0.2.${at}`, at, "POST /login", { status: at === 0 ? 403 : 200 }),
+    );
+    expect((await proposalOf(logins)).rules.map(({ name }) => name)).toEqual(["login", "pages"]);
+  });
+
+  it("counts the addresses of one IPv6 network as one client", async () => {
+    const log = times(40, (at) => line(`2001:db8::${at + 1}`, at, "GET /"));
+    expect((await proposalOf(log)).rules[0]).toMatchObject({ honest: 40, busiest: "2001:db8::/64" });
+  });
+
+  it("puts no path into a rule that the site did not serve, or that is not plain, and shows agents as text", async () => {
+    const odd = { agent: "<script>\u009b31m", referer: "-", status: 404 };
+    const log =
+      times(50, (at) => line("203.0.113.9", at, at % 2 ? "POST /wp-login.php" : `GET /api/${at}.js`, odd)) +
+      line("203.0.113.8", 0, "POST /{a}*/login");
+    const page = join(folder, "page.html");
+    const text = await replay(PEOPLE + log, "--html", page);
+    expect(text.slice(text.indexOf("[[rules]]"))).not.toMatch(/login|api|\.js/);
+    expect(text).toContain("agent: calls itself <script>");
+    expect(text).not.toContain("\u009b");
+    expect(readFileSync(page, "utf8")).toMatch(/calls itself &lt;script&gt;.*<pre>\[\[rules\]\]/s);
+  });
+});
+
+it("this repository's rules deny nobody honest at a dashboard of 190 files", async () => {
+  const honest = madeUpLog("dashboard", [0]).lines.filter(({ label }) => label === "honest");
+  const log = file("dashboard.log", honest.map(({ text }) => `${text}\n`).join(""));
+  const rules = new URL("../../../wrangler.toml", import.meta.url).pathname;
+  const answer: Answer = JSON.parse(await replayLogs([log, "--rules", rules, "--json"], "replay"));
+  expect([answer.requests, answer.denied]).toEqual([honest.length, 0]);
+});
