@@ -1,0 +1,38 @@
+/** An override that a site's code gives, and that every isolate repeats. */
+import { expect, it } from "vitest";
+import { type Account, openAccount } from "../../../shared/owner/account.ts";
+import { carryOut } from "../../../shared/owner/commands.ts";
+import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
+import { gridOf } from "../../../shared/rules/grid.ts";
+import { policyOf } from "../../../shared/rules/policy.ts";
+import { epochMs } from "../../../shared/time.ts";
+import { ruleOf } from "../rules/rule-with.ts";
+
+const START = 1_800_000_000_000;
+const MINUTE = 60_000;
+
+it("is stored and announced only when it changes or grows old, and never replaces one by hand, also after restarts", () => {
+  const rule = ruleOf({ limit: 5 });
+  const client = { rule: policyOf(rule, gridOf(rule, 0, epochMs(START))), key: "0".repeat(32) };
+  let account = openAccount(client);
+  const say = (minute: number, limit: number | null, byCode: boolean) => {
+    const now = epochMs(START + minute * MINUTE);
+    const said = limit === null ? { limit } : { limit, until: epochMs(now + 60 * MINUTE) };
+    const { step } = carryOut(
+      account,
+      { ...client, action: { kind: "override", ...said, ...(byCode && { byCode }) } },
+      now,
+    );
+    account = decodeRow(encodeRow(account, now)) as Account;
+    return [account.override?.limit, step.store, step.news !== undefined];
+  };
+  expect(say(0, 50, true)).toEqual([50, true, true]);
+  expect(say(14, 50, true)).toEqual([50, false, false]);
+  expect(say(15, 50, true)).toEqual([50, true, true]);
+  expect(say(16, 60, true)).toEqual([60, true, true]);
+  expect(say(17, null, true)).toEqual([undefined, true, true]);
+  expect(say(18, 7, false)).toEqual([7, true, true]);
+  expect(say(19, 60, true)).toEqual([7, false, false]);
+  expect(say(20, null, true)).toEqual([7, false, false]);
+  expect(say(78, 60, true)).toEqual([60, true, true]);
+});
