@@ -1,7 +1,7 @@
 /** The live page in an attack, as somebody reads it whom an alert wakes: how many, who is a customer, and what we did about it. */
 
 import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, type SuiteOptions } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
 import { isFull } from "../length.ts";
 import {
@@ -28,6 +28,9 @@ const BOTS = isFull ? { plain: 2_000, hash: 450 } : { plain: 40, hash: 210 };
 /** More would only wait for each other, and the reports for them. */
 const AT_ONCE = 16;
 const SHOWN = { plain: /^header:x-api-key=acme-prod$/, hash: /^[0-9a-f]{32}$/ } as const;
+
+/** One story: each test goes on where the one before has ended. */
+const IN_ORDER: SuiteOptions = { shuffle: false };
 
 let browser: Browser;
 beforeAll(async () => {
@@ -87,6 +90,7 @@ async function watchHeadlines(page: Page): Promise<() => Promise<readonly string
 
 describe.skipIf(CHROMIUM === undefined).each(["plain", "hash"] as const)(
   "an attack, with keys shown as %s",
+  IN_ORDER,
   (display) => {
     const clients = BOTS[display] + 1;
     const total = `${clients.toLocaleString("en")} clients limited`;

@@ -138,7 +138,7 @@ async function command(pop: string): Promise<void> {
   expect(await round("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
-describe.skipIf(before === undefined)("beside the release before", () => {
+describe.skipIf(before === undefined)("beside the release before", { shuffle: false }, () => {
   let storage: string;
   let isRunning = true;
   const lines: string[] = [];

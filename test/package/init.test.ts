@@ -27,7 +27,7 @@ const TSCONFIG = JSON.stringify({
 });
 const PAGE = { "public/index.html": "<h1>Shop</h1>\n" };
 
-/** As generators write them, the path that is limited then, and options that Wrangler needs. */
+/** As generators write them, the path that is limited then, and options that Wrangler needs. The README's test begins with an empty folder. */
 const PROJECTS = {
   plain: [{ ...HELLO, "tsconfig.json": TSCONFIG }, "/"],
   "hono-with-files": [
@@ -95,7 +95,6 @@ export default class extends WorkerEntrypoint<Env> {
     },
     "/",
   ],
-  nothing: [{ "package.json": '{ "name": "hello" }' }, "/"],
 } as const;
 
 /** @param config the file that has the rule */

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
-import { decisionTimes, type Judged, measure } from "../../../loadtest/replay/measure.ts";
+import { decisionTimes, type Judged, measure, percentile } from "../../../loadtest/replay/measure.ts";
 import { keptPace } from "../../../loadtest/replay/report.ts";
 import type { Decision, Sent } from "../../../loadtest/replay/sender.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
@@ -125,7 +125,12 @@ describe("times", () => {
     expect(decisionTimes(owners)[0]).not.toHaveProperty("addedP50Ms");
   });
 
-  
+  it("are the nearest rank of a share", () => {
+    const hundred = Array.from({ length: 100 }, (_, index) => 100 - index);
+    expect([0.5, 0.99, 1].map((share) => percentile(hundred, share))).toEqual([50, 99, 100]);
+    expect([percentile([7], 0.5), percentile([], 0.5)]).toEqual([7, 0]);
+  });
+
   it("tell whether this machine was too slow for its windows", () => {
     const figures = { late: { p99Ms: 2.5 }, decisions: decisionTimes(took("credit", 1.2)) };
     expect([60_000, 300].map((window) => keptPace(figures, [60_000, window]))).toEqual([true, false]);

@@ -5,6 +5,27 @@ import { Tally } from "../../../loadtest/simulator/faults.ts";
 import { FAIR, Network, openWay, type Way, type Weather } from "../../../loadtest/simulator/network.ts";
 import { Agenda } from "../../../package/replay/agenda.ts";
 
+describe("the agenda", () => {
+  it("lets things happen at their time, and in the order of their entry at one time", () => {
+    const agenda = new Agenda(100);
+    const happened: string[] = [];
+    const enter = (ms: number, what: string) =>
+      agenda.after(ms, () => happened.push(`${agenda.now} ${what}`));
+    for (const [ms, what] of [
+      [5, "a"],
+      [1, "b"],
+      [5, "c"],
+      [-9, "d"],
+      [1, "e"],
+      [9, "f"],
+    ] as const)
+      enter(ms, what);
+    agenda.runUntil(105);
+    expect(happened).toEqual(["100 d", "101 b", "101 e", "105 a", "105 c"]);
+    expect([agenda.now, agenda.nextAt, agenda.size]).toEqual([105, 109, 1]);
+  });
+});
+
 describe("the tally of a run", () => {
   it("takes over all that another one counted", () => {
     const fields = new Map<string, unknown>(Object.entries(new Tally()));
