@@ -110,7 +110,7 @@ it("“Use it in a Worker” leads from an empty folder to the first 429", async
   expect(shown).toHaveLength(2);
   for (const [file, text] of shown) expect(readFileSync(join(hello, file), "utf8")).toBe(text);
   expect(readFileSync(join(hello, ".dev.vars"), "utf8")).toContain("KEY_SECRET=");
-  expect(parseToml(code(sameRule))).toEqual({ vars: parseJson(code(config)).vars });
+  expect(parseToml(code(sameRule))).toEqual({ vars: { RULES: parseJson(code(config)).vars.RULES } });
   expect(README).toContain("`npx --no-install onecount check`");
   const checked = await run(hello, "npx", "--no-install", "onecount", "check", "--strict");
   expect(checked).toMatchObject({ code: 0, stderr: "" });

@@ -27,9 +27,19 @@ async function deployment(isolates: number, ...RULES: readonly object[]) {
     },
   };
   /** A test may hold up the calls for turns on their way there, or back. */
-  const way = { owner: "", there: async (_ticket: string) => {}, back: async (_ticket: string) => {} };
+  const way = {
+    owner: "",
+    asks: 0,
+    there: async (_ticket: string) => {},
+    back: async (_ticket: string) => {},
+  };
   const getByName = (name: string) => ({
-    ask: (frame: Uint8Array) => env.KEY_OWNER.getByName(name).ask(frame),
+    async ask(frame: Uint8Array) {
+      way.asks += 1;
+      const reply = await env.KEY_OWNER.getByName(name).ask(frame);
+      way.asks -= 1;
+      return reply;
+    },
     async command(frame: Uint8Array) {
       const read = decodeCommand(frame);
       const action = read.ok ? read.value.action : undefined;
@@ -59,7 +69,7 @@ async function deployment(isolates: number, ...RULES: readonly object[]) {
 }
 
 it("30 webhooks in 2 s under 5 a second, over four isolates: each is delivered in order, as soon as there is room", async () => {
-  const { post, delivered, tickets, answers, answered } = await deployment(4, HOOKS);
+  const { post, delivered, tickets, answers, answered, way } = await deployment(4, HOOKS);
   const start = now;
   const comesAt = Array.from({ length: 30 }, (_, at) => start + 66 * at);
   const fitsAt = comesAt.map((_, at) => start + 66 * (at % 5) + 1_000 * Math.floor(at / 5));
@@ -68,7 +78,8 @@ it("30 webhooks in 2 s under 5 a second, over four isolates: each is delivered i
     const [come = 0, fit = 0] = [comesAt, fitsAt].map((times) => times.filter((at) => at <= now).length);
     const isDone = () =>
       answers.length >= fit && tickets.acquire.size >= come - 5 && tickets.settle.size >= fit - 5;
-    await vi.waitUntil(isDone, PATIENCE);
+    // An Ask that is under way while the clock jumps has what it reports counted as so much later.
+    await vi.waitUntil(() => isDone() && way.asks === 0, PATIENCE);
   }
   expect(answered(200)).toBe(30);
   expect(delivered).toEqual(fitsAt.map((at, place) => ({ body: `${place}`, at })));
