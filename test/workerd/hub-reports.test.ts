@@ -1,9 +1,10 @@
 /** What isolates counted, as their hub keeps it over restarts and shows it to who looks. */
+
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import { OWNER_ASKS_HIGH } from "../../shared/owner/load.ts";
-import { decodeFeed, encodeNews } from "../../shared/protocol/news.ts";
+import { encodeNews } from "../../shared/protocol/news.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { encodeSightings } from "../../shared/spread/sightings.ts";
 import type { LiveMessage } from "../../shared/telemetry/live.ts";
@@ -13,6 +14,7 @@ import { durationMs, epochMs } from "../../shared/time.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";
 import { RULE, reportOf } from "./reports.ts";
+import { connect, feedFrame } from "./seen.ts";
 
 const HASH = "00112233445566778899aabbccddeeff";
 
@@ -37,24 +39,10 @@ type Hub = ReturnType<typeof newHub>;
 
 /** A live page: `next(kind)` waits for the next message of that kind. */
 async function look(hub: Hub, query: string) {
-  const response = await hub.fetch(`https://hub/live?${query}`, { headers: { Upgrade: "websocket" } });
-  const socket = response.webSocket;
-  if (socket === null) throw new Error("no socket");
-  const messages: LiveMessage[] = [];
-  let arrived = () => {};
-  socket.addEventListener("message", ({ data }) => {
-    messages.push(JSON.parse(String(data)) as LiveMessage);
-    arrived();
-  });
-  socket.accept();
-  const next = async <K extends LiveMessage["kind"]>(kind: K) => {
-    for (;;) {
-      const index = messages.findIndex((message) => message.kind === kind);
-      if (index >= 0) return messages.splice(index, 1)[0] as Extract<LiveMessage, { kind: K }>;
-      await new Promise<void>((resolve) => (arrived = resolve));
-    }
-  };
-  return { socket, next };
+  const page = await connect(hub, `/live?${query}`, (data) => JSON.parse(String(data)) as LiveMessage);
+  const next = <K extends LiveMessage["kind"]>(kind: K) =>
+    page.next((message) => message.kind === kind) as Promise<Extract<LiveMessage, { kind: K }>>;
+  return { ...page, next };
 }
 
 describe("reports", () => {
@@ -98,22 +86,13 @@ describe("reports", () => {
 
   it("come over an isolate's connection as well, and are acknowledged there", async () => {
     const hub = newHub();
-    const { headers, webSocket } = await hub.fetch("https://hub/watch?schema=3", {
-      headers: { Upgrade: "websocket" },
-    });
+    const { headers, socket: webSocket, next } = await connect(hub, "/watch?schema=3", (data) => data);
     // Hubs of the first release take none.
     expect(headers.get(TAKES_REPORTS)).toBe("1");
-    if (webSocket === null) throw new Error("no socket");
-    const receipt = new Promise((resolve) => {
-      // Bytes are news.
-      webSocket.addEventListener(
-        "message",
-        ({ data }) => typeof data === "string" && resolve(readReceipt(data)),
-      );
-    });
-    webSocket.accept();
     webSocket.send(reportOf(1, 10));
-    expect(await receipt).toEqual({ source: "isolate.1", seq: 1 });
+    // Bytes are news.
+    const receipt = await next((data) => typeof data === "string");
+    expect(readReceipt(String(receipt))).toEqual({ source: "isolate.1", seq: 1 });
     expect((await hub.metrics()).unlimited).toBe(10);
     const closed = new Promise((resolve) => webSocket.addEventListener("close", ({ code }) => resolve(code)));
     webSocket.send("hello");
@@ -261,21 +240,11 @@ describe("a live page", () => {
 
   it("makes the region's isolates report more often, for the clients that it wants", async () => {
     const hub = newHub();
-    const watcher = await hub.fetch("https://hub/watch?feed=&number=0&schema=3", {
-      headers: { Upgrade: "websocket" },
-    });
-    const socket = watcher.webSocket;
-    const notice = new Promise((resolve) => {
-      socket?.addEventListener("message", ({ data }) => {
-        const frame = decodeFeed(new Uint8Array(data as ArrayBuffer));
-        if (frame.ok && frame.value.watched !== undefined) resolve(frame.value.watched.keys);
-      });
-    });
-    if (socket !== null) socket.binaryType = "arraybuffer";
-    socket?.accept();
+    const { socket, next } = await connect(hub, "/watch?feed=&number=0&schema=3", feedFrame);
     const page = await look(hub, `wanted=${RULE}.${HASH.slice(0, 16)}`);
-    expect(await notice).toEqual([`${RULE}.${HASH.slice(0, 16)}`]);
+    const { watched } = await next((frame) => frame.watched !== undefined);
+    expect(watched?.keys).toEqual([`${RULE}.${HASH.slice(0, 16)}`]);
     page.socket.close();
-    socket?.close();
+    socket.close();
   });
 });

@@ -1,11 +1,12 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { FeedFrame, News } from "../../shared/protocol/messages.ts";
-import { decodeFeed, encodeNews } from "../../shared/protocol/news.ts";
+import type { News } from "../../shared/protocol/messages.ts";
+import { encodeNews } from "../../shared/protocol/news.ts";
 import { CREDIT_SCHEMA } from "../../shared/protocol/schema.ts";
 import { durationMs } from "../../shared/time.ts";
 import { reportOf } from "./reports.ts";
+import { connect, feedFrame } from "./seen.ts";
 
 const HUBS = env.REGION_HUB;
 /** Where no class is declared for hubs. */
@@ -40,31 +41,8 @@ const blocked = (key: number, version: number, forMs: number, byHand = true): Ne
 
 type Hub = ReturnType<typeof newHub>;
 
-/** A watcher: `next()` waits for the frame after those it has returned. */
-async function watch(hub: Hub, feed = "", number = 0) {
-  const response = await hub.fetch(
-    `https://hub/watch?feed=${feed}&number=${number}&schema=${CREDIT_SCHEMA}`,
-    {
-      headers: { Upgrade: "websocket" },
-    },
-  );
-  const socket = response.webSocket;
-  if (socket === null) throw new Error("no socket");
-  const frames: FeedFrame[] = [];
-  let arrived = () => {};
-  socket.addEventListener("message", (event) => {
-    const frame = decodeFeed(new Uint8Array(event.data as ArrayBuffer));
-    if (frame.ok) frames.push(frame.value);
-    arrived();
-  });
-  socket.binaryType = "arraybuffer";
-  socket.accept();
-  const next = async (): Promise<FeedFrame> => {
-    while (frames.length === 0) await new Promise<void>((resolve) => (arrived = resolve));
-    return frames.shift() as FeedFrame;
-  };
-  return { socket, next };
-}
+const watch = (hub: Hub, feed = "", number = 0) =>
+  connect(hub, `/watch?feed=${feed}&number=${number}&schema=${CREDIT_SCHEMA}`, feedFrame);
 
 describe.each([
   ["RegionHub", HUBS],

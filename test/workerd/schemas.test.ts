@@ -14,7 +14,7 @@ import { CREDIT_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.
 import { durationMs } from "../../shared/time.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf } from "./owners.ts";
-import { logged } from "./seen.ts";
+import { connect, logged } from "./seen.ts";
 
 const packr = new Packr({ useRecords: false });
 /** The schema a frame is written in. */
@@ -118,27 +118,15 @@ describe("a hub", () => {
     "goes on telling a watcher that reads schema %s, also after it has slept",
     async (schema) => {
       const hub = env.REGION_HUB.getByName(`watched-${schema}`);
-      const { webSocket } = await watch(hub, schema);
-      if (webSocket === null) throw new Error("no socket");
-      const frames: number[] = [];
-      let arrived = () => {};
-      webSocket.addEventListener("message", ({ data }) => {
-        frames.push(schemaOf(new Uint8Array(data as ArrayBuffer)));
-        arrived();
-      });
-      webSocket.binaryType = "arraybuffer";
-      webSocket.accept();
-      const received = async (count: number): Promise<void> => {
-        while (frames.length < count) await new Promise<void>((resolve) => (arrived = resolve));
-      };
-      await received(1);
+      const path = `/watch?feed=&number=0&schema=${schema}`;
+      const { socket, next } = await connect(hub, path, (data) => schemaOf(data as Uint8Array));
+      const frames = [await next()];
       await hub.announce(frameOf(1));
-      await received(2);
+      frames.push(await next());
       await evictDurableObject(hub);
       await hub.announce(frameOf(2));
-      await received(3);
-      expect(frames).toEqual([CREDIT_SCHEMA, CREDIT_SCHEMA, CREDIT_SCHEMA]);
-      webSocket.close();
+      expect([...frames, await next()]).toEqual([CREDIT_SCHEMA, CREDIT_SCHEMA, CREDIT_SCHEMA]);
+      socket.close();
     },
   );
 

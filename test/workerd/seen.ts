@@ -1,5 +1,8 @@
 /** What can be seen of a Worker from outside: its answers, its log, and what its site gets. */
+
 import { vi } from "vitest";
+import type { FeedFrame } from "../../shared/protocol/messages.ts";
+import { decodeFeed } from "../../shared/protocol/news.ts";
 
 interface Asked<Init> {
   fetch(path: string, init?: Init): Promise<Response>;
@@ -34,4 +37,36 @@ export function origin(headers: HeadersInit = {}) {
     return new Response("origin", { headers });
   };
   return { ORIGIN: { fetch }, got };
+}
+
+/** Connects to a hub, as an isolate or a live page does. `next` waits for a message that it has not returned yet. */
+export async function connect<Message>(
+  hub: { fetch(url: string, init: RequestInit): Promise<Response> },
+  path: string,
+  read: (data: string | Uint8Array) => Message,
+) {
+  const { headers, webSocket: socket } = await hub.fetch(`https://hub${path}`, {
+    headers: { Upgrade: "websocket" },
+  });
+  if (socket === null) throw new Error("no socket");
+  const messages: Message[] = [];
+  let arrived = () => {};
+  socket.addEventListener("message", ({ data }) => {
+    messages.push(read(typeof data === "string" ? data : new Uint8Array(data)));
+    arrived();
+  });
+  socket.binaryType = "arraybuffer";
+  socket.accept();
+  const next = async (isWanted: (message: Message) => boolean = () => true): Promise<Message> => {
+    while (!messages.some(isWanted)) await new Promise<void>((resolve) => (arrived = resolve));
+    return messages.splice(messages.findIndex(isWanted), 1)[0] as Message;
+  };
+  return { socket, headers, next };
+}
+
+/** What a hub sends an isolate. */
+export function feedFrame(data: string | Uint8Array): FeedFrame {
+  const frame = decodeFeed(data);
+  if (!frame.ok) throw new Error("it is no frame of a feed");
+  return frame.value;
 }
