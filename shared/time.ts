@@ -12,9 +12,13 @@ export type EpochMs = number & { readonly [unit]: "EpochMs" };
 export type DurationMs = number & { readonly [unit]: "DurationMs" };
 
 /** Marks a number read from a clock. Each event reads the clock once. */
-export const epochMs = (value: number): EpochMs => value as EpochMs;
+export function epochMs(value: number): EpochMs {
+  return value as EpochMs;
+}
 /** Marks a number of milliseconds as a duration. */
-export const durationMs = (value: number): DurationMs => value as DurationMs;
+export function durationMs(value: number): DurationMs {
+  return value as DurationMs;
+}
 
 /** Always in the past, so it stands for "never" and "not set". */
 export const NEVER = 0 as EpochMs;
