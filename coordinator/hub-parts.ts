@@ -7,6 +7,7 @@ import { Spread } from "../shared/spread/hub.ts";
 import { epochMs } from "../shared/time.ts";
 import { Asking } from "./asking.ts";
 import { BlockStore } from "./block-store.ts";
+import { ChangeStore } from "./change-store.ts";
 import type { Env } from "./env.ts";
 import { Forgotten } from "./forgotten.ts";
 import { RegionMemory } from "./memory.ts";
@@ -23,6 +24,7 @@ export class HubParts {
   readonly reports: Reports = new Reports();
   readonly stories: Stories = new Stories();
   readonly blocks: BlockStore;
+  readonly changes: ChangeStore;
   readonly memory: RegionMemory;
   readonly store: ReportStore;
   readonly spread: Spread;
@@ -37,6 +39,7 @@ export class HubParts {
     const region = REGIONS.find((name) => name === own) ?? REGIONS[0];
     const now = epochMs(Date.now());
     this.blocks = new BlockStore(ctx.storage, this.feed, now);
+    this.changes = new ChangeStore(ctx.storage);
     this.memory = new RegionMemory(ctx.storage);
     this.store = new ReportStore(ctx.storage, this.reports, now, this.memory);
     this.spread = new Spread(region, ctx.storage.kv.get(FOUND_ROW));

@@ -8,19 +8,20 @@
  *
  * Isolates send reports and usage over their connections too, and `shared/hub/letters.ts` says when.
  *
- * Reports and blocks by hand are stored. The rest of the feed is lost in a restart: it expires by itself, and until then owners deny
+ * Reports, changes of rules and blocks by hand are stored. The rest of the feed is lost in a restart: it expires by itself, and until then owners deny
  * those clients.
  */
 import * as platform from "cloudflare:workers";
 import type { ClaimTold } from "../shared/hub/claim-told.ts";
 import type { KeptFrame } from "../shared/hub/feed.ts";
+import { LOOK_PAUSE } from "../shared/hub/letters.ts";
 import type { RegionMetrics } from "../shared/hub/region-metrics.ts";
 import { tagDigits } from "../shared/keys/key.ts";
 import { aged, decodeNews, encodeFeed, type KeptNews, keep } from "../shared/protocol/news.ts";
 import { CREDIT_SCHEMA, SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
 import type { SpreadClaim } from "../shared/spread/hub.ts";
 import { decodeSightings, encodeSightings } from "../shared/spread/sightings.ts";
-import type { Cell, ChangeTold, HistoryTold, StoryEvent } from "../shared/telemetry/live.ts";
+import type { Cell, ChangeTold, HistoryTold, SignedChange, StoryEvent } from "../shared/telemetry/live.ts";
 import {
   decodeReport,
   encodeReceipt,
@@ -29,7 +30,7 @@ import {
   TAKES_REPORTS,
   writeReceipt,
 } from "../shared/telemetry/report.ts";
-import { type EpochMs, epochMs, later } from "../shared/time.ts";
+import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../shared/time.ts";
 import { readTold, TAKES_USAGE } from "../shared/usage/parts.ts";
 import { answerCall, ending } from "./calls.ts";
 import type { Env } from "./env.ts";
@@ -37,9 +38,13 @@ import { FOUND_ROW, HubParts } from "./hub-parts.ts";
 import { forgetAt } from "./memory.ts";
 import { requireName } from "./object-name.ts";
 import { objectsOf } from "./objects.ts";
+import { sleep } from "./timer.ts";
 
 /** Marks isolates' connections, in contrast to those of live pages. */
 const WATCH_TAG = "watch";
+
+/** Isolates that are asked for their clients have reported after so long: at their next look, and the way there and back. */
+const REPORTED: DurationMs = durationMs(LOOK_PAUSE + 300);
 
 export class RegionHub extends platform.DurableObject<Env> {
   #opened: HubParts | undefined;
@@ -131,7 +136,8 @@ export class RegionHub extends platform.DurableObject<Env> {
     const isLeft = this.#parts.memory.forget(now) || isBlocked;
     this.#parts.store.storeNow(now);
     const isForgotten = this.#parts.forgotten.add([], now);
-    if (isLeft || isForgotten) await this.#forgetLater(now);
+    const isChanged = this.#parts.changes.take([], now).length > 0;
+    if (isLeft || isForgotten || isChanged) await this.#forgetLater(now);
   }
 
   /** Deletes a client's data. @param hashes the client's under all rules @returns the number of deleted entries */
@@ -158,6 +164,29 @@ export class RegionHub extends platform.DurableObject<Env> {
   replaced(change: ChangeTold): void {
     this.#hub.memory.changed(change, false);
     this.#hub.viewers.reported();
+  }
+
+  /** Stores changes of rules, and tells the region's isolates. Returns all that it keeps. */
+  ruleChanges(changes: readonly SignedChange[]): readonly SignedChange[] {
+    const now = epochMs(Date.now());
+    const kept = this.#hub.changes.take(changes, now);
+    if (changes.length === 0) return kept;
+    deliver(this.#watchers(), [{ ...this.#hub.feed.here, changes: kept }]);
+    this.#hub.viewers.reported();
+    this.#inBackground(this.#forgetLater(now));
+    return kept;
+  }
+
+  /** Returns the busiest clients of each isolate. Isolates report them only while somebody looks, so they may have to be asked. */
+  async busiest(): Promise<
+    readonly { readonly rule: string; readonly tag: string; readonly used: number }[]
+  > {
+    const { feed, viewers, reports } = this.#hub;
+    if (viewers.notice === undefined) {
+      deliver(this.#watchers(), [{ ...feed.here, watched: { forMs: REPORTED, keys: [] } }]);
+      await sleep(REPORTED);
+    }
+    return reports.keys(epochMs(Date.now()));
   }
 
   /** Returns the region's history. @param from ms since 1970 @param rule limits it to one rule */
@@ -256,7 +285,7 @@ export class RegionHub extends platform.DurableObject<Env> {
     this.ctx.acceptWebSocket(server, [WATCH_TAG]);
     const place = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
-    const missed = this.#hub.feed.catchUp(query.get("feed") ?? "", place, now);
+    const missed = this.#hub.changes.before(this.#hub.feed.catchUp(query.get("feed") ?? "", place, now), now);
     const { notice } = this.#hub.viewers;
     deliver([server], notice === undefined ? missed : [...missed, notice]);
     this.#hub.store.recall(query.get("source") ?? "", (receipt) => tell(server, receipt), now);

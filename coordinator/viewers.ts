@@ -19,6 +19,7 @@ import {
   WATCHED_FOR,
 } from "../shared/telemetry/live.ts";
 import { type EpochMs, epochMs, later, NEVER } from "../shared/time.ts";
+import type { ChangeStore } from "./change-store.ts";
 import { lasts, type RegionMemory } from "./memory.ts";
 
 /** The most clients of a region to send to a live page. */
@@ -47,6 +48,7 @@ export class Viewers {
   readonly #feed: Feed;
   readonly #reports: Reports;
   readonly #memory: RegionMemory;
+  readonly #changes: ChangeStore;
   /** Sends a frame to the region's isolates. */
   readonly #tell: (frame: KeptFrame) => void;
   /** All pages know the limited clients up to this time. */
@@ -57,7 +59,12 @@ export class Viewers {
   constructor(
     ctx: DurableObjectState,
     region: Region,
-    core: { readonly feed: Feed; readonly reports: Reports; readonly memory: RegionMemory },
+    core: {
+      readonly feed: Feed;
+      readonly reports: Reports;
+      readonly memory: RegionMemory;
+      readonly changes: ChangeStore;
+    },
     tell: (frame: KeptFrame) => void,
   ) {
     this.#ctx = ctx;
@@ -65,6 +72,7 @@ export class Viewers {
     this.#feed = core.feed;
     this.#reports = core.reports;
     this.#memory = core.memory;
+    this.#changes = core.changes;
     this.#tell = tell;
   }
 
@@ -158,6 +166,7 @@ export class Viewers {
     return {
       ...{ kind: "limited", at: now, region: this.#region },
       clients: this.#memory.episodes.told(now).slice(0, LIMITED_SHOWN_MAX),
+      ruleChanges: this.#changes.take([], now),
       adrift: this.#reports.adrift(now),
       changes: this.#memory
         .changes()

@@ -22,8 +22,8 @@ if (command === "init") {
   const { init } = await import("./init/command.ts");
   await runCli(() => init(rest, "npx --no-install onecount init"));
 } else if (command === "check") {
-  const { checkRules } = await import("./check/command.ts");
-  await runCli(() => checkRules(rest, "npx --no-install onecount check"));
+  const { check } = await import("./check/command.ts");
+  await runCli(() => check(rest, "npx --no-install onecount check"));
 } else if (command === "replay") {
   const { replayLogs } = await import("./replay/command.ts");
   await runCli(async () => {

@@ -10,6 +10,7 @@
  */
 
 import { type Env, isOn } from "../coordinator/env.ts";
+import { sleep } from "../coordinator/timer.ts";
 import { KeySample } from "../shared/accuracy/key-sample.ts";
 import { Clients } from "../shared/isolate/clients.ts";
 import { type Decision, refusal } from "../shared/isolate/decision.ts";
@@ -20,6 +21,7 @@ import { isSpent } from "../shared/isolate/view.ts";
 import { hex64 } from "../shared/keys/hash.ts";
 import { KeyHasher, type KeyMessage } from "../shared/keys/key.ts";
 import { type Region, regionOf } from "../shared/places/region.ts";
+import type { RuleChange } from "../shared/protocol/change.ts";
 import type { KeyHash } from "../shared/protocol/policy.ts";
 import type { Traits } from "../shared/request/traits.ts";
 import { compileMatcher, type Matcher } from "../shared/rules/match.ts";
@@ -55,6 +57,9 @@ export interface CountedAs {
 /** Tells the site of the rules under which a request's client has reached `warn_at`. */
 export const NEAR_LIMIT = "x-near-limit";
 
+/** The pause between two looks at whether the hub has spoken, in ms. */
+const CATCH_UP_PAUSE = 10;
+
 const AS_RULES_SAY: CountedAs = {};
 
 /** Two secrets made of KEY_SECRET, each 256 bits as eight words. */
@@ -77,7 +82,8 @@ export class Limiter {
   readonly clients: Clients;
   readonly shown: ShownKeys;
   readonly #requests: Requests;
-  readonly #match: Matcher;
+  #match: Matcher;
+  readonly #enforce: boolean;
   readonly #owners: OwnerClient;
   readonly #lines: Lines;
   readonly #watch: Watch;
@@ -87,7 +93,7 @@ export class Limiter {
   /** How each rule reads keys and costs. */
   readonly countings: readonly Counting[];
   /** The set of no rules, from which requests by name have theirs made. */
-  readonly noRules: RuleSet;
+  noRules: RuleSet;
   /** The request that is being decided. */
   readonly #requested: Requested;
   /** Counts what clients use, for rules with `usage`; `undefined` if there is none. */
@@ -102,6 +108,7 @@ export class Limiter {
     const random = crypto.getRandomValues(new Uint32Array(3));
     const enforce = isOn(env.ENFORCE, true);
     this.rules = rules;
+    this.#enforce = enforce;
     this.tagHeaders = [
       ...new Set(rules.flatMap(({ action }) => (action.kind === "tag" ? [action.header] : []))),
       ...(rules.some(({ warnAt }) => warnAt !== undefined) ? [NEAR_LIMIT] : []),
@@ -149,6 +156,7 @@ export class Limiter {
     this.#watch = new Watch(this.clients, this.#owners, env, this.#outbox, {
       letIn: (hash, now) => this.#observer.letIn(hash, now),
       heard: (news) => this.#tally.heard(news),
+      changes: (...heard) => this.#change(...heard),
     });
   }
 
@@ -212,6 +220,9 @@ export class Limiter {
       while (outcome.kind === "waiting") {
         this.#owners.drive(outcome.client, background);
         await this.#owners.pause(outcome, background);
+        // The rule may have been changed before this isolate began. Only a denial waits to hear that.
+        while (outcome.waiter.state === "denied" && Date.now() < this.#watch.catchesUpBy)
+          await sleep(CATCH_UP_PAUSE);
         outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
       }
       waited?.settle(outcome);
@@ -293,6 +304,7 @@ export class Limiter {
    * @param request `undefined` for a call of the service binding, which does not say where it came in
    */
   listen(request: Request | undefined, now: EpochMs, background: Background): void {
+    if (now >= this.clients.changeEndsAt) this.#change([], now);
     if (!this.#watch.isDue(now)) return;
     // The place is dear to read, and an isolate stays where it is: reading it now and then is enough.
     if (request !== undefined) {
@@ -301,6 +313,14 @@ export class Limiter {
       this.region = regionOf(continent, longitude);
     }
     this.#watch.keep(this.region, now, background);
+  }
+
+  /** Takes changes of rules, and ends those whose time is over. */
+  #change(changes: readonly RuleChange[], now: EpochMs): void {
+    if (!this.clients.change(changes, now)) return;
+    const { modes } = this.clients;
+    this.#match = compileMatcher(this.rules, this.#enforce, modes);
+    this.noRules = RuleSet.none(this.rules, this.#enforce, modes);
   }
 
   /** A request has left something for hubs to know: its context tells them, if no other one does. */

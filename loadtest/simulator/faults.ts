@@ -57,6 +57,8 @@ export class Tally {
   connections = 0;
   /** Requests that waited for an owner. */
   waited = 0;
+  /** Changes of rules that were made. */
+  changes = 0;
 
   add(other: Pick<Tally, Exclude<keyof Tally, "add">>): void {
     for (const [name, count] of Object.entries(other.faults)) this.faults[name as Fault] += count;
@@ -76,6 +78,7 @@ const COUNTS = [
   "frames",
   "connections",
   "waited",
+  "changes",
 ] as const;
 
 const zeros = <Name extends string>(names: readonly Name[]): Record<Name, number> =>

@@ -11,7 +11,7 @@ export function formatTrials(report: TrialsReport, more: string): string {
   return [
     `${number(runs)} trials, seeds ${from} to ${from + runs - 1}, in ${seconds.toFixed(1)} s on ${on}`,
     `${number(tally.steps)} steps, ${number(tally.requests)} requests, ${number(tally.admitted)} of them admitted, ` +
-      `${number(tally.asks)} Asks, ${number(tally.announcements)} announcements`,
+      `${number(tally.asks)} Asks, ${number(tally.announcements)} announcements, ${number(tally.changes)} changes of rules`,
     "",
     "Faults injected",
     ...faults.map((name) => line(tally.faults[name], name, FAULTS[name])),

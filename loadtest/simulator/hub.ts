@@ -1,8 +1,10 @@
 /** A hub object in virtual time, as `coordinator/region-hub.ts` is in production: what owners say, to every isolate of its region, and to those who come later. */
 
 import { BlockStore } from "../../coordinator/block-store.ts";
+import { ChangeStore } from "../../coordinator/change-store.ts";
 import { Feed, type FeedPlace, type KeptFrame } from "../../shared/hub/feed.ts";
 import type { Region } from "../../shared/places/region.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { News } from "../../shared/protocol/messages.ts";
 import { aged, decodeNews, encodeFeed, keep } from "../../shared/protocol/news.ts";
 import { Spread } from "../../shared/spread/hub.ts";
@@ -23,6 +25,7 @@ export class Hub {
   readonly #storage = { kv: new MemoryRows() };
   #feed: Feed;
   #blocks: BlockStore;
+  #changes = new ChangeStore(this.#storage);
   #spread: Spread;
   readonly #connections = new Set<Connection>();
 
@@ -53,7 +56,15 @@ export class Hub {
 
   connect(connection: Connection, { feed, number }: FeedPlace): void {
     this.#connections.add(connection);
-    this.#deliver([connection], this.#feed.catchUp(feed, number, this.clock.now()));
+    const now = this.clock.now();
+    this.#deliver([connection], this.#changes.before(this.#feed.catchUp(feed, number, now), now));
+  }
+
+  /** Stores a change of a rule, and tells its isolates. */
+  change(change: RuleChange): void {
+    if (this.isOlder) return;
+    const changes = this.#changes.take([{ ...change, by: "", rule: "" }], this.clock.now());
+    this.#deliver(this.#connections, [{ ...this.#feed.here, changes }]);
   }
 
   #deliver(connections: Iterable<Connection>, frames: readonly KeptFrame[]): void {
@@ -86,6 +97,7 @@ export class Hub {
   sleep(): void {
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
+    this.#changes = new ChangeStore(this.#storage);
     this.#spread = new Spread(this.#region);
   }
 

@@ -9,6 +9,7 @@ import type { WaitingRequest } from "../../shared/isolate/request.ts";
 import type { Picked } from "../../shared/isolate/sampler.ts";
 import type { Call, Outcome } from "../../shared/isolate/sender.ts";
 import type { Region } from "../../shared/places/region.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { News } from "../../shared/protocol/messages.ts";
 import { ownerName } from "../../shared/rules/owner-name.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
@@ -49,7 +50,7 @@ export class Isolate extends Shell {
   readonly unlimited: boolean;
   readonly #courier: Courier;
   readonly #watch: Watch;
-  readonly #noRules: RuleSet;
+  #noRules: RuleSet;
   readonly #region: Region;
   readonly #sightings = new SightingBox();
   #handsOver = false;
@@ -85,16 +86,30 @@ export class Isolate extends Shell {
     const { world } = this;
     world.tally.requests += 1;
     const at = world.agenda.now;
-    const request: Request = { ...arrival, isolate: this, at, decision: undefined, waited: false, done };
+    const set = arrival.rules.reduce((smaller, index) => smaller.and(index), this.#noRules);
+    const rules = set.indexes;
+    const request: Request = {
+      ...arrival,
+      rules,
+      isolate: this,
+      at,
+      decision: undefined,
+      waited: false,
+      done,
+    };
     if (this.unlimited) {
       world.tally.rows.rules += 1;
       world.tally.faults.rules += 1;
       done(request);
       return request;
     }
+    // All of its rules are off.
+    if (set.isEmpty) {
+      done(request);
+      return request;
+    }
     world.witness.arrived(request);
-    const { rules, client, keyOf = () => client, cost, network } = arrival;
-    const set = rules.reduce((smaller, index) => smaller.and(index), this.#noRules);
+    const { client, keyOf = () => client, cost, network } = arrival;
     const costOf = (index: number): number => (this.clients.rules[index]?.cost ?? 1) * cost;
     const charged = { keyOf, costOf, ...(network !== undefined && { network: () => network }) };
     this.#go(request, this.requests.decide(set, charged, this.now()));
@@ -159,12 +174,20 @@ export class Isolate extends Shell {
     super.hear(news);
   }
 
+  /** Takes changes of rules, and ends those whose time is over, as `Limiter` does. */
+  change(changes: readonly RuleChange[]): void {
+    for (const change of changes) this.world.witness.hearsChange(this, change);
+    if (!this.clients.change(changes, this.now())) return;
+    this.#noRules = RuleSet.none(this.clients.rules, true, this.clients.modes);
+  }
+
   protected jitter(): number {
     return this.world.random();
   }
 
   /** Any request keeps the connection to the hub open. */
   listen(): void {
+    if (this.now() >= this.clients.changeEndsAt) this.change([]);
     if (!this.idle) this.#watch.keep();
   }
 

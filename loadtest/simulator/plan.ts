@@ -51,6 +51,8 @@ export interface PlanOptions {
   readonly auto?: "drawn";
   /** Whether windows may be those of the calendar; they are not unless given. */
   readonly calendar?: "drawn";
+  /** Whether somebody changes rules for everybody: in every fourth trial, or in all. Nobody does unless given. */
+  readonly changes?: "drawn" | "all" | "none";
 }
 
 type MaybeDrawn = { readonly [K in "ahead" | "strict" | "auto"]: Random | undefined };

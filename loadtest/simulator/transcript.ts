@@ -1,6 +1,7 @@
 /** A run as text, one line for everything that matters, in order. */
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Account } from "../../shared/owner/account.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type { Answer, Ask, News, Notice } from "../../shared/protocol/messages.ts";
 import type { Isolate } from "./isolate.ts";
@@ -68,6 +69,16 @@ export class Transcript extends Witness {
     const limit = action.kind === "override" ? ` ${action.limit ?? "no more"}` : "";
     const until = "until" in action ? ` until ${this.#time(action.until)}` : "";
     this.#line("by hand", `${client}/${this.#world.rules[rule]?.name}: ${action.kind}${limit}${until}`);
+  }
+
+  override changes({ id, ruleVersion, until, keptUntil: _, ...terms }: RuleChange): void {
+    const rule = this.#world.rules.find(({ version }) => version === ruleVersion)?.name;
+    const what = until > 0 ? `${JSON.stringify(terms)} until ${this.#time(until)}` : "as deployed";
+    this.#line("by hand", `change ${id}: ${rule} ${what}`);
+  }
+
+  override hearsChange({ name }: Isolate, { id }: RuleChange): void {
+    this.#line(name, `hears of change ${id}`);
   }
 
   override commanded(_owner: Owner, { command, reply }: CarriedOut): void {

@@ -7,6 +7,7 @@ import { messageOf } from "../../package/cli/cli.ts";
 import { SWEEP_PAUSE } from "../../shared/owner/accounts.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
+import { changeRules } from "./changer.ts";
 import { Checks, Chorus } from "./checks/all.ts";
 import type { Violation } from "./checks/checker.ts";
 import { command } from "./commander.ts";
@@ -35,6 +36,9 @@ const HEARTBEAT_MS = 5_000;
 
 /** One of so many trials also plays what `settling.ts` does, which takes as long as the rest of it. */
 const SETTLING_EVERY = 5;
+
+/** The share of trials in which rules are changed. */
+const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
 
 export interface TrialOptions extends PlanOptions {
   readonly seed: number;
@@ -86,7 +90,11 @@ export function runTrial(options: TrialOptions): TrialResult {
   world.witness = print === undefined ? judges : new Chorus([new Transcript(world, print), judges]);
   const start = world.agenda.now;
   try {
-    play(seed, plan, world, judges, (from) => command(world, plan, from, commands, overrides));
+    play(seed, plan, world, judges, (from) => {
+      if (plan.faults.has("command")) command(world, plan, from, commands, overrides);
+      const changes = seededRandom(seedFor(seed, "changes"));
+      if (changes() < CHANGING[options.changes ?? "none"]) changeRules(world, plan, from, changes);
+    });
   } catch (error) {
     // A broken assertion of the core: what it asserts is an invariant, too.
     judges.violations.push({ checker: "assertion", text: messageOf(error), atMs: world.agenda.now - start });
@@ -122,7 +130,7 @@ function play(
   const quiet = rest + quietMs(plan.rules);
   heartbeat(world, rest);
   fire(world, plan, random);
-  if (plan.faults.has("command")) giveCommands(world.agenda.now + LEAD_MS);
+  giveCommands(world.agenda.now + LEAD_MS);
   if (!reach(end)) return;
   mischief.heal();
   if (!reach(end + HEAL_MS)) return;

@@ -4,6 +4,7 @@ import { type Agenda, once } from "../../package/replay/agenda.ts";
 import { type FeedPlace, follow } from "../../shared/hub/feed.ts";
 import { WATCH_CONNECT_MAX, WATCH_OVERLAP, type WatchEnd, Watching } from "../../shared/hub/watching.ts";
 import type { Region } from "../../shared/places/region.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { FeedFrame, News } from "../../shared/protocol/messages.ts";
 import { decodeFeed } from "../../shared/protocol/news.ts";
 import { after, between, type EpochMs } from "../../shared/time.ts";
@@ -31,6 +32,7 @@ export interface Listener {
   readonly alive: boolean;
   now(): EpochMs;
   hear(news: News): void;
+  change(changes: readonly RuleChange[]): void;
 }
 
 /** One connection. The hub sends, the isolate hears; what is sent arrives in order. */
@@ -176,6 +178,7 @@ export class Watch {
     const read = frame instanceof Uint8Array ? decodeFeed(frame) : { value: frame };
     if (!("value" in read)) throw new Error("an isolate cannot read its hub");
     const { value } = read;
+    if (value.changes !== undefined) isolate.change(value.changes);
     for (const news of value.news) isolate.hear(news);
     if (follow(this.#watching.place, value) === "gap") ended("gap");
   }

@@ -2,6 +2,7 @@
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import type { Accounts } from "../../shared/owner/accounts.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type { Answer, Ask, News } from "../../shared/protocol/messages.ts";
 import type { Isolate } from "./isolate.ts";
@@ -23,6 +24,10 @@ export class Witness {
   answers(_owner: Owner, _ask: Ask, _answer: Answer): void {}
   /** Somebody gives a command by hand. */
   commands(_rule: number, _client: string, _action: CommandAction): void {}
+  /** Somebody changes a rule for everybody. */
+  changes(_change: RuleChange): void {}
+  /** A change of a rule is about to reach an isolate, perhaps once more. */
+  hearsChange(_isolate: Isolate, _change: RuleChange): void {}
   /** An owner has carried out a command; nothing of it has left yet, and it is forgotten if the owner dies now. */
   commanded(_owner: Owner, _done: CarriedOut): void {}
   /** From now on it holds whatever becomes of the owner. */

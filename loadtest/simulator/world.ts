@@ -9,6 +9,7 @@ import { KeyHasher } from "../../shared/keys/key.ts";
 import { cityOf, HUB_CITIES } from "../../shared/places/cities.ts";
 import { roundTripMs } from "../../shared/places/distance.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type { Ask } from "../../shared/protocol/messages.ts";
 import { gridOf } from "../../shared/rules/grid.ts";
@@ -202,6 +203,14 @@ export class World {
         if (result !== "failed") this.network.carry(links.fromOwner, oneWayMs, end);
       }),
     );
+  }
+
+  /** A change of a rule goes from a place to every hub. */
+  change(place: number, change: RuleChange): void {
+    const links = this.links[place];
+    if (links === undefined) throw new RangeError(`there is no place ${place}`);
+    for (const region of REGIONS)
+      this.network.carry(links.toHub, this.hubDistance(place, region), () => this.hub(region).change(change));
   }
 
   /** A region's hub claims a client that was seen in many places. `end` says whether its owner was told. */

@@ -18,12 +18,19 @@ import {
   formatVerdict,
 } from "./format.ts";
 import { readWish } from "./options.ts";
+import { checkRunning } from "./running.ts";
 import { readSource, rulesBeside } from "./source.ts";
 
 /**
  * Runs it and returns the exit code. Only within `runCli`.
  * @param usage how it was called, for its help
  */
+export function check(args: string[], usage: string): number | Promise<number> {
+  const wish = readWish(args, usage);
+  return wish.url === undefined ? checkRules(args, usage) : checkRunning(wish.url, wish);
+}
+
+/** The same for a file. */
 export function checkRules(args: string[], usage: string): number {
   const { file, env, strict, verbose, json, mix } = readWish(args, usage);
   const program = existsSync(file) ? undefined : programFor(dirname(file));

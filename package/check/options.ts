@@ -10,6 +10,7 @@ const ISOLATES_MAX = 10_000;
 const help = (
   usage: string,
 ): string => `Usage: ${usage} [FILE] [--env NAME] [--strict] [--verbose] [--json] [--busy S] [--blocked S] [--isolates N] [--pace S]
+       ${usage} --url URL [--strict] [--json]
 
 Says whether a deploy would limit as it should, and what each rule admits. Every error is told at once, with its line and
 column, and with the lines to add.
@@ -23,6 +24,8 @@ Options:
   --strict      exit with 1 on warnings, too
   --verbose     say what each rule guarantees and why, and what a million requests under it cost
   --json        one JSON document on stdout: { file, ok, rules, problems, bindings, add, warnings, notes, cost }
+  --url URL     instead of a file: the rules of the Worker whose API is at URL, and who has changed which for a time. It needs
+                a token in the variable ONECOUNT_TOKEN. With --strict a changed rule is an error
   --help        this text
 
 The traffic that the cost of a million requests is told for. Each option turns on --verbose, and S is a share from 0 to 1:
@@ -37,6 +40,7 @@ const TRAFFIC = ["busy", "blocked", "isolates", "pace"] as const;
 
 export interface Wish {
   readonly file: string;
+  readonly url: string | undefined;
   readonly env: string | undefined;
   readonly strict: boolean;
   readonly verbose: boolean;
@@ -48,6 +52,7 @@ export interface Wish {
 export function readWish(args: string[], usage: string): Wish {
   const spec = {
     env: { type: "string" },
+    url: { type: "string" },
     strict: { type: "boolean" },
     verbose: { type: "boolean" },
     json: { type: "boolean" },
@@ -57,6 +62,9 @@ export function readWish(args: string[], usage: string): Wish {
     pace: { type: "string" },
   } as const;
   const { values, positionals } = options(spec, help(usage), 1, args);
+  const isOfFile = [positionals[0], values.env, values.verbose, ...TRAFFIC.map((name) => values[name])];
+  if (values.url !== undefined && isOfFile.some((one) => one !== undefined))
+    fail("--url asks a running Worker: only --strict and --json go with it");
   const share = (name: "busy" | "blocked" | "pace"): number => {
     const text = values[name];
     return text === undefined ? MIX_DEFAULT[name] : numberOf(`--${name}`, text, 0, 1);
@@ -72,6 +80,7 @@ export function readWish(args: string[], usage: string): Wish {
       : wholeOf("--isolates", values.isolates, 1, ISOLATES_MAX);
   return {
     file: positionals[0] ?? defaultFile(),
+    url: values.url,
     env: values.env,
     strict: values.strict === true,
     // Whoever says what traffic there is wants to know what it costs.

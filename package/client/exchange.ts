@@ -69,6 +69,7 @@ function refused(status: number, text: string): Failed {
   // The API answers who has no token as if it were not there.
   if (status === 404 && detail === NOTHING)
     return failed("unauthorized", `${message}, or the token is wrong`);
+  if (status === 409 && detail.includes('"confirm"')) return failed("unconfirmed", message);
   // These say nothing of the request: whatever stands before the limiter is busy.
   if (status >= 400 && status < 500 && status !== 408 && status !== 429)
     return failed("bad-request", message);

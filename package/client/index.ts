@@ -67,6 +67,26 @@ export interface UsageRequest {
   readonly by?: "hour" | "day" | "month";
 }
 
+/** A change of a rule for all its clients. It replaces the one before. */
+export interface RuleChange {
+  /** For how long, up to 30 days. 0, without `limit`, `blockFor` and `mode`, ends the change that stands. */
+  readonly seconds: number;
+  readonly limit?: number;
+  /** A longer block than the rule's, such as `"10m"`. */
+  readonly blockFor?: string;
+  /** `shadow` counts and denies nobody; `off` does not even count. */
+  readonly mode?: "shadow" | "off";
+  /** Of a rule with plans: the one that is meant; all unless given. */
+  readonly plan?: string;
+  /** Your name, for the log and for colleagues. */
+  readonly who?: string;
+  /** Goes on after the failure `unconfirmed`: the number in its message, or `true` whatever the reasons are. */
+  readonly confirm?: boolean | number;
+}
+
+/** A change calls hubs up to four times, and waits up to 5 s each time. */
+const CHANGE_MS = 20_000;
+
 /** Two collectors may have to read through a year. */
 const USAGE_MS = 10_000;
 
@@ -155,6 +175,15 @@ export class RateLimiterClient {
   /** Lets a key in again, whatever kept it out, and begins its count anew. */
   async unblock(rule: string, key: string): Promise<Done> {
     return this.#command("/v1/unblock", { rule, key }, SURVEY_MS);
+  }
+
+  /** Changes a rule for everybody, for a time. Counts go on. */
+  async changeRule(rule: string, { blockFor, ...change }: RuleChange): Promise<Done> {
+    return this.#command(
+      `/v1/rules/${encodeURIComponent(rule)}`,
+      { ...change, block_for: blockFor },
+      CHANGE_MS,
+    );
   }
 
   async #decide(path: string, request: LimitRequest | LimitTogether, moreMs = 0): Promise<Outcome> {

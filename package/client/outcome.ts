@@ -54,6 +54,8 @@ export type Reason =
   | "unauthorized"
   /** The limiter does not understand, or has no such rule. */
   | "bad-request"
+  /** Only of `changeRule`: somebody else's change stands, or many clients would be denied. The message says which. */
+  | "unconfirmed"
   /** It failed, or could not reach whom it had to, or its answer makes no sense. */
   | "server";
 

@@ -33,6 +33,9 @@ export const LAST_LOOK: DurationMs = durationMs(750);
 /** The longest attempt to reach a hub. The first call to an object can take a few hundred ms. */
 export const WATCH_CONNECT_MAX: DurationMs = durationMs(3_000);
 
+/** How long a denial waits for the first frame of an isolate that was not connected. A hub that is well takes less. */
+export const FIRST_FRAME_MAX: DurationMs = durationMs(500);
+
 /** Pauses between failed attempts, doubling and with a random part. */
 export const WATCH_RETRY_MIN: DurationMs = durationMs(500);
 export const WATCH_RETRY_MAX: DurationMs = durationMs(5_000);

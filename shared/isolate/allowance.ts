@@ -4,7 +4,10 @@
  *
  * Under an automatic threshold these numbers follow how many isolates see a busy client. They fall when an owner tells of more
  * isolates. They rise again when a request would have to wait for an owner: until then it matters to nobody.
+ *
+ * While somebody has changed the rule they follow its limit, and silent credit is never more than the deployed rule's.
  */
+import { type RuleChange, withLimit } from "../protocol/change.ts";
 import { silentMost } from "../rules/bound.ts";
 import { capacity, type Rule } from "../rules/rule.ts";
 import { SOURCES_FLOOR, silentFor, type ThresholdBasis } from "../rules/threshold.ts";
@@ -13,8 +16,14 @@ import { ACTIVE } from "./client.ts";
 
 export class Allowance {
   readonly rule: Rule;
-  /** The largest cost that can ever fit. */
-  readonly capacity: number;
+  /** The newest change of the rule that was heard of, until nobody has to be told of it any more. */
+  heard: RuleChange | undefined;
+  /** The same while it is in force. */
+  change: RuleChange | undefined;
+  /** The limit in force. */
+  limit = 0;
+  /** The largest cost that fits under it. */
+  capacity = 0;
   readonly isBucket: boolean;
   /** After so long without any admission all of the quota is back. */
   readonly emptyMs: DurationMs;
@@ -24,28 +33,40 @@ export class Allowance {
    */
   readonly tellMs: DurationMs;
   /** Cost admitted here in a window before the owner has to hear of the client: threshold − 1. */
-  quiet: number;
+  quiet = 0;
   /** Cost admitted here in a window before requests wait for that: the grace besides. */
-  silent: number;
+  silent = 0;
   /** What the rule itself says of the two: the guarantee is computed with that, and there is never more. */
-  readonly #quietMost: number;
-  readonly #silentMost: number;
-  readonly #basis: ThresholdBasis | undefined;
+  #quietMost = 0;
+  #silentMost = 0;
+  #basis: ThresholdBasis | undefined;
   readonly #isolates: IsolateEstimate;
 
   constructor(rule: Rule) {
     this.rule = rule;
-    const { algorithm, limit, excessMax, threshold, window, lease } = rule;
-    this.capacity = capacity(rule);
+    const { algorithm, limit, window, lease } = rule;
+    this.goBy(undefined);
     this.isBucket = algorithm === "token-bucket";
     this.emptyMs = this.isBucket ? durationMs(Math.ceil((this.capacity * window) / limit)) : window;
     this.tellMs = durationMs(lease === 0 ? Math.min(ACTIVE, Math.floor(window / 8)) : 0);
-    this.#quietMost = threshold - 1;
-    this.#silentMost = silentMost(rule);
+    this.#isolates = new IsolateEstimate(window);
+  }
+
+  /** Sets the numbers to those of a change, or of the deployed rule. */
+  goBy(change: RuleChange | undefined): void {
+    const { rule } = this;
+    const { algorithm, excessMax, threshold } = rule;
+    const changed = change?.limit === undefined ? undefined : withLimit(rule, change.limit);
+    const { limit } = changed ?? rule;
+    this.change = change;
+    this.limit = change?.limit ?? limit;
+    this.capacity = capacity(changed ?? rule);
+    const most = changed === undefined ? Number.POSITIVE_INFINITY : Math.min(limit, this.capacity);
+    this.#quietMost = Math.max(0, Math.min(threshold, most) - 1);
+    this.#silentMost = Math.min(silentMost(rule), most);
     this.quiet = this.#quietMost;
     this.silent = this.#silentMost;
     this.#basis = excessMax === undefined ? undefined : { algorithm, limit, excessMax };
-    this.#isolates = new IsolateEstimate(window);
   }
 
   /** An owner said that so many isolates see one of its clients. */

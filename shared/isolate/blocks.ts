@@ -26,12 +26,13 @@ export const DENIALS_MAX = 8;
 export class Blocks {
   readonly #windowMs: DurationMs;
   /** Whether a denial by the owner bars the client. */
-  readonly #bars: boolean;
+  bars: boolean;
   /** After so long without any admission all of the quota is back. */
   readonly #emptyMs: DurationMs;
   readonly #calendar: Calendar | undefined;
   epoch = 0;
   #version = 0;
+  #changeId: number | undefined;
   #heardAt: EpochMs = NEVER;
   #fullUntil: EpochMs = NEVER;
   barredUntil: EpochMs = NEVER;
@@ -53,7 +54,7 @@ export class Blocks {
 
   constructor(windowMs: DurationMs, bars: boolean, emptyMs: DurationMs = windowMs, calendar?: Calendar) {
     this.#windowMs = windowMs;
-    this.#bars = bars;
+    this.bars = bars;
     this.#emptyMs = emptyMs;
     this.#calendar = calendar;
   }
@@ -62,7 +63,7 @@ export class Blocks {
   until(now: EpochMs, cost = 1): EpochMs {
     if (this.#trustedUntil <= now) return NEVER;
     // Under `block_for` a denial bars the client, which only the owner can do.
-    if (this.#bars && this.barredUntil <= now) return NEVER;
+    if (this.bars && this.barredUntil <= now) return NEVER;
     // The first denial goes to its owner, which tells everyone.
     const full = this.#toldUntil > now ? this.#fullUntil : NEVER;
     // A larger cost fits later than one unit does. Its client should not be told to come back too early.
@@ -140,11 +141,12 @@ export class Blocks {
     this.#version = version;
     this.#heardAt = now;
     const { fullMs = 0, barredMs = 0, askFirstMs = 0 } = said;
-    if (fullMs === 0) this.#denials.clear();
+    if (fullMs === 0 || said.changeId !== this.#changeId) this.#denials.clear();
+    this.#changeId = said.changeId;
     this.#fullUntil = fullMs > 0 ? this.timeOf(durationMs(fullMs), now) : NEVER;
     if (this.barredUntil <= now) this.#barredSince = now;
     this.barredUntil = barredMs > 0 ? after(now, durationMs(barredMs)) : NEVER;
-    this.isPenalty = this.#bars && said.ordered !== true;
+    this.isPenalty = this.bars && said.ordered !== true;
     this.#trustedUntil = later(this.#trustedUntil, after(saidAt, BLOCK_TRUST));
     if (!wasBlocked) this.since = now;
     // Who has just used up the limit gets nothing silently for a while: or each isolate would add to it, window after window.

@@ -24,7 +24,7 @@
  */
 
 import { overAt } from "../calendar.ts";
-import type { Ask, Granted, News } from "../protocol/messages.ts";
+import type { Ask, Granted, News, Notice } from "../protocol/messages.ts";
 import { SOON } from "../protocol/messages.ts";
 import { isLongWindow, loanLife } from "../rules/loans.ts";
 import type { Rule } from "../rules/rule.ts";
@@ -110,6 +110,8 @@ export class Credit {
   #isReservedTold = false;
   /** Whether an Ask is out. It has said how far this isolate will go: `#credit`. */
   #isOut = false;
+  /** The rule was changed after the last Ask had left, so a loan in its answer is of no use. */
+  #isOutdated = false;
   /** Ask for more when no more than this is left. */
   #low = 0;
   #usedAt: EpochMs = NEVER;
@@ -134,10 +136,35 @@ export class Credit {
     this.#allowance = allowance;
     const { rule, isBucket, emptyMs } = allowance;
     const { window, calendar } = rule;
-    this.blocks = new Blocks(window, rule.blockFor !== undefined, emptyMs, calendar);
+    this.blocks = new Blocks(window, this.#bars, emptyMs, calendar);
     // A bucket may take longer than a window to fill again.
     this.#recent = new Recent(window, RECENT_SLOTS, isBucket, calendar);
-    this.#used = nothingUsed(rule, tagLo, this.#recent);
+    this.#used = nothingUsed(allowance, tagLo, this.#recent);
+  }
+
+  get #bars(): boolean {
+    const { rule, change } = this.#allowance;
+    return (rule.blockFor ?? change?.blockForMs) !== undefined;
+  }
+
+  /** The rule was changed, or its change is over. Credit and blocks from before hold no more: the owner has to say them anew. */
+  changed(now: EpochMs): void {
+    this.blocks.bars = this.#bars;
+    this.blocks.doubt(now);
+    this.#isOutdated = true;
+    this.#dropLoan(now);
+  }
+
+  #dropLoan(now: EpochMs): void {
+    const most = this.#reservedAt(now) + this.#spent;
+    if (this.#credit <= most) return;
+    this.#credit = most;
+    this.#giveBack(now);
+  }
+
+  /** An owner that has yet to hear of the rule's change may block a client that has room by now. */
+  #doubtOlder({ changeId = 0 }: Notice, now: EpochMs): void {
+    if (changeId < (this.#allowance.heard?.id ?? 0)) this.blocks.doubt(now);
   }
 
   /** That was admitted before there was a record. */
@@ -412,6 +439,7 @@ export class Credit {
     this.#dueAt = NEVER;
     this.#moreAt = NEVER;
     this.#isOut = true;
+    this.#isOutdated = false;
     this.#isReservedTold = kept > 0;
     this.blocks.forgetOwner(now);
     return {
@@ -445,6 +473,7 @@ export class Credit {
     // denies it, and everyone hears that.
     const isDenied = answer.retryMs.some((ms) => ms > 0);
     this.blocks.learn(answer, sentAt, isDenied, now);
+    this.#doubtOlder(answer, now);
     if (answer.moreMs !== undefined)
       this.#moreAt = after(now, durationMs(Math.max(answer.moreMs, REFILL_PAUSE)));
     return answer.credit - spent - kept;
@@ -452,6 +481,7 @@ export class Credit {
 
   /** After the requests that waited took their part: from how much on the next refill is due. */
   refilled(now: EpochMs): void {
+    if (this.#isOutdated) this.#dropLoan(now);
     this.#low = Math.floor(
       this.lent(now) * (isLongWindow(this.#allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT),
     );
@@ -476,6 +506,7 @@ export class Credit {
     if (news.sources !== undefined) this.#allowance.observe(news.sources, now);
     const isReleased = news.released === true && !this.blocks.isKnown(news);
     if (this.blocks.learn(news, now, news.undenied !== true, now)) this.#limit = news.limit;
+    this.#doubtOlder(news, now);
     this.claimedUntil = later(this.claimedUntil, after(now, news.claimedMs));
     // If the count began anew, its owner counts no more what it had granted, and has to hear when that is spent.
     // Its last report may have been put off until then.

@@ -4,6 +4,7 @@
  */
 import { assert } from "../assert.ts";
 import { type KeyHasher, type KeyMessage, tagOf } from "../keys/key.ts";
+import { newest, type RuleChange } from "../protocol/change.ts";
 import type { News } from "../protocol/messages.ts";
 import { isCountable } from "../rules/capacity.ts";
 import type { Charged } from "../rules/requested.ts";
@@ -74,6 +75,8 @@ export class Clients {
   /** Which silently admitted requests are reported, so that clients are found that reach no threshold. */
   readonly sampler: Sampler;
   pop: string;
+  /** When `change` has to be called because the time of a change is over. */
+  changeEndsAt: number = Number.POSITIVE_INFINITY;
   /** By rule: requests that lent credit paid for. For display only. */
   readonly paidByLoan: Float64Array;
   readonly #isolate: string;
@@ -327,6 +330,37 @@ export class Clients {
       this.table.link(slot, -1);
     } else this.table.remove(slot, now);
     return this.#free.pop();
+  }
+
+  /**
+   * Takes changes of rules, and ends those whose time is over. True if a rule is different now. Owners hear of it with each client's
+   * next Ask: to call them all at once would be more than one request may do.
+   */
+  change(changes: readonly RuleChange[], now: EpochMs): boolean {
+    const changed = new Set<Rule>();
+    const all = newest([...this.allowances.flatMap(({ heard }) => heard ?? []), ...changes]);
+    this.changeEndsAt = Number.POSITIVE_INFINITY;
+    for (const allowance of this.allowances) {
+      const { rule, heard: before } = allowance;
+      const heard = all.find(({ ruleVersion }) => ruleVersion === rule.version);
+      allowance.heard = heard !== undefined && heard.keptUntil > now ? heard : undefined;
+      const change = heard !== undefined && heard.until > now ? heard : undefined;
+      const endsAt = change?.until ?? allowance.heard?.keptUntil;
+      if (endsAt !== undefined) this.changeEndsAt = Math.min(this.changeEndsAt, endsAt);
+      // An end by hand counts even if the change itself was missed: owners may have gone by it.
+      if (heard?.id === before?.id && change?.id === allowance.change?.id) continue;
+      allowance.goBy(change);
+      allowance.review(now);
+      changed.add(rule);
+    }
+    if (changed.size === 0) return false;
+    for (const { rule, credit } of this.records()) if (changed.has(rule)) credit.changed(now);
+    return true;
+  }
+
+  /** By rule: how a change has it act instead of its own mode. */
+  get modes(): readonly RuleChange["mode"][] {
+    return this.allowances.map(({ change }) => change?.mode);
   }
 
   /** This isolate heard nothing for a while: it believes no block until the client's owner has said it again. */

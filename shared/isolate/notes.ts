@@ -2,8 +2,8 @@
  * What is noted of requests beside their decision, for others to look at: it changes none. The shell takes out what stands
  * here after each decision.
  */
-import { capacity, type Rule } from "../rules/rule.ts";
 import type { EpochMs } from "../time.ts";
+import type { Allowance } from "./allowance.ts";
 import type { RulePart } from "./part.ts";
 import type { Picked, Sampler } from "./sampler.ts";
 
@@ -18,7 +18,7 @@ export interface Judged {
   readonly cost: number;
   /** `unowned` was admitted by `on_failure`. A rule that denies nobody may have denied it all the same. */
   readonly outcome: "admitted" | "denied" | "unowned";
-  /** True when the client has another limit than the rule's, or may be barred by hand. */
+  /** True when the client has another limit than the rule's, may be barred by hand, or the rule is changed. */
   readonly byHand: boolean;
 }
 
@@ -42,11 +42,11 @@ export class Notes {
   /** A request of a client that is counted exactly was decided. What could never fit says nothing of a count. */
   judge(
     { index, hi, lo, cost, settled, client }: RulePart,
-    rule: Rule,
+    { rule, capacity, change }: Allowance,
     isDenied: boolean,
     now: EpochMs,
   ): void {
-    if (cost > capacity(rule)) return;
+    if (cost > capacity) return;
     const admitted = settled?.how === "degraded" ? "unowned" : "admitted";
     // A rule that bars clients itself does so in an exact count as well, but that knows nothing of blocks that grow.
     const isModelled = rule.blockFor !== undefined && rule.blockAgain === undefined;
@@ -54,7 +54,7 @@ export class Notes {
     this.judged.push({
       ...{ ruleIndex: index, hi, lo, at: now, cost },
       outcome: isDenied ? "denied" : admitted,
-      byHand: isBarred || client?.credit.limitAt(now) !== undefined,
+      byHand: isBarred || change !== undefined || client?.credit.limitAt(now) !== undefined,
     });
   }
 }

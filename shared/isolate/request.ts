@@ -18,6 +18,7 @@ import { denies, type Rule } from "../rules/rule.ts";
 import type { RuleSet } from "../rules/rule-set.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import type { Allowance } from "./allowance.ts";
 import type { Client } from "./client.ts";
 import type { Clients } from "./clients.ts";
 import { type Decision, type HeldCharge, NO_RULES, NONE_DUE, type Quota } from "./decision.ts";
@@ -50,6 +51,8 @@ export interface WaitingRequest extends Undecided {
   charged: Charged;
   /** The part that the owner has to decide. */
   readonly part: RulePart;
+  /** The newest change of that rule when the request began to wait. */
+  readonly changeId: number | undefined;
 }
 
 /** Keeps what clients use, under rules that want that. */
@@ -74,7 +77,7 @@ export interface RequestsOptions {
 export class Requests {
   readonly #clients: Clients;
   readonly #options: RequestsOptions;
-  readonly #isEnforced: readonly boolean[];
+  readonly #denies: readonly boolean[];
   /** One for each rule, for the first look at a request. They are made once: a request that waits gets copies. */
   readonly #parts: readonly RulePart[];
   readonly #room = new WaitingRoom();
@@ -87,7 +90,7 @@ export class Requests {
   constructor(clients: Clients, options: RequestsOptions) {
     this.#clients = clients;
     this.#options = options;
-    this.#isEnforced = clients.rules.map((rule) => options.enforce && denies(rule));
+    this.#denies = clients.rules.map((rule) => options.enforce && denies(rule));
     this.#parts = clients.rules.map((_, index) => newPart(index));
     this.#notes = new Notes(clients.sampler);
     this.picked = this.#notes.picked;
@@ -124,11 +127,14 @@ export class Requests {
     }
     // A denial tells what is left under the other rules, too: others may have used some of it meanwhile.
     for (const each of waiting.parts) this.#clients.weigh(each, now);
+    // The owner may have denied it by a limit that holds no more.
+    if (waiter.state === "denied" && waiting.changeId !== this.#allowanceOf(part).heard?.id)
+      return this.#look(waiting, now);
     if (waiter.kept !== undefined) part.settled = { how: "owner", client, reservation: waiter.kept };
     else if (waiter.state !== "denied") {
       const denial = this.#withoutOwner(waiting, part, sender.cause ?? "deadline", now);
       if (denial !== undefined) return denial;
-    } else if (this.#isEnforced[part.index]) return this.#deny(waiting, part, "owner", waiter.retryAt, now);
+    } else if (this.#isEnforced(part)) return this.#deny(waiting, part, "owner", waiter.retryAt, now);
     else part.settled = { how: "owner", isDenied: true };
     return this.#look(waiting, now);
   }
@@ -140,13 +146,28 @@ export class Requests {
     for (const part of request.parts) {
       this.#clients.weigh(part, now);
       if (part.verdict === "ask") asks ??= part;
-      else if (part.verdict === "denied" && this.#isEnforced[part.index]) denied ??= part;
+      else if (part.verdict === "denied" && this.#isEnforced(part)) denied ??= part;
     }
     if (denied !== undefined) {
       denied.client?.credit.denied(denied.cost, now);
-      return this.#deny(request, denied, "blocked", blockedUntil(denied, this.#ruleOf(denied), now), now);
+      return this.#deny(
+        request,
+        denied,
+        "blocked",
+        blockedUntil(denied, this.#allowanceOf(denied), now),
+        now,
+      );
     }
     return asks === undefined ? this.#admit(request, now) : this.#ask(request, asks, now);
+  }
+
+  /** The rule's limit, and its change. */
+  #allowanceOf({ index }: RulePart): Allowance {
+    return this.#clients.allowances[index] as Allowance;
+  }
+
+  #isEnforced(part: RulePart): boolean {
+    return this.#denies[part.index] === true && this.#allowanceOf(part).change?.mode === undefined;
   }
 
   #ruleOf({ index }: RulePart): Rule {
@@ -166,8 +187,7 @@ export class Requests {
     const request = { set, charged, parts };
     const part = parts[place] as RulePart;
     const client = this.#recordOf(part, request, now);
-    const mayDeny = ({ index, settled }: RulePart): boolean =>
-      settled === undefined && this.#isEnforced[index] === true;
+    const mayDeny = (one: RulePart): boolean => one.settled === undefined && this.#isEnforced(one);
     const isOpen = parts.some((other, at) => at > place && mayDeny(other));
     const mayBeFree = isOpen || awaitsAnswer(this.#ruleOf(part));
     const waiter =
@@ -179,7 +199,15 @@ export class Requests {
     for (const before of parts.slice(0, place))
       if (before.verdict === "fits") this.#reserve(before, request, isOpen || mayDeny(part), now);
     const until = client.sender.decidesAt(waiter);
-    return { kind: "waiting", client, waiter, until, ...request, part };
+    return {
+      kind: "waiting",
+      client,
+      waiter,
+      until,
+      ...request,
+      part,
+      changeId: this.#allowanceOf(part).heard?.id,
+    };
   }
 
   #enqueue(client: Client, charged: Charged, cost: number, isOpen: boolean, now: EpochMs): Waiter | Cause {
@@ -214,7 +242,7 @@ export class Requests {
       return undefined;
     }
     const retryAt = onFailure === "closed" ? after(now, UNAVAILABLE_RETRY) : overAt(rule, now);
-    if (this.#isEnforced[part.index]) return this.#deny(request, part, "degraded", retryAt, now);
+    if (this.#isEnforced(part)) return this.#deny(request, part, "degraded", retryAt, now);
     part.settled = { how: "degraded", cause, isDenied: true };
     return undefined;
   }
@@ -269,7 +297,8 @@ export class Requests {
       if (rule.usage === true && later?.user === undefined)
         this.#options.meter?.count(charged, part, true, now);
       if (isDenied(part)) {
-        if (this.#options.enforce && rule.mode === "enforce") tags = [...tags, rule];
+        const mode = this.#allowanceOf(part).change?.mode ?? rule.mode;
+        if (this.#options.enforce && mode === "enforce") tags = [...tags, rule];
         continue;
       }
       if (part.settled?.how === "degraded") degraded = [...degraded, rule];
@@ -283,7 +312,7 @@ export class Requests {
       how: decisive.settled?.how ?? (decisive.verdict === "denied" ? "blocked" : "credit"),
       rule: this.#ruleOf(decisive),
       unavailable: false,
-      retryAt: isDenied(decisive) ? blockedUntil(decisive, this.#ruleOf(decisive), now) : NEVER,
+      retryAt: isDenied(decisive) ? blockedUntil(decisive, this.#allowanceOf(decisive), now) : NEVER,
       quotas,
       tags,
       due,
@@ -301,7 +330,7 @@ export class Requests {
   /** Notes what a rule made of a client that is counted exactly. An exact count of requests knows nothing of their answers, nor of waiting. */
   #judge(part: RulePart, rule: Rule, isDenied: boolean, now: EpochMs): void {
     if (!awaitsAnswer(rule) && rule.waitMax === undefined && this.#options.sampled?.(part.hi, part.lo))
-      this.#notes.judge(part, rule, isDenied, now);
+      this.#notes.judge(part, this.#allowanceOf(part), isDenied, now);
   }
 
   /**
@@ -371,9 +400,9 @@ export class Requests {
       if (part !== denied || unavailable) quotas.push(quota);
       // Nobody knows what is left where the owner was not reached.
       else if (how === "degraded") quotas.push({ ...quota, remaining: 0, resetAt: retryAt });
-      else quotas.push(quotaDenied(part, quota, retryAt, now));
+      else quotas.push(quotaDenied(part, this.#allowanceOf(part), quota, retryAt, now));
     }
-    const tooLarge = !unavailable && isTooLarge(denied, rule, now);
+    const tooLarge = !unavailable && isTooLarge(denied, this.#allowanceOf(denied), now);
     const blocks = how === "degraded" ? undefined : denied.client?.credit.blocks;
     return {
       kind: "decided",

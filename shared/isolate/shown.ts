@@ -8,58 +8,70 @@ import { endOfWindow } from "../rules/grid.ts";
 import { capacity, type Rule } from "../rules/rule.ts";
 import type { Recent } from "../spending.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later, NEVER } from "../time.ts";
+import type { Allowance } from "./allowance.ts";
 import type { Clients } from "./clients.ts";
 import type { Quota } from "./decision.ts";
 import type { RulePart } from "./part.ts";
 
 /** The client's quota, once the request is decided. */
-export function shownQuota(part: RulePart, rule: Rule, { table }: Clients, now: EpochMs): Quota {
+export function shownQuota(part: RulePart, rule: Rule, { table, allowances }: Clients, now: EpochMs): Quota {
   const { client, slot, hi, lo, used } = part;
   if (part.settled?.turn !== undefined) return part.settled.turn;
-  const most = capacity(rule);
+  const allowance = allowances[part.index] as Allowance;
+  const most = allowance.capacity;
   if (client !== undefined) {
     const limit = client.credit.limitAt(now);
-    return quotaOf(rule, limit, client.credit.remaining(limit ?? most, now), client.credit.resetAt(now));
+    return quotaOf(allowance, limit, client.credit.remaining(limit ?? most, now), client.credit.resetAt(now));
   }
   // The client of another rule may have taken its place.
-  if (used === 0 || slot < 0 || !table.isAt(slot, hi, lo)) return quotaOf(rule, undefined, most, now);
+  if (used === 0 || slot < 0 || !table.isAt(slot, hi, lo)) return quotaOf(allowance, undefined, most, now);
   if (rule.algorithm === "sliding-window") {
     const leftMs = durationMs(rule.window - table.sinceMs(slot, now));
-    return quotaOf(rule, undefined, most - used, after(now, leftMs));
+    return quotaOf(allowance, undefined, most - used, after(now, leftMs));
   }
-  const usage = rule.algorithm === "token-bucket" ? new BucketUsage(rule) : new WindowUsage(rule, lo);
+  const usage =
+    rule.algorithm === "token-bucket" ? new BucketUsage(allowance) : new WindowUsage(allowance, lo);
   table.replay(slot, now, usage);
-  return quotaOf(rule, undefined, most - usage.cost(now), usage.overAt(now));
+  return quotaOf(allowance, undefined, most - usage.cost(now), usage.overAt(now));
 }
 
-const quotaOf = (rule: Rule, limit = rule.limit, left: number, resetAt: EpochMs): Quota => ({
-  rule,
+const quotaOf = (allowance: Allowance, limit = allowance.limit, left: number, resetAt: EpochMs): Quota => ({
+  rule: allowance.rule,
   limit,
   remaining: Math.max(0, left),
   resetAt,
 });
 
 /** Whether the part costs more than its client can ever have, now or when another limit of it ends. */
-export const isTooLarge = ({ client, cost }: RulePart, rule: Rule, now: EpochMs): boolean =>
-  cost > Math.max(capacity(rule), client?.credit.limitAt(now) ?? 0);
+export const isTooLarge = ({ client, cost }: RulePart, allowance: Allowance, now: EpochMs): boolean =>
+  cost > Math.max(capacity(allowance.rule), allowance.capacity, client?.credit.limitAt(now) ?? 0);
 
 /**
  * What the client is told of the rule that denied it: what is left, which is less than the request costs, and when that fits.
  * Nothing is left for whoever is blocked whatever the cost.
  */
-export function quotaDenied(part: RulePart, quota: Quota, retryAt: EpochMs, now: EpochMs): Quota {
+export function quotaDenied(
+  part: RulePart,
+  allowance: Allowance,
+  quota: Quota,
+  retryAt: EpochMs,
+  now: EpochMs,
+): Quota {
   const isBlocked = part.client !== undefined && part.client.credit.blocks.until(now) > now;
   const remaining = isBlocked ? 0 : Math.min(quota.remaining, part.cost - 1);
-  return { ...quota, remaining, resetAt: isTooLarge(part, quota.rule, now) ? quota.resetAt : retryAt };
+  return { ...quota, remaining, resetAt: isTooLarge(part, allowance, now) ? quota.resetAt : retryAt };
 }
 
 /**
  * When a client that is denied here may come again; who asks for more than there ever is, when all of it is back; and who comes
  * behind too many others, in a moment.
  */
-export function blockedUntil({ client, cost }: RulePart, rule: Rule, now: EpochMs): EpochMs {
+export function blockedUntil({ client, cost }: RulePart, allowance: Allowance, now: EpochMs): EpochMs {
   const until = client?.credit.blocks.until(now, cost) ?? NEVER;
-  return until > now ? until : cost > capacity(rule) ? overAt(rule, now) : after(now, SOON);
+  if (until > now) return until;
+  return cost > allowance.capacity
+    ? (allowance.change?.until ?? overAt(allowance.rule, now))
+    : after(now, SOON);
 }
 
 /** How much of a client's quota is used, as far as an isolate knows. */
@@ -79,11 +91,11 @@ export interface OwnersWord extends Pick<Granted, "remaining" | "limit"> {
   readonly since: number;
 }
 
-const costOf = ({ remaining, limit }: OwnersWord, rule: Rule): number =>
-  (limit ?? capacity(rule)) - remaining;
+const costOf = ({ remaining, limit }: OwnersWord, allowance: Allowance): number =>
+  (limit ?? allowance.capacity) - remaining;
 
 class SlidingUsage implements ShownUsage {
-  readonly #rule: Rule;
+  readonly #allowance: Allowance;
   /** What was admitted here, of which what came before `#from` counts no more: the count began anew. */
   readonly #own: Recent;
   #from: EpochMs = NEVER;
@@ -92,8 +104,8 @@ class SlidingUsage implements ShownUsage {
   #until: EpochMs = NEVER;
   #last: EpochMs = NEVER;
 
-  constructor(rule: Rule, own: Recent) {
-    this.#rule = rule;
+  constructor(allowance: Allowance, own: Recent) {
+    this.#allowance = allowance;
     this.#own = own;
   }
 
@@ -102,11 +114,11 @@ class SlidingUsage implements ShownUsage {
   }
 
   hear(word: OwnersWord, now: EpochMs): void {
-    const cost = costOf(word, this.#rule) + word.since;
+    const cost = costOf(word, this.#allowance) + word.since;
     if (cost < this.#ownAt(now)) this.#from = after(now, durationMs(1));
     this.#others = cost - this.#ownAt(now);
     this.#until = word.overAt;
-    if (word.since === 0) this.#last = epochMs(word.overAt - this.#rule.window);
+    if (word.since === 0) this.#last = epochMs(word.overAt - this.#allowance.rule.window);
   }
 
   cost(now: EpochMs): number {
@@ -114,11 +126,11 @@ class SlidingUsage implements ShownUsage {
   }
 
   overAt(now: EpochMs): EpochMs {
-    return later(now, after(this.#last, this.#rule.window));
+    return later(now, after(this.#last, this.#allowance.rule.window));
   }
 
   #ownAt(now: EpochMs): number {
-    if (after(this.#from, this.#rule.window) <= now) return this.#own.used(now);
+    if (after(this.#from, this.#allowance.rule.window) <= now) return this.#own.used(now);
     return this.#own.list(now).reduce((sum, { at, cost }) => (at < this.#from ? sum : sum + cost), 0);
   }
 }
@@ -127,29 +139,29 @@ class SlidingUsage implements ShownUsage {
 const WAY_MAX = 1_000;
 
 class WindowUsage implements ShownUsage {
-  readonly #rule: Rule;
+  readonly #allowance: Allowance;
   readonly #tagLo: number;
   #cost = 0;
   #end: EpochMs = NEVER;
 
-  constructor(rule: Rule, tagLo: number) {
-    this.#rule = rule;
+  constructor(allowance: Allowance, tagLo: number) {
+    this.#allowance = allowance;
     this.#tagLo = tagLo;
   }
 
   spend(cost: number, at: EpochMs): void {
     if (at >= this.#end) {
-      this.#end = endOfWindow(this.#rule, this.#tagLo, at);
+      this.#end = endOfWindow(this.#allowance.rule, this.#tagLo, at);
       this.#cost = 0;
     }
     // What is heard of late may be of a window before.
-    if (between(at, this.#end) <= this.#rule.window) this.#cost += cost;
+    if (between(at, this.#end) <= this.#allowance.rule.window) this.#cost += cost;
   }
 
   hear(word: OwnersWord): void {
-    const wayMs = Math.min(WAY_MAX, this.#rule.window / 2);
-    this.#end = endOfWindow(this.#rule, this.#tagLo, epochMs(word.overAt - wayMs));
-    this.#cost = costOf(word, this.#rule) + word.since;
+    const wayMs = Math.min(WAY_MAX, this.#allowance.rule.window / 2);
+    this.#end = endOfWindow(this.#allowance.rule, this.#tagLo, epochMs(word.overAt - wayMs));
+    this.#cost = costOf(word, this.#allowance) + word.since;
   }
 
   cost(now: EpochMs): number {
@@ -163,34 +175,38 @@ class WindowUsage implements ShownUsage {
 
 /** What is missing from a bucket is counted as owners do: in cost × window, of which a millisecond brings `limit`. */
 class BucketUsage implements ShownUsage {
-  readonly #rule: Rule;
-  #limit: number;
+  readonly #allowance: Allowance;
+  /** Of the client's override. */
+  #ownLimit: number | undefined;
   #missing = 0;
   #at: EpochMs = NEVER;
 
-  constructor(rule: Rule) {
-    this.#rule = rule;
-    this.#limit = rule.limit;
+  constructor(allowance: Allowance) {
+    this.#allowance = allowance;
+  }
+
+  get #limit(): number {
+    return this.#ownLimit ?? Math.max(1, this.#allowance.limit);
   }
 
   spend(cost: number, at: EpochMs): void {
-    const { window } = this.#rule;
+    const { window } = this.#allowance.rule;
     this.#missing = this.#missingAt(at) + cost * window;
     this.#at = later(this.#at, at);
   }
 
   hear(word: OwnersWord, now: EpochMs): void {
-    this.#limit = word.limit ?? this.#rule.limit;
+    this.#ownLimit = word.limit;
     this.#missing = between(now, word.overAt) * this.#limit;
     // Both are rounded up. Of an empty one only the time says how much is missing.
     if (word.remaining > 0)
-      this.#missing = Math.min(this.#missing, costOf(word, this.#rule) * this.#rule.window);
+      this.#missing = Math.min(this.#missing, costOf(word, this.#allowance) * this.#allowance.rule.window);
     this.#at = now;
     this.spend(word.since, now);
   }
 
   cost(now: EpochMs): number {
-    return Math.ceil(this.#missingAt(now) / this.#rule.window);
+    return Math.ceil(this.#missingAt(now) / this.#allowance.rule.window);
   }
 
   overAt(now: EpochMs): EpochMs {
@@ -207,7 +223,8 @@ class BucketUsage implements ShownUsage {
  * @param tagLo the last 32 bits of the client's tag
  * @param own what was admitted here in the last window; it is added there first
  */
-export function nothingUsed(rule: Rule, tagLo: number, own: Recent): ShownUsage {
-  if (rule.algorithm === "token-bucket") return new BucketUsage(rule);
-  return rule.algorithm === "fixed-window" ? new WindowUsage(rule, tagLo) : new SlidingUsage(rule, own);
+export function nothingUsed(allowance: Allowance, tagLo: number, own: Recent): ShownUsage {
+  if (allowance.isBucket) return new BucketUsage(allowance);
+  const isFixed = allowance.rule.algorithm === "fixed-window";
+  return isFixed ? new WindowUsage(allowance, tagLo) : new SlidingUsage(allowance, own);
 }

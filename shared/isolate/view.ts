@@ -2,7 +2,6 @@
 
 import { hex32 } from "../keys/hash.ts";
 import { gridOf } from "../rules/grid.ts";
-import { capacity } from "../rules/rule.ts";
 import { type EpochMs, NEVER, windowAt } from "../time.ts";
 import type { Allowance } from "./allowance.ts";
 import type { Clients } from "./clients.ts";
@@ -66,12 +65,12 @@ export function isOver(clients: Clients, slot: number, now: EpochMs): boolean {
 
 /** Whether the client that stands there has nothing left for one more request, as far as is known here. */
 export function isSpent(clients: Clients, slot: number, now: EpochMs): boolean {
-  const rule = ruleAt(clients, slot);
+  const { rule, capacity } = clients.allowances[clients.table.ruleOf(slot)] as Allowance;
   const credit = clients.at(slot)?.credit;
   const left =
     credit === undefined
-      ? capacity(rule) - clients.table.used(slot, now)
-      : credit.remaining(credit.limitAt(now) ?? capacity(rule), now);
+      ? capacity - clients.table.used(slot, now)
+      : credit.remaining(credit.limitAt(now) ?? capacity, now);
   return left < rule.cost;
 }
 

@@ -21,6 +21,7 @@
  */
 
 import { longestWindow } from "../calendar.ts";
+import type { Terms } from "../protocol/change.ts";
 import type { Answer, Ask, Granted, News } from "../protocol/messages.ts";
 import { RECALL_MAX } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
@@ -31,10 +32,19 @@ import type { Spending } from "../spending.ts";
 import type { DurationMs } from "../time.ts";
 import { after, between, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import { algorithmOf, type FormerLimit, inTurn, takeBack } from "./algorithms.ts";
+import { adopt } from "./change.ts";
 import { AGAIN, type Awaited, budgetOf, type Grant, grant, roomOf } from "./grant.ts";
 import { type Announced, isExceeded, NOTHING_ANNOUNCED, newsOf, noticeOf } from "./news.ts";
 import { type Penalty, penaltyOf } from "./penalty.ts";
-import { endOverride, fitsFrom, fullUntil, type Override, quotaOf, usedOf } from "./quota.ts";
+import {
+  endOverride,
+  fitsFrom,
+  fullUntil,
+  type Override,
+  quotaOf,
+  usedOf,
+  withoutOverride,
+} from "./quota.ts";
 import { type GrantedCost, heldBy, lastMoment, type Share, Shares } from "./shares.ts";
 
 /** How far a source's clock may run ahead of an owner's. Cloudflare's machines keep NTP time; 1 s is generous. */
@@ -63,6 +73,8 @@ export interface Account {
   /** The end of the window for which a warning was given. */
   warnedUntil: EpochMs;
   override: Override | undefined;
+  /** The newest change of the rule that an Ask or a command has brought. */
+  change: Terms | undefined;
   /** Limits that held before, oldest first; only those of a bucket. */
   former: readonly FormerLimit[];
   /** Spending before this time was forgiven by hand, and does not count, however late an isolate reports it. */
@@ -121,6 +133,7 @@ export const openAccount = ({ rule, key, label, pop = "", epochSeen = 0 }: Openi
   penalty: undefined,
   warnedUntil: NEVER,
   override: undefined,
+  change: undefined,
   former: [],
   forgivenUntil: NEVER,
   commandedAt: NEVER,
@@ -140,6 +153,7 @@ export function take(account: Account, ask: Ask, call: number, now: EpochMs, bus
     if (!account.epochUnwritten) return "stale";
     account.epoch = ask.epochSeen + 1;
   }
+  const isChanged = adopt(account, ask.change, now);
   endOverride(account, now);
   account.claimedBy ||= ask.pop;
   account.label ??= ask.label;
@@ -167,7 +181,7 @@ export function take(account: Account, ask: Ask, call: number, now: EpochMs, bus
   enqueue(account, ask, call, after(now, ask.patienceMs));
   const step = serve(account, now, { busy });
   // Without this row an owner that restarts would count returned credit as spent, and miss silent credit that the isolate has told.
-  return justSpent > 0 || ask.credit !== credit ? { ...step, store: true } : step;
+  return justSpent > 0 || ask.credit !== credit || isChanged ? { ...step, store: true } : step;
 }
 
 const only = (call: number, answer: Answer): Step => ({
@@ -387,7 +401,7 @@ function answerOf(
   now: EpochMs,
   full: EpochMs = fullUntil(account, now),
 ): Granted {
-  const { policy, shares, barredUntil } = account;
+  const { policy, shares, barredUntil, change } = account;
   const quota = quotaOf(account);
   const share = shares.all.get(ask.source);
   const unused = share?.unused ?? 0;
@@ -397,6 +411,9 @@ function answerOf(
   const wanted = (): number => Math.min(capacity(quota), shares.isolates);
   const fitsAt = isOut ? fitsFrom(account, wanted(), share?.paid?.open ?? 0, now) : NEVER;
   const moreMs = Math.max(between(now, fitsAt), budgetOf(account, quota) > 0 ? 0 : NO_LOANS);
+  // Credit under a changed limit ends with the change, whatever the isolate knows of that.
+  const until = share?.until ?? now;
+  const usableUntil = change?.limit === undefined ? until : earlier(until, change.until);
   // A denial that bars the client says for how long.
   const barMs = between(now, later(now, barredUntil));
   return {
@@ -405,7 +422,7 @@ function answerOf(
     ...noticeOf(account, now, full),
     credit: ask.spent + ask.kept + paid + unused,
     // No longer than the owner counts it: what a repeated Ask is given again may be of a window that is over.
-    creditMs: durationMs(Math.max(0, between(now, share?.until ?? now))),
+    creditMs: durationMs(Math.max(0, between(now, usableUntil))),
     retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, barMs)) : ms)),
     ...(isOut && { moreMs: durationMs(moreMs) }),
     remaining: Math.max(0, capacity(quota) - used.cost),
@@ -424,7 +441,14 @@ export function expiresAt(account: Account, now: EpochMs): EpochMs {
   const held = Array.from(shares.all.values(), ({ until }) => until).reduce(later, shares.turns.endsAt);
   // Isolates may have spent all that they were given, and told nobody: a bucket takes its time to fill again after that, too.
   const unreported = shares.unreported(held);
-  const empty = algorithmOf(policy).fallsTo(0, slots, unreported, quotaOf(account), later(now, held));
+  const emptyAt = (then: Account): EpochMs =>
+    algorithmOf(policy).fallsTo(0, slots, unreported, quotaOf(then), later(now, held));
+  // It may fill more slowly once a change is over.
+  const { change } = account;
+  const empty = later(
+    emptyAt(account),
+    change?.until ? emptyAt(withoutOverride(account, change.until)) : NEVER,
+  );
   // `fallsTo` never returns a time before now, and an account that nobody asks for must not be kept for good.
   const counted = empty > now ? empty : NEVER;
   const said = later(announced.claimedUntil, commandedAt);

@@ -38,6 +38,8 @@ export interface FormerLimit {
 /** The client's limit now, and the limits that held before, oldest first. */
 export interface ClientQuota extends RulePolicy {
   readonly former?: readonly FormerLimit[];
+  /** The limit is that of a change, and a higher one may follow. */
+  readonly isChanged?: true;
 }
 
 export interface CountingMethod {
@@ -73,7 +75,7 @@ function untilEnd(endOf: (at: EpochMs, policy: RulePolicy) => EpochMs): Counting
       // Nothing depends on what came before the last `limit`.
       let newer = -(slots[0] as Spending).cost;
       for (const { cost } of slots) newer += cost;
-      if (newer >= policy.limit) slots.shift();
+      if (newer >= policy.limit && !policy.isChanged) slots.shift();
       else mergeLeast(slots);
     },
     counted(slots, others, policy, now) {

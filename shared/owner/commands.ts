@@ -11,6 +11,7 @@ import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, epochMs, later, NEVER, windowAt } from "../time.ts";
 import { type Account, charge, expire, nextAt, openAccount, type Step, serve } from "./account.ts";
 import { takeBack } from "./algorithms.ts";
+import { adopt } from "./change.ts";
 import { AGAIN, grant } from "./grant.ts";
 import { newsOf, toldToAll } from "./news.ts";
 import { pardon, penaltyOf } from "./penalty.ts";
@@ -38,9 +39,15 @@ export const opens = ({ action }: Command): boolean =>
 
 const isForgetting = (action: CommandAction): boolean => action.kind === "reset" && action.forget === true;
 
+function opened(command: Command, now: EpochMs): Account {
+  const account = openAccount(command);
+  adopt(account, command.change, now);
+  return account;
+}
+
 /** A client without an account, as people are shown it. */
 export const inspectNone = (command: Command, now: EpochMs, busy = false): CommandResult => ({
-  ...peek(openAccount(command), "cost" in command.action ? command.action.cost : undefined, now, busy),
+  ...peek(opened(command, now), "cost" in command.action ? command.action.cost : undefined, now, busy),
   epoch: 0,
   ...((command.action.kind === "override" || isForgetting(command.action)) && { found: false }),
   ...(command.action.kind === "settle" && { turn: { state: "none" as const } }),
@@ -55,6 +62,7 @@ export function carryOut(account: Account, command: Command, now: EpochMs, busy 
   const nothing: Step = { answers: [], store: false, news: undefined };
   const error = refusalOf(account, action, now);
   if (error !== undefined) return { reply: { error }, step: nothing };
+  adopt(account, command.change, now);
   if (isOfTurns(action)) {
     const said = turn(account, action, now, busy);
     return { reply: { result: { ...inspect(account, now, busy), turn: said.turn } }, step: said.step };

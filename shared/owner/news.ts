@@ -33,7 +33,7 @@ export const NOTHING_ANNOUNCED: Announced = {
 
 /** @param full as `fullUntil` says it */
 export function noticeOf(account: Account, now: EpochMs, full: EpochMs = fullUntil(account, now)): Notice {
-  const { epoch, version, barredUntil, override } = account;
+  const { epoch, version, barredUntil, override, change } = account;
   const askFirst = askFirstMs(account, now);
   return {
     epoch,
@@ -41,11 +41,12 @@ export function noticeOf(account: Account, now: EpochMs, full: EpochMs = fullUnt
     ...(full > now && { fullMs: between(now, full) }),
     ...(barredUntil > now && { barredMs: between(now, barredUntil) }),
     ...(barredUntil > now &&
-      account.policy.blockForMs !== undefined &&
+      (account.policy.blockForMs ?? change?.blockForMs) !== undefined &&
       !isPenalty(account) && { ordered: true }),
     ...(askFirst > 0 && { askFirstMs: askFirst }),
     // Of one that admits nothing everybody hears that it is full.
     ...(override !== undefined && override.none !== true && { limit: override.limit }),
+    ...(change !== undefined && { changeId: change.id }),
   };
 }
 
@@ -149,7 +150,7 @@ function isBusy(account: Account, now: EpochMs): boolean {
   if (override !== undefined) return true;
   // A client that was blocked by hand before its first request is not claimed.
   if (policy.lease === undefined) return shares.all.size > 0;
-  return countedOf(account, [], now) >= policy.limit * CLAIM_SHARE;
+  return countedOf(account, [], now) >= quotaOf(account).limit * CLAIM_SHARE;
 }
 
 /** Decisions of an owner that hold for everyone. Logged where it is decided: once, however many isolates hear of it. */

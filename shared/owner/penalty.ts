@@ -5,7 +5,7 @@
  *    block_for = ["1m", "10m", "1h"]     1m ──again──▶ 10m ──again──▶ 1h ──again──▶ 1h
  *                                           ◀─1h quiet─     ◀─1h quiet─
  */
-import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 
 /** A client's last penalty. */
@@ -17,18 +17,23 @@ export interface Penalty {
 
 /** The penalty of a client that is denied now; `undefined` if the rule has none, one is running, or the limit is not used up. */
 export function penaltyOf(
-  { policy, barredUntil, penalty }: Account,
+  { policy, barredUntil, penalty, change }: Account,
   full: EpochMs,
   now: EpochMs,
 ): Penalty | undefined {
-  const isNew = policy.blockForMs !== undefined && barredUntil <= now && full !== NEVER;
+  const isNew =
+    (policy.blockForMs ?? change?.blockForMs) !== undefined && barredUntil <= now && full !== NEVER;
   if (!isNew) return undefined;
-  const { blockForMs, blockAgainMs = [] } = policy;
-  const lengths = [blockForMs as DurationMs, ...blockAgainMs];
+  // Under a rule without `block_for` the length is that of the change alone.
+  const { blockForMs = durationMs(1), blockAgainMs = [] } = policy;
+  const lengths = [blockForMs, ...blockAgainMs];
   const spellMs = Math.max(...lengths);
   const spells = Math.ceil(Math.max(0, between(now, penalty?.forgottenAt ?? NEVER)) / spellMs);
   const step = Math.min(spells, blockAgainMs.length);
-  const until = after(now, lengths[step] as DurationMs);
+  // A change of the rule may make the penalty longer, but not beyond the change's own end.
+  const changed =
+    change?.blockForMs === undefined ? NEVER : earlier(after(now, change.blockForMs), change.until);
+  const until = later(after(now, lengths[step] as DurationMs), changed);
   return { until, forgottenAt: after(until, durationMs(Math.min(step + 1, blockAgainMs.length) * spellMs)) };
 }
 

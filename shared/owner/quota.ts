@@ -1,4 +1,5 @@
 /** A client's quota: the limit that holds for it now, how much of it is used, and when a cost fits. */
+import { withLimit } from "../protocol/change.ts";
 import { capacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
@@ -21,32 +22,46 @@ const FORMER_MAX = 16;
 /** Places that are held now may be given back at any moment: a request that lacks one is to come again after this. */
 export const OPEN_RETRY: DurationMs = durationMs(1_000);
 
-/** The rule's policy, with the override's limit if there is one. */
+/** The rule's policy, with the limit of the client's override, or else of the rule's change. */
 export function quotaOf({
   policy,
   override,
+  change,
   former,
-}: Pick<Account, "policy" | "override" | "former">): ClientQuota {
+}: Pick<Account, "policy" | "override" | "change" | "former">): ClientQuota {
   const quota = former.length === 0 ? policy : { ...policy, former };
-  if (override === undefined) return quota;
+  if (override === undefined)
+    return change?.limit === undefined ? quota : { ...withLimit(quota, change.limit), isChanged: true };
   const { limit, none = false } = override;
   return { ...quota, limit, none, ...(algorithmOf(policy).isFlow && { burst: limit }) };
 }
 
-export function changeOverride(account: Account, override: Override | undefined, at: EpochMs): void {
+/** Notes that the limit of now has held until then. */
+export function keepFormer(account: Account, at: EpochMs): void {
   const { former } = account;
   const quota = quotaOf(account);
   // In windows all counts until its time is over, whatever the limit was.
   const { limit, burst = limit } = quota;
   if (algorithmOf(quota).isFlow && (former.at(-1)?.until ?? NEVER) < at)
     account.former = [...former, { limit, burst, until: at }].slice(-FORMER_MAX);
+}
+
+export function changeOverride(account: Account, override: Override | undefined, at: EpochMs): void {
+  keepFormer(account, at);
   account.override = override;
 }
 
-/** Ends an override whose time is over, as of that time. */
+/** When the client's override or the rule's change ends, whichever is first; NEVER if there is neither. */
+const nextEnd = ({ override, change }: Account): EpochMs =>
+  earlier(override?.until || change?.until || NEVER, change?.until || override?.until || NEVER);
+
+/** Ends an override and a change whose time is over, each as of that time. Of the change its `id` stays, so that no older one returns. */
 export function endOverride(account: Account, now: EpochMs): void {
-  const until = account.override?.until ?? NEVER;
-  if (account.override !== undefined && until <= now) changeOverride(account, undefined, until);
+  for (let until = nextEnd(account); until !== NEVER && until <= now; until = nextEnd(account)) {
+    keepFormer(account, until);
+    if (account.change?.until === until) account.change = { id: account.change.id, until: NEVER };
+    else account.override = undefined;
+  }
 }
 
 /** The account as it is then if nobody does anything until then. */
@@ -83,7 +98,7 @@ export function usedOf(
  * @param paid cost that is spent before it
  */
 export function fitsFrom(account: Account, cost: number, paid: number, now: EpochMs): EpochMs {
-  const { policy, override, shares, slots, barredUntil } = account;
+  const { policy, shares, slots, barredUntil } = account;
   const others = shares.gone(now);
   if (paid > 0) others.push({ at: now, cost: paid });
   const fitsIn = (quota: ClientQuota, from: EpochMs): EpochMs =>
@@ -91,12 +106,16 @@ export function fitsFrom(account: Account, cost: number, paid: number, now: Epoc
   const quota = quotaOf(account);
   const isNever = cost > capacity(quota);
   let fitsAt = fitsIn(quota, now);
-  // Not while the override lasts. Then the rule's limit holds again.
-  if (override !== undefined && (fitsAt > override.until || isNever))
-    fitsAt = fitsIn(quotaOf(withoutOverride(account, override.until)), override.until);
-  else if (isNever) fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
+  // If it does not fit while an override or a change lasts, the limit that follows decides.
+  let then = account;
+  for (let end = nextEnd(then); end !== NEVER; end = nextEnd(then)) {
+    if (fitsAt <= end && cost <= capacity(quotaOf(then))) break;
+    then = withoutOverride(then, end);
+    fitsAt = fitsIn(quotaOf(then), end);
+  }
+  if (isNever && then === account) fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
   // Places are given back long before they have to be.
-  else if (policy.atOnce === true) fitsAt = earlier(fitsAt, after(now, OPEN_RETRY));
+  else if (!isNever && policy.atOnce === true) fitsAt = earlier(fitsAt, after(now, OPEN_RETRY));
   return later(barredUntil, fitsAt);
 }
 

@@ -8,6 +8,7 @@
  * to read the row, and must neither delete it too early nor keep it for good.
  */
 import * as v from "valibot";
+import { termsSchema } from "../protocol/change-fields.ts";
 import { decode, encode, openEnvelope, seal } from "../protocol/codec.ts";
 import { count, hex, length, positive, time } from "../protocol/fields.ts";
 import { policySchema, type RulePolicy } from "../protocol/policy.ts";
@@ -51,6 +52,7 @@ const rowSchema = v.object({
       byCode: v.exactOptional(v.boolean()),
     }),
   ),
+  change: v.exactOptional(termsSchema),
   former: v.exactOptional(v.array(v.object({ limit: positive, burst: positive, until: time })), []),
   meter: meterSchema,
   slots: v.exactOptional(spendings),
@@ -87,12 +89,13 @@ const rowSchema = v.object({
  */
 export function encodeRow(account: Account, now: EpochMs, keptUntil = expiresAt(account, now)): Uint8Array {
   const { key, policy, label, claimedBy, epoch, slots, shares, override, former } = account;
-  const { barredUntil, penalty, forgivenUntil, commandedAt } = account;
+  const { barredUntil, penalty, forgivenUntil, commandedAt, change } = account;
   const row = {
     ...FOR_ROLLBACK,
     ...{ key, policy, label, claimedBy, epoch, former, override },
     penalty,
     penaltyUntil: barredUntil > now ? barredUntil : NEVER,
+    change,
     slots: writeSpendings(slots),
     shares: Array.from(shares.all, ([source, { seq, spent, unused, until, seenAt, paid }]) => [
       ...[source, seq, spent, unused, until, seenAt],
@@ -128,6 +131,7 @@ export function decodeRow(bytes: unknown): Account | undefined {
     forgivenUntil: rest.forgivenUntil,
     commandedAt: rest.commandedAt,
     override,
+    change: rest.change,
     former: rest.former,
   };
 }

@@ -6,6 +6,7 @@ import * as v from "valibot";
 import type { DurationMs } from "../time.ts";
 import { durationMs } from "../time.ts";
 import { refusalSchema } from "./asks.ts";
+import { termsSchema } from "./change-fields.ts";
 import { type Decoded, decode, encode } from "./codec.ts";
 import type { CommandResult } from "./command-result.ts";
 import { count, flag, hex, length, positive, time } from "./fields.ts";
@@ -62,6 +63,7 @@ export type CommandAction = Readonly<v.InferOutput<typeof actionSchema>>;
 const commandSchema = v.object({
   /** Opens the account if there is none. */
   rule: policySchema,
+  change: v.optional(termsSchema),
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),

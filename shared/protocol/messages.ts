@@ -15,6 +15,7 @@
 import * as v from "valibot";
 import type { DurationMs } from "../time.ts";
 import { durationMs } from "../time.ts";
+import { changeSchema, termsSchema } from "./change-fields.ts";
 import { count, flag, hex, isCount, isPositive, length, list, positive } from "./fields.ts";
 import { policySchema } from "./policy.ts";
 
@@ -59,6 +60,8 @@ const askSchema = v.object({
   /** The data centre, an IATA code. */
   pop: v.string(),
   rule: policySchema,
+  /** The newest change of the rule that the isolate has heard of. */
+  change: v.optional(termsSchema),
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),
@@ -111,6 +114,8 @@ const notice = {
   askFirstMs: v.optional(length),
   /** The client's limit, where it has another than the rule's. It lasts no longer than that. */
   limit: v.optional(positive),
+  /** The newest change of the rule that the owner knew of when it said this. */
+  changeId: v.optional(positive),
 };
 const noticeSchema = v.object(notice);
 /** Whether the client is over its limit. */
@@ -193,6 +198,8 @@ export const feedSchema = v.object({
   /** The number of the last news here. */
   upTo: count,
   news: newsSchema,
+  /** All changes of rules that the hub keeps: in the first frame of a connection, and whenever there is a new one. */
+  changes: v.optional(list(changeSchema)),
   /** Somebody looks at this region: for how long, and which clients are wanted, as rule version, dot, tag. */
   watched: v.optional(v.object({ forMs: length, keys: list(v.string()) })),
 });

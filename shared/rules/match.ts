@@ -17,7 +17,7 @@ import { alternativesOf, GLOBSTAR, isLiteral, isOneSegment } from "./path-patter
 import { type PathTest, pathTest } from "./path-test.ts";
 import { Counting } from "./requested.ts";
 import type { Conditions, Rule } from "./rule.ts";
-import { RuleSet } from "./rule-set.ts";
+import { type ChangedModes, RuleSet } from "./rule-set.ts";
 
 const segmentEnd = (path: string, start: number): number => {
   const slash = path.indexOf("/", start);
@@ -211,8 +211,8 @@ export type Matcher = (traits: Traits, client: ClientAddress) => RuleSet;
  * path outside all rules.
  * @param enforce false makes every rule act as shadow
  */
-export function compileMatcher(rules: readonly Rule[], enforce = true): Matcher {
-  const none = RuleSet.none(rules, enforce);
+export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: ChangedModes): Matcher {
+  const none = RuleSet.none(rules, enforce, modes);
   const prepared = rules.map(prepare);
   const all = rules.flatMap(({ match }, index) =>
     match.paths

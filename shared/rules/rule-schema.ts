@@ -187,7 +187,7 @@ const isPowerOfTwo = (value: number): boolean => (value & (value - 1)) === 0;
 
 const isPathPattern = (path: string): boolean => patternProblem(path) === undefined;
 
-const duration = (min: DurationMs, max: DurationMs) =>
+export const duration = (min: DurationMs, max: DurationMs) =>
   v.pipe(
     v.string(),
     v.transform(parseDuration),

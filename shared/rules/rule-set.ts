@@ -1,9 +1,13 @@
 /** The set of rules that cover a request, with everything that follows from it. */
 
+import type { RuleChange } from "../protocol/change.ts";
 import { denies, type Rule } from "./rule.ts";
 
 /** Sets that an isolate remembers, about 500 bytes each. Further ones are built for each request. */
 export const RULE_SETS_MAX = 1_024;
+
+/** By rule: `shadow` or `off` while a change says so. */
+export type ChangedModes = readonly RuleChange["mode"][];
 
 /**
  * A set of rules in the order of the deployment. Equal sets are the same object, so most requests build none.
@@ -27,6 +31,7 @@ export class RuleSet {
     this.#family = family;
     this.indexes = indexes;
     this.enforced = indexes
+      .filter((index) => !family.modes[index])
       .map((index) => family.rules[index] as Rule)
       .filter((rule) => family.enforce && denies(rule));
   }
@@ -35,14 +40,15 @@ export class RuleSet {
    * The empty set, which other sets are built from with `and`.
    * @param enforce false makes every rule act as shadow
    */
-  static none(rules: readonly Rule[], enforce = true): RuleSet {
-    return new RuleSet({ rules, enforce, made: 0 }, []);
+  static none(rules: readonly Rule[], enforce = true, modes: ChangedModes = []): RuleSet {
+    return new RuleSet({ rules, enforce, modes, made: 0 }, []);
   }
 
   /** This set with another rule, whose index must be higher than all others. */
   and(index: number): RuleSet {
     const known = this.#larger.get(index);
     if (known !== undefined) return known;
+    if (this.#family.modes[index] === "off") return this;
     const larger = new RuleSet(this.#family, [...this.indexes, index], this.refusedBy);
     // Clients choose their paths and thereby the sets, so the number of remembered ones is limited.
     if (this.#family.made < RULE_SETS_MAX) {
@@ -56,6 +62,7 @@ export class RuleSet {
   refusing(index: number): RuleSet {
     const rule = this.#family.rules[index] as Rule;
     if (this.refusedBy !== undefined || !this.#family.enforce || !denies(rule)) return this;
+    if (this.#family.modes[index]) return this;
     this.#refused ??= new Map();
     const known = this.#refused.get(index);
     if (known !== undefined) return known;
@@ -77,6 +84,7 @@ export class RuleSet {
 interface RuleFamily {
   readonly rules: readonly Rule[];
   readonly enforce: boolean;
+  readonly modes: ChangedModes;
   /** The number of remembered sets. */
   made: number;
 }

@@ -8,6 +8,7 @@
 
 import type { Calendar } from "../calendar.ts";
 import type { Region } from "../places/region.ts";
+import type { RuleChange } from "../protocol/change.ts";
 import type { CommandResult } from "../protocol/command-result.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { durationMs } from "../time.ts";
@@ -259,6 +260,11 @@ export interface ChangeTold {
   readonly isOver?: boolean;
 }
 
+/** A change of a rule or of one of its plans, and who made it. */
+export interface SignedChange extends RuleChange, Pick<ChangeTold, "by" | "who" | "rule"> {
+  readonly plan?: string | undefined;
+}
+
 /** Traits that a group of clients shares. A missing trait differs among them, or may not be shown. */
 export interface SharedTraits {
   /** Method and path, user agent and country, where DENIED_DETAILS allows them. */
@@ -280,6 +286,8 @@ export interface LimitedClients {
   readonly clients: readonly EpisodeTold[];
   readonly adrift: readonly OwnersOutOfReach[];
   readonly changes: readonly ChangeTold[];
+  /** Also those that are over. Hubs of older releases leave it out. */
+  readonly ruleChanges?: readonly SignedChange[];
 }
 
 /** The message from one `Roster` to another. */

@@ -6,7 +6,7 @@ import type { RegionMetrics } from "../hub/region-metrics.ts";
 import type { Region } from "../places/region.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import { VERSION } from "../version.ts";
-import { type AccuracyFigures, OUTCOMES } from "./live.ts";
+import { type AccuracyFigures, OUTCOMES, type SignedChange } from "./live.ts";
 import { ASK_BUCKETS_MS, BY_LOAN, DEGRADED_CAUSES, failureCause, KEPT_BACK } from "./outcomes.ts";
 
 export const OPENMETRICS_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -112,6 +112,12 @@ export const METRICS = [
     type: "gauge",
     help: "What the published bound allows beyond the limit in that window.",
   },
+  {
+    name: "onecount_rule_changed_until_seconds",
+    type: "gauge",
+    unit: "seconds",
+    help: "When a change of a rule ends.",
+  },
   { name: "onecount_build", type: "info", help: "The release that answers." },
 ] as const satisfies readonly MetricFamily[];
 
@@ -132,7 +138,11 @@ export type RegionScrape = readonly [
   error?: string,
 ];
 
-export function openMetrics(regions: readonly RegionScrape[], accuracy: readonly AccuracyFigures[]): string {
+export function openMetrics(
+  regions: readonly RegionScrape[],
+  accuracy: readonly AccuracyFigures[],
+  changes: readonly SignedChange[] = [],
+): string {
   const samples = new Map<MetricName, Sample[]>();
   const add = (name: MetricName, suffix: string, labels: MetricLabels, value: number): void => {
     const known = samples.get(name) ?? [];
@@ -147,6 +157,8 @@ export function openMetrics(regions: readonly RegionScrape[], accuracy: readonly
     }
   }
   for (const figures of accuracy) addAccuracy(add, figures);
+  for (const { rule, plan = "", limit = "", mode = "", until } of changes)
+    add("onecount_rule_changed_until_seconds", "", { rule, plan, limit: `${limit}`, mode }, until / 1_000);
   add("onecount_build", "_info", { version: VERSION, schema: String(SCHEMA) }, 1);
   const written = METRICS.flatMap((family) => write(family, samples.get(family.name) ?? []));
   return `${[...written, "# EOF"].join("\n")}\n`;

@@ -102,7 +102,7 @@ export class AccountsByName {
   }
 
   #named({ index, rule }: PlacedRule, key: string, byHash: boolean): NamedKey {
-    if (byHash) return keyOfHash(key);
+    if (byHash) return { ...keyOfHash(key), change: this.#keys.changeOf(index) };
     const found = this.#keys.find(index, readKey(key), false);
     if (found !== undefined) return found;
     const allowed = this.#keys.allowed(index);

@@ -51,6 +51,10 @@ export async function logged(
   }
 }
 
-export function write(change: ManualChange, outcome: "done" | "unknown"): void {
+/** @param change of a rule it has no key, and fields of its own */
+export function write(
+  change: Omit<ManualChange, "key"> & { readonly plan?: string | undefined },
+  outcome: "done" | "unknown",
+): void {
   console.log(JSON.stringify({ event: "audit", at: new Date().toISOString(), ...change, outcome }));
 }

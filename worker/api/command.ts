@@ -33,11 +33,11 @@ const REFUSALS: Readonly<Record<Refusal, string>> = {
 export async function command(
   env: Env,
   rule: Rule,
-  { hash, tagLo, label }: NamedKey,
+  { hash, tagLo, label, change }: NamedKey,
   action: CommandAction,
 ): Promise<CommandResult> {
   const policy = policyOf(rule, gridOf(rule, tagLo, epochMs(Date.now())));
-  const told = { rule: policy, key: hash, ...(label !== undefined && { label }), action };
+  const told = { rule: policy, change, key: hash, ...(label !== undefined && { label }), action };
   const reply = await say(env, ownerName(rule, hash), told);
   if (reply.ok && !("speaks" in reply.value)) {
     if ("error" in reply.value) throw new BadRequest(REFUSALS[reply.value.error]);

@@ -1,7 +1,9 @@
 /** Reads the calls that name a client. A call that is wrong is refused with its field, the value found, and the values allowed. */
 import * as v from "valibot";
 import { quote } from "../../shared/quote.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, duration } from "../../shared/rules/rule-schema.ts";
 import { type SharedTraits, TOGETHER_MAX } from "../../shared/telemetry/live.ts";
+import type { DurationMs } from "../../shared/time.ts";
 
 /** Longest key that can be named: it stands in a path of the HTTP API. */
 export const KEY_TEXT_MAX = 1_024;
@@ -80,6 +82,18 @@ export interface Together {
   readonly who?: string;
 }
 
+/** A rule is changed for all its clients, or for those of one plan. */
+export interface ChangeAsked {
+  readonly seconds: number;
+  readonly limit?: number;
+  readonly block_for?: DurationMs;
+  readonly mode?: "shadow" | "off";
+  readonly plan?: string;
+  readonly who?: string;
+  /** The id of the last change that the caller knows of; `true` for any. */
+  readonly confirm?: boolean | number;
+}
+
 /** A client that somebody names. */
 export interface Chosen {
   readonly rule: string;
@@ -146,6 +160,16 @@ const together = {
   seconds: v.exactOptional(wholeTo(BLOCK_SECONDS_MAX)),
 };
 
+const ruleChange = v.strictObject({
+  seconds: wholeTo(BLOCK_SECONDS_MAX, 0),
+  limit: v.exactOptional(wholeTo(COUNT_MAX, 0)),
+  block_for: v.exactOptional(duration(BLOCK_FOR_MIN, BLOCK_FOR_MAX)),
+  mode: v.exactOptional(v.picklist(["shadow", "off"])),
+  plan: limitRequest.entries.plan,
+  who: client.who,
+  confirm: v.exactOptional(v.union([v.boolean(), v.number()])),
+});
+
 /** The values allowed in each field. `seconds` is not here, as the longest time differs. */
 const ALLOWED: Readonly<Record<string, string>> = {
   rule: "the name of a rule",
@@ -165,6 +189,9 @@ const ALLOWED: Readonly<Record<string, string>> = {
   all: `a list of 1 to ${BATCH_REQUESTS_MAX} requests, each under another rule`,
   requests: `a list of 1 to ${BATCH_REQUESTS_MAX} requests`,
   limit: `a whole number from 0 to ${COUNT_MAX}`,
+  block_for: 'a time from "1s" to "30d"',
+  mode: '"shadow" or "off"',
+  confirm: "true, or the number that a 409 gave",
   amount: `a whole number from 1 to ${COUNT_MAX}`,
 };
 
@@ -273,6 +300,15 @@ export const readOverride = (input: unknown): { readonly limit: number; readonly
     "an override",
     OVERRIDE_SECONDS_MAX,
   );
+
+/** Reads a change of a rule. With `seconds: 0` it changes nothing, and so ends the one before. */
+export function readChange(input: unknown): ChangeAsked {
+  const change = read(ruleChange, input, "a change", BLOCK_SECONDS_MAX);
+  if (change.seconds > 0 === ((change.limit ?? change.block_for ?? change.mode) !== undefined)) return change;
+  throw new BadRequest(
+    `a change: found ${quote(input)}; allowed is "limit", "block_for" or "mode" with "seconds", or "seconds": 0 alone`,
+  );
+}
 
 /** @param secondsMax the longest time that `seconds` may say */
 function read<S extends v.GenericSchema>(

@@ -3,7 +3,7 @@
 import type { Env } from "../../coordinator/env.ts";
 import { within } from "../../coordinator/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
-import type { AccuracyFigures } from "../../shared/telemetry/live.ts";
+import type { AccuracyFigures, SignedChange } from "../../shared/telemetry/live.ts";
 import { OPENMETRICS_TYPE, openMetrics, type RegionScrape } from "../../shared/telemetry/openmetrics.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
@@ -12,9 +12,15 @@ import { durationMs } from "../../shared/time.ts";
 export const METRICS_CALL_MAX: DurationMs = durationMs(4_000);
 
 /** Asks all hubs at once. A hub that is out of reach is said to be so: its counters are missing, and come back whole. */
-export async function metrics(env: Env, accuracy: readonly AccuracyFigures[]): Promise<Response> {
+export async function metrics(
+  env: Env,
+  accuracy: readonly AccuracyFigures[],
+  changes: Promise<readonly SignedChange[] | null>,
+): Promise<Response> {
   const regions = await Promise.all(REGIONS.map((region) => scrape(env, region)));
-  return new Response(openMetrics(regions, accuracy), { headers: { "Content-Type": OPENMETRICS_TYPE } });
+  return new Response(openMetrics(regions, accuracy, (await changes) ?? []), {
+    headers: { "Content-Type": OPENMETRICS_TYPE },
+  });
 }
 
 /** Never rejects. */

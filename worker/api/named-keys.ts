@@ -4,6 +4,7 @@
  */
 import { type Decision, type Quota, uncounted } from "../../shared/isolate/decision.ts";
 import { type KeyMessage, tagOf } from "../../shared/keys/key.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
 import { listed } from "../../shared/rules/lists.ts";
@@ -30,6 +31,8 @@ export interface NamedKey {
   readonly tagLo: number;
   /** The key as people are shown it; `undefined` where only hashes are shown. */
   readonly label: string | undefined;
+  /** The newest change of its rule, of which its owner may not have heard. */
+  readonly change?: RuleChange | undefined;
 }
 
 /** The client of a hash as people are shown it. */
@@ -57,6 +60,15 @@ export class NamedKeys {
     const { rules, noRules } = this.#limiter;
     const admits = listed(rules[index] as Rule, key);
     return admits === false ? noRules.refusing(index).refusedBy === undefined : admits;
+  }
+
+  /** The same for calls that only an owner decides. Owners know of no modes, so a rule that was changed to deny nobody admits here. */
+  admitsUnasked(index: number, key: string): boolean | undefined {
+    return this.#limiter.clients.modes[index] ? true : this.admits(index, key);
+  }
+
+  changeOf(index: number): RuleChange | undefined {
+    return this.#limiter.clients.allowances[index]?.heard;
   }
 
   /** Decides a request of several keys: all of the rules admit it, or none counts it. */
@@ -95,7 +107,7 @@ export class NamedKeys {
     const hasher = clients.hashers[index];
     if (found === undefined || hasher === undefined) return undefined;
     const hash = hasher.hash(found.key);
-    return { hash, tagLo: hasher.lo, label: shown.label(found.text) };
+    return { hash, tagLo: hasher.lo, label: shown.label(found.text), change: this.changeOf(index) };
   }
 
   /** The keys that `find` takes to look for a client, for people. */

@@ -68,7 +68,7 @@ export class RequestsByName {
   async #acquire(turn: TurnRequest): Promise<LimitDecision> {
     const { index, rule } = this.#rules.of(turn);
     const named = this.#keys.find(index, turn.key, true) as NamedKey;
-    const admits = this.#keys.admits(index, turn.key);
+    const admits = this.#keys.admitsUnasked(index, turn.key);
     if (admits !== undefined)
       return {
         ...decisionOf(uncounted(rule, admits), rule),
@@ -102,14 +102,14 @@ export class RequestsByName {
   }
 
   async #peek({ index, rule, key, cost }: PlacedRequest): Promise<LimitDecision> {
-    const admits = this.#keys.admits(index, key);
+    const admits = this.#keys.admitsUnasked(index, key);
     if (admits !== undefined) return decisionOf(uncounted(rule, admits), rule);
     const named = this.#keys.find(index, key, true) as NamedKey;
     const account = await command(this.#env, rule, named, { kind: "peek", cost });
     const now = epochMs(Date.now());
     const { remaining, retryAt } = account;
     const admitted = retryAt === null;
-    const tooLarge = cost > Math.max(capacity(rule), account.override?.limit ?? 0);
+    const tooLarge = cost > Math.max(capacity(rule), account.override?.limit ?? 0, named.change?.limit ?? 0);
     return {
       admitted,
       how: "owner",

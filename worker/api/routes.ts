@@ -27,6 +27,7 @@ import {
 } from "./limit-request.ts";
 import { live } from "./live.ts";
 import { metrics } from "./metrics.ts";
+import { changeRule, changesInForce } from "./rule-change.ts";
 import { csvOf } from "./usage.ts";
 
 /** A call of the API, once its token is known: everything that a handler works with. */
@@ -55,12 +56,19 @@ const on = (method: "get" | "post" | "put" | "delete", path: string, handler: Ap
 };
 
 on("get", "/healthz", (_, { byName, pop }) => ({ ok: true, pop, rules: byName.rules.summaries().length }));
-on("get", "/metrics", async (_, { env, byName }) =>
-  metrics(env, await accuracyOf(env, byName.rules.summaries())),
-);
+on("get", "/metrics", async (_, call) => {
+  const changes = changesInForce(call);
+  return metrics(call.env, await accuracyOf(call.env, call.byName.rules.summaries()), changes);
+});
 on("get", "/v1/live", ({ query }, call) => live(call, chosen(query)));
 on("get", "/v1/history", ({ query }, { env }) => history(env, query));
-on("get", "/v1/rules", (_, { byName }) => ({ rules: byName.rules.summaries() }));
+on("get", "/v1/rules", async (_, call) => ({
+  rules: call.byName.rules.summaries(),
+  changes: await changesInForce(call),
+}));
+on("post", "/v1/rules/:rule", async (request, call) =>
+  changeRule(named(request).rule, await jsonOf(request), call),
+);
 on("get", "/v1/claims", async ({ query: { rule } }, { byName }) => {
   if (Array.isArray(rule))
     throw new BadRequest(`the query, "rule": found ${quote(rule)}; allowed is the name of a rule, or none`);

@@ -7,9 +7,16 @@
 import type { Env } from "../../coordinator/env.ts";
 import { sleep, within } from "../../coordinator/timer.ts";
 import { follow } from "../../shared/hub/feed.ts";
-import { LAST_LOOK, WATCH_OVERLAP, type WatchEnd, Watching } from "../../shared/hub/watching.ts";
+import {
+  FIRST_FRAME_MAX,
+  LAST_LOOK,
+  WATCH_OVERLAP,
+  type WatchEnd,
+  Watching,
+} from "../../shared/hub/watching.ts";
 import type { Clients } from "../../shared/isolate/clients.ts";
 import type { Region } from "../../shared/places/region.ts";
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import { decodeFeed } from "../../shared/protocol/news.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { CREDIT_SCHEMA } from "../../shared/protocol/schema.ts";
@@ -31,6 +38,7 @@ export interface Hearing {
   /** A client was let in by hand. */
   letIn(hash: KeyHash, now: EpochMs): void;
   heard(news: number): void;
+  changes(changes: readonly RuleChange[], now: EpochMs): void;
 }
 
 export class Watch {
@@ -43,6 +51,8 @@ export class Watch {
   /** When the last connection closed; NEVER before that. */
   #lastAt: EpochMs = NEVER;
   #open = 0;
+  /** Until then the isolate expects to hear what it has missed, such as a change of a rule; NEVER once it has. */
+  catchesUpBy: EpochMs = NEVER;
 
   constructor(clients: Clients, owners: OwnerClient, env: Env, outbox: Outbox, hearing: Hearing) {
     this.#clients = clients;
@@ -70,6 +80,7 @@ export class Watch {
     if (until === undefined) return;
     if (this.#open === 0 && this.#lastAt !== NEVER && between(this.#lastAt, now) > DEAF_MAX)
       this.#clients.doubt(now);
+    if (this.#open === 0) this.catchesUpBy = after(now, FIRST_FRAME_MAX);
     const telling = this.#outbox.begin(region, after(until, LAST_LOOK), now, background);
     background.waitUntil(this.#run(until, telling));
   }
@@ -79,6 +90,7 @@ export class Watch {
     for (;;) {
       const how = await this.#listen(until, telling);
       const now = epochMs(Date.now());
+      if (how === "lost") this.catchesUpBy = NEVER;
       const again = this.#watching.ended(how, until, now, Math.random());
       if (again === undefined) return this.#leave(telling.background);
       await sleep(between(now, again));
@@ -144,7 +156,9 @@ export class Watch {
       console.error(JSON.stringify({ event: "unreadable-frame", error: frame.error }));
       return "next";
     }
-    const { watched } = frame.value;
+    const { watched, changes } = frame.value;
+    this.catchesUpBy = NEVER;
+    if (changes !== undefined) this.#hearing.changes(changes, now);
     if (watched !== undefined) this.#outbox.watched(after(now, watched.forMs), watched.keys);
     for (const news of frame.value.news) {
       if (news.released === true) this.#hearing.letIn(news.key, now);

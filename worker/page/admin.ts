@@ -1,6 +1,6 @@
 /** The page's calls to the HTTP API. */
 import type { ChangeInForce } from "../../shared/telemetry/everywhere.ts";
-import type { ChangedTogether, FoundClient } from "../../shared/telemetry/live.ts";
+import type { ChangedTogether, FoundClient, SignedChange } from "../../shared/telemetry/live.ts";
 import type { ChosenClient } from "./overview.ts";
 
 /** The address and token of the API. */
@@ -76,12 +76,33 @@ export const together = async (access: Access, body: object): Promise<ChangedTog
 export const endChange = async (access: Access, { call, body }: ChangeInForce["end"]): Promise<void> =>
   void (await ask(access, call, body));
 
-const ask = ({ base, token }: Access, path: string, body: object): Promise<unknown> =>
-  answerOf(`${base}v1/${path}`, {
-    method: "POST",
-    headers: { authorization: `Bearer ${token}` },
-    body: JSON.stringify(body),
-  });
+/** Why a change of a rule was not made yet, and the `confirm` with which it will be. */
+export interface Unconfirmed {
+  readonly clients: number;
+  readonly changes: readonly SignedChange[];
+  readonly confirm: number;
+}
+
+/** Changes a rule for everybody. Resolves to `undefined` once that is done. */
+export async function changeRule(
+  access: Access,
+  rule: string,
+  body: object,
+): Promise<Unconfirmed | undefined> {
+  const response = await fetch(`${access.base}v1/rules/${encodeURIComponent(rule)}`, posting(access, body));
+  if (response.status === 409) return (await response.json()) as Unconfirmed;
+  await jsonOf(response);
+  return undefined;
+}
+
+const posting = ({ token }: Access, body: object): RequestInit => ({
+  method: "POST",
+  headers: { authorization: `Bearer ${token}` },
+  body: JSON.stringify(body),
+});
+
+const ask = (access: Access, path: string, body: object): Promise<unknown> =>
+  answerOf(`${access.base}v1/${path}`, posting(access, body));
 
 /**
  * The hubs' history, by region. Regions without an answer are missing.
@@ -99,7 +120,10 @@ export const history = async <T>(
 
 /** The JSON of a response. Rejects with the message of an error response. */
 export async function answerOf(url: string, init: RequestInit = {}): Promise<unknown> {
-  const response = await fetch(url, { cache: "no-store", ...init });
+  return jsonOf(await fetch(url, { cache: "no-store", ...init }));
+}
+
+async function jsonOf(response: Response): Promise<unknown> {
   const text = await response.text();
   if (response.ok) return JSON.parse(text);
   throw new Error(detailOf(text) ?? `the Worker answered ${response.status}`);

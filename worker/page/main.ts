@@ -16,6 +16,7 @@ import { readPlace, SANDBOX, writePlace } from "./address-bar.ts";
 import {
   type Access,
   carryOut,
+  changeRule,
   endChange,
   find,
   history,
@@ -45,8 +46,9 @@ import { accountOf, type ChosenClient, type Overview, overview } from "./overvie
 import { Panel } from "./panel.ts";
 import { mapOf, pastOf } from "./past.ts";
 import { refusals } from "./refusals.ts";
+import { RuleChanges } from "./rule-changes.ts";
 import { sentenceOf } from "./sentence.ts";
-import { emptyState, fold } from "./state.ts";
+import { applyChanges, emptyState, fold } from "./state.ts";
 import { drawStatus } from "./status.ts";
 import { type ClientDetails, Story } from "./story.ts";
 import { follow, type StreamStatus } from "./stream.ts";
@@ -144,6 +146,9 @@ const changes = new Changes({
   end,
   nameOf: ({ key, hash }) => (key === hash ? (episodesOf(state, new Set([hash]))[0]?.key ?? key) : key),
   windowOf: (rule) => Array.from(state.rules.values()).find(({ name }) => name === rule)?.windowMs ?? 1,
+});
+const ruleChanges = new RuleChanges({
+  post: (rule, body) => withAccess((granted) => changeRule(granted, rule, body)),
 });
 const story = new Story({
   order,
@@ -316,6 +321,7 @@ function draw(): void {
   if (byId("board", HTMLElement).hidden) return;
   const now = workersNow();
   const { only } = filter;
+  const changedRules = applyChanges(state, now);
   const seen = overview(state, chosen, now, only);
   limited = limitedNow(state, now);
   const crowd = crowdLately(now, only);
@@ -341,6 +347,7 @@ function draw(): void {
       ),
     () => strip.draw(hindsight.memory, state.series.minutes(), changesOf(state), now),
     () => changes.draw(inForce, now),
+    () => ruleChanges.draw(state.deployed, changedRules, only, now),
     () =>
       past === undefined ? drawFigures(seen, state.series, crowd.clients) : drawPast(past, then?.clients),
     () => map.draw(past ? mapOf(seen, past) : seen, past?.rates ?? state.series.rates),

@@ -2,6 +2,7 @@
  * Everything the page knows, built from the messages of the stream. Nothing here uses the clock or the
  * document. Messages change it in place, because copying thousands of claims for each would take too long.
  */
+import { newest } from "../../shared/protocol/change.ts";
 import { Everywhere } from "../../shared/telemetry/everywhere.ts";
 import type {
   Accuracy,
@@ -12,6 +13,7 @@ import type {
   LiveMessage,
   LiveNews,
   LiveRule,
+  SignedChange,
 } from "../../shared/telemetry/live.ts";
 import { foldLimited, type Remembered } from "./episodes.ts";
 import { Series } from "./series.ts";
@@ -28,7 +30,8 @@ export interface State {
   pop: string;
   /** True if the token allows changes. */
   mayChange: boolean;
-  /** By version. */
+  deployed: readonly LiveRule[];
+  /** By version, with the limits in force. */
   rules: ReadonlyMap<string, LiveRule>;
   readonly counts: Map<string, Counts>;
   readonly keys: Map<string, Keys>;
@@ -54,6 +57,7 @@ export const emptyState = (): State => ({
   beganAt: 0,
   pop: "",
   mayChange: true,
+  deployed: [],
   rules: new Map(),
   counts: new Map(),
   keys: new Map(),
@@ -80,6 +84,7 @@ export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
       state.pop = message.pop;
       state.beganAt ||= message.now;
       state.mayChange = message.mayChange !== false;
+      state.deployed = message.rules;
       state.rules = new Map(message.rules.map((rule) => [rule.version, rule]));
       // After `hello`, everything in force is sent again.
       state.claims.clear();
@@ -119,6 +124,20 @@ export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
       message satisfies never;
       return [];
   }
+}
+
+/** Gives the rules the limits of the changes that are in force now, and returns these changes. */
+export function applyChanges(state: State, now: number): readonly SignedChange[] {
+  const known = newest([...state.limited.values()].flatMap(({ ruleChanges = [] }) => ruleChanges));
+  const changes = known.filter(({ until, ruleVersion }) => until > now && state.rules.has(ruleVersion));
+  const changed = (rule: LiveRule): LiveRule => {
+    const change = changes.find(({ ruleVersion }) => ruleVersion === rule.version);
+    return change === undefined
+      ? rule
+      : { ...rule, limit: change.limit ?? rule.limit, mode: change.mode ? "shadow" : rule.mode };
+  };
+  state.rules = new Map(state.deployed.map((rule) => [rule.version, changed(rule)]));
+  return changes;
 }
 
 function foldNews(state: State, news: readonly LiveNews[], standing: boolean): readonly LiveNews[] {

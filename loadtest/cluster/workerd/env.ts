@@ -47,6 +47,8 @@ export interface PopEnv {
       | "history"
       | "metrics"
       | "moment"
+      | "ruleChanges"
+      | "busiest"
       | "replaced"
       | "report"
       | "sighted"

@@ -73,6 +73,14 @@ export class HubLink extends WorkerEntrypoint<CoreEnv, { readonly pop: string }>
     });
   }
 
+  ruleChanges(region: string, ...told: Parameters<ClusterRegionHub["ruleChanges"]>) {
+    return this.#travel(region, (hub) => hub.ruleChanges(...told));
+  }
+
+  busiest(region: string) {
+    return this.#travel(region, (hub) => hub.busiest());
+  }
+
   forget(region: string, hashes: readonly string[]) {
     return this.#travel(region, (hub) => hub.forget(hashes));
   }

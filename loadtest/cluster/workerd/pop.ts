@@ -131,6 +131,9 @@ function bindingsOf(env: PopEnv): Env {
       replaced: (...told: Parameters<RegionHub["replaced"]>) => env.HUB_LINK.replaced(region, ...told),
       history: (from: number, rule?: string) => env.HUB_LINK.history(region, from, rule),
       moment: (at: number) => env.HUB_LINK.moment(region, at),
+      ruleChanges: (...told: Parameters<RegionHub["ruleChanges"]>) =>
+        env.HUB_LINK.ruleChanges(region, ...told),
+      busiest: () => env.HUB_LINK.busiest(region),
       story: (...asked: Parameters<RegionHub["story"]>) => env.HUB_LINK.story(region, ...asked),
     }),
   };

@@ -6,6 +6,7 @@ import type { World } from "../world.ts";
 import { Alone } from "./alone.ts";
 import { Blocked } from "./blocked.ts";
 import { Bound } from "./bound.ts";
+import { Changed } from "./changed.ts";
 import type { Checker, Violation } from "./checker.ts";
 import { Durable, Lending } from "./owners.ts";
 import { Penalty } from "./penalty.ts";
@@ -45,6 +46,12 @@ export class Chorus extends Witness {
   }
   override commands(...said: Parameters<Witness["commands"]>): void {
     for (const one of this.#all) one.commands(...said);
+  }
+  override changes(...said: Parameters<Witness["changes"]>): void {
+    for (const one of this.#all) one.changes(...said);
+  }
+  override hearsChange(...said: Parameters<Witness["hearsChange"]>): void {
+    for (const one of this.#all) one.hearsChange(...said);
   }
   override commanded(...said: Parameters<Witness["commanded"]>): void {
     for (const one of this.#all) one.commanded(...said);
@@ -96,6 +103,7 @@ export class Checks extends Chorus {
       new Forgotten(truth, report),
       new Alone(truth, report),
       new Progress(truth, report),
+      new Changed(truth, report, nothingFails),
       ...(nothingFails
         ? [new Room(truth, report), new Blocked(truth, report), new Retry(truth, report)]
         : []),

@@ -8,11 +8,12 @@ import { type Admission, TICKS_MS } from "./truth.ts";
 export class Alone extends Checker {
   readonly name = "alone";
 
-  override decided({ rules, client, isolate }: Request, { admitted }: Decision): void {
+  override decided(request: Request, decision: Decision): void {
+    const { client, isolate } = request;
     // Who waits for another rule meanwhile is not weighed again: together such requests may be a little more.
-    if (!admitted || this.truth.world.rules.length > 1) return;
+    if (this.truth.world.rules.length > 1) return;
     const { now } = this.truth.world.agenda;
-    for (const index of rules) {
+    for (const index of this.truth.counting(request, decision)) {
       const truth = this.truth.of(index, client);
       const { rule, admissions, orders } = truth;
       const last = admissions.at(-1);
@@ -25,7 +26,11 @@ export class Alone extends Checker {
         if (one.isolate === isolate && one.life === last.life && one.at > since && !mayBeOlder(one))
           sum += one.cost;
       // It may not have heard that another limit is over.
-      const most = Math.max(capacity(rule), ...orders.quotas(0, now).map((quota) => quota.capacity));
+      const quotas = [
+        ...orders.quotas(0, now),
+        ...truth.changes.made.map(({ change }) => truth.changes.limitOf(change)),
+      ];
+      const most = Math.max(capacity(rule), ...quotas.map((quota) => quota.capacity));
       if (sum > most) this.fail(`${isolate.name} admitted ${sum} of ${most} to ${client} by itself`);
     }
   }

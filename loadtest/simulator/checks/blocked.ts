@@ -29,9 +29,9 @@ export class Blocked extends Checker {
       this.#blocks.set(truth, { from: this.truth.world.agenda.now, until: until - clock.aheadMs });
   }
 
-  override decided({ isolate, client, rules, at }: Request, { admitted }: Decision): void {
-    if (!admitted) return;
-    for (const index of rules) {
+  override decided(request: Request, decision: Decision): void {
+    const { isolate, client, at } = request;
+    for (const index of this.truth.counting(request, decision)) {
       const truth = this.truth.of(index, client);
       const block = this.#blocks.get(truth);
       if (block === undefined || this.truth.world.agenda.now >= block.until) continue;

@@ -4,6 +4,9 @@
  * that a clock which gains time makes a window shorter by as much, and that an isolate whose clock is wrong as a day or month of the
  * calendar ends counts twice. L is the highest limit that held when the credit can have
  * been given, and no less than one isolate may admit before it hears of a lower one. After a reset the interval begins anew, and what had just been granted to requests comes on top.
+ *
+ * Where a rule is changed, L is the highest limit that can have paid for the last request of any of these isolates: an isolate uses no
+ * credit of an older limit once it has heard of a change, and what was admitted before counts on.
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { epochMs, windowAt, windowStart } from "../../../shared/time.ts";
@@ -14,9 +17,9 @@ import { type Admission, type ClientTruth, silenceOf, TICKS_MS } from "./truth.t
 export class Bound extends Checker {
   readonly name = "bound";
 
-  override decided({ rules, client }: Request, { admitted }: Decision): void {
-    if (!admitted) return;
-    for (const index of rules) {
+  override decided(request: Request, decision: Decision): void {
+    const { client } = request;
+    for (const index of this.truth.counting(request, decision)) {
       const truth = this.truth.of(index, client);
       if (truth.rule.algorithm === "token-bucket") this.#checkBucket(truth);
       else this.#check(truth, this.#since(truth));
@@ -48,15 +51,20 @@ export class Bound extends Checker {
     // Lent credit may be spent for a window, but not in the next fixed one. Where clocks are wrong that began earlier.
     const strayed = this.truth.strayedSince(truth, this.truth.world.agenda.now - 2 * rule.window) + TICKS_MS;
     const lentSince = windowSince - strayed - (rule.algorithm === "sliding-window" ? rule.window : 0);
-    const limits = this.#quotas(truth, lentSince).map((one) => one.limit);
-    const limit = Math.max(silenceOf(rule), ...limits) + granted;
+    const quotas = this.#quotas(truth, lentSince);
+    const limits = quotas.filter(({ isOverride }) => isOverride).map((one) => one.limit);
+    let limit = Math.max(silenceOf(rule), ...limits) + granted;
     const lives = new Lives((isolate) => this.#beginsElsewhere(truth, isolate));
     let sum = 0;
     for (const one of admissions.toReversed()) {
       if (one.at < since) break;
       if (!one.isPaid) continue;
       sum += one.cost;
-      const most = limit + (lives.add(one) - 1) * silenceOf(rule);
+      const before = lives.size;
+      if (lives.add(one) > before && limits.length < quotas.length)
+        for (const { capacity } of this.truth.limitsFor(truth, one.isolate, one.cameAt, one.at))
+          limit = Math.max(limit, capacity + granted);
+      const most = limit + (lives.size - 1) * silenceOf(rule);
       if (sum <= most) continue;
       const ms = this.truth.world.agenda.now - one.at;
       this.fail(
@@ -98,18 +106,28 @@ export class Bound extends Checker {
     const { now } = this.truth.world.agenda;
     const { since, granted } = this.#afterReset(truth, 0);
     const lives = new Lives();
+    const isChanged = truth.changes.made.length > 0;
+    /** The highest of the rule's limits in the interval. */
+    const highest = { limit: 0, capacity: 0 };
     let sum = 0;
     for (const one of admissions.toReversed()) {
       if (one.at < since) break;
       if (!one.isPaid) continue;
       sum += one.cost;
-      const quotas = this.#quotas(truth, one.at - window);
+      if (isChanged)
+        for (const { limit, capacity } of this.truth.limitsFor(truth, one.isolate, one.cameAt, now)) {
+          highest.limit = Math.max(highest.limit, limit);
+          highest.capacity = Math.max(highest.capacity, capacity);
+        }
+      const ordered = this.#quotas(truth, one.at - window);
+      const quotas = isChanged ? [highest, ...ordered.filter(({ isOverride }) => isOverride)] : ordered;
       const limit = Math.max(...quotas.map((quota) => quota.limit));
       const burst = Math.max(...quotas.map((quota) => quota.capacity)) + granted;
       const strayed = this.truth.strayedSince(truth, one.at - window) + TICKS_MS;
       const windows = (now - one.at + strayed) / window;
       const silent = lives.add(one) * silenceOf(rule) * (Math.ceil(windows) + 1);
-      const most = burst + (orders.flowed(one.at, now) + limit * strayed) / window + silent;
+      const flowed = isChanged ? limit * (now - one.at) : orders.flowed(one.at, now);
+      const most = burst + (flowed + limit * strayed) / window + silent;
       if (sum <= most) continue;
       this.fail(
         `${client} was admitted ${sum} within ${(now - one.at).toFixed(1)} ms by ${lives.size} isolates, ` +

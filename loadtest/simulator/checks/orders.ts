@@ -19,6 +19,8 @@ interface Quota {
   readonly limit: number;
   /** What fits at once: of a bucket, its burst. */
   readonly capacity: number;
+  /** Otherwise it is the rule's, which a change may replace. */
+  readonly isOverride?: true;
 }
 
 /** Until when a client is barred after a command, by its owner's clock; undefined if that says nothing about it. */
@@ -26,7 +28,8 @@ export function barredBy({ command: { action }, reply, account }: CarriedOut): E
   if ("error" in reply) return undefined;
   if (action.kind === "block") return action.until;
   // A higher limit ends a penalty. `Penalty` checks that no other bar ends with it.
-  if (action.kind === "override" && account?.policy.blockForMs !== undefined) return account.barredUntil;
+  if (action.kind === "override" && account && (account.policy.blockForMs ?? account.change) !== undefined)
+    return account.barredUntil;
   return letsIn(action) ? NEVER : undefined;
 }
 
@@ -48,7 +51,11 @@ export class Orders {
     const { limit } = action;
     const before = this.#quotas.filter((one) => one.at < at);
     const back = { ...this.#rules, at: limit === null ? at : action.until - aheadMs };
-    this.#quotas = [...before, ...(limit === null ? [] : [{ at, limit, capacity: limit }]), back];
+    this.#quotas = [
+      ...before,
+      ...(limit === null ? [] : [{ at, limit, capacity: limit, isOverride: true as const }]),
+      back,
+    ];
   }
 
   /** The last reset until then. */
@@ -66,11 +73,11 @@ export class Orders {
     });
   }
 
-  /** Cost × time that flows into a bucket between the two. */
-  flowed(from: number, until: number): number {
-    return this.#quotas.reduce((sum, { at, limit }, place) => {
+  /** Cost × time that flows into a bucket between the two. @param ruleLimit the rule's limit meanwhile */
+  flowed(from: number, until: number, ruleLimit: number = this.#rules.limit): number {
+    return this.#quotas.reduce((sum, { at, limit, isOverride }, place) => {
       const end = this.#quotas[place + 1]?.at ?? Number.POSITIVE_INFINITY;
-      return sum + limit * Math.max(0, Math.min(until, end) - Math.max(from, at));
+      return sum + (isOverride ? limit : ruleLimit) * Math.max(0, Math.min(until, end) - Math.max(from, at));
     }, 0);
   }
 }

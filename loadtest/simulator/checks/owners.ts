@@ -24,6 +24,9 @@ export class Lending extends Checker {
   /** Until when the client was barred when the account was looked at before. */
   readonly #barredUntil = new WeakMap<Account, EpochMs>();
 
+  /** The change of the rule then. A newer one may lift a bar: `penalty.ts` says which. */
+  readonly #changeIds = new WeakMap<Account, number | undefined>();
+
   override loaded(_owner: Owner, account: Account): void {
     const known = this.#of(account);
     for (const [source, share] of account.shares.all) known.set(source, creditOf(share));
@@ -53,7 +56,9 @@ export class Lending extends Checker {
       if (credit > before) isGiven = true;
       known.set(source, credit);
     }
-    const isBarred = (this.#barredUntil.get(account) ?? NEVER) > now;
+    const isLifted = this.#changeIds.get(account) !== account.change?.id && account.barredUntil === NEVER;
+    const isBarred = !isLifted && (this.#barredUntil.get(account) ?? NEVER) > now;
+    this.#changeIds.set(account, account.change?.id);
     this.#barredUntil.set(account, account.barredUntil);
     const counted = countedBy(account, now);
     const most = isBarred ? 0 : capacity(quotaOf(account));
@@ -160,6 +165,7 @@ const keptOf = (account: Account, now: EpochMs): object => {
   const still = (time: EpochMs): EpochMs => (time > now ? time : NEVER);
   return {
     ...{ key, policy, label, claimedBy, epoch, override, former, slots: [...slots] },
+    change: account.change,
     barredUntil: still(account.barredUntil),
     penalty: account.penalty,
     warnedUntil: account.warnedUntil,

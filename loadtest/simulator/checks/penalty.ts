@@ -27,7 +27,9 @@ export class Penalty extends Checker {
   readonly name = "penalty";
   readonly #heard = new Map<Isolate, Map<ClientTruth, Heard>>();
   readonly #until = new WeakMap<Account, EpochMs>();
+  /** The end of the last block by hand, and the change of the rule when the account was looked at before. */
   readonly #byHand = new WeakMap<Account, EpochMs>();
+  readonly #changeIds = new WeakMap<Account, number | undefined>();
 
   override commanded({ name, clock }: Owner, done: CarriedOut): void {
     const until = barredBy(done);
@@ -44,12 +46,15 @@ export class Penalty extends Checker {
     this.#until.set(done.account, until);
   }
 
-  /** It lasts as long as was said when it began, or by hand since. */
+  /** It lasts as long as was said when it began, or by hand since. A change of the rule may lift a bar, but no block by hand. */
   override served({ name, clock }: Owner, account: Account): void {
     const before = this.#until.get(account) ?? NEVER;
     const { barredUntil } = account;
     this.#until.set(account, barredUntil);
-    if (before > clock.now() && barredUntil !== before)
+    const mayBeLifted =
+      this.#changeIds.get(account) !== account.change?.id && this.#byHand.get(account) !== before;
+    this.#changeIds.set(account, account.change?.id);
+    if (before > clock.now() && barredUntil !== before && !mayBeLifted)
       this.fail(`${name} barred until ${before}, and then until ${barredUntil}`);
   }
 
@@ -86,9 +91,9 @@ export class Penalty extends Checker {
     all.set(truth, { epoch, version, at, until, life });
   }
 
-  override decided({ isolate, client, rules, at }: Request, { admitted }: Decision): void {
-    if (!admitted) return;
-    for (const index of rules) {
+  override decided(request: Request, decision: Decision): void {
+    const { isolate, client, at } = request;
+    for (const index of this.truth.counting(request, decision)) {
       const truth = this.truth.of(index, client);
       const heard = this.#heard.get(isolate)?.get(truth);
       // Who came before may have been granted something before.

@@ -67,7 +67,10 @@ export class Room extends Checker {
     const cost = truth.costOf(request);
     const { now } = this.truth.world.agenda;
     const since = now - this.truth.newsMs;
-    const most = Math.min(...truth.orders.quotas(since, now).map(({ capacity }) => capacity));
+    const quotas = truth.orders
+      .quotas(since, now)
+      .flatMap((one) => (one.isOverride ? one : this.truth.limitsFor(truth, request.isolate, now, now)));
+    const most = Math.min(...quotas.map(({ capacity }) => capacity));
     if (cost > most || (this.#barredUntil.get(truth) ?? 0) > since) return;
     // It did not hear that there is room again.
     if (how === "blocked" && this.truth.deafAt(request.isolate) > since) return;
@@ -104,15 +107,17 @@ function spentAt(truth: ClientTruth, then: number, lateMs: number): number {
   const grid = truth.gridAt(then);
   const resetAt = (orders.resetBefore(then)?.at ?? 0) - lateMs;
   if (rule.algorithm === "token-bucket") {
+    const flowed = (from: number, until: number): number =>
+      orders.flowed(from, until, truth.changes.slowest(from, until));
     let missing = 0;
     let last = 0;
     for (const { at, cost } of admissions) {
       if (at > then) break;
       if (at <= resetAt) continue;
-      missing = Math.max(0, missing - orders.flowed(last, at) / rule.window) + cost;
+      missing = Math.max(0, missing - flowed(last, at) / rule.window) + cost;
       last = at;
     }
-    return Math.ceil(Math.max(0, missing - orders.flowed(last, then - lateMs) / rule.window));
+    return Math.ceil(Math.max(0, missing - flowed(last, then - lateMs) / rule.window));
   }
   const start =
     rule.algorithm === "sliding-window"

@@ -63,10 +63,9 @@ export class Spending extends Checker {
     told.epoch = answer.epoch;
   }
 
-  override decided(request: Request, { admitted }: Decision): void {
-    if (!admitted) return;
-    const { isolate, client, rules } = request;
-    for (const index of rules) {
+  override decided(request: Request, decision: Decision): void {
+    const { isolate, client } = request;
+    for (const index of this.truth.counting(request, decision)) {
       const truth = this.truth.of(index, client);
       const one = truth.admissions.at(-1);
       const record = this.truth.recordOf(isolate, truth);

@@ -4,18 +4,20 @@ import { calendarWindow } from "../../../shared/calendar.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { accountName } from "../../../shared/owner/accounts.ts";
+import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import { silentMost } from "../../../shared/rules/bound.ts";
 import { gridOf } from "../../../shared/rules/grid.ts";
 import { ownerName } from "../../../shared/rules/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { epochMs, type WindowGrid } from "../../../shared/time.ts";
+import { epochMs, NEVER, type WindowGrid } from "../../../shared/time.ts";
 import type { Clock } from "../clock.ts";
 import type { Isolate } from "../isolate.ts";
 import type { CarriedOut, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
 import { Witness } from "../witness.ts";
 import type { World } from "../world.ts";
+import { Changes, type Limit } from "./changes.ts";
 import { Orders } from "./orders.ts";
 
 /** What one request was charged under one rule. */
@@ -29,6 +31,8 @@ export interface Admission {
   /** False if `on_failure` let it through. */
   readonly isPaid: boolean;
   readonly waited: boolean;
+  /** When the request came. */
+  readonly cameAt: number;
 }
 
 /** What one request asked for under one rule. */
@@ -54,9 +58,18 @@ export class ClientTruth {
   /** By time. */
   readonly requests: Asked[] = [];
   readonly orders: Orders;
+  readonly changes: Changes;
   readonly #tagLo: number;
 
-  constructor(rule: Rule, ruleIndex: number, client: string, key: string, tagLo: number) {
+  constructor(
+    rule: Rule,
+    ruleIndex: number,
+    client: string,
+    key: string,
+    tagLo: number,
+    changes = new Changes(rule),
+  ) {
+    this.changes = changes;
     this.rule = rule;
     this.ruleIndex = ruleIndex;
     this.client = client;
@@ -106,6 +119,8 @@ const HANDLING_MS = 100;
 
 export class Truth extends Witness {
   readonly world: World;
+  /** By rule. */
+  readonly ruleChanges: readonly Changes[];
   #slowestWayMs: number | undefined;
   readonly #byClient = new Map<string, ClientTruth>();
   readonly #byAccount = new Map<string, ClientTruth>();
@@ -117,6 +132,7 @@ export class Truth extends Witness {
   constructor(world: World) {
     super();
     this.world = world;
+    this.ruleChanges = world.rules.map((rule) => new Changes(rule));
   }
 
   /** The longest way that a message takes in this world, ms: between two places, or a place and a hub. */
@@ -144,6 +160,25 @@ export class Truth extends Witness {
     this.of(rule, client);
   }
 
+  override changes(change: RuleChange): void {
+    this.#changesOf(change)?.made.push({ change, at: this.world.agenda.now });
+  }
+
+  override hearsChange(isolate: Isolate, change: RuleChange): void {
+    this.#changesOf(change)?.hears(isolate, change, this.world.agenda.now);
+  }
+
+  #changesOf({ ruleVersion }: RuleChange): Changes | undefined {
+    return this.ruleChanges[this.world.rules.findIndex(({ version }) => version === ruleVersion)];
+  }
+
+  /** The limits of a client's rule that can decide for an isolate between two times. */
+  limitsFor(truth: ClientTruth, isolate: Isolate, from: number, until: number): readonly Limit[] {
+    const clocks = [isolate.clock, this.ownerOf(truth)?.clock];
+    const wrongMs = clocks.reduce((sum, clock) => sum + (clock?.wrongMs ?? 0), TICKS_MS);
+    return truth.changes.limits(isolate, from, until, wrongMs);
+  }
+
   override holds({ clock }: Owner, done: CarriedOut): void {
     const { command, reply } = done;
     if ("result" in reply)
@@ -158,7 +193,14 @@ export class Truth extends Witness {
     const hasher = this.world.hashers[ruleIndex];
     if (rule === undefined || hasher === undefined) throw new RangeError(`there is no rule ${ruleIndex}`);
     hasher.tag(client);
-    const truth = new ClientTruth(rule, ruleIndex, client, hasher.hash(client), hasher.lo);
+    const truth = new ClientTruth(
+      rule,
+      ruleIndex,
+      client,
+      hasher.hash(client),
+      hasher.lo,
+      this.ruleChanges[ruleIndex],
+    );
     this.#byClient.set(name, truth);
     this.#byAccount.set(truth.account, truth);
     return truth;
@@ -237,16 +279,22 @@ export class Truth extends Witness {
     }
   }
 
+  /** The rules that count a request: all if it is admitted, but for one that only watches and would have denied it. */
+  counting({ rules }: Request, { admitted, rule, retryAt }: Decision): readonly number[] {
+    return rules.filter((index) => admitted && (retryAt === NEVER || this.world.rules[index] !== rule));
+  }
+
   override decided(request: Request, decision: Decision): void {
     const { isolate, client, rules } = request;
     for (const index of rules) {
       const truth = this.of(index, client);
       const asked = truth.requests.find((one) => one.request === request);
+      const isCounted = this.counting(request, decision).includes(index);
       if (asked !== undefined) {
         asked.until = this.world.agenda.now;
-        asked.isAdmitted = decision.admitted;
+        asked.isAdmitted = isCounted;
       }
-      if (!decision.admitted) continue;
+      if (!isCounted) continue;
       truth.admissions.push({
         at: this.world.agenda.now,
         cost: truth.costOf(request),
@@ -254,6 +302,7 @@ export class Truth extends Witness {
         life: this.lifeOf(isolate, truth),
         isPaid: decision.degraded?.includes(truth.rule) !== true,
         waited: request.waited,
+        cameAt: request.at,
       });
     }
   }

@@ -27,6 +27,8 @@ export interface Mutant {
   readonly strict?: "all";
   /** Whether windows may be those of the calendar; they are not unless given. */
   readonly calendar?: "drawn";
+  /** Whether somebody changes rules for everybody; nobody does unless given. */
+  readonly changes?: "all";
 }
 
 /** In the core. */

@@ -101,13 +101,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "every denial makes a penalty longer",
     seed: 34,
-    edits: [
-      edit(
-        "owner/penalty.ts",
-        "policy.blockForMs !== undefined && barredUntil <= now &&",
-        "policy.blockForMs !== undefined &&",
-      ),
-    ],
+    edits: [edit("owner/penalty.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
     caughtBy: ["penalty"],
   },
   {

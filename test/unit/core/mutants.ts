@@ -228,7 +228,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "another limit does not end",
     seed: 16,
-    edits: [edit("owner/quota.ts", "account.override !== undefined && until <= now", "now < 0")],
+    edits: [
+      edit(
+        "owner/quota.ts",
+        "const nextEnd = ({ override, change }: Account)",
+        "const nextEnd = ({ change }: Account, override?: Override)",
+      ),
+    ],
     caughtBy: ["bound", "room"],
     faults: COMMANDED,
   },
@@ -304,13 +310,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a block by hand ends with the next denial",
     seed: 6,
-    edits: [
-      edit(
-        "owner/penalty.ts",
-        "policy.blockForMs !== undefined && barredUntil <= now &&",
-        "policy.blockForMs !== undefined &&",
-      ),
-    ],
+    edits: [edit("owner/penalty.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
     caughtBy: ["penalty"],
     faults: COMMANDED,
   },

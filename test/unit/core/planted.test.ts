@@ -10,6 +10,7 @@ import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { isFull } from "../../length.ts";
 import type { Mutant } from "./mutant.ts";
 import { MERGING_CONTROL, MUTANTS } from "./mutants.ts";
+import { CHANGE_MUTANTS } from "./mutants-change.ts";
 import { ISOLATE_MUTANTS } from "./mutants-isolate.ts";
 import { FOLDING_CONTROL, OWNER_MUTANTS } from "./mutants-owner.ts";
 import { SETTLE_MUTANTS } from "./mutants-settle.ts";
@@ -21,7 +22,7 @@ const SEEDS = Array.from({ length: 200 }, (_, at) => at + 1);
 /** No trial of a control ends early. */
 const CONTROL_SEEDS = SEEDS.slice(0, isFull ? SEEDS.length : 5);
 
-const ALL = [...MUTANTS, ...ISOLATE_MUTANTS, ...OWNER_MUTANTS, ...SETTLE_MUTANTS];
+const ALL = [...MUTANTS, ...ISOLATE_MUTANTS, ...OWNER_MUTANTS, ...SETTLE_MUTANTS, ...CHANGE_MUTANTS];
 
 const found = new Set<string>();
 
@@ -30,13 +31,14 @@ afterAll(() => thread.terminate());
 
 /** The checkers that cried out over a mutant, up to the first that has to. */
 async function cries(
-  { edits, caughtBy, faults = FAULT_NAMES, strict, calendar }: Mutant,
+  { edits, caughtBy, faults = FAULT_NAMES, strict, calendar, changes }: Mutant,
   seeds: Iterable<number>,
 ): Promise<readonly string[]> {
   const plan = {
     faults,
     ...(strict !== undefined && { strict }),
     ...(calendar !== undefined && { calendar }),
+    ...(changes !== undefined && { changes }),
   };
   thread.postMessage({ edits, caughtBy, seeds: [...seeds], plan } satisfies MutantTrials);
   const [said] = (await once(thread, "message")) as [Cries];

@@ -46,6 +46,7 @@ describe("the row of an account", () => {
     Object.assign(account, { override: { limit: 9, until: later(1) }, forgivenUntil: epochMs(NOW - 3) });
     Object.assign(account, { former: [{ limit: 7, burst: 8, until: NOW }], commandedAt: epochMs(NOW - 2) });
     account.warnedUntil = later(5);
+    account.change = { id: 1, until: later(7), limit: 0, blockForMs: durationMs(6) };
     account.penalty = { until: later(9), forgottenAt: later(99) };
     account.slots.push({ at: NOW, cost: 2, spanMs: durationMs(7) });
     account.shares.all.set("3f9c21d07ab84e55.7", share);

@@ -1,0 +1,41 @@
+/** Somebody who changes rules for everybody, at moments drawn from the seed. Every hub gets each change twice, the second time late. */
+import { following, type RuleChange } from "../../shared/protocol/change.ts";
+import { durationMs, epochMs } from "../../shared/time.ts";
+import { drawBelow, type Random } from "../tools/random.ts";
+import type { Plan } from "./plan.ts";
+import type { World } from "./world.ts";
+
+const TIMES = 5;
+/** A change lasts at most so long, and its second copy is at most so late, ms. */
+const LASTS_MS = 8_000;
+const REPEATED_MS = 3_000;
+
+const KINDS = ["lower", "lower", "lower", "higher", "higher", "block", "shadow", "off", "end"] as const;
+
+/** @param random used for nothing else */
+export function changeRules(world: World, plan: Plan, from: number, random: Random): void {
+  const made: RuleChange[] = [];
+  for (let time = 0; time < TIMES; time += 1)
+    world.agenda.at(from + random() * plan.lengthMs, () => {
+      const kind = KINDS[drawBelow(random, KINDS.length)];
+      // A decision names one rule that would have denied it, so checkers can follow only one rule that denies nobody.
+      const rule = plan.rules[kind === "shadow" ? 0 : drawBelow(random, plan.rules.length)];
+      if (rule === undefined) return;
+      const lastsMs = durationMs(kind === "end" ? 0 : Math.ceil(random() * LASTS_MS));
+      const known = made.filter(({ ruleVersion }) => ruleVersion === rule.version);
+      const change: RuleChange = {
+        ...following(known, lastsMs, epochMs(Math.floor(world.agenda.now)), random()),
+        ruleVersion: rule.version,
+        ...(kind === "lower" && { limit: drawBelow(random, rule.limit) }),
+        ...(kind === "higher" && { limit: rule.limit + 1 + drawBelow(random, 3 * rule.limit) }),
+        ...(kind === "block" && { blockForMs: durationMs(4_000) }),
+        ...((kind === "shadow" || kind === "off") && { mode: kind }),
+      };
+      made.push(change);
+      const place = drawBelow(random, plan.places.length);
+      world.witness.changes(change);
+      world.tally.changes += 1;
+      world.change(place, change);
+      world.agenda.after(random() * REPEATED_MS, () => world.change(place, change));
+    });
+}

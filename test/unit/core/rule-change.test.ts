@@ -1,0 +1,145 @@
+/** A rule that is changed for everybody, at four POPs in virtual time, under the eyes of all the simulator's checkers. */
+import { afterEach, describe, expect, it } from "vitest";
+import { readRules } from "../../../loadtest/clients/rules.ts";
+import { Checks } from "../../../loadtest/simulator/checks/all.ts";
+import { goOn } from "../../../loadtest/simulator/checks/encore.ts";
+import type { Isolate } from "../../../loadtest/simulator/isolate.ts";
+import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
+import { World } from "../../../loadtest/simulator/world.ts";
+import { seededRandom } from "../../../loadtest/tools/random.ts";
+import type { Decision } from "../../../shared/isolate/decision.ts";
+import { following, type RuleChange } from "../../../shared/protocol/change.ts";
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import { durationMs, epochMs } from "../../../shared/time.ts";
+
+const HOUR = 3_600_000;
+const places = CITY_PLACES.filter(({ code }) => ["LHR", "CDG", "ORD", "NRT"].includes(code));
+let checks: Checks;
+afterEach(() => expect(checks.violations).toEqual([]));
+
+function site(written: object, nothingFails = true) {
+  const rules = readRules([{ limit: 100, window: "1m", ...written }]);
+  const world = new World({ rules, places, random: seededRandom(1), wire: "bytes" });
+  world.witness = checks = new Checks(world, nothingFails);
+  const now = () => epochMs(Math.floor(world.agenda.now));
+  const made: RuleChange[] = [];
+  const bear = () => {
+    for (const place of places.keys()) world.bear(place);
+    goOn(world, 1_000);
+  };
+  bear();
+  function send(place = 0, client = "a"): Decision {
+    const request = (world.isolates[place] as Isolate).request({ client, cost: 1, rules: [0] }, () => {});
+    goOn(world, 5_000, () => request.decision !== undefined);
+    return request.decision as Decision;
+  }
+  return {
+    ...{ world, now, send },
+    /** How many of so many requests are admitted. */
+    admitted: (count: number, place = 0, client = "a") =>
+      Array.from({ length: count }, () => send(place, client)).filter(({ admitted }) => admitted).length,
+    /** Makes a change, and lets a second pass. */
+    change(terms: Partial<RuleChange>, lastsMs = HOUR): RuleChange {
+      const change = {
+        ...following(made, durationMs(lastsMs), now(), 0),
+        ruleVersion: rules[0]?.version ?? "",
+        ...terms,
+      };
+      made.push(change);
+      world.witness.changes(change);
+      world.change(0, change);
+      goOn(world, 1_000);
+      return change;
+    },
+    command(client: string, action: CommandAction): void {
+      world.command(0, 0, client, action, () => {});
+      goOn(world, 1_000);
+    },
+    killAll(): void {
+      for (const isolate of world.isolates) world.kill(isolate);
+      for (const hub of world.hubs) hub.die();
+      for (const owner of world.owners.values()) if (owner.current !== undefined) owner.end(owner.current);
+      bear();
+    },
+  };
+}
+
+describe.each([false, true])("a second after a change (everything killed in between: %s)", (isKilled) => {
+  it("100 are 10, 10 are 100, and watching denies nobody, at every POP", () => {
+    const { change, admitted, send, killAll } = site({}, !isKilled);
+    const everywhere = (count: number) => places.map((_, place) => admitted(count, place));
+    const then = (...said: Parameters<typeof change>) => {
+      change(...said);
+      if (isKilled) killAll();
+    };
+    expect(everywhere(6)).toEqual([6, 6, 6, 6]);
+    then({ limit: 10 });
+    // Isolates that have just begun have their silent credit, as under any limit.
+    if (isKilled) expect(Math.max(...everywhere(6))).toBe(5);
+    expect(everywhere(6)).toEqual([0, 0, 0, 0]);
+    expect(send().quotas).toMatchObject([{ limit: 10, remaining: 0 }]);
+    then({}, 0);
+    expect(everywhere(2)).toEqual([2, 2, 2, 2]);
+    then({ limit: 10, mode: "shadow" });
+    expect(everywhere(8)).toEqual([8, 8, 8, 8]);
+  });
+});
+
+describe("a change ends on time while nothing runs", () => {
+  it("a lower limit: the client is told to come back then, and has the rest of the deployed one", () => {
+    const { world, change, admitted, send } = site({ window: "1d", threshold: 1 });
+    const { until } = change({ limit: 10 });
+    expect(admitted(11)).toBe(10);
+    expect(Math.abs(send().retryAt - until)).toBeLessThan(10);
+    for (const one of [...world.hubs, ...world.owners.values()]) one.sleep();
+    world.runUntil(until + 10);
+    expect(admitted(100)).toBe(90);
+  });
+
+  it("a higher limit: nothing that was lent under it is used afterwards", () => {
+    const { world, change, admitted } = site({ limit: 10 });
+    const { until } = change({ limit: 1_000 }, 5_000);
+    expect(admitted(20)).toBe(20);
+    const lent = () =>
+      [...(world.isolates[0] as Isolate).clients.records()][0]?.credit.lent(epochMs(world.agenda.now));
+    expect(lent()).toBeGreaterThan(0);
+    world.runUntil(until);
+    expect([lent(), admitted(5)]).toEqual([0, 0]);
+  });
+});
+
+it("a bucket shrinks in proportion, and fills at the pace of each moment", () => {
+  const { world, change, admitted } = site({ algorithm: "token-bucket", limit: 60, burst: 30, threshold: 1 });
+  const { until } = change({ limit: 6 }, 21_500);
+  expect(admitted(10)).toBe(3);
+  world.runUntil(until);
+  expect(admitted(40)).toBe(29);
+});
+
+it("a higher limit lets in whom the rule had barred, and not whom somebody had", () => {
+  const { change, admitted, command, now } = site({ limit: 2, threshold: 1, block_for: "1h" });
+  expect([admitted(3), admitted(3, 0, "b")]).toEqual([2, 2]);
+  command("b", { kind: "block", until: epochMs(now() + HOUR) });
+  change({ limit: 4 });
+  expect([admitted(3, 1), admitted(3, 1, "b")]).toEqual([2, 0]);
+});
+
+it("a longer bar holds for its time, and no longer than the change", () => {
+  const { world, change, admitted, send, now } = site({ limit: 2, window: "10s", threshold: 1 });
+  const { until } = change({ blockForMs: durationMs(40_000) }, 60_000);
+  for (const barEnds of [now() + 40_000, until]) {
+    expect(admitted(3)).toBe(2);
+    expect(Math.abs(send().retryAt - barEnds)).toBeLessThan(100);
+    goOn(world, barEnds + 100 - now());
+  }
+  expect(admitted(1)).toBe(1);
+});
+
+it("a client's own limit goes before the change, and the change holds when that ends", () => {
+  const { world, change, admitted, command, now } = site({ threshold: 1 });
+  change({ limit: 5 });
+  command("a", { kind: "override", limit: 2, until: epochMs(now() + 5_000) });
+  expect(admitted(9)).toBe(2);
+  goOn(world, 5_000);
+  expect(admitted(9)).toBe(3);
+});
