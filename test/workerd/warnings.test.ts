@@ -4,7 +4,10 @@ import { env } from "cloudflare:workers";
 import { afterEach, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { Warnings } from "../../coordinator/warnings.ts";
+import { accountName } from "../../shared/owner/accounts.ts";
+import { encodeCommand } from "../../shared/protocol/commands.ts";
 import { epochMs } from "../../shared/time.ts";
+import { askWith } from "../unit/core/credit-asks.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 
 afterEach(() => {
@@ -45,11 +48,11 @@ it("a queue that fails gets the warning again after pauses that double, for a da
   expect(JSON.parse(logged.mock.calls[0]?.[0])).toMatchObject({ event: "warning-failed", rule: "api" });
 });
 
-it("an owner keeps a warning that is not taken yet beyond its client's row", async () => {
+it("an owner keeps a warning that is not taken yet beyond its client's row, unless the client is to be forgotten", async () => {
   const owner = env.KEY_OWNER.getByName(crypto.randomUUID());
   const repeatAt = Date.now() + 3_600_000;
   await runInDurableObject(owner, async (_owner, { storage }) => {
-    storage.kv.put("warning:account", [{ id: "one", at: Date.now() }, repeatAt]);
+    storage.kv.put(`warning:${accountName(askWith())}`, [{ id: "one", at: Date.now() }, repeatAt]);
     await storage.setAlarm(repeatAt);
   });
   await runDurableObjectAlarm(owner);
@@ -58,6 +61,8 @@ it("an owner keeps a warning that is not taken yet beyond its client's row", asy
     await storage.getAlarm(),
   ]);
   expect(kept).toEqual([1, repeatAt]);
+  await owner.command(encodeCommand({ ...askWith(), action: { kind: "reset", forget: true } }));
+  expect(await runInDurableObject(owner, (_owner, { storage }) => [...storage.kv.list()])).toEqual([]);
 });
 
 it("a warning that is taken is deleted, but not the client's next one", async () => {
