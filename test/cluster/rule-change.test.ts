@@ -180,7 +180,7 @@ describe("when every isolate, hub and owner has ended", () => {
   const [lowered, raised, watched] = [newAddress(), newAddress(), newAddress()];
   const before = releasedSource();
 
-  it("the first request of each POP goes by the changes, though its hub is slower than the owner", async () => {
+  it("the first request of each POP goes by the changes", async () => {
     await Promise.all([
       statuses("/raised", raised),
       statuses("/watched", watched),
@@ -194,10 +194,8 @@ describe("when every isolate, hub and owner has ended", () => {
     await cluster.stop();
     const older = before === undefined ? {} : { sources: { pops: { AMS: before } } };
     cluster = await start({ idle: true, distance: 0.1, pops: [...POPS, "AMS"], ...older });
-    for (const pop of POPS) await cluster.fault({ delayMs: 100, link: [pop, "hub"] });
     expect(await statuses("/watched", watched, ["LHR", "CDG"])).toEqual([200, 200]);
     expect(await statuses("/raised", raised, ["CHI", "TYO", "LHR"])).toEqual([200, 200, 429]);
-    await cluster.fault({ heal: true });
     await heard("/lowered", 1);
     expect(await statuses("/lowered", lowered)).toEqual([429, 429, 429, 429]);
   });

@@ -8,8 +8,14 @@ import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
+import { openAccount } from "../../../shared/owner/account.ts";
+import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
+import { quotaOf } from "../../../shared/owner/quota.ts";
 import { following, type RuleChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import { gridOf } from "../../../shared/rules/grid.ts";
+import { policyOf } from "../../../shared/rules/policy.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 
 const HOUR = 3_600_000;
@@ -142,4 +148,15 @@ it("a client's own limit goes before the change, and the change holds when that 
   expect(admitted(9)).toBe(2);
   goOn(world, 5_000);
   expect(admitted(9)).toBe(3);
+});
+
+it("a lower limit forgets nothing that counts under the deployed one, however many moments that is", () => {
+  const { world, now } = site({ limit: 1_000 });
+  const rule = world.rules[0] as Rule;
+  const account = openAccount({ rule: policyOf(rule, gridOf(rule, 0, now())), key: "" });
+  account.change = { id: 1, until: epochMs(now() + HOUR), limit: 10 };
+  const { add, counted } = algorithmOf(account.policy);
+  for (let ms = 1; ms <= SLOTS + 50; ms += 1)
+    add(account.slots, { at: epochMs(now() - ms), cost: 1 }, quotaOf(account), now());
+  expect(counted(account.slots, [], account.policy, now())).toBe(SLOTS + 50);
 });
