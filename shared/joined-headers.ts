@@ -12,7 +12,7 @@ type Theirs = { get(name: string): string | null };
 const LIMIT = "RateLimit";
 const POLICY = "RateLimit-Policy";
 /** Prefixes of header groups with room for one quota: those in use before the draft, and draft-6. */
-const ALONE = ["X-RateLimit-", "RateLimit-"];
+const ALONE = ["X-RateLimit-", "RateLimit-"].map((start) => ({ start, limit: `${start}Limit` }));
 
 const STRING = '"(?:[ !#-[\\]-~]|\\\\["\\\\])*"';
 const TOKEN = "[A-Za-z*][\\w!#$%&'*+.^`|~:/-]*";
@@ -52,8 +52,8 @@ export function membersOf(field: string): readonly ListMember[] | undefined {
 export function joinHeaders(ours: AnswerHeaders, theirs: Theirs, now: EpochMs): AnswerHeaders {
   const fields = { ...ours };
   if (LIMIT in ours || POLICY in ours) joinLists(fields, theirs);
-  for (const start of ALONE)
-    if (`${start}Limit` in ours && isStricter(start, theirs, ours, now))
+  for (const { start, limit } of ALONE)
+    if (limit in ours && isStricter(start, theirs, ours, now))
       for (const end of ["Limit", "Remaining", "Reset"]) delete fields[start + end];
   return fields;
 }

@@ -34,9 +34,8 @@ type HeaderValues = Record<string, string>;
 export const SERVER_TIMING = "Server-Timing";
 
 /** Builds the answer to a denied request. Its status is the rule's, 403 for a refused client, or 503 if the owner is out of reach and the rule is `closed`. */
-export function denial(visit: Visit, decision: Decision): Response {
+export function denial(visit: Visit, decision: Decision, now: EpochMs = epochMs(Date.now())): Response {
   const { contentType, body } = bodyOf(decision);
-  const now = epochMs(Date.now());
   const headers: HeaderValues = { "Content-Type": contentType, "Cache-Control": "no-store" };
   if (decision.refused !== true && decision.tooLarge !== true)
     headers["Retry-After"] = retryAfter(secondsUntil(decision.retryAt, now));
@@ -79,11 +78,8 @@ function bodyOf({ rule, quotas, unavailable, refused, tooLarge, barred, retryAt 
     return { contentType: action.contentType ?? "text/plain; charset=utf-8", body: action.body };
   if (refused === true)
     return { contentType: PROBLEM_TYPE, body: refusedBody(`"${rule.name}" does not admit this client.`) };
-  if (barred !== undefined && tooLarge !== true) {
-    const why = barred === "penalty" ? ", as it went over its limit" : "";
-    const detail = `blocks this client until ${new Date(retryAt).toISOString()}${why}.`;
-    return { contentType: PROBLEM_TYPE, body: problemSaying(rule, detail) };
-  }
+  if (barred !== undefined && tooLarge !== true)
+    return { contentType: PROBLEM_TYPE, body: barredBody(rule, barred, retryAt) };
   const limit = quotas.find((quota) => quota.rule === rule)?.limit ?? rule.limit;
   const body =
     tooLarge === true && limit > 0 ? problemOf(rule, limit, TOO_LARGE) : quotaExceeded(rule, limit);
@@ -102,6 +98,18 @@ function quotaExceeded(rule: Rule, limit: number): string {
   const body = problemOf(rule, limit);
   bodies.set(rule, body);
   return body;
+}
+
+/** The last body for a barred client. Such a client often fires on, and a date is dear to write. */
+let lastBarred: { rule: Rule; why: Decision["barred"]; until: EpochMs; body: string } | undefined;
+
+function barredBody(rule: Rule, why: Decision["barred"], until: EpochMs): string {
+  if (lastBarred?.rule !== rule || lastBarred.why !== why || lastBarred.until !== until) {
+    const reason = why === "penalty" ? ", as it went over its limit" : "";
+    const body = problemSaying(rule, `blocks this client until ${new Date(until).toISOString()}${reason}.`);
+    lastBarred = { rule, why, until, body };
+  }
+  return lastBarred.body;
 }
 
 function problemOf(rule: Rule, limit: number, more = ""): string {
@@ -133,9 +141,15 @@ export function told(visit: Visit, now: EpochMs, headers: HeaderValues = {}): He
   return headers;
 }
 
+/** False where `told` has nothing to add: then the clock is not read, and a response is not touched. */
+export const hasToTell = ({ env, config, decision, decidedInMs }: Visit): boolean =>
+  (decision !== undefined && isTold(decision, config.headers)) ||
+  decidedInMs !== undefined ||
+  isOn(env.DEBUG_HEADERS, false);
+
 /** The two headers are most of what the limiter costs a request, and a client with most of its quota left has no use for them. */
 const isTold = ({ admitted, quotas }: Decision, style: Configured["headers"]): boolean =>
-  style === "near" && admitted ? quotas.some(isNear) : quotas.length > 0;
+  style === "near" && admitted ? quotas.some(isNear) : style !== "none" && quotas.length > 0;
 
 function tellQuotas(
   headers: HeaderValues,
@@ -156,6 +170,7 @@ function tellQuotas(
 
 /** The site's answer with the quotas told, beside those that the site tells itself. */
 export function tell(visit: Visit, response: Response): Response {
+  if (!hasToTell(visit)) return response;
   const now = epochMs(Date.now());
   const ours = told(visit, now);
   // A client that sees nothing left may not follow a redirection: draft-12 advises against the field there.

@@ -2,7 +2,7 @@
 import type { Env } from "../coordinator/env.ts";
 import type { HostAndPath } from "../shared/request/url.ts";
 import { epochMs } from "../shared/time.ts";
-import { told, unreadable } from "./answer.ts";
+import { hasToTell, told, unreadable } from "./answer.ts";
 import { isApi } from "./api/api.ts";
 import { pageOrApi } from "./api/page.ts";
 import type { Configured } from "./config.ts";
@@ -57,5 +57,6 @@ const answerOfOrigin = (visit: Visit): Promise<Response> =>
 function ownAnswer(visit: Visit, { pathname }: HostAndPath): Response {
   if (visit.siteEnded !== undefined) settle(visit, new Response(null));
   const body = { pop: popHere(visit.request), path: pathname };
+  if (!hasToTell(visit)) return Response.json(body);
   return Response.json(body, { headers: told(visit, epochMs(Date.now())) });
 }

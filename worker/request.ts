@@ -78,7 +78,9 @@ export class Visit {
     // Without host and path a request falls under no rule: to let it pass would be a way around all of them.
     if (where === undefined) return unreadable();
     const decision = this.#decide(where, countedAs);
-    return decision instanceof Promise ? this.#enterLater(decision) : this.#decided(decision);
+    return decision instanceof Promise
+      ? this.#enterLater(decision)
+      : this.#decided(decision, this.#enteredAt);
   }
 
   #decide(
@@ -110,13 +112,14 @@ export class Visit {
     writeLog("error", () => ({ event: "limiter-fault", error: String(error) }));
   }
 
-  #decided(decision: Decision | undefined): Response | undefined {
+  /** @param at left out where the request has waited, so that the clock has moved */
+  #decided(decision: Decision | undefined, at?: EpochMs): Response | undefined {
     this.decision = decision;
     if (isOn(this.env.SERVER_TIMING, false)) {
       const now = Date.now();
       this.decidedInMs = Math.max(0, now - (this.#enteredAt ?? now));
     }
-    if (decision?.admitted === false) return denial(this, decision);
+    if (decision?.admitted === false) return denial(this, decision, at);
     begin(this);
     return undefined;
   }
@@ -126,7 +129,8 @@ export class Visit {
     let response: Response;
     try {
       const headers = this.taggedHeaders;
-      response = await site(headers === undefined ? this.request : new Request(this.request, { headers }));
+      const answer = site(headers === undefined ? this.request : new Request(this.request, { headers }));
+      response = answer instanceof Response ? answer : await answer;
     } catch (error) {
       this.failed();
       throw error;

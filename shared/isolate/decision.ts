@@ -46,7 +46,7 @@ export interface Decision {
   /** True when the request costs more than the client can ever have: waiting does not help. */
   readonly tooLarge?: true;
   /** Set when the client is denied whatever its count: by the rule's `block_for`, or by hand. */
-  readonly barred?: "penalty" | "by-hand";
+  readonly barred?: "penalty" | "by-hand" | undefined;
   /** The part that a rule with `over = "wait"` has denied. The shell may let the request wait, or else counts the denial as usage. */
   readonly over?: RulePart;
   /** True when the client is on the rule's list of those it denies: waiting does not help. */

@@ -414,11 +414,10 @@ export class Requests {
       quotas,
       tags: NO_RULES,
       due,
+      cause,
+      barred: blocks && blocks.barredUntil > now ? (blocks.isPenalty ? "penalty" : "by-hand") : undefined,
       ...(tooLarge && { tooLarge }),
       ...(mayWait && { over: { ...denied } }),
-      ...(blocks !== undefined &&
-        blocks.barredUntil > now && { barred: blocks.isPenalty ? "penalty" : "by-hand" }),
-      cause,
     };
   }
 }

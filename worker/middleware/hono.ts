@@ -28,7 +28,8 @@ declare module "hono" {
 export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}): MiddlewareHandler {
   const middleware = new Middleware(options);
   return async (c, next) => {
-    const entered = await middleware.enter(c.req.raw, c.env, contextOf(c), c);
+    const entering = middleware.enter(c.req.raw, c.env, contextOf(c), c);
+    const entered = entering instanceof Promise ? await entering : entering;
     if (entered === undefined) {
       await next();
       return undefined;

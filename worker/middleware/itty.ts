@@ -28,18 +28,19 @@ export function rateLimit<Env = unknown>(
    * a property is found through all of them, a WeakMap would not know them.
    */
   const VISIT = Symbol("onecount");
+  type Keeping = { [VISIT]?: Visit };
   const before = async (
     request: IRequest,
     env: Env,
     ctx: ExecutionContext,
   ): Promise<Response | undefined> => {
-    const entered = await middleware.enter(request as unknown as Request, env, ctx, request);
+    const entering = middleware.enter(request as unknown as Request, env, ctx, request);
+    const entered = entering instanceof Promise ? await entering : entering;
     if (!(entered instanceof Visit)) return entered;
-    Reflect.set(request, VISIT, entered);
+    (request as Keeping)[VISIT] = entered;
     const { rateLimit, before } = pass(entered, request) ?? {};
     // A site may keep something of its own there.
-    if (rateLimit !== undefined && request.rateLimit === before?.rateLimit)
-      Reflect.set(request, "rateLimit", rateLimit);
+    if (rateLimit !== undefined && request.rateLimit === before?.rateLimit) request.rateLimit = rateLimit;
     const headers = entered.taggedHeaders;
     // The router goes on with the request it has, whose own headers cannot be changed.
     if (headers !== undefined)
@@ -47,7 +48,7 @@ export function rateLimit<Env = unknown>(
     return undefined;
   };
   const last = (response: unknown, request: IRequest): Response | undefined => {
-    const visit: Visit | undefined = Reflect.get(request, VISIT);
+    const visit = (request as Keeping)[VISIT];
     if (visit !== undefined) middleware.order?.answered(visit);
     return visit !== undefined && response instanceof Response ? visit.answered(response) : undefined;
   };

@@ -15,7 +15,7 @@ import { writeLog } from "../log.ts";
 import type { Background } from "../owners/courier.ts";
 import { Visit } from "../request.ts";
 import { whereTo } from "../request-traits.ts";
-import { Callbacks } from "./callbacks.ts";
+import { Callbacks, type Question } from "./callbacks.ts";
 import { configurationFor } from "./kept.ts";
 import { reportOnce } from "./misplaced.ts";
 import type { LivePage, Options } from "./options.ts";
@@ -28,6 +28,8 @@ export interface LimiterAtHand {
   readonly config: Configured;
   readonly background: Background;
 }
+
+export type Entered = Visit | Response | undefined;
 
 export class Middleware<SiteEnv, Context> {
   readonly #configurationIn: (env: Env) => Configuration;
@@ -46,40 +48,62 @@ export class Middleware<SiteEnv, Context> {
 
   /**
    * Decides a request. Returns its answer if it goes no further; `undefined` if the limiter cannot look at it, and it goes on as it
-   * came. Never rejects for a fault of the limiter's own.
+   * came. A promise only where it has to wait, as each costs a request time. Never fails for a fault of the limiter's own.
    */
-  async enter(
+  enter(
     request: Request,
     siteEnv: SiteEnv,
     ctx: ExecutionContext | undefined,
     context: Context,
-  ): Promise<Visit | Response | undefined> {
+  ): Entered | Promise<Entered> {
     // Which bindings there are is looked at when the limiter is configured.
     const env = (siteEnv ?? {}) as unknown as Env;
     // Without a context work outlives its request, and other requests that wait for it hang.
     if (ctx === undefined) return this.#unlimited("no context: pass (request, env, ctx) on");
-    let config: Configured;
+    let config: Configured | Promise<Configured>;
     try {
-      config = await this.#configurationIn(env).for(env);
+      config = this.#configurationIn(env).for(env);
     } catch (error) {
       return this.#unlimited(String(error));
     }
+    if (config instanceof Promise)
+      return config.then(
+        () => this.enter(request, siteEnv, ctx, context),
+        (error) => this.#unlimited(String(error)),
+      );
     const background = config.backgroundOf(ctx);
     const ofPage = this.#livePage?.(request, { env, config, background } satisfies LimiterAtHand);
     if (ofPage !== undefined) return ofPage;
     const visit = new Visit(request, env, config, background, this.#callbacks);
     const question = this.#callbacks.questionOf(request, siteEnv, context);
-    if (question !== undefined && (await this.#callbacks.skips(question))) return visit;
-    const said =
-      question && config.ok ? this.#callbacks.countedAs(question, visit, config.limiter) : undefined;
+    if (question !== undefined) return this.#ask(visit, question, ctx);
+    const refused = visit.enter(whereTo(request));
+    return refused instanceof Promise
+      ? refused.then((later) => this.#decided(visit, later, siteEnv, ctx))
+      : this.#decided(visit, refused, siteEnv, ctx);
+  }
+
+  /** Decides a request as the site's functions want it counted. */
+  async #ask(visit: Visit, question: Question<SiteEnv, Context>, ctx: ExecutionContext): Promise<Entered> {
+    if (await this.#callbacks.skips(question)) return visit;
+    const { config, request } = visit;
+    const said = config.ok ? this.#callbacks.countedAs(question, visit, config.limiter) : undefined;
     const countedAs = said instanceof Promise ? await said : said;
-    const refused = await visit.enter(whereTo(request), countedAs);
-    const { decision } = visit;
+    return this.#decided(visit, await visit.enter(whereTo(request), countedAs), question.env, ctx);
+  }
+
+  #decided(
+    visit: Visit,
+    refused: Response | undefined,
+    env: SiteEnv,
+    ctx: ExecutionContext,
+  ): Entered | Promise<Entered> {
+    const { decision, request, config } = visit;
     const again = decision && passageOf(request)?.countedAgain(decision, this.#callbacks.keyOf);
     if (again !== undefined)
       reportOnce(config, `rule ${quote(again)} counts a request twice: two limiters are on its way`);
     if (refused === undefined) return visit;
-    return decision === undefined ? refused : this.#denied(visit, decision, refused, siteEnv, ctx);
+    return decision === undefined ? refused : this.#denied(visit, decision, refused, env, ctx);
   }
 
   /** The site's own answer to a denied request, if it has one. */

@@ -26,17 +26,16 @@ export class Passage {
     if (this.#rateLimit !== undefined || quota === undefined) return this.#rateLimit;
     const { rule, limit, resetAt } = quota;
     const remaining = Math.max(0, Math.floor(quota.remaining));
-    this.#rateLimit = {
-      ...{ rule: rule.name, limit, used: Math.max(0, limit - remaining), remaining },
-      resetTime: rule.atOnce === true ? undefined : new Date(resetAt),
-    };
+    const resetTime = rule.atOnce === true ? undefined : new Date(resetAt);
+    this.#rateLimit = { rule: rule.name, limit, used: Math.max(0, limit - remaining), remaining, resetTime };
     return this.#rateLimit;
   }
 
   /** The quota with the least left. */
   get scarcest(): Quota | undefined {
     const own = scarcestOf(this.#visit.decision?.quotas ?? []);
-    return scarcestOf([this.before?.scarcest, own].filter((one) => one !== undefined));
+    const before = this.before?.scarcest;
+    return before === undefined || (own !== undefined && own.remaining < before.remaining) ? own : before;
   }
 
   /** The rule that has counted the request here, and counts it by the same key again; `undefined` for none. */

@@ -1,5 +1,5 @@
 import { Visit } from "../request.ts";
-import { Middleware } from "./middleware.ts";
+import { type Entered, Middleware } from "./middleware.ts";
 import type { Options } from "./options.ts";
 import { pass, passageOf } from "./passage.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
@@ -26,21 +26,31 @@ export function withRateLimit<Env = unknown, Message = unknown, Ask = unknown>(
 ): SiteHandler<Env, Message> & { fetch: Fetch<Env> } & Asked<Ask> {
   const middleware = new Middleware(options);
   const others = (typeof handler === "function" ? { ...handler } : bound(handler)) as Asked<Ask>;
-  const site = typeof handler === "function" ? handler : handler.fetch?.bind(handler);
+  const site = typeof handler === "function" ? handler : (handler.fetch?.bind(handler) ?? noFetch);
+  const admitted = (visit: Visit, env: Env, ctx: ExecutionContext): Promise<Response> =>
+    visit.through((passed) => {
+      pass(visit, passed);
+      // A copy has the same properties, and is the same to a handler.
+      return site(passed as Parameters<Fetch<Env>>[0], env, ctx);
+    });
+  const later = async (
+    entering: Entered | Promise<Entered>,
+    ...[request, env, ctx]: Parameters<Fetch<Env>>
+  ): Promise<Response> => {
+    const entered = await entering;
+    return entered instanceof Visit ? admitted(entered, env, ctx) : (entered ?? site(request, env, ctx));
+  };
   return {
     ...others,
-    async fetch(request, env, ctx) {
-      const entered = await middleware.enter(request, env, ctx, request);
-      if (entered !== undefined && !(entered instanceof Visit)) return entered;
-      if (site === undefined) throw new Error("onecount: the handler has no fetch function");
-      if (entered === undefined) return site(request, env, ctx);
-      return entered.through((passed) => {
-        pass(entered, passed);
-        // A copy has the same properties, and is the same to a handler.
-        return site(passed as typeof request, env, ctx);
-      });
+    fetch(request, env, ctx) {
+      const entered = middleware.enter(request, env, ctx, request);
+      return entered instanceof Visit ? admitted(entered, env, ctx) : later(entered, request, env, ctx);
     },
   };
+}
+
+function noFetch(): never {
+  throw new Error("onecount: the handler has no fetch function");
 }
 
 /** Tells the handler behind the limiter how much the client of a request has left; `undefined` where no rule tells of a quota. */
