@@ -25,6 +25,8 @@ if (command === "init") {
   const { check } = await import("./check/command.ts");
   await runCli(() => check(rest, "npx --no-install onecount check"));
 } else if (command === "replay") {
+  // A replay keeps little and drops much. By itself V8 would let the heap grow to four times what is kept.
+  (await import("node:v8")).setFlagsFromString("--heap-growing-percent=60");
   const { replayLogs } = await import("./replay/command.ts");
   await runCli(async () => {
     process.stdout.write(await replayLogs(rest, "npx --no-install onecount replay"));

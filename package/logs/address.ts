@@ -1,8 +1,9 @@
 /** The client's address, as the many fields write it. */
 import { isIP } from "node:net";
-import { ClientAddress } from "../../shared/request/address.ts";
+import { ClientAddress, canonicalAddress } from "../../shared/request/address.ts";
 import { IpRanges, readIpRange } from "../../shared/rules/ip-ranges.ts";
 import type { LogEntry } from "./entry.ts";
+import { Memo } from "./memo.ts";
 
 /** The address in `203.0.113.9`, `203.0.113.9:51554`, `2001:db8::1` or `[2001:db8::1]:443`. */
 export function clientAddress(text: string): string | undefined {
@@ -31,6 +32,12 @@ export function isIn(networks: string): (address: string) => boolean {
 
 export const isPrivate = isIn(PRIVATE);
 export const isCloudflare = isIn(CLOUDFLARE);
+
+const networks = new Memo((address) => ({ text: canonicalAddress(address) ?? address }));
+
+/** The client that an address is under a rule with the default key: of IPv6 its /64 network. */
+export const networkOf = (address: string): string =>
+  address.includes(":") ? networks.get(address).text : address;
 
 /** Where a request came from, as a log says it. `Senders` decides who the client is. */
 export type Origin = Pick<LogEntry, "client" | "forwarded">;

@@ -11,8 +11,10 @@ import type { Site } from "./survey.ts";
 import { type Reason, reasonsAgainst } from "./suspicion.ts";
 import { Visitor } from "./visitor.ts";
 
-/** Some 15 MB of ordinary clients. */
-const FOLLOWED_MAX = 20_000;
+/** Some 40 MB of ordinary clients. */
+const FOLLOWED_MAX = 40_000;
+/** So many clients are followed however little they send, to tell how many use each group. */
+const WITNESSES = 2_000;
 /** The busiest suspects that are kept. */
 const SUSPECTS_MAX = 2_000;
 
@@ -59,9 +61,12 @@ export class Census {
   cutAt = 0;
   readonly #visitors = new Map<string, Visitor>();
   readonly #site: Site;
+  readonly #isSlight: (key: string) => boolean;
   readonly #followedMax: number;
 
-  constructor(site: Site, followedMax = FOLLOWED_MAX) {
+  /** @param isSlight whether a client is known to send too little to matter */
+  constructor(site: Site, isSlight: (key: string) => boolean = () => false, followedMax = FOLLOWED_MAX) {
+    this.#isSlight = isSlight;
     this.#site = site;
     this.#followedMax = followedMax;
   }
@@ -70,6 +75,7 @@ export class Census {
   add(key: string, name: string, entry: LogEntry, sorted: Sorted, second: number): void {
     let visitor = this.#visitors.get(key);
     if (visitor === undefined) {
+      if (this.#visitors.size >= WITNESSES && this.#isSlight(key)) return;
       if (this.#visitors.size >= this.#followedMax) this.#makeRoom();
       visitor = new Visitor(name, entry);
       this.#visitors.set(key, visitor);
@@ -109,7 +115,7 @@ export class Census {
     const crawler = crawlerOf(agent, address);
     const reasons = reasonsAgainst(visitor, this.#site, crawler);
     if (reasons.length > 0) {
-      const peaks = Object.fromEntries(groupsOf(visitor).map((group) => [group, visitor.peaksOf(group)]));
+      const peaks = Object.fromEntries(visitor.groups.map((group) => [group, visitor.peaksOf(group)]));
       this.suspects.push({ name, requests, reasons, peaks });
       this.suspectCount += 1;
       return;
@@ -124,10 +130,8 @@ export class Census {
   }
 }
 
-const groupsOf = ({ paces }: Visitor): readonly Group[] => Object.keys(paces) as Group[];
-
 function note(all: Map<Group, Busiest>, visitor: Visitor): void {
-  for (const group of groupsOf(visitor)) {
+  for (const group of visitor.groups) {
     const busiest = all.get(group) ?? new Busiest();
     all.set(group, busiest);
     busiest.add(visitor, visitor.peaksOf(group));

@@ -78,9 +78,18 @@ export function matchesOf(site: Site): ReadonlyMap<Group, Table> {
   return new Map(GROUPS.flatMap((group) => (all[group] === false ? [] : [[group, all[group]]])));
 }
 
+interface Covering {
+  readonly group: Group;
+  /** Its index in `GROUPS`. */
+  readonly place: number;
+  /** The answers that it counts, if not all. */
+  readonly counted: readonly number[] | undefined;
+}
+
 export interface Sorted {
   /** The groups whose rules cover the request, whatever its answer. */
-  readonly groups: readonly Group[];
+  readonly groups: readonly Covering[];
+  readonly kind: "page" | "call" | "file";
   /** A hash of its path. */
   readonly path: number;
 }
@@ -90,13 +99,13 @@ export function sorter(matches: ReadonlyMap<Group, Table>): (entry: LogEntry) =>
   const tables = Array.from(matches, ([name, match]) => ({ name, match, limit: 1, window: "1m" }));
   const match = compileMatcher(parseRules(tables).rules);
   const nobody = new ClientAddress();
-  const lists = new Map<readonly number[], readonly Group[]>();
+  const lists = new Map<readonly number[], Omit<Sorted, "path">>();
   let asked: LogEntry;
   const known = new Memo((text): Sorted => {
     const { indexes } = match(traitsOf(asked), nobody);
-    const found = lists.get(indexes) ?? indexes.map((index) => groups[index] as Group);
+    const found = lists.get(indexes) ?? sortedInto(indexes.map((index) => groups[index] as Group));
     lists.set(indexes, found);
-    return { groups: found, path: hashOf(text) };
+    return { groups: found.groups, kind: found.kind, path: hashOf(text) };
   });
   return (entry) => {
     asked = entry;
@@ -104,6 +113,15 @@ export function sorter(matches: ReadonlyMap<Group, Table>): (entry: LogEntry) =>
     return known.get(method === "GET" ? pathOf(entry) : `${method} ${pathOf(entry)}`);
   };
 }
+
+export const sortedInto = (groups: readonly Group[]): Omit<Sorted, "path"> => ({
+  groups: groups.map((group) => ({
+    group,
+    place: GROUPS.indexOf(group),
+    counted: KINDS[group].counts?.status,
+  })),
+  kind: groups.includes("files") ? "file" : groups.includes("api") ? "call" : "page",
+});
 
 function hashOf(text: string): number {
   let hash = 0;

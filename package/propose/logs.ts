@@ -2,6 +2,7 @@
 import { withProgress } from "../cli/progress.ts";
 import { readLogs } from "../logs/read.ts";
 import type { FieldWish } from "../logs/wish.ts";
+import { Ranked } from "../replay/ranked.ts";
 import { SortedLog } from "../replay/sorted.ts";
 import { shown } from "../replay/words.ts";
 import type { Home } from "./home.ts";
@@ -14,6 +15,7 @@ export async function proposalFor(logs: readonly string[], wish: FieldWish, home
   const log = new SortedLog();
   try {
     const survey = new Survey();
+    const requests = new Ranked();
     const { files } = await withProgress(
       (lines) => `${lines} lines read`,
       (progress) =>
@@ -22,12 +24,13 @@ export async function proposalFor(logs: readonly string[], wish: FieldWish, home
           wish,
           (entry) => {
             survey.add(entry);
+            requests.add(entry.client);
             log.add(entry);
           },
           progress,
         ),
     );
-    const proposer = new Proposer(survey.site);
+    const proposer = new Proposer(survey.site, requests);
     for (const entry of log) proposer.add(entry);
     const proposal = proposer.proposal(home);
     const warnings = files.flatMap(({ path, warnings }) => warnings.map((text) => `${shown(path)}: ${text}`));

@@ -4,9 +4,10 @@
  *    in any order ──▶ Survey: what the site has ──▶ groups of requests
  *    in the order of time ──▶ Census: how fast each client used each group, and who is no person ──▶ choose ──▶ Proposal
  */
-import { canonicalAddress } from "../../shared/request/address.ts";
 import { duration, number } from "../cli/columns.ts";
+import { networkOf } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
+import type { Ranked } from "../replay/ranked.ts";
 import { Census } from "./census.ts";
 import { type Choice, choose, type Evidence, tableOf } from "./choose.ts";
 import { KINDS, matchesOf, sorter } from "./groups.ts";
@@ -17,6 +18,8 @@ import { keyOf, type Site } from "./survey.ts";
 
 /** A shorter log may lack the hours in which the site is busiest. */
 const SPAN_MIN_SECONDS = 12 * 3_600;
+/** Half of the lowest limit that is ever proposed. Most clients of a large log send no more. */
+const SLIGHT_MAX = 5;
 const SUSPECTS_SHOWN = 10;
 
 export class Proposer {
@@ -29,11 +32,16 @@ export class Proposer {
   #second = 0;
   #requests = 0;
 
-  constructor(site: Site) {
+  /** @param requests of each address in the whole log */
+  constructor(site: Site, requests: Ranked) {
     this.#site = site;
     this.#matches = matchesOf(site);
     this.#sort = sorter(this.#matches);
-    this.#byAddress = new Census(site);
+    // An IPv6 client has many addresses, and a cut list may have forgotten requests.
+    this.#byAddress = new Census(
+      site,
+      (key) => !requests.isCut && !key.includes(":") && requests.of(key) <= SLIGHT_MAX,
+    );
     this.#byKey = site.apiKey === undefined ? undefined : new Census(site);
   }
 
@@ -44,9 +52,9 @@ export class Proposer {
     this.#second = Math.max(this.#second, Math.floor(at / 1_000) - this.#start);
     this.#requests += 1;
     const sorted = this.#sort(entry);
-    const address = client.includes(":") ? (canonicalAddress(client) ?? client) : client;
+    const address = networkOf(client);
     this.#byAddress.add(address, address, entry, sorted, this.#second);
-    if (this.#site.apiKey === undefined || !sorted.groups.includes("api")) return;
+    if (this.#site.apiKey === undefined || !sorted.groups.some(({ group }) => group === "api")) return;
     // A call without a key counts by its address, as under the rule.
     const key = keyOf(entry, this.#site.apiKey);
     const name = key === undefined ? address : `a key of ${address}`;

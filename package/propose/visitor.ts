@@ -1,6 +1,6 @@
 /** What one client did, in bounded memory. */
 import type { LogEntry } from "../logs/entry.ts";
-import { type Group, KINDS, type Sorted } from "./groups.ts";
+import { GROUPS, type Group, type Sorted } from "./groups.ts";
 import { NO_PEAKS, Pace, type Peaks } from "./pace.ts";
 import { isServed, REFUSED } from "./survey.ts";
 
@@ -32,7 +32,8 @@ export class Visitor {
   hoursAwake = 0;
   /** Hashes of the paths of pages and calls. */
   readonly paths: number[] = [];
-  readonly paces: Partial<Record<Group, Pace>> = {};
+  /** In the order of `GROUPS`. */
+  readonly #paces: (Pace | undefined)[] = GROUPS.map(() => undefined);
   #lastAgent: string | undefined;
   #hour = -2;
   #hours = 0;
@@ -45,7 +46,7 @@ export class Visitor {
   }
 
   /** @param second since the log began */
-  add(entry: LogEntry, { groups, path }: Sorted, second: number): void {
+  add(entry: LogEntry, { groups, kind, path }: Sorted, second: number): void {
     const { status = 200, userAgent } = entry;
     this.requests += 1;
     if (isServed(entry)) this.served += 1;
@@ -55,19 +56,19 @@ export class Visitor {
       this.#lastAgent = userAgent;
     }
     this.#wake(Math.floor(second / 3_600));
-    for (const group of groups) {
-      if (KINDS[group].counts?.status.includes(status) === false) continue;
-      const pace = this.paces[group];
-      if (pace === undefined) this.paces[group] = new Pace(second);
+    for (const { group, place, counted } of groups) {
+      if (counted?.includes(status) === false) continue;
+      const pace = this.#paces[place];
+      if (pace === undefined) this.#paces[place] = new Pace(second);
       else pace.add(second);
       if (group === "login") this.logins += 1;
       else if (group === "wrong-login") this.wrongLogins += 1;
     }
-    if (groups.includes("files")) {
+    if (kind === "file") {
       if (isServed(entry)) this.servedFiles += 1;
       return;
     }
-    if (groups.includes("api")) this.calls += 1;
+    if (kind === "call") this.calls += 1;
     else this.pages += 1;
     if (this.paths.length < PATHS_MAX && !this.paths.includes(path)) this.paths.push(path);
     if (status < 400 || status >= 500 || status === TOO_MANY) return;
@@ -76,7 +77,12 @@ export class Visitor {
   }
 
   peaksOf(group: Group): Peaks {
-    return this.paces[group]?.peaks ?? NO_PEAKS;
+    return this.#paces[GROUPS.indexOf(group)]?.peaks ?? NO_PEAKS;
+  }
+
+  /** The groups that it used. */
+  get groups(): readonly Group[] {
+    return GROUPS.filter((_, place) => this.#paces[place] !== undefined);
   }
 
   #wake(hour: number): void {

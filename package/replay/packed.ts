@@ -1,44 +1,75 @@
 /** Entries of a log as lists without names, as they are kept in a temporary file. */
 import type { LogEntry } from "../logs/entry.ts";
+import type { Writable } from "../logs/line-kind.ts";
 
 type Changed = NonNullable<LogEntry["request"]["changed"]>;
+type Headers = NonNullable<LogEntry["headers"]>;
+
+/** Agents and headers are most of a log's text, and repeat: a block has each once, and its entries say which. */
+export type PackedBlock = readonly [
+  agents: readonly string[],
+  headers: readonly Headers[],
+  entries: readonly Packed[],
+];
 
 /** What is missing at the end is left out, and elsewhere null. */
-export type Packed = readonly [
+type Packed = readonly [
   at: LogEntry["at"],
   wholeSecond: 0 | 1,
   client: string,
   method: string,
   target: string,
   status?: number | null,
-  userAgent?: string | null,
+  userAgent?: number | null,
+  headers?: number | null,
   host?: string | null,
   country?: string | null,
   pop?: string | null,
-  headers?: LogEntry["headers"] | null,
   changed?: Changed | null,
 ];
 
-export function pack({ at, wholeSecond, client, request, ...more }: LogEntry): Packed {
-  const { status, userAgent, host, country, pop, headers } = more;
-  const all = [status, userAgent, host, country, pop, headers, request.changed];
-  while (all.length > 0 && all.at(-1) === undefined) all.pop();
-  return [at, wholeSecond ? 1 : 0, client, request.method, request.target, ...all] as unknown as Packed;
+export function pack(entries: readonly LogEntry[]): PackedBlock {
+  const [agents, headers] = [new Map<string, number>(), new Map<Headers, number>()];
+  const packed = entries.map((entry) => {
+    const { at, wholeSecond, client, request, status, host, country, pop } = entry;
+    const all = [
+      at,
+      wholeSecond ? 1 : 0,
+      client,
+      request.method,
+      request.target,
+      status,
+      placeIn(agents, entry.userAgent),
+      placeIn(headers, entry.headers),
+      host,
+      country,
+      pop,
+      request.changed,
+    ];
+    while (all.at(-1) === undefined) all.pop();
+    return all as unknown as Packed;
+  });
+  return [[...agents.keys()], [...headers.keys()], packed];
 }
 
-export function unpack(packed: Packed): LogEntry {
-  const [at, wholeSecond, client, method, target, status, userAgent, host, country, pop, headers, changed] =
-    packed;
-  return {
-    at,
-    wholeSecond: wholeSecond === 1,
-    client,
-    request: changed == null ? { method, target } : { method, target, changed },
-    ...(status != null && { status }),
-    ...(userAgent != null && { userAgent }),
-    ...(host != null && { host }),
-    ...(country != null && { country }),
-    ...(pop != null && { pop }),
-    ...(headers != null && { headers }),
-  };
+function placeIn<T>(places: Map<T, number>, value: T | undefined): number | undefined {
+  if (value === undefined) return undefined;
+  const known = places.get(value);
+  if (known === undefined) places.set(value, places.size);
+  return known ?? places.size - 1;
 }
+
+export const unpack = ([agents, allHeaders, entries]: PackedBlock): readonly LogEntry[] =>
+  entries.map(
+    ([at, wholeSecond, client, method, target, status, agent, headers, host, country, pop, changed]) => {
+      const request = changed == null ? { method, target } : { method, target, changed };
+      const entry: Writable<LogEntry> = { at, wholeSecond: wholeSecond === 1, client, request };
+      if (status != null) entry.status = status;
+      if (agent != null) entry.userAgent = agents[agent] as string;
+      if (headers != null) entry.headers = allHeaders[headers] as Headers;
+      if (host != null) entry.host = host;
+      if (country != null) entry.country = country;
+      if (pop != null) entry.pop = pop;
+      return entry;
+    },
+  );

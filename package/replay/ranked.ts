@@ -18,8 +18,12 @@ export class Ranked {
     this.#max = max;
   }
 
-  add(text: string, value = 1): void {
-    this.#set(text, (this.#values.get(text) ?? 0) + value);
+  /** Returns whether the text is new here. */
+  add(text: string, value = 1): boolean {
+    const before = this.#values.get(text);
+    if (before === undefined) this.#set(text, value);
+    else this.#values.set(text, before + value);
+    return before === undefined;
   }
 
   /** Sets a value unless it is higher already. */

@@ -105,7 +105,7 @@ export async function run(deployment: Deployment, wish: Wish, live?: Live): Prom
     const left = isLive ? 1 : 0;
     await decideAll(log, seen, all.slice(left), tallies.slice(left), secret);
     const selected = select(trials, tallies, seen, axis);
-    const proposer = survey && new Proposer(survey.site);
+    const proposer = survey && new Proposer(survey.site, seen.busiest);
     await tellAll({ entries, count: log.count }, trials, selected, proposer);
     const proposal = proposer?.proposal(deployment.home);
     return { summary, seen, trials, axis, tallies, selected, requests: log.count, proposal };
@@ -159,7 +159,10 @@ async function decideAll(
   const common = { secret, isolates, clients: seen.clients.size, start: seen.first, worlds: trials.length };
   const worlds = trials.map(({ rules }) => new World({ rules, ...common }));
   if (worlds.length === 0) return;
-  await inTurn({ entries: log, count: log.count }, "decided", (entry, now, number) => {
+  let now = epochMs(0);
+  await inTurn({ entries: evenly(log), count: log.count }, "decided", ([entry, at], number) => {
+    // Logs may mix times to the second with finer ones.
+    if (at > now) now = at;
     const traits = traitsOf(entry);
     const answer = answerOf(entry);
     const isolate = isolateOf.get(entry.pop ?? "") ?? 0;
@@ -173,8 +176,8 @@ async function decideAll(
 }
 
 /** Requests in the order of time. */
-interface Requests {
-  readonly entries: Iterable<LogEntry>;
+interface Requests<Entry = LogEntry> {
+  readonly entries: Iterable<Entry>;
   readonly count: number;
 }
 
@@ -185,7 +188,7 @@ const tellAll = (
   proposer: Proposer | undefined,
 ): Promise<void> => {
   const teller = new StoryTeller(deployed, wanted);
-  return inTurn(requests, "looked at", (entry, _, number) => {
+  return inTurn(requests, "looked at", (entry, number) => {
     teller.add(entry, number);
     overall.add(entry, number);
     proposer?.add(entry);
@@ -193,20 +196,17 @@ const tellAll = (
 };
 
 /** Goes through the log, and now and then lets others have their turn. */
-const inTurn = (
-  { entries, count: all }: Requests,
+const inTurn = <Entry>(
+  { entries, count: all }: Requests<Entry>,
   done: string,
-  use: (entry: LogEntry, now: EpochMs, number: number) => void,
+  use: (entry: Entry, number: number) => void,
 ): Promise<void> =>
   withProgress(
     (count) => `replay: ${count} of ${all} requests ${done}`,
     async (progress) => {
       let number = 0;
-      let now = epochMs(0);
-      for (const [entry, at] of evenly(entries)) {
-        // Logs may mix times to the second with finer ones.
-        if (at > now) now = at;
-        use(entry, now, number);
+      for (const entry of entries) {
+        use(entry, number);
         number += 1;
         if (number % PAUSE_EVERY !== 0) continue;
         progress(number);

@@ -42,8 +42,7 @@ export class Seen implements Fields {
     if (at < this.last) this.sorted = false;
     if (at < this.first) this.first = at;
     if (at > this.last) this.last = at;
-    this.clients.add(client);
-    this.busiest.add(client);
+    if (this.busiest.add(client)) this.clients.add(client);
     if (host !== undefined) this.host = true;
     if (status !== undefined) this.status = true;
     if (status === TOO_MANY) this.limited += 1;

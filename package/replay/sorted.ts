@@ -11,10 +11,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fail, messageOf } from "../cli/cli.ts";
 import type { LogEntry } from "../logs/entry.ts";
-import { type Packed, pack, unpack } from "./packed.ts";
+import { type PackedBlock, pack, unpack } from "./packed.ts";
 
-/** Entries that are sorted in memory: some 60 MB. */
-const RUN_ENTRIES = 100_000;
+/** Entries that are sorted in memory: some 30 MB. */
+const RUN_ENTRIES = 50_000;
 /** Entries that are read at once. */
 const BLOCK_ENTRIES = 256;
 
@@ -85,7 +85,7 @@ export class SortedLog {
     const sorted = inOrder(this.#run);
     for (let from = 0; from < sorted.length; from += BLOCK_ENTRIES) {
       const entries = sorted.slice(from, from + BLOCK_ENTRIES);
-      const text = Buffer.from(JSON.stringify(entries.map(pack)));
+      const text = Buffer.from(JSON.stringify(pack(entries)));
       this.#append(text);
       run.push({ at: (entries[0] as LogEntry).at, offset: this.#written - text.length, bytes: text.length });
     }
@@ -111,7 +111,7 @@ export class SortedLog {
     const text = Buffer.allocUnsafe(bytes);
     for (let done = 0; done < bytes; )
       done += readSync(this.#file as number, text, done, bytes - done, offset + done);
-    cursor.entries = (JSON.parse(text.toString()) as Packed[]).map(unpack);
+    cursor.entries = unpack(JSON.parse(text.toString()) as PackedBlock);
     cursor.block += 1;
     cursor.next = 0;
   }

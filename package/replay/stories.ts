@@ -7,6 +7,7 @@ import { compileMatcher } from "../../shared/rules/match.ts";
 import { Counting, Requested } from "../../shared/rules/requested.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { DurationMs, EpochMs } from "../../shared/time.ts";
+import { networkOf } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
 import { fileEnding } from "../logs/file-ending.ts";
 import type { Marks } from "./marks.ts";
@@ -90,20 +91,20 @@ export interface Wanted {
 
 export class StoryTeller {
   readonly #trials: readonly ((entry: LogEntry, number: number) => void)[];
-  /** Wanted addresses, if clients are told apart by nothing else. Of IPv6 one client has many. */
+  /** Wanted addresses and /64 networks, if clients are told apart by nothing else. */
   readonly #addresses: ReadonlySet<string> | undefined;
 
   /** @param wanted by the rule's name, for each trial */
   constructor(trials: readonly Trial[], wanted: readonly ReadonlyMap<string, Wanted>[]) {
     this.#trials = trials.map((trial, at) => tellerOf(trial, wanted[at] ?? new Map()));
     const keys = wanted.flatMap((rules) => [...rules.values()].flatMap(({ stories }) => [...stories.keys()]));
-    const isPlain = keys.every((key) => /^ip=[\da-f.:/]+$/.test(key));
+    const isPlain = keys.every((key) => /^ip=(?:[\d.]+|[\da-f:]+\/64)$/.test(key));
     this.#addresses = isPlain ? new Set(keys.map((key) => key.slice("ip=".length))) : undefined;
   }
 
   add(entry: LogEntry, number: number): void {
     // Nearly all requests are of others.
-    if (this.#addresses?.has(entry.client) === false && !entry.client.includes(":")) return;
+    if (this.#addresses?.has(networkOf(entry.client)) === false) return;
     for (const tell of this.#trials) tell(entry, number);
   }
 }

@@ -3,11 +3,13 @@ import { expect, it } from "vitest";
 import { peaks } from "../../../loadtest/proposals/terms.ts";
 import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
 import { Census } from "../../../package/propose/census.ts";
+import { sortedInto } from "../../../package/propose/groups.ts";
 import { NEW_HOME } from "../../../package/propose/home.ts";
 import { Pace, WINDOW_NAMES, WINDOWS } from "../../../package/propose/pace.ts";
 import { Proposer } from "../../../package/propose/proposer.ts";
 import { Survey } from "../../../package/propose/survey.ts";
 import { reasonsText } from "../../../package/propose/words.ts";
+import { Ranked } from "../../../package/replay/ranked.ts";
 import { Auditor } from "../../../shared/accuracy/auditor.ts";
 import { Observations } from "../../../shared/accuracy/observations.ts";
 import { decodeReport } from "../../../shared/accuracy/report.ts";
@@ -44,11 +46,28 @@ it("a busy client stays exact while a flood of others is forgotten", async () =>
   const log = times(500, (at) =>
     line(at % 5 ? `10.0.${at >> 8}.${at & 255}` : "192.0.2.1", at / 10, "GET /"),
   );
-  const census = new Census(new Survey().site, 20);
+  const census = new Census(new Survey().site, undefined, 20);
   for (const entry of (await readText(log)).entries)
-    census.add(entry.client, entry.client, entry, { groups: ["pages"], path: 0 }, (entry.at - START) / 1_000);
+    census.add(
+      entry.client,
+      entry.client,
+      entry,
+      { ...sortedInto(["pages"]), path: 0 },
+      (entry.at - START) / 1_000,
+    );
   census.end();
   expect([census.honest.get("pages")?.peaks["1m"], census.cutAt]).toEqual([100, 1]);
+});
+
+it("among thousands of clients a late one counts as soon as it could raise a limit", async () => {
+  const crowd = times(2_100, (at) => line(`10.0.${at >> 8}.${at & 255}`, 0, "GET /"));
+  const late = times(6, (at) => line("192.0.2.1", 1 + at, "GET /"));
+  const { entries } = await readText(crowd + late);
+  const requests = new Ranked();
+  for (const { client } of entries) requests.add(client);
+  const proposer = new Proposer(new Survey().site, requests);
+  for (const entry of entries) proposer.add(entry);
+  expect(proposer.proposal(NEW_HOME).rules).toMatchObject([{ honest: 6, busiest: "192.0.2.1" }]);
 });
 
 const RULE: LiveRule = {
@@ -69,7 +88,7 @@ it("the page says the replay's words and figures for the same requests", async (
   const entries = (await readText(log.join(""))).entries.sort((a, b) => a.at - b.at);
   const survey = new Survey();
   for (const entry of entries) survey.add(entry);
-  const proposer = new Proposer(survey.site);
+  const proposer = new Proposer(survey.site, new Ranked());
   const seen = new Observations("isolate", [ruleWith({ algorithm: "sliding-window", limit: 5_000 })]);
   const auditor = new Auditor();
   for (const [number, entry] of entries.entries()) {

@@ -1,0 +1,46 @@
+/** `node loadtest/proposals/speed.ts LOG`: processor time and peak memory of a replay, beside those of the release before. */
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { promisify } from "node:util";
+import { fail, options, runCli } from "../../package/cli/cli.ts";
+import { table } from "../../package/cli/columns.ts";
+import { NO_HISTORY, RELEASE, releasedSource } from "../tools/released.ts";
+
+const HELP = `node loadtest/proposals/speed.ts LOG
+
+Replays a log, such as that of loadtest/tools/make-log.ts, with today's code and with that of ${RELEASE}, which proposes no
+rules. Both run at the same time, so that a busy machine slows both alike.
+`;
+
+const TELL_USAGE = `data:text/javascript,process.on("exit", () => console.error(JSON.stringify(process.resourceUsage())))`;
+
+async function usageOf(
+  source: string,
+  log: string,
+  cwd: string,
+): Promise<readonly [seconds: number, megabytes: number]> {
+  const args = ["--import", TELL_USAGE, join(source, "package/cli.ts"), "replay", log];
+  const { stderr } = await promisify(execFile)(process.execPath, args, { cwd });
+  const used: NodeJS.ResourceUsage = JSON.parse(stderr.trimEnd().split("\n").at(-1) ?? "");
+  return [(used.userCPUTime + used.systemCPUTime) / 1e6, used.maxRSS / 1_024];
+}
+
+void runCli(async () => {
+  const [log = fail("which log? (see --help)")] = options({}, HELP, 1).positionals;
+  const sources = [releasedSource() ?? fail(NO_HISTORY), resolve(import.meta.dirname, "../..")];
+  // Without a configuration both count each client by its address.
+  const empty = mkdtempSync(join(tmpdir(), "onecount-speed-"));
+  try {
+    const used = await Promise.all(sources.map((source) => usageOf(source, resolve(log), empty)));
+    const rows = used.map(([seconds, megabytes], at) => [
+      at === 0 ? RELEASE : "today",
+      seconds.toFixed(1),
+      megabytes.toFixed(0),
+    ]);
+    console.log(table([["code", "processor seconds", "peak MB"], ...rows], 1));
+  } finally {
+    rmSync(empty, { recursive: true });
+  }
+});
