@@ -22,6 +22,8 @@ export interface TrustedProxies {
   readonly header: string;
 }
 
+const FORWARDED_FOR = "x-forwarded-for";
+
 /** `Forwarded` is refused: its entries are no plain addresses, and they may contain a client's text. */
 const ENTRY = /^(?:header:([\w-]+)=(.{16,})|client:(?!forwarded$)([\w-]+)|(worker:[a-z\d][a-z\d.-]*))$/i;
 const ALLOWED =
@@ -54,7 +56,7 @@ export function readProxies(said: unknown): {
       return { problems: [{ name: "TRUSTED_PROXIES", found: `a wrong entry ${at + 1}`, allowed: ALLOWED }] };
   }
   if (entries.length === 0) return { problems: [] };
-  header ??= "x-forwarded-for";
+  header ??= FORWARDED_FOR;
   return { proxies: { networks: new IpRanges(ranges), workers, secrets, header }, problems: [] };
 }
 
@@ -75,12 +77,15 @@ export function senderOf(connection: Connection, proxies: TrustedProxies): strin
     proxies.workers.includes(address.alias ?? "") ||
     proxies.secrets.some(([header, secret]) => isSecret(connection.header(header) ?? "", secret));
   if (!isTrusted) return sender;
+  // Cloudflare appends the connecting address, which is in no network if a secret or a zone made it trusted.
+  // Further left the same address is a client's: all Workers have one.
+  let appended = proxies.header === FORWARDED_FOR ? sender : null;
   for (const entry of (connection.header(proxies.header) ?? "").split(",").reverse()) {
     const named = entry.trim().replace(WITH_PORT, "$1$2");
     if (address.read(named).bytes === 0) break;
     sender = named;
-    // Cloudflare appends the connecting address, which is in no network if a secret made it trusted.
-    if (named !== connection.client && !isProxy(proxies)) break;
+    if (named !== appended && !isProxy(proxies)) break;
+    appended = null;
   }
   return sender;
 }

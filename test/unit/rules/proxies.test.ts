@@ -59,6 +59,13 @@ describe("a request from elsewhere", () => {
   });
 });
 
+it("a client with the proxy's own address, as any Worker has, cannot name itself", () => {
+  const headers = { "cf-worker": "example.com", "x-forwarded-for": `192.0.2.66, ${WORKERS}, ${WORKERS}` };
+  expect(sender(WORKERS, headers)).toBe(WORKERS);
+  const own = { "cf-worker": "example.com", "x-clients": `192.0.2.66, ${WORKERS}` };
+  expect(sender(WORKERS, own, "worker:example.com, client:x-clients")).toBe(WORKERS);
+});
+
 describe("TRUSTED_PROXIES", () => {
   it.each([[undefined], [""], [[]]])("trusts nobody as %j", (said) => {
     expect(readProxies(said)).toEqual({ problems: [] });
