@@ -96,6 +96,8 @@ it("each call of a batch counts", async () => {
   expect(await passing(5, `batches/trpc/${calls(30, ",")}?batch=1`)).toBe(3);
   expect(await passing(5, `batches/trpc/${calls(30, "%2C")}?batch=1`, { from: 2 })).toBe(3);
   expect(await passing(1, "batches/trpc/logOut", { method: "POST", from: 2 })).toBe(1);
+  const list = { method: "POST", body: JSON.stringify(Array(200).fill(7)), from: 2 };
+  expect(await passing(1, "batches/trpc/post.deleteMany", list)).toBe(1);
   const batch = (count: number) => ({
     method: "POST",
     body: JSON.stringify(Array(count).fill({ query: "{ me }" })),

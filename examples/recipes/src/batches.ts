@@ -12,10 +12,10 @@ async function callsIn(request: Request, body: SmallBody): Promise<number> {
   // tRPC names its calls in the path, as in /trpc/user.get,post.list?batch=1.
   const { pathname } = new URL(request.url);
   const inPath = pathname.split(/,|%2c/i).length;
-  if (request.method !== "POST") return inPath;
+  if (request.method !== "POST" || pathname.startsWith("/trpc/")) return inPath;
   // GraphQL sends a list. A body that is too long or no JSON may hold any number of calls, so it costs more than there ever is.
   const sent = await body.json();
-  if (sent === undefined && !pathname.startsWith("/trpc/")) return LIMIT + 1;
+  if (sent === undefined) return LIMIT + 1;
   return Math.max(inPath, Array.isArray(sent) ? sent.length : 1);
 }
 
