@@ -1,6 +1,6 @@
 /** A site's code says whose a request is and which limit it has. */
 import { createExecutionContext } from "cloudflare:test";
-import { env } from "cloudflare:workers";
+import { env, RpcStub } from "cloudflare:workers";
 import { Hono } from "hono";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
@@ -120,6 +120,22 @@ describe("a limit from code", () => {
     });
   });
 
+  it("does not end a long block, or begin the list anew, when the client comes back", async () => {
+    let now = Date.now();
+    vi.spyOn(Date, "now").mockImplementation(() => now);
+    const rules = [ruleOf({ limit: 1, window: "1m", threshold: 1, block_for: ["3h", "1d"] })];
+    const site = siteOf({ rules, customerOf: () => ({ key: "ann", limit: 2 }) });
+    const later = async (hours: number) => {
+      now += hours * 3_600_000;
+      return [await passing(site), Number((await site.fetch()).headers.get("Retry-After")) / 3_600];
+    };
+    expect([await later(0), await later(2), await later(20)]).toEqual([
+      [2, 3],
+      [0, 1],
+      [2, 24],
+    ]);
+  });
+
   it("is told to the owner once, however many requests come together", async () => {
     let commands = 0;
     const getByName = (name: string) => ({
@@ -155,18 +171,35 @@ describe("customerOf", () => {
     expect((await site.fetch("/", { ip: "192.0.2.1" })).status).toBe(429);
   });
 
-  it.each<[unknown]>([
-    ["pro"],
-    [{ plan: "pro" }],
-    [{ limit: -1 }],
-    [{ limit: 1.5 }],
-    [{ limit: 1e9 }],
-    [{ key: {} }],
-  ])("that returns %j is logged, and the rule's limit holds", async (said) => {
+  it("may return the call of another Worker, which is no Promise", async () => {
     const logged = faults();
-    expect(await passing(siteOf({ customerOf: () => said as Customer }))).toBe(3);
-    expect(logged()).toEqual([expect.stringContaining("not { key, limit }")]);
+    const accounts = new RpcStub((key?: string) => key && { key, limit: "pro" }) as unknown as (
+      key?: string,
+    ) => never;
+    expect(await passing(siteOf({ customerOf: () => accounts("ann") }))).toBe(6);
+    expect(await passing(siteOf({ customerOf: () => accounts() }))).toBe(3);
+    expect(logged()).toEqual([]);
   });
+
+  it.each([-1, 1.5, 1e9, Infinity, false])(
+    "with the limit %s is logged, and its key holds",
+    async (limit) => {
+      const logged = faults();
+      const site = siteOf({ customerOf: () => ({ key: "ann", limit }) as Customer });
+      expect(await passing(site)).toBe(3);
+      expect((await site.fetch("/", { ip: "192.0.2.1" })).status).toBe(429);
+      expect(logged()).toEqual([expect.stringContaining(`returned the limit ${limit}, not a plan's name`)]);
+    },
+  );
+
+  it.each<[unknown]>([["pro"], [{ plan: "pro" }], [{ key: {} }]])(
+    "that returns %j is logged, and the rule's limit holds",
+    async (said) => {
+      const logged = faults();
+      expect(await passing(siteOf({ customerOf: () => said as Customer }))).toBe(3);
+      expect(logged()).toEqual([expect.stringContaining("not { key, limit }")]);
+    },
+  );
 
   it("that never answers is logged, and the rule's limit holds", async () => {
     const logged = faults();
@@ -175,6 +208,16 @@ describe("customerOf", () => {
     expect(await passing(site)).toBe(2);
     expect(logged()).toEqual(["took longer than timeoutMs, 5"]);
   });
+});
+
+it("without timeoutMs a slow keyOf and skip are waited for, as programs of 3700643 expect", async () => {
+  const slowly = <T>(value: T) => scheduler.wait(1_100).then(() => value);
+  const statusWith = async (options: Options) => {
+    const site = withRateLimit(() => new Response(null), { rules: [ruleOf({ limit: 0 })], ...options });
+    return (await freshSite((request, env, ctx) => site.fetch(request as never, env, ctx)).fetch()).status;
+  };
+  const statuses = [statusWith({ skip: () => slowly(true) }), statusWith({ keyOf: () => slowly(REFUSE) })];
+  expect(await Promise.all(statuses)).toEqual([200, 403]);
 });
 
 it("says which timeoutMs is allowed", async () => {

@@ -26,6 +26,12 @@ export interface Question<Env, Context> {
 const writtenName = ({ name, isCandidate }: Rule): string =>
   isCandidate ? name.slice(0, name.lastIndexOf(".")) : name;
 
+/** Calls of other Workers and queries of databases can be awaited, but are no instances of `Promise`. */
+const awaitable = <T>(value: T): T =>
+  typeof (value as Partial<Promise<T>> | undefined)?.then === "function"
+    ? (Promise.resolve(value) as T)
+    : value;
+
 /** Goes on with a value, at once unless it is a promise. */
 const withValue = <T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> =>
   value instanceof Promise ? value.then(next) : next(value);
@@ -95,17 +101,23 @@ export class Callbacks<Env, Context> implements SiteCode {
     if (customerOf === undefined) return { key: undefined };
     // Nobody becomes `{}`, as `undefined` stands for a failure.
     const ask = () =>
-      withValue(customerOf(question.context, writtenName(rule), question.env), (said) => said ?? {});
-    const wanted =
-      "{ key, limit } with a plan or a whole number that the rule can count, REFUSE or undefined";
-    const is = (value: unknown): value is Customer | typeof REFUSE =>
-      value === REFUSE || isCustomer(value, rule);
-    return withValue(this.#askInTime(question, "customerOf", wanted, is, ask), (said): OwnWord => {
+      withValue(
+        awaitable(customerOf(question.context, writtenName(rule), question.env)),
+        (said) => said ?? {},
+      );
+    const wanted = "{ key, limit } with a text or a number as key and no other field, REFUSE or undefined";
+    return withValue(this.#askInTime(question, "customerOf", wanted, isCustomer, ask), (said): OwnWord => {
       if (said === REFUSE) return { key: said };
       const key = said?.key?.toString();
       if (!key) this.order?.stranger(visit, async () => knowsMore(await ask(), said));
       // A candidate tries a limit of its own.
-      return said === undefined || rule.isCandidate ? { key } : { key, limit: said.limit ?? null };
+      if (said === undefined || rule.isCandidate) return { key };
+      const { limit = null } = said;
+      if (isLimit(limit, rule)) return { key, limit };
+      // The key holds all the same, or the customer would have a new count at each address.
+      const allowed = `a plan's name or a whole number that ${quote(rule.name)} can count in its window`;
+      this.#report("customerOf", `returned the limit ${quote(limit)}, not ${allowed}`);
+      return { key };
     });
   }
 
@@ -156,7 +168,9 @@ export class Callbacks<Env, Context> implements SiteCode {
     callback: () => unknown,
   ): T | undefined | Promise<T | undefined> {
     const said = this.#ask(name, wanted, is, callback);
-    if (!(said instanceof Promise)) return said;
+    // Programs that were written before there was `timeoutMs` rely on these two being waited for.
+    const isPatient = this.#options.timeoutMs === undefined && (name === "keyOf" || name === "skip");
+    if (!(said instanceof Promise) || isPatient) return said;
     const ms = timeoutOf(this.#options);
     const done = said.then((value) => ({ value }));
     return inTime(done, question, ms).then((result) => {
@@ -190,7 +204,7 @@ export class Callbacks<Env, Context> implements SiteCode {
   ): T | undefined {
     let result: unknown;
     try {
-      result = callback();
+      result = awaitable(callback());
     } catch (error) {
       this.#report(name, `threw ${String(error)}`);
       return undefined;
@@ -224,16 +238,18 @@ async function inTime<T extends object>(
   return Promise.race([done, arrived.then((text) => (text === undefined ? done : within(done, ms)))]);
 }
 
-function isCustomer(value: unknown, { window, calendar }: Rule): value is Customer {
+/** Its `limit` is looked at later, under the rule. */
+function isCustomer(value: unknown): value is Customer | typeof REFUSE {
+  if (value === REFUSE) return true;
   if (typeof value !== "object" || value === null) return false;
-  const { key, limit, ...others } = value as Customer;
-  const isText = (one: unknown): boolean => typeof (one ?? "") === "string";
-  const isNumber =
-    limit === 0 || (isCost(limit) && limit <= LIMIT_MAX && isCountable(limit, window, calendar));
-  return (
-    Object.keys(others).length === 0 && (isText(key) || Number.isFinite(key)) && (isText(limit) || isNumber)
-  );
+  const { key, limit: _, ...others } = value as Customer;
+  return Object.keys(others).length === 0 && (typeof (key ?? "") === "string" || Number.isFinite(key));
 }
+
+const isLimit = (limit: unknown, { window, calendar }: Rule): boolean =>
+  typeof (limit ?? "") === "string" ||
+  limit === 0 ||
+  (isCost(limit) && limit <= LIMIT_MAX && isCountable(limit, window, calendar));
 
 /** Whether `customerOf` has a key or another limit for a request that was a stranger's before. */
 const knowsMore = (now: Customer | typeof REFUSE, before: Customer | undefined): boolean =>

@@ -54,7 +54,8 @@ export interface Options<Env = unknown, Context = unknown>
   ) => Response | Promise<Response>;
   /**
    * Says whose a request is and which limit it has under a rule, so the limiter has to come after the site's log-in:
-   * `customerOf: (c) => ({ key: c.get("user")?.id, limit: c.get("user")?.plan })`. To notice the wrong order, it is asked once more
+   * `customerOf: (c) => ({ key: c.get("user")?.id, limit: c.get("user")?.plan })`. It is asked for every rule that covers
+   * the request: return `undefined` for those that count addresses or everybody. To notice the wrong order, it is asked once more
    * after some requests without a key.
    */
   readonly customerOf?: (
@@ -63,8 +64,9 @@ export interface Options<Env = unknown, Context = unknown>
     env: Env,
   ) => CustomerOrNone | Promise<CustomerOrNone>;
   /**
-   * How long a request waits for the promise of `customerOf`, `keyOf`, `costOf` or `skip`; 1,000 unless given. A request with a body
-   * waits as long again once that has arrived, and without a limit if the body is over 64 KiB or the function has used it up.
+   * How long a request waits for the promise of `customerOf`, `keyOf`, `costOf` or `skip`. Unless it is given, that is 1,000 for
+   * `customerOf` and `costOf`, and the others are waited for. A request with a body waits as long again once that has arrived, and
+   * without a limit if the body is over 64 KiB or the function has used it up.
    */
   readonly timeoutMs?: number;
   /**

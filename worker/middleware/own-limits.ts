@@ -36,6 +36,8 @@ const TELLS_APART: DurationMs = durationMs(1_000);
 /** Requests must not wait for a promise of another request, so they look at the shared data this often. */
 const LOOK_PAUSE: DurationMs = durationMs(10);
 const HOUR: DurationMs = durationMs(3_600_000);
+/** Twice the longest window or block, and well below what an owner allows. */
+const LIFE_MAX: DurationMs = durationMs(62 * 24 * HOUR);
 
 /** What an isolate has told a client's owner. */
 interface ToldLimit {
@@ -108,6 +110,16 @@ async function replied(told: ToldLimit): Promise<void> {
   while (told.waitUntil > Date.now()) await sleep(LOOK_PAUSE);
 }
 
+/**
+ * How long a number holds at the owner. At least half of that is left at any request. It has to cover a window, or `Retry-After` would be
+ * computed with the rule's limit. It also has to cover a block and the steps back after it: a number that is told after its end looks like a
+ * higher limit, and pardons the client.
+ */
+function lifeOf({ window, blockFor = durationMs(0), blockAgain = [] }: Rule): number {
+  const rememberedMs = (1 + blockAgain.length) * Math.max(blockFor, ...blockAgain);
+  return Math.min(LIFE_MAX, Math.max(HOUR, 2 * window, 2 * rememberedMs));
+}
+
 async function tell(
   { env, config }: Visit,
   clients: Clients,
@@ -116,8 +128,7 @@ async function tell(
   told: ToldLimit,
 ): Promise<void> {
   const rule = clients.rules[index] as Rule;
-  // At least a window of it is left at any request, or `Retry-After` would be computed with the rule's limit.
-  const lifeMs = Math.max(HOUR, 2 * rule.window);
+  const lifeMs = lifeOf(rule);
   const until = after(told.at, durationMs(lifeMs));
   const limit = told.limit === undefined ? { limit: null } : { limit: told.limit, until };
   try {
