@@ -23,6 +23,8 @@ export interface Code {
   readonly unexported?: string | undefined;
   /** Whether it passes requests on to an origin of their own, as the whole Worker does; `undefined` where nobody can tell. */
   readonly forwards?: boolean | undefined;
+  /** Whether a site with a middleware has `customerOf`, and whether that takes the rule's name; `undefined` where nobody can tell. */
+  readonly customers?: "none" | "under-every-rule" | undefined;
 }
 
 /** The client alone is for calls to a Worker that limits. */
@@ -33,6 +35,11 @@ const PASSED_ON = /[{,]\s*rules\s*[:,}]/;
 /** What limits: each middleware, the service by name, and the whole Worker. */
 const LIMITS =
   /\b(?:withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)\b|["']onecount\/worker["']/;
+
+/** A function that is written in place, with one parameter at most. */
+const CUSTOMER_OF_ANY_RULE = /\bcustomerOf\s*(?::\s*(?:async\s*)?(?:\w+\s*=>|\([^,()]*\))|\([^,()]*\)\s*\{)/;
+/** The ways in which code, or a caller of the API, can name a plan. */
+const NAMES_PLANS = /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["']onecount\/worker["']/;
 
 /** Its own entry, in whose place it takes the project's `src/server.ts` if there is one. */
 const FRAMEWORK = /^@tanstack\/[\w-]+\/server-entry$/;
@@ -50,9 +57,11 @@ export function readCode({ file, config }: Source): Code {
   const modules = new Set([main]);
   const rules = new Set<string>();
   const withPackage: { module: string; code: string }[] = [];
+  const codes: string[] = [];
   // A set gives what is added to it while it is gone through, too.
   for (const module of modules) {
     const code = codeOf(module);
+    codes.push(code);
     const imports = Array.from(code.matchAll(IMPORT), ([, , name = ""]) => name);
     if (imports.some((name) => PACKAGE.test(name))) withPackage.push({ module, code });
     for (const name of imports) {
@@ -79,8 +88,14 @@ export function readCode({ file, config }: Source): Code {
     files,
     ownRules: own && named(own.module),
     uncalled: first && named(first.module),
+    customers: withPackage.length === 0 ? undefined : customersIn(codes),
     ...((code !== "" || isFramework) && { forwards: isWhole, ...(!hasOwner && { unexported: named(main) }) }),
   };
+}
+
+function customersIn(codes: readonly string[]): Code["customers"] {
+  if (codes.some((code) => CUSTOMER_OF_ANY_RULE.test(code))) return "under-every-rule";
+  return codes.some((code) => NAMES_PLANS.test(code)) ? undefined : "none";
 }
 
 const isThere = <T>(value: T | undefined): value is T => value !== undefined;

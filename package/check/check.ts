@@ -9,9 +9,10 @@ import { type Block, blocksOf } from "./additions.ts";
 import { filesNote } from "./assets.ts";
 import { type BindingProblem, findsOwner } from "./bindings.ts";
 import { type CostReport, costReport, MIX_DEFAULT, type Mix } from "./cost.ts";
-import { freePlanNotes, notesOf } from "./notes.ts";
+import { freePlanNotes, notesOf, warningNotes } from "./notes.ts";
 import { contentsOf, type Part, type PartOptions } from "./parts.ts";
 import type { Position } from "./places.ts";
+import { proxyWarnings } from "./proxies.ts";
 import type { Source } from "./source.ts";
 import { codeWarnings, domainWarnings, filesAloneWarnings, unlimitedWarnings } from "./unlimited.ts";
 import { type Warning, warningsOf } from "./warnings.ts";
@@ -134,13 +135,14 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
     ),
     warnings: [
       ...parts.flatMap((part) =>
-        warningsOf(writtenRules(part.rules), part.tables, part.served).map((warning) =>
+        warningsOf(writtenRules(part.rules), part.tables, part.served, code.customers).map((warning) =>
           inList(part, warning),
         ),
       ),
       ...[
         ...unlimitedWarnings([...(scopes?.withoutRules ?? []), ...idle]),
         ...filesAloneWarnings(scopes?.checked ?? []),
+        ...proxyWarnings(scopes?.checked ?? []),
         ...domainWarnings(code, scopes?.checked ?? []),
       ].map((warning) => found({ env: undefined }, source, warning)),
       ...(scopes === undefined ? [] : codeWarnings(code)),
@@ -148,6 +150,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
     notes: [
       ...(scopes === undefined ? [] : notesOf(scopes, code)),
       ...new Set(parts.flatMap(({ served }) => filesNote(served))),
+      ...(scopes === undefined ? [] : warningNotes(rules, scopes)),
       ...freePlanNotes(rules),
       ...formatNotes(rules),
     ],

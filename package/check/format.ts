@@ -217,6 +217,6 @@ function formatWarning(file: string, warning: CheckReport["warnings"][number]): 
   const subject =
     kind === UNLIMITED || kind === UNCHECKED || kind === CALLS_ITSELF
       ? ""
-      : `${inScope(warning)}rule ${quote(rule)}${field === "" ? "" : `, ${field}`}: `;
+      : `${inScope(warning)}${rule === VARS ? field : `rule ${quote(rule)}${field === "" ? "" : `, ${field}`}`}: `;
   return `${located(own, warning)}: warning: ${subject}${text}`;
 }

@@ -1,6 +1,7 @@
 /** What is worth knowing before a deploy, in one line each. */
 import { shortToken } from "../../shared/keys/weak-secrets.ts";
 import { quote } from "../../shared/quote.ts";
+import { readProxies } from "../../shared/request/proxies.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { readSwitch } from "../../shared/rules/variables.ts";
 import { number } from "../cli/columns.ts";
@@ -17,6 +18,7 @@ export const notesOf = ({ checked, withoutRules }: Scopes, { forwards }: Code): 
       ...tokenNotes(vars.ADMIN_TOKEN, "ADMIN_TOKEN"),
       ...tokenNotes(vars.VIEW_TOKEN, "VIEW_TOKEN"),
       ...(vars.WARN_SECRET === undefined ? [] : [WARN_SECRET]),
+      ...(readProxies(vars.TRUSTED_PROXIES).proxies?.secrets.length ? [PROXY_SECRET] : []),
     ]),
   ),
   ...checked.flatMap(({ env, vars }) => (readSwitch(vars.ENFORCE) === false ? [offNote(env)] : [])),
@@ -28,6 +30,26 @@ export const notesOf = ({ checked, withoutRules }: Scopes, { forwards }: Code): 
 
 const WARN_SECRET =
   "WARN_SECRET stands in the file for anybody to read; make it a secret (wrangler secret put WARN_SECRET)";
+
+const PROXY_SECRET =
+  "TRUSTED_PROXIES has a secret that stands in the file for anybody to read; make the variable a secret (wrangler secret put TRUSTED_PROXIES)";
+
+/** A secret or a queue may say where warnings go, and the header alone may be what is wanted: so these are no warnings. */
+export function warningNotes(rules: readonly Rule[], { checked }: Scopes): readonly string[] {
+  const warning = rules.find(({ warnAt }) => warnAt !== undefined);
+  const hooks = checked.filter(({ vars }) => vars.WARN_URL);
+  if (warning === undefined)
+    return hooks.length === 0 ? [] : ["WARN_URL gets nothing, as no rule here has warn_at"];
+  if (hooks.length === 0)
+    return [
+      `the rule ${quote(warning.name)} has warn_at, and there is no WARN_URL here: without that or the queue WARN_QUEUE only the header x-near-limit tells of it`,
+    ];
+  return hooks.some(({ vars }) => vars.WARN_SECRET === undefined)
+    ? [
+        "WARN_SECRET is a secret and cannot be seen here; without it nothing is sent to WARN_URL (openssl rand -base64 32 | wrangler secret put WARN_SECRET)",
+      ]
+    : [];
+}
 
 const TOP_WITHOUT_RULES =
   "the top level has no RULES: a deploy that names no environment goes out without any";

@@ -18,6 +18,7 @@ export function variableProblems({ vars, at }: Scope): readonly RuleProblem[] {
     ...problemsOf(vars),
     ...readersProblems(vars.CORS_ORIGINS),
     ...webhookProblems(vars.WARN_URL),
+    ...queueProblems(vars.WARN_QUEUE),
     ...readProxies(vars.TRUSTED_PROXIES).problems,
   ].map(({ name, found, allowed }) =>
     withHint({ rule: VARS, field: name, found, allowed, at: [...at, VARS, name] }),
@@ -35,4 +36,9 @@ function webhookProblems(url: unknown): readonly VariableProblem[] {
   return [
     { name: "WARN_URL", found: quote(url), allowed: 'an address such as "https://example.com/warnings"' },
   ];
+}
+
+function queueProblems(queue: unknown): readonly VariableProblem[] {
+  const allowed = 'no variable, but a binding: one of queues.producers with binding = "WARN_QUEUE"';
+  return queue ? [{ name: "WARN_QUEUE", found: quote(queue), allowed }] : [];
 }

@@ -11,6 +11,8 @@ import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { fieldOf } from "../../shared/rules/rule-problem.ts";
 import { isPattern } from "../../shared/rules/value-pattern.ts";
 import { type Served, unseenWarnings } from "./assets.ts";
+import type { Code } from "./bundled.ts";
+import { customerWarnings } from "./customers.ts";
 import { neverMatchesWarnings } from "./never-matches.ts";
 import { overLimitWarnings } from "./over-limit.ts";
 
@@ -33,6 +35,7 @@ export function warningsOf(
   written: readonly RuleWithPlans[],
   tables: readonly unknown[] = [],
   served?: Served,
+  customers?: Code["customers"],
 ): readonly Warning[] {
   return written.flatMap((one) =>
     [
@@ -45,6 +48,7 @@ export function warningsOf(
       ...keyWarnings(one, written),
       ...accessWarnings(one.rules[0]),
       ...tagWarnings(one.rules[0]),
+      ...customerWarnings(one.rules[0], tables[one.at], customers),
       ...overLimitWarnings(one.rules[0], tables[one.at]),
       ...neverMatchesWarnings(one.rules[0], one.rules),
       ...withoutEffectWarnings(one.rules[0], tables[one.at]),
