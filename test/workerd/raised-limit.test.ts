@@ -27,7 +27,15 @@ const detailOf = (worker: FreshWorker, status: number): Promise<string | undefin
 it("the denial says why and until when, and a higher limit lets the client in", async () => {
   let now = Math.ceil(Date.now() / 60_000) * 60_000;
   vi.spyOn(Date, "now").mockImplementation(() => now);
-  const rule = ruleOf({ name: "api", limit: 2, window: "2s", threshold: 1, block_for: ["1m", "10m"] });
+  // Near the end of a window a request would wait for it, and this clock stands still.
+  const rule = ruleOf({
+    name: "api",
+    limit: 2,
+    window: "2s",
+    align: "clock",
+    threshold: 1,
+    block_for: ["1m", "10m"],
+  });
   const worker = await freshWorker({ RULES: [rule], ADMIN_TOKEN });
   const blocked = (ms: number, why = "") =>
     `"api" blocks this client until ${new Date(now + ms).toISOString()}${why}.`;
