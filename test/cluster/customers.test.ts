@@ -1,5 +1,6 @@
 /** Sites that know their customers, each as four Workers that share their objects, as four POPs do. */
 import { join } from "node:path";
+import type { Plugin } from "esbuild";
 import { describe, expect, it, vi } from "vitest";
 import { ENTRIES, ROOT } from "../../package/entries.ts";
 import { POPS } from "./clusters.ts";
@@ -12,6 +13,7 @@ import { AutoRouter } from "itty-router";
 import { withRateLimit } from "onecount";
 import { rateLimiter } from "onecount/hono";
 import { rateLimit } from "onecount/itty";
+import { livePage } from "onecount/live-page";
 export { KeyOwner, RegionHub } from "onecount";
 
 const rule = (name) => ({ name, limit: 5, limits: { by: "code", paying: 50 }, window: "1h", threshold: 1, lease: 0, deadline: "10s" });
@@ -40,24 +42,43 @@ for (const order of ["before", "after", "forgotten"]) {
   sites["itty-" + order] = AutoRouter({ before, finally: limit.finally }).get("*", () => "hello");
 }
 sites.proxied = withRateLimit(() => new Response("hello"), { rules: [rule("proxied")] });
+// The API is below this segment.
+sites._onecount = sites.changed = withRateLimit(() => new Response("hello"), {
+  ...optionsOf("changed", async (request) => customer(await userOf(request))),
+  livePage,
+});
 
 export default { fetch: (request, env, ctx) => sites[request.url.split("/")[3]].fetch(request, env, ctx) };
 `;
 
+/** The API is needed here, and the files of the page take long to build. */
+const withoutPage: Plugin = {
+  name: "without-page",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^onecount:page$/ }, ({ path }) => ({ path, namespace: "page" }));
+    onLoad({ filter: /./, namespace: "page" }, () => ({
+      contents: 'export const FILES = {}, VERSION = "";',
+    }));
+  },
+};
+
 const logged: string[] = [];
+const ADMIN_TOKEN = "a-token-that-is-long-enough-for-tests";
 const site = {
   code: CODE,
-  variables: { KEY_SECRET: "a secret", TRUSTED_PROXIES: "198.51.100.0/24, 2001:db8:1::/48" },
+  variables: { KEY_SECRET: "a secret", ADMIN_TOKEN, TRUSTED_PROXIES: "198.51.100.0/24, 2001:db8:1::/48" },
   objects: { KeyOwner: POPS[0], RegionHub: POPS[0] },
 };
 const urls = await startWorkers(Object.fromEntries(POPS.map((pop) => [pop, site])), {
   onOutput: (line) => logged.push(line),
+  plugins: [withoutPage],
   alias: {
     hono: join(ROOT, "node_modules/hono"),
     "itty-router": join(ROOT, "node_modules/itty-router/index.mjs"),
     onecount: join(ROOT, ENTRIES.index),
     "onecount/hono": join(ROOT, ENTRIES.hono),
     "onecount/itty": join(ROOT, ENTRIES.itty),
+    "onecount/live-page": join(ROOT, ENTRIES["live-page"]),
   },
 });
 
@@ -100,6 +121,22 @@ describe.each(["hono", "itty"])("%s at four POPs", (framework) => {
     expect([await asUser("forgotten", "free"), await asUser("forgotten", "paying")]).toEqual([5, 5]);
     await vi.waitFor(() => expect(warnings()).toBe(before + POPS.length), 10_000);
   });
+});
+
+it("a number from code comes before a change for everybody, also if it is the rule's own limit", async () => {
+  const changed = await fetch(`${urls[POPS[0]]}/_onecount/v1/rules/changed`, {
+    method: "POST",
+    headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
+    body: JSON.stringify({ limit: 2, seconds: 600, confirm: true }),
+  });
+  expect(changed.status).toBe(200);
+  const as = (id: string, plan?: number) => ({ Authorization: JSON.stringify({ id, plan }) });
+  for (const url of Object.values(urls))
+    await vi.waitFor(async () => {
+      const { headers } = await fetch(`${url}/changed`, { method: "HEAD", headers: as(crypto.randomUUID()) });
+      expect(headers.get("RateLimit-Policy")).toContain(";q=2;");
+    }, 20_000);
+  expect(await admitted("changed", 8, () => as("ann", 5))).toBe(5);
 });
 
 describe("behind trusted proxies", () => {

@@ -72,7 +72,9 @@ export function keepLimit(
 ): Promise<unknown> | undefined {
   const { clients, rules, shown } = limiter;
   const rule = rules[index] as Rule;
-  const limit = said === rule.limit ? undefined : said;
+  // The rule's own limit needs no override, unless somebody has changed that for everybody.
+  const limit =
+    said === rule.limit && clients.allowances[index]?.change?.limit === undefined ? undefined : said;
   const now = epochMs(Date.now());
   const hasher = clients.hashers[index] as KeyHasher;
   hasher.tag(requested.keyOf(index));
