@@ -64,7 +64,7 @@ export class Blocks {
     if (this.#trustedUntil <= now) return NEVER;
     // Under `block_for` a denial bars the client, which only the owner can do.
     if (this.bars && this.barredUntil <= now) return NEVER;
-    // The first denial goes to its owner, which tells everyone.
+    // The first request beyond the limit asks the owner, which denies it and tells everyone.
     const full = this.#toldUntil > now ? this.#fullUntil : NEVER;
     // A larger cost fits later than one unit does. Its client should not be told to come back too early.
     const fits = cost === 1 ? full : this.#denials.get(cost);

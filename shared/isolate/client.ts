@@ -3,7 +3,7 @@
  *
  *    spent, confirmed      cost admitted here, and the part that an answer has confirmed: both only grow
  *    recent                when the cost of the last window was admitted
- *    credit, creditUntil   the highest `spent` that the owner allows or has heard of, and until when
+ *    credit, creditUntil   how high `spent` may go by the last Ask or answer, and until when
  *    undecided, unanswered cost reserved for requests that other rules have yet to decide, or the site to answer
  *    promised              cost that `on_failure` admitted while other rules decide: the owner hears of it once they have
  *    blocks                the owner's word on the client: over its limit, barred, to be asked first
@@ -230,7 +230,7 @@ export class Credit {
     return this.lent(now) <= this.#low || isHalfOver;
   }
 
-  /** Silent credit was used. The owner hears of it when that may matter to others, or when little of it is left. */
+  /** Silent credit was used. The owner hears of it if the client is claimed, or has reached the threshold here. */
   #mustTell(now: EpochMs): boolean {
     return this.claimedUntil > now || this.#recent.used(now) > this.#allowance.quiet;
   }

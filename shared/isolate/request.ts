@@ -279,7 +279,7 @@ export class Requests {
     return { ...rest, quotas, due, ...(held.length > 0 && { held }) };
   }
 
-  /** All rules have credit: charges the request to each that would not have denied it. */
+  /** No enforced rule denies: charges the request to each rule that has room for it. */
   #admit(request: Undecided, now: EpochMs): Decision {
     const { set, charged, parts } = request;
     let decisive = parts[0] as RulePart;

@@ -73,7 +73,7 @@ export interface Occasion {
 }
 
 /**
- * Says what everyone has to hear: that the client is claimed, full or barred, or a recall. Mostly there is nothing.
+ * Says what everyone has to hear, if anything: that the client is claimed, full or barred, or a recall.
  * @param full as `fullUntil` says it
  */
 export function newsOf(
