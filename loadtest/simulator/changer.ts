@@ -19,7 +19,8 @@ export function changeRules(world: World, plan: Plan, from: number, random: Rand
     world.agenda.at(from + random() * plan.lengthMs, () => {
       const kind = KINDS[drawBelow(random, KINDS.length)];
       // A decision names one rule that would have denied it, so checkers can follow only one rule that denies nobody.
-      const rule = plan.rules[kind === "shadow" ? 0 : drawBelow(random, plan.rules.length)];
+      const index = kind === "shadow" ? 0 : drawBelow(random, plan.rules.length);
+      const rule = plan.rules[kind === "off" ? 0 : index];
       if (rule === undefined) return;
       const lastsMs = durationMs(kind === "end" ? 0 : Math.ceil(random() * LASTS_MS));
       const known = made.filter(({ ruleVersion }) => ruleVersion === rule.version);

@@ -56,7 +56,7 @@ const isPinned = ({ sender, credit }: Client, now: EpochMs): boolean =>
  * the whole limit, or are as many as may wait. Without this a flood of a client that is over its limit would have `on_failure` decide, as if its owner was out of reach.
  */
 const isCrowded = ({ sender, credit }: Client, capacity: number, now: EpochMs): boolean =>
-  sender.waiting >= Math.min(capacity, WAITERS_MAX) && credit.blocks.wasFull(now);
+  sender.waiting >= Math.min(credit.limitAt(now) ?? capacity, WAITERS_MAX) && credit.blocks.wasFull(now);
 
 /**
  * Whether a record is of no use any more. Its owner may count for two windows what was lent here, and only this record can say

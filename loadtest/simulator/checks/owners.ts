@@ -56,8 +56,10 @@ export class Lending extends Checker {
       if (credit > before) isGiven = true;
       known.set(source, credit);
     }
-    const isLifted = this.#changeIds.get(account) !== account.change?.id && account.barredUntil === NEVER;
-    const isBarred = !isLifted && (this.#barredUntil.get(account) ?? NEVER) > now;
+    const barredUntil = this.#barredUntil.get(account) ?? NEVER;
+    const isLifted =
+      this.#changeIds.get(account) !== account.change?.id && account.barredUntil !== barredUntil;
+    const isBarred = !isLifted && barredUntil > now;
     this.#changeIds.set(account, account.change?.id);
     this.#barredUntil.set(account, account.barredUntil);
     const counted = countedBy(account, now);

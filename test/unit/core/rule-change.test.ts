@@ -160,3 +160,11 @@ it("a lower limit forgets nothing that counts under the deployed one, however ma
     add(account.slots, { at: epochMs(now() - ms), cost: 1 }, quotaOf(account), now());
   expect(counted(account.slots, [], account.policy, now())).toBe(SLOTS + 50);
 });
+
+it("a limit of 0 does not keep out a client with a limit of its own that was used up a moment ago", () => {
+  const { change, admitted, command, now } = site({ limit: 2, window: "1s", threshold: 1 });
+  command("a", { kind: "override", limit: 3, until: epochMs(now() + HOUR) });
+  expect(admitted(4)).toBe(3);
+  change({ limit: 0 });
+  expect(admitted(1)).toBe(1);
+});
