@@ -119,10 +119,12 @@ function spentAt(truth: ClientTruth, then: number, lateMs: number): number {
     }
     return Math.ceil(Math.max(0, missing - flowed(last, then - lateMs) / rule.window));
   }
-  const start =
-    rule.algorithm === "sliding-window"
-      ? then - rule.window - lateMs
-      : windowStart(grid, windowAt(grid, epochMs(then))) - lateMs;
-  const since = Math.max(start, resetAt);
-  return admissions.reduce((sum, { at, cost }) => (at > since && at <= then ? sum + cost : sum), 0);
+  // The first millisecond of a fixed window belongs to it.
+  const start = windowStart(grid, windowAt(grid, epochMs(then))) - lateMs;
+  const isIn = (at: number): boolean =>
+    rule.algorithm === "sliding-window" ? at > then - rule.window - lateMs : at >= start;
+  return admissions.reduce(
+    (sum, { at, cost }) => (isIn(at) && at > resetAt && at <= then ? sum + cost : sum),
+    0,
+  );
 }
