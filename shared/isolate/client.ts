@@ -25,8 +25,7 @@
 
 import { overAt } from "../calendar.ts";
 import type { Ask, Granted, News, Notice } from "../protocol/messages.ts";
-import { SOON } from "../protocol/messages.ts";
-import { isLongWindow, loanLife } from "../rules/loans.ts";
+import { isLongWindow, loanLife, soonOf } from "../rules/loans.ts";
 import type { Rule } from "../rules/rule.ts";
 import { Recent } from "../spending.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
@@ -181,8 +180,9 @@ export class Credit {
    */
   weigh(cost: number, floor: number, now: EpochMs): Verdict {
     if (cost <= this.free(floor, now)) return "fits";
-    // News takes time to get here, so a block may end up to SOON earlier than is known. Then the owner is asked.
-    return this.blocks.until(now, cost) > after(now, SOON) ? "denied" : "ask";
+    // News takes time to get here, so a block may end a little earlier than is known. Then the owner is asked.
+    const { rule } = this.#allowance;
+    return this.blocks.until(now, cost) > after(now, soonOf(rule, rule.window)) ? "denied" : "ask";
   }
 
   /** A request was denied without asking. If that was for a block, and not because it costs more than there ever is, it may be due to confirm that. */

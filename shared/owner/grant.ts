@@ -1,9 +1,9 @@
 /** The answer to an Ask: credit for the requests that wait, the word on each of the others, and a loan for those to come. */
 
-import { type Ask, SOON } from "../protocol/messages.ts";
+import type { Ask } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { capacity } from "../rules/capacity.ts";
-import { isLongWindow, loansMax } from "../rules/loans.ts";
+import { isLongWindow, loansMax, soonOf } from "../rules/loans.ts";
 import { LEASE_AUTO } from "../rules/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later } from "../time.ts";
 import type { Account } from "./account.ts";
@@ -106,11 +106,11 @@ function waitOf(
   awaited: Awaited,
   now: EpochMs,
 ): Pick<Grant, "retryMs" | "needsRecall" | "wakeAt"> {
-  const { shares, barredUntil } = account;
+  const { policy, shares, barredUntil } = account;
   const isHeld = shares.hasHolders(source);
   const isKept = open > 0 || shares.all.get(source)?.paid?.open !== undefined || shares.turns.held > 0;
   // A client comes back at the time that it was told. Requests reported since may have moved that by `lateMs`: it should wait, not be denied.
-  const soon = after(now, durationMs(Math.max(SOON, shares.lateMs)));
+  const soon = after(now, durationMs(Math.max(soonOf(policy, policy.grid.lengthMs), shares.lateMs)));
   let wakeAt = shares.nextLook(now);
   let needsRecall = false;
   const retryMs = unpaid.map(({ cost, isOpen }) => {

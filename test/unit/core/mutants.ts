@@ -125,7 +125,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "a client is told when there is room as if all that was granted had been used at once",
     seed: 141_796,
     trace: "whoever comes again when he was told to is let in",
-    edits: [edit("owner/grant.ts", "Math.max(SOON, shares.lateMs)", "SOON")],
+    edits: [edit("owner/grant.ts", ", shares.lateMs)", ")")],
     caughtBy: ["retry"],
     faults: COMMANDED,
   },
