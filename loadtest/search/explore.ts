@@ -1,0 +1,151 @@
+/**
+ * All orders of the events of one script, depth first. Two things keep that short, and lose no order:
+ *
+ * - **Equal states.** What can follow a state is played once, however many orders lead to it. The checkers' memory is part of the state.
+ * - **Events that commute.** If `a` and `b` touch different parties, and the checkers do not compare them, `b a` ends where `a b` did. So
+ *   the second is not played: its last step is linked to the state that the first has reached.
+ *
+ * The result is the whole graph of states, and the number of orders is the number of its paths.
+ */
+import type { Violation } from "../simulator/checks/checker.ts";
+import type { Script } from "./scripts.ts";
+import type { SmallWorld, WorldEvent } from "./small-world.ts";
+import { Camera, type Snapshot } from "./snapshot.ts";
+
+/** An order that is longer never ends: those of a sound core have a few dozen events. */
+const EVENTS_MAX = 400;
+const ENDLESS: Violation = { checker: "progress", text: `no end after ${EVENTS_MAX} events`, atMs: 0 };
+
+export interface Searched {
+  /** Of those that were searched. */
+  readonly orders: bigint;
+  /** Events that were played. */
+  readonly steps: number;
+  /** False if time ran out, or something was violated. */
+  readonly isComplete: boolean;
+  readonly violating: readonly WorldEvent[] | undefined;
+}
+
+export interface ExploreOptions {
+  /** Asked now and then. */
+  readonly isTimeUp?: () => boolean;
+  /** Sees the world at the end of the orders that are played. */
+  readonly ended?: (world: SmallWorld) => void;
+}
+
+interface State {
+  readonly edges: Edge[];
+  orders: bigint;
+}
+
+interface Edge {
+  readonly event: WorldEvent;
+  readonly isObserved: boolean;
+  readonly to: State;
+}
+
+const edgeOf = (edges: readonly Edge[], { action, of }: WorldEvent): Edge | undefined =>
+  edges.find(({ event }) => event.of === of && event.action === action);
+
+export function explore(World: typeof SmallWorld, script: Script, options: ExploreOptions = {}): Searched {
+  const world = new World(script);
+  const camera = new Camera(world);
+  const states = new Map<bigint, State>();
+  const order: WorldEvent[] = [];
+  let violating: readonly WorldEvent[] | undefined;
+  let isComplete = true;
+  let steps = 0;
+
+  /** @param known edges of this state that follow from events that commute */
+  function visit(known: readonly Edge[]): State {
+    const state: State = { edges: [], orders: 0n };
+    if (world.violation !== undefined || order.length >= EVENTS_MAX) violating = [...order];
+    if (violating !== undefined || (steps % 64 === 0 && options.isTimeUp?.() === true)) isComplete = false;
+    if (!isComplete) return state;
+    let snapshot = undefined as Snapshot | undefined;
+    const look = (): Snapshot => (snapshot ??= camera.take(world.agenda.now));
+    const events = world.events(() => look().times);
+    if (events.length === 0) {
+      options.ended?.(world);
+      state.orders = 1n;
+    }
+    // A snapshot costs more than a few steps, and without a choice there is nothing to come back to.
+    if (events.length > 1) {
+      const equal = states.get(look().hash);
+      if (equal !== undefined) return equal;
+    }
+    const edges = events.flatMap((event) => edgeOf(known, event) ?? []);
+    let hasMoved = false;
+    for (const event of events) {
+      if (edgeOf(known, event) !== undefined || !isComplete) continue;
+      if (hasMoved) look().restore();
+      hasMoved = true;
+      steps += 1;
+      world.play(event);
+      const isObserved = world.wasObserved;
+      const commuting = edges.flatMap((edge) => {
+        if ((edge.event.touches & event.touches) !== 0 || (edge.isObserved && isObserved)) return [];
+        const to = edgeOf(edge.to.edges, event)?.to;
+        return to === undefined ? [] : { ...edge, to };
+      });
+      order.push(event);
+      edges.push({ event, isObserved, to: visit(commuting) });
+      order.pop();
+    }
+    for (const edge of edges) state.orders += edge.to.orders;
+    state.edges.push(...edges);
+    if (events.length > 1) states.set(look().hash, state);
+    return state;
+  }
+
+  const { orders } = visit([]);
+  return { orders, steps, isComplete, violating };
+}
+
+/** The events of an order that have a line in its transcript. */
+export const lengthOf = (order: readonly WorldEvent[]): number =>
+  order.filter(({ action }) => action !== "pass").length;
+
+/** The violating order with the fewest lines, breadth first; undefined if none has fewer than `below`. */
+export function shortest(
+  World: typeof SmallWorld,
+  script: Script,
+  below: number,
+  isTimeUp: () => boolean = () => false,
+): readonly WorldEvent[] | undefined {
+  const world = new World(script);
+  const camera = new Camera(world);
+  const start = camera.take(world.agenda.now);
+  const seen = new Set<bigint>();
+  let level: (readonly WorldEvent[])[] = [[]];
+  for (let length = 0; length < below && level.length > 0; length += 1) {
+    const next: typeof level = [];
+    // Time that passes adds to this level, also while it is gone through.
+    for (const order of level) {
+      if (isTimeUp()) return undefined;
+      start.restore();
+      for (const event of order) world.play(event);
+      if (world.violation !== undefined) return order;
+      const { hash, times } = camera.take(world.agenda.now);
+      if (seen.has(hash)) continue;
+      seen.add(hash);
+      for (const event of world.events(() => times))
+        (event.action === "pass" ? level : next).push([...order, event]);
+    }
+    level = next;
+  }
+  return undefined;
+}
+
+/** Plays an order in a new world. The last line says what was violated. */
+export function transcriptOf(
+  World: typeof SmallWorld,
+  script: Script,
+  order: readonly WorldEvent[],
+): string[] {
+  const lines: string[] = [];
+  const world = new World(script, (line) => lines.push(line));
+  for (const event of order) world.play(event);
+  const violation = world.violation ?? (order.length >= EVENTS_MAX ? ENDLESS : undefined);
+  return violation === undefined ? lines : [...lines, `${violation.checker}: ${violation.text}`];
+}

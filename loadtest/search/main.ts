@@ -1,0 +1,143 @@
+/** `npm run search`: every order of events in small worlds of the production core, judged by the simulator's checkers. */
+import { fail, options, runCli } from "../../package/cli/cli.ts";
+import { count, duration, number, table } from "../../package/cli/columns.ts";
+import { wholeOf } from "../../package/cli/values.ts";
+import { quote } from "../../shared/quote.ts";
+import { commitHere, seedOfCommit } from "../simulator/commit-seed.ts";
+import { seededRandom, shuffled } from "../tools/random.ts";
+import { type Finding, formatFinding } from "./finding.ts";
+import { runJobs, type ScriptJob, type ScriptResult } from "./jobs.ts";
+import { load } from "./load.ts";
+import { behaviourOf, faultsOf, readRecord, writeRecord } from "./record.ts";
+import { scriptsOf, type WorldSpec } from "./scripts.ts";
+import { WORLDS } from "./worlds.ts";
+
+const HELP = `npm run search [-- options]
+
+Tries every order of events in small worlds of the production code, and lets the simulator's checkers look at each step.
+docs/search.md says what that covers.
+
+--world NAME   only this world; may be given several times
+--seconds N    stops after so long. Worlds that behave differently than at the last --record come first
+--record       writes the orders of each world that was searched to the end into searched.json and docs/search.md
+--planted      plants each of the simulator's bugs, and says where it is found, or why it cannot be
+--bug TEXT     plants the bugs whose names have this text, and prints their transcripts
+--help         this text
+
+${table(
+  [
+    ["world", "rules", "faults", "isolates", "requests", "pauses"],
+    ...WORLDS.map((one) => [
+      one.name,
+      one.about,
+      faultsOf(one),
+      ...[one.isolates, one.requests, one.pauses].map(String),
+    ]),
+  ],
+  3,
+)}
+
+Exit 0 when nothing was violated, also if time ran out; else 1, and the shortest order that breaks a promise.
+`;
+
+const TEXT = { type: "string" } as const;
+const FLAG = { type: "boolean" } as const;
+const SPEC = {
+  world: { ...TEXT, multiple: true },
+  seconds: TEXT,
+  record: FLAG,
+  planted: FLAG,
+  bug: TEXT,
+} as const;
+
+const SECONDS_MAX = 86_400;
+const NAME_WIDTH = Math.max(...WORLDS.map(({ name }) => name.length));
+
+const print = (line: string): boolean => process.stdout.write(`${line}\n`);
+
+const worldNamed = (name: string): WorldSpec =>
+  WORLDS.find((world) => world.name === name) ??
+  fail(`--world ${quote(name)}: allowed are ${WORLDS.map((world) => world.name).join(", ")}`);
+
+void runCli(async () => {
+  const startedAt = Date.now();
+  const given = options(SPEC, HELP).values;
+  const names = Object.keys(given);
+  const alone = names.find((name) => ["planted", "bug"].includes(name));
+  if (alone !== undefined && names.length > 1) fail(`--${alone} goes with no other option`);
+  if (given.planted || given.bug !== undefined)
+    return (await import("./planted.ts")).findPlanted(given.bug, print);
+  const chosen = given.world === undefined ? WORLDS : [...new Set(given.world)].map(worldNamed);
+  const seconds =
+    given.seconds === undefined ? undefined : wholeOf("--seconds", given.seconds, 1, SECONDS_MAX);
+  const worlds = seconds === undefined ? chosen : await changedFirst(chosen);
+  const { orders, findings, processor } = await search(
+    worlds,
+    startedAt + 1_000 * (seconds ?? Number.POSITIVE_INFINITY),
+  );
+  const left = worlds.filter((world) => !orders.has(world));
+  if (left.length > 0) print(`Not searched to the end: ${left.map(({ name }) => name).join(", ")}`);
+  const time = `${duration(Date.now() - startedAt)} (${duration(1_000 * processor)} of the processor)`;
+  print(`${orders.size} of ${count(worlds.length, "world")} searched to the end in ${time}.`);
+  print(findings[0] === undefined ? "No violation." : `\n${formatFinding(findings[0])}`);
+  if (given.record) await record(orders);
+  return findings.length === 0 ? 0 : 1;
+});
+
+/** The others follow in an order that differs from commit to commit, so that each has its turn. */
+async function changedFirst(worlds: readonly WorldSpec[]): Promise<readonly WorldSpec[]> {
+  const [World, recorded] = [await load(), readRecord()];
+  const changed = worlds.filter((world) => behaviourOf(World, world) !== recorded[world.name]?.behaviour);
+  print(`Changed since the record: ${changed.map(({ name }) => name).join(", ") || "none"}`);
+  const others = worlds.filter((world) => !changed.includes(world));
+  const hash = commitHere();
+  return [...changed, ...(hash === undefined ? others : shuffled(others, seededRandom(seedOfCommit(hash))))];
+}
+
+interface Outcome {
+  /** Of the worlds that were searched to the end. */
+  readonly orders: ReadonlyMap<WorldSpec, bigint>;
+  readonly findings: readonly Finding[];
+  /** Seconds. */
+  readonly processor: number;
+}
+
+/** Prints a line for each world as it is done. No script begins after a violation. */
+async function search(worlds: readonly WorldSpec[], until: number): Promise<Outcome> {
+  const results = new Map<WorldSpec, ScriptResult[]>(worlds.map((world) => [world, []]));
+  const orders = new Map<WorldSpec, bigint>();
+  const findings: Finding[] = [];
+  let processor = 0;
+  function* jobs(): Generator<ScriptJob> {
+    for (const world of worlds)
+      for (const script of scriptsOf(world))
+        if (findings.length === 0 && Date.now() < until) yield { world, script, until };
+  }
+  await runJobs("script", jobs(), ({ world }, result) => {
+    processor += result.seconds;
+    if (result.finding !== undefined) findings.push(result.finding);
+    const complete = results.get(world) as ScriptResult[];
+    if (!result.isComplete || complete.push(result) < scriptsOf(world).length) return;
+    const all = complete.reduce((sum, one) => sum + one.orders, 0n);
+    const total = (what: "steps" | "seconds"): number => complete.reduce((sum, one) => sum + one[what], 0);
+    orders.set(world, all);
+    const figures = [
+      `${all.toLocaleString("en-US").padStart(21)} orders`,
+      `${number(total("steps")).padStart(9)} steps played`,
+      duration(1_000 * total("seconds")).padStart(7),
+    ];
+    print(`${world.name.padEnd(NAME_WIDTH)} ${figures.join("  ")}`);
+  });
+  return { orders, findings, processor };
+}
+
+async function record(orders: Outcome["orders"]): Promise<void> {
+  const [World, before] = [await load(), readRecord()];
+  const entries = WORLDS.flatMap((world) => {
+    const all = orders.get(world);
+    const entry =
+      all === undefined ? before[world.name] : { orders: `${all}`, behaviour: behaviourOf(World, world) };
+    return entry === undefined ? [] : [[world.name, entry]];
+  });
+  writeRecord(WORLDS, Object.fromEntries(entries));
+}

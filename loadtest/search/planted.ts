@@ -1,0 +1,66 @@
+/** The bugs that are planted for the simulator, in small worlds: where each is found, or what it needs that they lack. */
+import { fail } from "../../package/cli/cli.ts";
+import { quote } from "../../shared/quote.ts";
+import type { Mutant } from "../../test/unit/core/mutant.ts";
+import { MUTANTS } from "../../test/unit/core/mutants.ts";
+import { CHANGE_MUTANTS } from "../../test/unit/core/mutants-change.ts";
+import { ISOLATE_MUTANTS } from "../../test/unit/core/mutants-isolate.ts";
+import { OWNER_MUTANTS } from "../../test/unit/core/mutants-owner.ts";
+import { SETTLE_MUTANTS } from "../../test/unit/core/mutants-settle.ts";
+import { formatFinding } from "./finding.ts";
+import { runJobs } from "./jobs.ts";
+import { FOUND_IN, OUT_OF_REACH } from "./reach.ts";
+import { WORLDS } from "./worlds.ts";
+
+const BUGS: readonly Mutant[] = [
+  ...MUTANTS,
+  ...ISOLATE_MUTANTS,
+  ...OWNER_MUTANTS,
+  ...SETTLE_MUTANTS,
+  ...CHANGE_MUTANTS,
+];
+
+/** A transcript has fewer lines. */
+const LINES_MAX = 20;
+
+const keyOf = (table: Readonly<Record<string, readonly string[]>>, { name }: Mutant): string | undefined =>
+  Object.keys(table).find((key) => table[key]?.includes(name));
+
+function needOf(bug: Mutant): string | undefined {
+  if (keyOf(FOUND_IN, bug) !== undefined) return undefined;
+  if (CHANGE_MUTANTS.includes(bug)) return "a rule that is changed at run time";
+  if (SETTLE_MUTANTS.includes(bug)) return "costs that are held until an answer, turns, or usage";
+  return (
+    keyOf(OUT_OF_REACH, bug) ?? (bug.faults?.includes("command") ? "a command among the requests" : undefined)
+  );
+}
+
+/**
+ * Returns the exit code: 1 if a bug is missed without a known reason, or its transcript is too long.
+ * @param text only the bugs with this in their names, and with their transcripts
+ */
+export async function findPlanted(text: string | undefined, print: (line: string) => void): Promise<number> {
+  const bugs = BUGS.filter(({ name }) => name.includes(text ?? ""));
+  if (bugs.length === 0) fail(`--bug ${quote(text)}: no bug has that in its name (--planted lists them)`);
+  const jobs = bugs
+    .filter((bug) => needOf(bug) === undefined)
+    .map((bug) => {
+      const known = WORLDS.filter(({ name }) => name === keyOf(FOUND_IN, bug));
+      return { name: bug.name, edits: bug.edits, worlds: [...new Set([...known, ...WORLDS])] };
+    });
+  const lengths: number[] = [];
+  await runJobs("planted", jobs.values(), ({ name }, finding) => {
+    if (finding === undefined) return print(`MISSED: ${name}`);
+    const { world, transcript } = finding;
+    lengths.push(transcript.length);
+    print(`found in ${world}, ${transcript.length} lines, by ${transcript.at(-1)?.split(":")[0]}: ${name}`);
+    if (text !== undefined) print(formatFinding(finding));
+  });
+  for (const bug of bugs)
+    if (needOf(bug) !== undefined) print(`not tried, needs ${needOf(bug)}: ${bug.name}`);
+  const longest = lengths.length === 0 ? "" : `, in ${Math.max(...lengths)} lines at most`;
+  print(
+    `${lengths.length} of ${bugs.length} found${longest}; ${bugs.length - jobs.length} need more than small worlds have.`,
+  );
+  return lengths.length === jobs.length && lengths.every((lines) => lines < LINES_MAX) ? 0 : 1;
+}

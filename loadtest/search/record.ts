@@ -1,0 +1,73 @@
+/**
+ * What the last whole search found: `searched.json`, and the table in the manual. The record also tells which worlds a change of the code
+ * has touched, without any history of the sources: there the same few orders read differently than they did.
+ */
+import { createHash } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { drawBelow, seededRandom } from "../tools/random.ts";
+import { type Script, scriptsOf, type WorldSpec } from "./scripts.ts";
+import type { SmallWorld, WorldEvent } from "./small-world.ts";
+import { Camera } from "./snapshot.ts";
+
+const RECORD = new URL("./searched.json", import.meta.url);
+const PAGE = new URL("../../docs/search.md", import.meta.url);
+
+/** So many orders of a world are drawn, and so many events of each at most. */
+const SAMPLES = 40;
+const SAMPLE_EVENTS = 100;
+
+export interface Recorded {
+  /** In digits, as JSON has no such numbers. */
+  readonly orders: string;
+  readonly behaviour: string;
+}
+
+/** By the name of the world. */
+export type SearchRecord = Readonly<Record<string, Recorded>>;
+
+export const readRecord = (): SearchRecord => JSON.parse(readFileSync(RECORD, "utf8"));
+
+/** A hash of what can happen and what does, in orders that are always drawn alike. */
+export function behaviourOf(World: typeof SmallWorld, spec: WorldSpec): string {
+  const hash = createHash("sha256").update(JSON.stringify({ ...spec, about: "" }));
+  const random = seededRandom(1);
+  const scripts = scriptsOf(spec);
+  for (let sample = 0; sample < SAMPLES; sample += 1) {
+    const world = new World(scripts[drawBelow(random, scripts.length)] as Script, (line) =>
+      hash.update(line),
+    );
+    const camera = new Camera(world);
+    for (let step = 0; step < SAMPLE_EVENTS && world.violation === undefined; step += 1) {
+      const events = world.events(() => camera.take(world.agenda.now).times);
+      if (events.length === 0) break;
+      hash.update(JSON.stringify(events));
+      world.play(events[drawBelow(random, events.length)] as WorldEvent);
+    }
+    hash.update(world.violation?.text ?? "");
+  }
+  return hash.digest("hex").slice(0, 12);
+}
+
+export const faultsOf = ({ faults }: WorldSpec): string =>
+  Object.entries(faults)
+    .map(([fault, most]) => (most > 1 ? `${fault}×${most}` : fault))
+    .join(", ");
+
+export function tableOf(worlds: readonly WorldSpec[], record: SearchRecord): string {
+  const rows = worlds
+    .filter(({ name }) => name in record)
+    .map((world) => {
+      const { name, about, isolates, requests, pauses } = world;
+      const orders = BigInt(record[name]?.orders ?? 0).toLocaleString("en-US");
+      return `| \`${name}\` | ${about} | ${isolates}/${requests}/${pauses} | ${faultsOf(world)} | ${orders} |\n`;
+    });
+  return `| world | rules | size | faults | orders |\n|---|---|---|---|--:|\n${rows.join("")}`;
+}
+
+export function writeRecord(worlds: readonly WorldSpec[], record: SearchRecord): void {
+  writeFileSync(RECORD, `${JSON.stringify(record, null, 2)}\n`);
+  writeFileSync(
+    PAGE,
+    readFileSync(PAGE, "utf8").replace(/^\| world \|.*\n(\|.*\n)+/m, tableOf(worlds, record)),
+  );
+}

@@ -1,0 +1,278 @@
+/**
+ * All state of a small world at one point: every object, field and captured variable that can be reached from it. A snapshot tells equal
+ * states by a hash of 64 bits, and puts the same objects back as they were. It knows no field by name, so a new one is part of it at
+ * once, and it throws at a kind of object that it cannot read.
+ */
+import type { Opened } from "./rewrite.ts";
+
+/** Stands for `WeakMap` in the rewritten modules. Entries count while their keys can be reached. */
+export class ReadableWeakMap extends Map<unknown, unknown> {}
+
+export interface Heap {
+  readonly witness: object;
+  /** Whether an object has no state that matters: then only its identity counts. */
+  isLeftOut(object: object): boolean;
+  /** A checker of this class is put back, but makes no two states differ. */
+  readonly uncounted: unknown;
+}
+
+type Numbers = Float64Array | Int32Array;
+type Fields = Record<string, unknown>;
+
+/** How objects of one kind are read into a list of values, and written from it. */
+interface Kind<Of = never> {
+  read(object: Of): readonly unknown[];
+  write(object: Of, values: readonly unknown[]): void;
+}
+
+const NONE: readonly unknown[] = [];
+
+const ARRAY: Kind<unknown[]> = {
+  read: (array) => (array.length === 0 ? NONE : array.slice()),
+  write(array, values) {
+    if (array.length !== values.length) array.length = values.length;
+    for (let at = 0; at < values.length; at += 1) if (array[at] !== values[at]) array[at] = values[at];
+  },
+};
+
+const SET: Kind<Set<unknown>> = {
+  read: (set) => (set.size === 0 ? NONE : [...set]),
+  write(set, values) {
+    if (set.size > 0) set.clear();
+    for (const value of values) set.add(value);
+  },
+};
+
+const MAP: Kind<Map<unknown, unknown>> = {
+  read: (map) => (map.size === 0 ? NONE : flat(map)),
+  write(map, values) {
+    if (map.size + values.length === 0 || isSame(flat(map), values)) return;
+    map.clear();
+    for (let at = 0; at < values.length; at += 2) map.set(values[at], values[at + 1]);
+  },
+};
+
+/** Mostly zeros: places and values of the others. */
+const NUMBERS: Kind<Numbers> = {
+  read(numbers) {
+    const values: number[] = [];
+    const { length } = numbers;
+    if (length > 256 && isZero(numbers)) return values;
+    for (let at = 0; at < length; at += 1) if (numbers[at] !== 0) values.push(at, numbers[at] as number);
+    return values;
+  },
+  write(numbers, values) {
+    numbers.fill(0);
+    for (let at = 0; at < values.length; at += 2) numbers[values[at] as number] = values[at + 1] as number;
+  },
+};
+
+/** Rows and messages, which nobody changes once they are written. */
+const BYTES: Kind<Uint8Array> = {
+  read: (bytes) => [Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1")],
+  write() {},
+};
+
+const CLOSURE: Kind<Opened & { readonly name: string }> = {
+  read(closure) {
+    // A checker wraps a method of an object that is read anyway.
+    if (closure.$site === undefined && closure.name.startsWith("bound ")) return [closure.name];
+    if (closure.$site === undefined) throw new Error(`a snapshot cannot read the function ${closure}`);
+    const values = closure.$read();
+    values.push(closure.$site);
+    return values;
+  },
+  write: (closure, values) => closure.$write?.(values),
+};
+
+/** Fields that were added since go. None is ever deleted, so the others stand where they stood. */
+const FIELDS: Kind<Fields> = {
+  read: (object) => Object.values(object),
+  write(object, values) {
+    const now = Object.values(object);
+    if (isSame(now, values)) return;
+    if (now.length < values.length) throw new Error("a snapshot cannot bring back a deleted field");
+    Object.keys(object).forEach((key, at) => {
+      if (at >= values.length) delete object[key];
+      else if (now[at] !== values[at]) object[key] = values[at];
+    });
+  },
+};
+
+function flat(entries: Iterable<readonly [unknown, unknown]>): unknown[] {
+  const values: unknown[] = [];
+  for (const [key, value] of entries) values.push(key, value);
+  return values;
+}
+
+function isSame(one: readonly unknown[], other: readonly unknown[]): boolean {
+  if (one.length !== other.length) return false;
+  for (let at = 0; at < one.length; at += 1) if (one[at] !== other[at]) return false;
+  return true;
+}
+
+const ZEROS = Buffer.alloc(1 << 16);
+const isZero = ({ buffer, byteOffset, byteLength }: Numbers): boolean =>
+  byteLength <= ZEROS.length &&
+  ZEROS.compare(new Uint8Array(buffer, byteOffset, byteLength), 0, byteLength, 0, byteLength) === 0;
+
+function kindOf(object: object): Kind {
+  if (typeof object === "function") return CLOSURE;
+  if (Array.isArray(object)) return ARRAY;
+  if (object instanceof Map) return MAP;
+  if (object instanceof Set) return SET;
+  if (object instanceof Uint8Array) return BYTES;
+  if (ArrayBuffer.isView(object) && !(object instanceof DataView)) return NUMBERS;
+  const tag = Object.prototype.toString.call(object);
+  if (tag !== "[object Object]") throw new Error(`a snapshot cannot read an ${tag}`);
+  return FIELDS;
+}
+
+/** A list of field names, and those that go on with one more. */
+interface Shape {
+  readonly number: number;
+  readonly keys: string[];
+  readonly longer: Shape[];
+}
+
+const BITS = new Float64Array(1);
+const WORDS = new Int32Array(BITS.buffer);
+
+/** Takes snapshots of one world. Hashes of the same camera can be compared. */
+export class Camera {
+  readonly #heap: Heap;
+  readonly #kinds = new Map<unknown, { readonly kind: Kind; readonly number: number }>();
+  readonly #texts = new Map<string, number>();
+  readonly #noFields: Shape = { number: 0, keys: [], longer: [] };
+  #shapes = 0;
+  /** The objects that were reached, in order, and the place of each in that order. */
+  #reached: object[] = [];
+  #places = new Map<unknown, number>();
+  #times: number[] = [];
+  #now = 0;
+  #high = 0;
+  #low = 0;
+
+  constructor(heap: Heap) {
+    this.#heap = heap;
+  }
+
+  take(now: number): Snapshot {
+    const heap = this.#heap;
+    const saved: unknown[] = [];
+    this.#reached = [heap];
+    this.#times = [];
+    this.#now = now;
+    this.#high = 1;
+    this.#low = 2;
+    this.#places = new Map();
+    this.#places.set(heap, 0).set(heap.witness, -1);
+    this.#readFrom(0, false, saved);
+    const times = this.#times;
+    this.#times = [];
+    this.#readFrom(this.#reached.push(heap.witness) - 1, true, saved);
+    return new Snapshot((BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0), times, saved);
+  }
+
+  /** @param isWitness the order in which a checker has met isolates changes no verdict, so there the order of a map does not count */
+  #readFrom(first: number, isWitness: boolean, saved: unknown[]): void {
+    const reached = this.#reached;
+    for (let at = first; at < reached.length; at += 1) {
+      const object = reached[at] as object;
+      if (this.#heap.isLeftOut(object)) continue;
+      const type = object.constructor;
+      let known = this.#kinds.get(type);
+      if (known === undefined) {
+        known = { kind: kindOf(object), number: this.#kinds.size };
+        this.#kinds.set(type, known);
+      }
+      const { kind, number } = known;
+      const values = kind.read(object as never);
+      saved.push(kind, object, values);
+      if (type === this.#heap.uncounted) continue;
+      const counted = isWitness && kind === MAP ? this.#sorted(object as Map<unknown, unknown>) : values;
+      this.#mix(number, counted.length);
+      // A class has the same fields every time, a message has not.
+      if (type === Object) this.#mix(-5, this.#shapeOf(object));
+      for (let place = 0; place < counted.length; place += 1) this.#add(counted[place]);
+    }
+  }
+
+  #shapeOf(object: object): number {
+    let shape = this.#noFields;
+    for (const key in object) {
+      let at = shape.keys.indexOf(key);
+      if (at < 0) {
+        at = shape.keys.push(key) - 1;
+        this.#shapes += 1;
+        shape.longer.push({ number: this.#shapes, keys: [], longer: [] });
+      }
+      shape = shape.longer[at] as Shape;
+    }
+    return shape.number;
+  }
+
+  #sorted(map: Map<unknown, unknown>): unknown[] {
+    if (map.size === 0 || (map.size === 1 && !(map instanceof ReadableWeakMap))) return flat(map);
+    const rank = (key: unknown): string | number =>
+      typeof key === "string" ? key : (this.#places.get(key) ?? Number.POSITIVE_INFINITY);
+    const entries = [...map].filter(([key]) => !(map instanceof ReadableWeakMap) || this.#places.has(key));
+    return flat(
+      entries.sort(([one], [other]) => (rank(one) < rank(other) ? -1 : +(rank(one) > rank(other)))),
+    );
+  }
+
+  #add(value: unknown): void {
+    if (typeof value === "number") {
+      if (value > this.#now) this.#times.push(value);
+      BITS[0] = value;
+      this.#mix(WORDS[1] as number, WORDS[0] as number);
+    } else if (typeof value === "string") {
+      let number = this.#texts.get(value);
+      if (number === undefined) {
+        number = this.#texts.size;
+        this.#texts.set(value, number);
+      }
+      this.#mix(-1, number);
+    } else if (value === undefined || value === null) this.#mix(-2, value === null ? 1 : 0);
+    else if (typeof value === "boolean") this.#mix(-3, value ? 1 : 0);
+    else if (typeof value === "object" || typeof value === "function") {
+      let place = this.#places.get(value);
+      if (place === undefined) {
+        place = this.#reached.push(value) - 1;
+        this.#places.set(value, place);
+      }
+      this.#mix(-4, place);
+    } else this.#add(`${typeof value} ${String(value)}`);
+  }
+
+  /** Each step can be undone, so two lists that differ in one value never have the same hash. */
+  #mix(one: number, other: number): void {
+    let high = Math.imul(this.#high ^ one, 0x85ebca6b);
+    let low = Math.imul(this.#low ^ other, 0xc2b2ae35);
+    high = Math.imul((high ^ (high >>> 15)) + low, 0x9e3779b1);
+    low = Math.imul((low ^ (low >>> 13)) + (high >>> 7), 0x27d4eb2f);
+    this.#high = high ^ (high >>> 16) ^ (low >>> 11);
+    this.#low = low ^ (low >>> 16);
+  }
+}
+
+export class Snapshot {
+  readonly hash: bigint;
+  /** Every number that is greater than the time: the moments to come that somebody has noted. */
+  readonly times: readonly number[];
+  /** Kind, object and values of each. */
+  readonly #saved: readonly unknown[];
+
+  constructor(hash: bigint, times: readonly number[], saved: readonly unknown[]) {
+    this.hash = hash;
+    this.times = times;
+    this.#saved = saved;
+  }
+
+  restore(): void {
+    const saved = this.#saved;
+    for (let at = 0; at < saved.length; at += 3)
+      (saved[at] as Kind).write(saved[at + 1] as never, saved[at + 2] as unknown[]);
+  }
+}
