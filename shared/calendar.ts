@@ -39,10 +39,11 @@ export const LONGEST: Readonly<Record<CalendarUnit, DurationMs>> = {
   day: durationMs(DAY + 3 * HOUR),
   month: durationMs(31 * DAY + 3 * HOUR),
 };
-export const SHORTEST: Readonly<Record<CalendarUnit, DurationMs>> = {
+/** Only the rules check reads it: written so, it is left out of the Worker. */
+export const SHORTEST: Readonly<Record<CalendarUnit, DurationMs>> = /* @__PURE__ */ (() => ({
   day: durationMs(DAY - 3 * HOUR),
   month: durationMs(28 * DAY - 3 * HOUR),
-};
+}))();
 
 /**
  * Windows are counted from 2000 (days) and 1980 (months). Counted from 1970, index × length could exceed the

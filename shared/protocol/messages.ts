@@ -117,9 +117,8 @@ const notice = {
   /** The newest change of the rule that the owner knew of when it said this. */
   changeId: v.optional(positive),
 };
-const noticeSchema = v.object(notice);
 /** Whether the client is over its limit. */
-export type Notice = Readonly<v.InferOutput<typeof noticeSchema>>;
+export type Notice = Readonly<v.InferOutput<v.ObjectSchema<typeof notice, undefined>>>;
 
 const grantedSchema = v.object({
   kind: v.literal("granted"),

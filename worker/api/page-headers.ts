@@ -13,12 +13,15 @@ const COMMON = {
   "Cache-Control": "no-cache",
 };
 
-/** In the local cluster, where the page has its host and port for itself. */
-export const CLUSTER_PAGE_HEADERS: Readonly<Record<string, string>> = {
-  ...COMMON,
-  "Content-Security-Policy": POLICY,
-  "Cross-Origin-Opener-Policy": "same-origin",
-};
+/** In the local cluster, where the page has its host and port for itself. Written so, it is left out of the deployed Worker. */
+export const CLUSTER_PAGE_HEADERS: Readonly<Record<string, string>> = /* @__PURE__ */ Object.assign(
+  {},
+  COMMON,
+  {
+    "Content-Security-Policy": POLICY,
+    "Cross-Origin-Opener-Policy": "same-origin",
+  },
+);
 
 /** Any page may read these answers: they depend on a token, never on the reader's cookies. */
 const FOR_ANY_ORIGIN = { "Access-Control-Allow-Origin": "*" };
