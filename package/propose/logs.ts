@@ -30,7 +30,7 @@ export async function proposalFor(logs: readonly string[], wish: FieldWish, home
           progress,
         ),
     );
-    const proposer = new Proposer(survey.site, requests);
+    const proposer = new Proposer(survey, requests);
     for (const entry of log) proposer.add(entry);
     const proposal = proposer.proposal(home);
     const warnings = files.flatMap(({ path, warnings }) => warnings.map((text) => `${shown(path)}: ${text}`));

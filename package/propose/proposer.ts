@@ -14,7 +14,7 @@ import { KINDS, matchesOf, sorter } from "./groups.ts";
 import { type Home, textFor } from "./home.ts";
 import { WINDOWS } from "./pace.ts";
 import type { NamedCrawler, Proposal, ProposedRule } from "./proposal.ts";
-import { keyOf, type Site } from "./survey.ts";
+import { keyOf, type Site, type Survey } from "./survey.ts";
 
 /** A shorter log may lack the hours in which the site is busiest. */
 const SPAN_MIN_SECONDS = 12 * 3_600;
@@ -33,15 +33,14 @@ export class Proposer {
   #requests = 0;
 
   /** @param requests of each address in the whole log */
-  constructor(site: Site, requests: Ranked) {
+  constructor({ site, networks }: Survey, requests: Ranked) {
     this.#site = site;
     this.#matches = matchesOf(site);
     this.#sort = sorter(this.#matches);
-    // An IPv6 client has many addresses, and a cut list may have forgotten requests.
-    this.#byAddress = new Census(
-      site,
-      (key) => !requests.isCut && !key.includes(":") && requests.of(key) <= SLIGHT_MAX,
-    );
+    // A cut list may have forgotten requests.
+    const isSlight = (key: string): boolean =>
+      !requests.isCut && !networks.isCut && requests.of(key) + networks.of(key) <= SLIGHT_MAX;
+    this.#byAddress = new Census(site, isSlight);
     this.#byKey = site.apiKey === undefined ? undefined : new Census(site);
   }
 

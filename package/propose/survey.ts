@@ -2,6 +2,7 @@
  * Learns what a site has from the requests that it answered: log-ins, forms, an API and its key, files. Scanners ask for all of
  * these at any site, so requests that failed teach nothing.
  */
+import { networkOf } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
 import { fileEnding } from "../logs/file-ending.ts";
 import { copyOf } from "../logs/memo.ts";
@@ -66,6 +67,8 @@ export function keyOf({ headers, request: { target } }: LogEntry, part: string):
 }
 
 export class Survey {
+  /** Requests by IPv6 network. Those of other clients are counted by whoever reads the log. */
+  readonly networks = new Ranked();
   readonly #logins = new Ranked(REMEMBERED_MAX);
   readonly #refusing = new Ranked(REMEMBERED_MAX);
   readonly #apis = new Ranked(REMEMBERED_MAX);
@@ -81,6 +84,7 @@ export class Survey {
     this.#has.hasStatus ||= status !== undefined;
     this.#has.hasAgents ||= entry.userAgent !== undefined;
     this.#has.hasReferers ||= entry.headers?.referer !== undefined;
+    if (entry.client.includes(":")) this.networks.add(networkOf(entry.client));
     const path = pathOf(entry);
     const isLogin = request.method === "POST" && LOGIN.test(path);
     if (isLogin && REFUSED.includes(status ?? 0)) this.#refusing.add(path.toLowerCase());

@@ -105,7 +105,7 @@ export async function run(deployment: Deployment, wish: Wish, live?: Live): Prom
     const left = isLive ? 1 : 0;
     await decideAll(log, seen, all.slice(left), tallies.slice(left), secret);
     const selected = select(trials, tallies, seen, axis);
-    const proposer = survey && new Proposer(survey.site, seen.busiest);
+    const proposer = survey && new Proposer(survey, seen.busiest);
     await tellAll({ entries, count: log.count }, trials, selected, proposer);
     const proposal = proposer?.proposal(deployment.home);
     return { summary, seen, trials, axis, tallies, selected, requests: log.count, proposal };

@@ -52,7 +52,8 @@ export class Story {
     this.last = at;
     if (isDenied) this.denied += 1;
     this.timeline.add(at, isDenied);
-    const [path = ""] = request.target.split("?", 1);
+    const query = request.target.indexOf("?");
+    const path = query < 0 ? request.target : request.target.slice(0, query);
     const asked = `${request.method} ${path}`.slice(0, CHARS_MAX);
     this.paths.add(asked);
     if (userAgent !== undefined) this.agents.add(userAgent.slice(0, CHARS_MAX));

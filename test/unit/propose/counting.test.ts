@@ -61,13 +61,15 @@ it("a busy client stays exact while a flood of others is forgotten", async () =>
 
 it("among thousands of clients a late one counts as soon as it could raise a limit", async () => {
   const crowd = times(2_100, (at) => line(`10.0.${at >> 8}.${at & 255}`, 0, "GET /"));
-  const late = times(6, (at) => line("192.0.2.1", 1 + at, "GET /"));
+  const late = times(6, (at) => line(`2001:db8::${at + 1}`, 1 + at, "GET /"));
   const { entries } = await readText(crowd + late);
   const requests = new Ranked();
   for (const { client } of entries) requests.add(client);
-  const proposer = new Proposer(new Survey().site, requests);
+  const survey = new Survey();
+  for (const entry of entries) survey.add(entry);
+  const proposer = new Proposer(survey, requests);
   for (const entry of entries) proposer.add(entry);
-  expect(proposer.proposal(NEW_HOME).rules).toMatchObject([{ honest: 6, busiest: "192.0.2.1" }]);
+  expect(proposer.proposal(NEW_HOME).rules).toMatchObject([{ honest: 6, busiest: "2001:db8::/64" }]);
 });
 
 const RULE: LiveRule = {
@@ -88,7 +90,7 @@ it("the page says the replay's words and figures for the same requests", async (
   const entries = (await readText(log.join(""))).entries.sort((a, b) => a.at - b.at);
   const survey = new Survey();
   for (const entry of entries) survey.add(entry);
-  const proposer = new Proposer(survey.site, new Ranked());
+  const proposer = new Proposer(survey, new Ranked());
   const seen = new Observations("isolate", [ruleWith({ algorithm: "sliding-window", limit: 5_000 })]);
   const auditor = new Auditor();
   for (const [number, entry] of entries.entries()) {
