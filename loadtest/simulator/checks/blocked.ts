@@ -24,7 +24,8 @@ export class Blocked extends Checker {
 
   override holds({ clock }: Owner, done: CarriedOut): void {
     const truth = this.truth.byAccount(accountName(done.command));
-    const until = barredBy(done);
+    // A bar that outlasts an override may be a penalty, which a change of the rule can lift.
+    const until = done.command.action.kind === "override" ? undefined : barredBy(done);
     if (truth !== undefined && until !== undefined)
       this.#blocks.set(truth, { from: this.truth.world.agenda.now, until: until - clock.aheadMs });
   }

@@ -63,7 +63,8 @@ export class Penalty extends Checker {
     const record = truth && this.truth.recordOf(isolate, truth);
     // An answer that comes too late is not looked at, nor one to somebody it has forgotten.
     const isHeard = record?.source === ask.source && record.sender.call?.ask.seq === answer.seq;
-    if (truth !== undefined && isHeard && answer.kind === "granted") this.#learn(isolate, truth, answer);
+    if (truth !== undefined && isHeard && answer.kind === "granted")
+      this.#learn(isolate, truth, answer, answer.credit > ask.credit);
   }
 
   override hearsNews(isolate: Isolate, news: News): void {
@@ -75,7 +76,13 @@ export class Penalty extends Checker {
     if (isSure) this.#learn(isolate, truth, news);
   }
 
-  #learn(isolate: Isolate, truth: ClientTruth, { epoch, version, barredMs = durationMs(0) }: Notice): void {
+  /** @param isGranted the owner gave credit with it, so an earlier bar was over: `Lending` checks that */
+  #learn(
+    isolate: Isolate,
+    truth: ClientTruth,
+    { epoch, version, barredMs = durationMs(0) }: Notice,
+    isGranted = false,
+  ): void {
     const all = this.#heard.get(isolate) ?? new Map<ClientTruth, Heard>();
     this.#heard.set(isolate, all);
     const life = this.truth.timesForgotten(isolate, truth);
@@ -87,7 +94,7 @@ export class Penalty extends Checker {
     const { blockFor = Number.POSITIVE_INFINITY } = truth.rule;
     // What was barred before still is: it did not begin only now. A penalty that begins in the last moment of another is new.
     const isSame = known !== undefined && known.until > isolate.now() && until - known.until < blockFor / 2;
-    const at = isSame ? known.at : this.truth.world.agenda.now;
+    const at = isSame && !isGranted ? known.at : this.truth.world.agenda.now;
     all.set(truth, { epoch, version, at, until, life });
   }
 
