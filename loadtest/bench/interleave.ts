@@ -5,6 +5,7 @@
  * Every round goes through all variants twice. What a variant took the second time, divided by what it took the
  * first time, would be 1 on a quiet machine: how far from 1 it gets (A/A) is what a claim must exceed.
  */
+import { sum } from "./part.ts";
 
 /** Something that is measured. */
 export interface Variant {
@@ -28,6 +29,11 @@ export interface InterleaveOptions {
    * machine that changes faster than that. Default 1.
    */
   readonly slices?: number;
+  /**
+   * Goes by the sums of all rounds in place of their medians: for a cost that comes in lumps, as that of collecting garbage
+   * does. A median would say whether most rounds had one lump or two.
+   */
+  readonly isPooled?: boolean;
   /** A clock in nanoseconds. */
   readonly now?: () => number;
   /** Told what share of the runs is done, from 0 to 1. */
@@ -97,7 +103,14 @@ export const summary = (values: readonly number[]): Summary => ({
 export async function interleave(
   variants: readonly Variant[],
   claims: readonly Claim[],
-  { rounds, warmUps, slices = 1, now = () => performance.now() * 1e6, progress }: InterleaveOptions,
+  {
+    rounds,
+    warmUps,
+    slices = 1,
+    isPooled = false,
+    now = () => performance.now() * 1e6,
+    progress,
+  }: InterleaveOptions,
 ): Promise<Interleaved> {
   let done = 0;
   /** Runs all variants in turn, so many times. Returns the nanoseconds of an operation of each. */
@@ -115,23 +128,29 @@ export async function interleave(
   await turn(warmUps);
   const turns: (readonly [readonly number[], readonly number[]])[] = [];
   for (let round = 0; round < rounds; round++) turns.push([await turn(slices), await turn(slices)]);
-  /** A round's figure is the mean of its two turns. */
-  const seriesOf = (name: string): { readonly means: number[]; readonly same: number[] } => {
+  /** Of the rounds' quotients. */
+  const quotient = (above: readonly number[], below: readonly number[]): Summary => {
+    const { median, spread } = summary(above.map((value, at) => value / (below[at] as number)));
+    return { median: isPooled ? sum(above) / sum(below) : median, spread };
+  };
+  const seriesOf = (name: string): { readonly both: readonly number[]; readonly same: Summary } => {
     const at = variants.findIndex((variant) => variant.name === name);
     if (at < 0) throw new Error(`a claim about ${name}, which is not measured`);
-    const pairs = turns.map(([first, second]) => [first[at], second[at]] as [number, number]);
-    return { means: pairs.map(([a, b]) => (a + b) / 2), same: pairs.map(([a, b]) => b / a) };
+    const [first, second] = [
+      turns.map(([one]) => one[at] as number),
+      turns.map(([, two]) => two[at] as number),
+    ];
+    return { both: first.map((ns, round) => ns + (second[round] as number)), same: quotient(second, first) };
   };
   const figures = variants.map(({ name }): Figure => {
-    const { means, same } = seriesOf(name);
-    return { name, ...summary(means), same: summary(same) };
+    const { both, same } = seriesOf(name);
+    return { name, ...quotient(both, Array(rounds).fill(2)), same };
   });
   const results = claims.map((claim): ClaimResult => {
     const [faster, slower] = [seriesOf(claim.faster), seriesOf(claim.slower)];
-    const { median: ratio, spread } = summary(
-      faster.means.map((ns, at) => (slower.means[at] as number) / ns),
-    );
-    const noise = noiseOf([...faster.same, ...slower.same]);
+    const { median: ratio, spread } = quotient(slower.both, faster.both);
+    const selves = [faster.same, slower.same];
+    const noise = noiseOf(selves.flatMap((same) => (isPooled ? same.median : Object.values(same.spread))));
     return { ...claim, ratio, spread, noise, beyondNoise: noiseOf([ratio]) > noise };
   });
   return { rounds, warmUps, figures, claims: results };

@@ -3,33 +3,40 @@
 import { fail, options } from "../../package/cli/cli.ts";
 import { wholeOf } from "../../package/cli/values.ts";
 import { quote } from "../../shared/quote.ts";
+import { RELEASE, releasedSource } from "../tools/released.ts";
+import type { Context } from "./part.ts";
+import { FRAMES } from "./sites.ts";
+import { SCENARIOS } from "./throughput-scenarios.ts";
 
 /** Fewer rounds make no median worth its name. */
 export const ROUNDS_MIN = 7;
+const CASES = [...SCENARIOS.map(({ name }) => name), ...Object.keys(FRAMES)];
 const ROUNDS_DEFAULT = 15;
 const ROUNDS_MAX = 1_000;
 
 const helpOf = (parts: readonly string[]): string => `npm run bench [-- options]
 
-Measures the limiter against others of its kind on this machine, and against its own goals: what a decision
-takes, how that grows with requests and rules, what a key takes in memory, how long the Worker's code takes to
-start, what an owner has to bear, how much later answers come at four POPs, and what the Worker takes in workerd,
-beside one without a limiter. Variants run interleaved, and a ratio counts only where it exceeds what a variant shows
-against itself. A profile tells which functions of the Worker take how much. The live page is measured in Chromium,
-under a made-up stream.
+Measures the limiter against others of its kind on this machine, and against its own goals: what a decision takes,
+how that grows with requests and rules, what a key takes in memory, how long the Worker's code takes to start, what
+an owner has to bear, how much later answers come at four POPs, and what the Worker takes in workerd, beside one
+without a limiter, and the middleware beside its peers. Variants run interleaved, and a ratio counts only where it
+exceeds what a variant shows against itself. A profile tells which functions of the Worker take how much. The live
+page is measured in Chromium, under a made-up stream.
 
 --only LIST   some of ${parts.join(", ")} (default: all)
 --rounds N    rounds of each comparison, at least ${ROUNDS_MIN} (default: ${ROUNDS_DEFAULT}); latency takes half as many
+--cases LIST  the Workers of throughput (default: all) and of profile (default: quiet): some of
+              ${CASES.join(", ")}
+--beside ID   the commit that startup and throughput measure as well, or "none" (default: the release before)
 --json        one JSON document on stdout
 --help        this text
 
 It takes minutes, and measures Redis only where redis-server is installed, the page only where Chromium is; leave the machine alone meanwhile.
 `;
 
-export interface BenchOptions {
+export interface BenchOptions extends Omit<Context, "progress"> {
   /** In the order of the parts, each once. */
   readonly only: readonly string[];
-  readonly rounds: number;
   readonly json: boolean;
 }
 
@@ -39,7 +46,13 @@ export interface BenchOptions {
  */
 export function readOptions(parts: readonly string[], args?: string[]): BenchOptions {
   const { values } = options(
-    { only: { type: "string" }, rounds: { type: "string" }, json: { type: "boolean" } },
+    {
+      only: { type: "string" },
+      rounds: { type: "string" },
+      cases: { type: "string" },
+      beside: { type: "string" },
+      json: { type: "boolean" },
+    },
     helpOf(parts),
     0,
     args,
@@ -48,8 +61,18 @@ export function readOptions(parts: readonly string[], args?: string[]): BenchOpt
   return {
     only: someOf("--only", only, parts),
     rounds: wholeOf("--rounds", rounds, ROUNDS_MIN, ROUNDS_MAX),
+    cases: values.cases === undefined ? undefined : someOf("--cases", values.cases, CASES),
+    beside: values.beside === "none" ? undefined : besideOf(values.beside),
     json,
   };
+}
+
+function besideOf(commit: string | undefined): Context["beside"] {
+  const source = commit === undefined || /^[0-9a-f]{7,40}$/.test(commit) ? releasedSource(commit) : undefined;
+  if (source !== undefined) return { name: commit ?? `the release before (${RELEASE})`, source };
+  if (commit !== undefined)
+    fail(`--beside ${quote(commit)}: the hash of a commit of this repository, or "none", is allowed`);
+  return undefined;
 }
 
 function someOf(flag: string, text: string, all: readonly string[]): readonly string[] {

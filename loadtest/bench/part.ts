@@ -8,6 +8,10 @@ export type Progress = (share: number) => void;
 export interface Context {
   readonly rounds: number;
   readonly progress: Progress;
+  /** The Workers that `throughput` and `profile` take; undefined for their own choice. */
+  readonly cases?: readonly string[] | undefined;
+  /** Another commit, and the folder with its source; undefined where none is wanted, or there is no history. */
+  readonly beside?: { readonly name: string; readonly source: string } | undefined;
 }
 
 /** What the project promises of a figure. */
@@ -19,7 +23,7 @@ export interface Goal {
 
 /** A part's figures for programs, and its text for people. */
 export interface Outcome {
-  readonly figures: object;
+  readonly figures: { readonly goals?: readonly Goal[]; readonly [name: string]: unknown };
   readonly text: string;
 }
 
@@ -47,7 +51,8 @@ export const sum = (values: readonly number[]): number => values.reduce((all, va
 /** The text is the paragraphs that are not empty, and a line for each goal. */
 export function outcome(paragraphs: readonly string[], figures: object, goals: readonly Goal[]): Outcome {
   const lines = goals.map(
-    ({ text, actual, met }) => `${met ? "met   " : "missed"} ${text}: ${fixed(actual)}`,
+    ({ text, actual, met }) =>
+      `${met ? "met   " : "missed"} ${text}: ${actual.toFixed(actual < 2 && !Number.isInteger(actual) ? 3 : 2)}`,
   );
   const text = [...paragraphs, lines.join("\n")].filter((paragraph) => paragraph !== "").join("\n\n");
   return { figures: { ...figures, goals }, text };

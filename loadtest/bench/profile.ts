@@ -1,15 +1,28 @@
 /**
- * Where the Worker's time goes, function by function: a CPU profile of the deployable Worker in workerd, not
- * minified, under quiet clients. V8 tells what it compiles; what workerd does in C++ is `(program)`.
+ * Where the Worker's time goes, function by function: a CPU profile of a Worker in workerd, not
+ * minified. V8 tells what it compiles; what workerd does in C++ is `(program)`.
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { number } from "../../package/cli/columns.ts";
 import { Session } from "../cluster/heap.ts";
-import { type Columns, type Context, fixed, type Outcome, outcome, percent, sum, tabulate } from "./part.ts";
+import { AT_ONE_POP, serveSite, siteScenario } from "./middleware.ts";
+import {
+  type Columns,
+  type Context,
+  fixed,
+  type Outcome,
+  outcome,
+  type Progress,
+  percent,
+  step,
+  sum,
+  tabulate,
+} from "./part.ts";
 import { scoped } from "./scope.ts";
 import { limiterOf, SOURCE, serve } from "./servers.ts";
-import { QUIET } from "./throughput-scenarios.ts";
+import type { Frame } from "./sites.ts";
+import { QUIET, SCENARIOS } from "./throughput-scenarios.ts";
 import { Side } from "./throughput-side.ts";
 
 /** Requests before the profile, until all code is compiled, and as many that are profiled. */
@@ -55,10 +68,22 @@ const COLUMNS: Columns<Share> = {
   "µs a request": ({ selfUs }) => fixed(selfUs),
 };
 
-export const bench = ({ progress }: Context): Promise<Outcome> =>
+export async function bench({ progress, cases = [QUIET.name] }: Context): Promise<Outcome> {
+  const all: Outcome[] = [];
+  for (const name of cases) all.push(await profileOf(name, step(progress, all.length, cases.length)));
+  const figures = { ...all[0]?.figures, others: all.slice(1).map((one) => one.figures) };
+  return { figures, text: all.map(({ text }) => text).join("\n\n") };
+}
+
+/** @param name of a scenario, or of a framework, which is profiled with our middleware under "near" */
+const profileOf = (name: string, progress: Progress): Promise<Outcome> =>
   scoped(async (scope) => {
-    const server = await serve(scope, [limiterOf(SOURCE, { RULES: QUIET.rules })], { isProfiled: true });
-    const side = new Side("with", QUIET, server, scope.signal);
+    const own = SCENARIOS.find((one) => one.name === name);
+    const scenario = own ?? siteScenario(name as Frame);
+    const server = await (own
+      ? serve(scope, [limiterOf(SOURCE, own.vars)], { isProfiled: true })
+      : serveSite(scope, [name as Frame, "near"], AT_ONE_POP, { isProfiled: true }));
+    const side = new Side("with", scenario, server, scope.signal);
     const answer = await side.sample();
     await side.load(REQUESTS, answer);
     progress(0.5);
@@ -73,7 +98,7 @@ export const bench = ({ progress }: Context): Promise<Outcome> =>
     const figures = sharesOf(profile, REQUESTS, await readFile(join(server.folder, "core.js"), "utf8"));
     const { samples, idle, functions, folders } = figures;
     const text = [
-      `Where the Worker's time goes, quiet clients, ${number(REQUESTS)} requests, ${number(samples)} samples, ${percent(idle)} of the time idle`,
+      `Where the Worker's time goes, ${scenario.text}, ${number(REQUESTS)} requests, ${number(samples)} samples, ${percent(idle)} of the time idle`,
       tabulate(
         functions,
         { function: ({ name }) => name, file: ({ file }) => file ?? NATIVE, ...COLUMNS },

@@ -34,6 +34,8 @@ export interface ServeOptions {
   readonly isProfiled?: boolean;
   /** Leaves V8 its usual heap. */
   readonly isRoomy?: boolean;
+  /** `host:port` of a server on this machine that gets whatever the services fetch. Without it they reach nothing. */
+  readonly outside?: string;
 }
 
 export interface Server {
@@ -56,7 +58,7 @@ export const limiterOf = (source: string, vars: Service["vars"]): Service => ({
 export async function serve(
   scope: Scope,
   services: readonly Service[],
-  { isProfiled = false, isRoomy = false }: ServeOptions = {},
+  { isProfiled = false, isRoomy = false, outside }: ServeOptions = {},
 ): Promise<Server> {
   const folder = await scope.folder();
   const file = readWranglerFile(DEFAULT_WRANGLER_FILE);
@@ -79,7 +81,10 @@ export async function serve(
   const sockets = named.map(({ name }, at) => socket(name, `${HOST}:${ports[at]}`, name));
   const [configFile, stored] = [join(folder, "config.capnp"), join(folder, "storage")];
   await mkdir(stored);
-  const all = [...workers, storage(stored), NO_INTERNET];
+  const internet = outside
+    ? `(name = "internet", external = (address = "${outside}", http = ()))`
+    : NO_INTERNET;
+  const all = [...workers, storage(stored), internet];
   await writeFile(configFile, configOf(all, sockets, isRoomy ? [] : SMALL_HEAP));
   const { pid, inspectorUrl } = scope.keep(
     await startWorkerd({

@@ -6,8 +6,10 @@ export interface Scenario {
   readonly text: string;
   /** The share of the throughput without a limiter that is to be left. */
   readonly goal: number;
-  /** As they would stand in a wrangler.toml. */
-  readonly rules: readonly object[];
+  /** Goals that take no account of the noise: for that share, and for how many times the trivial limiter's it is. */
+  readonly least?: number;
+  readonly timesTrivial?: number;
+  readonly vars: { readonly RULES: readonly object[]; readonly HEADERS?: "near" };
   readonly path: string;
   /** The address of the client that sends request `index`, counted over the whole scenario. */
   readonly address: (index: number) => string;
@@ -17,7 +19,7 @@ export interface Scenario {
 }
 
 /** Clients of the scenarios in which each of them comes again: so many that each has a few requests a minute. More would get records. */
-const CLIENTS = 100_000;
+const CLIENTS = 50_000;
 /** Other paths' rules in the scenario with many. */
 const OTHER_RULES = 39;
 
@@ -25,7 +27,7 @@ const OTHER_RULES = 39;
  * Like the rule for a whole site in `wrangler.toml`, with the highest threshold that it may have: a benchmark's
  * clients come more often than people do, and none of them is to be busy here.
  */
-const SITE = { name: "site", limit: 300, window: "1m", threshold: 300 } as const;
+export const SITE = { name: "site", limit: 300, window: "1m", threshold: 300 } as const;
 
 const quietClient = (index: number): string => addressOf(index % CLIENTS);
 
@@ -37,18 +39,28 @@ const otherRules = (): readonly object[] =>
   });
 
 export const QUIET: Scenario = {
-  ...{ name: "quiet", text: "quiet clients", goal: 0.9, rules: [SITE] },
+  ...{ name: "quiet", text: "quiet clients", goal: 0.9, vars: { RULES: [SITE] } },
   ...{ path: "/orders/17", address: quietClient, status: 200, owners: 0 },
 };
 
-const MANY_RULES = { goal: 0.85, rules: [...otherRules(), SITE], path: "/api/orders/17" };
+const MANY_RULES = { goal: 0.85, vars: { RULES: [...otherRules(), SITE] }, path: "/api/orders/17" };
 /** Blocked for longer than the benchmark takes, so that no window ends in the midst of it. */
 const LOGIN = { ...SITE, name: "login", limit: 20, threshold: 1, block_for: "1h" };
-const BLOCKED = { rules: [LOGIN], address: () => addressOf(0), status: 429, owners: 1 } as const;
+const BLOCKED = { vars: { RULES: [LOGIN] }, address: () => addressOf(0), status: 429, owners: 1 } as const;
+
+const RULES: Scenario = { ...QUIET, name: "rules", text: "quiet clients, 40 rules", ...MANY_RULES };
+
+const near = ({ text, vars, ...rest }: Scenario): Scenario => ({
+  ...rest,
+  text: `${text}, "near"`,
+  vars: { ...vars, HEADERS: "near" },
+});
 
 export const SCENARIOS: readonly Scenario[] = [
   QUIET,
-  { ...QUIET, name: "blocked", text: "one blocked client", ...BLOCKED },
+  { ...near(QUIET), name: "near", least: 0.93, timesTrivial: 1.08 },
+  { ...QUIET, name: "blocked", text: "one blocked client", ...BLOCKED, timesTrivial: 1 },
   { ...QUIET, name: "flood", text: "a flood of clients", goal: 0.85, address: addressOf },
-  { ...QUIET, name: "rules", text: "quiet clients, 40 rules", ...MANY_RULES },
+  RULES,
+  { ...near(RULES), name: "rules-near", timesTrivial: 1 },
 ];

@@ -5,7 +5,7 @@ import { addedBy, type LatencyFigure, latencyGoals } from "../../../loadtest/ben
 import type { Run } from "../../../loadtest/bench/latency-load.ts";
 import type { Goal } from "../../../loadtest/bench/part.ts";
 import { goalsOf, type ScenarioFigures } from "../../../loadtest/bench/throughput.ts";
-import { QUIET } from "../../../loadtest/bench/throughput-scenarios.ts";
+import { QUIET, SCENARIOS, type Scenario } from "../../../loadtest/bench/throughput-scenarios.ts";
 import { WAITERS_MAX } from "../../../shared/isolate/sender.ts";
 import { WAITERS_MAX_ALL } from "../../../shared/isolate/waiting-room.ts";
 
@@ -90,3 +90,11 @@ test.each([
     expect(missed(goalsOf(QUIET, figures))).toHaveLength(count);
   },
 );
+
+test('"near" has to leave 0.93, and 1.08 times what a trivial limiter does, whatever the noise', () => {
+  const near = SCENARIOS.find(({ name }) => name === "near") as Scenario;
+  const at = (ratio: number, beside: number): number =>
+    missed(goalsOf(near, { ratio, noise: 0.02, trivial: { ratio: beside, noise: 0.5 } } as ScenarioFigures))
+      .length;
+  expect([at(0.93, 1.08), at(0.929, 1.08), at(0.93, 1.079)]).toEqual([0, 1, 1]);
+});

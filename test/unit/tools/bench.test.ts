@@ -87,6 +87,16 @@ describe("interleaving", () => {
     expect(claims[0]?.spread).toEqual({ least: 40 / 990, most: 4 });
   });
 
+  test("pooled, a cost that only some rounds have is in the figures, and the noise is that of the sums", async () => {
+    const bench = new Bench();
+    const variants = [bench.variant("a", [10, 10, 10, 40, 40, 10]), bench.variant("b", [40])];
+    const options = { rounds: 3, warmUps: 0, now: () => bench.now, isPooled: true };
+    expect(await interleave(variants, [{ faster: "a", slower: "b" }], options)).toMatchObject({
+      figures: [{ median: 20 }, { median: 40 }],
+      claims: [{ ratio: 2, noise: 0 }],
+    });
+  });
+
   test("a claim holds only beyond what the variants show against themselves", async () => {
     const bench = new Bench();
     const noisy = bench.variant("noisy", [10, 15, 10, 15]);
@@ -225,7 +235,7 @@ test("a part's text has its tables, and each goal as met or missed; a figure tha
   const goals = [atMost("a", 1, 1), atLeast("b", 0.5, 1), atMost("c", Number.NaN, 1)];
   expect(outcome([table, ""], { rounds: 7 }, goals)).toEqual({
     figures: { rounds: 7, goals },
-    text: "name   ns\nn1      1\nn100  100\n\nmet    a: 1.00\nmissed b: 0.50\nmissed c: NaN",
+    text: "name   ns\nn1      1\nn100  100\n\nmet    a: 1.00\nmissed b: 0.500\nmissed c: NaN",
   });
 });
 
@@ -253,6 +263,8 @@ describe("the command line", () => {
     [["--only", ""], '--only "": some of decide, memory are allowed'],
     [["--rounds", "6"], '--rounds "6": a whole number from 7 to 1000 is allowed'],
     [["--rounds", "many"], '--rounds "many": a whole number from 7 to 1000 is allowed'],
+    [["--cases", "near,fast"], '--cases "near,fast": some of quiet, near, blocked,'],
+    [["--beside", "../x"], '--beside "../x": the hash of a commit of this repository, or "none", is allowed'],
     [["decide"], 'unexpected argument "decide" (see --help)'],
     [["--round", "7"], "unknown option '--round' (see --help)"],
   ])("refuses %j", (args, message) => {

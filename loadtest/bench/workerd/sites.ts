@@ -1,0 +1,94 @@
+/** One small site in a plain Worker, in Hono or in itty-router, behind each limiter that people would put there. */
+import { env } from "cloudflare:workers";
+import { Ratelimit } from "@upstash/ratelimit";
+import { Redis } from "@upstash/redis/cloudflare";
+import { Hono, type MiddlewareHandler } from "hono";
+import { rateLimiter as honoRateLimiter } from "hono-rate-limiter";
+import { AutoRouter } from "itty-router";
+import { rateLimiter } from "../../../worker/middleware/hono.ts";
+import { rateLimit } from "../../../worker/middleware/itty.ts";
+import { withRateLimit } from "../../../worker/middleware/plain.ts";
+import type { Frame, Limiter } from "../sites.ts";
+import type { Counter, Quota } from "./counter.ts";
+
+export { KeyOwner } from "../../../coordinator/key-owner.ts";
+export { RegionHub } from "../../../coordinator/region-hub.ts";
+export { Counter } from "./counter.ts";
+
+const { FRAME, LIMITER, LIMIT, WINDOW_S, COUNTER, UPSTASH } = env as unknown as Quota & {
+  readonly FRAME: Frame;
+  readonly LIMITER: Limiter;
+  readonly COUNTER: DurableObjectNamespace<Counter>;
+  readonly UPSTASH: string;
+};
+const isOurs = LIMITER === "near" || LIMITER === "default";
+
+const page = ({ url }: Request): Response => Response.json({ path: new URL(url).pathname });
+const denied = (): Response => new Response("too many requests\n", { status: 429 });
+const addressOf = ({ headers }: Request): string => headers.get("CF-Connecting-IP") ?? "";
+
+/**
+ * Cloudflare's binding runs on Cloudflare alone. This one counts as that does, for each location, and takes less time than that
+ * can: it never leaves the isolate.
+ */
+function freeBinding(): RateLimit {
+  const counts = new Map<string, number>();
+  let ends = 0;
+  return {
+    async limit({ key }) {
+      if (Date.now() >= ends) {
+        counts.clear();
+        ends = Date.now() + 1_000 * WINDOW_S;
+      }
+      const count = (counts.get(key) ?? 0) + 1;
+      counts.set(key, count);
+      return { success: count <= LIMIT };
+    },
+  };
+}
+
+/** The limiters that are a call in the handler, in any framework. */
+function callOf(): ((key: string) => Promise<{ readonly success: boolean }>) | undefined {
+  if (LIMITER === "object") return async (key) => ({ success: await COUNTER.getByName(key).hit() });
+  if (LIMITER === "binding") {
+    const binding = freeBinding();
+    return (key) => binding.limit({ key });
+  }
+  if (LIMITER !== "upstash") return undefined;
+  // A pipeline would have one request wait for the I/O of another, which a Worker may not.
+  const redis = new Redis({ url: UPSTASH, token: "local", enableAutoPipelining: false });
+  const limiter = Ratelimit.slidingWindow(LIMIT, `${WINDOW_S} s`);
+  const upstash = new Ratelimit({ redis, limiter, ephemeralCache: new Map() });
+  return (key) => upstash.limit(key);
+}
+const call = callOf();
+
+function plain(): ExportedHandler {
+  if (isOurs) return withRateLimit({ fetch: page });
+  if (call === undefined) return { fetch: page };
+  return { fetch: async (request) => ((await call(addressOf(request))).success ? page(request) : denied()) };
+}
+
+function honoLimiter(): MiddlewareHandler | undefined {
+  const keyGenerator = ({ req }: { readonly req: { readonly raw: Request } }): string => addressOf(req.raw);
+  if (isOurs) return rateLimiter();
+  if (LIMITER === "binding") return honoRateLimiter({ binding: freeBinding(), keyGenerator });
+  if (LIMITER !== "memory")
+    return call && (async (c, next) => ((await call(keyGenerator(c))).success ? next() : denied()));
+  // Its store sets a timer, which a Worker may do only within a request.
+  let made: MiddlewareHandler | undefined;
+  return (c, next) => {
+    made ??= honoRateLimiter({ windowMs: 1_000 * WINDOW_S, limit: LIMIT, keyGenerator });
+    return made(c, next);
+  };
+}
+
+function hono(): object {
+  const [app, limiter] = [new Hono(), honoLimiter()];
+  if (limiter !== undefined) app.use(limiter);
+  return app.get("/orders/:id", (c) => c.json({ path: c.req.path }));
+}
+
+const itty = (): object => ({ ...AutoRouter(isOurs ? rateLimit() : {}).get("/orders/:id", page) });
+
+export default { plain, hono, itty }[FRAME]();
