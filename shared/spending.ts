@@ -17,7 +17,9 @@ export interface Spending {
 export function insert(slots: Spending[], news: Spending, endOf = (at: EpochMs): EpochMs => at): void {
   let place = slots.length;
   while (place > 0 && (slots[place - 1] as Spending).at > news.at) place -= 1;
-  const [before, next, end] = [slots[place - 1], slots[place], endOf(news.at)];
+  const before = place > 0 ? slots[place - 1] : undefined;
+  const next = slots[place];
+  const end = endOf(news.at);
   if (before !== undefined && endOf(before.at) === end) slots[place - 1] = joined(before, news);
   else if (next !== undefined && endOf(next.at) === end) slots[place] = joined(news, next);
   else slots.splice(place, 0, news);
@@ -98,23 +100,28 @@ export class Recent {
     while (this.#untold.length > 0 && (this.#untold[0] as Spending).at <= until) this.#untold.shift();
   }
 
-  /** The cost spent within the last window. */
-  used(now: EpochMs): number {
+  /** The cost spent within the last window. @param from leaves out what was spent before this time */
+  used(now: EpochMs, from: EpochMs = NEVER): number {
     this.#forget(now);
-    return this.#sum;
+    let sum = this.#sum;
+    for (const { at, cost } of this.#slots) {
+      if (at >= from) break;
+      sum -= cost;
+    }
+    return sum;
   }
 
   /** The last window's spending and what the owner has not heard of, newest first. */
   list(now: EpochMs): Spending[] {
     this.#forget(now);
-    return [...this.#untold, ...this.#slots].reverse();
+    return this.#untold.concat(this.#slots).reverse();
   }
 
   #forget(now: EpochMs): void {
     const over =
       this.#calendar === undefined ? now - this.#windowMs : calendarWindow(this.#calendar, now).start - 1;
     for (;;) {
-      const [oldest] = this.#slots;
+      const oldest = this.#slots[0];
       if (oldest === undefined || oldest.at > over) return;
       this.#slots.shift();
       this.#sum -= oldest.cost;

@@ -8,7 +8,7 @@ const TOGETHER_MAX = 50_000;
 export function* evenly(log: Iterable<LogEntry>): Generator<readonly [LogEntry, at: EpochMs]> {
   let together: LogEntry[] = [];
   for (const entry of log) {
-    const [first] = together;
+    const first = together[0];
     if (first !== undefined && (first.at !== entry.at || together.length === TOGETHER_MAX)) {
       yield* spread(together);
       together = [];
@@ -20,6 +20,7 @@ export function* evenly(log: Iterable<LogEntry>): Generator<readonly [LogEntry, 
 }
 
 function* spread(entries: readonly LogEntry[]): Generator<readonly [LogEntry, at: EpochMs]> {
-  for (const [index, entry] of entries.entries())
-    yield [entry, epochMs(entry.at + Math.floor((1_000 * (index + 0.5)) / entries.length))];
+  let index = 0;
+  for (const entry of entries)
+    yield [entry, epochMs(entry.at + Math.floor((1_000 * (index++ + 0.5)) / entries.length))];
 }

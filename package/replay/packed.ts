@@ -60,16 +60,17 @@ function placeIn<T>(places: Map<T, number>, value: T | undefined): number | unde
 }
 
 export const unpack = ([agents, allHeaders, entries]: PackedBlock): readonly LogEntry[] =>
-  entries.map(
-    ([at, wholeSecond, client, method, target, status, agent, headers, host, country, pop, changed]) => {
-      const request = changed == null ? { method, target } : { method, target, changed };
-      const entry: Writable<LogEntry> = { at, wholeSecond: wholeSecond === 1, client, request };
-      if (status != null) entry.status = status;
-      if (agent != null) entry.userAgent = agents[agent] as string;
-      if (headers != null) entry.headers = allHeaders[headers] as Headers;
-      if (host != null) entry.host = host;
-      if (country != null) entry.country = country;
-      if (pop != null) entry.pop = pop;
-      return entry;
-    },
-  );
+  entries.map((packed) => {
+    // By index, as an array pattern would go through an iterator for each entry of the log.
+    const { 0: at, 1: wholeSecond, 2: client, 3: method, 4: target, 5: status, 6: agent } = packed;
+    const { 7: headers, 8: host, 9: country, 10: pop, 11: changed } = packed;
+    const request = changed == null ? { method, target } : { method, target, changed };
+    const entry: Writable<LogEntry> = { at, wholeSecond: wholeSecond === 1, client, request };
+    if (status != null) entry.status = status;
+    if (agent != null) entry.userAgent = agents[agent] as string;
+    if (headers != null) entry.headers = allHeaders[headers] as Headers;
+    if (host != null) entry.host = host;
+    if (country != null) entry.country = country;
+    if (pop != null) entry.pop = pop;
+    return entry;
+  });

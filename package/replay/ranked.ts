@@ -21,14 +21,17 @@ export class Ranked {
   /** Returns whether the text is new here. */
   add(text: string, value = 1): boolean {
     const before = this.#values.get(text);
-    if (before === undefined) this.#set(text, value);
+    if (before === undefined) this.#insert(text, value);
     else this.#values.set(text, before + value);
     return before === undefined;
   }
 
   /** Sets a value unless it is higher already. */
   raise(text: string, value: number): void {
-    if (value > (this.#values.get(text) ?? 0)) this.#set(text, value);
+    const before = this.#values.get(text);
+    if (value <= (before ?? 0)) return;
+    if (before === undefined) this.#insert(text, value);
+    else this.#values.set(text, value);
   }
 
   has(text: string): boolean {
@@ -53,8 +56,8 @@ export class Ranked {
     return all.sort((a, b) => b.value - a.value).slice(0, count);
   }
 
-  #set(text: string, value: number): void {
-    this.#values.set(this.#values.has(text) ? text : detached(text), value);
+  #insert(text: string, value: number): void {
+    this.#values.set(detached(text), value);
     if (this.#values.size <= this.#max) return;
     this.isCut = true;
     const median = Array.from(this.#values.values()).sort((a, b) => a - b)[this.#max >> 1] as number;

@@ -115,23 +115,18 @@ class SlidingUsage implements ShownUsage {
 
   hear(word: OwnersWord, now: EpochMs): void {
     const cost = costOf(word, this.#allowance) + word.since;
-    if (cost < this.#ownAt(now)) this.#from = after(now, durationMs(1));
-    this.#others = cost - this.#ownAt(now);
+    if (cost < this.#own.used(now, this.#from)) this.#from = after(now, durationMs(1));
+    this.#others = cost - this.#own.used(now, this.#from);
     this.#until = word.overAt;
     if (word.since === 0) this.#last = epochMs(word.overAt - this.#allowance.rule.window);
   }
 
   cost(now: EpochMs): number {
-    return this.#ownAt(now) + (this.#until > now ? this.#others : 0);
+    return this.#own.used(now, this.#from) + (this.#until > now ? this.#others : 0);
   }
 
   overAt(now: EpochMs): EpochMs {
     return later(now, after(this.#last, this.#allowance.rule.window));
-  }
-
-  #ownAt(now: EpochMs): number {
-    if (after(this.#from, this.#allowance.rule.window) <= now) return this.#own.used(now);
-    return this.#own.list(now).reduce((sum, { at, cost }) => (at < this.#from ? sum : sum + cost), 0);
   }
 }
 

@@ -23,7 +23,7 @@ export const isOfWorkers = ({ bytes, words }: ClientAddress): boolean =>
 
 /** Reads the client into `client`. Returns the setting that hides its address, if there is one. */
 export function readCaller(client: ClientAddress, traits: Connection): Disguise | undefined {
-  const [first] = client.read(traits.client).words;
+  const first = client.read(traits.client).words[0];
   if (traits.client === null) {
     client.alias = traits.place;
     return "removed";
