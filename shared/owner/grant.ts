@@ -12,10 +12,13 @@ import type { Room } from "./turns.ts";
 
 /**
  * A loan takes this part of what the budget for loans has left: with more of it, requests at other isolates wait; with less, isolates ask
- * more often. An owner that has much to do lends all of it, so that they ask seldom.
+ * more often.
  */
 export const LOAN_SHARE: number = 1 / 3;
-/** In long windows the budget is small, and few clients need a second loan. */
+/**
+ * In long windows the budget is small, and few clients need a second loan. An owner that has much to do lends as much, so that isolates
+ * ask seldom. If it lent all, the other isolates would ask for each request, and keep it busy for good.
+ */
 export const LOAN_SHARE_LONG: number = 1 / 2;
 
 /**
@@ -166,6 +169,6 @@ function loan(account: Account, quota: RulePolicy, left: number, busy: boolean):
   const isolates = Math.max(1, account.shares.all.size);
   const part = isolates === 1 ? 1 : 1 / (2 * isolates);
   const most = Math.ceil(left * Math.min(part, lease === LEASE_AUTO ? 1 : lease));
-  const share = isLongWindow(quota.grid.lengthMs) ? LOAN_SHARE_LONG : LOAN_SHARE;
-  return Math.min(most, busy ? budget : Math.ceil(budget * share));
+  const share = busy || isLongWindow(quota.grid.lengthMs) ? LOAN_SHARE_LONG : LOAN_SHARE;
+  return Math.min(most, Math.ceil(budget * share));
 }

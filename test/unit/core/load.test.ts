@@ -45,12 +45,12 @@ function lent(lease: number | undefined) {
 }
 
 describe("a busy owner", () => {
-  it("lends all that may be lent, in place of a third, and says that it is busy", () => {
+  it("lends half of what may be lent, in place of a third, and says that it is busy", () => {
     const most = loansMax(100_000, durationMs(MINUTE));
     const usual = Math.ceil(most * LOAN_SHARE);
     expect(lent(0.05)).toEqual({ quiet: [5_000, undefined], busy: [5_000, true] });
     for (const lease of [0.4, LEASE_AUTO])
-      expect(lent(lease)).toEqual({ quiet: [usual, undefined], busy: [most, true] });
+      expect(lent(lease)).toEqual({ quiet: [usual, undefined], busy: [most / 2, true] });
   });
 
   it("is shown as such to people, by whichever way they look", () => {

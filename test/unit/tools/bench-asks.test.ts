@@ -114,6 +114,12 @@ describe("many clients of one owner object", () => {
     expect(owner).toBe(requests);
   });
 
+  test("wait for nothing where the rule lends, also if their first Asks made the object busy", () => {
+    const rule = { owners: 1, lease: "auto", limit: 10_000, window: "1m" };
+    const load = { clients: 100, rate: 1_000, settleMs: 4_000, spanMs: 1_000 };
+    expect(play(load, rule)).toMatchObject({ requests: 1_000, credit: 1_000 });
+  });
+
   test("of which none reaches it fill an isolate up to one client's share of WAITERS_MAX_ALL, and no more", () => {
     const clients = 500;
     // Near its owner an isolate waits less long for it, and is full of twice as many a second.
