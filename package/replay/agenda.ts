@@ -43,8 +43,8 @@ export class Agenda {
 
   /** Lets the next thing happen. False when there is none. */
   step(): boolean {
-    const [time] = this.#times;
-    const [run] = this.#runs;
+    const time = this.#times[0];
+    const run = this.#runs[0];
     if (time === undefined || run === undefined) return false;
     this.now = time;
     this.#removeFirst();

@@ -115,13 +115,12 @@ export class ClientAddress implements Message {
   /** `203.0.113.9`, or `2001:db8:1:2::/64` in the form of RFC 5952; `undefined` without an address. */
   textUnder(prefix: number): string | undefined {
     if (this.alias !== undefined) return this.alias;
-    const [low = 0] = this.words;
+    const low = this.words[0] as number;
     switch (this.bytes) {
       case 4:
         return `${low & 0xff}.${(low >>> 8) & 0xff}.${(low >>> 16) & 0xff}.${low >>> 24}`;
       case 8: {
-        const { words } =
-          prefix === 64 ? { words: this.words.map((word, at) => (at < 2 ? word : 0)) } : this.#masked(prefix);
+        const words = prefix === 64 ? [low, this.words[1] as number, 0, 0] : this.#masked(prefix).words;
         return `${writtenV6(words)}${prefix === 128 ? "" : `/${prefix}`}`;
       }
       default:
@@ -188,13 +187,20 @@ export class ClientAddress implements Message {
  * half of each word holds the earlier group.
  */
 function writtenV6(words: ArrayLike<number>): string {
-  const groups = Array.from(words, (word) => `${(word & 0xffff).toString(16)}:${(word >>> 16).toString(16)}`);
-  const text = groups.join(":");
-  let [at, length] = [0, 0];
-  for (const { 0: run, index } of text.matchAll(/\b0(?::0)+\b/g))
-    if (run.length > length) [at, length] = [index, run.length];
-  if (length === 0) return text;
-  return `${text.slice(0, at).replace(/:$/, "")}::${text.slice(at + length).replace(/^:/, "")}`;
+  const groups: string[] = [];
+  let zeros = 0;
+  let end = 0;
+  let longest = 1;
+  for (let at = 0; at < 8; at += 1) {
+    const group = ((words[at >> 1] as number) >>> (16 * (at & 1))) & 0xffff;
+    groups.push(group.toString(16));
+    zeros = group === 0 ? zeros + 1 : 0;
+    if (zeros <= longest) continue;
+    longest = zeros;
+    end = at + 1;
+  }
+  if (end === 0) return groups.join(":");
+  return `${groups.slice(0, end - longest).join(":")}::${groups.slice(end).join(":")}`;
 }
 
 /**

@@ -2,7 +2,8 @@
  * The calls of the HTTP API. A handler returns what is answered as JSON, or a response, and throws `BadRequest` or `Unavailable`: `api.ts`
  * makes answers of them.
  */
-import { type IRequest, Router, type RouterType } from "itty-router";
+import type { IRequest, IttyRouterType } from "itty-router";
+import { IttyRouter } from "itty-router/IttyRouter";
 import type { Env } from "../../coordinator/env.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";
@@ -47,7 +48,11 @@ type ApiHandler = (request: IRequest, call: ApiCall) => unknown;
 /** Calls that change nothing. They are posted because they name a client, and URLs stand in logs. */
 export const ONLY_LOOKS: RegExp = /^\/v1\/(live|find|inspect|peek|usage)$/;
 
-export const router: RouterType<IRequest, [ApiCall], unknown> = Router<IRequest, [ApiCall], unknown>();
+export const router: IttyRouterType<IRequest, [ApiCall], unknown> = IttyRouter<
+  IRequest,
+  [ApiCall],
+  unknown
+>();
 /** All paths, to be told to a caller who has the token and asks for another one. */
 export const known: string[] = [];
 const on = (method: "get" | "post" | "put" | "delete", path: string, handler: ApiHandler): void => {
