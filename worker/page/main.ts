@@ -204,17 +204,25 @@ function lookAt(only: string | undefined): void {
   usage.choose(only);
 }
 
+/** How far the story of a client that was just opened has been drawn; `undefined` once it is whole. */
+let opening: "not-drawn" | "empty" | undefined;
+
 /** Selects a client and shows its story, which on a phone is below the list. */
 function open(client: ChosenClient): void {
   choose(client);
+  opening = "not-drawn";
+}
+
+/** Scrolls to a story when it is first drawn, and again when its text has come: an empty one may have been too short to scroll to. */
+function revealStory(): void {
+  const isEmpty = state.client === null;
+  if (opening === undefined || (opening === "empty" && isEmpty)) return;
+  opening = isEmpty ? "empty" : undefined;
   const card = byId("story", HTMLElement);
-  // The story appears with the next drawing.
-  setTimeout(() => {
-    const { top, bottom } = card.getBoundingClientRect();
-    if (top >= 0 && Math.min(bottom, top + STORY_SEEN_PX) <= innerHeight) return;
-    const calm = matchMedia("(prefers-reduced-motion: reduce)").matches;
-    card.scrollIntoView({ block: "start", behavior: calm ? "auto" : "smooth" });
-  }, 2 * DRAW_EVERY_MS);
+  const { top, bottom } = card.getBoundingClientRect();
+  if (top >= 0 && Math.min(bottom, top + STORY_SEEN_PX) <= innerHeight) return;
+  const calm = matchMedia("(prefers-reduced-motion: reduce)").matches;
+  card.scrollIntoView({ block: "start", behavior: calm ? "auto" : "smooth" });
 }
 
 function choose(client: ChosenClient | undefined): void {
@@ -223,6 +231,7 @@ function choose(client: ChosenClient | undefined): void {
     ...(client.others !== undefined && { others: client.others }),
   };
   state.client = null;
+  opening = undefined;
   if (chosen !== undefined) panel?.chose(chosen);
   writeAddress();
   connect();
@@ -355,7 +364,10 @@ function draw(): void {
     () => tables.draw(seen, state.accuracy, crowd.rules),
     () => whatIf.draw(state.rules.values(), state.accuracy, crowd, now),
     () => usage.draw(state.rules.values(), access),
-    () => story.draw(shown, seen, state.client, knownOf(shown)),
+    () => {
+      story.draw(shown, seen, state.client, knownOf(shown));
+      if (shown !== undefined) revealStory();
+    },
     () => setText(byId("map-hint", HTMLElement), mapHint(shown)),
   ]);
 }
