@@ -55,6 +55,8 @@ describe.concurrent("whoever is let in by hand", () => {
         return answer.accounts.every(({ everywhereBy }) => everywhereBy <= Date.now());
       });
       expect(found[0]).toBe(true);
+      // An owner allows a fixed time for the way from hubs to isolates, which a busy machine exceeds.
+      await heardEverywhere(cluster, ip, "release");
       expect(await everywhere(`/${rule}`, ip)).toEqual(IN);
     },
   );

@@ -75,6 +75,7 @@ const urls = await startWorkers(Object.fromEntries(POPS.map((pop) => [pop, site]
   alias: {
     hono: join(ROOT, "node_modules/hono"),
     "itty-router": join(ROOT, "node_modules/itty-router/index.mjs"),
+    "itty-router/IttyRouter": join(ROOT, "node_modules/itty-router/IttyRouter.mjs"),
     onecount: join(ROOT, ENTRIES.index),
     "onecount/hono": join(ROOT, ENTRIES.hono),
     "onecount/itty": join(ROOT, ENTRIES.itty),

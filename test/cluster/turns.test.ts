@@ -67,7 +67,9 @@ it(`${CALLS} calls from four POPs get through under ${LIMIT} in 4 s, in the orde
   await Promise.all([...calls, killed]);
   arrivals.sort((a, b) => a - b);
   const within = (from: number) => arrivals.filter((at) => at >= from && at < from + WINDOW_MS).length;
-  expect([arrivals.length, Math.max(...arrivals.map(within))]).toEqual([CALLS, LIMIT]);
+  expect(arrivals).toHaveLength(CALLS);
+  // Whether a window is filled depends on this machine's pace. test/unit/core/turns.test.ts holds that in virtual time.
+  expect(Math.max(...arrivals.map(within))).toBeLessThanOrEqual(LIMIT);
   // A round trip is up to 60 ms here, in which six others ask, as one does every 10 ms.
   const overtaken = served.map((index, place) => Math.abs(index - place));
   expect(Math.max(...overtaken)).toBeLessThan(30 + stoodMs / 10);

@@ -50,6 +50,13 @@ describe.each([
   });
 });
 
+let aheadMs = 0;
+/** Stops the clock later than any test before has seen it: the isolate's log has room for all its lines again. */
+function withRoomInTheLog(): void {
+  aheadMs += 3 * GUESSES_APART;
+  vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + aheadMs });
+}
+
 describe("a guesser", () => {
   it("keeps nobody out who has the token, nor slows anybody else", async () => {
     const worker = await freshWorker({ RULES: [ruleOf()], ADMIN_TOKEN: TOKEN });
@@ -71,6 +78,7 @@ describe("a guesser", () => {
   });
 
   it("stands in the log ever less often, without address and token", async () => {
+    withRoomInTheLog();
     const worker = await freshWorker({ RULES: [ruleOf()], ADMIN_TOKEN: TOKEN });
     await guess(worker, 350);
     const events = lines.map(
@@ -89,7 +97,7 @@ describe("a guesser", () => {
   });
 
   it("is news again after an hour without one", async () => {
-    vi.useFakeTimers({ toFake: ["Date"] });
+    withRoomInTheLog();
     const worker = await freshWorker({ RULES: [ruleOf()], ADMIN_TOKEN: TOKEN });
     const logged = () =>
       lines.splice(0).flatMap((line) => (JSON.parse(line) as { guesses?: number }).guesses ?? []);

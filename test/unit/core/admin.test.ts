@@ -440,6 +440,7 @@ describe("a command", () => {
     const { accounts, rule } = new OneOwner({ limit: 4 });
     expect(accounts.command({ rule, key: KEY, action }, T0)).toEqual({
       ...{ rows: new Map(), answers: [], turns: [], changes: [], alarmAt: undefined, news: [] },
+      warnings: [],
       reply: { error },
     });
     expect(accounts.size).toBe(0);
