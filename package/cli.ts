@@ -26,7 +26,7 @@ if (command === "init") {
   await runCli(() => check(rest, "npx --no-install onecount check"));
 } else if (command === "replay") {
   // A replay keeps little and drops much. By itself V8 would let the heap grow to four times what is kept.
-  (await import("node:v8")).setFlagsFromString("--heap-growing-percent=60");
+  (await import("node:v8")).setFlagsFromString("--heap-growing-percent=80");
   const { replayLogs } = await import("./replay/command.ts");
   await runCli(async () => {
     process.stdout.write(await replayLogs(rest, "npx --no-install onecount replay"));

@@ -1,4 +1,5 @@
 /** Texts with a number each, of which only the highest matter: past a bound the lower half goes. */
+import { copyOf } from "../logs/memo.ts";
 
 /** Some 30 MB. */
 const KEPT_MAX = 200_000;
@@ -57,7 +58,7 @@ export class Ranked {
   }
 
   #insert(text: string, value: number): void {
-    this.#values.set(detached(text), value);
+    this.#values.set(copyOf(text), value);
     if (this.#values.size <= this.#max) return;
     this.isCut = true;
     const median = Array.from(this.#values.values()).sort((a, b) => a - b)[this.#max >> 1] as number;
@@ -69,6 +70,3 @@ export class Ranked {
     }
   }
 }
-
-/** A part of a text keeps all of it in memory, and what is read of a log is part of many lines. */
-const detached = (text: string): string => Buffer.from(text, "utf16le").toString("utf16le");
