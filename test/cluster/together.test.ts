@@ -49,14 +49,15 @@ it("of 200 at once exactly the limit is admitted, also where clients share their
 
 it("requests that one rule denies leave another's count unchanged", async () => {
   const ip = newAddress();
-  expect(await flood("/two", ip, 100)).toBe(1);
+  expect(await flood("/two", ip, 100, 100, 3)).toBe(1);
   const counts = async () =>
     (await cluster.state()).owners
       .filter(({ key }) => key === `ip=${ip}`)
       .map(({ rule, count }) => [rule, count]);
   const isRight = (found: unknown) => JSON.stringify(found) === '[["narrow",2],["wide",1]]';
   await until("what was granted in vain to be handed back", async () => isRight(await counts()));
-  const { headers } = await send(cluster, "CDG", "/two", ip);
+  // The fourth POP has to ask both owners. The others remember the denial, and tell the quota that they last heard of.
+  const { headers } = await send(cluster, "TYO", "/two", ip);
   expect(headers.get("RateLimit-Policy")).toMatch(/^"wide";q=500;w=\d+, "narrow";q=3;w=\d+$/);
   expect(headers.get("RateLimit")).toMatch(/^"wide";r=499;t=\d+, "narrow";r=1;t=\d+$/);
   expect(headers.get("x-onecount")).toMatch(/rule=narrow$/);
