@@ -34,14 +34,12 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'name = "login"',
   },
   match: {
-    meaning:
-      "Which requests the rule covers: those that have all that is asked. false: none, only callers by name.",
+    meaning: "What a request must have to be covered. With false only API calls count.",
     otherwise: "",
     example: 'match = { path = "/login", methods = ["POST"] }',
   },
   "match.path": {
-    meaning:
-      "The path, or a list of which one has to fit. Case, doubled and trailing slashes and escapes make no difference.",
+    meaning: "One or more paths. Case, escapes, and doubled or trailing slashes are ignored.",
     otherwise: "",
     example: 'match.path = ["/api/**", "/login"]',
   },
@@ -51,18 +49,17 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'match.methods = ["POST", "PUT"]',
   },
   "match.hosts": {
-    meaning: "The host that is asked for.",
+    meaning: "The requested host.",
     otherwise: "",
     example: 'match.hosts = ["example.com", "*.example.com"]',
   },
   "match.headers": {
-    meaning:
-      'Headers that the request must have, all of them. `"*"` is any value. Only `like` reads patterns, whatever the case.',
+    meaning: 'Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.',
     otherwise: "",
     example: 'match.headers = { accept = ["text/html", "*/*"], user-agent = { like = "*bot*" } }',
   },
   "match.query": {
-    meaning: "Parameters that it must have, in the same way.",
+    meaning: "Query parameters, written like headers.",
     otherwise: "",
     example: 'match.query = { action = "search" }',
   },
@@ -83,14 +80,13 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'match.not = { path = "/api/health" }',
   },
   key: {
-    meaning: "What a client is known by: requests with the same parts count together.",
+    meaning: "What a client is known by.",
     more: "Two different values under one name are none, but headers that are lists or texts, such as user-agent, may have commas.",
     otherwise: '`["ip"]`',
     example: 'key = ["header:x-api-key", "path"]',
   },
   missing: {
-    meaning:
-      "A request that lacks a part of the key is counted by its address (ip), not covered (skip), or denied with 403 (deny).",
+    meaning: "Whether a request that lacks part of its key counts by address, passes uncounted, or gets 403.",
     otherwise: '`"ip"`',
     example: 'missing = "deny"',
   },
@@ -100,13 +96,13 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: "ipv6_prefix = 56",
   },
   limit: {
-    meaning: "Cost admitted in a window, worldwide; what flows into a token bucket in one.",
+    meaning: "The cost that a window admits worldwide, or adds to a token bucket.",
     more: `Long windows allow less, also for \`burst\`, \`limits\` and \`candidate\`: ${mostIn(HOUR)}, ${mostIn(MONTH)}; not those of the calendar.`,
     otherwise: undefined,
     example: "limit = 20",
   },
   window: {
-    meaning: 'How long a window is. After a `"day"` or a `"month"` of the calendar the whole limit is back.',
+    meaning: 'A duration, or a `"day"` or `"month"` of the calendar.',
     otherwise: undefined,
     example: 'window = "1m"',
   },
@@ -117,7 +113,7 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
   },
   threshold: {
     meaning:
-      'The cost at which an isolate asks the client\'s owner; less is admitted silently, and with 1 nothing is. `"auto"`: as high as `excess_max` allows.',
+      'The cost at which an isolate asks the client\'s owner; it admits less by itself. `"auto"` is as high as `excess_max` allows.',
     more: "That is for as many isolates as see a busy client of the rule, which owners tell isolates.",
     otherwise: `${THRESHOLD_DEFAULT}, or a lower limit or burst`,
     example: "threshold = 4",
@@ -130,20 +126,20 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
   },
   lease: {
     meaning:
-      'What owners lend isolates ahead, so that requests of busy clients need not wait: at most this share of what is left; 0 lends nothing. `"auto"`: up to a quarter of the limit, in windows over two minutes a sixteenth.',
+      'The share of what is left that owners may lend ahead, so that busy clients need not wait. `"auto"` lends up to a quarter of the limit, in windows over two minutes a sixteenth.',
     otherwise: '`"auto"`; 0 for a token bucket',
     example: "lease = 0",
   },
   grace: {
     meaning:
-      'Cost that an isolate may admit beyond `threshold - 1` until its first question is answered. `"auto"`: half the threshold.',
+      'Cost that an isolate may admit beyond `threshold - 1` until its first question is answered. `"auto"` is half the threshold.',
     more: "It adds to the bound as the threshold does. With an automatic threshold it is half of what `excess_max` allows.",
     otherwise: '`"auto"`',
     example: "grace = 0",
   },
   algorithm: {
     meaning:
-      "When cost stops counting: at the window's end (fixed), a window after it was admitted (sliding), or steadily (a bucket). `concurrent` counts requests until their answers end.",
+      "When cost stops counting: at the window's end, a window after its admission, steadily, or when its answer ends.",
     otherwise: '`"sliding-window"`',
     example: 'algorithm = "token-bucket"',
   },
@@ -175,12 +171,12 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'cost = { by = "response-header:x-tokens", hold = 2, max = 10 }',
   },
   "cost.max": {
-    meaning: "The most that it may say; more counts as this.",
+    meaning: "The most that a request can cost.",
     otherwise: undefined,
     example: 'cost = { by = "header:x-cost", max = 10 }',
   },
   count: {
-    meaning: "Which answers are charged. The others give back what their requests held.",
+    meaning: "Which answers are charged.",
     more: "If its answer takes over two minutes, a request is charged before, and what the answer costs more when it comes. In a shorter window its cost is free after the window until the answer comes; a token bucket charges it then.",
     otherwise: "every answer",
     example: "count = { status = [401, 403] }",
@@ -191,18 +187,18 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'count = { status = [401, "5xx"] }',
   },
   "count.headers": {
-    meaning: "Headers that the answer must have, all of them.",
+    meaning: "Headers that the answer must all have.",
     otherwise: "",
     example: 'count = { headers = { x-login = "failed" } }',
   },
   limits: {
-    meaning: "Plans: other limits for requests of which a part has a certain value.",
+    meaning: "Other limits, by plan.",
     more: "Plans count apart, and a plan below the threshold has its own limit as threshold.",
     otherwise: "one limit",
     example: 'limits = { by = "header:x-plan", free = 100, pro = 1000 }',
   },
   "limits.like": {
-    meaning: "Plans for alike values, whatever the case.",
+    meaning: "Plans by patterns that ignore case.",
     more: "A plan of the value's own name comes first, then the first of these that fits.",
     otherwise: "",
     example: 'limits = { by = "header:x-tenant", like = { "acme-*" = 500 } }',
@@ -214,12 +210,12 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'limits = { by = "country", DE = 100 }',
   },
   allow: {
-    meaning: "Clients that the rule does not cover. It comes before `deny`.",
+    meaning: "Clients that pass uncounted.",
     otherwise: "",
     example: 'allow = ["192.0.2.0/24", "header:x-api-key=a1b2c3"]',
   },
   deny: {
-    meaning: "Clients that are refused with 403, whatever their count.",
+    meaning: "Clients that always get 403.",
     otherwise: "",
     example: 'deny = ["198.51.100.7", "2001:db8::/32"]',
   },
@@ -245,7 +241,7 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'action = { kind = "deny", status = 503 }',
   },
   "action.kind": {
-    meaning: "Deny it, or send it to the origin with a header that says so (tag).",
+    meaning: "Whether to deny it, or pass it on with a header.",
     otherwise: undefined,
     example: 'action = { kind = "tag" }',
   },
@@ -260,7 +256,7 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'action = { kind = "deny", body = "Slow down." }',
   },
   "action.content_type": {
-    meaning: "What kind of text the body is.",
+    meaning: "The body's media type.",
     otherwise: "`text/plain; charset=utf-8`",
     example: 'action = { kind = "deny", body = "<p>Slow down.", content_type = "text/html" }',
   },
@@ -270,8 +266,7 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: 'action = { kind = "tag", header = "x-suspect" }',
   },
   block_for: {
-    meaning:
-      "How long a client stays blocked, from its first denial on. A list says it for each time in a row.",
+    meaning: "How long a client stays blocked after its first denial. A list makes blocks grow.",
     more: "After a block, each quiet spell as long as the longest of them takes one step back.",
     otherwise: "while out of quota",
     example: 'block_for = ["1m", "10m", "1h"]',
@@ -299,19 +294,17 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: "owners = 64",
   },
   on_failure: {
-    meaning:
-      "While an owner is out of reach, each isolate limits by itself (local), all is admitted (open), or 503 is answered (closed).",
+    meaning: "Whether isolates limit alone, admit everything, or answer 503 while an owner is out of reach.",
     otherwise: '`"local"`',
     example: 'on_failure = "closed"',
   },
   deadline: {
-    meaning: "How long a request waits for the owner. `auto` follows the way there.",
+    meaning: "How long a request waits for the owner. `auto` follows the distance.",
     otherwise: '`"auto"`',
     example: 'deadline = "500ms"',
   },
   align: {
-    meaning:
-      "Windows begin at another moment for each client (key), or at whole multiples of the window (clock).",
+    meaning: "Whether windows begin at each client's own moment, or by the clock.",
     otherwise: '`"key"`',
     example: 'align = "clock"',
   },
@@ -332,7 +325,7 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
     example: "usage = true",
   },
   mode: {
-    meaning: "Whether the rule denies (enforce), or only counts as if it did (shadow).",
+    meaning: "Whether the rule denies, or only counts.",
     otherwise: '`"enforce"`',
     example: 'mode = "shadow"',
   },

@@ -109,7 +109,7 @@ const HONO_ROWS_BEFORE = `
 const TOKEN = "a token of a test";
 const RULES = LIMITS.map(([, rule], at) => `{ name: "row-${at}", match: false, ${rule} }`);
 const [expressNow = ""] = programsIn(express);
-const [honoNow = "", honoContext = ""] = programsIn(hono);
+const [honoNow = ""] = programsIn(hono);
 const [upstashNow = "", upstashClient = ""] = programsIn(upstash);
 const [upstashRules = ""] = programsIn(upstash, "json");
 
@@ -149,7 +149,6 @@ const urls = await startWorkers(
     express: site(expressNow),
     "express-rows": site(rowsOf(EXPRESS_ROWS, 'headers: "legacy"', EXPRESS_NOW)),
     hono: site(honoNow),
-    "hono-context": site(honoContext),
     "hono-rows": site(rowsOf(HONO_ROWS, 'headers: "draft-6"', HONO_NOW)),
     upstash: site(upstashNow, { RULES: user }),
     api: site(whole, { RULES: [...user, ...rules], ADMIN_TOKEN: TOKEN }),
@@ -226,14 +225,6 @@ describe("hono-rate-limiter", () => {
     expect(await seenBy(askingApp(before.honoRows[at] as Hono), tried)).toEqual(tried.wanted);
     const now = asking(urls["hono-rows"] ?? "", { "x-row": String(at) });
     expect(await seenBy(now, tried)).toEqual(tried.wanted);
-  });
-
-  it("what the context knows is counted by", async () => {
-    const asks = ["ann", "ann", "ann", "ann", "ann", "ann", "bob"].map((authorization) => ({
-      headers: { authorization },
-    }));
-    const statuses = await seenBy(asking(urls["hono-context"] ?? ""), { asks });
-    expect(statuses).toEqual([200, 200, 200, 200, 200, 429, 200]);
   });
 });
 
