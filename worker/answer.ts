@@ -25,10 +25,9 @@ import { denialStatus } from "../shared/status.ts";
 import { type EpochMs, epochMs, secondsUntil } from "../shared/time.ts";
 import type { Configured } from "./config.ts";
 import { corsHeaders } from "./cors.ts";
+import { type HeaderValues, headWith } from "./heads.ts";
 import { popHere } from "./place.ts";
 import type { Visit } from "./request.ts";
-
-type HeaderValues = Record<string, string>;
 
 /** A list: whoever answers adds to it what he did. */
 export const SERVER_TIMING = "Server-Timing";
@@ -42,7 +41,7 @@ export function denial(visit: Visit, decision: Decision, now: EpochMs = epochMs(
   told(visit, now, headers);
   const cors = corsHeaders(visit.request, visit.config.readers);
   if (cors !== undefined) Object.assign(headers, cors, { [EXPOSED]: exposed(headers) });
-  return new Response(body, { status: denialStatus(decision), headers });
+  return new Response(body, headWith(denialStatus(decision), headers));
 }
 
 /** The answer to every request where the rules cannot be read, and the operator wants that refused. */
@@ -176,16 +175,25 @@ export function tell(visit: Visit, response: Response): Response {
   // A client that sees nothing left may not follow a redirection: draft-12 advises against the field there.
   if (visit.config.headers === "draft-12" && response.status >= 300 && response.status < 400)
     delete ours.RateLimit;
-  const names = Object.keys(ours);
   // A WebSocket is handed through as it is: its response cannot be built anew.
-  if (names.length === 0 || (response.webSocket ?? null) !== null) return response;
-  // A fetched response has headers that cannot be changed.
-  const copy = new Response(response.body, response);
-  for (const [name, value] of Object.entries(joinHeaders(ours, copy.headers, now))) {
-    if (name === SERVER_TIMING) copy.headers.append(name, value);
-    else copy.headers.set(name, value);
+  if (Object.keys(ours).length === 0 || (response.webSocket ?? null) !== null) return response;
+  // A copy costs more than the decision. But fetched headers cannot be changed, and a response without a body may serve many clients.
+  if (response.url === "" && response.body !== null)
+    try {
+      return withHeaders(response, ours, now);
+    } catch {
+      // Nor can those of a response from the cache.
+    }
+  return withHeaders(new Response(response.body, response), ours, now);
+}
+
+function withHeaders(response: Response, ours: HeaderValues, now: EpochMs): Response {
+  const { headers } = response;
+  for (const [name, value] of Object.entries(joinHeaders(ours, headers, now))) {
+    if (name === SERVER_TIMING) headers.append(name, value);
+    else headers.set(name, value);
   }
   // The site says which pages may read its answer. They may read these headers as well.
-  if (copy.headers.has("Access-Control-Allow-Origin")) copy.headers.append(EXPOSED, names.join(", "));
-  return copy;
+  if (headers.has("Access-Control-Allow-Origin")) headers.append(EXPOSED, Object.keys(ours).join(", "));
+  return response;
 }

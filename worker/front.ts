@@ -6,6 +6,7 @@ import { hasToTell, told, unreadable } from "./answer.ts";
 import { isApi } from "./api/api.ts";
 import { pageOrApi } from "./api/page.ts";
 import type { Configured } from "./config.ts";
+import { headWith } from "./heads.ts";
 import { isAlone, isLoop, toOrigin } from "./origin.ts";
 import type { Background } from "./owners/courier.ts";
 import { popHere } from "./place.ts";
@@ -58,5 +59,5 @@ function ownAnswer(visit: Visit, { pathname }: HostAndPath): Response {
   if (visit.siteEnded !== undefined) settle(visit, new Response(null));
   const body = { pop: popHere(visit.request), path: pathname };
   if (!hasToTell(visit)) return Response.json(body);
-  return Response.json(body, { headers: told(visit, epochMs(Date.now())) });
+  return Response.json(body, headWith(200, told(visit, epochMs(Date.now()))));
 }

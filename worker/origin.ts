@@ -27,7 +27,10 @@ export const isLoop = (request: Request, { mark }: Configured): boolean =>
  */
 export const isAlone = ({ hostname }: HostAndPath, env: Env): boolean =>
   env.ORIGIN === undefined &&
-  (hostname.endsWith(".workers.dev") || ["localhost", "127.0.0.1", "[::1]"].includes(hostname));
+  (hostname === "localhost" ||
+    hostname === "127.0.0.1" ||
+    hostname === "[::1]" ||
+    hostname.endsWith(".workers.dev"));
 
 /** Hands the request on: to ORIGIN if bound, else to the request's own URL. */
 export function toOrigin(request: Request, env: Env, { mark }: Configured): Promise<Response> {

@@ -39,6 +39,12 @@ export interface SiteCode {
 
 /** A request on its way: what is known of it, and what was decided. */
 export class Visit {
+  /**
+   * Never used. When V8 collects the last instance of a class it forgets the class's layout, and throws away all code that was
+   * compiled for it: without this one a request's whole way would be compiled anew every few thousand requests.
+   */
+  static readonly specimen: object = Reflect.construct(Visit, []);
+
   readonly request: Request;
   readonly env: Env;
   readonly config: Configured;

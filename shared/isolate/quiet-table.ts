@@ -148,7 +148,8 @@ export class QuietTable {
 
   /** How much less than others a client may admit without asking, as its entry took the place of another. */
   floor(slot: number, now: EpochMs): number {
-    const floor = this.#ownFloors[slot / WORDS] as number;
+    // Most tables never replace an entry, and a look at `#ownFloors` is a second trip to memory.
+    const floor = this.replacements === 0 ? 0 : (this.#ownFloors[slot / WORDS] as number);
     return floor !== 0 && this.#floorOf(slot, now) > 0 ? floor : 0;
   }
 

@@ -12,18 +12,26 @@ export interface HostAndPath {
 const PORT = "[0-5]?\\d{0,4}|6[0-4]\\d{3}|65[0-4]\\d\\d|655[0-2]\\d|6553[0-5]";
 /** A segment that begins with a dot is left to `URL`, which may resolve it. */
 const SEGMENT = "/(?!\\.)[\\w.~!$&'()*+,;=:@-]*";
-/** Host and path, of characters that `URL` leaves unchanged. */
-const PLAIN = new RegExp(`^https?://([a-z\\d.-]*)(?::(?:${PORT}))?((?:${SEGMENT})+)(?:[?#]|$)`);
+/** All before the path, and its first slash. This and PATH take only characters that `URL` leaves unchanged. */
+const START = new RegExp(`^https?://([a-z\\d.-]*)(?::(?:${PORT}))?/`);
+const PATH = new RegExp(`(?:${SEGMENT})+(?=[?#]|$)`, "y");
+
+/** The last plain start of a URL, and its host. Most sites have one, so nearly all requests skip its checks. */
+let last: { readonly start: string; readonly hostname: string } | undefined;
 
 /**
  * Reads `https://host:port/path?query` if `URL` would leave host and path unchanged. Returns `undefined` for
  * all other URLs, valid or not, which need `URL`.
  */
 export function hostAndPath(url: string): HostAndPath | undefined {
-  const parts = PLAIN.exec(url);
-  if (parts === null) return undefined;
-  const hostname = parts[1] as string;
-  return isPlainHost(hostname) ? { hostname, pathname: parts[2] as string } : undefined;
+  if (last === undefined || !url.startsWith(last.start)) {
+    const [start = "", hostname = ""] = START.exec(url) ?? [];
+    if (!isPlainHost(hostname)) return undefined;
+    last = { start, hostname };
+  }
+  const from = last.start.length - 1;
+  PATH.lastIndex = from;
+  return PATH.test(url) ? { hostname: last.hostname, pathname: url.slice(from, PATH.lastIndex) } : undefined;
 }
 
 /**
@@ -31,8 +39,8 @@ export function hostAndPath(url: string): HostAndPath | undefined {
  * as addresses: `0x7f.1` becomes 127.0.0.1.
  */
 function isPlainHost(host: string): boolean {
-  const last = host.charCodeAt(host.lastIndexOf(".") + 1);
-  if (last >= 0x30 && last <= 0x39) return isDottedIPv4(host);
+  const code = host.charCodeAt(host.lastIndexOf(".") + 1);
+  if (code >= 0x30 && code <= 0x39) return isDottedIPv4(host);
   return host !== "" && !host.includes("xn--") && !host.endsWith(".");
 }
 

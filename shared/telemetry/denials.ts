@@ -65,6 +65,7 @@ interface OpenEpisode extends DeniedWho {
 export class Denials {
   /** By 53 bits of the tag; the client with the oldest denial comes first. */
   readonly #episodes = new Map<number, OpenEpisode>();
+  #newest: OpenEpisode | undefined;
 
   /**
    * Counts a denied request.
@@ -75,16 +76,22 @@ export class Denials {
   note(tag: Tag, now: EpochMs, who: () => DeniedWho, about: () => About | undefined): void {
     const name = nameOf(tag);
     const known = this.#episodes.get(name);
-    this.#episodes.delete(name);
     const isOn = known !== undefined && after(known.last, EPISODE_GAP) > now;
     const episode = isOn ? known : { ...who(), since: now, last: now, denied: 0 };
-    this.#episodes.set(name, episode);
+    // A client that fires on stands at the end already.
+    if (episode !== this.#newest) this.#putLast(name, episode);
     episode.last = now;
     episode.denied += 1;
     // Scrapers change their path with each request. Reading the details at powers of two keeps them recent at
     // little cost.
     const shown = (episode.denied & (episode.denied - 1)) === 0 ? about() : undefined;
     if (shown !== undefined) episode.about = shown;
+  }
+
+  #putLast(name: number, episode: OpenEpisode): void {
+    this.#newest = episode;
+    this.#episodes.delete(name);
+    this.#episodes.set(name, episode);
     for (const oldest of this.#episodes.keys()) {
       if (this.#episodes.size <= DENIED_KEPT_MAX) break;
       this.#episodes.delete(oldest);

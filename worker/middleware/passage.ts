@@ -10,6 +10,9 @@ type Keeping = { [PASSAGE]?: Passage };
 
 /** A limiter that has let a request pass. */
 export class Passage {
+  /** Never used: see `Visit.specimen`. */
+  static readonly specimen: object = Reflect.construct(Passage, []);
+
   readonly #visit: Visit;
   /** The limiter before this one. */
   readonly before: Passage | undefined;

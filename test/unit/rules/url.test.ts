@@ -12,6 +12,8 @@ const parsed = (text: string) => {
 describe("host and path of a URL", () => {
   test.each([
     "https://example.com/",
+    // The start of the last URL is remembered.
+    "https://example.com.example/",
     "http://localhost:8787/login?x=/y",
     "https://a-b.example.workers.dev:443/api/v1/users@me/a.b~c;d=e,f!$&'()*+:g#h",
     "https://example.com//a//b/",

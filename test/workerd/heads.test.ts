@@ -1,0 +1,38 @@
+/** Heads of responses are kept, and headers are written into the site's own response: no client may get another one's. */
+import { expect, it } from "vitest";
+import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { freshSite } from "./fresh-site.ts";
+import { freshWorker, ruleOf } from "./fresh-worker.ts";
+
+it("gives each denial its own headers, however many like it came before", async () => {
+  const worker = await freshWorker({ RULES: [ruleOf({ limit: 0 })], DEBUG_HEADERS: "false" });
+  const [a, b] = ["https://a.example", "https://b.example"];
+  for (const origin of [null, null, null, a, a, a, b, b, b, null]) {
+    const { status, headers } = await worker.fetch("/", { headers: origin ? { Origin: origin } : {} });
+    const seen = [status, headers.get("Access-Control-Allow-Origin"), headers.get("x-added")];
+    expect(seen).toEqual([429, origin, null]);
+    headers.set("x-added", "by the site");
+  }
+});
+
+const CACHED = "https://site.example/cached";
+let kept: Response | undefined;
+
+it.each<[string, () => Promise<Response | undefined>]>([
+  ["a new response", async () => new Response("page")],
+  ["one response without a body for all", async () => (kept ??= new Response(null, { status: 204 }))],
+  [
+    "a response from the cache, whose headers cannot be changed",
+    async () => {
+      await caches.default.put(CACHED, new Response("page", { headers: { "Cache-Control": "max-age=60" } }));
+      return caches.default.match(CACHED);
+    },
+  ],
+])("tells each client its own quota with %s", async (_, answer) => {
+  const { fetch } = withRateLimit(answer as () => Promise<Response>, { headers: "draft-10" });
+  const site = freshSite(fetch as never, { RULES: [ruleOf({ limit: 100 })] });
+  const left = [];
+  for (const ip of ["203.0.113.1", "203.0.113.1", "203.0.113.2"])
+    left.push((await site.fetch("/", { ip })).headers.get("RateLimit")?.match(/r=(\d+)/)?.[1]);
+  expect(left).toEqual(["99", "98", "99"]);
+});
