@@ -16,7 +16,7 @@ import { startUpstash } from "./upstash.ts";
 /** So few that the memory store, which keeps each client, has room in a small heap. */
 const CLIENTS = 30_000;
 /** Limiters that wait for I/O take several times as long, and get fewer requests. Each client of one is a database file. */
-const WAITING = { limiters: ["upstash", "object"], requests: 32, clients: 200 };
+const WAITING = { limiters: ["binding", "upstash", "object"], requests: 32, clients: 200 };
 /** One client sends so many requests, to the POPs in turn, under a rule like the sample's for log-ins. */
 export const SPREAD = { pops: 4, requests: 120, limit: 20, windowS: 30 * 86_400 } as const;
 
@@ -41,7 +41,10 @@ export async function serveSite(
     RULES: [{ name: "site", limit, window: `${windowS}s`, threshold: more.threshold, deadline: "10s" }],
     ...(limiter === "near" && { HEADERS: "near" }),
   });
-  const service = { entry: entryOf("sites"), vars, objects: { ...objects, COUNTER: "Counter" } };
+  const service =
+    limiter === "binding"
+      ? { entry: entryOf("binding"), vars, objects: { BINDING: "BindingCounter" } }
+      : { entry: entryOf("sites"), vars, objects: { ...objects, COUNTER: "Counter" } };
   return serve(scope, Array(pops).fill(service), { ...options, ...(outside && { outside }) });
 }
 
@@ -51,13 +54,16 @@ export const AT_ONE_POP = { pops: 1, limit: SITE.limit, windowS: 60, threshold: 
 export const admittedBy = (frame: Frame, limiter: Limiter): Promise<number> =>
   scoped(async (scope) => {
     const { clients } = await serveSite(scope, [frame, limiter], SPREAD, { isRoomy: true });
+    const minute = (): number => Math.floor(Date.now() / 60_000);
+    const began = minute();
     let admitted = 0;
     for (let sent = 0; sent < SPREAD.requests; sent++) {
       const { status } = await (clients[sent % SPREAD.pops] as HttpClient).get(QUIET.path);
       if (status !== 200 && status !== 429) throw new Error(`${LIMITERS[limiter]} answered ${status}`);
       if (status === 200) admitted += 1;
     }
-    return admitted;
+    // The binding's longest window is a minute of the clock.
+    return limiter === "binding" && minute() !== began ? admittedBy(frame, limiter) : admitted;
   });
 
 export async function compareSites(frame: Frame, context: Context): Promise<Outcome> {
@@ -95,7 +101,7 @@ export async function compareSites(frame: Frame, context: Context): Promise<Outc
   const goals = fastest
     ? [
         noSlower(`the fastest peer that runs here (${fastest.slower})`, fastest),
-        noSlower(LIMITERS.binding, beside("binding")),
+        noSlower(LIMITERS.free, beside("free")),
       ]
     : [];
   const skipped = limiters.length < LIMITERS_IN[frame].length ? [`${LIMITERS.upstash}: ${NO_REDIS}`] : [];

@@ -16,6 +16,13 @@ import type { Scope } from "./scope.ts";
  */
 const SMALL_HEAP = ["--max-heap-size=24"];
 
+/** Modules that Miniflare gives its own Workers, under the names that other Workers know them by. */
+const MINIFLARE = {
+  "miniflare:shared": "miniflare/dist/src/workers/shared/index.worker.js",
+  "node-internal:internal_assert": "node:assert",
+  "node-internal:internal_buffer": "node:buffer",
+};
+
 /** The folder with today's source. */
 export const SOURCE: string = join(import.meta.dirname, "../..");
 export const entryOf = (name: string): string => join(import.meta.dirname, "workerd", `${name}.ts`);
@@ -65,7 +72,8 @@ export async function serve(
   const platform = { ...file, compatibilityDate: file.compatibilityDate ?? "2026-10-01" };
   const named = services.map((service, at) => ({ ...service, name: at === 0 ? "core" : `other-${at}` }));
   const entries = Object.fromEntries(named.map(({ name, entry }) => [name, entry]));
-  await bundle(entries, folder, { minify: file.minify && !isProfiled, keepNames: file.keepNames });
+  const minify = file.minify && !isProfiled;
+  await bundle(entries, folder, { minify, keepNames: file.keepNames, alias: MINIFLARE });
   const workers = named.map(({ name, vars, objects = {}, bindings = [] }) => {
     const namespaces = Object.entries(objects).map(
       ([binding, type]) =>

@@ -8,7 +8,8 @@ export const LIMITERS = {
   default: "ours, default headers",
   none: "no limiter",
   memory: "hono-rate-limiter, memory store",
-  binding: "a binding that costs nothing",
+  binding: "Cloudflare's binding, as Wrangler runs it",
+  free: "a Map in the binding's place",
   upstash: "Upstash's client with its cache",
   object: "one object call each",
 } as const;
@@ -16,7 +17,7 @@ export type Limiter = keyof typeof LIMITERS;
 
 /** In Hono the binding is called by hono-rate-limiter. */
 export const LIMITERS_IN: Readonly<Record<Frame, readonly Limiter[]>> = {
-  plain: ["near", "default", "none", "binding", "upstash", "object"],
-  hono: ["near", "default", "none", "memory", "binding", "upstash", "object"],
+  plain: ["near", "default", "none", "binding", "free", "upstash", "object"],
+  hono: ["near", "default", "none", "memory", "binding", "free", "upstash", "object"],
   itty: ["near", "default", "none"],
 };

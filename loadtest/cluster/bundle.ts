@@ -77,7 +77,7 @@ export async function bundle(
     format: "esm",
     target: "es2024",
     conditions: ["workerd", "worker", "browser"],
-    external: ["cloudflare:workers"],
+    external: ["cloudflare:workers", "node:assert", "node:buffer"],
     // Names of functions and classes appear in error messages.
     keepNames: true,
     logLevel: "silent",

@@ -5,6 +5,7 @@ import { Redis } from "@upstash/redis/cloudflare";
 import { Hono, type MiddlewareHandler } from "hono";
 import { rateLimiter as honoRateLimiter } from "hono-rate-limiter";
 import { AutoRouter } from "itty-router";
+import wranglersBinding from "miniflare/dist/src/workers/ratelimit/ratelimit.worker.js";
 import { rateLimiter } from "../../../worker/middleware/hono.ts";
 import { rateLimit } from "../../../worker/middleware/itty.ts";
 import { withRateLimit } from "../../../worker/middleware/plain.ts";
@@ -15,10 +16,11 @@ export { KeyOwner } from "../../../coordinator/key-owner.ts";
 export { RegionHub } from "../../../coordinator/region-hub.ts";
 export { Counter } from "./counter.ts";
 
-const { FRAME, LIMITER, LIMIT, WINDOW_S, COUNTER, UPSTASH } = env as unknown as Quota & {
+const { FRAME, LIMITER, LIMIT, WINDOW_S, COUNTER, BINDING, UPSTASH } = env as unknown as Quota & {
   readonly FRAME: Frame;
   readonly LIMITER: Limiter;
   readonly COUNTER: DurableObjectNamespace<Counter>;
+  readonly BINDING: DurableObjectNamespace;
   readonly UPSTASH: string;
 };
 const isOurs = LIMITER === "near" || LIMITER === "default";
@@ -27,10 +29,17 @@ const page = ({ url }: Request): Response => Response.json({ path: new URL(url).
 const denied = (): Response => new Response("too many requests\n", { status: 429 });
 const addressOf = ({ headers }: Request): string => headers.get("CF-Connecting-IP") ?? "";
 
-/**
- * Cloudflare's binding runs on Cloudflare alone. This one counts as that does, for each location, and takes less time than that
- * can: it never leaves the isolate.
- */
+/** Cloudflare's binding as far as it runs on a local machine. Each POP has a count of its own, as on Cloudflare. */
+function localBinding(): RateLimit {
+  let pop: DurableObjectId | undefined;
+  const fetch: Fetcher["fetch"] = (url, init) => {
+    pop ??= BINDING.newUniqueId();
+    return BINDING.get(pop).fetch(url, { ...init, cf: { miniflare: { name: "site" } } });
+  };
+  return wranglersBinding({ fetcher: { fetch }, limit: LIMIT, period: 60 });
+}
+
+/** The deployed binding is faster than the local one, and cannot be faster than this one, which never leaves the isolate. */
 function freeBinding(): RateLimit {
   const counts = new Map<string, number>();
   let ends = 0;
@@ -47,13 +56,12 @@ function freeBinding(): RateLimit {
   };
 }
 
+const binding = LIMITER === "binding" ? localBinding() : LIMITER === "free" ? freeBinding() : undefined;
+
 /** The limiters that are a call in the handler, in any framework. */
 function callOf(): ((key: string) => Promise<{ readonly success: boolean }>) | undefined {
   if (LIMITER === "object") return async (key) => ({ success: await COUNTER.getByName(key).hit() });
-  if (LIMITER === "binding") {
-    const binding = freeBinding();
-    return (key) => binding.limit({ key });
-  }
+  if (binding !== undefined) return (key) => binding.limit({ key });
   if (LIMITER !== "upstash") return undefined;
   // A pipeline would have one request wait for the I/O of another, which a Worker may not.
   const redis = new Redis({ url: UPSTASH, token: "local", enableAutoPipelining: false });
@@ -72,7 +80,7 @@ function plain(): ExportedHandler {
 function honoLimiter(): MiddlewareHandler | undefined {
   const keyGenerator = ({ req }: { readonly req: { readonly raw: Request } }): string => addressOf(req.raw);
   if (isOurs) return rateLimiter();
-  if (LIMITER === "binding") return honoRateLimiter({ binding: freeBinding(), keyGenerator });
+  if (binding !== undefined) return honoRateLimiter({ binding, keyGenerator });
   if (LIMITER !== "memory")
     return call && (async (c, next) => ((await call(keyGenerator(c))).success ? next() : denied()));
   // Its store sets a timer, which a Worker may do only within a request.
