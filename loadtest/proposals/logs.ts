@@ -3,8 +3,8 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { fail, fileProblem } from "../../package/cli/cli.ts";
+import { pathOf } from "../../package/logs/entry.ts";
 import { LineReader } from "../../package/logs/line-reader.ts";
-import { pathOf } from "../../package/propose/survey.ts";
 import { dayOf, type Label, type Site } from "./days.ts";
 import type { Labelled } from "./terms.ts";
 

@@ -114,7 +114,8 @@ function problemOf(head: string): string {
 
 function agentIn(both: string): Agent {
   const [, referer, agent] = AGENT.exec(both) ?? [];
-  const userAgent = given(agent);
+  // Agents are compared for every request, which is slow for a part of another text.
+  const userAgent = given(agent && copyOf(agent));
   const headers: Record<string, string> = {};
   if (userAgent !== undefined) headers["user-agent"] = userAgent;
   if (referer !== undefined && given(referer) !== undefined) headers.referer = referer;

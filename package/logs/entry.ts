@@ -20,3 +20,14 @@ export interface LogEntry {
   /** Headers that the log has, by lower-case names, for rules that match or count by them. */
   readonly headers?: Readonly<Record<string, string>>;
 }
+
+export function pathOf({ request: { target } }: LogEntry): string {
+  const end = target.indexOf("?");
+  return end < 0 ? target : target.slice(0, end);
+}
+
+/** Method and path in one text, to remember things by. Of a GET it is the path alone, so most requests need no new text. */
+export function askedFor(entry: LogEntry): string {
+  const { method } = entry.request;
+  return method === "GET" ? pathOf(entry) : `${method} ${pathOf(entry)}`;
+}

@@ -39,5 +39,5 @@ export class Memo<T extends object> {
   }
 }
 
-/** The same text in memory of its own: V8 writes a joined text anew before it cuts it. */
-export const copyOf = (text: string): string => ` ${text}`.slice(1);
+/** The same text in memory of its own. `join` writes it in one piece, which V8 compares faster than a part of another text. */
+export const copyOf = (text: string): string => [text.slice(0, 1), text.slice(1)].join("");

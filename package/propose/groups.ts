@@ -2,12 +2,12 @@
 import { ClientAddress } from "../../shared/request/address.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import type { LogEntry } from "../logs/entry.ts";
+import { askedFor, type LogEntry } from "../logs/entry.ts";
 import { Memo } from "../logs/memo.ts";
 import type { Table } from "../replay/rules.ts";
 import { traitsOf } from "../replay/traits.ts";
 import type { Window } from "./pace.ts";
-import { pathOf, REFUSED, type Site, WRITING } from "./survey.ts";
+import { REFUSED, type Site, WRITING } from "./survey.ts";
 
 export interface Kind {
   /** What its requests are, in words. */
@@ -109,8 +109,7 @@ export function sorter(matches: ReadonlyMap<Group, Table>): (entry: LogEntry) =>
   });
   return (entry) => {
     asked = entry;
-    const { method } = entry.request;
-    return known.get(method === "GET" ? pathOf(entry) : `${method} ${pathOf(entry)}`);
+    return known.get(askedFor(entry));
   };
 }
 

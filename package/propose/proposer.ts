@@ -33,14 +33,13 @@ export class Proposer {
   #requests = 0;
 
   /** @param requests of each address in the whole log */
-  constructor({ site, networks }: Survey, requests: Ranked) {
+  constructor({ site }: Survey, requests: Ranked) {
     this.#site = site;
     this.#matches = matchesOf(site);
     this.#sort = sorter(this.#matches);
     // A cut list may have forgotten requests.
-    const isSlight = (key: string): boolean =>
-      !requests.isCut && !networks.isCut && requests.of(key) + networks.of(key) <= SLIGHT_MAX;
-    this.#byAddress = new Census(site, isSlight);
+    const busy = requests.isCut ? undefined : busyClients(requests);
+    this.#byAddress = new Census(site, (key) => busy?.has(key) === false);
     this.#byKey = site.apiKey === undefined ? undefined : new Census(site);
   }
 
@@ -107,6 +106,19 @@ export class Proposer {
         "the log has Cloudflare's addresses in place of the clients'",
     ].filter((doubt) => doubt !== false);
   }
+}
+
+/** The IPv4 addresses and IPv6 networks that send too much to be left out. */
+function busyClients(requests: Ranked): ReadonlySet<string> {
+  const busy = new Set<string>();
+  const networks = new Map<string, number>();
+  for (const [address, own] of requests) {
+    const client = networkOf(address);
+    const all = client === address ? own : own + (networks.get(client) ?? requests.of(client));
+    if (client !== address) networks.set(client, all);
+    if (all > SLIGHT_MAX) busy.add(client);
+  }
+  return busy;
 }
 
 function proposed(choice: Choice, evidence: Evidence): ProposedRule {

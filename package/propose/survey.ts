@@ -2,8 +2,7 @@
  * Learns what a site has from the requests that it answered: log-ins, forms, an API and its key, files. Scanners ask for all of
  * these at any site, so requests that failed teach nothing.
  */
-import { networkOf } from "../logs/address.ts";
-import type { LogEntry } from "../logs/entry.ts";
+import { type LogEntry, pathOf } from "../logs/entry.ts";
 import { fileEnding } from "../logs/file-ending.ts";
 import { copyOf } from "../logs/memo.ts";
 import { Ranked } from "../replay/ranked.ts";
@@ -53,11 +52,6 @@ const NEARLY_ALL = 0.9;
 export const isServed = ({ status = 200 }: LogEntry): boolean =>
   status < 400 && status !== 301 && status !== 308;
 
-export function pathOf({ request: { target } }: LogEntry): string {
-  const end = target.indexOf("?");
-  return end < 0 ? target : target.slice(0, end);
-}
-
 /** The value of a part such as `header:x-api-key`. */
 export function keyOf({ headers, request: { target } }: LogEntry, part: string): string | undefined {
   const name = part.slice(part.indexOf(":") + 1);
@@ -67,8 +61,6 @@ export function keyOf({ headers, request: { target } }: LogEntry, part: string):
 }
 
 export class Survey {
-  /** Requests by IPv6 network. Those of other clients are counted by whoever reads the log. */
-  readonly networks = new Ranked();
   readonly #logins = new Ranked(REMEMBERED_MAX);
   readonly #refusing = new Ranked(REMEMBERED_MAX);
   readonly #apis = new Ranked(REMEMBERED_MAX);
@@ -84,13 +76,12 @@ export class Survey {
     this.#has.hasStatus ||= status !== undefined;
     this.#has.hasAgents ||= entry.userAgent !== undefined;
     this.#has.hasReferers ||= entry.headers?.referer !== undefined;
-    if (entry.client.includes(":")) this.networks.add(networkOf(entry.client));
     const path = pathOf(entry);
     const isLogin = request.method === "POST" && LOGIN.test(path);
     if (isLogin && REFUSED.includes(status ?? 0)) this.#refusing.add(path.toLowerCase());
     if (!isServed(entry)) return;
     const api = API.exec(path)?.[1];
-    const ending = fileEnding(path);
+    const ending = api === undefined ? fileEnding(path) : undefined;
     if (isLogin) this.#logins.add(path.toLowerCase());
     else if (api !== undefined) this.#call(entry, api);
     else if (ending !== undefined) this.#endings.add(ending);

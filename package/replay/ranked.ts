@@ -51,6 +51,10 @@ export class Ranked {
     return this.#values.size;
   }
 
+  [Symbol.iterator](): Iterator<readonly [text: string, value: number]> {
+    return this.#values.entries();
+  }
+
   /** The highest; of equal ones those that came first. */
   top(count: number): readonly Rank[] {
     const all = Array.from(this.#values, ([text, value]) => ({ text, value }));

@@ -52,7 +52,7 @@ export class Seen implements Fields {
     if (request.changed === "malformed") this.malformed += 1;
     else if (request.changed !== undefined) this.unsendable += 1;
     if (headers !== undefined && this.#headers.size < NAMES_MAX)
-      for (const name of Object.keys(headers)) this.#headers.add(name);
+      for (const name in headers) this.#headers.add(name);
   }
 
   hasHeader(name: string): boolean {

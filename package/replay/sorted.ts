@@ -11,10 +11,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fail, messageOf } from "../cli/cli.ts";
 import type { LogEntry } from "../logs/entry.ts";
-import { type PackedBlock, pack, unpack } from "./packed.ts";
+import { Packer } from "./packed.ts";
 
 /** Entries that are sorted in memory: some 30 MB. */
 const RUN_ENTRIES = 50_000;
+/** A log that is nearly in order gets runs this much shorter. Their entries are gone before the garbage collector copies them. */
+const SHORTER = 25;
 /** Entries that are read at once. */
 const BLOCK_ENTRIES = 256;
 
@@ -22,6 +24,7 @@ interface Block {
   readonly at: number;
   readonly offset: number;
   readonly bytes: number;
+  readonly count: number;
 }
 
 /** Where the merge is in a run. */
@@ -38,20 +41,26 @@ interface Cursor {
 
 export class SortedLog {
   readonly #runEntries: number;
+  /** The length at which this run is written. */
+  #full: number;
+  /** The time in the middle of the run before. */
+  #middle = Number.POSITIVE_INFINITY;
   #run: LogEntry[] = [];
   readonly #runs: Block[][] = [];
+  readonly #packer = new Packer();
   #file: number | undefined;
   #written = 0;
   count = 0;
 
   constructor(runEntries = RUN_ENTRIES) {
     this.#runEntries = runEntries;
+    this.#full = runEntries;
   }
 
   add(entry: LogEntry): void {
     this.#run.push(entry);
     this.count += 1;
-    if (this.#run.length >= this.#runEntries) this.#write();
+    if (this.#run.length >= this.#full) this.#write();
   }
 
   /** All entries by their time; those of one time in the order in which they came. */
@@ -85,33 +94,38 @@ export class SortedLog {
     const sorted = inOrder(this.#run);
     for (let from = 0; from < sorted.length; from += BLOCK_ENTRIES) {
       const entries = sorted.slice(from, from + BLOCK_ENTRIES);
-      const text = Buffer.from(JSON.stringify(pack(entries)));
-      this.#append(text);
-      run.push({ at: (entries[0] as LogEntry).at, offset: this.#written - text.length, bytes: text.length });
+      const block = this.#packer.pack(entries);
+      const { at } = entries[0] as LogEntry;
+      run.push({ at, offset: this.#written, bytes: block.length, count: entries.length });
+      this.#append(block);
     }
+    // Runs that overlap are in memory together, so there must be few of them.
+    const isInOrder = (sorted[0] as LogEntry).at >= this.#middle;
+    this.#middle = (sorted[sorted.length >> 1] as LogEntry).at;
+    this.#full = isInOrder ? this.#runEntries / SHORTER : this.#runEntries;
     this.#runs.push(run);
     this.#run = [];
   }
 
-  #append(text: Buffer): void {
+  #append(block: Buffer): void {
     this.#file ??= temporaryFile();
     try {
-      for (let done = 0; done < text.length; )
-        done += writeSync(this.#file, text, done, text.length - done, this.#written + done);
+      for (let done = 0; done < block.length; )
+        done += writeSync(this.#file, block, done, block.length - done, this.#written + done);
     } catch (error) {
       fail(
         `cannot write to ${tmpdir()}, where a long log is sorted: ${messageOf(error)} (TMPDIR names another folder)`,
       );
     }
-    this.#written += text.length;
+    this.#written += block.length;
   }
 
   #read(cursor: Cursor): void {
-    const { offset, bytes } = cursor.blocks[cursor.block] as Block;
-    const text = Buffer.allocUnsafe(bytes);
+    const { offset, bytes, count } = cursor.blocks[cursor.block] as Block;
+    const block = Buffer.allocUnsafeSlow(bytes);
     for (let done = 0; done < bytes; )
-      done += readSync(this.#file as number, text, done, bytes - done, offset + done);
-    cursor.entries = unpack(JSON.parse(text.toString()) as PackedBlock);
+      done += readSync(this.#file as number, block, done, bytes - done, offset + done);
+    cursor.entries = this.#packer.unpack(block, count);
     cursor.block += 1;
     cursor.next = 0;
   }

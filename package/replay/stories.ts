@@ -8,8 +8,9 @@ import { Counting, Requested } from "../../shared/rules/requested.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { DurationMs, EpochMs } from "../../shared/time.ts";
 import { networkOf } from "../logs/address.ts";
-import type { LogEntry } from "../logs/entry.ts";
+import { askedFor, type LogEntry } from "../logs/entry.ts";
 import { fileEnding } from "../logs/file-ending.ts";
+import { Memo } from "../logs/memo.ts";
 import type { Marks } from "./marks.ts";
 import { Ranked } from "./ranked.ts";
 import type { RuleTally } from "./tally.ts";
@@ -24,6 +25,14 @@ const CHARS_MAX = 200;
 
 /** The latest requests of one client that are named as having used a limit up. */
 const CHARGED_MAX = 5_000;
+
+/** How a request is named among all that a client asked for, and among what was denied or used a limit up. */
+const names = new Memo((text) => {
+  const asked = (text.startsWith("/") ? `GET ${text}` : text).slice(0, CHARS_MAX);
+  // A page's 190 files would be 190 lines with one request each.
+  const ending = fileEnding(text);
+  return { asked, deed: ending === undefined ? asked : `${asked.split(" ", 1)[0]} files *.${ending}` };
+});
 
 export class Story {
   requests = 0;
@@ -45,21 +54,17 @@ export class Story {
     this.timeline = new Timeline(axis);
   }
 
-  add({ at, request, userAgent }: LogEntry, fate: Fate, window: DurationMs): void {
+  add(entry: LogEntry, fate: Fate, window: DurationMs): void {
+    const { at, userAgent } = entry;
     const isDenied = fate === "denied";
     if (this.requests === 0) this.first = at;
     this.requests += 1;
     this.last = at;
     if (isDenied) this.denied += 1;
     this.timeline.add(at, isDenied);
-    const query = request.target.indexOf("?");
-    const path = query < 0 ? request.target : request.target.slice(0, query);
-    const asked = `${request.method} ${path}`.slice(0, CHARS_MAX);
+    const { asked, deed } = names.get(askedFor(entry));
     this.paths.add(asked);
     if (userAgent !== undefined) this.agents.add(userAgent.slice(0, CHARS_MAX));
-    // A page's 190 files would be 190 lines with one request each.
-    const ending = fileEnding(path);
-    const deed = ending === undefined ? asked : `${request.method} files *.${ending}`;
     if (fate === "charged") this.#charge(at, deed);
     else if (isDenied) this.#deny(at, deed, window);
   }

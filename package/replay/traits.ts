@@ -19,7 +19,7 @@ export function traitsOf(entry: LogEntry): Traits {
       method: request.method,
       url,
       headers: { get: (name) => headerOf(entry, name) },
-      ...(country !== undefined && { cf: { country } }),
+      cf: country === undefined ? undefined : { country },
     },
     where ?? new URL(url),
   );

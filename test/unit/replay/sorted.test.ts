@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../package/logs/entry.ts";
 import { evenly } from "../../../package/replay/evenly.ts";
+import { Packer } from "../../../package/replay/packed.ts";
 import { SortedLog } from "../../../package/replay/sorted.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
@@ -51,6 +52,18 @@ describe("a log in the order of time", () => {
       { seed: 1, numRuns: cases(200) },
     );
   });
+});
+
+it("a block holds the values that there is no more room for in memory", () => {
+  fc.assert(
+    fc.property(entries, fc.nat(5), (some, keptMax) => {
+      const all = [...some, ...some];
+      const packer = new Packer(keptMax);
+      const block = Buffer.from(Uint8Array.from(packer.pack(all)).buffer);
+      expect(packer.unpack(block, all.length)).toEqual(all);
+    }),
+    { seed: 1, numRuns: cases(50) },
+  );
 });
 
 describe("requests of which only the second is known", () => {
