@@ -41,10 +41,11 @@ export async function planFromLogs(
   const kept = known.filter((rule) => !rules.some((one) => JSON.stringify(one) === JSON.stringify(rule)));
   const isClosed =
     source !== undefined && (isFront || rulesIn !== source.file || typeof vars?.RULES === "string");
+  const isInCode = rulesIn === "its code" && home.file === source?.file;
   const byHand = {
-    file: rulesIn === "its code" && home.file === source?.file ? "the Worker's code" : home.file,
+    file: isInCode ? "the Worker's code" : home.file,
     problem: "this command does not add to the rules there",
-    lines: `${textFor(home, missing)}\n`,
+    lines: `${textFor(isInCode ? { ...home, format: "json", at: ["rules"] } : home, missing)}\n`,
   };
   const names = kept.map((rule) => rule?.name).join(", ");
   return {

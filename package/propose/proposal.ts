@@ -41,4 +41,6 @@ export interface Proposal {
   /** The rules in the language of the project's configuration, and the file that they belong into. */
   readonly text: string;
   readonly file: string;
+  /** The object of a JSON file that the text belongs into, such as `vars`. Absent for the top level, and where the text says it. */
+  readonly under?: string;
 }

@@ -4,7 +4,7 @@
  *    in any order ──▶ Survey: what the site has ──▶ groups of requests
  *    in the order of time ──▶ Census: how fast each client used each group, and who is no person ──▶ choose ──▶ Proposal
  */
-import { duration, number } from "../cli/columns.ts";
+import { number } from "../cli/columns.ts";
 import { networkOf } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
 import type { Ranked } from "../replay/ranked.ts";
@@ -17,7 +17,7 @@ import type { NamedCrawler, Proposal, ProposedRule } from "./proposal.ts";
 import { keyOf, type Site, type Survey } from "./survey.ts";
 
 /** A shorter log may lack the hours in which the site is busiest. */
-const SPAN_MIN_SECONDS = 12 * 3_600;
+const SPAN_MIN_HOURS = 12;
 /** Half of the lowest limit that is ever proposed. Most clients of a large log send no more. */
 const SLIGHT_MAX = 5;
 const SUSPECTS_SHOWN = 10;
@@ -94,12 +94,13 @@ export class Proposer {
         rules.map(({ rule }) => rule),
       ),
       file: home.file,
+      ...(home.format !== "toml" && home.at.length > 1 && { under: home.at.slice(0, -1).join(".") }),
     };
   }
 
   #doubts(): readonly string[] {
     return [
-      this.#second < SPAN_MIN_SECONDS && `the log covers only ${duration(1_000 * (this.#second + 1))}`,
+      this.#second < SPAN_MIN_HOURS * 3_600 && `the log covers less than ${SPAN_MIN_HOURS} hours`,
       !this.#site.hasStatus && "the log does not have the answers' status",
       !this.#site.hasAgents && "the log has no user agents",
       this.#byAddress.hidden > this.#requests / 2 &&

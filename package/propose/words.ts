@@ -25,7 +25,7 @@ export function sectionsOf({ rules, suspects, suspectCount, crawlers, notes }: P
 }
 
 const suspectItem = ({ client, requests, reasons, deniedBy }: NamedSuspect): Item => ({
-  head: `${client}: ${count(requests, "request")}, ${deniedBy.length === 0 ? "within the proposed limits" : `over ${deniedBy.join(", ")}`}`,
+  head: `${client}: ${count(requests, "request")}, ${deniedBy.length === 0 ? "within the proposed limits" : `over the proposed ${deniedBy.length === 1 ? "limit" : "limits"} of ${deniedBy.join(", ")}`}`,
   lines: reasons.map(({ kind, text }) => `${kind}: ${text}`),
 });
 
@@ -53,12 +53,15 @@ const ruleItem = (rule: ProposedRule): Item => ({
   lines: [
     figuresText(rule),
     ...(rule.busiest === undefined ? [] : [`that honest client is ${rule.busiest}`]),
-    ...(rule.doubts.length === 0 ? [] : [`begin with mode = "shadow", as ${rule.doubts.join(", and ")}`]),
+    ...(rule.doubts.length === 0
+      ? []
+      : [`begin with mode = "shadow", as ${rule.doubts.join(", and ").replaceAll("and the log ", "and ")}`]),
   ],
 });
 
-export const pasteTitle = ({ file }: Proposal): string =>
-  `to paste into ${file}, in place of rules for the same requests`;
+export const pasteTitle = ({ file, under }: Proposal): string =>
+  `to paste into ${file}${under === undefined ? "" : ` under "${under}"`}, in place of rules for the same requests ` +
+  "(or let onecount init LOG add them)";
 
 /** The reasons, without the rules' text. */
 export const reasonsText = (proposal: Proposal): string =>

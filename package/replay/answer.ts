@@ -142,7 +142,7 @@ function storyOf(key: string, story: Story, tally: RuleTally): ClientStory {
     peak: tally.clients.has(key) ? 1 : tally.nearest.of(key),
     ...{ first: isoTime(first), last: isoTime(last) },
     paths: counted(paths, PATHS_SHOWN),
-    pathCount: paths.size,
+    pathCount: paths.different,
     agents: counted(agents, AGENTS_SHOWN),
     timeline,
     ...(denied > 0 && { denials: denialsOf(story) }),
@@ -151,8 +151,8 @@ function storyOf(key: string, story: Story, tally: RuleTally): ClientStory {
 
 const denialsOf = ({ firstDenied, lastDenied, deniedPaths, usedBy }: Story): Denials => ({
   ...{ first: isoTime(firstDenied), last: isoTime(lastDenied) },
-  ...{ paths: counted(deniedPaths, PATHS_SHOWN), pathCount: deniedPaths.size },
-  ...{ usedBy: counted(usedBy, PATHS_SHOWN), usedByCount: usedBy.size },
+  ...{ paths: counted(deniedPaths, PATHS_SHOWN), pathCount: deniedPaths.different },
+  ...{ usedBy: counted(usedBy, PATHS_SHOWN), usedByCount: usedBy.different },
 });
 
 const counted = (ranked: Ranked, most: number): readonly Counted[] =>
@@ -190,6 +190,8 @@ function notesOf({ selected, seen }: Outcome, rules: readonly RuleAnswer[]): rea
   if (seen.malformed > 0)
     notes.push(`${number(seen.malformed)} of the requests were no HTTP, and were counted as GET /`);
   if (rules.some(({ dormant }) => dormant !== undefined))
-    notes.push("a rule that denies nobody today was tried as one that does, beside those that do");
+    notes.push(
+      "rules that deny nobody today, as in shadow mode, were each tried as if enforced, beside the enforced ones",
+    );
   return notes;
 }

@@ -51,6 +51,11 @@ export class Ranked {
     return this.#values.size;
   }
 
+  /** How many different texts there were. Counting ends at the bound. */
+  get different(): number {
+    return this.isCut ? this.#max : this.size;
+  }
+
   [Symbol.iterator](): Iterator<readonly [text: string, value: number]> {
     return this.#values.entries();
   }

@@ -34,7 +34,7 @@ export interface ClientStory {
   readonly last: string;
   /** Methods and paths, the most frequent ones. */
   readonly paths: readonly Counted[];
-  /** Different ones. */
+  /** Different ones, counted up to 2,000. */
   readonly pathCount: number;
   readonly agents: readonly Counted[];
   readonly timeline: Course;
@@ -47,7 +47,7 @@ export interface Denials {
   readonly first: string;
   readonly last: string;
   readonly paths: readonly Counted[];
-  /** Different ones. */
+  /** Different ones, counted up to 2,000. */
   readonly pathCount: number;
   /** What was charged within a window before a denial. */
   readonly usedBy: readonly Counted[];

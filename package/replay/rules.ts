@@ -62,7 +62,11 @@ export function findRules(
   const own = problems.filter((problem) => problem.env === lists[0]?.env);
   if (own.length > 0) {
     console.error(formatProblems(path, { ...report, problems: own, bindings: [], warnings: [] }));
-    fail(`${path}: ${count(own.length, "problem")}`);
+    const hint =
+      isNew && code?.ownRules !== undefined
+        ? ". To try rules that are in code, copy them into a file and name it: --rules rules.json"
+        : "";
+    fail(`${path}: ${count(own.length, "problem")}${hint}`);
   }
   const [{ vars = {}, env: of } = {}] = lists;
   return {

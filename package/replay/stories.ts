@@ -19,7 +19,7 @@ import { answerOf, traitsOf } from "./traits.ts";
 import type { Trial } from "./trials.ts";
 
 /** Different paths, and agents, that are counted of one client. */
-const DIFFERENT_MAX = 2_000;
+export const DIFFERENT_MAX = 2_000;
 /** Characters of a path or an agent that are told apart. */
 const CHARS_MAX = 200;
 

@@ -3,6 +3,7 @@ import { visible } from "../../shared/quote.ts";
 import { count, number } from "../cli/columns.ts";
 import type { Gap } from "./gaps.ts";
 import type { Answer, ClientStory, Counted, Denials, LimitRow, RuleAnswer } from "./report.ts";
+import { DIFFERENT_MAX } from "./stories.ts";
 
 /** Characters of a text from the log that are shown. */
 const SHOWN_CHARS = 120;
@@ -60,10 +61,11 @@ export interface PathList {
   readonly others: string;
 }
 
-export const pathList = (title: string, paths: readonly Counted[], all: number): PathList => ({
-  ...{ title, paths },
-  others: all > paths.length ? `and ${count(all - paths.length, "other path")}` : "",
-});
+export const pathList = (title: string, paths: readonly Counted[], all: number): PathList => {
+  const least = all < DIFFERENT_MAX ? "" : "at least ";
+  const others = all > paths.length ? `and ${least}${count(all - paths.length, "other path")}` : "";
+  return { title, paths, others };
+};
 
 /** What a client was denied and when, and what used its limit up. */
 export function denialLists(denials: Denials | undefined): readonly PathList[] {

@@ -69,8 +69,20 @@ describe("the replay", () => {
     });
   });
 
+  it("says where in a JSON file the rules belong, and makes up no number of paths that it could not count", async () => {
+    const RULES = [{ name: "all", limit: 10, window: "1h" }];
+    const config = file("wrangler.json", JSON.stringify({ vars: { RULES } }));
+    const log = file(
+      "broad.log",
+      times(2_500, (at) => line("192.0.2.1", at, `GET /p/${at}`)),
+    );
+    const text = await replayLogs([log, "--rules", config], "replay");
+    expect(text).toContain('wrangler.json under "vars", in place of');
+    expect(text).toContain("… and at least 1,995 other paths");
+  });
+
   it.each([
-    ["covers only 25 s", times(25, (at) => line(`192.0.2.${at}`, at, "GET /"))],
+    ["covers less than 12 hours", times(25, (at) => line(`192.0.2.${at}`, at, "GET /"))],
     ["has only 2 honest clients", line("192.0.2.1", 0, "GET /") + line("192.0.2.2", 80_000, "GET /")],
     ["has no user agents", PEOPLE.replaceAll(BROWSER, "-")],
     ["has Cloudflare's addresses", PEOPLE.replaceAll("192.0.2.", "162.158.0.")],
