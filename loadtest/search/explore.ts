@@ -8,8 +8,9 @@
  * The result is the whole graph of states, and the number of orders is the number of its paths.
  */
 import type { Violation } from "../simulator/checks/checker.ts";
+import type { WorldEvent } from "./events.ts";
 import type { Script } from "./scripts.ts";
-import type { SmallWorld, WorldEvent } from "./small-world.ts";
+import type { SmallWorld } from "./small-world.ts";
 import { Camera, type Snapshot } from "./snapshot.ts";
 
 /** An order that is longer never ends: those of a sound core have a few dozen events. */

@@ -1,7 +1,9 @@
 /** A violation as people read it: the shortest order of its world that breaks a promise. */
+
+import type { WorldEvent } from "./events.ts";
 import { explore, lengthOf, shortest, transcriptOf } from "./explore.ts";
 import { type Script, scriptsOf, type WorldSpec } from "./scripts.ts";
-import type { SmallWorld, WorldEvent } from "./small-world.ts";
+import type { SmallWorld } from "./small-world.ts";
 
 /** So long a shorter order is looked for at most, ms. */
 const SHRINK_MS = 20_000;

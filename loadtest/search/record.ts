@@ -5,8 +5,9 @@
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { drawBelow, seededRandom } from "../tools/random.ts";
+import type { WorldEvent } from "./events.ts";
 import { type Script, scriptsOf, type WorldSpec } from "./scripts.ts";
-import type { SmallWorld, WorldEvent } from "./small-world.ts";
+import type { SmallWorld } from "./small-world.ts";
 import { Camera } from "./snapshot.ts";
 
 const RECORD = new URL("./searched.json", import.meta.url);

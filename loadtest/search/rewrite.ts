@@ -28,6 +28,9 @@ export function open(
   return opened;
 }
 
+/** The name that a field has in the source. */
+export const writtenAs = (field: string): string => field.replace(/^\$(.+)\$\d+$/, "#$1");
+
 interface Syntax {
   readonly type: string;
   readonly start: number;

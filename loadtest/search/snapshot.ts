@@ -3,17 +3,18 @@
  * states by a hash of 64 bits, and puts the same objects back as they were. It knows no field by name, so a new one is part of it at
  * once, and it throws at a kind of object that it cannot read.
  */
-import type { Opened } from "./rewrite.ts";
+import { type Opened, writtenAs } from "./rewrite.ts";
 
 /** Stands for `WeakMap` in the rewritten modules. Entries count while their keys can be reached. */
 export class ReadableWeakMap extends Map<unknown, unknown> {}
 
 export interface Heap {
-  readonly witness: object;
+  /** The checkers. They are read last, when it is known which keys of their weak maps can be reached. */
+  readonly checks: object;
   /** Whether an object has no state that matters: then only its identity counts. */
   isLeftOut(object: object): boolean;
-  /** A checker of this class is put back, but makes no two states differ. */
-  readonly uncounted: unknown;
+  /** The fields of an object's class that are put back, but make no two states differ. Nothing that they refer to is read. */
+  uncountedOf(object: object): readonly string[];
 }
 
 type Numbers = Float64Array | Int32Array;
@@ -135,13 +136,20 @@ interface Shape {
   readonly longer: Shape[];
 }
 
+interface KnownClass {
+  readonly kind: Kind;
+  readonly number: number;
+  /** Places among its values. */
+  readonly uncounted: readonly number[];
+}
+
 const BITS = new Float64Array(1);
 const WORDS = new Int32Array(BITS.buffer);
 
 /** Takes snapshots of one world. Hashes of the same camera can be compared. */
 export class Camera {
   readonly #heap: Heap;
-  readonly #kinds = new Map<unknown, { readonly kind: Kind; readonly number: number }>();
+  readonly #kinds = new Map<unknown, KnownClass>();
   readonly #texts = new Map<string, number>();
   readonly #noFields: Shape = { number: 0, keys: [], longer: [] };
   #shapes = 0;
@@ -166,36 +174,38 @@ export class Camera {
     this.#high = 1;
     this.#low = 2;
     this.#places = new Map();
-    this.#places.set(heap, 0).set(heap.witness, -1);
+    this.#places.set(heap, 0).set(heap.checks, -1);
     this.#readFrom(0, false, saved);
-    const times = this.#times;
-    this.#times = [];
-    this.#readFrom(this.#reached.push(heap.witness) - 1, true, saved);
-    return new Snapshot((BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0), times, saved);
+    this.#readFrom(this.#reached.push(heap.checks) - 1, true, saved);
+    return new Snapshot((BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0), this.#times, saved);
   }
 
-  /** @param isWitness the order in which a checker has met isolates changes no verdict, so there the order of a map does not count */
-  #readFrom(first: number, isWitness: boolean, saved: unknown[]): void {
+  /** @param isChecker the order in which a checker has met isolates changes no verdict, so there the order of a map does not count */
+  #readFrom(first: number, isChecker: boolean, saved: unknown[]): void {
     const reached = this.#reached;
     for (let at = first; at < reached.length; at += 1) {
       const object = reached[at] as object;
       if (this.#heap.isLeftOut(object)) continue;
       const type = object.constructor;
-      let known = this.#kinds.get(type);
-      if (known === undefined) {
-        known = { kind: kindOf(object), number: this.#kinds.size };
-        this.#kinds.set(type, known);
-      }
-      const { kind, number } = known;
+      const { kind, number, uncounted } = this.#kinds.get(type) ?? this.#meet(object);
       const values = kind.read(object as never);
       saved.push(kind, object, values);
-      if (type === this.#heap.uncounted) continue;
-      const counted = isWitness && kind === MAP ? this.#sorted(object as Map<unknown, unknown>) : values;
+      let counted = isChecker && kind === MAP ? this.#sorted(object as Map<unknown, unknown>) : values;
+      if (uncounted.length > 0) counted = counted.filter((_, place) => !uncounted.includes(place));
       this.#mix(number, counted.length);
       // A class has the same fields every time, a message has not.
       if (type === Object) this.#mix(-5, this.#shapeOf(object));
       for (let place = 0; place < counted.length; place += 1) this.#add(counted[place]);
     }
+  }
+
+  /** A field that was renamed counts again, which costs time and loses nothing. */
+  #meet(object: object): KnownClass {
+    const names = this.#heap.uncountedOf(object);
+    const uncounted = Object.keys(object).flatMap((key, at) => (names.includes(writtenAs(key)) ? at : []));
+    const known = { kind: kindOf(object), number: this.#kinds.size, uncounted };
+    this.#kinds.set(object.constructor, known);
+    return known;
   }
 
   #shapeOf(object: object): number {

@@ -8,7 +8,8 @@ import type { Owner } from "../simulator/owner.ts";
 import type { Request } from "../simulator/request.ts";
 import { Witness } from "../simulator/witness.ts";
 import { START } from "../simulator/world.ts";
-import type { Action, SmallWorld } from "./small-world.ts";
+import type { Action } from "./events.ts";
+import type { SmallWorld } from "./small-world.ts";
 
 const FATES: Partial<Record<Action, string>> = {
   lose: "is lost",

@@ -85,6 +85,6 @@ export const WORLDS: readonly WorldSpec[] = [
   world("loss", "default 2", [2, 3, 2], each(silent(2)), { faults: { loss: 1 } }),
   world("death", "default 2", [2, 3, 2], each(silent(2)), { faults: { death: 1 } }),
   world("exact", "exact 1 to 3", [3, 3, 0], each(exact(1), exact(2), exact(3))),
-  world("silent-faults", "default 2", [2, 3, 0], each(silent(2)), { faults: { loss: 1, death: 1 } }),
+  world("silent-faults", "default 2", [2, 3, 2], each(silent(2)), { faults: { loss: 1, death: 1 } }),
   world("exact-faults", "exact 1", [2, 2, 0], each(exact(1)), { faults: { loss: 1, death: 1 } }),
 ];

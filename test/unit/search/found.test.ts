@@ -1,7 +1,8 @@
 /** What the search through small worlds found in the core. */
 import { expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
-import { type Action, SmallWorld, type WorldEvent } from "../../../loadtest/search/small-world.ts";
+import type { Action, WorldEvent } from "../../../loadtest/search/events.ts";
+import { SmallWorld } from "../../../loadtest/search/small-world.ts";
 import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { START, World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";

@@ -2,14 +2,15 @@
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
+import type { WorldEvent } from "../../../loadtest/search/events.ts";
 import { explore, lengthOf, transcriptOf } from "../../../loadtest/search/explore.ts";
 import { firstFinding } from "../../../loadtest/search/finding.ts";
 import { load } from "../../../loadtest/search/load.ts";
 import { behaviourOf, readRecord, tableOf } from "../../../loadtest/search/record.ts";
 import { open, rewrite } from "../../../loadtest/search/rewrite.ts";
 import { type Script, scriptsOf, type WorldSpec } from "../../../loadtest/search/scripts.ts";
-import { SmallWorld, type WorldEvent } from "../../../loadtest/search/small-world.ts";
-import { Camera } from "../../../loadtest/search/snapshot.ts";
+import { SmallWorld } from "../../../loadtest/search/small-world.ts";
+import { Camera, ReadableWeakMap } from "../../../loadtest/search/snapshot.ts";
 import { WORLDS } from "../../../loadtest/search/worlds.ts";
 import { OWNER_MUTANTS } from "../core/mutants-owner.ts";
 
@@ -47,10 +48,13 @@ function* naively(
   yield [world, order];
 }
 
-function searched(scripts: readonly Script[]): { orders: bigint; steps: number; outcomes: Set<string> } {
+function searched(
+  scripts: readonly Script[],
+  Of = World,
+): { orders: bigint; steps: number; outcomes: Set<string> } {
   const outcomes = new Set<string>();
   const all = scripts.map((script) =>
-    explore(World, script, { ended: (world) => outcomes.add(outcomeOf(world)) }),
+    explore(Of, script, { ended: (world) => outcomes.add(outcomeOf(world)) }),
   );
   expect(all.filter(({ isComplete }) => !isComplete)).toEqual([]);
   return {
@@ -84,6 +88,22 @@ describe("the shortcuts lose nothing", () => {
     expect({ orders, outcomes }).toEqual(naive);
   });
 
+  it.each<[string, Partial<WorldSpec>]>([
+    ["an owner ends", { rules: [[SILENT]], isolates: 1, faults: { death: 1 } }],
+    ["two owners count", { requests: 1, rules: [[EXACT, { ...SILENT, threshold: 1 }]], faults: { loss: 1 } }],
+  ])("where %s, a search that counts leftovers plays more steps to the same result", (_, said) => {
+    class Counting extends World {
+      override uncountedOf(): readonly string[] {
+        return [];
+      }
+    }
+    const scripts = scriptsOf(tiny(said));
+    const { steps, ...result } = searched(scripts);
+    const { steps: more, ...expected } = searched(scripts, Counting);
+    expect(result).toEqual(expected);
+    expect(steps).toBeLessThan(more);
+  });
+
   it("isolates with other numbers do nothing else, and fewer steps are played than there are orders", () => {
     const world = tiny({ isolates: 2, requests: 3 });
     const { orders, steps, outcomes } = searched(scriptsOf(world));
@@ -94,21 +114,10 @@ describe("the shortcuts lose nothing", () => {
 
 describe("a snapshot", () => {
   const cameraOf = (code: string): [Camera, { go(): number }] => {
-    const made = new Function("$open", `${rewrite(code, "test")}; return made;`)(open);
-    return [
-      new Camera(
-        Object.assign(made, {
-          witness: {},
-          isLeftOut: open(
-            () => false,
-            "",
-            () => [],
-            () => {},
-          ),
-        }),
-      ),
-      made,
-    ];
+    const heap = "{ checks: made.checks ?? {}, isLeftOut: () => false, uncountedOf: () => [], made }";
+    const source = rewrite(`${code}; const heap = ${heap}`, "test");
+    const all = new Function("$open", "WeakMap", `${source}; return heap;`)(open, ReadableWeakMap);
+    return [new Camera(all), all.made];
   };
 
   it.each([
@@ -127,6 +136,17 @@ describe("a snapshot", () => {
     before.restore();
     expect(camera.take(0).hash).toBe(before.hash);
     expect(made.go()).toBe(1);
+  });
+
+  it("does not count what a checker remembers of an object that is gone", () => {
+    const [camera, made] = cameraOf(`const made = new (class {
+      checks = { seen: new WeakMap() };
+      life = {};
+      go() { this.checks.seen.set(this.life, 1); this.life = {}; }
+    })()`);
+    const { hash } = camera.take(0);
+    made.go();
+    expect(camera.take(0).hash).toBe(hash);
   });
 
   it.each(["{ at: new Date() }", "{ go() {} }"])("refuses %s, which may hide state", (code) => {

@@ -1,0 +1,94 @@
+/**
+ * How time passes in a small world: from one moment to the next. A moment is when a timer is due. While a request is to come or a
+ * message is late, so is any time that a party has noted, and one or two windows after a decision.
+ */
+import { SWEEP_PAUSE } from "../../shared/owner/accounts.ts";
+import { decodeRow } from "../../shared/owner/row.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { START, type World } from "../simulator/world.ts";
+import type { Mail } from "./mail.ts";
+import type { Script } from "./scripts.ts";
+import type { Timers } from "./stand-ins.ts";
+
+/** When loans and bars end by the rows. A snapshot sees only bytes there, and an owner that has ended has nothing else. */
+export const storedTimes = ({ owners }: World): readonly number[] =>
+  [...owners.values()]
+    .flatMap(({ rows, current }) => (current === undefined ? [...rows.values()] : []))
+    .flatMap((row) => decodeRow(row) ?? [])
+    .flatMap(({ shares, barredUntil }) => [
+      barredUntil,
+      ...[...shares.all.values()].map(({ until }) => until),
+    ]);
+
+export class Moments {
+  readonly #script: Script;
+  readonly #rules: readonly Rule[];
+  readonly #timers: Timers;
+  readonly #mail: Mail;
+  /** By request that has come; 0 while it waits. */
+  readonly #decidedAt: number[] = [];
+  /** When the last request or late message came. */
+  #stirredAt = START;
+  #pausesLeft: number;
+  #isPausing = false;
+
+  constructor(script: Script, rules: readonly Rule[], timers: Timers, mail: Mail) {
+    this.#script = script;
+    this.#rules = rules;
+    this.#timers = timers;
+    this.#mail = mail;
+    this.#pausesLeft = script.pauses;
+  }
+
+  /** A request comes. Returns what to call when it is decided. */
+  requested(): () => void {
+    const number = this.#decidedAt.push(0) - 1;
+    this.#isPausing = false;
+    this.stir();
+    return () => {
+      this.#decidedAt[number] = this.#timers.now;
+    };
+  }
+
+  stir(): void {
+    this.#stirredAt = this.#timers.now;
+  }
+
+  /** By then everybody must have been forgotten, as in a trial of the simulator. */
+  get quietAt(): number {
+    const longest = Math.max(...this.#rules.map(({ window, blockFor = 0 }) => 5 * window + blockFor));
+    return this.#stirredAt + longest + 2 * SWEEP_PAUSE;
+  }
+
+  get #areRequestsToCome(): boolean {
+    return this.#decidedAt.length < this.#script.requests.length;
+  }
+
+  /**
+   * Undefined if time may not pass, or nothing changes any more.
+   * @param noted the times to come that stand anywhere in the state; called only if they matter
+   */
+  next(noted: () => readonly number[]): number | undefined {
+    const { now, later } = this.#timers;
+    const latest = Math.min(this.quietAt, this.#mail.waitsUntil(now));
+    const mayPause = this.#decidedAt.length > 0 && (this.#isPausing || this.#pausesLeft > 0);
+    if (latest <= now || (this.#areRequestsToCome && !mayPause)) return undefined;
+    const moments = later.flatMap((timers) => timers[0]?.at ?? []);
+    if (this.#areRequestsToCome || !this.#mail.isEmpty) {
+      const ends = this.#rules.flatMap(({ window }) =>
+        this.#decidedAt.flatMap((at) => [at + window, at + 2 * window]),
+      );
+      moments.push(...ends, ...noted());
+      if (this.#script.edges === true) moments.push(...moments.map((at) => at - 1));
+    }
+    const next = Math.min(...moments.filter((at) => at > now));
+    return next <= latest ? next : undefined;
+  }
+
+  pass(until: number): void {
+    this.#mail.delay(this.#timers.now);
+    if (!this.#isPausing && this.#areRequestsToCome) this.#pausesLeft -= 1;
+    this.#isPausing = true;
+    this.#timers.now = until;
+  }
+}

@@ -1,0 +1,85 @@
+/** The parts of the simulator that would act by themselves, replaced by ones that hand each timer and message to a small world. */
+import { Agenda, once } from "../../package/replay/agenda.ts";
+import { REGIONS, type Region } from "../../shared/places/region.ts";
+import type { News } from "../../shared/protocol/messages.ts";
+import { Clock } from "../simulator/clock.ts";
+import { Hub } from "../simulator/hub.ts";
+import { Isolate } from "../simulator/isolate.ts";
+import { Network } from "../simulator/network.ts";
+import type { World } from "../simulator/world.ts";
+import type { Opened } from "./rewrite.ts";
+
+/** Where all parties are. */
+export const REGION = REGIONS[0] as Region;
+
+interface Timer {
+  readonly at: number;
+  readonly run: () => void;
+}
+
+/** An isolate that hears all news, without a connection to a hub. */
+export class ListeningIsolate extends Isolate {
+  override get listens(): boolean {
+    return true;
+  }
+
+  override listen(): void {}
+}
+
+/** A timer that was overtaken by what it waited for does nothing. Keeping it would only multiply the orders. */
+const SPENT = once(() => {});
+SPENT();
+function isSpent(run: (() => void) & Partial<Opened>): boolean {
+  const { $site, $read } = SPENT as Partial<Opened>;
+  const isOnce = $site !== undefined && run.$site === $site;
+  return isOnce && run.$read?.().includes(true) === $read?.().includes(true);
+}
+
+/** Keeps the timers of each party apart, until the script is over. */
+export class Timers extends Agenda {
+  /** Whose event is played. Without one this is the simulator's agenda. */
+  party: number | undefined;
+  /** By party, then by time. */
+  readonly later: (readonly Timer[])[] = [];
+  /** Part of the event that is played. */
+  readonly atOnce: (() => void)[] = [];
+
+  override at(at: number, run: () => void): void {
+    const { party, later } = this;
+    if (party === undefined) super.at(at, run);
+    else if (at <= this.now) this.atOnce.push(run);
+    else later[party] = [...(later[party] ?? []), { at, run }].sort((one, other) => one.at - other.at);
+  }
+
+  /** A party's timers that are due become part of the event that is played. */
+  wake(party: number): void {
+    const timers = this.later[party] ?? [];
+    this.party = party;
+    this.atOnce.push(...timers.filter(({ at }) => at <= this.now).map(({ run }) => run));
+    this.later[party] = timers.filter(({ at }) => at > this.now);
+  }
+
+  endEvent(): void {
+    const { party, later } = this;
+    if (party !== undefined) later[party] = later[party]?.filter(({ run }) => !isSpent(run)) ?? [];
+    this.party = undefined;
+  }
+}
+
+export class HeldNetwork extends Network {
+  override readonly carry: Network["carry"];
+
+  constructor(world: World, carry: Network["carry"]) {
+    super(world.agenda, world.random, world.tally);
+    this.carry = carry;
+  }
+}
+
+export class PassingHub extends Hub {
+  override readonly announce: Hub["announce"];
+
+  constructor(world: World, announce: (news: readonly News[]) => void) {
+    super(world, REGION, new Clock(world.agenda));
+    this.announce = announce as Hub["announce"];
+  }
+}
