@@ -7,8 +7,11 @@ import type { Isolate } from "../../../loadtest/simulator/isolate.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { epochMs } from "../../../shared/time.ts";
+import { isFull } from "../../length.ts";
 
 const HOUR_MS = 3_600_000;
+/** Those of a minute meet the ends of two connections. */
+const CLIENTS = isFull ? 1_000 : 200;
 const ELSEWHERE = ["NRT", "ORD", "SYD", "CDG"];
 
 /** Somebody in London blocks clients. */
@@ -35,24 +38,24 @@ const isAdmitted = (isolate: Isolate, client: string): boolean | undefined => {
 };
 
 describe.each(["bytes", "values"] as const)("over a wire of %s", (wire) => {
-  it("of 1,000 clients that are blocked within five minutes none gets through elsewhere 0.4 s later", () => {
+  it("of clients that are blocked 0.3 s apart none gets through elsewhere 0.4 s later", () => {
     const { world, say } = newWorld(wire);
     const isolates = ELSEWHERE.map((_, place) => world.bear(place + 1));
     const begin = world.agenda.now + 5_000;
-    const end = begin + 300_000;
+    const end = begin + 300 * CLIENTS;
     // Somebody else comes to each of them twice a second.
     for (const [number, isolate] of isolates.entries())
       for (let at = world.agenda.now + 100 * number; at < end; at += 500)
         world.agenda.at(at, () => isAdmitted(isolate, `other ${at}`));
     const admitted: (boolean | undefined)[] = [];
-    for (let number = 0; number < 1_000; number += 1) {
+    for (let number = 0; number < CLIENTS; number += 1) {
       const at = begin + 300 * number;
       world.agenda.at(at, () => say(`client ${number}`, "block"));
       const isolate = isolates[number % isolates.length] as Isolate;
       world.agenda.at(at + 400, () => admitted.push(isAdmitted(isolate, `client ${number}`)));
     }
     world.runUntil(end + 1_000);
-    expect(admitted).toEqual(Array(1_000).fill(false));
+    expect(admitted).toEqual(Array(CLIENTS).fill(false));
   });
 
   it.each(["sleep", "die"] as const)("a new isolate hears of blocks from before its hub's %s", (how) => {

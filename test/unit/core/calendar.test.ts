@@ -10,6 +10,7 @@ import { gridOf } from "../../../shared/rules/grid.ts";
 import { policyOf } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, epochMs, secondsUntil } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
 import { howOf, isAdmitted, type Request, World } from "./by-hand.ts";
 import { askWith } from "./credit-asks.ts";
 
@@ -200,7 +201,7 @@ it("an owner that does not know the zone goes by the month that it is told", () 
   expect(read).toEqual([policy, without]);
 });
 
-it.each([1007, 1031, 1039, 1045, 1075, 1125])(
+it.each([1007, 1031, 1039, 1045, 1075, 1125].slice(0, cases(6)))(
   "the simulator finds no fault around a midnight: seed %i",
   (seed) => {
     const { plan, violation } = runTrial({ seed, faults: FAULT_NAMES, strict: "drawn", calendar: "drawn" });

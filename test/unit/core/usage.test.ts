@@ -241,12 +241,12 @@ describe("made-up keys are counted as others past a bound", () => {
   }
 
   // With a thousand a second it is the same from the second minute on: NEW_KEYS=1000 plays that, in minutes.
-  it.each([[Number(process.env.NEW_KEYS ?? cases(30)), 20]])(
-    "in ten hours of %i new ones a second collectors take no more room, and %i customers keep their counts",
-    (perSecond, customers) => {
+  it.each([[isFull ? 10 : 2, Number(process.env.NEW_KEYS ?? cases(30)), 20]])(
+    "in %i hours of %i new ones a second collectors take no more room, and %i customers keep their counts",
+    (hours, perSecond, customers) => {
       const sites = [newSite(), newSite()] as const;
       const crowd = new Crowd(customers, 10 * perSecond);
-      for (let at = FRIDAY * HOUR_MS; at < (FRIDAY + 10) * HOUR_MS; at += 10_000) {
+      for (let at = FRIDAY * HOUR_MS; at < (FRIDAY + hours) * HOUR_MS; at += 10_000) {
         const hour = Math.floor(at / HOUR_MS);
         crowd.come(at);
         const parts = crowd.book.tell();

@@ -6,6 +6,7 @@ import { WAIT_MAX, WAITERS_MAX, type Waiter } from "../../../shared/isolate/send
 import { WAITERS_MAX_ALL, WaitingRoom } from "../../../shared/isolate/waiting-room.ts";
 import { DEADLINE_MAX } from "../../../shared/rules/rule-schema.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
 import { ruleWith, World } from "./by-hand.ts";
 import { at, T0 } from "./credit-owner.ts";
 
@@ -85,6 +86,7 @@ describe("the waiting room", () => {
           expect(waiting.flat().length).toBeLessThanOrEqual(WAITERS_MAX_ALL);
         }
       }),
+      { numRuns: cases(100) },
     );
   });
 });
