@@ -74,6 +74,8 @@ export default defineConfig({
           name: "unit",
           include: ["test/unit/**/*.test.ts"],
           setupFiles: ["test/unit/core/seed.ts"],
+          // Node loads the sources itself. Vite would translate each file first, and make every use of an import a getter's call.
+          experimental: { viteModuleRunner: false, nodeLoader: false },
           isolate: false,
           testTimeout: 120_000,
         },

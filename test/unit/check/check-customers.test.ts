@@ -1,6 +1,7 @@
 /** Ordinary mistakes with customers, proxies and warnings that fail nowhere: the check tells of them. */
 import { beforeEach, expect, it } from "vitest";
-import { BINDINGS, check, enterProject, MIGRATIONS } from "./project.ts";
+import { enterProject } from "../project.ts";
+import { BINDINGS, check, MIGRATIONS } from "./project.ts";
 
 beforeEach(enterProject);
 

@@ -2,8 +2,9 @@
 
 import { rmSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
+import { enterProject } from "../project.ts";
 import { pasted } from "./pasted.ts";
-import { BINDINGS as bindings, check, enterProject, MIGRATIONS as migrations } from "./project.ts";
+import { BINDINGS as bindings, check, MIGRATIONS as migrations } from "./project.ts";
 
 beforeEach(enterProject);
 

@@ -4,7 +4,8 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
 import { cases } from "../../length.ts";
-import { BINDINGS, enterProject, MIGRATIONS, OBJECTS_TOML, write } from "./project.ts";
+import { enterProject, write } from "../project.ts";
+import { BINDINGS, MIGRATIONS, OBJECTS_TOML } from "./project.ts";
 
 beforeEach(enterProject);
 

@@ -1,19 +1,9 @@
-/** Every problem is told at the line and column of its field, whatever the form of the file. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
+import { scratch } from "../project.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-places-"));
-afterAll(() => rmSync(folder, { recursive: true }));
-
-function write(name: string, text: string): string {
-  const file = join(mkdtempSync(join(folder, "case-")), name);
-  writeFileSync(file, text);
-  return file;
-}
+const { file: write } = scratch();
 
 /** Each problem as `line:column field`, those of bindings as `line:column binding`. */
 function problemsAt(name: string, text: string, env?: string): string[] {
@@ -173,7 +163,7 @@ describe("a file of rules alone", () => {
     const { problems, warnings } = checkSource(readSource(file), { code: { files: [bundled] } });
     expect(problems).toMatchObject([{ field: "limit", file: beside, line: 1, column: 28 }]);
     expect(warnings).toMatchObject([{ kind: "threshold-high", env: "x" }]);
-    writeFileSync(beside, '{ "rules": [] }');
+    write("rules.json", '{ "rules": [] }');
     const code = { files: [{ source: readSource(beside), isOption: false }] };
     const empty = checkSource(readSource(file), { code });
     expect(empty.problems).toEqual([]);

@@ -3,7 +3,8 @@
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { beforeEach, describe, expect, it } from "vitest";
-import { BINDINGS, check, enterProject, MIGRATIONS, OBJECTS_TOML, write } from "./project.ts";
+import { enterProject, write } from "../project.ts";
+import { BINDINGS, check, MIGRATIONS, OBJECTS_TOML } from "./project.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 

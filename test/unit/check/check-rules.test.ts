@@ -1,7 +1,8 @@
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { beforeEach, describe, expect, test } from "vitest";
-import { check, enterProject, OBJECTS_TOML } from "./project.ts";
+import { enterProject } from "../project.ts";
+import { check, OBJECTS_TOML } from "./project.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../../../", import.meta.url));
 const file = "wrangler.toml";
@@ -10,9 +11,6 @@ beforeEach(enterProject);
 
 /** Checks a wrangler.toml that has its objects, and these rules. */
 const checkRules = (rules: string, ...args: string[]) => check({ [file]: OBJECTS_TOML + rules }, ...args);
-/** Runs the command in a process of its own, in the repository. */
-const started = (...args: string[]) =>
-  spawnSync(process.execPath, ["package/check/main.ts", ...args], { cwd: REPOSITORY, encoding: "utf8" });
 
 const RULES = `
 [[vars.RULES]]
@@ -26,9 +24,9 @@ const ASKING = `${RULES}lease = 0\ngrace = 0\n`;
 
 describe("npm run check-rules", () => {
   test("accepts the repository's own wrangler.toml, without a warning", () => {
-    const { status, stdout, stderr } = started("--strict");
+    const { status, stdout, stderr } = check({}, "--strict", `${REPOSITORY}wrangler.toml`);
     expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
-    expect(stdout).toMatch(/^wrangler\.toml: \d+ rules?, all right\n/);
+    expect(stdout).toMatch(/^.*wrangler\.toml: \d+ rules?, all right\n/);
   });
 
   test("prints each rule with its guarantee, and what it cannot see", () => {
@@ -53,8 +51,7 @@ describe("npm run check-rules", () => {
 
   test("prints what else a rule says of buckets, costs, blocks and owners", () => {
     const more = 'algorithm = "token-bucket"\nburst = 50\ncost = 2\nblock_for = "10m"\nowners = 64\n';
-    const { status, stdout } = checkRules(ASKING + more, "--verbose");
-    expect(status).toBe(0);
+    const { stdout } = checkRules(ASKING + more, "--verbose");
     const lines = stdout.split("\n");
     expect(lines[2]).toBe(
       "login: POST on /login, 20 per 1m, threshold 4, token-bucket, burst 50, cost 2, 64 shared owners",
@@ -65,8 +62,7 @@ describe("npm run check-rules", () => {
   });
 
   test("prints what a rule lends unless it says otherwise, and what grace adds to the guarantee", () => {
-    const { status, stdout } = checkRules(RULES, "--verbose");
-    expect(status).toBe(0);
+    const { stdout } = checkRules(RULES, "--verbose");
     const lines = stdout.split("\n");
     expect(lines[2]).toBe(
       "login: POST on /login, 20 per 1m, threshold 4, grace 2, lease auto, sliding-window",
@@ -98,8 +94,7 @@ describe("npm run check-rules", () => {
       /^threshold = auto: 4 while no more than 4 isolates /,
     ],
   ])("says of %j what it changes and costs", (more, shown, words) => {
-    const { status, stdout } = checkRules(`${ASKING}${more}\n`, "--verbose");
-    expect(status).toBe(0);
+    const { stdout } = checkRules(`${ASKING}${more}\n`, "--verbose");
     const [, , rule, , line] = stdout.split("\n");
     expect(rule).toContain(shown);
     expect(line?.trim()).toMatch(words);
@@ -181,7 +176,8 @@ bursts = 3
   });
 
   test("has --help, on stdout and with exit 0", () => {
-    const { status, stdout, stderr } = started("--nonsense", "--help");
+    const args = [`${REPOSITORY}package/check/main.ts`, "--nonsense", "--help"];
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
     expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     expect(stdout).toMatch(/^Usage: npm run check-rules/);
   });

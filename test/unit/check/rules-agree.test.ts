@@ -2,26 +2,24 @@
  * The check, the JSON schema and the Worker are of one mind on random lists of rules, right ones and slightly broken ones, in
  * TOML and in JSON; and of a list with a mistake the Worker keeps all rules that have none.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { Ajv } from "ajv";
 import fc from "fast-check";
 import { stringify } from "smol-toml";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
 import { rulesOf } from "../../../shared/rules/rules-text.ts";
 import "../core/seed.ts";
 import { cases } from "../../length.ts";
+import { scratch } from "../project.ts";
 
 const schema = JSON.parse(
   readFileSync(new URL("../../../schema/rules.schema.json", import.meta.url), "utf8"),
 );
 const isFile = new Ajv({ strict: true, strictRequired: false, strictTypes: false }).compile(schema);
-const folder = mkdtempSync(join(tmpdir(), "onecount-agree-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const { file } = scratch();
 
 type Table = Record<string, unknown>;
 
@@ -153,7 +151,6 @@ const anyMistake: fc.Arbitrary<Mistake> = fc.oneof(
 
 test("1,000 lists of rules are right or wrong for all three", () => {
   const seen = { right: 0, wrong: 0 };
-  const file = { toml: join(folder, "rules.toml"), json: join(folder, "rules.json") };
   fc.assert(
     fc.property(
       fc.array(anyRule, { minLength: 1, maxLength: 5 }),
@@ -163,8 +160,9 @@ test("1,000 lists of rules are right or wrong for all three", () => {
         const right: Table[] = drawn.map((rule, at) => ({ name: `rule-${at}`, ...rule }));
         const at = (broken?.[0] ?? 0) % right.length;
         const rules = right.map((rule, index) => (index === at && broken ? broken[1].make(rule) : rule));
-        writeFileSync(file[format], format === "toml" ? stringify({ rules }) : JSON.stringify({ rules }));
-        const source = readSource(file[format]);
+        const source = readSource(
+          file(`rules.${format}`, format === "toml" ? stringify({ rules }) : { rules }),
+        );
         const check = checkSource(source);
         const worker = parseRules(rulesOf(JSON.stringify(source.config)));
         const problems = worker.ok ? [] : worker.problems.map(formatProblem);

@@ -1,22 +1,17 @@
 /** `npm run rules`: TOML that people write becomes the JSON that the Worker bundles, or nothing is written. */
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { existsSync, readFileSync } from "node:fs";
+import { beforeEach, expect, it } from "vitest";
+import { enterProject, write } from "../project.ts";
 
 const SCRIPT = new URL("../../../package/check/rules-file.ts", import.meta.url).pathname;
-let folder: string;
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "onecount-rules-"));
-});
-afterEach(() => rmSync(folder, { recursive: true }));
+beforeEach(enterProject);
 
 it("writes the rules of rules.toml to rules.json", () => {
-  writeFileSync(join(folder, "rules.toml"), '# log-ins\n[[rules]]\nname = "a"\nlimit = 5\nwindow = "1m"\n');
-  const said = execFileSync(process.execPath, [SCRIPT], { cwd: folder, encoding: "utf8" });
+  write({ "rules.toml": '# log-ins\n[[rules]]\nname = "a"\nlimit = 5\nwindow = "1m"\n' });
+  const said = execFileSync(process.execPath, [SCRIPT], { encoding: "utf8" });
   expect(said).toBe("rules.json: 1 rules of rules.toml\n");
-  const written: unknown = JSON.parse(readFileSync(join(folder, "rules.json"), "utf8"));
+  const written: unknown = JSON.parse(readFileSync("rules.json", "utf8"));
   expect(written).toEqual({ rules: [{ name: "a", limit: 5, window: "1m" }] });
 });
 
@@ -24,9 +19,9 @@ it.each([
   ['[[rules]]\nname = "a"\nlimit = -1\nwindow = "1m"\n', 'rules.toml:3:1: rule "a", limit: found -1'],
   ['[[rules]]\nname = "a\n', "rules.toml, line 2"],
 ])("writes nothing for %j, and says why", (text, why) => {
-  writeFileSync(join(folder, "rules.toml"), text);
-  const { status, stderr } = spawnSync(process.execPath, [SCRIPT], { cwd: folder, encoding: "utf8" });
+  write({ "rules.toml": text });
+  const { status, stderr } = spawnSync(process.execPath, [SCRIPT], { encoding: "utf8" });
   expect(status).toBe(1);
   expect(stderr).toContain(why);
-  expect(existsSync(join(folder, "rules.json"))).toBe(false);
+  expect(existsSync("rules.json")).toBe(false);
 });

@@ -1,50 +1,24 @@
 /** `onecount init` in projects as people have them. */
 import { spawnSync } from "node:child_process";
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { chmodSync, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { beforeEach, describe, expect, it } from "vitest";
 import { writeAll } from "../../../package/init/files.ts";
-import { built } from "../built.ts";
+import { enterProject, write } from "../project.ts";
+import { init } from "./run.ts";
 
-const COMMAND = await built("package/cli.ts");
+const COMMAND = fileURLToPath(new URL("../../../package/cli.ts", import.meta.url));
 
-let folder: string;
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "onecount-init-"));
-});
-afterEach(() => rmSync(folder, { recursive: true }));
+beforeEach(enterProject);
 
-function write(files: Readonly<Record<string, string>>): void {
-  for (const [name, text] of Object.entries(files)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), text);
-  }
-}
-const read = (name: string): string => readFileSync(join(folder, name), "utf8");
+const read = (name: string): string => readFileSync(name, "utf8");
 const all = () => {
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
+  const files = readdirSync(".", { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
   return Object.fromEntries(
     files.map((one) => [one.name, readFileSync(join(one.parentPath, one.name), "latin1")]),
   );
 };
-
-const ENVIRONMENT = { ...process.env, CI: "1" };
-function init(...args: string[]): { status: number | null; stdout: string; stderr: string } {
-  const options = { cwd: folder, encoding: "utf8", env: ENVIRONMENT } as const;
-  const { status, stdout, stderr } = spawnSync(process.execPath, [COMMAND, "init", ...args], options);
-  return { status, stdout, stderr };
-}
 
 const CONFIG = `{
 	// The shop.
@@ -62,9 +36,9 @@ const CODE = `export default {
 const PLAIN = { "wrangler.jsonc": CONFIG, "src/index.ts": CODE };
 
 describe("a Worker", () => {
-  it("gets a class, a rule, a limiter and a secret, and nothing more the second time", () => {
+  it("gets a class, a rule, a limiter and a secret, and nothing more the second time", async () => {
     write(PLAIN);
-    const { status, stdout, stderr } = init();
+    const { status, stdout, stderr } = await init();
     expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     expect(read("wrangler.jsonc")).toBe(`{
 	// The shop.
@@ -106,27 +80,27 @@ export default withRateLimit({
     ]);
 
     const before = all();
-    expect(init()).toMatchObject({ status: 0, stdout: expect.stringMatching(/^Nothing to change/) });
+    expect(await init()).toMatchObject({ status: 0, stdout: expect.stringMatching(/^Nothing to change/) });
     expect(all()).toEqual(before);
   });
 
-  it("keeps its line ends, byte-order mark, missing last line end and permissions", () => {
+  it("keeps its line ends, byte-order mark, missing last line end and permissions", async () => {
     const asOnWindows = (text: string) => `\ufeff${text.trimEnd().replaceAll("\n", "\r\n")}`;
     write({ "wrangler.jsonc": asOnWindows(CONFIG), "src/index.ts": asOnWindows(CODE) });
-    chmodSync(join(folder, "src/index.ts"), 0o664);
-    expect(init()).toMatchObject({ status: 0 });
+    chmodSync("src/index.ts", 0o664);
+    expect(await init()).toMatchObject({ status: 0 });
     for (const name of ["wrangler.jsonc", "src/index.ts"]) {
       expect(read(name)).toMatch(/^\ufeff[^\ufeff]*[^\r\n]$/);
       expect(read(name)).not.toMatch(/(?<!\r)\n/);
       expect(read(name)).toContain("KeyOwner");
     }
-    expect(statSync(join(folder, "src/index.ts")).mode & 0o777).toBe(0o664);
+    expect(statSync("src/index.ts").mode & 0o777).toBe(0o664);
   });
 
-  it("is shown what would change, and stays as it is, with --dry-run", () => {
+  it("is shown what would change, and stays as it is, with --dry-run", async () => {
     write(PLAIN);
     const before = all();
-    const { status, stdout } = init("--dry-run");
+    const { status, stdout } = await init("--dry-run");
     expect(status).toBe(0);
     expect(stdout).toContain("\n+export default withRateLimit({\n");
     expect(stdout).toContain("\n+KEY_SECRET=…\n");
@@ -143,51 +117,53 @@ export default withRateLimit({
     const command = `${process.execPath} ${COMMAND} init`;
     const env = { ...process.env, CI: "" };
     const { stdout } = spawnSync("script", ["-qec", command, "/dev/null"], {
-      cwd: folder,
       input: answer,
       encoding: "utf8",
       env,
     });
     expect(stdout).toContain("Write these changes? [Y/n]");
     expect(stdout).toContain(said);
-    expect(existsSync(join(folder, ".dev.vars"))).toBe(isWritten);
+    expect(existsSync(".dev.vars")).toBe(isWritten);
   });
 
-  it("stays as it is where tests import it in Node, and gets another main file around it", () => {
+  it("stays as it is where tests import it in Node, and gets another main file around it", async () => {
     const code = 'import { Hono } from "hono";\nexport default new Hono();\n';
     write({ ...PLAIN, "src/index.ts": code, "package.json": '{ "devDependencies": { "vitest": "5" } }' });
-    expect(init()).toMatchObject({ status: 0, stderr: expect.stringMatching(/^.*: npx wrangler types\n$/) });
+    expect(await init()).toMatchObject({
+      status: 0,
+      stderr: expect.stringMatching(/^.*: npx wrangler types\n$/),
+    });
     expect(read("src/index.ts")).toBe(code);
     expect(read("wrangler.jsonc")).toContain('"main": "src/worker.ts"');
     expect(read("src/worker.ts")).toContain('import site from "./index";\n');
-    expect(init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
+    expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
-  it("keeps the rules that its code has, and gets no others", () => {
+  it("keeps the rules that its code has, and gets no others", async () => {
     const code = `import { withRateLimit } from "onecount";
 import { rules } from "../rules.json";
 export default withRateLimit({}, { rules });
 `;
     const rules = '{ "rules": [{ "name": "a", "limit": 5, "window": "1m" }] }';
     write({ ...PLAIN, "src/index.ts": code, "rules.json": rules });
-    expect(init()).toMatchObject({ status: 0, stderr: "" });
+    expect(await init()).toMatchObject({ status: 0, stderr: "" });
     expect(read("wrangler.jsonc")).toContain("KeyOwner");
     expect(read("wrangler.jsonc")).not.toContain("RULES");
   });
 
-  it("is told what only a person can put right", () => {
+  it("is told what only a person can put right", async () => {
     const old = '"migrations": [{ "tag": "v1", "new_classes": ["KeyOwner"] }],';
     write({ ...PLAIN, "wrangler.jsonc": CONFIG.replace("// today", old) });
-    expect(init()).toMatchObject({ stderr: expect.stringContaining("KeyOwner needs SQLite storage") });
+    expect(await init()).toMatchObject({ stderr: expect.stringContaining("KeyOwner needs SQLite storage") });
   });
 
-  it("declares its class as an old Wrangler can read it", () => {
+  it("declares its class as an old Wrangler can read it", async () => {
     write({ ...PLAIN, "node_modules/wrangler/package.json": '{ "version": "4.86.0" }' });
-    expect(init()).toMatchObject({ status: 0, stderr: "" });
+    expect(await init()).toMatchObject({ status: 0, stderr: "" });
     expect(read("wrangler.jsonc")).toContain('{ "tag": "v1", "new_sqlite_classes": ["KeyOwner"] }');
   });
 
-  it("begins with a path that it answers", () => {
+  it("begins with a path that it answers", async () => {
     const code = `import { Hono } from "hono";
 const app = new Hono().basePath("/api");
 app.get("/orders/:id", (c) => c.text(c.req.param("id")));
@@ -195,7 +171,7 @@ export default app;
 `;
     write({ ...PLAIN, "src/index.ts": code, "public/index.html": "<h1>Shop</h1>" });
     write({ "wrangler.jsonc": CONFIG.replace("// today", '"assets": { "directory": "public" },') });
-    const { stdout } = init();
+    const { stdout } = await init();
     expect(read("wrangler.jsonc")).toContain('"match": { "path": "/api/orders/:id" }');
     expect(read("wrangler.jsonc")).toContain(
       '{ "directory": "public", "run_worker_first": ["/api/orders/*"] }',
@@ -203,18 +179,18 @@ export default app;
     expect(stdout).toContain("'http://localhost:8787/api/orders/1'");
   });
 
-  it("keeps the paths that it answers beside pages that answer all unknown ones", () => {
+  it("keeps the paths that it answers beside pages that answer all unknown ones", async () => {
     const assets = '"assets": { "not_found_handling": "single-page-application" },';
     const code =
       'import { app } from "./app";\napp.get("/api/orders", list);\napp.get("/api/users", list);\nexport default app;\n';
     write({ "index.html": "hi", "src/index.ts": code, "wrangler.jsonc": CONFIG.replace("// today", assets) });
-    expect(init()).toMatchObject({ status: 0, stderr: "" });
+    expect(await init()).toMatchObject({ status: 0, stderr: "" });
     expect(read("wrangler.jsonc")).toContain('"match": { "path": "/api/orders" }');
     // A first list would keep /api/users from the code.
     expect(read("wrangler.jsonc")).not.toContain("run_worker_first");
   });
 
-  it("is not told to answer where a file does, which its code may not have", () => {
+  it("is not told to answer where a file does, which its code may not have", async () => {
     const rules =
       '"vars": { "RULES": [{ "name": "a", "match": { "path": "/" }, "limit": 5, "window": "1m" }] },';
     const assets = '"assets": { "directory": "public" },';
@@ -223,7 +199,7 @@ export default app;
       "wrangler.jsonc": CONFIG.replace("// today", assets + rules),
       "public/index.html": "hi",
     });
-    const { stderr, stdout } = init();
+    const { stderr, stdout } = await init();
     expect(stderr).toContain(
       'the rule "a": public/index.html answers / before the Worker does, and is not limited',
     );
@@ -231,16 +207,16 @@ export default app;
     expect(read("wrangler.jsonc")).not.toContain("run_worker_first");
     write({ "src/index.ts": "export default { fetch: (request, env) => env.FILES.fetch(request) };" });
     write({ "wrangler.jsonc": read("wrangler.jsonc").replace('"public"', '"public", "binding": "FILES"') });
-    expect(init()).toMatchObject({ stderr: "", stdout: expect.stringContaining("To see a 429") });
+    expect(await init()).toMatchObject({ stderr: "", stdout: expect.stringContaining("To see a 429") });
     expect(read("wrangler.jsonc")).toContain('"run_worker_first": ["/"]');
   });
 });
 
 describe("what nobody should change by itself", () => {
-  it("is left alone, with the lines to add", () => {
+  it("is left alone, with the lines to add", async () => {
     const code = 'addEventListener("fetch", (event) => event.respondWith(new Response("hello")));\n';
     write({ ...PLAIN, "src/index.ts": code });
-    const { status, stderr } = init();
+    const { status, stderr } = await init();
     expect(status).toBe(1);
     expect(stderr).toContain("src/index.ts is left as it is: it has no `export default`");
     expect(stderr).toContain(
@@ -258,10 +234,10 @@ describe("what nobody should change by itself", () => {
     ["a Pages project", { pages_build_output_dir: "dist" }],
     ["neither a main file nor assets", { main: undefined }],
     ["src/none.ts is not there", { main: "src/none.ts" }],
-  ])("is refused in one line: %s", (problem, more) => {
-    write({ ...PLAIN, "wrangler.json": JSON.stringify({ name: "shop", main: "src/index.ts", ...more }) });
+  ])("is refused in one line: %s", async (problem, more) => {
+    write({ ...PLAIN, "wrangler.json": { name: "shop", main: "src/index.ts", ...more } });
     const before = all();
-    const { status, stdout, stderr } = init();
+    const { status, stdout, stderr } = await init();
     expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
     expect(stderr).toMatch(/^onecount: wrangler\.json: [^\n]+\n$/);
     expect(stderr).toContain(problem);
@@ -272,35 +248,35 @@ describe("what nobody should change by itself", () => {
     write(PLAIN);
     const before = all();
     const changes = [
-      { file: join(folder, "new/file"), before: undefined, after: "new" },
-      { file: join(folder, "wrangler.jsonc"), before: CONFIG, after: "{}" },
-      { file: join(folder, "src/index.ts"), before: "what it was when it was read", after: "" },
+      { file: "new/file", before: undefined, after: "new" },
+      { file: "wrangler.jsonc", before: CONFIG, after: "{}" },
+      { file: "src/index.ts", before: "what it was when it was read", after: "" },
     ];
     expect(() => writeAll(changes)).toThrow("it was changed meanwhile; nothing is changed");
     expect(all()).toEqual(before);
-    expect(existsSync(join(folder, "new"))).toBe(false);
+    expect(existsSync("new")).toBe(false);
   });
 });
 
 describe("the secret", () => {
-  const git = (...args: string[]) => spawnSync("git", args, { cwd: folder, encoding: "utf8" });
+  const git = (...args: string[]) => spawnSync("git", args, { encoding: "utf8" });
 
-  it("stands with the others of the project, and is not committed", () => {
+  it("stands with the others of the project, and is not committed", async () => {
     git("init");
     write({ ...PLAIN, ".env": "TOKEN=abc", ".gitignore": "node_modules\r\n.env\r\n" });
-    const { stdout } = init();
+    const { stdout } = await init();
     expect(read(".env")).toMatch(/^TOKEN=abc\nKEY_SECRET=[0-9a-f]{64}$/);
     expect(stdout).not.toContain("abc");
     expect(read(".gitignore")).toBe("node_modules\r\n.env\r\n");
-    expect(existsSync(join(folder, ".dev.vars"))).toBe(false);
-    expect(init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
+    expect(existsSync(".dev.vars")).toBe(false);
+    expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
-  it("stands beside an .env that is in git, in a file that git leaves out", () => {
+  it("stands beside an .env that is in git, in a file that git leaves out", async () => {
     git("init");
     write({ ...PLAIN, ".env": "STAGE=dev\n" });
     git("add", ".env");
-    expect(init()).toMatchObject({ status: 0 });
+    expect(await init()).toMatchObject({ status: 0 });
     expect(read(".env")).toBe("STAGE=dev\n");
     expect(read(".env.local")).toMatch(/^KEY_SECRET=/);
     expect(git("check-ignore", ".env.local").status).toBe(0);
@@ -308,27 +284,27 @@ describe("the secret", () => {
 });
 
 describe("a project without a Worker's code", () => {
-  it("of static files gets a Worker that gives them out", () => {
+  it("of static files gets a Worker that gives them out", async () => {
     write({
       "wrangler.toml": 'name = "site"\nassets = { directory = "public" }\n',
       "public/index.html": "hi",
     });
-    expect(init()).toMatchObject({ status: 0, stderr: "" });
+    expect(await init()).toMatchObject({ status: 0, stderr: "" });
     expect(read("wrangler.toml")).toContain(
       'assets = { directory = "public", binding = "ASSETS", run_worker_first = ["/"] }\nmain = "worker.js"\n',
     );
     expect(read("worker.js")).toContain("env.ASSETS.fetch(request)");
   });
 
-  it("that begins with nothing gets one that says hello", () => {
+  it("that begins with nothing gets one that says hello", async () => {
     write({ "package.json": '{ "name": "@me/First_Try" }' });
-    expect(init()).toMatchObject({ status: 0, stderr: "" });
+    expect(await init()).toMatchObject({ status: 0, stderr: "" });
     expect(read("wrangler.jsonc")).toContain('"name": "first-try"');
     expect(read("src/index.js")).toContain("withRateLimit");
-    expect(init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
+    expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
-  it("of Astro gets the configuration that the adapter would make, with a main file of its own", () => {
+  it("of Astro gets the configuration that the adapter would make, with a main file of its own", async () => {
     const manifest = {
       name: "blog",
       scripts: { dev: "astro dev", build: "astro build" },
@@ -336,14 +312,14 @@ describe("a project without a Worker's code", () => {
     };
     write({ "package.json": JSON.stringify(manifest), "src/pages/index.astro": "<h1>Blog</h1>" });
     write({ "tsconfig.json": "{}" });
-    const { stdout } = init();
+    const { stdout } = await init();
     expect(read("wrangler.jsonc")).toContain('"main": "src/worker.ts"');
     expect(read("src/worker.ts")).toContain('import site from "@astrojs/cloudflare/entrypoints/server";\n');
     expect(stdout).toMatch(/`npm run dev`.*'http:\/\/localhost:4321\/'/);
-    expect(init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
+    expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
-  it("whose main module a package brings gets one around it", () => {
+  it("whose main module a package brings gets one around it", async () => {
     const manifest = {
       scripts: { dev: "vite dev --port 3000" },
       dependencies: { "@tanstack/react-start": "1" },
@@ -356,18 +332,18 @@ describe("a project without a Worker's code", () => {
     };
     write({ "wrangler.json": JSON.stringify(config), "package.json": JSON.stringify(manifest) });
     write({ "src/router.tsx": "", "tsconfig.json": "{}" });
-    const { stdout, stderr } = init();
+    const { stdout, stderr } = await init();
     expect(stderr).toMatch(/^onecount: before you run tsc, .*: npx wrangler types\n$/);
     expect(stdout).toMatch(/`npm run dev`.*'http:\/\/localhost:3000\/'/);
     expect(read("wrangler.json")).toContain('"main":"src/worker.ts"');
     expect(read("src/worker.ts")).toContain('import site from "@tanstack/react-start/server-entry";\n');
-    expect(init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
+    expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
-  it("whose main file a build writes gets a Worker in front", () => {
+  it("whose main file a build writes gets a Worker in front", async () => {
     const config = 'name = "kit"\nmain = ".svelte-kit/cloudflare/_worker.js"\n\n[env.staging]\n';
     write({ "wrangler.toml": config });
-    const { stdout, stderr } = init();
+    const { stdout, stderr } = await init();
     expect(read("wrangler.toml")).toBe(config);
     expect(read("limiter/wrangler.toml")).toContain('service = "kit-staging"');
     expect(read("limiter/index.js")).toContain("onecount/worker");

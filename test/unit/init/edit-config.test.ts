@@ -44,9 +44,9 @@ function notesIn(text: string, mark: string): (string | undefined)[][] {
 describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
   const { write, read, mark } = LANGUAGES[format];
   it("says what is added, and all that it said before as it was written", () => {
-    const wholes = fc.tuple(configs, fc.gen(), fc.constantFrom("\n", "\r\n"));
-    const property = fc.property(wholes, ([config, gen, lineEnd]) => {
-      const text = write(config, handOf(gen)).replaceAll("\n", lineEnd);
+    const wholes = fc.tuple(configs, fc.noBias(fc.nat()), fc.constantFrom("\n", "\r\n"));
+    const property = fc.property(wholes, ([config, seed, lineEnd]) => {
+      const text = write(config, handOf(seed)).replaceAll("\n", lineEnd);
       expect(read(text)).toEqual(config);
       const changes = configChanges(config, RULE);
       const edited = editConfig(text, format, changes) ?? "";

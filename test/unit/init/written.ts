@@ -1,5 +1,6 @@
 /** Writes configurations as people do: in any mixture of styles, with a comment beside or above many things. */
-import fc, { type GeneratorValue } from "fast-check";
+import fc from "fast-check";
+import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
 
 type Table = Record<string, unknown>;
 const isTable = (value: unknown): value is Table =>
@@ -62,10 +63,12 @@ export interface Hand {
   readonly note: (key: string) => string;
 }
 
-export function handOf(gen: GeneratorValue): Hand {
+/** By a seed: `fc.gen` takes many times as long for the hundreds of draws of one file. */
+export function handOf(seed: number): Hand {
+  const random = seededRandom(seed);
   let notes = 0;
   return {
-    pick: (...ways) => gen(fc.constantFrom, ...ways) as (typeof ways)[number],
+    pick: (...ways) => ways[drawBelow(random, ways.length)] as (typeof ways)[number],
     note: (key) => `note ${++notes} on ${JSON.stringify(key)}`,
   };
 }

@@ -1,11 +1,10 @@
 /** Whole files: what becomes of their lines, what is refused, and in which words. */
 import { execFileSync } from "node:child_process";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as zlib from "node:zlib";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { readLogs } from "../../../package/logs/read.ts";
+import { scratch } from "../project.ts";
 import { readText } from "./read-text.ts";
 
 const { gzipSync } = zlib;
@@ -14,16 +13,7 @@ const from = (client: string) => LINE.replace("203.0.113.9", client);
 const clientsOf = async (content: string | Buffer) =>
   (await readText(content)).entries.map(({ client }) => client);
 
-let folder = "";
-beforeAll(async () => {
-  folder = await mkdtemp(join(tmpdir(), "onecount-logs-"));
-});
-afterAll(() => rm(folder, { recursive: true }));
-async function file(name: string, content: string | Buffer) {
-  const path = join(folder, name);
-  await writeFile(path, content);
-  return path;
-}
+const { folder, file } = scratch();
 
 describe("a packed log", () => {
   test("is told by its first bytes, in one member or several", async () => {
@@ -100,9 +90,9 @@ describe("lines that are no request", () => {
 
 test("several logs are one stream, and an empty one among them is no trouble", async () => {
   const paths = [
-    await file("b", `${from("192.0.2.2")}\n`),
-    await file("empty", ""),
-    await file("a", gzipSync(`${from("192.0.2.1")}\n`)),
+    file("b", `${from("192.0.2.2")}\n`),
+    file("empty", ""),
+    file("a", gzipSync(`${from("192.0.2.1")}\n`)),
   ];
   const clients: string[] = [];
   let running = 0;
@@ -182,7 +172,7 @@ describe("a log that cannot be used", () => {
 
   test("ends the command before the first is read", async () => {
     const seen: unknown[] = [];
-    const good = await file("good", LINE);
+    const good = file("good", LINE);
     await expect(readLogs([good, join(folder, "none")], {}, () => void seen.push(1))).rejects.toThrow(
       /no such file/,
     );

@@ -1,17 +1,13 @@
 /** `onecount init LOG`: proposed rules go into the project's file, and through the check. */
-import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
-import { afterAll, expect, it } from "vitest";
+import { readFileSync } from "node:fs";
+import { beforeEach, expect, it } from "vitest";
 import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
-import { built } from "../built.ts";
+import { init as run } from "../init/run.ts";
+import { enterProject, write } from "../project.ts";
 import { line, times } from "./lines.ts";
 
-const COMMAND = await built("package/cli.ts");
-const root = mkdtempSync(join(tmpdir(), "onecount-init-log-"));
-afterAll(() => rmSync(root, { recursive: true }));
+beforeEach(enterProject);
 
 const LOG = times(25, (person) =>
   ["GET /", "GET /app.js", "POST /login", "GET /api/cart"]
@@ -21,20 +17,10 @@ const LOG = times(25, (person) =>
 const TOML = 'name = "shop"\nmain = "index.js"\ncompatibility_date = "2026-10-06"\n';
 
 function project(files: Readonly<Record<string, string>>) {
-  const cwd = mkdtempSync(join(root, "project-"));
-  const all = {
-    "index.js": "export default { fetch: () => new Response() };\n",
-    "access.log": LOG,
-    ...files,
-  };
-  for (const [name, text] of Object.entries(all)) {
-    mkdirSync(dirname(join(cwd, name)), { recursive: true });
-    writeFileSync(join(cwd, name), text);
-  }
-  const file = join(cwd, Object.keys(files)[0] ?? "");
+  write({ "index.js": "export default { fetch: () => new Response() };\n", "access.log": LOG, ...files });
+  const [file = ""] = Object.keys(files);
   return {
-    init: (...args: string[]) =>
-      spawnSync(process.execPath, [COMMAND, "init", "access.log", ...args], { cwd, encoding: "utf8" }),
+    init: (...args: string[]) => run("access.log", ...args),
     text: () => readFileSync(file, "utf8"),
     checked() {
       const { ok, warnings, rules } = checkSource(readSource(file));
@@ -43,16 +29,16 @@ function project(files: Readonly<Record<string, string>>) {
   };
 }
 
-it("writes the proposed rules with their reasons, and nothing the second time", () => {
+it("writes the proposed rules with their reasons, and nothing the second time", async () => {
   const { init, text, checked } = project({ "wrangler.toml": TOML });
-  expect(init()).toMatchObject({
+  expect(await init()).toMatchObject({
     status: 0,
     stderr: "",
     stdout: expect.stringContaining("busiest honest client: 1 in"),
   });
   expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 10, api 30, pages 30, files 100" });
   const before = text();
-  expect(init()).toMatchObject({
+  expect(await init()).toMatchObject({
     status: 0,
     stderr: "",
     stdout: expect.stringContaining("Nothing to change"),
@@ -60,7 +46,7 @@ it("writes the proposed rules with their reasons, and nothing the second time", 
   expect(text()).toBe(before);
 });
 
-it("keeps the project's own rules, and gives files that answer before the Worker none", () => {
+it("keeps the project's own rules, and gives files that answer before the Worker none", async () => {
   const RULES = [{ name: "login", match: { path: "/login" }, limit: 20, window: "1m" }];
   const config = {
     name: "shop",
@@ -73,17 +59,23 @@ it("keeps the project's own rules, and gives files that answer before the Worker
     "wrangler.json": JSON.stringify(config, undefined, 2),
     "public/app.js": "",
   });
-  expect(init()).toMatchObject({ status: 0, stderr: expect.stringContaining("your own rules stay (login)") });
+  expect(await init()).toMatchObject({
+    status: 0,
+    stderr: expect.stringContaining("your own rules stay (login)"),
+  });
   expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 20, api 30, pages 30" });
 });
 
-it("prints the rules that it cannot add, and refuses a path beside logs", () => {
+it("prints the rules that it cannot add, and refuses a path beside logs", async () => {
   const { init } = project({
     "wrangler.toml": `${TOML}[vars]\nRULES = '[{"name":"a","limit":900,"window":"1m"}]'\n`,
   });
-  expect(init()).toMatchObject({ status: 1, stderr: expect.stringMatching(/Add to it:.*name = "login"/s) });
-  expect(init("--client", "last").stderr).toContain("no client in the last field");
-  expect(init("--path", "/a").stderr).toContain("leave one out");
+  expect(await init()).toMatchObject({
+    status: 1,
+    stderr: expect.stringMatching(/Add to it:.*name = "login"/s),
+  });
+  expect((await init("--client", "last")).stderr).toContain("no client in the last field");
+  expect((await init("--path", "/a")).stderr).toContain("leave one out");
 });
 
 it("prints rules as the option in code, where the code has the project's rules", () => {

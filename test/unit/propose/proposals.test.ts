@@ -1,9 +1,8 @@
 /** Rules that are proposed for a log: whom they deny on another day, and what they say of it. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "smol-toml";
-import { afterAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { SITES } from "../../../loadtest/proposals/days.ts";
 import { madeUpLog } from "../../../loadtest/proposals/logs.ts";
 import { score } from "../../../loadtest/proposals/score.ts";
@@ -13,14 +12,10 @@ import type { Proposal } from "../../../package/propose/proposal.ts";
 import { proposalText } from "../../../package/propose/words.ts";
 import { replayLogs } from "../../../package/replay/command.ts";
 import type { Answer } from "../../../package/replay/report.ts";
+import { scratch } from "../project.ts";
 import { BROWSER, line, times } from "./lines.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-propose-"));
-afterAll(() => rmSync(folder, { recursive: true }));
-const file = (name: string, text: string): string => {
-  writeFileSync(join(folder, name), text);
-  return join(folder, name);
-};
+const { folder, file } = scratch();
 const NONE = file("none.toml", '[[rules]]\nname = "all"\nlimit = 100000\nwindow = "1m"\n');
 const replay = (log: string, ...args: string[]): Promise<string> =>
   replayLogs([file("access.log", log), "--rules", NONE, ...args], "replay");

@@ -1,21 +1,12 @@
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { afterAll, describe, expect, it } from "vitest";
+import { readFileSync } from "node:fs";
+import { describe, expect, it } from "vitest";
 import { replayLogs } from "../../../package/replay/command.ts";
 import type { Answer } from "../../../package/replay/report.ts";
+import { enterProject, scratch } from "../project.ts";
 
 const USAGE = "npx --no-install onecount replay";
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-command-"));
-afterAll(() => rmSync(folder, { recursive: true }));
-
-const file = (name: string, text: string): string => {
-  writeFileSync(join(folder, name), text);
-  return join(folder, name);
-};
+const { file } = scratch();
 
 const replay = (...args: string[]): Promise<string> => replayLogs(args, USAGE);
 const answerTo = async (...args: string[]): Promise<Answer> => JSON.parse(await replay(...args, "--json"));
@@ -126,12 +117,9 @@ describe("npx onecount replay", () => {
     ]);
   });
 
-  it("is a command, and limits each address where there are no rules", () => {
-    const cli = fileURLToPath(new URL("../../../package/cli.ts", import.meta.url));
-    const args = [cli, "replay", LOG, "--limit", "10,30", "--json"];
-    const { rules, run }: Answer = JSON.parse(
-      execFileSync(process.execPath, args, { cwd: folder }).toString(),
-    );
+  it("limits each address where there are no rules", async () => {
+    enterProject();
+    const { rules, run } = await answerTo(LOG, "--limit", "10,30");
     expect(rules.map(({ limits }) => limits.map(({ limit, denied }) => [limit, denied]))).toEqual([
       [
         [10, 2 + 30],

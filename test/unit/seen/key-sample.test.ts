@@ -28,8 +28,8 @@ describe("the sample of keys", () => {
   it("is the share that it should be", () => {
     const deviation = Math.sqrt(KEYS * SAMPLED_SHARE * (1 - SAMPLED_SHARE));
     expect(Math.abs(chosen.length - KEYS * SAMPLED_SHARE)).toBeLessThan(5 * deviation);
-    expect(tags.some(([hi, lo]) => new KeySample([1, 2], 0).has(hi, lo))).toBe(false);
-    expect(tags.every(([hi, lo]) => new KeySample([1, 2], 1).has(hi, lo))).toBe(true);
+    const [none, all] = [new KeySample([1, 2], 0), new KeySample([1, 2], 1)];
+    expect(tags.every(([hi, lo]) => !none.has(hi, lo) && all.has(hi, lo))).toBe(true);
   });
 
   it("is spread evenly over the offsets of windows and over either half of the tag", () => {

@@ -1,21 +1,20 @@
 /** The live page as it is built: small, whole, and without a word to anybody else. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { beforeAll, expect, it } from "vitest";
 import { pageInfo } from "../../../loadtest/cluster/page-info.ts";
 import { DEFAULT_POPS, resolvePops } from "../../../loadtest/cluster/pops.ts";
 import { buildPage } from "../../../package/page.ts";
 import { cityOf } from "../../../shared/places/cities.ts";
-import { parseRules } from "../../../shared/rules/rule.ts";
+import { scratch } from "../project.ts";
+import { rulesOf } from "../rules/rule-with.ts";
 
 /** What a browser has to fetch, compressed. */
 const GZIP_BYTES_MAX = 250_000;
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-page-"));
+const { folder } = scratch();
 beforeAll(async () => void (await buildPage(folder)));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 it("weighs no more than 250 KB with all its files, compressed", () => {
   const files = readdirSync(folder);
@@ -40,11 +39,7 @@ it("knows where each city of the cluster is, under every name that it goes by", 
 });
 
 const pops = resolvePops(DEFAULT_POPS).map((pop) => ({ ...pop, url: "http://127.0.0.1:1" }));
-const slideOf = (...rules: object[]) => {
-  const parsed = parseRules(rules);
-  if (!parsed.ok) throw new Error(JSON.stringify(parsed.problems));
-  return pageInfo(pops, parsed.rules, "t").slide;
-};
+const slideOf = (...rules: object[]) => pageInfo(pops, rulesOf(...rules), "t").slide;
 const SUITS = { name: "a", match: { path: "/a" }, limit: 20, window: "1m", threshold: 4, lease: 0, grace: 0 };
 
 it.each([

@@ -10,7 +10,7 @@ import { encodeReport, type Receipt, type Report } from "../../../shared/telemet
 import { REPORT_IDLE_MAX, Reporting } from "../../../shared/telemetry/reporting.ts";
 import { Tally } from "../../../shared/telemetry/tally.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
-import { cases } from "../../length.ts";
+import { cases, isFull } from "../../length.ts";
 import { T0 } from "../core/credit-owner.ts";
 import { Hub, readReport, reportOf, SITUATION, Storage } from "./hub.ts";
 import { lettersOf } from "./letters.ts";
@@ -187,7 +187,7 @@ describe("reports over connections", () => {
     expect(again.metrics(epochMs(T0)).unlimited).toBe(23);
   });
 
-  it("of 500 isolates with a request a second cost less than ten dollars a month", () => {
+  it.runIf(isFull)("of 500 isolates with a request a second cost less than ten dollars a month", () => {
     // A hub writes more rows while it is new.
     const resting = { isolates: 500, seconds: 1_500, every: 1 };
     expect(billFor(playToday(resting), resting).total).toBeLessThan(10);

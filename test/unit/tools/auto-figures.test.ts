@@ -1,10 +1,3 @@
-/**
- * What an automatic threshold is for: clients whose spread nobody knows. Fewer requests wait than under each number that
- * guarantees the same excess for as many isolates, or for the four that are assumed at least.
- */
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect, test } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { readOptions } from "../../../loadtest/replay/options.ts";
@@ -14,6 +7,9 @@ import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { bound } from "../../../shared/rules/bound.ts";
 import { SOURCES_FLOOR } from "../../../shared/rules/threshold.ts";
 import { isFull } from "../../length.ts";
+import { scratch } from "../project.ts";
+
+const { file } = scratch();
 
 const LIMIT = 200;
 const EXCESS = 0.05 * LIMIT;
@@ -44,32 +40,26 @@ const keeping = (spread: number): readonly number[] =>
 
 test("a crowd waits less for owners than under any number that keeps to the same excess", async () => {
   expect(SPREADS.map(keeping)).toEqual([[1, 2, 3], [1, 2, 3], [1]]);
-  const folder = await mkdtemp(join(tmpdir(), "onecount-auto-"));
-  try {
-    const [log, rules] = [join(folder, "log"), join(folder, "rules.toml")];
-    await writeFile(log, crowd());
-    const ahead = 'lease = "auto"\ngrace = "auto"\n';
-    await writeFile(rules, `[[vars.RULES]]\nname = "all"\nlimit = ${LIMIT}\nwindow = "1m"\n${ahead}`);
-    const wish = readOptions([
-      ...[log, "--virtual", "--rules", rules, "--pops", `${Math.max(...SPREADS)}`],
-      ...["--thresholds", "auto,1,2,3", "--spreads", SPREADS.join(",")],
-    ]);
-    if (wish.sweep === undefined) throw new Error("the options ask for no sweep");
-    const { rows } = await sweepVirtual(wish, wish.sweep, new AbortController().signal);
-    const row = (threshold: number | "auto", spread: number) => {
-      const found = rows.find((one) => one.threshold === threshold && one.spread === spread);
-      if (found === undefined) throw new Error(`no run with ${threshold} at ${spread}`);
-      return found;
-    };
-    // Who counts for himself lets more in.
-    expect(Math.max(...rows.map(({ counting }) => counting.peak.admitted))).toBeGreaterThan(LIMIT + EXCESS);
-    for (const spread of SPREADS) {
-      const auto = row("auto", spread);
-      expect(auto.counting.peak.admitted).toBeLessThanOrEqual(LIMIT + EXCESS);
-      for (const threshold of keeping(spread))
-        expect(auto.waited, `at ${spread}, ${threshold}`).toBeLessThan(row(threshold, spread).waited);
-    }
-  } finally {
-    await rm(folder, { recursive: true });
+  const rules = file("rules.json", [
+    { name: "all", limit: LIMIT, window: "1m", lease: "auto", grace: "auto" },
+  ]);
+  const wish = readOptions([
+    ...[file("log", crowd()), "--virtual", "--rules", rules, "--pops", `${Math.max(...SPREADS)}`],
+    ...["--thresholds", "auto,1,2,3", "--spreads", SPREADS.join(",")],
+  ]);
+  if (wish.sweep === undefined) throw new Error("the options ask for no sweep");
+  const { rows } = await sweepVirtual(wish, wish.sweep, new AbortController().signal);
+  const row = (threshold: number | "auto", spread: number) => {
+    const found = rows.find((one) => one.threshold === threshold && one.spread === spread);
+    if (found === undefined) throw new Error(`no run with ${threshold} at ${spread}`);
+    return found;
+  };
+  // Who counts for himself lets more in.
+  expect(Math.max(...rows.map(({ counting }) => counting.peak.admitted))).toBeGreaterThan(LIMIT + EXCESS);
+  for (const spread of SPREADS) {
+    const auto = row("auto", spread);
+    expect(auto.counting.peak.admitted).toBeLessThanOrEqual(LIMIT + EXCESS);
+    for (const threshold of keeping(spread))
+      expect(auto.waited, `at ${spread}, ${threshold}`).toBeLessThan(row(threshold, spread).waited);
   }
 });

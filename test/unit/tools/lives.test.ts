@@ -7,9 +7,10 @@ import { lives } from "../../../loadtest/clients/lives.ts";
 import { AHEAD, readRules } from "../../../loadtest/clients/rules.ts";
 import { loansMax } from "../../../shared/rules/loans.ts";
 import { durationMs } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
 
 const HOUR = 3_600_000;
-const seeds = [1, 2, 3];
+const seeds = [1, 2, 3].slice(0, cases(3));
 
 describe.each([10, 20, 100, 1_000])("of %i an hour", (limit) => {
   it.each([1, 3, 6])("%i ends right after a request take no more than may be lent", (ends) => {

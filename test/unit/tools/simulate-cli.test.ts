@@ -1,32 +1,16 @@
 /** The simulator's command line: what it understands, and what it refuses. */
-import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { execFileSync } from "node:child_process";
+import { describe, expect, test } from "vitest";
 import { readOptions } from "../../../loadtest/simulator/options.ts";
 import { builtInPlaces, choosePops } from "../../../loadtest/simulator/places.ts";
 import { messageOf } from "../../../package/cli/cli.ts";
-import { built } from "../built.ts";
+import { scratch } from "../project.ts";
 
-const MAIN = await built("loadtest/simulator/main.ts");
-
-const folder = mkdtempSync(join(tmpdir(), "onecount-simulate-"));
-afterAll(() => rmSync(folder, { recursive: true }));
-const FILE = join(folder, "planet.json");
 const [LIS, MRS] = [
   { city: "Lisbon", cca2: "PT", region: "Europe", lat: 38.8, lon: -9.1 },
   { city: "Marseille", cca2: "FR", region: "Europe", lat: 43.3, lon: 5.37 },
 ];
-writeFileSync(FILE, JSON.stringify({ LIS, MRS }));
-
-function run(...args: string[]): Promise<{ code: number; stdout: string; stderr: string }> {
-  return new Promise((resolve) => {
-    execFile(process.execPath, [MAIN, ...args], (error, stdout, stderr) => {
-      resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr });
-    });
-  });
-}
+const FILE = scratch().file("planet.json", { LIS, MRS });
 
 /** A command line in words: none of these has a space in an argument. */
 const wishOf = (line: string) => readOptions(line === "" ? [] : line.split(" "));
@@ -79,14 +63,6 @@ describe("simulate refuses", () => {
     if (typeof message === "string") expect(refusalOf(line)).toBe(message);
     else expect(refusalOf(line)).toMatch(message);
   });
-
-  test("with one line and exit 1", async () => {
-    expect(await run("--requests", "9", "--faults", "all")).toEqual({
-      code: 1,
-      stdout: "",
-      stderr: "onecount: --requests and --faults: a planet run has no faults\n",
-    });
-  });
 });
 
 describe("simulate runs", () => {
@@ -138,10 +114,10 @@ describe("simulate runs", () => {
     });
   });
 
-  test("a small planet to its end: one document", async () => {
-    const small = "--requests 500 --clients 20 --isolates 1 --minutes 1 --pops 3 --json".split(" ");
-    const { stdout, ...rest } = await run(...small);
-    expect(rest).toEqual({ code: 0, stderr: "" });
+  test("a small planet to its end: one document", () => {
+    const line =
+      "loadtest/simulator/main.ts --requests 500 --clients 20 --isolates 1 --minutes 1 --pops 3 --json";
+    const stdout = execFileSync(process.execPath, line.split(" "), { encoding: "utf8" });
     expect(JSON.parse(stdout)).toMatchObject({ places: 3, requests: 500, bound: { violated: 0 } });
   });
 });

@@ -1,17 +1,9 @@
-/** The local cluster reads a Worker's configuration in every form that `wrangler` takes. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { readWranglerFile } from "../../../loadtest/cluster/wrangler-file.ts";
+import { scratch } from "../project.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-wrangler-"));
-afterAll(() => rmSync(folder, { recursive: true }));
-
-function read(name: string, text: string): unknown {
-  writeFileSync(join(folder, name), text);
-  return readWranglerFile(join(folder, name));
-}
+const { file } = scratch();
+const read = (name: string, text: string): unknown => readWranglerFile(file(name, text));
 
 it("reads JSON with comments as it reads TOML", () => {
   const toml = read(

@@ -1,0 +1,11 @@
+import { init as command } from "../../../package/init/command.ts";
+import { Ran } from "../project.ts";
+
+/** Runs `onecount init` in the current folder. */
+export function init(...args: string[]): Promise<Ran> {
+  const ran = new Ran();
+  return command(args, "onecount init").then(
+    (status) => ran.ended(status),
+    (error: unknown) => ran.failed(error),
+  );
+}
