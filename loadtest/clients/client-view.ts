@@ -2,20 +2,17 @@
  * What one client sees in one window: pages, scripts and people at 0.9, 1.0 and 1.3 times the limit. Nobody may be denied
  * while less than the limit was admitted or is still under way.
  */
-import { drawBelow, type Random, seededRandom, seedFor } from "../tools/random.ts";
-import { Client, type Wish } from "./client.ts";
-import { AHEAD, NOTHING_AHEAD, type RuleCase, readRules } from "./rules.ts";
+import { drawBelow } from "../tools/random.ts";
+import { ANSWERED_MS, begin, type Client, type Wish } from "./client.ts";
+import { AHEAD, NOTHING_AHEAD, type RuleCase } from "./rules.ts";
 import { forSeeds, most, percent, placesOf, type Row, type Scenario, sumOf } from "./scenario.ts";
-import type { OpenClientWorld } from "./world.ts";
+import type { ClientWorldOptions, OpenClientWorld } from "./world.ts";
 
-export interface ClientViewOptions {
-  readonly rules: readonly object[];
-  readonly isolates: readonly string[];
+export interface ClientViewOptions extends ClientWorldOptions {
   readonly pattern: Pattern;
   readonly requests: number;
-  readonly seed: number;
   /** What each request is like; costs 1 under all rules unless given. */
-  readonly draw?: (random: Random) => Wish;
+  readonly draw?: RuleCase["draw"];
 }
 
 export interface Pattern {
@@ -34,18 +31,14 @@ export const PATTERNS: readonly Pattern[] = [
 
 /** Requests that a page sends at once. */
 const PAGE = 8;
-/** Whatever waits is answered by then, ms. */
-const ANSWERED_MS = 3_000;
 
 /** Returns the client with its record. */
 export function clientView(open: OpenClientWorld, options: ClientViewOptions): Client {
-  const { rules, isolates, pattern, requests, seed, draw = (): Wish => ({}) } = options;
+  const { pattern, requests, draw = (): Wish => ({}) } = options;
   const { kind, everyMs } = pattern;
-  const world = open({ rules, isolates, seed });
-  const random = seededRandom(seedFor(seed, "client"));
-  const client = new Client(world, readRules(rules));
+  const { world, random, any, client } = begin(open, options);
   const start = world.now;
-  const send = (): void => client.send(drawBelow(random, isolates.length), draw(random));
+  const send = (): void => client.send(any(), draw(random));
   while (client.requests < requests) {
     const { requests: sent } = client;
     if (kind === "open") {
@@ -55,7 +48,7 @@ export function clientView(open: OpenClientWorld, options: ClientViewOptions): C
       world.runUntil(start + (sent / PAGE) * everyMs);
       for (let one = 0; one < Math.min(PAGE, requests - sent); one += 1) send();
     } else {
-      client.ask(drawBelow(random, isolates.length), draw(random));
+      client.ask(any(), draw(random));
       world.runUntil(world.now + everyMs);
     }
   }
@@ -115,7 +108,7 @@ export const CLIENT_VIEW: Scenario = {
                   pattern,
                   requests: Math.ceil(share * limit),
                   seed,
-                  ...(draw && { draw }),
+                  draw,
                 }),
               ),
             ),

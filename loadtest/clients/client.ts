@@ -1,7 +1,15 @@
 /** A client that keeps a record of its own: what it sent, what was admitted and when, and what was denied with room. */
 import type { Rule } from "../../shared/rules/rule.ts";
+import { drawBelow, seededRandom, seedFor } from "../tools/random.ts";
 import { type ExactCount, exactCount } from "./exact.ts";
-import type { ClientAnswer, ClientRequest, ClientWorld } from "./world.ts";
+import { readRules } from "./rules.ts";
+import type {
+  ClientAnswer,
+  ClientRequest,
+  ClientWorld,
+  ClientWorldOptions,
+  OpenClientWorld,
+} from "./world.ts";
 
 export interface Admitted {
   /** When the request came, and when it was let in. */
@@ -111,4 +119,16 @@ export class Client {
     while (answer === undefined) if (!this.world.step()) throw new Error("a request was never answered");
     return answer;
   }
+}
+
+/** Whatever waits is answered by then, ms. */
+export const ANSWERED_MS = 3_000;
+
+/** How a scenario begins: a world, its rules as they were read, a client, and draws for it; `any` draws an isolate. */
+export function begin(open: OpenClientWorld, options: ClientWorldOptions) {
+  const world = open(options);
+  const rules = readRules(options.rules);
+  const random = seededRandom(seedFor(options.seed, "client"));
+  const any = (): number => drawBelow(random, options.isolates.length);
+  return { world, rules, random, any, client: new Client(world, rules) };
 }

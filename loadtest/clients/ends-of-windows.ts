@@ -1,11 +1,7 @@
-/**
- * Attackers who time their requests to the ends of windows: as much as goes just before one and just after it. Whatever
- * they do, no interval of one window may have more than the guarantee says.
- */
-import { seededRandom, seedFor } from "../tools/random.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
 import { aboveBound } from "./bound.ts";
-import { Client } from "./client.ts";
-import { AHEAD, readRules, silentCredit } from "./rules.ts";
+import { ANSWERED_MS, begin } from "./client.ts";
+import { AHEAD, silentCredit } from "./rules.ts";
 import { forSeeds, most, placesOf, type Row, type Scenario } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -23,18 +19,12 @@ export interface EndsOptions {
 export const ENDS = 10;
 /** Bursts come within so much of an end, before and after, ms. */
 const CLOSE_MS = 60;
-/** Whatever waits is answered by then, ms. */
-const ANSWERED_MS = 3_000;
 
 /** By how much the most that was admitted is above the bound; negative when all is well. */
 export function endsOfWindows(open: OpenClientWorld, options: EndsOptions): number {
   const { isolates, burst, seed, ends = ENDS } = options;
-  const world = open({ rules: [options.rule], isolates, seed });
-  const rules = readRules([options.rule]);
-  const [rule] = rules;
-  if (rule === undefined) throw new Error("the scenario needs a rule");
-  const random = seededRandom(seedFor(seed, "client"));
-  const client = new Client(world, rules);
+  const { world, rules, random, client } = begin(open, { rules: [options.rule], isolates, seed });
+  const rule = rules[0] as Rule;
   const each = burst === "silent" ? silentCredit(rule) : rule.limit;
   const next = Math.ceil(world.now / rule.window) + 1;
   for (let window = next; window < next + ends; window += 1)

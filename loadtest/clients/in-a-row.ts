@@ -3,9 +3,9 @@
  * excuses a wrong answer.
  */
 import { capacity, type Rule } from "../../shared/rules/rule.ts";
-import { drawBelow, type Random, seededRandom, seedFor } from "../tools/random.ts";
-import { Client, type Wish } from "./client.ts";
-import { AHEAD, NOTHING_AHEAD, type RuleCase, readRules } from "./rules.ts";
+import { drawBelow, type Random } from "../tools/random.ts";
+import { begin, type Client, type Wish } from "./client.ts";
+import { AHEAD, NOTHING_AHEAD, type RuleCase } from "./rules.ts";
 import { forSeeds, percent, type Row, type Scenario, sumOf } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -15,7 +15,7 @@ export interface InARowOptions {
   readonly paceMs: number;
   readonly seed: number;
   /** What each request is like; costs 1 under all rules unless given. */
-  readonly draw?: (random: Random) => Wish;
+  readonly draw?: RuleCase["draw"];
 }
 
 export interface InARowFigures {
@@ -30,10 +30,7 @@ const MORE = 5;
 
 export function inARow(open: OpenClientWorld, options: InARowOptions): InARowFigures {
   const { paceMs, seed, draw = (): Wish => ({}) } = options;
-  const rules = readRules(options.rules);
-  const world = open({ rules: options.rules, isolates: ["LHR"], seed });
-  const random = seededRandom(seedFor(seed, "client"));
-  const client = new Client(world, rules);
+  const { world, rules, random, client } = begin(open, { rules: options.rules, isolates: ["LHR"], seed });
   waitForRoom(client, rules, paceMs);
   const spent = rules.map(() => 0);
   let wrong = 0;
@@ -95,9 +92,7 @@ export const IN_A_ROW: Scenario = {
     IN_A_ROW_CASES.flatMap(({ name, rules, draw }) =>
       [5, 20, 60, 300].map((limit): Row => {
         const runs = PACES_MS.map((paceMs) =>
-          forSeeds(seeds, (seed) =>
-            inARow(open, { rules: rules(limit), paceMs, seed, ...(draw && { draw }) }),
-          ),
+          forSeeds(seeds, (seed) => inARow(open, { rules: rules(limit), paceMs, seed, draw })),
         );
         const all = runs.flat();
         return {

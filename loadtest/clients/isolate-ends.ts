@@ -2,10 +2,10 @@
  * An isolate ends and takes with it what it was lent. The client goes on elsewhere: how much of its limit is gone, and how
  * many of its requests wait long for credit that nobody can return?
  */
-import { drawBelow, seededRandom, seedFor } from "../tools/random.ts";
+import { drawBelow } from "../tools/random.ts";
 import { mostInAnyInterval } from "./bound.ts";
-import { Client } from "./client.ts";
-import { AHEAD, readRules } from "./rules.ts";
+import { begin } from "./client.ts";
+import { AHEAD } from "./rules.ts";
 import { forSeeds, most, placesOf, type Row, type Scenario, sumOf } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -35,9 +35,7 @@ const PAUSE_MS = 500;
 export function isolateEnds(open: OpenClientWorld, options: IsolateEndsOptions): IsolateEndsFigures {
   const { limit, isolates, everyMs, oneByOne = false, seed } = options;
   const rules = [{ ...AHEAD, window: `${WINDOW_MS / 1_000}s`, align: "clock", limit, threshold: 4 }];
-  const world = open({ rules, isolates, seed });
-  const random = seededRandom(seedFor(seed, "client"));
-  const client = new Client(world, readRules(rules));
+  const { world, random, client } = begin(open, { rules, isolates, seed });
   const start = world.now;
   const endsAfter = 1 + drawBelow(random, Math.ceil(limit / 2));
   while (client.requests < 2 * limit && world.now < start + WINDOW_MS - PAUSE_MS) {

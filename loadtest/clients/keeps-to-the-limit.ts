@@ -1,35 +1,22 @@
-/**
- * Clients that keep to the limit in every interval, for thirty windows: nobody is denied, whoever serves them and whatever
- * the network takes.
- */
-import { drawBelow, seededRandom, seedFor } from "../tools/random.ts";
-import { Client } from "./client.ts";
-import { AHEAD, readRules } from "./rules.ts";
+import { ANSWERED_MS, begin, type Client } from "./client.ts";
+import { AHEAD } from "./rules.ts";
 import { forSeeds, percent, placesOf, type Row, type Scenario, sumOf } from "./scenario.ts";
-import type { OpenClientWorld } from "./world.ts";
+import type { ClientWorldOptions, OpenClientWorld } from "./world.ts";
 
-export interface KeepsOptions {
-  readonly rules: readonly object[];
-  readonly isolates: readonly string[];
+export interface KeepsOptions extends ClientWorldOptions {
   /** Evenly apart, each at any isolate. */
   readonly everyMs: number;
   /** Of each request. */
   readonly cost?: number;
   readonly requests: number;
-  readonly seed: number;
 }
-
-/** Whatever waits is answered by then, ms. */
-const ANSWERED_MS = 3_000;
 
 /** Returns the client with its record. */
 export function keepsToTheLimit(open: OpenClientWorld, options: KeepsOptions): Client {
-  const { rules, isolates, everyMs, cost = 1, requests, seed } = options;
-  const world = open({ rules, isolates, seed });
-  const random = seededRandom(seedFor(seed, "client"));
-  const client = new Client(world, readRules(rules));
+  const { everyMs, cost = 1, requests } = options;
+  const { world, any, client } = begin(open, options);
   while (client.requests < requests) {
-    client.send(drawBelow(random, isolates.length), { cost });
+    client.send(any(), { cost });
     world.runUntil(world.now + everyMs);
   }
   world.runUntil(world.now + ANSWERED_MS);

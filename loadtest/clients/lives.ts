@@ -2,8 +2,8 @@
  * Isolates that end one after the other, as after deploys: each has let in a few of a client's requests. How much of its
  * limit can the client still use, and when is all of it back?
  */
-import { Client } from "./client.ts";
-import { AHEAD, readRules } from "./rules.ts";
+import { begin } from "./client.ts";
+import { AHEAD } from "./rules.ts";
 import { forSeeds, most, placesOf, type Row, type Scenario } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -30,8 +30,7 @@ const REQUESTS = 3;
 export function lives(open: OpenClientWorld, options: LivesOptions): LivesFigures {
   const { limit, windowMs, ends, afterMs, seed } = options;
   const rules = [{ ...AHEAD, window: `${windowMs / 1_000}s`, limit, threshold: 1 }];
-  const world = open({ rules, isolates: placesOf(2), seed });
-  const client = new Client(world, readRules(rules));
+  const { world, client } = begin(open, { rules, isolates: placesOf(2), seed });
   for (let life = 0; life < ends; life += 1) {
     for (let n = 0; n < REQUESTS; n += 1) client.ask(0);
     world.runUntil(world.now + afterMs);

@@ -1,7 +1,5 @@
-/** The traffic of a real site, from its access log: most clients are far below the limit, and should not notice it. */
-import { drawBelow, seededRandom, seedFor } from "../tools/random.ts";
-import { Client } from "./client.ts";
-import { AHEAD, readRules } from "./rules.ts";
+import { ANSWERED_MS, begin, Client } from "./client.ts";
+import { AHEAD } from "./rules.ts";
 import { type Log, percent, placesOf, type Row, type Scenario } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -26,13 +24,9 @@ export interface RealSiteFigures {
 const LIMIT = 60;
 const WINDOW_MS = 60_000;
 const RULES = [{ ...AHEAD, window: `${WINDOW_MS / 1_000}s`, limit: LIMIT, threshold: 4 }];
-/** Whatever waits is answered by then, ms. */
-const ANSWERED_MS = 3_000;
 
 export function realSite(open: OpenClientWorld, { log, isolates, seed }: RealSiteOptions): RealSiteFigures {
-  const world = open({ rules: RULES, isolates, seed });
-  const rules = readRules(RULES);
-  const random = seededRandom(seedFor(seed, "client"));
+  const { world, rules, any } = begin(open, { rules: RULES, isolates, seed });
   const clients = new Map<string, Client>();
   const isWithin = withinLimit(log);
   const later = world.now + 1_000 - (log[0]?.at ?? 0);
@@ -41,7 +35,7 @@ export function realSite(open: OpenClientWorld, { log, isolates, seed }: RealSit
     world.runUntil(at + later);
     const client = clients.get(name) ?? new Client(world, rules, name);
     clients.set(name, client);
-    client.send(drawBelow(random, isolates.length), {}, ({ admitted, waited }) => {
+    client.send(any(), {}, ({ admitted, waited }) => {
       if (!isWithin[index]) return;
       within += 1;
       if (waited) withinWaited += 1;

@@ -2,11 +2,10 @@
  * Clients that take Retry-After at its word: they come again just when they were told to, and are admitted. What is
  * admitted silently elsewhere cannot be known to who says it.
  */
-import { capacity } from "../../shared/rules/rule.ts";
-import { drawBelow, seededRandom, seedFor } from "../tools/random.ts";
-import { Client } from "./client.ts";
+import { capacity, type Rule } from "../../shared/rules/rule.ts";
+import { drawBelow } from "../tools/random.ts";
+import { begin } from "./client.ts";
 import { ALGORITHMS, ruleFor } from "./ends-of-windows.ts";
-import { readRules } from "./rules.ts";
 import { forSeeds, most, percent, placesOf, type Row, type Scenario } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -28,13 +27,8 @@ export interface RetryFigures {
 
 export function retryAfter(open: OpenClientWorld, options: RetryOptions): RetryFigures {
   const { isolates, costMost, seed } = options;
-  const rules = readRules([options.rule]);
-  const [rule] = rules;
-  if (rule === undefined) throw new Error("the scenario needs a rule");
-  const world = open({ rules: [options.rule], isolates, seed });
-  const random = seededRandom(seedFor(seed, "client"));
-  const client = new Client(world, rules);
-  const any = (): number => drawBelow(random, isolates.length);
+  const { world, rules, random, any, client } = begin(open, { rules: [options.rule], isolates, seed });
+  const rule = rules[0] as Rule;
   for (;;) {
     const came = world.now;
     const cost = 1 + drawBelow(random, Math.min(costMost, capacity(rule)));

@@ -1,7 +1,5 @@
-/** A client that stays busy below its limit for twenty windows, not quite evenly: what waits, and what is denied. */
-import { drawBelow, seededRandom, seedFor } from "../tools/random.ts";
-import { Client } from "./client.ts";
-import { AHEAD, readRules } from "./rules.ts";
+import { ANSWERED_MS, begin, type Client } from "./client.ts";
+import { AHEAD } from "./rules.ts";
 import { forSeeds, percent, placesOf, type Row, type Scenario, sumOf } from "./scenario.ts";
 import type { OpenClientWorld } from "./world.ts";
 
@@ -17,19 +15,15 @@ export interface SteadyOptions {
 
 const WINDOW_MS = 60_000;
 export const STEADY_WINDOWS = 20;
-/** Whatever waits is answered by then, ms. */
-const ANSWERED_MS = 3_000;
 
 /** Returns the client with its record. */
 export function steadyClient(open: OpenClientWorld, options: SteadyOptions): Client {
   const { limit, share, isolates, seed, windows = STEADY_WINDOWS } = options;
   const rules = [{ ...AHEAD, window: `${WINDOW_MS / 1_000}s`, align: "clock", limit, threshold: 4 }];
-  const world = open({ rules, isolates, seed });
-  const random = seededRandom(seedFor(seed, "client"));
-  const client = new Client(world, readRules(rules));
+  const { world, random, any, client } = begin(open, { rules, isolates, seed });
   const end = world.now + windows * WINDOW_MS;
   while (world.now < end) {
-    client.send(drawBelow(random, isolates.length));
+    client.send(any());
     world.runUntil(world.now + (WINDOW_MS / (limit * share)) * (0.5 + random()));
   }
   world.runUntil(world.now + ANSWERED_MS);

@@ -3,8 +3,8 @@
 import { fail, messageOf, runCli } from "../../package/cli/cli.ts";
 import { isRoutine } from "../../shared/telemetry/log.ts";
 import { type Cluster, startCluster } from "../cluster/cluster.ts";
-import { ClusterError } from "../cluster/error.ts";
 import type { ClusterState } from "../cluster/shapes.ts";
+import { stoppable } from "../tools/stop.ts";
 import { type LoadOptions, readOptions } from "./options.ts";
 import type { ScriptName } from "./plans.ts";
 import { formatReport, reportOf } from "./report.ts";
@@ -16,14 +16,11 @@ import { type Play, soak } from "./soaking/soak.ts";
 
 void runCli(async () => {
   const wish = readOptions();
-  const stopped = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stopped.abort());
   const k6 = await chooseRunner(wish);
   try {
-    return await loadtest(wish, k6, stopped.signal);
+    return await stoppable((signal) => loadtest(wish, k6, signal));
   } catch (error) {
-    if (stopped.signal.aborted) fail("stopped");
-    if (error instanceof ClusterError || error instanceof RunnerError) fail(error.message);
+    if (error instanceof RunnerError) fail(error.message);
     throw error;
   }
 });

@@ -11,7 +11,7 @@ const ANNOUNCED_MS = 1_000;
 
 export const options: Options = {
   discardResponseBodies: true,
-  scenarios: { slide: { executor: "shared-iterations", vus: 1, iterations: 1, maxDuration: "1m" } },
+  scenarios: { slide: { executor: "shared-iterations", maxDuration: "1m" } },
   thresholds: thresholds({
     checks: ["rate==1"],
     admitted: [`count<=${bound}`, `count==${limit}`],

@@ -4,9 +4,9 @@
  * pace is seen.
  */
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
-import { setTimeout } from "node:timers/promises";
 import { messageOf } from "../../package/cli/cli.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
+import { until } from "../tools/until.ts";
 import { ANSWER_MS_MAX, CONNECTIONS_MAX, IDLE_CONNECTION_MS } from "./bounds.ts";
 import type { Planned } from "./schedule.ts";
 
@@ -58,6 +58,7 @@ export async function sendAll(
   try {
     for (const planned of plan) {
       await until(start + planned.atMs, signal);
+      signal?.throwIfAborted();
       answers.push(
         sendOne(planned, popUrls[planned.pop] ?? "", performance.now() - start - planned.atMs, agent),
       );
@@ -69,13 +70,6 @@ export async function sendAll(
   } finally {
     signal?.removeEventListener("abort", cancel);
     agent.destroy();
-  }
-}
-
-/** Resolves once `performance.now()` has reached `due`. */
-async function until(due: number, signal?: AbortSignal): Promise<void> {
-  for (let left = due - performance.now(); left > 0; left = due - performance.now()) {
-    await setTimeout(left, undefined, signal === undefined ? {} : { signal });
   }
 }
 

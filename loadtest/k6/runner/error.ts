@@ -12,3 +12,10 @@ export function only<T extends object>(name: string, known: T): T {
     },
   });
 }
+
+/** Throws `RunnerError` if `given` has other names than those that the runner knows. */
+export function refuseOthers(what: string, given: object, known: readonly string[]): void {
+  const other = Object.keys(given).find((name) => !known.includes(name));
+  if (other !== undefined)
+    throw new RunnerError(`the built-in runner has no ${what} ${other}: run this script with k6`);
+}

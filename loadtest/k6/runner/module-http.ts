@@ -1,8 +1,8 @@
 /** Stands in for "k6/http": requests that do not block, and what k6 measures of them. */
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
 import { messageOf } from "../../../package/cli/cli.ts";
-import { only, RunnerError } from "./error.ts";
-import { registry, turns } from "./session.ts";
+import { only, RunnerError, refuseOthers } from "./error.ts";
+import { registry } from "./session.ts";
 
 /** As in k6. */
 const TIMEOUT_MS = 60_000;
@@ -29,36 +29,18 @@ const agent = new Agent({ keepAlive: true });
 /** Ends all connections; for the end of a run. The next makes new ones. */
 export const disconnect = (): void => agent.destroy();
 
-async function asyncRequest(
-  method: string,
-  url: string,
-  body?: null,
-  params: Params = {},
-): Promise<Response> {
-  refuseOthers(body, params);
+async function asyncRequest(method: string, url: string, body: null, params: Params = {}): Promise<Response> {
+  refuseOthers("parameter", params, ["headers", "tags"]);
+  if (body !== null) throw new RunnerError("the built-in runner sends no bodies");
   const started = performance.now();
   const response = await exchange(method, url, params.headers ?? {}).catch(
     (error: unknown): Response => ({ status: 0, error: messageOf(error), headers: {}, body: null }),
   );
-  const failed = !expected(response.status);
-  const tags = {
-    scenario: turns.getStore()?.scenario ?? "",
-    method,
-    status: String(response.status),
-    expected_response: String(!failed),
-    ...params.tags,
-  };
+  const { tags } = params;
   registry.add("http_reqs", 1, tags);
-  registry.add("http_req_failed", failed, tags);
+  registry.add("http_req_failed", !expected(response.status), tags);
   registry.add("http_req_duration", performance.now() - started, tags);
   return response;
-}
-
-function refuseOthers(body: unknown, params: Params): void {
-  const other = Object.keys(params).find((name) => name !== "headers" && name !== "tags");
-  if (other !== undefined)
-    throw new RunnerError(`the built-in runner has no parameter ${other} of a request`);
-  if (body !== undefined && body !== null) throw new RunnerError("the built-in runner sends no bodies");
 }
 
 function exchange(method: string, url: string, headers: Readonly<Record<string, string>>): Promise<Response> {

@@ -1,6 +1,7 @@
-/** Stands in for "k6". */
-import { RunnerError } from "./error.ts";
-import { checks, registry } from "./session.ts";
+/** Stands in for "k6", "k6/metrics" and "k6/execution". */
+import { only } from "./error.ts";
+import type { Kind, Tags } from "./metrics.ts";
+import { checks, iterations, registry } from "./session.ts";
 
 /** Each check by its name; true when all of them hold. */
 export function check<T>(value: T, sets: Readonly<Record<string, (value: T) => unknown>>): boolean {
@@ -10,13 +11,31 @@ export function check<T>(value: T, sets: Readonly<Record<string, (value: T) => u
     const tally = checks.get(name) ?? { passes: 0, fails: 0 };
     tally[passed ? "passes" : "fails"] += 1;
     checks.set(name, tally);
-    registry.add("checks", passed, { check: name });
+    registry.add("checks", passed);
     all &&= passed;
   }
   return all;
 }
 
-/** Node cannot block without holding up all other VUs. */
-export function sleep(): never {
-  throw new RunnerError("the built-in runner has no blocking sleep: await a timer instead");
-}
+const metric = (kind: Kind) =>
+  class {
+    readonly name: string;
+    constructor(name: string) {
+      this.name = name;
+      registry.declare(name, kind);
+    }
+    add(value: number | boolean, tags: Tags = {}): void {
+      registry.add(this.name, value, tags);
+    }
+  };
+
+export const Counter = metric("counter");
+export const Trend = metric("trend");
+
+const scenario = only("exec.scenario", {
+  get iterationInTest(): number | undefined {
+    return iterations.getStore();
+  },
+});
+
+export default only("exec", { scenario });

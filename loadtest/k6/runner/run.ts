@@ -1,23 +1,34 @@
 /** Runs a k6 script in this process, for who has no k6. It does what the scripts of this repository use, no more. */
+import { registerHooks } from "node:module";
 import { messageOf } from "../../../package/cli/cli.ts";
 import { withProgress } from "../../../package/cli/progress.ts";
-import { realClock } from "./clock.ts";
-import { RunnerError } from "./error.ts";
-import { resolveK6 } from "./hooks.ts";
+import { RunnerError, refuseOthers } from "./error.ts";
+import { type Load, runLoad } from "./executor.ts";
 import { disconnect } from "./module-http.ts";
-import { fieldsOf, readScenarios, type Scenario } from "./scenarios.ts";
-import { clearSession, registry, turns } from "./session.ts";
+import { loadOf, type Scenario } from "./scenarios.ts";
+import { clearSession, iterations, registry } from "./session.ts";
 import { formatSummary } from "./summary.ts";
 import { evaluate, readThresholds } from "./thresholds.ts";
 
 /** k6's exit code when a threshold has failed. */
 export const THRESHOLDS_FAILED = 99;
 
-/** Options that change nothing here, besides those that are read. */
-const OPTIONS = ["scenarios", "thresholds", "discardResponseBodies"];
-const EXPORTS = ["default", "options", "setup"];
+/** What stands in for k6's modules. */
+const MODULES: Readonly<Record<string, string>> = {
+  k6: "./module-k6.ts",
+  "k6/metrics": "./module-k6.ts",
+  "k6/execution": "./module-k6.ts",
+  "k6/http": "./module-http.ts",
+};
 
-type Step = (data?: unknown) => unknown;
+interface Script {
+  readonly options: {
+    readonly scenarios: Readonly<Record<string, Scenario>>;
+    readonly thresholds: Readonly<Record<string, readonly string[]>>;
+  };
+  setup(): unknown;
+  default(data: unknown): unknown;
+}
 
 export interface BuiltinOutcome {
   readonly exitCode: number;
@@ -40,19 +51,19 @@ export async function runBuiltin(
   clearSession();
   runs += 1;
   // A module is evaluated once for each address, and this run's options may be others.
-  const exported = fieldsOf("the script", await load(new URL(`?run=${runs}`, script)));
-  const body = stepOf("default", exported.default);
-  refuse("export", Object.keys(exported), EXPORTS);
-  const options = fieldsOf("options", exported.options);
-  refuse("option", Object.keys(options), OPTIONS);
+  const exported = await load(new URL(`?run=${runs}`, script));
+  const { options } = exported;
+  refuseOthers("export", exported, ["default", "options", "setup"]);
+  refuseOthers("option", options, ["scenarios", "thresholds", "discardResponseBodies"]);
   const thresholds = readThresholds(options.thresholds, registry);
-  const scenarios = readScenarios(options.scenarios);
-  const data = exported.setup === undefined ? undefined : await stepOf("setup", exported.setup)();
+  const loads = Object.values(options.scenarios).map(loadOf);
+  const data = await exported.setup();
+  const body = (): unknown => exported.default(data);
   const started = performance.now();
   try {
     await withProgress(
       (done) => `${done} iterations`,
-      (progress) => Promise.all(scenarios.map((each) => runScenario(each, body, data, progress, signal))),
+      (progress) => Promise.all(loads.map((each) => runScenario(each, body, progress, signal))),
     );
   } finally {
     disconnect();
@@ -67,9 +78,19 @@ export async function runBuiltin(
   };
 }
 
-async function load(script: URL): Promise<object> {
+/** From now on, in this process. */
+function resolveK6(): void {
+  registerHooks({
+    resolve(specifier, context, next) {
+      const file = MODULES[specifier];
+      if (file !== undefined) return { url: new URL(file, import.meta.url).href, shortCircuit: true };
+      return next(specifier, context);
+    },
+  });
+}
+
+async function load(script: URL): Promise<Script> {
   try {
-    // A namespace object has no prototype, and its keys are the exports.
     return await import(script.href);
   } catch (error) {
     throw new RunnerError(`the script cannot be loaded: ${messageOf(error)}`);
@@ -77,40 +98,27 @@ async function load(script: URL): Promise<object> {
 }
 
 async function runScenario(
-  scenario: Scenario,
-  body: Step,
-  data: unknown,
+  scenario: Load,
+  body: () => unknown,
   progress: (done: number) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const { name } = scenario;
   let ended = 0;
-  const iterate = async (vu: number, iteration: number): Promise<void> => {
+  const iterate = async (iteration: number): Promise<void> => {
     const began = performance.now();
     try {
-      await turns.run({ scenario: name, vu, iteration }, async () => body(data));
+      await iterations.run(iteration, body);
     } catch (error) {
       // As in k6, the iteration ends and the run goes on; thresholds judge it. What the runner cannot do ends it.
       if (error instanceof RunnerError) throw error;
-      console.error(`iteration ${iteration} of ${name}: ${messageOf(error)}`);
+      console.error(`iteration ${iteration}: ${messageOf(error)}`);
     }
-    registry.add("iterations", 1, { scenario: name });
-    registry.add("iteration_duration", performance.now() - began, { scenario: name });
+    registry.add("iterations", 1);
+    registry.add("iteration_duration", performance.now() - began);
     ended += 1;
     progress(ended);
   };
-  const { dropped, interrupted } = await scenario.run(iterate, realClock, signal);
-  if (dropped > 0) registry.add("dropped_iterations", dropped, { scenario: name });
-  if (interrupted > 0) console.error(`${interrupted} iterations of ${name} were interrupted`);
-}
-
-function refuse(what: string, names: readonly string[], known: readonly string[]): void {
-  const other = names.find((name) => !known.includes(name));
-  if (other !== undefined)
-    throw new RunnerError(`the built-in runner has no ${what} ${other}: run this script with k6`);
-}
-
-function stepOf(name: string, value: unknown): Step {
-  if (typeof value === "function") return value as Step;
-  throw new RunnerError(`the script's ${name} is not a function`);
+  const { dropped, interrupted } = await runLoad(scenario, iterate, signal);
+  if (dropped > 0) registry.add("dropped_iterations", dropped);
+  if (interrupted > 0) console.error(`${interrupted} iterations were interrupted`);
 }

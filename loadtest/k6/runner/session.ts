@@ -1,4 +1,4 @@
-/** The run under way, for the modules that scripts import; and whose turn it is, for each iteration. */
+/** The run under way, for the modules that scripts import. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { Registry } from "./metrics.ts";
 
@@ -18,10 +18,5 @@ export function clearSession(): void {
   checks.clear();
 }
 
-export interface Turn {
-  readonly scenario: string;
-  readonly vu: number;
-  readonly iteration: number;
-}
-
-export const turns = new AsyncLocalStorage<Turn>();
+/** The number of the iteration that is running. */
+export const iterations = new AsyncLocalStorage<number>();

@@ -6,7 +6,6 @@ const OPERATORS = {
   "<=": (a: number, b: number) => a <= b,
   ">=": (a: number, b: number) => a >= b,
   "==": (a: number, b: number) => a === b,
-  "!=": (a: number, b: number) => a !== b,
   "<": (a: number, b: number) => a < b,
   ">": (a: number, b: number) => a > b,
 } as const;
@@ -18,12 +17,10 @@ export interface Condition {
 }
 
 /** Reads a threshold such as `p(95)<1000`. Throws `RunnerError` for what is none. */
-export function parseCondition(text: unknown): Condition {
-  if (typeof text === "string") {
-    const found = /^\s*([a-z]+(?:\([\d.]+\))?)\s*(<=|>=|==|!=|<|>)\s*(-?\d+(?:\.\d+)?)\s*$/.exec(text);
-    const [, aggregate = "", operator = "", value = ""] = found ?? [];
-    if (isOperator(operator)) return { aggregate, operator, value: Number(value) };
-  }
+function parseCondition(text: string): Condition {
+  const found = /^\s*([a-z]+(?:\([\d.]+\))?)\s*(<=|>=|==|<|>)\s*(-?\d+(?:\.\d+)?)\s*$/.exec(text);
+  const [, aggregate = "", operator = "", value = ""] = found ?? [];
+  if (isOperator(operator)) return { aggregate, operator, value: Number(value) };
   throw new RunnerError(`the built-in runner cannot read the threshold ${JSON.stringify(text)}`);
 }
 
@@ -38,17 +35,17 @@ export interface Threshold {
 }
 
 /** Reads all thresholds and makes the registry collect what they need: before the first sample. */
-export function readThresholds(given: unknown, registry: Registry): readonly Threshold[] {
-  if (given === undefined) return [];
-  if (typeof given !== "object" || given === null) throw new RunnerError("thresholds is not an object");
+export function readThresholds(
+  given: Readonly<Record<string, readonly string[]>>,
+  registry: Registry,
+): readonly Threshold[] {
   return Object.entries(given).flatMap(([metric, texts]) => {
-    if (!Array.isArray(texts)) throw new RunnerError(`the thresholds of ${metric} are not a list`);
     const series = registry.watch(metric);
-    return texts.map((text: unknown) => {
+    return texts.map((text) => {
       const condition = parseCondition(text);
       // An aggregate that the metric does not have shows now and not after the run.
       series.aggregate(condition.aggregate, 1);
-      return { metric, text: String(text), condition, series };
+      return { metric, text, condition, series };
     });
   });
 }

@@ -2,14 +2,14 @@
 import { readFileSync } from "node:fs";
 import { type CpuInfo, cpus } from "node:os";
 import { nanosecondsByThread } from "../../bench/cpu.ts";
-import { median } from "./memory.ts";
+import { median } from "../../bench/interleave.ts";
 
 const SAMPLE_MS = 500;
 
 type CpuTimes = readonly Pick<CpuInfo, "times">[];
 
 /** The share of all cores' time between two looks in which they did something, 0 to 1. */
-export function busyShare(before: CpuTimes, after: CpuTimes): number {
+function busyShare(before: CpuTimes, after: CpuTimes): number {
   const sum = (cores: CpuTimes, of: (times: CpuInfo["times"]) => number): number =>
     cores.reduce((total, { times }) => total + of(times), 0);
   const all = ({ user, nice, sys, irq, idle }: CpuInfo["times"]): number => user + nice + sys + irq + idle;
@@ -22,7 +22,7 @@ export function busyShare(before: CpuTimes, after: CpuTimes): number {
 type Threads = ReadonlyMap<string, number>;
 
 /** The share of the time between two looks for which the busiest thread of a process was on a processor, 0 to 1. */
-export function busiestShare(before: Threads, after: Threads, passedMs: number): number {
+function busiestShare(before: Threads, after: Threads, passedMs: number): number {
   let most = 0;
   for (const [thread, spent] of after) most = Math.max(most, spent - (before.get(thread) ?? spent));
   return passedMs > 0 ? Math.min(1, most / (1e6 * passedMs)) : 0;
@@ -59,7 +59,7 @@ export async function whileMeasured<T>(
   try {
     const result = await work();
     // The median leaves out what it takes to start and to end.
-    return { result, share: median(shares) ?? 0 };
+    return { result, share: shares.length === 0 ? 0 : median(shares) };
   } finally {
     clearInterval(timer);
   }
@@ -68,14 +68,9 @@ export async function whileMeasured<T>(
 /** Bytes that a process holds in memory; undefined where the system does not say so in `/proc`. */
 export function residentBytes(pid: number): number | undefined {
   try {
-    return residentIn(readFileSync(`/proc/${pid}/status`, "utf8"));
+    const [, kib] = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
+    return kib === undefined ? undefined : 1_024 * Number(kib);
   } catch {
     return undefined;
   }
-}
-
-/** `VmRSS` in the text of `/proc/PID/status`, in bytes. */
-export function residentIn(status: string): number | undefined {
-  const [, kib] = /^VmRSS:\s+(\d+) kB$/m.exec(status) ?? [];
-  return kib === undefined ? undefined : 1_024 * Number(kib);
 }

@@ -55,13 +55,6 @@ function byMinute(
   }).filter((bytes) => bytes !== undefined);
 }
 
-export function median(values: readonly number[]): number | undefined {
-  const sorted = values.toSorted((a, b) => a - b);
-  const upper = sorted[Math.floor(sorted.length / 2)];
-  const lower = sorted[Math.floor((sorted.length - 1) / 2)];
-  return upper === undefined || lower === undefined ? undefined : (lower + upper) / 2;
-}
-
 /** Full minutes in a run of that length. */
 export const minutesIn = (seconds: number): number => Math.floor((1_000 * seconds) / MINUTE_MS);
 

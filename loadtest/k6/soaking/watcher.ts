@@ -1,8 +1,7 @@
-/** Reads a cluster's memory at intervals while load is on it. */
-import { setTimeout as pause } from "node:timers/promises";
 import type { Cluster } from "../../cluster/cluster.ts";
 import { ClusterError } from "../../cluster/error.ts";
 import { Heaps } from "../../cluster/heap.ts";
+import { until } from "../../tools/until.ts";
 import { residentBytes } from "./machine.ts";
 import type { MemorySample } from "./memory.ts";
 
@@ -24,7 +23,9 @@ export async function whileWatched<T>(
   const samples: MemorySample[] = [];
   const startedAt = performance.now() + startMs;
   const read = async (): Promise<void> => {
-    while (await untilDue(startedAt + READ_EVERY_MS * samples.length, done.signal)) {
+    for (;;) {
+      await until(startedAt + READ_EVERY_MS * samples.length, done.signal);
+      if (done.signal.aborted) return;
       const atMs = performance.now() - startedAt;
       samples.push({ atMs, heaps: await heaps.read(), resident: residentBytes(cluster.workerdPid) });
     }
@@ -40,10 +41,4 @@ export async function whileWatched<T>(
     done.abort();
     heaps.close();
   }
-}
-
-/** Waits until that time of `performance.now`; false when it was called off. */
-async function untilDue(due: number, signal: AbortSignal): Promise<boolean> {
-  await pause(Math.max(0, due - performance.now()), undefined, { signal }).catch(() => undefined);
-  return !signal.aborted;
 }

@@ -1,128 +1,59 @@
 /** The built-in runner for k6 scripts, in virtual time, and what the command makes of k6's own figures. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { PLANS } from "../../../loadtest/k6/plans.ts";
 import { reportOf } from "../../../loadtest/k6/report.ts";
 import { boundOf, ruleOf, windowsTouched } from "../../../loadtest/k6/rules.ts";
 import { countersIn, findK6, installHint } from "../../../loadtest/k6/run-k6.ts";
-import type { Clock } from "../../../loadtest/k6/runner/clock.ts";
 import { only } from "../../../loadtest/k6/runner/error.ts";
-import { GRACE_MS, runArrivals, runShared } from "../../../loadtest/k6/runner/executor.ts";
+import { runLoad } from "../../../loadtest/k6/runner/executor.ts";
 import { Registry } from "../../../loadtest/k6/runner/metrics.ts";
-import { readScenarios } from "../../../loadtest/k6/runner/scenarios.ts";
-import { constantArrivals, rampingArrivals } from "../../../loadtest/k6/runner/schedule.ts";
-import { evaluate, parseCondition, readThresholds } from "../../../loadtest/k6/runner/thresholds.ts";
+import { loadOf, type Scenario } from "../../../loadtest/k6/runner/scenarios.ts";
+import { rampingArrivals } from "../../../loadtest/k6/runner/schedule.ts";
+import { evaluate, readThresholds } from "../../../loadtest/k6/runner/thresholds.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 
-/** Time that jumps to the next thing that anybody waits for. */
-class VirtualClock implements Clock {
-  #now = 1_000;
-  #waiting: { due: number; wake: () => void }[] = [];
-
-  now(): number {
-    return this.#now;
-  }
-
-  until(due: number): Promise<void> {
-    return new Promise((wake) => this.#waiting.push({ due, wake }));
-  }
-
-  /** Lets time pass until `work` is done. */
-  async during<T>(work: Promise<T>): Promise<T> {
-    let done = false;
-    const end = (): void => {
-      done = true;
-    };
-    work.then(end, end);
-    for (;;) {
-      // All that follows from what has happened so far comes first.
-      await new Promise((resolve) => setImmediate(resolve));
-      if (done) return work;
-      this.#waiting.sort((a, b) => a.due - b.due);
-      const next = this.#waiting.shift();
-      if (next === undefined) throw new Error("nobody waits for anything");
-      this.#now = Math.max(this.#now, next.due);
-      next.wake();
-    }
-  }
-}
-
-/** Iterations of a length, and when they started. */
-function iterationsOf(clock: VirtualClock, lengthMs: number) {
-  const starts: { at: number; vu: number; iteration: number }[] = [];
-  const began = clock.now();
-  const iterate = async (vu: number, iteration: number): Promise<void> => {
-    starts.push({ at: clock.now() - began, vu, iteration });
-    await clock.until(clock.now() + lengthMs);
-  };
-  return { starts, iterate };
-}
-
 describe("a threshold", () => {
-  test.each([
-    "count=0",
-    "count===0",
-    "p95<1",
-    "count<",
-    "count<a",
-    "count<1 && count>0",
-    { threshold: "count<1" },
-  ])("that cannot be read is refused: %j", (text) => {
-    expect(() => parseCondition(text)).toThrow("cannot read the threshold");
-  });
-
-  test("passes or fails by what was measured", () => {
+  function declared(): Registry {
     const registry = new Registry();
     registry.declare("admitted", "counter");
     registry.declare("ok", "rate");
     registry.declare("took", "trend");
-    const thresholds = readThresholds(
-      {
-        admitted: ["count<=3", "count<3", "rate==1.5", "count!=3"],
-        "admitted{pop:LHR}": ["count==2"],
-        "admitted{pop:TYO}": ["count==0"],
-        ok: ["rate==0.75"],
-        took: ["min==0", "max<=40", "med==20", "p(75)==30", "p(90)>36", "avg>20"],
-        "took{pop:TYO}": ["p(95)<1"],
-      },
-      registry,
-    );
-    registry.add("admitted", 2, { pop: "LHR", client: "1" });
-    registry.add("admitted", 1);
-    for (const ok of [true, true, false, true]) registry.add("ok", ok);
-    for (const took of [40, 0, 20, 10, 30]) registry.add("took", took, { pop: "LHR" });
-    const failed = thresholds
-      .map((threshold) => evaluate(threshold, 2))
-      .filter(({ passed }) => !passed)
-      .map(({ metric, text, found }) => [metric, text, Number(found.toFixed(6))]);
-    expect(failed).toEqual([
-      ["admitted", "count<3", 3],
-      ["admitted", "count!=3", 3],
-      ["took", "p(90)>36", 36],
-      ["took", "avg>20", 20],
-    ]);
+    return registry;
+  }
+
+  test.each([
+    ["admitted", "count=0", "cannot read the threshold"],
+    ["admitted", "count<1 && count>0", "cannot read the threshold"],
+    ["granted", "count<1", "there is no metric granted"],
+    ["admitted", "p(95)<1", "no p(95) of a counter"],
+  ])("of %s is refused: %s", (metric, text, why) => {
+    expect(() => readThresholds({ [metric]: [text] }, declared())).toThrow(why);
   });
 
-  test("of another run in the same process is judged by what that run measured alone", () => {
-    const registry = new Registry();
-    registry.declare("admitted", "counter");
-    registry.declare("took", "trend");
-    const given = { admitted: ["count==1"], "admitted{pop:LHR}": ["count==1"], took: ["max==5"] };
-    readThresholds(given, registry);
-    registry.add("admitted", 7, { pop: "LHR" });
-    registry.add("took", 9);
-    registry.clear();
-    registry.add("admitted", 1, { pop: "LHR" });
-    registry.add("took", 5);
-    const verdicts = readThresholds(given, registry).map((threshold) => evaluate(threshold, 1));
-    expect(verdicts.map(({ passed }) => passed)).toEqual([true, true, true]);
-  });
-
-  test("is refused when there is no such metric, or no such aggregate of it", () => {
-    const registry = new Registry();
-    registry.declare("admitted", "counter");
-    expect(() => readThresholds({ granted: ["count<1"] }, registry)).toThrow("there is no metric granted");
-    expect(() => readThresholds({ admitted: ["p(95)<1"] }, registry)).toThrow("no p(95) of a counter");
-    expect(() => readThresholds({ admitted: "count<1" }, registry)).toThrow("not a list");
+  test("passes or fails by what was measured, also in a second run in the same process", () => {
+    const registry = declared();
+    const given = {
+      admitted: ["count<=3", "count<3", "rate==1.5", "count>=3"],
+      "admitted{pop:LHR}": ["count==2"],
+      "admitted{pop:TYO}": ["count==0"],
+      ok: ["rate==0.75"],
+      took: ["min==0", "max<=40", "med==20", "p(75)==30", "p(90)>36", "avg>20"],
+      "took{pop:TYO}": ["p(95)<1"],
+    };
+    for (const _ of ["first", "second"]) {
+      registry.clear();
+      const thresholds = readThresholds(given, registry);
+      registry.add("admitted", 2, { pop: "LHR", client: "1" });
+      registry.add("admitted", 1);
+      for (const ok of [true, true, false, true]) registry.add("ok", ok);
+      for (const took of [40, 0, 20, 10, 30]) registry.add("took", took, { pop: "LHR" });
+      const failed = thresholds.map((threshold) => evaluate(threshold, 2)).filter(({ passed }) => !passed);
+      expect(failed.map(({ text, found }) => `${text}: ${found.toFixed(1)}`)).toEqual([
+        "count<3: 3.0",
+        "p(90)>36: 36.0",
+        "avg>20: 20.0",
+      ]);
+    }
   });
 });
 
@@ -134,7 +65,7 @@ describe("the schedule", () => {
       { target: 20, durationMs: 0 },
       { target: 0, durationMs: 1_000 },
     ];
-    const all = [...rampingArrivals(0, 1_000, stages)];
+    const all = [...rampingArrivals(0, stages)];
     const inStage = (from: number, to: number): number =>
       all.filter((at) => at > from && at <= to + 1e-6).length;
     expect([inStage(0, 2_000), inStage(2_000, 3_000), inStage(3_000, 4_000)]).toEqual([10, 10, 10]);
@@ -144,73 +75,48 @@ describe("the schedule", () => {
 });
 
 describe("iterations", () => {
-  test("start at their times however long they take, when there are VUs", async () => {
-    const clock = new VirtualClock();
-    const { starts, iterate } = iterationsOf(clock, 900);
-    const load = { arrivals: constantArrivals(10, 1_000, 1_000), preAllocatedVUs: 10, maxVUs: 10 };
-    const outcome = await clock.during(runArrivals(load, iterate, clock));
-    expect(outcome).toEqual({ started: 10, dropped: 0, interrupted: 0 });
-    expect(starts.map(({ at }) => at)).toEqual([0, 100, 200, 300, 400, 500, 600, 700, 800, 900]);
-    expect(starts.map(({ iteration }) => iteration)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-  });
+  const TEN = { executor: "constant-arrival-rate", rate: 10, duration: "1s" };
 
-  test("that find no free VU are dropped and never made up for", async () => {
-    const clock = new VirtualClock();
-    const { starts, iterate } = iterationsOf(clock, 450);
-    const load = { arrivals: constantArrivals(10, 1_000, 1_000), preAllocatedVUs: 2, maxVUs: 2 };
-    const outcome = await clock.during(runArrivals(load, iterate, clock));
-    expect(outcome).toEqual({ started: 4, dropped: 6, interrupted: 0 });
-    expect(starts.map(({ at }) => at)).toEqual([0, 100, 500, 600]);
-    expect(new Set(starts.map(({ vu }) => vu))).toEqual(new Set([1, 2]));
-  });
+  async function played(scenario: object, iterate: () => Promise<void>) {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const began = performance.now();
+    const starts: number[] = [];
+    const noted = (iteration: number): Promise<void> => {
+      starts[iteration] = performance.now() - began;
+      return iterate();
+    };
+    const running = runLoad(loadOf(scenario as Scenario), noted, new AbortController().signal);
+    const [outcome] = await Promise.all([running.catch(String), vi.runAllTimersAsync()]);
+    return { outcome, starts };
+  }
 
-  test("that do not end are interrupted after the grace", async () => {
-    const clock = new VirtualClock();
-    const { iterate } = iterationsOf(clock, 3 * GRACE_MS);
-    const load = { arrivals: [0], preAllocatedVUs: 1, maxVUs: 1 };
-    const outcome = await clock.during(runArrivals(load, iterate, clock));
-    expect(outcome).toEqual({ started: 1, dropped: 0, interrupted: 1 });
-    expect(clock.now()).toBe(1_000 + GRACE_MS);
+  test.each([
+    ["start at their times however long they take", 10, 900, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9], 0],
+    ["that find no free VU are dropped and never made up for", 2, 450, [0, 1, 5, 6], 0],
+    ["that do not end are interrupted after the grace", 1, 31_000, [0], 1],
+  ])("%s", async (_, preAllocatedVUs, lengthMs, tenths, interrupted) => {
+    const iterate = () => new Promise<void>((done) => setTimeout(done, lengthMs));
+    expect(await played({ ...TEN, preAllocatedVUs }, iterate)).toEqual({
+      outcome: { dropped: 10 - tenths.length, interrupted },
+      starts: tenths.map((tenth) => 100 * tenth),
+    });
   });
 
   test("end the run when the runner itself cannot do what they want", async () => {
-    const clock = new VirtualClock();
-    const load = { arrivals: constantArrivals(10, 1_000, 1_000), preAllocatedVUs: 9, maxVUs: 9 };
-    let started = 0;
-    const iterate = async (): Promise<void> => {
-      started += 1;
-      throw new Error("no");
-    };
-    await expect(clock.during(runArrivals(load, iterate, clock))).rejects.toThrow("no");
-    expect(started).toBe(1);
-  });
-
-  test("that are shared count as dropped when maxDuration leaves no time for them", async () => {
-    const clock = new VirtualClock();
-    const { starts, iterate } = iterationsOf(clock, 400);
-    const shared = { vus: 2, iterations: 7, maxDurationMs: 1_000 };
-    const outcome = await clock.during(runShared(shared, iterate, clock));
-    expect(outcome).toEqual({ started: 6, dropped: 1, interrupted: 0 });
-    expect(starts.map(({ at }) => at)).toEqual([0, 0, 400, 400, 800, 800]);
+    const failing = () => Promise.reject(new Error("no"));
+    expect(await played({ ...TEN, preAllocatedVUs: 9 }, failing)).toEqual({
+      outcome: "Error: no",
+      starts: [0],
+    });
   });
 });
 
-test("what the runner cannot do is refused before the run", () => {
-  const refused = (scenario: object): (() => unknown) => {
-    return () => readScenarios({ load: scenario });
-  };
-  expect(refused({ executor: "ramping-vus" })).toThrow('has no executor "ramping-vus"');
-  expect(refused({ executor: "shared-iterations", exec: "other" })).toThrow("has no exec of load");
-  expect(
-    refused({ executor: "constant-arrival-rate", rate: 1.5, duration: "1s", preAllocatedVUs: 1 }),
-  ).toThrow("load.rate is 1.5: a whole number is needed");
-  expect(refused({ executor: "constant-arrival-rate", rate: 1, preAllocatedVUs: 1 })).toThrow(
-    "load.duration",
-  );
-  expect(() => readScenarios({})).toThrow("no scenario");
-  const exec: Record<string, number> = only("exec", { known: 1 });
-  expect(exec.known).toBe(1);
-  expect(() => exec.instance).toThrow("has no exec.instance: run this script with k6");
+test("what the runner cannot do is refused", () => {
+  const refused = (scenario: object) => () => loadOf(scenario as Scenario);
+  expect(refused({ executor: "ramping-vus" })).toThrow("has no executor ramping-vus");
+  expect(refused({ executor: "shared-iterations", vus: 2 })).toThrow("has no field vus");
+  expect(() => only<{ instance?: 1 }>("exec", {}).instance).toThrow("has no exec.instance");
 });
 
 describe("the command", () => {
