@@ -1,21 +1,16 @@
 /** The client of the HTTP API, against a server that does whatever servers do. */
-import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
-import { afterEach, describe, expect, it } from "vitest";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { describe, expect, it } from "vitest";
 import { admittedOr, type Outcome, RateLimiterClient } from "../../package/client/index.ts";
 import { NOTHING } from "../../shared/status.ts";
+import { serve } from "./server.ts";
 
 type Answer = (response: ServerResponse, request: IncomingMessage, body: string) => void;
-
-const stops: (() => void)[] = [];
-afterEach(() => {
-  for (const stop of stops.splice(0)) stop();
-});
 
 /** A client of a server that answers so, and the requests that came to it. */
 async function clientOf(answer: Answer, options: { timeoutMs?: number; path?: string } = {}) {
   const requests: { line: string; authorization: string | undefined; body: unknown }[] = [];
-  const server = createServer(async (request, response) => {
+  const origin = await serve(async (request, response) => {
     let body = "";
     for await (const chunk of request) body += chunk;
     const { authorization } = request.headers;
@@ -26,12 +21,7 @@ async function clientOf(answer: Answer, options: { timeoutMs?: number; path?: st
     });
     answer(response, request, body);
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  stops.push(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${options.path ?? "/_onecount"}`;
+  const url = origin + (options.path ?? "/_onecount");
   const client = new RateLimiterClient({ url, token: "secret", timeoutMs: options.timeoutMs ?? 5_000 });
   return { client, requests };
 }

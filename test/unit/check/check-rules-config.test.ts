@@ -117,30 +117,18 @@ describe("the check of a configuration", () => {
   });
 
   test.each([
-    [
-      "x",
-      [/^ADMIN_TOKEN stands in the file/, /^ADMIN_TOKEN has fewer than 16 characters and can be guessed/],
-    ],
-    [1, [/^ADMIN_TOKEN stands in the file/, /^ADMIN_TOKEN has fewer than 16/]],
-    ["0123456789abcdef", [/^ADMIN_TOKEN stands in the file/]],
-  ])("warns of an ADMIN_TOKEN in the file, and of a short one: %j", (ADMIN_TOKEN, notes) => {
-    const vars = { ...good.vars, ADMIN_TOKEN };
-    expect(checkConfig({ ...good, vars }).notes.slice(1)).toEqual(
-      notes.map((note) => expect.stringMatching(note)),
+    ["ADMIN_TOKEN", "x", true],
+    ["ADMIN_TOKEN", 1, true],
+    ["ADMIN_TOKEN", "0123456789abcdef", false],
+    ["VIEW_TOKEN", "x", true],
+    ["KEY_SECRET", "x", false],
+  ])("warns of %s = %j in the file, and of a short token", (name, value, isShort) => {
+    const { notes } = checkConfig({ ...good, vars: { ...good.vars, [name]: value } });
+    const short = isShort ? ["has fewer than 16 characters and can be guessed"] : [];
+    // Unless it stands in the file, the first note says that KEY_SECRET cannot be seen.
+    expect(notes.slice(name === "KEY_SECRET" ? 0 : 1)).toEqual(
+      ["stands in the file", ...short].map((note) => expect.stringMatching(`^${name} ${note}`)),
     );
-  });
-
-  test("warns of a VIEW_TOKEN in the file as well", () => {
-    expect(checkConfig({ ...good, vars: { ...good.vars, VIEW_TOKEN: "x" } }).notes.slice(1)).toEqual([
-      expect.stringMatching(/^VIEW_TOKEN stands in the file/),
-      expect.stringMatching(/^VIEW_TOKEN has fewer than 16/),
-    ]);
-  });
-
-  test("warns of a secret in the file", () => {
-    expect(checkConfig({ ...good, vars: { ...good.vars, KEY_SECRET: "x" } }).notes).toEqual([
-      expect.stringMatching(/^KEY_SECRET stands in the file/),
-    ]);
   });
 
   test("names each environment whose deploys limit nobody, whatever else is wrong", () => {

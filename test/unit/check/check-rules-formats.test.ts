@@ -1,16 +1,11 @@
 /** The rules check tells of paths that leave out formats, and what it says to write covers them. */
 import { expect, test } from "vitest";
 import { formatNotes } from "../../../shared/rules/check/formats.ts";
-import { parseRules } from "../../../shared/rules/rule.ts";
+import { rulesOf } from "../rules/rule-with.ts";
 import { matching } from "../rules/traits.ts";
 
-function rulesOn(...paths: readonly (string | readonly string[])[]) {
-  const parsed = parseRules(
-    paths.map((path, at) => ({ name: `r${at}`, match: { path }, limit: 10 + at, window: "1m" })),
-  );
-  if (!parsed.ok) throw new Error(JSON.stringify(parsed.problems));
-  return parsed.rules;
-}
+const rulesOn = (...paths: readonly (string | readonly string[])[]) =>
+  rulesOf(...paths.map((path, at) => ({ name: `r${at}`, match: { path }, limit: 10 + at })));
 
 test.each([
   ["/login", "/login{.:format}?", "/login"],

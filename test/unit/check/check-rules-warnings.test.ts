@@ -2,16 +2,15 @@
 import { describe, expect, test } from "vitest";
 import { warningsOf } from "../../../package/check/warnings.ts";
 import { writtenRules } from "../../../shared/rules/check/written.ts";
-import { parseRules } from "../../../shared/rules/rule.ts";
+import { rulesOf } from "../rules/rule-with.ts";
 
-const LOGIN = { name: "login", match: { path: "/login" }, limit: 20, window: "1m" };
-
-function warnings(...written: readonly Record<string, unknown>[]) {
-  const parsed = parseRules(
-    written.map((fields, at) => ({ ...LOGIN, ...(at > 0 && { name: `r${at}` }), ...fields })),
-  );
-  if (!parsed.ok) throw new Error(JSON.stringify(parsed.problems));
-  return warningsOf(writtenRules(parsed.rules));
+function warnings(...written: readonly object[]) {
+  const named = written.map((fields, at) => ({
+    name: at > 0 ? `r${at}` : "login",
+    match: { path: "/login" },
+    ...fields,
+  }));
+  return warningsOf(writtenRules(rulesOf(...named)));
 }
 
 /** `kind field` of each warning, and its place. */

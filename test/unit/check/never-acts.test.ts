@@ -7,20 +7,15 @@ import { capacity } from "../../../shared/rules/capacity.ts";
 import { neverActs } from "../../../shared/rules/check/never-acts.ts";
 import { gridOf } from "../../../shared/rules/grid.ts";
 import { policyOf } from "../../../shared/rules/policy.ts";
-import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import type { Spending } from "../../../shared/spending.ts";
-import { cases } from "../../length.ts";
-import "../core/seed.ts";
 import { epochMs, NEVER, windowAt, windowEnd } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
+import { ruleOf as loginWith } from "../rules/rule-with.ts";
 
 const START = 1_000_000_000_000;
 
-function ruleOf(fields: Record<string, unknown>): Rule {
-  const parsed = parseRules([{ name: "a", limit: 20, window: "1m", threshold: 1, ...fields }]);
-  const [rule] = parsed.ok ? parsed.rules : [];
-  if (rule === undefined) throw new Error(JSON.stringify(parsed));
-  return rule;
-}
+const ruleOf = (fields: object): Rule => loginWith({ threshold: 1, ...fields });
 
 const never = (rule: Record<string, unknown>, other: Record<string, unknown>): boolean =>
   neverActs(ruleOf(rule), ruleOf(other));

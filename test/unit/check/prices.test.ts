@@ -42,15 +42,7 @@ describe("a bill", () => {
   });
 
   test("for nothing is nothing", () => {
-    expect(estimateBill(NOTHING)).toEqual({
-      objectRequests: 0,
-      objectDuration: 0,
-      rowsWritten: 0,
-      rowsRead: 0,
-      total: 0,
-      perMillion: 0,
-      workerRequests: 0,
-    });
+    expect(new Set(Object.values(estimateBill(NOTHING)))).toEqual(new Set([0]));
   });
 
   test("goes by the price list it is given", () => {

@@ -11,7 +11,6 @@ import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
 import { rulesOf } from "../../../shared/rules/rules-text.ts";
-import "../core/seed.ts";
 import { cases } from "../../length.ts";
 import { scratch } from "../project.ts";
 

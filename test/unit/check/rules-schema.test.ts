@@ -230,22 +230,11 @@ describe("a rule is good or bad for both", () => {
     { algorithm: "token-bucket", burst: 0 },
   );
 
-  test("with a share to lease", () => {
-    expect([0.1, 0.5, 0.51].map((lease) => isRule({ name: "a", limit: 9, window: "1m", lease }))).toEqual([
-      true,
-      true,
-      false,
-    ]);
-  });
-
-  test("with a share that an automatic threshold allows", () => {
-    const auto = { name: "a", limit: 9, window: "1m", threshold: "auto" };
-    expect([0, 0.001, 1, 1.1].map((excess) => isRule({ ...auto, excess_max: excess }))).toEqual([
-      false,
-      true,
-      true,
-      false,
-    ]);
+  test.each([
+    ["lease", {}, [0.1, 0.5], [0.51]],
+    ["excess_max", { threshold: "auto" }, [0.001, 1], [0, 1.1]],
+  ])("with a share as its %s", (field, more, good, bad) => {
+    expect([...good, ...bad].filter((share) => isRule({ ...LOGIN, ...more, [field]: share }))).toEqual(good);
   });
 
   test("whatever fields it has", () => {

@@ -1,16 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { asLogged } from "../../../package/replay/gaps.ts";
 import type { Fields } from "../../../package/replay/seen.ts";
-import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { rulesOf as read } from "../rules/rule-with.ts";
 
 const NOTHING: Fields = { host: false, status: false, country: false, hasHeader: () => false };
 const ALL: Fields = { host: true, status: true, country: true, hasHeader: () => true };
 
-const rulesOf = (table: object): readonly Rule[] => {
-  const parsed = parseRules([{ name: "r", limit: 5, window: "1m", ...table }]);
-  if (!parsed.ok) throw new Error(JSON.stringify(parsed.problems));
-  return parsed.rules;
-};
+const rulesOf = (table: object): readonly Rule[] => read({ name: "r", limit: 5, ...table });
 
 describe("a rule that asks for what the log does not have", () => {
   it.each([

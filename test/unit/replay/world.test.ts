@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { readRules } from "../../../loadtest/clients/rules.ts";
 import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
 import type { LogEntry } from "../../../package/logs/entry.ts";
 import { answerOf, traitsOf } from "../../../package/replay/traits.ts";
@@ -7,18 +8,12 @@ import { World } from "../../../package/replay/world.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
 import { gridOf } from "../../../shared/rules/grid.ts";
-import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 
 const START = 1_768_203_600_000;
 const SECRET = new Uint32Array(8).fill(7);
-
-const rulesOf = (tables: readonly object[]): readonly Rule[] => {
-  const parsed = parseRules(tables);
-  if (!parsed.ok) throw new Error(JSON.stringify(parsed.problems));
-  return parsed.rules;
-};
 
 interface Sent {
   readonly at: number;
@@ -99,7 +94,7 @@ describe("a deployment in virtual time", () => {
         fc.integer({ min: 1, max: 30 }),
         fc.nat(10),
         (sent, kind, limit, low) => {
-          const rules = rulesOf([
+          const rules = readRules([
             { name: "login", match: { path: "/login" }, limit: 1 + low, window: "10s", algorithm: kind },
             { name: "site", limit, window: "1m", algorithm: kind },
           ]);
@@ -113,7 +108,7 @@ describe("a deployment in virtual time", () => {
   });
 
   it("charges what the answers in the log say", () => {
-    const rules = rulesOf([
+    const rules = readRules([
       { name: "login", match: { path: "/login" }, limit: 3, window: "1m", count: { status: 401 } },
     ]);
     const statuses = [200, 401, 200, 401, 200, 401, 200, 401];
@@ -128,7 +123,7 @@ describe("a deployment in virtual time", () => {
   });
 
   it("counts a client once that comes in at several isolates, but for what each admits before it asks", () => {
-    const rules = rulesOf([{ name: "site", limit: 20, window: "1h", threshold: 4, grace: 0 }]);
+    const rules = readRules([{ name: "site", limit: 20, window: "1h", threshold: 4, grace: 0 }]);
     const sent = Array.from({ length: 80 }, (_, at) => ({
       ...{ at: at * 1_000, client: "203.0.113.1", target: "/" },
       isolate: at % 4,
@@ -139,7 +134,7 @@ describe("a deployment in virtual time", () => {
   });
 
   it("forgets clients whose requests no longer count", () => {
-    const rules = rulesOf([{ name: "site", limit: 1, window: "1s" }]);
+    const rules = readRules([{ name: "site", limit: 1, window: "1s" }]);
     const world = new World({ rules, secret: SECRET, isolates: 1, clients: 100, start: epochMs(START) });
     for (let at = 0; at < 3_000; at += 1) {
       const entry = entryOf({ at: at * 100, client: `10.0.${at >> 8}.${at & 0xff}`, target: "/" });

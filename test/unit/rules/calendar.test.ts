@@ -1,5 +1,4 @@
 /** Days and months of the calendar, against what the platform's own local time says, and against instants written out. */
-import "../core/seed.ts";
 import fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import {

@@ -9,6 +9,11 @@ const rulesOf = (fields: object): readonly Rule[] => read({ name: "r", limit: 10
 /** Whether a rule with this `match` covers a request. */
 const covers = (match: object, said: Said): boolean => !matching(rulesOf({ match }))(said).isEmpty;
 
+const outcomesUnder = (rules: readonly Rule[]) => (said: Said) => {
+  const set = matching(rules)(said);
+  return set.refusedBy !== undefined ? "refused" : set.isEmpty ? "not covered" : "counted";
+};
+
 const HOSTS = { hosts: ["example.com", "*.example.org"] };
 const HEADERS = { headers: { "X-Client": ["app", "web"], "x-beta": "*" } };
 const LIKE = {
@@ -174,6 +179,7 @@ describe("a plan", () => {
     ["asn", "13335", { asn: 13335 }, 99],
     ["host", "a.example", { hostname: "a.example." }, 99],
     ["path", "/A/", { pathname: "/a" }, 99],
+    ["path", "/Small", { pathname: "/small/" }, 99],
     ["path", "/a", { pathname: "/a;%5c.." }, 10],
     ["method", "POST", { method: "POST" }, 99],
   ])("by %s, %s for %j has the limit %i", (by, name, said, limit) => {
@@ -207,10 +213,7 @@ describe("lists of clients", () => {
     deny: ["192.0.2.7", "198.51.100.0/25", "header:x-bad=yes"],
   };
   const rules = rulesOf(lists);
-  const outcomeOf = (said: Said): string => {
-    const set = matching(rules)(said);
-    return set.refusedBy !== undefined ? "refused" : set.isEmpty ? "not covered" : "counted";
-  };
+  const outcomeOf = outcomesUnder(rules);
 
   test.each<[Said, string]>([
     [{ client: "203.0.113.9" }, "counted"],
@@ -255,11 +258,7 @@ describe("a request that lacks a part of the key", () => {
     ["skip", "not covered"],
     ["deny", "refused"],
   ])("is, with missing = %j, %s", (missing, expected) => {
-    const match = matching(rulesOf({ key: ["header:x-api-key", "ip"], missing }));
-    const outcomeOf = (said: Said): string => {
-      const set = match(said);
-      return set.refusedBy !== undefined ? "refused" : set.isEmpty ? "not covered" : "counted";
-    };
+    const outcomeOf = outcomesUnder(rulesOf({ key: ["header:x-api-key", "ip"], missing }));
     expect(outcomeOf({})).toBe(expected);
     expect(outcomeOf({ headers: { "x-api-key": "" } })).toBe(expected);
     expect(outcomeOf({ headers: { "x-api-key": "k" } })).toBe("counted");

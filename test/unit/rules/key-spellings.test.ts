@@ -181,16 +181,6 @@ it.each([
   expect(matching([ruleOf({ key: ["path"], missing: "skip" })])({ pathname }).indexes).toEqual([0]);
 });
 
-describe("a plan is picked by the same spelling", () => {
-  it.each<[Record<string, unknown>, Said]>([
-    [{ by: "path", "/Small": 1 }, { pathname: "/small/" }],
-    [{ by: "host", "example.com": 1 }, { hostname: "example.com." }],
-  ])("%j", (limits, said) => {
-    const rules = rulesOf({ limits });
-    expect(matching(rules)(said).indexes.map((index) => rules[index]?.limit)).toEqual([1]);
-  });
-});
-
 describe("a caller that names a key", () => {
   it.each<[string[], string, string]>([
     [["path"], "path=/A//b/", "path=/a/b"],

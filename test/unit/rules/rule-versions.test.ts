@@ -7,7 +7,6 @@ import { describe, expect, test } from "vitest";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { cases } from "../../length.ts";
 import { released } from "../protocol/released.ts";
-import "../core/seed.ts";
 
 const LOGIN = { name: "login", limit: 20, window: "1m" };
 

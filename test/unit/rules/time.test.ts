@@ -1,5 +1,4 @@
 /** Lengths of time and windows. */
-import "../core/seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { gridOf } from "../../../shared/rules/grid.ts";

@@ -17,9 +17,8 @@ import { expiresAt } from "../../../shared/owner/account.ts";
 import { type KeptNews, keep } from "../../../shared/protocol/news.ts";
 import { WINDOW_MIN } from "../../../shared/rules/rule-schema.ts";
 import { durationMs, NEVER } from "../../../shared/time.ts";
-import { at, OneOwner, T0 } from "../core/credit-owner.ts";
-import "../core/seed.ts";
 import { cases } from "../../length.ts";
+import { at, OneOwner, T0 } from "../core/credit-owner.ts";
 
 const news = (key: number, version: number, untilMs = 60_000, epoch = 1): KeptNews => ({
   key: key.toString(16).padStart(32, "0"),

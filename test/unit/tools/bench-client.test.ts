@@ -1,12 +1,10 @@
-/** The benchmark's HTTP client, and what it lets pass: a Worker that fails must not look fast. */
-import { once } from "node:events";
-import { createServer, type RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
-import { describe, expect, onTestFinished, test } from "vitest";
+import type { RequestListener } from "node:http";
+import { describe, expect, test } from "vitest";
 import { readAnswer } from "../../../loadtest/bench/http-answer.ts";
 import { HttpClient } from "../../../loadtest/bench/http-client.ts";
 import { QUIET } from "../../../loadtest/bench/throughput-scenarios.ts";
 import { CONNECTIONS, Side } from "../../../loadtest/bench/throughput-side.ts";
+import { serve } from "../server.ts";
 
 const crlf = (lines: string): string => lines.replaceAll("|", "\r\n");
 const TOLD = "HTTP/1.1 200 OK|Content-Length: 2||ok";
@@ -32,16 +30,9 @@ describe("reading an answer", () => {
 });
 
 describe("a side", () => {
-  async function sideOf(
-    listener: RequestListener,
-    scenario = QUIET,
-    signal = new AbortController().signal,
-  ): Promise<Side> {
-    const server = createServer(listener).listen(0, "127.0.0.1");
-    await once(server, "listening");
-    onTestFinished(() => server.close().closeAllConnections());
-    const client = new HttpClient(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-    return new Side("with", scenario, { clients: [client] }, signal);
+  async function sideOf(listener: RequestListener, scenario = QUIET): Promise<Side> {
+    const clients = [new HttpClient(await serve(listener))];
+    return new Side("with", scenario, { clients }, new AbortController().signal);
   }
 
   test("sends each client's request once, over connections that it keeps", async () => {

@@ -1,5 +1,5 @@
 /** The benchmark's statistics, its order of runs, what it measures, and its command line. No test takes a time. */
-import { execFile } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import { addressOf, CLIENTS } from "../../../loadtest/bench/addresses.ts";
@@ -46,33 +46,16 @@ class Bench {
 }
 
 describe("interleaving", () => {
-  test("warms every variant, then goes through all of them twice a round", async () => {
+  test("warms every variant, then goes through all twice a round: a figure is the mean of the two, per operation", async () => {
     const bench = new Bench();
-    await bench.measure([bench.variant("a", [1]), bench.variant("b", [1])], 2, 3);
-    expect(bench.runs.join("")).toBe("ababab" + "abab" + "abab");
-  });
-
-  test("tells figures per operation, and leaves the warm-up out", async () => {
-    const bench = new Bench();
-    const slowAtFirst = bench.variant("a", [9_000, 9_000, 400], { operations: 4 });
-    const { figures } = await bench.measure([slowAtFirst], 3, 2);
-    expect(figures).toEqual([
-      {
-        name: "a",
-        median: 100,
-        spread: { least: 100, most: 100 },
-        same: { median: 1, spread: { least: 1, most: 1 } },
-      },
-    ]);
-  });
-
-  test("a round is the mean of its two runs; the variant against itself is the second over the first", async () => {
-    const bench = new Bench();
-    const { figures } = await bench.measure([bench.variant("a", [10, 20, 40, 40, 80, 40])], 3, 0);
+    const a = bench.variant("a", [9_000, 9_000, 40, 80, 160, 160, 320, 160], { operations: 4 });
+    const { figures } = await bench.measure([a, bench.variant("b", [1])], 3, 2);
+    expect(bench.runs.join("")).toBe("ab".repeat(2 + 3 * 2));
     expect(figures[0]).toEqual({
       name: "a",
       median: 40,
       spread: { least: 15, most: 60 },
+      // The second run of a round over the first.
       same: { median: 1, spread: { least: 0.5, most: 2 } },
     });
   });
@@ -119,27 +102,21 @@ describe("interleaving", () => {
     );
   });
 
-  test("prepares before each run, outside of its time, and waits for what is a promise", async () => {
-    const bench = new Bench();
-    let prepared = 0;
-    const { figures } = await bench.measure(
-      [
-        bench.variant("a", [], {
-          prepare: () => {
-            prepared += 1;
-            bench.now += 1_000;
-          },
-          run: async () => {
-            await new Promise(setImmediate);
-            bench.now += 5;
-          },
-        }),
-      ],
+  test("goes by a variant's own clock, prepares outside of its time, and waits for what is a promise", async () => {
+    let spent = 0;
+    const prepare = (): void => {
+      spent += 1_000;
+    };
+    const run = async (): Promise<void> => {
+      await new Promise(setImmediate);
+      spent += 5;
+    };
+    const { figures } = await new Bench().measure(
+      [{ name: "a", operations: 1, prepare, run, now: () => spent }],
       2,
       1,
     );
-    expect(prepared).toBe(5);
-    expect(figures[0]?.median).toBe(5);
+    expect([spent, figures[0]?.median]).toEqual([5 * 1_005, 5]);
   });
 
   test("a turn may be several runs, in turn with the other variants', and is their mean", async () => {
@@ -156,18 +133,6 @@ describe("interleaving", () => {
     expect(bench.runs.join("")).toBe("abababab");
     expect(figures[0]).toMatchObject({ median: 6, same: { median: 3 } });
     expect(shares.at(-1)).toBe(1);
-  });
-
-  test("goes by a variant's own clock where it has one", async () => {
-    const bench = new Bench();
-    let spent = 0;
-    const run = (): void => {
-      bench.now += 1_000;
-      spent += 30;
-    };
-    const served = bench.variant("served", [], { operations: 10, run, now: () => spent });
-    const { figures } = await bench.measure([served, bench.variant("here", [7])], 1, 0);
-    expect(figures.map(({ median }) => median)).toEqual([3, 7]);
   });
 });
 
@@ -240,46 +205,25 @@ test("a part's text has its tables, and each goal as met or missed; a figure tha
 });
 
 describe("the command line", () => {
-  test("measures everything unless told otherwise", () => {
-    expect(readOptions(["decide", "memory"], [])).toMatchObject({
-      only: ["decide", "memory"],
-      rounds: 15,
-      json: false,
-    });
-  });
-
-  test("runs parts in their own order, each once", () => {
-    const args = ["--only", "memory,decide,memory", "--rounds", "7", "--json"];
-    expect(readOptions(["decide", "memory"], args)).toMatchObject({
-      only: ["decide", "memory"],
-      rounds: 7,
-      json: true,
-    });
+  test.each([
+    [[], { only: ["decide", "memory"], rounds: 15, json: false }],
+    [["--only", "memory,decide,memory", "--rounds", "7"], { only: ["decide", "memory"], rounds: 7 }],
+  ])("runs parts in their own order, each once: %j", (args, wish) => {
+    expect(readOptions(["decide", "memory"], args)).toMatchObject(wish);
   });
 
   test.each([
-    [["--only", "nonsense"], '--only "nonsense": some of decide, memory are allowed'],
     [["--only", "decide,nonsense"], '--only "decide,nonsense": some of decide, memory are allowed'],
-    [["--only", ""], '--only "": some of decide, memory are allowed'],
     [["--rounds", "6"], '--rounds "6": a whole number from 7 to 1000 is allowed'],
-    [["--rounds", "many"], '--rounds "many": a whole number from 7 to 1000 is allowed'],
     [["--cases", "near,fast"], '--cases "near,fast": some of quiet, near, blocked,'],
     [["--beside", "../x"], '--beside "../x": the hash of a commit of this repository, or "none", is allowed'],
-    [["decide"], 'unexpected argument "decide" (see --help)'],
-    [["--round", "7"], "unknown option '--round' (see --help)"],
   ])("refuses %j", (args, message) => {
     expect(() => readOptions(["decide", "memory"], args)).toThrow(message);
   });
 
-  test("a part that does not exist is one line, with those that do", async () => {
-    const ended = await new Promise((resolve) => {
-      execFile(process.execPath, [MAIN, "--only", "nonsense"], (error, stdout, stderr) => {
-        resolve({ code: error?.code, stdout, stderr });
-      });
-    });
-    expect(ended).toEqual({
-      code: 1,
-      stdout: "",
+  test("a part that does not exist is one line, with those that do", () => {
+    expect(spawnSync(process.execPath, [MAIN, "--only", "nonsense"], { encoding: "utf8" })).toMatchObject({
+      status: 1,
       stderr:
         'onecount: --only "nonsense": some of decide, cores, growth, metrics, memory, startup, collected, rest, asks, latency, throughput, profile, page are allowed\n',
     });

@@ -30,20 +30,17 @@ type Judge = (open: OpenClientWorld) => number;
 const seed = 3;
 const isolates = placesOf(4);
 const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0);
-const drawing = <T>(draw: T | undefined): { draw: T } | object => (draw === undefined ? {} : { draw });
 
 const inRows: Judge = (open) =>
   sum(
-    IN_A_ROW_CASES.map(
-      ({ rules, draw }) => inARow(open, { rules: rules(20), paceMs: 5, seed, ...drawing(draw) }).wrong,
-    ),
+    IN_A_ROW_CASES.map(({ rules, draw }) => inARow(open, { rules: rules(20), paceMs: 5, seed, draw }).wrong),
   );
 
 const inOneWindow: Judge = (open) =>
   sum(
     CLIENT_VIEW_CASES.flatMap(({ rules, draw }) =>
       PATTERNS.map((pattern) => {
-        const options = { rules: rules(20), isolates, pattern, requests: 26, seed, ...drawing(draw) };
+        const options = { rules: rules(20), isolates, pattern, requests: 26, seed, draw };
         return clientView(open, options).deniedWithRoom;
       }),
     ),

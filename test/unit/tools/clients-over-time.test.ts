@@ -15,9 +15,9 @@ import { cases } from "../../length.ts";
 const SECOND_MS = 1_000;
 
 for (const algorithm of ALGORITHMS)
-  for (const costMost of [1, 3]) {
-    const runs = once(() =>
-      [1, 3, 5, 20, 60].flatMap((limit) =>
+  for (const costMost of [1, 3])
+    it(`Retry-After, ${algorithm}, costs up to ${costMost}: who comes again then is admitted, and it is no later than it must be`, () => {
+      const runs = [1, 3, 5, 20, 60].flatMap((limit) =>
         [
           { isolates: 1, threshold: 4 },
           { isolates: 4, threshold: 1 },
@@ -28,19 +28,12 @@ for (const algorithm of ALGORITHMS)
             return { limit, isolates, seed, ...figures };
           }),
         ),
-      ),
-    );
-    const costs = `${algorithm}, costs up to ${costMost}`;
-    it(`Retry-After, ${costs}: who comes again then is admitted`, () => {
-      expect(runs().filter(({ admitted }) => !admitted)).toEqual([]);
+      );
+      expect(runs.filter(({ admitted, lateMs }) => !admitted || lateMs > SECOND_MS)).toEqual([]);
     });
-    it(`Retry-After is no later than it must be, ${costs}`, () => {
-      expect(runs().filter(({ lateMs }) => lateMs > SECOND_MS)).toEqual([]);
-    });
-  }
 
-const ended = once(() =>
-  [2, 4].flatMap((isolates) =>
+it("an isolate ends: the client loses no more than may be lent, and hardly waits for what it held", () => {
+  const runs = [2, 4].flatMap((isolates) =>
     [20, 60, 300].flatMap((limit) =>
       PACES.flatMap((pace) =>
         forSeeds(cases(5), (seed) => {
@@ -49,20 +42,11 @@ const ended = once(() =>
         }),
       ),
     ),
-  ),
-);
-
-it("an isolate ends: the client loses no more of its limit than may be lent", () => {
-  const mostOf = (limit: number): number => loansMax(limit, durationMs(60_000));
-  expect(ended().filter(({ lost, limit }) => lost > mostOf(limit))).toEqual([]);
-});
-
-it("an isolate ends: only who comes within a second waits long for what it held", () => {
-  expect(ended().filter(({ longWaits, everyMs }) => longWaits > SECOND_MS / everyMs)).toEqual([]);
-});
-
-it("an isolate ends: of a client that waits for its answers one request waits long at most", () => {
-  expect(ended().filter(({ longWaits, oneByOne }) => oneByOne && longWaits > 1)).toEqual([]);
+  );
+  expect(runs.filter(({ lost, limit }) => lost > loansMax(limit, durationMs(60_000)))).toEqual([]);
+  // Only requests that come within a second wait long: one at most, of a client that waits for its answers.
+  expect(runs.filter(({ longWaits, everyMs }) => longWaits > SECOND_MS / everyMs)).toEqual([]);
+  expect(runs.filter(({ longWaits, oneByOne }) => oneByOne && longWaits > 1)).toEqual([]);
 });
 
 it("a busy site: who keeps to the limit is not denied, and nobody is with room", () => {
@@ -73,15 +57,6 @@ it("a busy site: who keeps to the limit is not denied, and nobody is with room",
   });
   expect(runs.filter((run) => run.withinDenied + run.deniedWithRoom > 0)).toEqual([]);
 });
-
-/** What `run` returns, for several tests. */
-function once<T>(run: () => T): () => T {
-  let result: { readonly value: T } | undefined;
-  return () => {
-    result ??= { value: run() };
-    return result.value;
-  };
-}
 
 /** Five minutes of a site: people who load a page now and then, and a few scripts that ask for more than they may. */
 function visits(): Log {

@@ -12,7 +12,7 @@ for (const { name, rules, draw } of IN_A_ROW_CASES)
     const runs = [5, 20].flatMap((limit) =>
       PACES_MS.flatMap((paceMs) =>
         forSeeds(cases(3), (seed) => {
-          const { wrong } = inARow(open, { rules: rules(limit), paceMs, seed, ...(draw && { draw }) });
+          const { wrong } = inARow(open, { rules: rules(limit), paceMs, seed, draw });
           return { limit, paceMs, seed, wrong };
         }),
       ),
@@ -27,14 +27,8 @@ for (const { name, rules, draw } of CLIENT_VIEW_CASES)
         PATTERNS.flatMap((pattern) =>
           SHARES.map((share) => {
             const requests = Math.ceil(share * limit);
-            const options = {
-              rules: rules(limit),
-              isolates: placesOf(isolates),
-              pattern,
-              requests,
-              seed: 1,
-            };
-            const { deniedWithRoom } = clientView(open, { ...options, ...(draw && { draw }) });
+            const world = { rules: rules(limit), isolates: placesOf(isolates), seed: 1 };
+            const { deniedWithRoom } = clientView(open, { ...world, pattern, requests, draw });
             return { limit, ...pattern, share, deniedWithRoom };
           }),
         ),
@@ -50,7 +44,7 @@ it("costs that differ: a small one is not denied for a larger one that waits, an
     { limit: 300, seed: 4, requests: 270 },
   ].filter(({ limit, ...run }) => {
     const options = { ...run, rules: rules?.(limit) ?? [], isolates: placesOf(4), pattern };
-    return clientView(open, { ...options, ...(draw && { draw }) }).deniedWithRoom > 0;
+    return clientView(open, { ...options, draw }).deniedWithRoom > 0;
   });
   expect(wronged).toEqual([]);
 });
@@ -62,13 +56,8 @@ for (const algorithm of ALGORITHMS)
         [5, 20].flatMap((limit) =>
           [4, 10].map((isolates) => {
             const rule = ruleFor(algorithm, limit, threshold);
-            const above = endsOfWindows(open, {
-              rule,
-              isolates: placesOf(isolates),
-              burst,
-              seed: 1,
-              ends: cases(ENDS),
-            });
+            const options = { rule, isolates: placesOf(isolates), burst, seed: 1, ends: cases(ENDS) };
+            const above = endsOfWindows(open, options);
             return { burst, limit, isolates, above };
           }),
         ),
@@ -81,14 +70,13 @@ it("pages of eight requests at once over far places: nobody waits for longer tha
   const runs = CLIENT_VIEW_CASES.filter(({ name }) => name !== "two rules").flatMap(({ name, rules, draw }) =>
     SHARES.flatMap((share) =>
       forSeeds(cases(8), (seed) => {
-        const options = {
-          rules: rules(60),
-          isolates: placesOf(4),
+        const world = { rules: rules(60), isolates: placesOf(4), seed };
+        const { longestWaitMs } = clientView(open, {
+          ...world,
           pattern,
           requests: Math.ceil(60 * share),
-          seed,
-        };
-        const { longestWaitMs } = clientView(open, { ...options, ...(draw && { draw }) });
+          draw,
+        });
         return { name, share, seed, longestWaitMs };
       }),
     ),

@@ -5,11 +5,7 @@ import { CITIES, CITY_ALIASES, type City, cityOf, HUB_CITIES } from "../../../sh
 import { greatCircleKm, roundTripMs } from "../../../shared/places/distance.ts";
 import { REGIONS, regionOf } from "../../../shared/places/region.ts";
 
-function city(code: string): City {
-  const found = cityOf(code);
-  if (found === undefined) throw new Error(`no city ${code}`);
-  return found;
-}
+const city = (code: string): City => cityOf(code) ?? expect.unreachable(`no city ${code}`);
 
 describe("round trips", () => {
   test.each([

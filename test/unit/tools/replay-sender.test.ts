@@ -1,26 +1,17 @@
-/** What a replay sends, and what it reads of the answers: against a server that answers as a POP does. */
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
-import { afterEach, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { sendAll } from "../../../loadtest/replay/sender.ts";
 import { epochMs } from "../../../shared/time.ts";
-
-const stops: (() => void)[] = [];
-afterEach(() => {
-  for (const stop of stops.splice(0)) stop();
-});
+import { serve } from "../server.ts";
 
 /** A server that answers each path with these headers, and what came to it. */
 async function popOf(answers: Readonly<Record<string, readonly [status: number, headers: object]>>) {
   const got: string[] = [];
-  const server = createServer((request, response) => {
+  const url = await serve((request, response) => {
     got.push(`${request.method} ${request.url} ${request.headers["cf-connecting-ip"]}`);
     const [status, headers] = answers[request.url ?? ""] ?? [404, {}];
     response.writeHead(status, { ...headers }).end("body");
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  stops.push(() => server.close());
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, got };
+  return { url, got };
 }
 
 const planned = (target: string, pop = 0, method = "GET") => ({
@@ -63,10 +54,7 @@ it("each request goes to its POP as its client sent it, and its answer says who 
 });
 
 it("a request without an answer says why", async () => {
-  const server = createServer((request) => request.socket.destroy());
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  stops.push(() => server.close());
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const url = await serve((request) => request.socket.destroy());
   const [sent] = await sendAll([planned("/")], [url]);
   expect(sent?.answer).toEqual({ failure: "socket hang up" });
 });

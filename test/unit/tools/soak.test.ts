@@ -33,18 +33,11 @@ describe("memory", () => {
   });
 
   test("is flat up to 5 % above the first minute, and when it falls", () => {
-    const growing = (percent: number) =>
-      memoryOf(
-        readings(180, (atMs) => 1e7 * (1 + (percent * atMs) / 12e6)),
-        3,
-      );
-    expect([-20, 0, 4.9, 5.1, 40].map((percent) => growing(percent).every(isFlat))).toEqual([
-      true,
-      true,
-      true,
-      false,
-      false,
-    ]);
+    const isFlatAt = (percent: number): boolean => {
+      const samples = readings(180, (atMs) => 1e7 * (1 + (percent * atMs) / 12e6));
+      return memoryOf(samples, 3).every(isFlat);
+    };
+    expect([-20, 0, 4.9, 5.1, 40].filter(isFlatAt)).toEqual([-20, 0, 4.9]);
   });
 
   test("is not judged by one minute, and no reading at all is no sign of flatness in the report", () => {
@@ -59,24 +52,14 @@ describe("memory", () => {
 describe("a soak", () => {
   const flat = readings(180, () => 1e7);
 
-  test("passes when memory is flat, nobody waits and nothing was printed", () => {
-    const report = reportOf({ ...seen, samples: flat });
-    expect(report.failures).toEqual([]);
-    expect(soakRows(report).at(-1)).toEqual(["soak", "✓ passed"]);
-  });
-
-  test("fails with its script, for an isolate that grows, for a request or an Ask left behind, for a line that was printed", () => {
-    const failuresOf = (other: object): readonly string[] =>
-      reportOf({ ...seen, samples: flat, ...other }).failures;
-    expect(failuresOf({ samples: readings(180, (atMs) => 1e7 + 10 * atMs) })).toEqual([
-      "memory grows in pop-LHR",
-    ]);
-    expect(failuresOf({ left: { waiting: 2, out: 1 } })).toEqual([
-      "2 requests still wait",
-      "1 Ask is still out",
-    ]);
-    expect(failuresOf({ exitCode: 99 })).toEqual(["the script has failed"]);
-    expect(failuresOf({ printed: ["limiter-fault"] })).toEqual(["the Workers printed 1 line"]);
+  test.each([
+    [{}, "✓ passed"],
+    [{ samples: readings(180, (atMs) => 1e7 + 10 * atMs) }, "✗ memory grows in pop-LHR"],
+    [{ left: { waiting: 2, out: 1 } }, "✗ 2 requests still wait; 1 Ask is still out"],
+    [{ exitCode: 99 }, "✗ the script has failed"],
+    [{ printed: ["limiter-fault"] }, "✗ the Workers printed 1 line"],
+  ])("passes only when memory is flat, nobody waits and nothing was printed (%#)", (other, verdict) => {
+    expect(soakRows(reportOf({ ...seen, samples: flat, ...other })).at(-1)).toEqual(["soak", verdict]);
   });
 
   test("has rules that the limiter takes, of which one shares its owners", () => {
