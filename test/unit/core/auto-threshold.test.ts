@@ -337,8 +337,8 @@ describe("trials of the simulator", () => {
       expect(plain.rules.every(({ excessMax }) => excessMax === undefined)).toBe(true);
       expect({ ...auto, rules: plain.rules }).toEqual(plain);
       if (automatic.length === 0) expect(auto).toEqual(plain);
-      // At their short length only those are played that have such a threshold.
-      if (automatic.length === 0 && !isFull) continue;
+      // At their short length only the first is played that has such a threshold.
+      if (!isFull && (automatic.length === 0 || drawn > automatic.length)) continue;
       const { plan, violation } = runTrial({ ...options, auto: "drawn" });
       expect(violation).toBeUndefined();
       expect(plan).toEqual(auto);

@@ -5,6 +5,7 @@ import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
 import { MESSAGE_LIFE_MAX, SOURCES_HARD_MAX } from "../../../shared/owner/shares.ts";
 import { SOURCES_MAX } from "../../../shared/rules/rule-schema.ts";
 import { durationMs } from "../../../shared/time.ts";
+import { isFull } from "../../length.ts";
 import { askWith } from "./credit-asks.ts";
 import { ago, OneOwner, T0 } from "./credit-owner.ts";
 
@@ -46,10 +47,10 @@ describe("an owner of a client that many isolates see", () => {
     expect([...owner.account.shares.all.keys()]).toEqual([8_888, 9_999, 7_777].map(source));
   });
 
-  // To fill it takes its time.
-  const crowded = seenBy(SOURCES_HARD_MAX);
+  // To fill it takes seconds.
+  const crowded = seenBy(isFull ? SOURCES_HARD_MAX : 1);
 
-  it("fits a storage row of 2 MB when it is full, and comes back from it as it was", () => {
+  it.runIf(isFull)("fits a storage row of 2 MB when it is full, and comes back from it as it was", () => {
     const { account } = crowded;
     const row = encodeRow(account, T0);
     expect(row.byteLength).toBeLessThan(2_000_000);
@@ -58,12 +59,15 @@ describe("an owner of a client that many isolates see", () => {
     expect(shares).toEqual(account.shares);
   });
 
-  it("is bounded: one isolate too many is turned away and changes nothing, until others may be folded", () => {
-    const count = 3 + SOURCES_HARD_MAX - 1;
-    const told = { ...newcomer, spent: 1, credit: 1, recent: [ago(0, 1)] };
-    expect(crowded.ask(told)).toMatchObject({ answer: { kind: "crowded" }, stored: false });
-    expect(crowded.shown()).toMatchObject({ count });
-    expect(crowded.answer(told, later)).toMatchObject({ credit: 2 });
-    expect(crowded.shown(later)).toMatchObject({ count: count + 2 });
-  });
+  it.runIf(isFull)(
+    "is bounded: one isolate too many is turned away and changes nothing, until others may be folded",
+    () => {
+      const count = 3 + SOURCES_HARD_MAX - 1;
+      const told = { ...newcomer, spent: 1, credit: 1, recent: [ago(0, 1)] };
+      expect(crowded.ask(told)).toMatchObject({ answer: { kind: "crowded" }, stored: false });
+      expect(crowded.shown()).toMatchObject({ count });
+      expect(crowded.answer(told, later)).toMatchObject({ credit: 2 });
+      expect(crowded.shown(later)).toMatchObject({ count: count + 2 });
+    },
+  );
 });

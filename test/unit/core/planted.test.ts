@@ -20,7 +20,7 @@ const SLOW_MS = 120_000;
 /** Each is caught by one of so many. */
 const SEEDS = Array.from({ length: 200 }, (_, at) => at + 1);
 /** No trial of a control ends early. */
-const CONTROL_SEEDS = SEEDS.slice(0, isFull ? SEEDS.length : 5);
+const CONTROL_SEEDS = SEEDS.slice(0, isFull ? SEEDS.length : 2);
 
 const ALL = [...MUTANTS, ...ISOLATE_MUTANTS, ...OWNER_MUTANTS, ...SETTLE_MUTANTS, ...CHANGE_MUTANTS];
 

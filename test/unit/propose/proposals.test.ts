@@ -12,6 +12,7 @@ import type { Proposal } from "../../../package/propose/proposal.ts";
 import { proposalText } from "../../../package/propose/words.ts";
 import { replayLogs } from "../../../package/replay/command.ts";
 import type { Answer } from "../../../package/replay/report.ts";
+import { isFull } from "../../length.ts";
 import { scratch } from "../project.ts";
 import { BROWSER, line, times } from "./lines.ts";
 
@@ -35,7 +36,7 @@ const SAID = {
   api: [/"key": \["header:x-api-key"\]/, /^(?!.*key-\d)/s],
 };
 
-it.each(SITES)(
+it.each(SITES.filter((site) => isFull || site !== "dashboard"))(
   "rules for one day of the %s deny no honest client on the next, and nine in ten others",
   async (site) => {
     const [learnt = [], tried = []] = [0, 1].map((day) => madeUpLog(site, [day]).lines);

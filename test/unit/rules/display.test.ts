@@ -43,7 +43,7 @@ describe("a key as a page shows it", () => {
   });
 
   it("is no other key's: what is shown can be read back", () => {
-    const character = fc.constantFrom(...'a1 \\u"\n\u200b\u202e\u05d0\u0661\u2028\ufe0f\ud800\u{10800}');
+    const character = fc.constantFrom(...'a1 \\u"\n\u200b\u202e\u05d0\u0661\u2028\ufe0f\u{10800}\ud800');
     fc.assert(
       fc.property(fc.array(character), (characters) => {
         const key = characters.join("");

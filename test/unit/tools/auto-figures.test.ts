@@ -13,7 +13,7 @@ const { file } = scratch();
 
 const LIMIT = 200;
 const EXCESS = 0.05 * LIMIT;
-const SPREADS = [1, 4, 12];
+const SPREADS = isFull ? [1, 4, 12] : [4];
 const [REQUESTS, CLIENTS] = isFull ? [5_000, 200] : [2_000, 40];
 
 /** A crowd by Zipf's law that comes all at once, within 3 s, as JSON lines. */
@@ -39,7 +39,7 @@ const keeping = (spread: number): readonly number[] =>
   });
 
 test("a crowd waits less for owners than under any number that keeps to the same excess", async () => {
-  expect(SPREADS.map(keeping)).toEqual([[1, 2, 3], [1, 2, 3], [1]]);
+  expect([1, 4, 12].map(keeping)).toEqual([[1, 2, 3], [1, 2, 3], [1]]);
   const rules = file("rules.json", [
     { name: "all", limit: LIMIT, window: "1m", lease: "auto", grace: "auto" },
   ]);

@@ -29,9 +29,9 @@ const decided = ({ credit, owner, blocked, degradedAtOnce, timedOut }: VirtualFi
 describe("one client under its limit", () => {
   const trips = roundTripsMs(POPS);
   const slow = play({ rate: 1_000, spanMs: 1_000 });
-  const fast = play({ rate: 100_000, spanMs: 1_000 });
+  const fast = play({ rate: isFull ? 100_000 : 30_000, spanMs: 1_000 });
 
-  test("costs its owner no more Asks than distance allows, nor more at a hundred times the rate", () => {
+  test("costs its owner no more Asks than distance allows, nor more at many times the rate", () => {
     for (const { asks, calls } of [slow, fast]) {
       expect(asks).toBeLessThanOrEqual(asksMax(trips, 1));
       expect(calls).toBeLessThanOrEqual(asksMax(trips, 1));

@@ -50,7 +50,7 @@ it("an isolate ends: the client loses no more than may be lent, and hardly waits
 });
 
 it("a busy site: who keeps to the limit is not denied, and nobody is with room", () => {
-  const runs = [1, 2, 4].map((isolates) => {
+  const runs = [4, 2, 1].slice(0, cases(3)).map((isolates) => {
     const figures = realSite(open, { log: visits(), isolates: placesOf(isolates), seed: 1 });
     const { withinDenied, deniedWithRoom } = figures;
     return { isolates, withinDenied, deniedWithRoom };
