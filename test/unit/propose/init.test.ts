@@ -78,12 +78,12 @@ it("prints the rules that it cannot add, and refuses a path beside logs", async 
   expect((await init("--path", "/a")).stderr).toContain("leave one out");
 });
 
-it("prints rules as the option in code, where the code has the project's rules", () => {
+it("prints rules as the option in code, where the code has the project's rules", async () => {
   const { init } = project({
     "wrangler.toml": TOML,
     "index.js": `import { withRateLimit } from "onecount";
 export default withRateLimit({ fetch: () => new Response() }, { rules: [{ name: "a", limit: 5, window: "1m" }] });
 `,
   });
-  expect(init().stderr).toContain('Add to it:\n\n"rules": [\n  { "name": "login"');
+  expect((await init()).stderr).toContain('Add to it:\n\n"rules": [\n  { "name": "login"');
 });
