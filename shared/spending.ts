@@ -6,7 +6,7 @@ export interface Spending {
   /** When the last part was admitted. */
   readonly at: EpochMs;
   readonly cost: number;
-  /** How much earlier the first part was admitted; missing if at the same time. */
+  /** How much earlier the first part can have been admitted; missing if at the same time. */
   readonly spanMs?: DurationMs;
 }
 

@@ -24,8 +24,8 @@
  */
 
 import { overAt } from "../calendar.ts";
-import type { Ask, Granted, News, Notice } from "../protocol/messages.ts";
-import { isLongWindow, loanLife, soonOf } from "../rules/loans.ts";
+import { type Ask, type Granted, type News, type Notice, SOON } from "../protocol/messages.ts";
+import { isLongWindow, loanLife } from "../rules/loans.ts";
 import type { Rule } from "../rules/rule.ts";
 import { Recent } from "../spending.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
@@ -109,6 +109,8 @@ export class Credit {
   #isReservedTold = false;
   /** Whether an Ask is out. It has said how far this isolate will go: `#credit`. */
   #isOut = false;
+  /** The last Ask said `once`: its owner counts the grant as spent without a report. */
+  #isOnce = false;
   /** The rule was changed after the last Ask had left, so a loan in its answer is of no use. */
   #isOutdated = false;
   /** Ask for more when no more than this is left. */
@@ -181,8 +183,7 @@ export class Credit {
   weigh(cost: number, floor: number, now: EpochMs): Verdict {
     if (cost <= this.free(floor, now)) return "fits";
     // News takes time to get here, so a block may end a little earlier than is known. Then the owner is asked.
-    const { rule } = this.#allowance;
-    return this.blocks.until(now, cost) > after(now, soonOf(rule, rule.window)) ? "denied" : "ask";
+    return this.blocks.until(now, cost) > after(now, SOON) ? "denied" : "ask";
   }
 
   /** A request was denied without asking. If that was for a block, and not because it costs more than there ever is, it may be due to confirm that. */
@@ -193,18 +194,19 @@ export class Credit {
 
   /**
    * Counts cost as admitted, and notes when the owner has to hear of it. Returns what paid for it.
-   * @param wasOpen whether another rule or the site's answer could have set the cost free until now
    */
-  spend(cost: number, now: EpochMs, wasOpen = false): Payment {
+  spend(cost: number, now: EpochMs): Payment {
     const wasLent = cost <= this.lent(now);
     const isFirst = this.#isFirst;
     const gapMs = this.#usedAt === NEVER ? 0 : between(this.#usedAt, now);
     this.#gapMs = durationMs(Math.max(gapMs, Math.floor(this.#gapMs / 2)));
     this.#usedAt = now;
     this.#add(cost, now);
-    // The owner grants a first request alone, and counts it as spent at once, unless another rule or the answer could set it free.
-    if (wasLent && isFirst && !wasOpen) this.#confirmed = this.#spent;
-    const isDue = wasLent ? (isFirst ? wasOpen : this.#isLow(now)) : this.#mustTell(now);
+    if (wasLent && isFirst && this.#isOnce) {
+      this.#confirm(this.#spent, now);
+      return "lent";
+    }
+    const isDue = wasLent ? isFirst || this.#isLow(now) : this.#mustTell(now);
     // A first request of a long window is reported when its client has gone (ACTIVE), so that the owner lends nothing for it.
     if (isDue) this.#askBy(wasLent ? after(now, isFirst ? ACTIVE : this.#allowance.tellMs) : now);
     return wasLent ? "lent" : isDue ? "told" : "silent";
@@ -215,6 +217,12 @@ export class Credit {
     this.#recent.add(cost, at);
     this.#used.spend(cost, at);
     this.blocks.spent();
+  }
+
+  /** The owner counts `spent`, which is all that was admitted until then. */
+  #confirm(spent: number, until: EpochMs): void {
+    this.#confirmed = Math.max(this.#confirmed, spent);
+    this.#recent.told(until);
   }
 
   /** Most clients of a long window never come again: the first request of one takes no loan, which would have to go back. */
@@ -362,7 +370,7 @@ export class Credit {
       one.isExpired = false;
       return more > 0 && this.spend(more, now) === "silent";
     }
-    const isSilent = cost > 0 && this.spend(cost, now, one.isOpen) === "silent";
+    const isSilent = cost > 0 && this.spend(cost, now) === "silent";
     // The owner takes what it gave for spent, so a report for each request under several rules would double its calls.
     const isAsExpected = isUndecided && cost > 0 && !(one.isOpen && this.#isReservedTold);
     if (this.#credit === 0 || isAsExpected) return isSilent;
@@ -403,7 +411,9 @@ export class Credit {
     for (const one of [...this.#undecided.expire(now), ...this.#unanswered.expire(now)]) {
       if (one.onExpiry === "free") this.#credit = Math.max(0, this.#credit - one.cost);
       else this.#add(one.cost, one.until);
-      if (this.#credit > 0) this.#askBy(now);
+      if (this.#credit > 0 || this.#isOnce) this.#askBy(now);
+      // The limit may be full only because the owner counts this grant.
+      if (this.#isOnce) this.blocks.doubt(now);
     }
     return this.#reserved;
   }
@@ -439,6 +449,7 @@ export class Credit {
     this.#dueAt = NEVER;
     this.#moreAt = NEVER;
     this.#isOut = true;
+    this.#isOnce = false;
     this.#isOutdated = false;
     this.#isReservedTold = kept > 0;
     this.blocks.forgetOwner(now);
@@ -459,10 +470,10 @@ export class Credit {
    * Takes the credit that an answer gives, and what it says of blocks. Returns what it pays for the requests that waited: the caller keeps
    * that for them before anything else is decided.
    */
-  answered({ spent, kept }: Ask, answer: Granted, sentAt: EpochMs, now: EpochMs): number {
+  answered({ spent, kept, once = false }: Ask, answer: Granted, sentAt: EpochMs, now: EpochMs): number {
     this.#isOut = false;
-    this.#confirmed = Math.max(this.#confirmed, spent);
-    this.#recent.told(sentAt);
+    this.#isOnce = once;
+    this.#confirm(spent, sentAt);
     this.#credit = answer.credit;
     this.#creditUntil = after(sentAt, answer.creditMs);
     this.#lentAt = now;

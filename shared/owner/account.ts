@@ -23,15 +23,15 @@
 import { longestWindow } from "../calendar.ts";
 import type { Terms } from "../protocol/change.ts";
 import type { Answer, Ask, Granted, News } from "../protocol/messages.ts";
-import { RECALL_MAX } from "../protocol/messages.ts";
+import { ONCE_LIFE, RECALL_MAX } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { isHub, isolateOf } from "../protocol/policy.ts";
 import { capacity } from "../rules/capacity.ts";
-import { isLongWindow, loanLife } from "../rules/loans.ts";
+import { loanLife } from "../rules/loans.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs } from "../time.ts";
 import { after, between, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
-import { algorithmOf, type FormerLimit, inTurn, takeBack } from "./algorithms.ts";
+import { algorithmOf, type FormerLimit, inTurn } from "./algorithms.ts";
 import { adopt } from "./change.ts";
 import { AGAIN, type Awaited, budgetOf, type Grant, grant, roomOf } from "./grant.ts";
 import { type Announced, isExceeded, NOTHING_ANNOUNCED, newsOf, noticeOf } from "./news.ts";
@@ -213,9 +213,7 @@ function enqueue(account: Account, ask: Ask, call: number, answerBy: EpochMs): v
 
 /** Takes what an isolate reports. Returns what it has spent since its last Ask, within the last window. */
 function learn(account: Account, ask: Ask, known: Share | undefined, now: EpochMs): number {
-  const { shares, slots, policy } = account;
-  // `takeForSpent` charged a grant without a report. The isolate says now that it did not spend it.
-  if (known !== undefined && ask.spent < known.spent) takeBack(slots, known.spent - ask.spent, policy);
+  const { shares, policy } = account;
   const unheard = shares.unheard(ask, now);
   let left = unheard;
   let lateMs = known?.lateMs ?? durationMs(0);
@@ -342,8 +340,7 @@ function decide(
     if (isAnswered && given === undefined) {
       share.unused += said.lent;
       share.until = lentUntil(policy, now);
-      if (!ask.refill && isLongWindow(policy.grid.lengthMs) && policy.atOnce !== true)
-        takeForSpent(share, now);
+      if (ask.once === true) takeForSpent(share, now);
     }
     const { wakeAt } = said;
     if (!isAnswered) waiting.push({ ...one, wakeAt: earlier(answerBy, wakeAt) });
@@ -355,15 +352,12 @@ function decide(
   return decided;
 }
 
-/**
- * An isolate without a loan may never report again. So its grant counts as spent, at the latest moment at which the request can have
- * been let in. Grants that an answer or another rule may set free are left out: their isolate does report.
- */
+/** The isolate may never report again. So its grant ends soon, and counts as spent at that end unless a report says otherwise. */
 function takeForSpent(share: Share, now: EpochMs): void {
-  const { paid, unused } = share;
-  if (paid === undefined || paid.open !== undefined || unused > 0) return;
+  const { paid } = share;
+  if (paid === undefined) return;
   // Still in the window in which it was granted.
-  share.until = earlier(lastMoment(share), after(now, RECALL_MAX));
+  share.until = earlier(lastMoment(share), after(now, ONCE_LIFE));
   share.paid = { ...paid, at: share.until };
 }
 

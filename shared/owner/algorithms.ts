@@ -133,8 +133,8 @@ export function* inTurn(
  */
 const bucket: CountingMethod = {
   isFlow: true,
-  add(slots, { at, cost }, policy) {
-    insert(slots, { at, cost: cost * policy.grid.lengthMs });
+  add(slots, spending, policy) {
+    insert(slots, { ...spending, cost: spending.cost * policy.grid.lengthMs });
     bucket.shrink(slots, SLOTS, policy);
   },
   shrink(slots, most, policy) {
@@ -214,7 +214,7 @@ const ALGORITHMS: Readonly<Record<Algorithm, CountingMethod>> = {
 
 export const algorithmOf = ({ algorithm }: RulePolicy): CountingMethod => ALGORITHMS[algorithm];
 
-/** Forgets so much of what was spent last: what was granted and not used is the last that was counted. */
+/** Forgets so much of what was spent last. */
 export function takeBack(slots: Spending[], cost: number, policy: RulePolicy): void {
   let left = algorithmOf(policy).isFlow ? cost * policy.grid.lengthMs : cost;
   while (left > 0) {

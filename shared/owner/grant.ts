@@ -1,11 +1,11 @@
 /** The answer to an Ask: credit for the requests that wait, the word on each of the others, and a loan for those to come. */
 
-import type { Ask } from "../protocol/messages.ts";
+import { type Ask, SOON } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { capacity } from "../rules/capacity.ts";
-import { isLongWindow, loansMax, soonOf } from "../rules/loans.ts";
+import { isLongWindow, loansMax } from "../rules/loans.ts";
 import { LEASE_AUTO } from "../rules/policy.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later } from "../time.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, earlier } from "../time.ts";
 import type { Account } from "./account.ts";
 import { countedOf, fitsFrom, OPEN_RETRY, quotaOf } from "./quota.ts";
 import type { Room } from "./turns.ts";
@@ -113,17 +113,18 @@ function waitOf(
   const isHeld = shares.hasHolders(source);
   const isKept = open > 0 || shares.all.get(source)?.paid?.open !== undefined || shares.turns.held > 0;
   // A client comes back at the time that it was told. Requests reported since may have moved that by `lateMs`: it should wait, not be denied.
-  const soon = after(now, durationMs(Math.max(soonOf(policy, policy.grid.lengthMs), shares.lateMs)));
+  const soon = after(now, durationMs(Math.max(SOON, shares.lateMs)));
   let wakeAt = shares.nextLook(now);
   let needsRecall = false;
   const retryMs = unpaid.map(({ cost, isOpen }) => {
     const fitsAt = fitsFrom(account, cost, paid - open + goesFirst(awaited, cost), now);
     const isElsewhere = fitsAt <= now && (isHeld || isKept);
-    if (account.policy.waits === true || (!isElsewhere && (fitsAt > soon || barredUntil > now)))
+    if (policy.waits === true || (!isElsewhere && (fitsAt > soon || barredUntil > now)))
       return durationMs(Math.max(1, between(now, fitsAt)));
     if (isElsewhere && isLast === true && !shares.hasAnswers(source, now)) return OPEN_RETRY;
     if (isElsewhere) needsRecall = isHeld;
-    else wakeAt = earlier(wakeAt, later(fitsAt, after(now, durationMs(1))));
+    // If it fits already, it lacks the room of a grant whose time nobody reported: that comes within ONCE_LIFE.
+    else wakeAt = earlier(wakeAt, fitsAt > now ? fitsAt : after(now, SOON));
     // Requests behind this one may not count on its room, unless another rule may yet deny it.
     if (!isOpen) awaited.set(cost, (awaited.get(cost) ?? 0) + cost);
     return AGAIN;
@@ -145,13 +146,10 @@ function goesFirst(awaited: Awaited, cost: number): number {
 export const roomOf = (account: Account, now: EpochMs): Room => {
   const { shares, barredUntil } = account;
   const fitsAt = (cost: number): EpochMs => fitsFrom(account, cost, shares.turns.held, now);
-  return {
-    fits: (cost) =>
-      barredUntil <= now &&
-      countedOf(account, shares.unreported(now), now) + cost <= capacity(quotaOf(account)),
-    wouldFit: (cost) => shares.hasHolders("") && fitsAt(cost) <= now,
-    fitsAt,
-  };
+  const fits = (cost: number): boolean =>
+    barredUntil <= now &&
+    countedOf(account, shares.unreported(now), now) + cost <= capacity(quotaOf(account));
+  return { fits, fitsAt, wouldFit: (cost) => fitsAt(cost) <= now && (shares.hasHolders("") || !fits(cost)) };
 };
 
 /** Credit that may be lent in addition to all that is lent. */

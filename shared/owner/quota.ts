@@ -1,8 +1,9 @@
 /** A client's quota: the limit that holds for it now, how much of it is used, and when a cost fits. */
 import { withLimit } from "../protocol/change.ts";
+import { ONCE_LIFE } from "../protocol/messages.ts";
 import { capacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
-import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import { after, type DurationMs, durationMs, type EpochMs, earlier, epochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { algorithmOf, type ClientQuota } from "./algorithms.ts";
 
@@ -93,12 +94,21 @@ export function usedOf(
   return { cost: countedOf(account, others, now), overAt };
 }
 
+/** Slots have the end of a grant that nobody reported, which keeps the bound. A denial has to go by its beginning. */
+function atEarliest(slots: readonly Spending[]): readonly Spending[] {
+  if (!slots.some(({ spanMs }) => spanMs === ONCE_LIFE)) return slots;
+  return slots
+    .map((one) => (one.spanMs === ONCE_LIFE ? { ...one, at: epochMs(one.at - ONCE_LIFE) } : one))
+    .sort((a, b) => a.at - b.at);
+}
+
 /**
- * When a cost fits, if nobody spends anything more and all that others hold comes back. Never before a bar ends.
+ * When a cost fits at the earliest, if nobody spends anything more and all that others hold comes back. Never before a bar ends.
  * @param paid cost that is spent before it
  */
 export function fitsFrom(account: Account, cost: number, paid: number, now: EpochMs): EpochMs {
-  const { policy, shares, slots, barredUntil } = account;
+  const { policy, shares, barredUntil } = account;
+  const slots = atEarliest(account.slots);
   const others = shares.gone(now);
   if (paid > 0) others.push({ at: now, cost: paid });
   const fitsIn = (quota: ClientQuota, from: EpochMs): EpochMs =>

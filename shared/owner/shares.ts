@@ -5,7 +5,17 @@ import { isolateOf } from "../protocol/policy.ts";
 import { ANSWER_MAX } from "../rules/answers.ts";
 import { SOURCES_MAX } from "../rules/rule-schema.ts";
 import type { Spending } from "../spending.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, epochMs, later, NEVER } from "../time.ts";
+import {
+  after,
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  earlier,
+  epochMs,
+  later,
+  NEVER,
+} from "../time.ts";
 import { Turns } from "./turns.ts";
 
 /**
@@ -93,7 +103,7 @@ export class Shares {
   }
 
   /**
-   * What of that counts as spent: granted, or held by an isolate that does not answer. The rest can come back.
+   * What of that counts as spent: granted, from the time of the grant, or held by an isolate that does not answer. The rest can come back.
    * @param withOpen whether that counts, too, which another rule or an answer may yet set free: most of it will be spent
    * @param except whose share is left out
    */
@@ -108,7 +118,7 @@ export class Shares {
       if (paid === undefined) continue;
       const open = isLost || withOpen ? 0 : (paid.open ?? 0);
       // As in `unreported`: or the owner would wait for what it counts itself.
-      const at = isLost ? later(now, last) : paid.at;
+      const at = isLost ? later(now, last) : isTakenForSpent(share) ? share.seenAt : paid.at;
       if (paid.cost > open) found.push({ at, cost: paid.cost - open });
     }
     return found;
@@ -228,7 +238,7 @@ export function chargeGranted(share: Share): readonly Spending[] {
   if (paid === undefined) return [];
   share.spent += paid.cost;
   share.paid = undefined;
-  return [{ at: paid.at, cost: paid.cost }];
+  return [{ at: paid.at, cost: paid.cost, spanMs: between(earlier(share.seenAt, paid.at), paid.at) }];
 }
 
 /** It is asked again after a while: an isolate may have ended meanwhile. */

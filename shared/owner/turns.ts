@@ -50,7 +50,7 @@ const NOTHING: Given = { tickets: [], needsRecall: false };
 export interface Room {
   /** Whether it fits beside all that is spent, lent and held. */
   fits(cost: number): boolean;
-  /** Whether it would, if isolates returned what they hold. */
+  /** Whether it would, if isolates returned what they hold, or said when they spent it. */
   wouldFit(cost: number): boolean;
   /** When it would, if nobody spends anything more. */
   fitsAt(cost: number): EpochMs;

@@ -28,6 +28,12 @@ export const RECALL_MAX: DurationMs = durationMs(600);
 /** A request that fits so soon waits for that. What an owner knows is about so old, so a denial that close to the end would often be wrong. */
 export const SOON: DurationMs = durationMs(150);
 
+/**
+ * How long a grant for an Ask with `once` may be used. A slower answer costs a second Ask. One window later, a request that needs the
+ * same room waits for about this long, as the owner does not know when the grant was used.
+ */
+export const ONCE_LIFE: DurationMs = durationMs(600);
+
 /** Cost that was admitted at one moment. */
 export interface SpentAgo {
   readonly agoMs: DurationMs;
@@ -90,6 +96,11 @@ const askSchema = v.object({
   wantOpen: v.optional(list(count)),
   /** Whether it wants a loan for requests to come. */
   refill: v.boolean(),
+  /**
+   * No report may follow. In return the isolate lets the requests in within the answer's `creditMs` or asks again, so the owner can count
+   * its grant as spent by then.
+   */
+  once: flag,
   /** A request has waited as long as it may for credit that is reserved for others: the owner should deny rather than wait for credit that others may return. */
   isLast: flag,
   /** The owner may hold back its answer for so long, to recall credit that `want` needs. */

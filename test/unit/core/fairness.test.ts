@@ -166,7 +166,7 @@ it("the request that bars a client is told to come back in 10 minutes, and not i
 it("a request that is granted just before a reset, and let in after it, counts once, and not never", () => {
   const hour = { lengthMs: durationMs(3_600_000), offsetMs: durationMs(0) };
   const owner = new OneOwner({ algorithm: "sliding-window", limit: 2, grid: hour });
-  owner.answer({ want: [1] });
+  owner.answer({ want: [1], once: true });
   owner.command({ kind: "reset" }, 10);
   expect(owner.answer({ source: B, want: [1, 1] }, 20).credit).toBe(1);
 });

@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { IDLE_GAPS, IDLE_MAX, IDLE_MIN, REFILL_AT } from "../../../shared/isolate/client.ts";
+import { ONCE_LIFE, SOON } from "../../../shared/protocol/messages.ts";
 import { bound } from "../../../shared/rules/bound.ts";
 import { loansMax } from "../../../shared/rules/loans.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
@@ -267,9 +268,11 @@ describe("what is lent", () => {
     world.kill();
     const others = Array.from({ length: 20 }, () => ask(world, 1));
     expect(others.filter(isAdmitted)).toHaveLength(19);
-    // There is room again at the moment that the others were told.
+    // A request that comes at the moment that the others were told waits until the owner is sure.
     world.pass((others.at(-1)?.decision?.retryAt ?? world.now) - world.now);
-    expect(isAdmitted(ask(world, 1))).toBe(true);
+    const next = ask(world, 1);
+    world.pass(ONCE_LIFE + SOON);
+    expect(isAdmitted(next)).toBe(true);
   });
 
   it("is nothing for the first request either where another rule could have denied it; its owner hears of that soon", () => {

@@ -68,7 +68,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a late copy of an old Ask is taken for news",
-    seed: 38,
+    seed: 48,
     trace: "old seq ignored",
     edits: [edit("owner/account.ts", "ask.seq < known.seq", "ask.seq < 0")],
     caughtBy: ["bound", "lending", "spending"],

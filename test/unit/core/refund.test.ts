@@ -62,7 +62,7 @@ describe("the owner", () => {
 
   it("gives back the first request of a client in a long window, of which no isolate speaks again", () => {
     const owner = new OneOwner({ grid: { lengthMs: durationMs(60 * MINUTE), offsetMs: durationMs(0) } });
-    expect(owner.answer({ want: [3] })).toMatchObject({ credit: 3 });
+    expect(owner.answer({ want: [3], once: true })).toMatchObject({ credit: 3 });
     expect(owner.result({ kind: "refund", cost: 3 }, 2_000)).toMatchObject({ count: 0, remaining: 10 });
     expect(owner.answer({ source: "b.1", want: [10] }, 2_000)).toMatchObject({ credit: 10 });
   });

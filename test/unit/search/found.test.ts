@@ -6,6 +6,10 @@ import { SmallWorld } from "../../../loadtest/search/small-world.ts";
 import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { START, World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
+import { ONCE_LIFE } from "../../../shared/protocol/messages.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { durationMs } from "../../../shared/time.ts";
+import { World as ByHand, isAdmitted, ruleWith } from "../core/by-hand.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -49,24 +53,93 @@ it.each(["sliding-window", "token-bucket"])(
 );
 
 it.each([
-  ["stops counting early by that delay, as the guarantees except", ["lose", "end"], "within 599600.0 ms"],
-  ["counts in full once its isolate has reported", ["arrive", "end"], undefined],
-] as const)("a request of a long window whose answer was late %s", (_, report, violated) => {
-  const requests = [0, 1].map((isolate) => ({ isolate, cost: 1, rules: [0] }));
-  const rules = [{ limit: 1, window: "10m", deadline: "2s" }];
-  const world = new SmallWorld({ rules, requests, pauses: 1, faults: { late: 1, loss: 1, death: 1 } });
-  const forgottenAt = START + 600_600;
-  const next = (action: Action): WorldEvent | undefined =>
-    world.events(() => [forgottenAt]).find((event) => event.action === action);
-  const play = (...actions: readonly Action[]): void => {
-    for (const action of actions) world.play(next(action) as WorldEvent);
-  };
-  play("request", "arrive", "pass", "arrive", ...report);
-  while (world.agenda.now < forgottenAt)
-    world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
-  play("request");
-  while (world.requests[1]?.decision === undefined)
-    world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
-  expect(world.requests.map(({ decision }) => decision?.admitted)).toEqual([true, true]);
-  expect(world.violation?.text).toEqual(violated && expect.stringContaining(violated));
+  ["is lost, and the isolate ends", ["lose", "end"], [undefined, true]],
+  ["is granted, and the isolate ends", ["arrive", "arrive", "end"], [true, false]],
+] as const)(
+  "a first request of a long window asks again if its answer is late; that Ask %s",
+  (_, then, all) => {
+    const requests = [0, 1].map((isolate) => ({ isolate, cost: 1, rules: [0] }));
+    const rules = [{ limit: 1, window: "10m", deadline: "2s" }];
+    const world = new SmallWorld({ rules, requests, pauses: 1, faults: { late: 1, loss: 1, death: 1 } });
+    const forgottenAt = START + 600_600;
+    const next = (action: Action): WorldEvent | undefined =>
+      world.events(() => [forgottenAt]).find((event) => event.action === action);
+    const play = (...actions: readonly Action[]): void => {
+      for (const action of actions) world.play(next(action) as WorldEvent);
+    };
+    play("request", "arrive", "pass", "arrive", ...then);
+    while (world.agenda.now < forgottenAt)
+      world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
+    play("request");
+    while (world.requests[1]?.decision === undefined)
+      world.play((next("arrive") ?? next("wake") ?? next("pass")) as WorldEvent);
+    expect(world.requests.map(({ decision }) => decision?.admitted)).toEqual(all);
+    expect(world.violation).toBeUndefined();
+  },
+);
+
+/** Three isolates under a rule of an hour. Unless they hear news, none reports but of its own accord. */
+const inAnHour = (said: Partial<Rule>, announces = false): ByHand =>
+  new ByHand({
+    nodes: 3,
+    announces,
+    rules: [
+      ruleWith({
+        ...{ window: durationMs(HOUR_MS), threshold: 1, lease: "auto", algorithm: "sliding-window" },
+        ...{ deadline: durationMs(2_000), ...said },
+      }),
+    ],
+  });
+
+/** Whether a request is admitted, and how long it waited for that. */
+function tried(world: ByHand, at: number, cost = 1): readonly [boolean | undefined, number] {
+  const [cameAt, request] = [world.now, world.ask(at, { cost })];
+  world.pass(1_000);
+  return [isAdmitted(request), request.decidedAt - cameAt];
+}
+
+it("under a high limit, too, only a request that needs the room of an isolate's first waits for it", () => {
+  const world = inAnHour({ limit: 1_000 });
+  world.ask(0);
+  world.pass(1_500);
+  world.ask(1, { cost: 998 });
+  world.ask(1);
+  world.pass(HOUR_MS - 1_500 - 1_000);
+  expect(tried(world, 1)).toEqual([false, 0]);
+  expect(tried(world, 2)).toEqual([true, ONCE_LIFE]);
+  // The next room comes in 0.5 s, and its time was reported.
+  expect(tried(world, 1)).toEqual([false, 0]);
+});
+
+it("a bucket that is not full again for hours denies nothing for the time of a first request", () => {
+  const world = inAnHour({ algorithm: "token-bucket", limit: 1, burst: 3 });
+  world.ask(0, { cost: 3 });
+  world.pass(2 * HOUR_MS + 1_000);
+  world.ask(1, { cost: 2 });
+  world.pass(HOUR_MS - 1_000);
+  expect(tried(world, 2)).toEqual([true, ONCE_LIFE]);
+});
+
+it("a request whose answer is late is not denied because its own grant has filled the limit", () => {
+  const world = inAnHour({ limit: 1 }, true);
+  const late = world.request(0);
+  world.deliver(world.take("ask"));
+  const answer = world.take("answer");
+  world.ask(1);
+  world.tick(ONCE_LIFE);
+  world.deliver(answer);
+  world.settle();
+  expect(isAdmitted(late)).toBe(true);
+});
+
+it("a first grant that went unheard takes no later request out of the count", () => {
+  const world = inAnHour({ limit: 2 });
+  world.request(0);
+  world.deliver(world.take("ask"));
+  world.tick(HOUR_MS / 2);
+  world.network = [];
+  // The second is denied, and reports the first. Only then does a probe say that the grant was not used.
+  expect([world.ask(1), world.ask(1)].map(isAdmitted)).toEqual([true, false]);
+  world.pass(HOUR_MS / 2 + 1_000);
+  expect(tried(world, 2, 2)[0]).toBe(false);
 });
