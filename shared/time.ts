@@ -31,6 +31,8 @@ export const between = (start: EpochMs, end: EpochMs): DurationMs => (end - star
 export const later = (a: EpochMs, b: EpochMs): EpochMs => (a > b ? a : b);
 /** The earlier of two points. */
 export const earlier = (a: EpochMs, b: EpochMs): EpochMs => (a < b ? a : b);
+/** The earlier of two points, of which each may be NEVER; NEVER only if both are. */
+export const soonest = (a: EpochMs, b: EpochMs): EpochMs => (a === NEVER || (b !== NEVER && b < a) ? b : a);
 /** Whole seconds from `now` until `until`, rounded up and never negative. Used in headers. */
 export const secondsUntil = (until: EpochMs, now: EpochMs): number =>
   until > now ? Math.ceil((until - now) / 1000) : 0;

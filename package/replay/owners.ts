@@ -1,15 +1,7 @@
 /** The owners of all clients in virtual time, and one hub for all isolates. Nothing is stored, as nothing fails. */
 
 import { longestWindow } from "../../shared/calendar.ts";
-import {
-  type Account,
-  expiresAt,
-  nextAt,
-  openAccount,
-  type Step,
-  serve,
-  take,
-} from "../../shared/owner/account.ts";
+import { Account, expiresAt, nextAt, type Step, serve, take } from "../../shared/owner/account.ts";
 import { accountName } from "../../shared/owner/accounts.ts";
 import type { Answer, Ask, News } from "../../shared/protocol/messages.ts";
 import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
@@ -37,7 +29,7 @@ export class Owners {
     const name = accountName(ask);
     const now = this.#now();
     const known = this.#accounts.get(name);
-    const account = known ?? openAccount(ask);
+    const account = known ?? new Account(ask);
     this.#called += 1;
     this.#calls.set(this.#called, reply);
     const step = take(account, ask, this.#called, now);

@@ -7,7 +7,7 @@
  *
  * While somebody has changed the rule they follow its limit, and silent credit is never more than the deployed rule's.
  */
-import { type RuleChange, withLimit } from "../protocol/change.ts";
+import { newest, type RuleChange, withLimit } from "../protocol/change.ts";
 import { silentMost } from "../rules/bound.ts";
 import { capacity, type Rule } from "../rules/rule.ts";
 import { SOURCES_FLOOR, silentFor, type ThresholdBasis } from "../rules/threshold.ts";
@@ -45,15 +45,34 @@ export class Allowance {
   constructor(rule: Rule) {
     this.rule = rule;
     const { algorithm, limit, window, lease } = rule;
-    this.goBy(undefined);
+    this.#goBy(undefined);
     this.isBucket = algorithm === "token-bucket";
     this.emptyMs = this.isBucket ? durationMs(Math.ceil((this.capacity * window) / limit)) : window;
     this.tellMs = durationMs(lease === 0 ? Math.min(ACTIVE, Math.floor(window / 8)) : 0);
     this.#isolates = new IsolateEstimate(window);
   }
 
+  /** Takes changes of rules, and ends this rule's if its time is over. True if the rule is different now. */
+  hear(changes: readonly RuleChange[], now: EpochMs): boolean {
+    const before = this.heard;
+    const all = newest(before === undefined ? changes : [before, ...changes]);
+    const heard = all.find(({ ruleVersion }) => ruleVersion === this.rule.version);
+    this.heard = heard !== undefined && heard.keptUntil > now ? heard : undefined;
+    const change = heard !== undefined && heard.until > now ? heard : undefined;
+    // An end by hand counts even if the change itself was missed: owners may have gone by it.
+    if (heard?.id === before?.id && change?.id === this.change?.id) return false;
+    this.#goBy(change);
+    this.review(now);
+    return true;
+  }
+
+  /** Whether a denial by the owner bars the client. */
+  get bars(): boolean {
+    return (this.rule.blockFor ?? this.change?.blockForMs) !== undefined;
+  }
+
   /** Sets the numbers to those of a change, or of the deployed rule. */
-  goBy(change: RuleChange | undefined): void {
+  #goBy(change: RuleChange | undefined): void {
     const { rule } = this;
     const { algorithm, excessMax, threshold } = rule;
     const changed = change?.limit === undefined ? undefined : withLimit(rule, change.limit);

@@ -3,9 +3,10 @@
  * replaces older, and a block is believed for BLOCK_TRUST at most, as the news that it was lifted may get lost.
  */
 
-import { type Calendar, overAt, toldTime } from "../calendar.ts";
+import { overAt, toldTime } from "../calendar.ts";
 import type { Notice } from "../protocol/messages.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import type { Allowance } from "./allowance.ts";
 import { PATIENT } from "./sender.ts";
 
 /**
@@ -24,12 +25,7 @@ export const ASK_FIRST_SHARE: number = 1 / 4;
 export const DENIALS_MAX = 8;
 
 export class Blocks {
-  readonly #windowMs: DurationMs;
-  /** Whether a denial by the owner bars the client. */
-  bars: boolean;
-  /** After so long without any admission all of the quota is back. */
-  readonly #emptyMs: DurationMs;
-  readonly #calendar: Calendar | undefined;
+  readonly #allowance: Allowance;
   epoch = 0;
   #version = 0;
   #changeId: number | undefined;
@@ -52,18 +48,16 @@ export class Blocks {
   /** When this isolate learnt of the block that stands or stood last. For display only. */
   since: EpochMs = NEVER;
 
-  constructor(windowMs: DurationMs, bars: boolean, emptyMs: DurationMs = windowMs, calendar?: Calendar) {
-    this.#windowMs = windowMs;
-    this.bars = bars;
-    this.#emptyMs = emptyMs;
-    this.#calendar = calendar;
+  constructor(allowance: Allowance) {
+    this.#allowance = allowance;
   }
 
   /** Until when a cost is denied here without asking the owner; NEVER if it is not. */
   until(now: EpochMs, cost = 1): EpochMs {
     if (this.#trustedUntil <= now) return NEVER;
+    const { bars, emptyMs, rule } = this.#allowance;
     // Under `block_for` a denial bars the client, which only the owner can do.
-    if (this.bars && this.barredUntil <= now) return NEVER;
+    if (bars && this.barredUntil <= now) return NEVER;
     // The first request beyond the limit asks the owner, which denies it and tells everyone.
     const full = this.#toldUntil > now ? this.#fullUntil : NEVER;
     // A larger cost fits later than one unit does. Its client should not be told to come back too early.
@@ -71,7 +65,7 @@ export class Blocks {
     if (this.barredUntil <= now) return fits !== undefined && fits > now ? fits : NEVER;
     // A barred client that comes back before its cost fits would be barred again. So it is told the time when all of the quota is back,
     // if the owner has not named an earlier one for this cost.
-    const empty = { window: this.#emptyMs, calendar: this.#calendar };
+    const empty = { window: emptyMs, calendar: rule.calendar };
     return later(fits ?? overAt(empty, this.#barredSince), this.barredUntil);
   }
 
@@ -82,7 +76,7 @@ export class Blocks {
 
   /** When something ends that the owner said will last for so long. */
   timeOf(length: DurationMs, now: EpochMs): EpochMs {
-    return toldTime(this.#calendar, after(now, length));
+    return toldTime(this.#allowance.rule.calendar, after(now, length));
   }
 
   /** The owner said when a cost would fit. */
@@ -123,7 +117,7 @@ export class Blocks {
 
   /** An owner that heard nothing for two windows has forgotten the client, and begins anew. */
   forgetOwner(now: EpochMs): void {
-    if (after(this.#heardAt, durationMs(2 * this.#windowMs)) > now) return;
+    if (after(this.#heardAt, durationMs(2 * this.#allowance.rule.window)) > now) return;
     this.epoch = 0;
     this.#version = 0;
   }
@@ -146,11 +140,13 @@ export class Blocks {
     this.#fullUntil = fullMs > 0 ? this.timeOf(durationMs(fullMs), now) : NEVER;
     if (this.barredUntil <= now) this.#barredSince = now;
     this.barredUntil = barredMs > 0 ? after(now, durationMs(barredMs)) : NEVER;
-    this.isPenalty = this.bars && said.ordered !== true;
+    this.isPenalty = this.#allowance.bars && said.ordered !== true;
     this.#trustedUntil = later(this.#trustedUntil, after(saidAt, BLOCK_TRUST));
+    // An owner that has yet to hear of the rule's change may block a client that has room by now.
+    if ((said.changeId ?? 0) < (this.#allowance.heard?.id ?? 0)) this.doubt(now);
     if (!wasBlocked) this.since = now;
     // Who has just used up the limit gets nothing silently for a while: or each isolate would add to it, window after window.
-    const askFirst = durationMs(fullMs + this.#windowMs * ASK_FIRST_SHARE);
+    const askFirst = durationMs(fullMs + this.#allowance.rule.window * ASK_FIRST_SHARE);
     if (fullMs > 0) this.#fullFirstUntil = later(this.#fullFirstUntil, after(now, askFirst));
     if (fullMs > 0 && isTold) this.#toldUntil = later(this.#toldUntil, after(now, askFirst));
     this.ownerFirstUntil = askFirstMs > 0 ? after(now, durationMs(askFirstMs)) : NEVER;

@@ -24,11 +24,12 @@
  */
 
 import { overAt } from "../calendar.ts";
-import { type Ask, type Granted, type News, type Notice, SOON } from "../protocol/messages.ts";
+import { type Ask, type Granted, type News, SOON } from "../protocol/messages.ts";
 import { isLongWindow, loanLife } from "../rules/loans.ts";
 import type { Rule } from "../rules/rule.ts";
 import { Recent } from "../spending.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import type { DurationMs, EpochMs } from "../time.ts";
+import { after, between, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
 import type { Allowance } from "./allowance.ts";
 import { Blocks } from "./blocks.ts";
 import { type Reservation, Reservations } from "./reservation.ts";
@@ -77,6 +78,7 @@ export type CreditReport = Pick<
 /** The record of a client. */
 export interface Client {
   readonly rule: Rule;
+  readonly allowance: Allowance;
   /** 128 bits that name the owner; the first 64 are the tag. */
   readonly key: string;
   /** The readable key, only where `KEY_DISPLAY` allows it. */
@@ -135,22 +137,15 @@ export class Credit {
   /** @param tagLo the last 32 bits of the client's tag */
   constructor(allowance: Allowance, tagLo = 0) {
     this.#allowance = allowance;
-    const { rule, isBucket, emptyMs } = allowance;
-    const { window, calendar } = rule;
-    this.blocks = new Blocks(window, this.#bars, emptyMs, calendar);
+    const { rule, isBucket } = allowance;
+    this.blocks = new Blocks(allowance);
     // A bucket may take longer than a window to fill again.
-    this.#recent = new Recent(window, RECENT_SLOTS, isBucket, calendar);
+    this.#recent = new Recent(rule.window, RECENT_SLOTS, isBucket, rule.calendar);
     this.#used = nothingUsed(allowance, tagLo, this.#recent);
-  }
-
-  get #bars(): boolean {
-    const { rule, change } = this.#allowance;
-    return (rule.blockFor ?? change?.blockForMs) !== undefined;
   }
 
   /** The rule was changed, or its change is over. Credit and blocks from before hold no more: the owner has to say them anew. */
   changed(now: EpochMs): void {
-    this.blocks.bars = this.#bars;
     this.blocks.doubt(now);
     this.#isOutdated = true;
     this.#dropLoan(now);
@@ -161,11 +156,6 @@ export class Credit {
     if (this.#credit <= most) return;
     this.#credit = most;
     this.#giveBack(now);
-  }
-
-  /** An owner that has yet to hear of the rule's change may block a client that has room by now. */
-  #doubtOlder({ changeId = 0 }: Notice, now: EpochMs): void {
-    if (changeId < (this.#allowance.heard?.id ?? 0)) this.blocks.doubt(now);
   }
 
   /** That was admitted before there was a record. */
@@ -349,12 +339,8 @@ export class Credit {
    * @param before what was reserved for it until now
    */
   hold(cost: number, until: EpochMs, onExpiry: Reservation["onExpiry"], before?: Reservation): Reservation {
-    if (before !== undefined) this.#release(before);
+    if (before !== undefined && !this.#undecided.release(before)) this.#promised.release(before);
     return this.#unanswered.add({ cost, until, onExpiry, isOpen: true, isExpired: false });
-  }
-
-  #release(one: Reservation): boolean {
-    return this.#undecided.release(one) || this.#unanswered.release(one) || this.#promised.release(one);
   }
 
   /**
@@ -439,8 +425,8 @@ export class Credit {
     const left = isWaited || this.#returns ? 0 : Math.max(lent, silent);
     const isNew = left > lent || (kept > 0 && this.#creditUntil <= now);
     if (isNew) {
-      const { window, calendar } = this.#allowance.rule;
-      this.#creditUntil = after(now, loanLife(window, between(now, overAt({ window, calendar }, now))));
+      const { rule } = this.#allowance;
+      this.#creditUntil = after(now, loanLife(rule.window, between(now, overAt(rule, now))));
     }
     this.#credit = this.#spent + kept + left;
     const refill = !this.#returns && !(isWaited ? this.#isFirst : this.#isGone(now));
@@ -484,7 +470,6 @@ export class Credit {
     // denies it, and everyone hears that.
     const isDenied = answer.retryMs.some((ms) => ms > 0);
     this.blocks.learn(answer, sentAt, isDenied, now);
-    this.#doubtOlder(answer, now);
     if (answer.moreMs !== undefined)
       this.#moreAt = after(now, durationMs(Math.max(answer.moreMs, REFILL_PAUSE)));
     return answer.credit - spent - kept;
@@ -493,9 +478,8 @@ export class Credit {
   /** After the requests that waited took their part: from how much on the next refill is due. */
   refilled(now: EpochMs): void {
     if (this.#isOutdated) this.#dropLoan(now);
-    this.#low = Math.floor(
-      this.lent(now) * (isLongWindow(this.#allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT),
-    );
+    const share = isLongWindow(this.#allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT;
+    this.#low = Math.floor(this.lent(now) * share);
   }
 
   /** When the first was admitted of what is remembered; `now` if nothing is. */
@@ -517,7 +501,6 @@ export class Credit {
     if (news.sources !== undefined) this.#allowance.observe(news.sources, now);
     const isReleased = news.released === true && !this.blocks.isKnown(news);
     if (this.blocks.learn(news, now, news.undenied !== true, now)) this.#limit = news.limit;
-    this.#doubtOlder(news, now);
     this.claimedUntil = later(this.claimedUntil, after(now, news.claimedMs));
     // If the count began anew, its owner counts no more what it had granted, and has to hear when that is spent.
     // Its last report may have been put off until then.
@@ -535,6 +518,3 @@ export class Credit {
       this.#askBy(after(now, pauseMs));
   }
 }
-
-/** The earlier of two times, of which each may be NEVER. */
-const soonest = (a: EpochMs, b: EpochMs): EpochMs => (a === NEVER ? b : b === NEVER ? a : earlier(a, b));

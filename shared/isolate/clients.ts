@@ -3,8 +3,8 @@
  * was announced. Records are few; when all are in use, one that nobody waits for goes, hearsay first.
  */
 import { assert } from "../assert.ts";
-import { type KeyHasher, type KeyMessage, tagOf } from "../keys/key.ts";
-import { newest, type RuleChange } from "../protocol/change.ts";
+import { type KeyHasher, tagOf } from "../keys/key.ts";
+import type { RuleChange } from "../protocol/change.ts";
 import type { News } from "../protocol/messages.ts";
 import { isCountable } from "../rules/capacity.ts";
 import type { Charged } from "../rules/requested.ts";
@@ -32,6 +32,9 @@ export const REPORT_JITTER_MAX: DurationMs = durationMs(50);
 /** Sets the sampler's seed apart from the table's. */
 const SAMPLER_SEED = 0x5bd1e995;
 
+/** What owners are told of a key. */
+export type LabelOf = (charged: Charged, ruleIndex: number) => string;
+
 export interface ClientsOptions {
   /** 64 random bits as hex: no two isolates share it. */
   readonly isolate: string;
@@ -55,7 +58,7 @@ const isPinned = ({ sender, credit }: Client, now: EpochMs): boolean =>
  * Whether one more request would wait in vain: nothing was left a moment ago, and the requests that wait here already could use up
  * the whole limit, or are as many as may wait. Without this a flood of a client that is over its limit would have `on_failure` decide, as if its owner was out of reach.
  */
-const isCrowded = ({ sender, credit }: Client, capacity: number, now: EpochMs): boolean =>
+const isCrowded = ({ sender, credit, allowance: { capacity } }: Client, now: EpochMs): boolean =>
   sender.waiting >= Math.min(credit.limitAt(now) ?? capacity, WAITERS_MAX) && credit.blocks.wasFull(now);
 
 /**
@@ -143,8 +146,8 @@ export class Clients {
     }
     if (part.settled !== undefined) part.verdict = "settled";
     else part.verdict = slot < 0 ? "ask" : this.#weigh(part, now);
-    const asks = part.verdict === "ask" && slot >= 0;
-    if (asks && (this.allowances[part.index] as Allowance).review(now)) part.verdict = this.#weigh(part, now);
+    if (part.verdict === "ask" && slot >= 0 && part.allowance.review(now))
+      part.verdict = this.#weigh(part, now);
   }
 
   #locate(part: RulePart, now: EpochMs): void {
@@ -158,8 +161,7 @@ export class Clients {
     if (part.slot >= 0 && !this.table.isAt(part.slot, part.hi, part.lo)) this.#locate(part, now);
   }
 
-  #weigh({ index, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
-    const allowance = this.allowances[index] as Allowance;
+  #weigh({ allowance, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
     const floor = this.table.floor(slot, now);
     if (client !== undefined) {
       const { credit } = client;
@@ -167,7 +169,7 @@ export class Clients {
       const isPossible = isCountable(cost, client.rule.window, client.rule.calendar);
       const mayFit = cost <= allowance.capacity || (isPossible && credit.blocks.ownerFirstUntil > now);
       const verdict = mayFit ? credit.weigh(cost, floor, now) : "denied";
-      return verdict === "ask" && isCrowded(client, allowance.capacity, now) ? "denied" : verdict;
+      return verdict === "ask" && isCrowded(client, now) ? "denied" : verdict;
     }
     if (cost > allowance.capacity) return "denied";
     return used + cost + floor <= allowance.silent ? "fits" : "ask";
@@ -178,20 +180,14 @@ export class Clients {
     this.#findAgain(part, now);
     if (part.slot < 0) return true;
     const used = part.used + part.cost;
-    if (part.client !== undefined || (this.allowances[part.index] as Allowance).mustHear(used, now))
-      return false;
+    if (part.client !== undefined || part.allowance.mustHear(used, now)) return false;
     if (!this.table.add(part.slot, part.cost, now)) return false;
     part.used = used;
     return true;
   }
 
   /** Finds or makes the client's record, which can hold credit and ask an owner. Undefined when all records are in use. */
-  recordOf(
-    part: RulePart,
-    charged: Charged,
-    labelOf: ((charged: Charged, ruleIndex: number) => string) | undefined,
-    now: EpochMs,
-  ): Client | undefined {
+  recordOf(part: RulePart, charged: Charged, labelOf: LabelOf | undefined, now: EpochMs): Client | undefined {
     this.#findAgain(part, now);
     if (part.client !== undefined || part.slot < 0) return part.client;
     const key = (this.hashers[part.index] as KeyHasher).hash(charged.keyOf(part.index));
@@ -208,12 +204,13 @@ export class Clients {
     if (slot < 0 || this.table.recordOf(slot) >= 0) return undefined;
     const used = this.table.takeBack(slot, cost, now);
     if (used === undefined) return undefined;
-    return shownQuota({ ...newPart(index), slot, hi, lo, used }, this.rules[index] as Rule, this, now);
+    const part = newPart(this.allowances[index] as Allowance, index);
+    return shownQuota({ ...part, slot, hi, lo, used }, this.table, now);
   }
 
   /** Whether it would fit if nobody else saw the client: what `on_failure = "local"` goes by. */
-  fitsAlone({ index, cost, client, used }: RulePart, cause: Cause, now: EpochMs): boolean {
-    const most = client?.credit.limitAt(now) ?? (this.allowances[index] as Allowance).capacity;
+  fitsAlone({ allowance, cost, client, used }: RulePart, cause: Cause, now: EpochMs): boolean {
+    const most = client?.credit.limitAt(now) ?? allowance.capacity;
     // Those who wait for an owner that is well come first.
     const before = cause === "no-room" ? (client?.sender.waiting ?? 0) : 0;
     const counted =
@@ -239,13 +236,12 @@ export class Clients {
     const index =
       this.#free.pop() ?? (this.#records.length < this.#recordsMax ? this.#records.length : this.#evict(now));
     if (index === undefined) return undefined;
-    const ruleIndex = this.table.ruleOf(slot);
-    const rule = this.rules[ruleIndex] as Rule;
+    const allowance = this.allowances[this.table.ruleOf(slot)] as Allowance;
     this.#lives += 1;
-    const credit = new Credit(this.allowances[ruleIndex] as Allowance, this.table.tagOf(slot).lo);
+    const credit = new Credit(allowance, this.table.tagOf(slot).lo);
     this.table.replay(slot, now, { spend: (cost, at) => credit.remember(cost, at) });
     const record: Omit<Client, "sender"> = {
-      ...{ rule, key, label, slot },
+      ...{ rule: allowance.rule, allowance, key, label, slot },
       source: `${this.#isolate}.${this.#lives}`,
       credit,
       floor: (then) => (record.slot < 0 ? 0 : this.table.floor(record.slot, then)),
@@ -280,14 +276,9 @@ export class Clients {
    */
   mayAsk({ rule, sender, credit }: Client, charged: Charged, now: EpochMs): boolean {
     if (rule.owners > 0 || sender.seq > 0 || sender.waiting > 0 || credit.blocks.epoch > 0) return true;
-    return this.#claims.take(this.rules.indexOf(rule), this.#hashOf(charged.network?.()), now);
-  }
-
-  #hashOf(network: KeyMessage | undefined): number | undefined {
-    const [hasher] = this.hashers;
-    if (network === undefined || hasher === undefined) return undefined;
-    hasher.tag(network);
-    return hasher.lo;
+    const [network, hasher] = [charged.network?.(), this.hashers[0] as KeyHasher];
+    if (network !== undefined) hasher.tag(network);
+    return this.#claims.take(this.rules.indexOf(rule), network === undefined ? undefined : hasher.lo, now);
   }
 
   #record(index: number): Client {
@@ -337,24 +328,11 @@ export class Clients {
    * next Ask: to call them all at once would be more than one request may do.
    */
   change(changes: readonly RuleChange[], now: EpochMs): boolean {
-    const changed = new Set<Rule>();
-    const all = newest([...this.allowances.flatMap(({ heard }) => heard ?? []), ...changes]);
-    this.changeEndsAt = Number.POSITIVE_INFINITY;
-    for (const allowance of this.allowances) {
-      const { rule, heard: before } = allowance;
-      const heard = all.find(({ ruleVersion }) => ruleVersion === rule.version);
-      allowance.heard = heard !== undefined && heard.keptUntil > now ? heard : undefined;
-      const change = heard !== undefined && heard.until > now ? heard : undefined;
-      const endsAt = change?.until ?? allowance.heard?.keptUntil;
-      if (endsAt !== undefined) this.changeEndsAt = Math.min(this.changeEndsAt, endsAt);
-      // An end by hand counts even if the change itself was missed: owners may have gone by it.
-      if (heard?.id === before?.id && change?.id === allowance.change?.id) continue;
-      allowance.goBy(change);
-      allowance.review(now);
-      changed.add(rule);
-    }
-    if (changed.size === 0) return false;
-    for (const { rule, credit } of this.records()) if (changed.has(rule)) credit.changed(now);
+    const changed = this.allowances.filter((allowance) => allowance.hear(changes, now));
+    const ends = this.allowances.flatMap(({ change, heard }) => change?.until ?? heard?.keptUntil ?? []);
+    this.changeEndsAt = Math.min(...ends);
+    if (changed.length === 0) return false;
+    for (const { allowance, credit } of this.records()) if (changed.includes(allowance)) credit.changed(now);
     return true;
   }
 

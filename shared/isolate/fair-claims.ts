@@ -41,20 +41,17 @@ export class FairClaims {
    * @param network a hash of where its request came from; undefined if that is not known
    */
   take(ruleIndex: number, network: number | undefined, now: EpochMs): boolean {
-    const left = this.#budget.left(now);
-    const first = network === undefined ? -1 : mixed(network ^ this.#seed) % NETWORKS;
-    const second = network === undefined ? -1 : NETWORKS + (mixed(network + this.#seed) % NETWORKS);
-    if (network !== undefined) {
-      // Whoever shares one counter with a flood has another.
-      const taken = Math.min(this.#byNetwork.sum(first, now), this.#byNetwork.sum(second, now));
-      if (taken >= left) return false;
-    }
+    const [left, seed] = [this.#budget.left(now), this.#seed];
+    const counters =
+      network === undefined
+        ? []
+        : [mixed(network ^ seed) % NETWORKS, NETWORKS + (mixed(network + seed) % NETWORKS)];
+    // Whoever shares one counter with a flood has another.
+    if (counters.length > 0 && counters.every((at) => this.#byNetwork.sum(at, now) >= left)) return false;
     if (this.#byRule !== undefined && this.#byRule.sum(ruleIndex, now) >= RULE_SHARE * left) return false;
     if (!this.#budget.take(now)) return false;
     this.#byRule?.add(ruleIndex, now);
-    if (network === undefined) return true;
-    this.#byNetwork.add(first, now);
-    this.#byNetwork.add(second, now);
+    for (const at of counters) this.#byNetwork.add(at, now);
     return true;
   }
 }

@@ -3,7 +3,6 @@
  * here after each decision.
  */
 import type { EpochMs } from "../time.ts";
-import type { Allowance } from "./allowance.ts";
 import type { RulePart } from "./part.ts";
 import type { Picked, Sampler } from "./sampler.ts";
 
@@ -41,11 +40,11 @@ export class Notes {
 
   /** A request of a client that is counted exactly was decided. What could never fit says nothing of a count. */
   judge(
-    { index, hi, lo, cost, settled, client }: RulePart,
-    { rule, capacity, change }: Allowance,
+    { index, allowance, hi, lo, cost, settled, client }: RulePart,
     isDenied: boolean,
     now: EpochMs,
   ): void {
+    const { rule, capacity, change } = allowance;
     if (cost > capacity) return;
     const admitted = settled?.how === "degraded" ? "unowned" : "admitted";
     // A rule that bars clients itself does so in an exact count as well, but that knows nothing of blocks that grow.

@@ -1,4 +1,5 @@
 /** One rule's part of a request: whose count it is, what it costs, and what is known of it so far. */
+import type { Allowance } from "./allowance.ts";
 import type { Client, Verdict } from "./client.ts";
 import type { Quota } from "./decision.ts";
 import type { How } from "./how.ts";
@@ -8,6 +9,8 @@ import type { Cause } from "./sender.ts";
 export interface RulePart {
   /** The rule's. */
   readonly index: number;
+  /** The rule, its limit and its change. */
+  readonly allowance: Allowance;
   /** The client's entry, and its tag; −1 if there is no place for one, as requests wait for all that could go. */
   slot: number;
   hi: number;
@@ -34,9 +37,8 @@ export interface SettledPart {
   readonly turn?: Quota;
 }
 
-export const newPart = (index: number): RulePart => ({
-  index,
-  ...{ slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
+export const newPart = (allowance: Allowance, index: number): RulePart => ({
+  ...{ index, allowance, slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
   ...{ verdict: "ask", settled: undefined },
 });
 

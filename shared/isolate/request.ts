@@ -16,11 +16,9 @@ import { ANSWER_MAX, awaitsAnswer } from "../rules/answers.ts";
 import type { Charged } from "../rules/requested.ts";
 import { denies, type Rule } from "../rules/rule.ts";
 import type { RuleSet } from "../rules/rule-set.ts";
-import type { DurationMs } from "../time.ts";
-import { after, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { Allowance } from "./allowance.ts";
+import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Client } from "./client.ts";
-import type { Clients } from "./clients.ts";
+import type { Clients, LabelOf } from "./clients.ts";
 import { type Decision, type HeldCharge, NO_RULES, NONE_DUE, type Quota } from "./decision.ts";
 import type { How } from "./how.ts";
 import { type Judged, Notes } from "./notes.ts";
@@ -69,7 +67,7 @@ export interface RequestsOptions {
   /** False makes every rule act as shadow. */
   readonly enforce: boolean;
   /** What owners are told of a key, only where `KEY_DISPLAY` allows it. */
-  readonly labelOf?: (charged: Charged, ruleIndex: number) => string;
+  readonly labelOf?: LabelOf;
   /** Whether a client, by its tag, is counted exactly besides. Asked for every request. */
   readonly sampled?: (hi: number, lo: number) => boolean;
 }
@@ -91,7 +89,7 @@ export class Requests {
     this.#clients = clients;
     this.#options = options;
     this.#denies = clients.rules.map((rule) => options.enforce && denies(rule));
-    this.#parts = clients.rules.map((_, index) => newPart(index));
+    this.#parts = clients.allowances.map(newPart);
     this.#notes = new Notes(clients.sampler);
     this.picked = this.#notes.picked;
     this.judged = this.#notes.judged;
@@ -104,8 +102,8 @@ export class Requests {
   decide(set: RuleSet, charged: Charged, now: EpochMs, turn?: Quota): Decision | WaitingRequest {
     const parts = set.indexes.map((index) => this.#parts[index] as RulePart);
     if (turn !== undefined) {
-      const index = this.#clients.rules.indexOf(turn.rule);
-      parts[set.indexes.indexOf(index)] = { ...newPart(index), settled: { how: "owner", turn } };
+      const place = parts.findIndex(({ allowance }) => allowance.rule === turn.rule);
+      parts[place] = { ...(parts[place] as RulePart), settled: { how: "owner", turn } };
     }
     // All of them before any is looked up: then the processor fetches their entries together.
     for (const part of parts) this.#clients.identify(part, charged);
@@ -128,7 +126,7 @@ export class Requests {
     // A denial tells what is left under the other rules, too: others may have used some of it meanwhile.
     for (const each of waiting.parts) this.#clients.weigh(each, now);
     // The owner may have denied it by a limit that holds no more.
-    if (waiter.state === "denied" && waiting.changeId !== this.#allowanceOf(part).heard?.id)
+    if (waiter.state === "denied" && waiting.changeId !== part.allowance.heard?.id)
       return this.#look(waiting, now);
     if (waiter.kept !== undefined) part.settled = { how: "owner", client, reservation: waiter.kept };
     else if (waiter.state !== "denied") {
@@ -150,28 +148,13 @@ export class Requests {
     }
     if (denied !== undefined) {
       denied.client?.credit.denied(denied.cost, now);
-      return this.#deny(
-        request,
-        denied,
-        "blocked",
-        blockedUntil(denied, this.#allowanceOf(denied), now),
-        now,
-      );
+      return this.#deny(request, denied, "blocked", blockedUntil(denied, now), now);
     }
     return asks === undefined ? this.#admit(request, now) : this.#ask(request, asks, now);
   }
 
-  /** The rule's limit, and its change. */
-  #allowanceOf({ index }: RulePart): Allowance {
-    return this.#clients.allowances[index] as Allowance;
-  }
-
   #isEnforced(part: RulePart): boolean {
-    return this.#denies[part.index] === true && this.#allowanceOf(part).change?.mode === undefined;
-  }
-
-  #ruleOf({ index }: RulePart): Rule {
-    return this.#clients.rules[index] as Rule;
+    return this.#denies[part.index] === true && part.allowance.change?.mode === undefined;
   }
 
   #recordOf(part: RulePart, { charged }: Undecided, now: EpochMs): Client | undefined {
@@ -189,7 +172,7 @@ export class Requests {
     const client = this.#recordOf(part, request, now);
     const mayDeny = (one: RulePart): boolean => one.settled === undefined && this.#isEnforced(one);
     const isOpen = parts.some((other, at) => at > place && mayDeny(other));
-    const mayBeFree = isOpen || awaitsAnswer(this.#ruleOf(part));
+    const mayBeFree = isOpen || awaitsAnswer(part.allowance.rule);
     const waiter =
       client === undefined ? "no-room" : this.#enqueue(client, charged, part.cost, mayBeFree, now);
     if (client === undefined || typeof waiter === "string") {
@@ -199,15 +182,7 @@ export class Requests {
     for (const before of parts.slice(0, place))
       if (before.verdict === "fits") this.#reserve(before, request, isOpen || mayDeny(part), now);
     const until = client.sender.decidesAt(waiter);
-    return {
-      kind: "waiting",
-      client,
-      waiter,
-      until,
-      ...request,
-      part,
-      changeId: this.#allowanceOf(part).heard?.id,
-    };
+    return { kind: "waiting", client, waiter, until, ...request, part, changeId: part.allowance.heard?.id };
   }
 
   #enqueue(client: Client, charged: Charged, cost: number, isOpen: boolean, now: EpochMs): Waiter | Cause {
@@ -229,7 +204,7 @@ export class Requests {
 
   /** The owner was not reached: `on_failure` stands in for it. Returns the denial, if it is one. */
   #withoutOwner(request: Undecided, part: RulePart, cause: Cause, now: EpochMs): Decision | undefined {
-    const rule = this.#ruleOf(part);
+    const { rule } = part.allowance;
     // Its own thrift is no failure: the isolate counts the client alone until it may claim it.
     const onFailure = cause === "claim-budget" ? "local" : rule.onFailure;
     const { client } = part;
@@ -263,7 +238,7 @@ export class Requests {
     const held: HeldCharge[] = [];
     for (const one of all) {
       const { part, client, reservation, user } = one;
-      const rule = this.#ruleOf(part);
+      const { rule } = part.allowance;
       const cost = chargeOf(rule, reservation.cost);
       if (cost === undefined) {
         held.push(one);
@@ -272,9 +247,8 @@ export class Requests {
       if (client.credit.settle(reservation, cost, now)) this.#notes.silent({ ...part, cost });
       if (user !== undefined && cost > 0) this.#options.meter?.add(part.index, user, cost, now);
       if (client.sender.isNeeded(now)) due.push(client);
-      quotas = quotas.map((quota) =>
-        quota.rule === rule ? shownQuota(part, rule, this.#clients, now) : quota,
-      );
+      const { table } = this.#clients;
+      quotas = quotas.map((quota) => (quota.rule === rule ? shownQuota(part, table, now) : quota));
     }
     return { ...rest, quotas, due, ...(held.length > 0 && { held }) };
   }
@@ -289,7 +263,7 @@ export class Requests {
     let held: readonly HeldCharge[] | undefined;
     const quotas: Quota[] = [];
     for (const part of parts) {
-      const rule = this.#ruleOf(part);
+      const { rule } = part.allowance;
       this.#judge(part, rule, isDenied(part), now);
       if (weightOf(part) > weightOf(decisive)) decisive = part;
       const later = awaitsAnswer(rule) ? this.#hold(part, rule, request, now) : undefined;
@@ -297,22 +271,22 @@ export class Requests {
       if (rule.usage === true && later?.user === undefined)
         this.#options.meter?.count(charged, part, true, now);
       if (isDenied(part)) {
-        const mode = this.#allowanceOf(part).change?.mode ?? rule.mode;
+        const mode = part.allowance.change?.mode ?? rule.mode;
         if (this.#options.enforce && mode === "enforce") tags = [...tags, rule];
         continue;
       }
       if (part.settled?.how === "degraded") degraded = [...degraded, rule];
       const client = later?.client ?? this.#charge(part, request, now);
       if (this.#isDue(client, charged, now)) due = [...due, client];
-      if (rule === set.enforced[quotas.length]) quotas.push(shownQuota(part, rule, this.#clients, now));
+      if (rule === set.enforced[quotas.length]) quotas.push(shownQuota(part, this.#clients.table, now));
     }
     return {
       kind: "decided",
       admitted: true,
       how: decisive.settled?.how ?? (decisive.verdict === "denied" ? "blocked" : "credit"),
-      rule: this.#ruleOf(decisive),
+      rule: decisive.allowance.rule,
       unavailable: false,
-      retryAt: isDenied(decisive) ? blockedUntil(decisive, this.#allowanceOf(decisive), now) : NEVER,
+      retryAt: isDenied(decisive) ? blockedUntil(decisive, now) : NEVER,
       quotas,
       tags,
       due,
@@ -330,7 +304,7 @@ export class Requests {
   /** Notes what a rule made of a client that is counted exactly. An exact count of requests knows nothing of their answers, nor of waiting. */
   #judge(part: RulePart, rule: Rule, isDenied: boolean, now: EpochMs): void {
     if (!awaitsAnswer(rule) && rule.waitMax === undefined && this.#options.sampled?.(part.hi, part.lo))
-      this.#notes.judge(part, this.#allowanceOf(part), isDenied, now);
+      this.#notes.judge(part, isDenied, now);
   }
 
   /**
@@ -379,7 +353,7 @@ export class Requests {
   /** Charges nothing, and gives back what was reserved for the request. */
   #deny(request: Undecided, denied: RulePart, how: How, until: EpochMs, now: EpochMs): Decision {
     const { set, charged, parts } = request;
-    const rule = this.#ruleOf(denied);
+    const { rule } = denied.allowance;
     const cause = denied.settled?.cause;
     const unavailable = how === "degraded" && cause !== "claim-budget" && rule.onFailure === "closed";
     const retryAt = later(until, now);
@@ -394,15 +368,14 @@ export class Requests {
         client.credit.settle(reservation, 0, now);
         if (this.#isDue(client, charged, now)) due = [...due, client];
       }
-      const each = this.#ruleOf(part);
-      if (each !== set.enforced[quotas.length]) continue;
-      const quota = shownQuota(part, each, this.#clients, now);
+      if (part.allowance.rule !== set.enforced[quotas.length]) continue;
+      const quota = shownQuota(part, this.#clients.table, now);
       if (part !== denied || unavailable) quotas.push(quota);
       // Nobody knows what is left where the owner was not reached.
       else if (how === "degraded") quotas.push({ ...quota, remaining: 0, resetAt: retryAt });
-      else quotas.push(quotaDenied(part, this.#allowanceOf(part), quota, retryAt, now));
+      else quotas.push(quotaDenied(part, quota, retryAt, now));
     }
-    const tooLarge = !unavailable && isTooLarge(denied, this.#allowanceOf(denied), now);
+    const tooLarge = !unavailable && isTooLarge(denied, now);
     const blocks = how === "degraded" ? undefined : denied.client?.credit.blocks;
     return {
       kind: "decided",

@@ -5,20 +5,19 @@
 import { overAt } from "../calendar.ts";
 import { type Granted, SOON } from "../protocol/messages.ts";
 import { endOfWindow } from "../rules/grid.ts";
-import { capacity, type Rule } from "../rules/rule.ts";
+import { capacity } from "../rules/rule.ts";
 import type { Recent } from "../spending.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later, NEVER } from "../time.ts";
 import type { Allowance } from "./allowance.ts";
-import type { Clients } from "./clients.ts";
 import type { Quota } from "./decision.ts";
 import type { RulePart } from "./part.ts";
+import type { QuietTable } from "./quiet-table.ts";
 
 /** The client's quota, once the request is decided. */
-export function shownQuota(part: RulePart, rule: Rule, { table, allowances }: Clients, now: EpochMs): Quota {
-  const { client, slot, hi, lo, used } = part;
+export function shownQuota(part: RulePart, table: QuietTable, now: EpochMs): Quota {
+  const { allowance, client, slot, hi, lo, used } = part;
   if (part.settled?.turn !== undefined) return part.settled.turn;
-  const allowance = allowances[part.index] as Allowance;
-  const most = allowance.capacity;
+  const { rule, capacity: most } = allowance;
   if (client !== undefined) {
     const limit = client.credit.limitAt(now);
     return quotaOf(allowance, limit, client.credit.remaining(limit ?? most, now), client.credit.resetAt(now));
@@ -29,8 +28,7 @@ export function shownQuota(part: RulePart, rule: Rule, { table, allowances }: Cl
     const leftMs = durationMs(rule.window - table.sinceMs(slot, now));
     return quotaOf(allowance, undefined, most - used, after(now, leftMs));
   }
-  const usage =
-    rule.algorithm === "token-bucket" ? new BucketUsage(allowance) : new WindowUsage(allowance, lo);
+  const usage = allowance.isBucket ? new BucketUsage(allowance) : new WindowUsage(allowance, lo);
   table.replay(slot, now, usage);
   return quotaOf(allowance, undefined, most - usage.cost(now), usage.overAt(now));
 }
@@ -43,35 +41,28 @@ const quotaOf = (allowance: Allowance, limit = allowance.limit, left: number, re
 });
 
 /** Whether the part costs more than its client can ever have, now or when another limit of it ends. */
-export const isTooLarge = ({ client, cost }: RulePart, allowance: Allowance, now: EpochMs): boolean =>
+export const isTooLarge = ({ allowance, client, cost }: RulePart, now: EpochMs): boolean =>
   cost > Math.max(capacity(allowance.rule), allowance.capacity, client?.credit.limitAt(now) ?? 0);
 
 /**
  * What the client is told of the rule that denied it: what is left, which is less than the request costs, and when that fits.
  * Nothing is left for whoever is blocked whatever the cost.
  */
-export function quotaDenied(
-  part: RulePart,
-  allowance: Allowance,
-  quota: Quota,
-  retryAt: EpochMs,
-  now: EpochMs,
-): Quota {
+export function quotaDenied(part: RulePart, quota: Quota, retryAt: EpochMs, now: EpochMs): Quota {
   const isBlocked = part.client !== undefined && part.client.credit.blocks.until(now) > now;
   const remaining = isBlocked ? 0 : Math.min(quota.remaining, part.cost - 1);
-  return { ...quota, remaining, resetAt: isTooLarge(part, allowance, now) ? quota.resetAt : retryAt };
+  return { ...quota, remaining, resetAt: isTooLarge(part, now) ? quota.resetAt : retryAt };
 }
 
 /**
  * When a client that is denied here may come again; who asks for more than there ever is, when all of it is back; and who comes
  * behind too many others, in a moment.
  */
-export function blockedUntil({ client, cost }: RulePart, allowance: Allowance, now: EpochMs): EpochMs {
+export function blockedUntil({ allowance, client, cost }: RulePart, now: EpochMs): EpochMs {
   const until = client?.credit.blocks.until(now, cost) ?? NEVER;
   if (until > now) return until;
-  return cost > allowance.capacity
-    ? (allowance.change?.until ?? overAt(allowance.rule, now))
-    : after(now, SOON);
+  if (cost <= allowance.capacity) return after(now, SOON);
+  return allowance.change?.until ?? overAt(allowance.rule, now);
 }
 
 /** How much of a client's quota is used, as far as an isolate knows. */

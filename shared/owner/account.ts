@@ -22,29 +22,21 @@
 
 import { longestWindow } from "../calendar.ts";
 import type { Terms } from "../protocol/change.ts";
+import type { Override } from "../protocol/commands.ts";
 import type { Answer, Ask, Granted, News } from "../protocol/messages.ts";
 import { ONCE_LIFE, RECALL_MAX } from "../protocol/messages.ts";
-import type { RulePolicy } from "../protocol/policy.ts";
-import { isHub, isolateOf } from "../protocol/policy.ts";
+import { isHub, isolateOf, type RulePolicy } from "../protocol/policy.ts";
 import { capacity } from "../rules/capacity.ts";
 import { loanLife } from "../rules/loans.ts";
 import type { Spending } from "../spending.ts";
-import type { DurationMs } from "../time.ts";
-import { after, between, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import type { DurationMs, EpochMs } from "../time.ts";
+import { after, between, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
 import { algorithmOf, type FormerLimit, inTurn } from "./algorithms.ts";
 import { adopt } from "./change.ts";
 import { AGAIN, type Awaited, budgetOf, type Grant, grant, roomOf } from "./grant.ts";
 import { type Announced, isExceeded, NOTHING_ANNOUNCED, newsOf, noticeOf } from "./news.ts";
 import { type Penalty, penaltyOf } from "./penalty.ts";
-import {
-  endOverride,
-  fitsFrom,
-  fullUntil,
-  type Override,
-  quotaOf,
-  usedOf,
-  withoutOverride,
-} from "./quota.ts";
+import { asOf, endOverride, fitsFrom, fullUntil, quotaOf, usedOf } from "./quota.ts";
 import { type GrantedCost, heldBy, lastMoment, type Share, Shares } from "./shares.ts";
 
 /** How far a source's clock may run ahead of an owner's. Cloudflare's machines keep NTP time; 1 s is generous. */
@@ -55,7 +47,7 @@ export const CLOCK_SKEW_MAX: DurationMs = durationMs(1_000);
  */
 export const NO_LOANS: DurationMs = durationMs(3_000);
 
-export interface Account {
+export class Account {
   readonly key: string;
   policy: RulePolicy;
   label: string | undefined;
@@ -64,38 +56,49 @@ export interface Account {
   /** Rises whenever the account is loaded anew; an answer of an older epoch is void. */
   epoch: number;
   /** Rises with everything that is said. */
-  version: number;
+  version = 0;
   /** When the client's cost was spent. Only its algorithm reads it. */
-  readonly slots: Spending[];
-  readonly shares: Shares;
-  barredUntil: EpochMs;
+  slots: Spending[] = [];
+  readonly shares: Shares = new Shares();
+  barredUntil: EpochMs = NEVER;
   penalty: Penalty | undefined;
   /** The end of the window for which a warning was given. */
-  warnedUntil: EpochMs;
+  warnedUntil: EpochMs = NEVER;
   override: Override | undefined;
   /** The newest change of the rule that an Ask or a command has brought. */
   change: Terms | undefined;
   /** Limits that held before, oldest first; only those of a bucket. */
-  former: readonly FormerLimit[];
+  former: readonly FormerLimit[] = [];
   /** Spending before this time was forgiven by hand, and does not count, however late an isolate reports it. */
-  forgivenUntil: EpochMs;
+  forgivenUntil: EpochMs = NEVER;
   /** When somebody last changed it by hand, and everyone was told. */
-  commandedAt: EpochMs;
+  commandedAt: EpochMs = NEVER;
   /** Asks whose answers wait for what others hold, oldest first. Not stored: who asked asks again. */
-  waiting: readonly WaitingAsk[];
+  waiting: WaitingAsk[] = [];
   /** Not stored: after a restart it is announced anew. */
-  announced: Announced;
+  announced: Announced = NOTHING_ANNOUNCED;
   /** True until a row with this epoch is written. */
-  epochUnwritten: boolean;
+  epochUnwritten = true;
+  /** The object that keeps the account has so much to do that isolates should ask less often. Not stored. */
+  isBusy = false;
+
+  /** An account nobody has asked for yet. Its epoch is above any that the isolate has heard of. */
+  constructor({ rule, key, label, pop = "", epochSeen = 0 }: Opening) {
+    this.key = key;
+    this.policy = rule;
+    this.label = label;
+    this.claimedBy = pop;
+    this.epoch = epochSeen + 1;
+  }
 }
 
 /** An Ask that waits for its answer. The requests that it is for wait at their isolate. */
 interface WaitingAsk {
   readonly ask: Ask;
   /** The Ask's `kept`, as far as it counts: 0 after a reset. */
-  readonly kept: number;
+  kept: number;
   /** The calls that brought this Ask: each gets the answer. */
-  readonly calls: readonly number[];
+  readonly calls: number[];
   readonly answerBy: EpochMs;
   /** When to look at it again if no news comes. */
   readonly wakeAt: EpochMs;
@@ -119,35 +122,13 @@ export interface Step {
 /** An account is opened for an Ask, or for a command, which comes from no isolate. */
 export type Opening = Pick<Ask, "rule" | "key" | "label"> & Partial<Pick<Ask, "pop" | "epochSeen">>;
 
-/** An account nobody has asked for yet. Its epoch is above any that the isolate has heard of. */
-export const openAccount = ({ rule, key, label, pop = "", epochSeen = 0 }: Opening): Account => ({
-  key,
-  policy: rule,
-  label,
-  claimedBy: pop,
-  epoch: epochSeen + 1,
-  version: 0,
-  slots: [],
-  shares: new Shares(),
-  barredUntil: NEVER,
-  penalty: undefined,
-  warnedUntil: NEVER,
-  override: undefined,
-  change: undefined,
-  former: [],
-  forgivenUntil: NEVER,
-  commandedAt: NEVER,
-  waiting: [],
-  announced: NOTHING_ANNOUNCED,
-  epochUnwritten: true,
-});
+export const NO_STEP: Step = { answers: [], store: false, news: undefined };
 
 /**
  * Learns from an Ask what its isolate has spent, then serves all that wait. `stale` means that a newer object owns this client, and this one must end.
  * @param call the shell's name for the call that brought it: its answer may be in this step or in a later one
- * @param busy whether the object has so much to do that isolates should ask less often
  */
-export function take(account: Account, ask: Ask, call: number, now: EpochMs, busy = false): Step | "stale" {
+export function take(account: Account, ask: Ask, call: number, now: EpochMs): Step | "stale" {
   if (ask.epochSeen > account.epoch) {
     // Opened or loaded just now: the row that is about to be written proves that this is the object that owns the client.
     if (!account.epochUnwritten) return "stale";
@@ -158,7 +139,7 @@ export function take(account: Account, ask: Ask, call: number, now: EpochMs, bus
   account.claimedBy ||= ask.pop;
   account.label ??= ask.label;
   if (isHub(ask.source)) {
-    const step = serve(account, now, { busy, isFound: true });
+    const step = serve(account, now, { isFound: true });
     const answer = answerOf(account, ask, { paid: 0, retryMs: [] }, now);
     return { ...step, answers: [...step.answers, { calls: [call], answer }] };
   }
@@ -174,19 +155,17 @@ export function take(account: Account, ask: Ask, call: number, now: EpochMs, bus
     // A repeated Ask gets the same grant again, and no more: its answer may have been lost, or be under way. If that was nothing
     // and there is room by now, the isolate is to ask anew: it may have heard the first answer, and not look at this one.
     enqueue(account, ask, call, now);
-    return serve(account, now, { busy, again: ask.source });
+    return serve(account, now, { again: ask.source });
   }
   const credit = known === undefined ? 0 : known.spent + heldBy(known);
   const justSpent = learn(account, ask, known, now);
   enqueue(account, ask, call, after(now, ask.patienceMs));
-  const step = serve(account, now, { busy });
+  const step = serve(account, now);
   // Without this row an owner that restarts would count returned credit as spent, and miss silent credit that the isolate has told.
   return justSpent > 0 || ask.credit !== credit || isChanged ? { ...step, store: true } : step;
 }
 
-const only = (call: number, answer: Answer): Step => ({
-  ...{ answers: [{ calls: [call], answer }], store: false, news: undefined },
-});
+const only = (call: number, answer: Answer): Step => ({ ...NO_STEP, answers: [{ calls: [call], answer }] });
 
 /**
  * A repeated Ask whose first copy still waits: both get the same answer. If the first copy was told to ask again, this one is told so,
@@ -195,20 +174,15 @@ const only = (call: number, answer: Answer): Step => ({
 function join(account: Account, first: WaitingAsk, ask: Ask, call: number, now: EpochMs): Step {
   if (first.calls.length === 0)
     return only(call, answerOf(account, ask, { paid: 0, retryMs: ask.want.map(() => AGAIN) }, now));
-  const joined = { ...first, calls: [...first.calls, call] };
-  account.waiting = account.waiting.map((one) => (one === first ? joined : one));
-  return { answers: [], store: false, news: undefined };
+  first.calls.push(call);
+  return NO_STEP;
 }
 
 /** An isolate that was told to ask again has kept its place. */
-function enqueue(account: Account, ask: Ask, call: number, answerBy: EpochMs): void {
-  const place = account.waiting.findIndex((one) => one.ask.source === ask.source);
-  const calls = [...(account.waiting[place]?.calls ?? []), call];
-  const waiting = { ask, kept: ask.kept, calls, answerBy, wakeAt: answerBy };
-  account.waiting =
-    place < 0
-      ? [...account.waiting, waiting]
-      : account.waiting.map((one, at) => (at === place ? waiting : one));
+function enqueue({ waiting }: Account, ask: Ask, call: number, answerBy: EpochMs): void {
+  const place = waiting.findIndex((one) => one.ask.source === ask.source);
+  const calls = [...(waiting[place]?.calls ?? []), call];
+  waiting[place < 0 ? waiting.length : place] = { ask, kept: ask.kept, calls, answerBy, wakeAt: answerBy };
 }
 
 /** Takes what an isolate reports. Returns what it has spent since its last Ask, within the last window. */
@@ -262,7 +236,6 @@ export function charge(account: Account, spending: Spending, now: EpochMs, carri
 }
 
 interface Serving {
-  readonly busy?: boolean;
   /** The source whose last answer is given again. */
   readonly again?: string;
   readonly isFound?: boolean;
@@ -283,7 +256,7 @@ export function serve(account: Account, now: EpochMs, serving: Serving = {}): St
   const { tickets, needsRecall } = shares.turns.give(roomOf(account, now), now);
   // Isolates that need credit of others; an empty name where the account itself does.
   const needy = new Set<string>(needsRecall ? [""] : []);
-  const decided = decide(account, needy, serving, now);
+  const decided = decide(account, needy, serving.again, now);
   // Hundreds of spendings are looked through for that: once for all that is said now.
   const full = fullUntil(account, now);
   // Isolates silently admitted more than the limit: each has to return its credit.
@@ -306,15 +279,9 @@ export function serve(account: Account, now: EpochMs, serving: Serving = {}): St
 }
 
 /** Looks at each Ask that waits, in order. Those that are not decided wait on. */
-function decide(
-  account: Account,
-  needy: Set<string>,
-  { busy = false, again }: Serving,
-  now: EpochMs,
-): readonly DecidedAsk[] {
+function decide(account: Account, needy: Set<string>, again: string | undefined, now: EpochMs): DecidedAsk[] {
   const { shares, policy } = account;
-  const awaitedByTurns = shares.turns.awaited(now);
-  const awaited: Awaited = new Map([[0, awaitedByTurns]]);
+  const awaited: Awaited = new Map();
   const decided: DecidedAsk[] = [];
   const waiting: WaitingAsk[] = [];
   for (const one of account.waiting) {
@@ -329,8 +296,7 @@ function decide(
     const keptOpen = Math.min(kept, ask.keptOpen ?? 0);
     if (given === undefined) share.paid = grantedAt(now, kept, keptOpen);
     if (calls.length === 0 && answerBy <= now) continue;
-    const mayLend = waiting.length === 0 && awaitedByTurns === 0;
-    const said = grant(account, ask, { mayLend, busy, given, awaited }, now);
+    const said = grant(account, ask, { mayLend: waiting.length === 0, given, awaited }, now);
     if (said.needsRecall) needy.add(ask.source);
     if (given === undefined) share.paid = grantedAt(now, kept + said.paid, keptOpen + said.open);
     const isPending = said.retryMs.includes(AGAIN);
@@ -383,10 +349,7 @@ export function expire(account: Account, now: EpochMs): void {
 
 /** When to serve again if no Ask comes before; NEVER if nobody waits. */
 export const nextAt = ({ waiting, shares }: Account): EpochMs =>
-  waiting.reduce<EpochMs>(
-    (first, { wakeAt }) => (first === NEVER ? wakeAt : earlier(first, wakeAt)),
-    shares.turns.wakeAt,
-  );
+  waiting.reduce((first, { wakeAt }) => soonest(first, wakeAt), shares.turns.wakeAt);
 
 function answerOf(
   account: Account,
@@ -404,7 +367,7 @@ function answerOf(
   // With something for each isolate, so that they do not all ask for every unit that time frees. What was just granted will be spent.
   const wanted = (): number => Math.min(capacity(quota), shares.isolates);
   const fitsAt = isOut ? fitsFrom(account, wanted(), share?.paid?.open ?? 0, now) : NEVER;
-  const moreMs = Math.max(between(now, fitsAt), budgetOf(account, quota) > 0 ? 0 : NO_LOANS);
+  const moreMs = Math.max(between(now, fitsAt), budgetOf(account) > 0 ? 0 : NO_LOANS);
   // Credit under a changed limit ends with the change, whatever the isolate knows of that.
   const until = share?.until ?? now;
   const usableUntil = change?.limit === undefined ? until : earlier(until, change.until);
@@ -422,6 +385,7 @@ function answerOf(
     remaining: Math.max(0, capacity(quota) - used.cost),
     resetMs: between(now, used.overAt),
     ...(policy.tellSources === true && { sources: shares.isolates }),
+    ...(account.isBusy && { busy: true }),
   };
 }
 
@@ -430,7 +394,7 @@ function answerOf(
  * news of a new account for old.
  */
 export function expiresAt(account: Account, now: EpochMs): EpochMs {
-  const { policy, override, barredUntil, slots, shares, announced, commandedAt } = account;
+  const { policy, override, change, barredUntil, slots, shares, announced, commandedAt } = account;
   const windowMs = longestWindow(policy);
   const held = Array.from(shares.all.values(), ({ until }) => until).reduce(later, shares.turns.endsAt);
   // Isolates may have spent all that they were given, and told nobody: a bucket takes its time to fill again after that, too.
@@ -438,11 +402,7 @@ export function expiresAt(account: Account, now: EpochMs): EpochMs {
   const emptyAt = (then: Account): EpochMs =>
     algorithmOf(policy).fallsTo(0, slots, unreported, quotaOf(then), later(now, held));
   // It may fill more slowly once a change is over.
-  const { change } = account;
-  const empty = later(
-    emptyAt(account),
-    change?.until ? emptyAt(withoutOverride(account, change.until)) : NEVER,
-  );
+  const empty = later(emptyAt(account), change?.until ? emptyAt(asOf(account, change.until)) : NEVER);
   // `fallsTo` never returns a time before now, and an account that nobody asks for must not be kept for good.
   const counted = empty > now ? empty : NEVER;
   const said = later(announced.claimedUntil, commandedAt);

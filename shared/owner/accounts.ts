@@ -11,19 +11,8 @@
 import type { Command, CommandReply, CommandResult } from "../protocol/commands.ts";
 import type { Ask, News } from "../protocol/messages.ts";
 import type { QuotaWarning } from "../protocol/quota-warning.ts";
-import type { DurationMs } from "../time.ts";
-import { after, durationMs, type EpochMs, earlier, epochMs, later, NEVER } from "../time.ts";
-import {
-  type Account,
-  type AnsweredAsk,
-  expire,
-  expiresAt,
-  nextAt,
-  openAccount,
-  type Step,
-  serve,
-  take,
-} from "./account.ts";
+import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER, soonest } from "../time.ts";
+import { Account, type AnsweredAsk, expire, expiresAt, nextAt, type Step, serve, take } from "./account.ts";
 import { carryOut, inspect, inspectNone, needsSurvey, opens, survey } from "./commands.ts";
 import { OwnerLoad } from "./load.ts";
 import { type AccountEvent, eventsSince } from "./news.ts";
@@ -95,25 +84,32 @@ export class Accounts {
 
   take(calls: readonly AskCall[], now: EpochMs): Effects | "stale" {
     this.#load.note(calls.length, now);
-    const isBusy = this.#load.isHigh(now);
-    const steps: Steps = [];
+    const steps: Done[] = [];
     for (const { ask, call } of calls) {
       const name = accountName(ask);
-      const account = this.#accounts.get(name) ?? openAccount(ask);
+      const account = this.#accounts.get(name) ?? new Account(ask);
       this.#accounts.set(name, account);
-      const { announced } = account;
-      const step = take(account, ask, call, now, isBusy);
+      const done = this.#begin(name, account, ask.pop, now);
+      const step = take(account, ask, call, now);
       if (step === "stale") return "stale";
-      steps.push(this.#done(name, account, step, eventsSince(announced, account, ask.pop, now)));
+      steps.push(done(step));
     }
     this.#shrink();
-    return effectsOf(steps, now, isBusy);
+    return effectsOf(steps, now);
   }
 
-  #done(name: string, account: Account, step: Step, changes: readonly AccountEvent[]): Steps[number] {
-    if (nextAt(account) !== NEVER) this.#waited.set(name, account);
-    else this.#waited.delete(name);
-    return { name, account, step, changes };
+  /**
+   * Called before anything happens to an account. The function that it returns is called afterwards.
+   * @param pop the data centre whose request leads to the step
+   */
+  #begin(name: string, account: Account, pop: string | undefined, now: EpochMs): (step: Step) => Done {
+    const { announced } = account;
+    account.isBusy = this.isBusy(now);
+    return (step) => {
+      if (nextAt(account) !== NEVER) this.#waited.set(name, account);
+      else this.#waited.delete(name);
+      return { name, account, step, changes: eventsSince(announced, account, pop, now) };
+    };
   }
 
   /** Whether isolates have to be asked before a command is carried out. */
@@ -124,45 +120,37 @@ export class Accounts {
   /** News that asks all isolates to report what they spent of a client, known here or not. */
   survey(client: Pick<Command, "rule" | "key">, now: EpochMs): News {
     // Of one that nobody has asked for there is no epoch to learn.
-    return survey(this.#accounts.get(accountName(client)) ?? { ...openAccount(client), epoch: 0 }, now);
+    return survey(this.#accounts.get(accountName(client)) ?? { ...new Account(client), epoch: 0 }, now);
   }
 
   /** Carries out a command. One that leaves nothing to be kept opens no account. */
   command(command: Command, now: EpochMs): Effects & { readonly reply: CommandReply } {
     const name = accountName(command);
-    const busy = this.#load.isHigh(now);
-    const account = this.#accounts.get(name) ?? (opens(command) ? openAccount(command) : undefined);
-    if (account === undefined)
-      return { ...effectsOf([], now), reply: { result: inspectNone(command, now, busy) } };
-    const { announced } = account;
-    const { reply, step } = carryOut(account, command, now, busy);
+    const account = this.#accounts.get(name) ?? new Account(command);
+    const done = this.#begin(name, account, undefined, now);
+    if (!this.#accounts.has(name) && !opens(command))
+      return { ...effectsOf([], now), reply: { result: inspectNone(account, command, now) } };
+    const { reply, step } = carryOut(account, command, now);
     if (step.store) this.#accounts.set(name, account);
-    const done = this.#done(name, account, step, eventsSince(announced, account, undefined, now));
+    const effects = effectsOf([done(step)], now);
     this.#shrink();
-    return { ...effectsOf([done], now, busy), reply };
+    return { ...effects, reply };
   }
 
   /** Answers those whose time has come. */
   serve(now: EpochMs): Effects {
-    const steps: Steps = [];
-    const busy = this.#load.isHigh(now);
+    const steps: Done[] = [];
     for (const [name, account] of this.#waited) {
       if (nextAt(account) > now) continue;
-      const [{ announced }, pop] = [account, account.waiting[0]?.ask.pop];
-      const step = serve(account, now, { busy });
-      steps.push(this.#done(name, account, step, eventsSince(announced, account, pop, now)));
+      const done = this.#begin(name, account, account.waiting[0]?.ask.pop, now);
+      steps.push(done(serve(account, now)));
     }
-    return effectsOf(steps, now, busy);
+    return effectsOf(steps, now);
   }
 
   /** When `serve` has something to do; NEVER for no need. */
   get nextAt(): EpochMs {
-    let first = NEVER;
-    for (const account of this.#waited.values()) {
-      const at = nextAt(account);
-      first = first === NEVER ? at : earlier(first, at);
-    }
-    return first;
+    return Array.from(this.#waited.values(), nextAt).reduce(soonest, NEVER);
   }
 
   /** Past ACCOUNTS_MAX the accounts that came first leave memory; their rows stay, and bring them back one epoch higher. */
@@ -177,32 +165,31 @@ export class Accounts {
   sweep(rows: Iterable<readonly [name: string, row: unknown]>, now: EpochMs): Sweep {
     const expired: string[] = [];
     let unreadable: string | undefined;
-    let next: EpochMs | undefined;
+    let next = NEVER;
     for (const [name, row] of rows) {
       const account = this.#accounts.get(name) ?? decodeRow(row);
       if (account === undefined) unreadable = name;
       const until = account === undefined ? keepUnreadableUntil(row, now) : expiresAt(account, now);
-      if (until > now) next = next === undefined ? until : earlier(next, until);
+      if (until > now) next = soonest(next, until);
       else {
         expired.push(name);
         this.#accounts.delete(name);
       }
     }
     // Nothing is stored: whoever is in memory is known for nothing, unless somebody waits there.
-    if (next === undefined)
+    if (next === NEVER)
       for (const name of this.#accounts.keys()) if (!this.#waited.has(name)) this.#accounts.delete(name);
-    return {
-      expired,
-      unreadable,
-      nextAt: next === undefined ? undefined : notTooFar(later(next, after(now, SWEEP_PAUSE)), now),
-    };
+    const sweepAt = next === NEVER ? undefined : notTooFar(later(next, after(now, SWEEP_PAUSE)), now);
+    return { expired, unreadable, nextAt: sweepAt };
   }
 
   /** The accounts in memory, as people are shown them. */
   inspect(now: EpochMs): readonly CommandResult[] {
-    const isBusy = this.#load.isHigh(now);
     for (const account of this.#accounts.values()) expire(account, now);
-    return Array.from(this.#accounts.values(), (account) => inspect(account, now, isBusy));
+    return Array.from(this.#accounts.values(), (account) => ({
+      ...inspect(account, now),
+      busy: this.isBusy(now),
+    }));
   }
 
   /** Whether so much comes that isolates should ask less often. */
@@ -220,22 +207,21 @@ export class Accounts {
   }
 }
 
-/** Steps of accounts, in order. */
-type Steps = {
+/** A step of one account, and its lines for the log. */
+interface Done {
   readonly name: string;
   readonly account: Account;
   readonly step: Step;
   readonly changes: readonly AccountEvent[];
-}[];
+}
 
-function effectsOf(steps: Readonly<Steps>, now: EpochMs, isBusy = false): Effects {
+function effectsOf(steps: readonly Done[], now: EpochMs): Effects {
   const rows = new Map<string, Uint8Array>();
   let alarmAt = NEVER;
   const stored = new Map<string, Account>();
   const warnings: [string, QuotaWarning][] = [];
   for (const { name, account, step } of steps) {
-    const warning =
-      account.policy.warnAt === undefined ? undefined : warn(account, account.policy.warnAt, now);
+    const warning = warn(account, now);
     if (warning !== undefined) warnings.push([name, warning]);
     if (step.store || warning !== undefined) stored.set(name, account);
   }
@@ -249,7 +235,7 @@ function effectsOf(steps: Readonly<Steps>, now: EpochMs, isBusy = false): Effect
   return {
     rows,
     alarmAt: alarmAt === NEVER ? undefined : notTooFar(alarmAt, now),
-    answers: steps.flatMap(({ step }) => (isBusy ? step.answers.map(sayingBusy) : step.answers)),
+    answers: steps.flatMap(({ step }) => step.answers),
     news: steps.flatMap(({ step }) => step.news ?? []),
     changes: steps.flatMap(({ changes }) => changes),
     turns: steps.flatMap(({ step }) => step.turns ?? []),
@@ -257,8 +243,4 @@ function effectsOf(steps: Readonly<Steps>, now: EpochMs, isBusy = false): Effect
   };
 }
 
-/** Isolates count how often they hear it. */
-const sayingBusy = (one: AnsweredAsk): AnsweredAsk =>
-  one.answer.kind === "granted" ? { ...one, answer: { ...one.answer, busy: true } } : one;
-
-const notTooFar = (time: EpochMs, now: EpochMs): EpochMs => epochMs(Math.min(time, after(now, ROW_KEEP_MAX)));
+const notTooFar = (time: EpochMs, now: EpochMs): EpochMs => earlier(time, after(now, ROW_KEEP_MAX));

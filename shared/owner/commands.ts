@@ -4,20 +4,21 @@
  */
 
 import { gridAt } from "../calendar.ts";
-import type { Command, CommandAction, CommandReply, CommandResult, Refusal } from "../protocol/commands.ts";
+import type { CommandResult } from "../protocol/command-result.ts";
+import type { ActionOf, Command, CommandAction, CommandReply, Refusal } from "../protocol/commands.ts";
 import type { News } from "../protocol/messages.ts";
 import { capacity, isCountable } from "../rules/capacity.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, epochMs, later, NEVER, windowAt } from "../time.ts";
-import { type Account, charge, expire, nextAt, openAccount, type Step, serve } from "./account.ts";
+import { type Account, charge, expire, NO_STEP, nextAt, type Step, serve } from "./account.ts";
 import { takeBack } from "./algorithms.ts";
 import { adopt } from "./change.ts";
-import { AGAIN, grant } from "./grant.ts";
+import { AGAIN, type Circumstances, grant } from "./grant.ts";
 import { newsOf, toldToAll } from "./news.ts";
 import { pardon, penaltyOf } from "./penalty.ts";
-import { changeOverride, countedOf, fullUntil, quotaOf, usedOf, withoutOverride } from "./quota.ts";
+import { asOf, countedOf, fullUntil, keepFormer, quotaOf, usedOf } from "./quota.ts";
 import { chargeGranted, isTakenForSpent } from "./shares.ts";
-import { isOfTurns, type TurnAction, turn } from "./turn-commands.ts";
+import { acquire, isOfTurns, settle } from "./turn-commands.ts";
 
 /** How far ahead a block or an override that is given by hand may end. With the two windows that follow it, 150 days. */
 export const BLOCK_MAX: DurationMs = durationMs(90 * 86_400_000);
@@ -30,55 +31,47 @@ export interface Commanded {
 }
 
 /** Whether a command opens an account for a client without one: it does, unless there is nothing to be kept. */
-export const opens = ({ action }: Command): boolean =>
-  action.kind !== "peek" &&
-  !isForgetting(action) &&
-  action.kind !== "settle" &&
-  action.kind !== "refund" &&
-  !(action.kind === "override" && action.limit === null);
+export function opens({ action }: Command): boolean {
+  const { kind } = action;
+  if (kind === "override") return action.limit !== null;
+  return kind !== "peek" && kind !== "settle" && kind !== "refund" && !isForgetting(action);
+}
 
 const isForgetting = (action: CommandAction): boolean => action.kind === "reset" && action.forget === true;
 
-function opened(command: Command, now: EpochMs): Account {
-  const account = openAccount(command);
-  adopt(account, command.change, now);
-  return account;
+/** A client without an account, as people are shown it. @param fresh an account that is not kept */
+export function inspectNone(fresh: Account, { change, action }: Command, now: EpochMs): CommandResult {
+  adopt(fresh, change, now);
+  return {
+    ...peek(fresh, "cost" in action ? action.cost : undefined, now),
+    epoch: 0,
+    ...((action.kind === "override" || isForgetting(action)) && { found: false }),
+    ...(action.kind === "settle" && { turn: { state: "none" as const } }),
+  };
 }
 
-/** A client without an account, as people are shown it. */
-export const inspectNone = (command: Command, now: EpochMs, busy = false): CommandResult => ({
-  ...peek(opened(command, now), "cost" in command.action ? command.action.cost : undefined, now, busy),
-  epoch: 0,
-  ...((command.action.kind === "override" || isForgetting(command.action)) && { found: false }),
-  ...(command.action.kind === "settle" && { turn: { state: "none" as const } }),
-});
-
-/**
- * Carries out a command. It may be repeated: done twice, it leaves the account as it was after the first time.
- * @param busy whether the object that keeps the account has much to do
- */
-export function carryOut(account: Account, command: Command, now: EpochMs, busy = false): Commanded {
+/** Carries out a command. It may be repeated: done twice, it leaves the account as it was after the first time. */
+export function carryOut(account: Account, command: Command, now: EpochMs): Commanded {
   const { action, label } = command;
-  const nothing: Step = { answers: [], store: false, news: undefined };
   const error = refusalOf(account, action, now);
-  if (error !== undefined) return { reply: { error }, step: nothing };
+  if (error !== undefined) return { reply: { error }, step: NO_STEP };
   adopt(account, command.change, now);
   if (isOfTurns(action)) {
-    const said = turn(account, action, now, busy);
-    return { reply: { result: { ...inspect(account, now, busy), turn: said.turn } }, step: said.step };
+    const { step, turn } =
+      action.kind === "acquire" ? acquire(account, action, now) : settle(account, action, now);
+    return { reply: { result: { ...inspect(account, now), turn } }, step };
   }
   // Or a turn that nobody settled would be shown as held until the next Ask.
   expire(account, now);
-  if (action.kind === "peek")
-    return { reply: { result: peek(account, action.cost, now, busy) }, step: nothing };
+  if (action.kind === "peek") return { reply: { result: peek(account, action.cost, now) }, step: NO_STEP };
   const wasFull = fullUntil(account, now) > now;
   const wasBarred = account.barredUntil > now;
   const found = foundBy(account, action, now);
   const replyOf = (): CommandReply => {
-    const shown = peek(account, action.kind === "refund" ? 1 : undefined, now, busy);
+    const shown = peek(account, action.kind === "refund" ? 1 : undefined, now);
     return { result: { ...shown, ...(found !== undefined && { found }) } };
   };
-  if (!change(account, action, now)) return { reply: replyOf(), step: nothing };
+  if (!change(account, action, now)) return { reply: replyOf(), step: NO_STEP };
   account.label = isForgetting(action) ? undefined : (account.label ?? label);
   account.version += 1;
   account.commandedAt = now;
@@ -90,7 +83,7 @@ export function carryOut(account: Account, command: Command, now: EpochMs, busy 
   const news = isSilent ? undefined : newsOf(account, { command: what }, now);
   const reply = replyOf();
   // Asks that wait may fit by now, or can be denied.
-  const served = nextAt(account) === NEVER ? nothing : serve(account, now, { busy });
+  const served = nextAt(account) === NEVER ? NO_STEP : serve(account, now);
   return { reply, step: { ...served, store: true, news: served.news ?? news } };
 }
 
@@ -119,13 +112,13 @@ function refusalOf({ policy }: Account, action: CommandAction, now: EpochMs): Re
 /** False when everything is as it was. */
 function change(
   account: Account,
-  action: Exclude<CommandAction, TurnAction | { readonly kind: "peek" }>,
+  action: ActionOf<"reset" | "unblock" | "refund" | "block" | "override">,
   now: EpochMs,
 ): boolean {
   switch (action.kind) {
     case "reset":
     case "unblock":
-      if (isForgetting(action) && account.override !== undefined) changeOverride(account, undefined, now);
+      if (isForgetting(action)) override(account, { kind: "override", limit: null }, now);
       account.slots.length = 0;
       // Spending that isolates have yet to report is forgiven, too. Their credit stays.
       account.forgivenUntil = epochMs(now + 1);
@@ -133,7 +126,7 @@ function change(
       for (const share of account.shares.all.values())
         if (!isTakenForSpent(share) || share.until <= now) share.paid = undefined;
       account.shares.turns.forgive();
-      account.waiting = account.waiting.map((one) => ({ ...one, kept: 0 }));
+      for (const one of account.waiting) one.kept = 0;
       account.barredUntil = NEVER;
       account.penalty = undefined;
       return true;
@@ -147,21 +140,25 @@ function change(
     case "block":
       account.barredUntil = action.until;
       return true;
-    case "override": {
-      if (action.limit === null && account.override === undefined) return false;
-      if (action.byCode === true && stands(account, action, now)) return false;
-      const { kind: _, ...override } = action;
-      const before = quotaOf(account).limit;
-      changeOverride(account, override.limit === null ? undefined : override, now);
-      // A penalty is for going over a limit that no longer holds.
-      if (quotaOf(account).limit > before) pardon(account);
-      return true;
-    }
+    case "override":
+      return override(account, action, now);
   }
 }
 
+function override(account: Account, action: ActionOf<"override">, now: EpochMs): boolean {
+  if (action.limit === null && account.override === undefined) return false;
+  if (action.byCode === true && stands(account, action, now)) return false;
+  const { kind: _, ...said } = action;
+  const before = quotaOf(account).limit;
+  keepFormer(account, now);
+  account.override = said.limit === null ? undefined : said;
+  // A penalty is for going over a limit that no longer holds.
+  if (quotaOf(account).limit > before) pardon(account);
+  return true;
+}
+
 /** Whether the override stays as it is, whatever a site's code says: it was given by hand, or says the same and has most of its time left. */
-function stands({ override }: Account, said: CommandAction & { kind: "override" }, now: EpochMs): boolean {
+function stands({ override }: Account, said: ActionOf<"override">, now: EpochMs): boolean {
   if (override?.byCode !== true) return override !== undefined;
   return (
     said.limit !== null && said.limit === override.limit && override.until - now > 0.75 * (said.until - now)
@@ -187,12 +184,11 @@ export function needsSurvey({ action }: Command, account: Account | undefined, n
 }
 
 /** The answer that a request of this cost would get now, from an isolate without credit. Charges nothing. */
-function peek(account: Account, cost: number | undefined, now: EpochMs, busy: boolean): CommandResult {
-  const shown = inspect(account, now, busy);
+function peek(account: Account, cost: number | undefined, now: EpochMs): CommandResult {
+  const shown = inspect(account, now);
   if (cost === undefined) return shown;
   const ask = { source: "", want: [cost], refill: false };
-  const awaited = new Map([[0, account.shares.turns.awaited(now)]]);
-  const circumstances = { mayLend: false, busy, given: undefined, awaited };
+  const circumstances: Circumstances = { mayLend: false, given: undefined, awaited: new Map() };
   // Those who wait go first. What they wait for is added to `awaited`.
   for (const waiting of account.waiting) grant(account, waiting.ask, circumstances, now);
   // AGAIN means that the request would be let in after a recall, or in a moment.
@@ -207,8 +203,8 @@ function peek(account: Account, cost: number | undefined, now: EpochMs, busy: bo
 }
 
 /** The account as people are shown it. Looking changes nothing. */
-export function inspect(kept: Account, now: EpochMs, busy = false): CommandResult {
-  const account = withoutOverride(kept, now);
+export function inspect(kept: Account, now: EpochMs): CommandResult {
+  const account = asOf(kept, now);
   const { policy, label, key, epoch, claimedBy, shares, barredUntil, announced, override } = account;
   const quota = quotaOf(account);
   const used = usedOf(account, now);
@@ -223,7 +219,7 @@ export function inspect(kept: Account, now: EpochMs, busy = false): CommandResul
     count: used.cost,
     lent,
     reserved: 0,
-    busy,
+    busy: account.isBusy,
     limit: quota.limit,
     ...(quota.none === true && { none: true }),
     resetAt: later(used.overAt, barredUntil),

@@ -1,7 +1,6 @@
 /** The answer to an Ask: credit for the requests that wait, the word on each of the others, and a loan for those to come. */
 
 import { type Ask, SOON } from "../protocol/messages.ts";
-import type { RulePolicy } from "../protocol/policy.ts";
 import { capacity } from "../rules/capacity.ts";
 import { isLongWindow, loansMax } from "../rules/loans.ts";
 import { LEASE_AUTO } from "../rules/policy.ts";
@@ -49,9 +48,8 @@ export interface Grant {
 export type Awaited = Map<number, number>;
 
 export interface Circumstances {
-  /** False while others wait: what is left is theirs. */
+  /** False while other Asks wait: what is left is theirs. */
   readonly mayLend: boolean;
-  readonly busy: boolean;
   /** What the same Ask was given before: its answer may have been lost, so it is given again, and no more. */
   readonly given: number | undefined;
   /** Cost that the Asks before this one wait for. What this one has to wait for is added. */
@@ -62,16 +60,11 @@ export interface Circumstances {
 type Wish = Pick<Ask, "source" | "want" | "wantOpen" | "isLast" | "refill">;
 
 /** Decides what an Ask gets: credit for requests that wait, a loan for those to come, or the time when they would fit. */
-export function grant(
-  account: Account,
-  ask: Wish,
-  { mayLend, busy, given, awaited }: Circumstances,
-  now: EpochMs,
-): Grant {
-  const { shares, barredUntil } = account;
-  const quota = quotaOf(account);
-  const taken = countedOf(account, shares.unreported(now), now) + shares.turns.awaited(now);
-  const free = barredUntil > now ? 0 : Math.max(0, capacity(quota) - taken);
+export function grant(account: Account, ask: Wish, circumstances: Circumstances, now: EpochMs): Grant {
+  const { mayLend, given, awaited } = circumstances;
+  const { shares } = account;
+  const forTurns = shares.turns.awaited(now);
+  const free = freeOf(account, now) - forTurns;
   const most = given ?? free;
   let paid = 0;
   let open = 0;
@@ -85,10 +78,16 @@ export function grant(
       if (isOpen) open += cost;
     }
   }
-  const isScarce = after(shares.neededAt, SCARCE) > now;
+  const isScarce = forTurns > 0 || after(shares.neededAt, SCARCE) > now;
   const isLoan = ask.refill && mayLend && !isScarce && given === undefined && unpaid.length === 0;
-  const lent = isLoan ? loan(account, quota, free - paid, busy) : 0;
+  const lent = isLoan ? loan(account, free - paid) : 0;
   return { paid, open, lent, ...waitOf(account, ask, unpaid, { paid, open }, awaited, now) };
+}
+
+/** Cost that fits beside all that is spent, lent and held; negative beyond the limit. */
+function freeOf(account: Account, now: EpochMs): number {
+  if (account.barredUntil > now) return 0;
+  return capacity(quotaOf(account)) - countedOf(account, account.shares.unreported(now), now);
 }
 
 interface UnpaidRequest {
@@ -110,14 +109,15 @@ function waitOf(
   now: EpochMs,
 ): Pick<Grant, "retryMs" | "needsRecall" | "wakeAt"> {
   const { policy, shares, barredUntil } = account;
-  const isHeld = shares.hasHolders(source);
+  const isHeld = shares.holders(source).length > 0;
   const isKept = open > 0 || shares.all.get(source)?.paid?.open !== undefined || shares.turns.held > 0;
   // A client comes back at the time that it was told. Requests reported since may have moved that by `lateMs`: it should wait, not be denied.
   const soon = after(now, durationMs(Math.max(SOON, shares.lateMs)));
+  const before = paid - open + shares.turns.awaited(now);
   let wakeAt = shares.nextLook(now);
   let needsRecall = false;
   const retryMs = unpaid.map(({ cost, isOpen }) => {
-    const fitsAt = fitsFrom(account, cost, paid - open + goesFirst(awaited, cost), now);
+    const fitsAt = fitsFrom(account, cost, before + goesFirst(awaited, cost), now);
     const isElsewhere = fitsAt <= now && (isHeld || isKept);
     if (policy.waits === true || (!isElsewhere && (fitsAt > soon || barredUntil > now)))
       return durationMs(Math.max(1, between(now, fitsAt)));
@@ -144,29 +144,28 @@ function goesFirst(awaited: Awaited, cost: number): number {
 
 /** The account's room, as turns need to know it. */
 export const roomOf = (account: Account, now: EpochMs): Room => {
-  const { shares, barredUntil } = account;
+  const { shares } = account;
   const fitsAt = (cost: number): EpochMs => fitsFrom(account, cost, shares.turns.held, now);
-  const fits = (cost: number): boolean =>
-    barredUntil <= now &&
-    countedOf(account, shares.unreported(now), now) + cost <= capacity(quotaOf(account));
-  return { fits, fitsAt, wouldFit: (cost) => fitsAt(cost) <= now && (shares.hasHolders("") || !fits(cost)) };
+  const fits = (cost: number): boolean => cost <= freeOf(account, now);
+  const isHeld = (cost: number): boolean => shares.holders("").length > 0 || !fits(cost);
+  return { fits, fitsAt, wouldFit: (cost) => fitsAt(cost) <= now && isHeld(cost) };
 };
 
 /** Credit that may be lent in addition to all that is lent. */
-export const budgetOf = ({ shares }: Pick<Account, "shares">, { limit, grid }: RulePolicy): number =>
-  loansMax(limit, grid.lengthMs) - shares.lent;
+export const budgetOf = (account: Account): number =>
+  loansMax(quotaOf(account).limit, account.policy.grid.lengthMs) - account.shares.lent;
 
 /**
  * Credit for requests to come, which then need not wait. The only isolate that sees the client may get all that is left,
  * several share half of it, as far as the budget for loans goes.
  */
-function loan(account: Account, quota: RulePolicy, left: number, busy: boolean): number {
-  const { lease = 0 } = quota;
-  const budget = budgetOf(account, quota);
+function loan(account: Account, left: number): number {
+  const { lease = 0, grid } = account.policy;
+  const budget = budgetOf(account);
   if (lease === 0 || left <= 0 || budget <= 0) return 0;
   const isolates = Math.max(1, account.shares.all.size);
   const part = isolates === 1 ? 1 : 1 / (2 * isolates);
   const most = Math.ceil(left * Math.min(part, lease === LEASE_AUTO ? 1 : lease));
-  const share = busy || isLongWindow(quota.grid.lengthMs) ? LOAN_SHARE_LONG : LOAN_SHARE;
+  const share = account.isBusy || isLongWindow(grid.lengthMs) ? LOAN_SHARE_LONG : LOAN_SHARE;
   return Math.min(most, Math.ceil(budget * share));
 }

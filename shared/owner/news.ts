@@ -12,24 +12,17 @@ import { MESSAGE_LIFE_MAX } from "./shares.ts";
 /** Silent admissions matter to an owner once this part of the limit is used: before, each would cost a call for nothing. */
 export const CLAIM_SHARE = 1 / 4;
 
-/** The latest news to everyone. */
-export interface Announced {
-  readonly claimedUntil: EpochMs;
-  readonly fullUntil: EpochMs;
-  /** The latest end of a used-up limit that anyone was told since, also by an answer alone: its isolate denies until it hears otherwise. */
-  readonly saidFullUntil: EpochMs;
-  readonly barredUntil: EpochMs;
-  /** Until then everyone asks first, as a hub saw the client at many isolates. */
-  readonly foundUntil: EpochMs;
-}
-
-export const NOTHING_ANNOUNCED: Announced = {
+export const NOTHING_ANNOUNCED = {
   claimedUntil: NEVER,
   fullUntil: NEVER,
+  /** The latest end of a used-up limit that anyone was told since, also by an answer alone: its isolate denies until it hears otherwise. */
   saidFullUntil: NEVER,
   barredUntil: NEVER,
+  /** Until then everyone asks first, as a hub saw the client at many isolates. */
   foundUntil: NEVER,
 };
+/** The latest news to everyone. */
+export type Announced = Readonly<typeof NOTHING_ANNOUNCED>;
 
 /** @param full as `fullUntil` says it */
 export function noticeOf(account: Account, now: EpochMs, full: EpochMs = fullUntil(account, now)): Notice {
@@ -86,7 +79,7 @@ export function newsOf(
   const windowMs = policy.grid.lengthMs;
   const isMoreFull = full > announced.fullUntil && (isDenied || isExceeded(account, now));
   const isLessFull = full < announced.saidFullUntil && announced.saidFullUntil > now;
-  const isClaimed = isFound || isBusy(account, now);
+  const isClaimed = isFound || isToClaim(account, now);
   const claimEnds = after(now, windowMs);
   const isNews =
     (isClaimed && announced.claimedUntil <= claimEnds) ||
@@ -145,7 +138,7 @@ export const isExceeded = (account: Account, now: EpochMs): boolean =>
  * Silent admissions elsewhere matter once a part of the limit is used. Under a rule that leases nothing they end with the
  * first Ask, and with an override.
  */
-function isBusy(account: Account, now: EpochMs): boolean {
+function isToClaim(account: Account, now: EpochMs): boolean {
   const { policy, override, shares } = account;
   if (override !== undefined) return true;
   // A client that was blocked by hand before its first request is not claimed.

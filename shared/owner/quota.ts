@@ -3,19 +3,10 @@ import { withLimit } from "../protocol/change.ts";
 import { ONCE_LIFE } from "../protocol/messages.ts";
 import { capacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
-import { after, type DurationMs, durationMs, type EpochMs, earlier, epochMs, later, NEVER } from "../time.ts";
+import type { DurationMs, EpochMs } from "../time.ts";
+import { after, durationMs, earlier, epochMs, later, NEVER, soonest } from "../time.ts";
 import type { Account } from "./account.ts";
 import { algorithmOf, type ClientQuota } from "./algorithms.ts";
-
-/** Another limit for one client, given by hand, until it ends or is taken back. Spending stays. */
-export interface Override {
-  readonly limit: number;
-  /** As a policy has it. */
-  readonly none?: boolean | undefined;
-  readonly until: EpochMs;
-  /** A site's code gave it, and every isolate repeats that. It never replaces one that was given by hand. */
-  readonly byCode?: boolean | undefined;
-}
 
 /** So many limits that held before are known; what came before them is taken for one. */
 const FORMER_MAX = 16;
@@ -24,12 +15,7 @@ const FORMER_MAX = 16;
 export const OPEN_RETRY: DurationMs = durationMs(1_000);
 
 /** The rule's policy, with the limit of the client's override, or else of the rule's change. */
-export function quotaOf({
-  policy,
-  override,
-  change,
-  former,
-}: Pick<Account, "policy" | "override" | "change" | "former">): ClientQuota {
+export function quotaOf({ policy, override, change, former }: Account): ClientQuota {
   const quota = former.length === 0 ? policy : { ...policy, former };
   if (override === undefined)
     return change?.limit === undefined ? quota : { ...withLimit(quota, change.limit), isChanged: true };
@@ -47,14 +33,9 @@ export function keepFormer(account: Account, at: EpochMs): void {
     account.former = [...former, { limit, burst, until: at }].slice(-FORMER_MAX);
 }
 
-export function changeOverride(account: Account, override: Override | undefined, at: EpochMs): void {
-  keepFormer(account, at);
-  account.override = override;
-}
-
 /** When the client's override or the rule's change ends, whichever is first; NEVER if there is neither. */
 const nextEnd = ({ override, change }: Account): EpochMs =>
-  earlier(override?.until || change?.until || NEVER, change?.until || override?.until || NEVER);
+  soonest(override?.until ?? NEVER, change?.until ?? NEVER);
 
 /** Ends an override and a change whose time is over, each as of that time. Of the change its `id` stays, so that no older one returns. */
 export function endOverride(account: Account, now: EpochMs): void {
@@ -66,7 +47,7 @@ export function endOverride(account: Account, now: EpochMs): void {
 }
 
 /** The account as it is then if nobody does anything until then. */
-export function withoutOverride(account: Account, then: EpochMs): Account {
+export function asOf(account: Account, then: EpochMs): Account {
   const later = { ...account };
   endOverride(later, then);
   return later;
@@ -82,11 +63,7 @@ export function countedOf(account: Account, others: readonly Spending[], now: Ep
  * The used part of the quota, as isolates, callers and people are told it. Loans do not count: they come back when somebody needs them.
  * @param except an isolate that knows itself what it has spent of its share
  */
-export function usedOf(
-  account: Account,
-  now: EpochMs,
-  except?: string,
-): { readonly cost: number; readonly overAt: EpochMs } {
+export function usedOf(account: Account, now: EpochMs, except?: string): { cost: number; overAt: EpochMs } {
   const { shares, slots } = account;
   const quota = quotaOf(account);
   const others = [...shares.gone(now, true, except), ...shares.turns.spent(now)];
@@ -120,7 +97,7 @@ export function fitsFrom(account: Account, cost: number, paid: number, now: Epoc
   let then = account;
   for (let end = nextEnd(then); end !== NEVER; end = nextEnd(then)) {
     if (fitsAt <= end && cost <= capacity(quotaOf(then))) break;
-    then = withoutOverride(then, end);
+    then = asOf(then, end);
     fitsAt = fitsIn(quotaOf(then), end);
   }
   if (isNever && then === account) fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));

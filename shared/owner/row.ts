@@ -10,16 +10,16 @@
 import * as v from "valibot";
 import { termsSchema } from "../protocol/change-fields.ts";
 import { decode, encode, openEnvelope, seal } from "../protocol/codec.ts";
+import { overrideSchema } from "../protocol/commands.ts";
 import { count, hex, length, positive, time } from "../protocol/fields.ts";
 import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
-import type { DurationMs } from "../time.ts";
-import { after, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
-import { type Account, expiresAt, openAccount } from "./account.ts";
+import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
+import { Account, expiresAt } from "./account.ts";
 import { FOR_ROLLBACK, meterSchema, slotsOf, toldUntil } from "./older-row.ts";
-import { type Share, Shares, SOURCES_HARD_MAX } from "./shares.ts";
-import { TURNS_MAX, type Turn, Turns } from "./turns.ts";
+import { type Share, SOURCES_HARD_MAX } from "./shares.ts";
+import { TURNS_MAX, type Turn } from "./turns.ts";
 
 /**
  * How far ahead an alarm is set, and how long a row that this code cannot read may ask to be kept. No account is
@@ -44,14 +44,7 @@ const rowSchema = v.object({
   epoch: count,
   penaltyUntil: time,
   penalty: v.exactOptional(v.object({ until: time, forgottenAt: time })),
-  override: v.exactOptional(
-    v.object({
-      limit: positive,
-      none: v.exactOptional(v.boolean()),
-      until: time,
-      byCode: v.exactOptional(v.boolean()),
-    }),
-  ),
+  override: v.exactOptional(overrideSchema),
   change: v.exactOptional(termsSchema),
   former: v.exactOptional(v.array(v.object({ limit: positive, burst: positive, until: time })), []),
   meter: meterSchema,
@@ -78,7 +71,7 @@ const rowSchema = v.object({
     [],
   ),
   warnedUntil: v.exactOptional(time, NEVER),
-  foldedUntil: v.exactOptional(time),
+  foldedUntil: v.exactOptional(time, NEVER),
   forgivenUntil: v.exactOptional(time, NEVER),
   commandedAt: v.exactOptional(time, NEVER),
 });
@@ -114,26 +107,16 @@ export function encodeRow(account: Account, now: EpochMs, keptUntil = expiresAt(
 export function decodeRow(bytes: unknown): Account | undefined {
   const row = decode(rowSchema, bytes);
   if (!row.ok) return undefined;
-  const { key, policy, label, claimedBy, epoch, slots, shares, penaltyUntil, override, ...rest } = row.value;
-  const opened = openAccount({ rule: policy, key, label, pop: claimedBy, epochSeen: epoch });
-  const all = new Map(shares.map((share) => [share[0], shareOf(share, policy)]));
-  return {
-    ...opened,
-    ...(slots === undefined
-      ? { slots: slotsOf(rest.meter, policy), shares: new Shares(undefined, toldUntil(rest.meter, policy)) }
-      : {
-          slots: readSpendings(slots),
-          shares: new Shares(all, rest.foldedUntil, new Turns(rest.turns.map(turnOf))),
-        }),
-    barredUntil: penaltyUntil,
-    penalty: rest.penalty,
-    warnedUntil: rest.warnedUntil,
-    forgivenUntil: rest.forgivenUntil,
-    commandedAt: rest.commandedAt,
-    override,
-    change: rest.change,
-    former: rest.former,
-  };
+  // The other fields have the same names and shapes in an account.
+  const { epoch, penaltyUntil, meter, slots, shares, turns, foldedUntil, ...same } = row.value;
+  const { key, policy } = same;
+  const account: Account = Object.assign(new Account({ rule: policy, key, epochSeen: epoch }), same);
+  account.barredUntil = penaltyUntil;
+  account.slots = slots === undefined ? slotsOf(meter, policy) : readSpendings(slots);
+  account.shares.foldedUntil = slots === undefined ? toldUntil(meter, policy) : foldedUntil;
+  for (const share of shares) account.shares.all.set(share[0], shareOf(share, policy));
+  account.shares.turns.all = turns.map(turnOf);
+  return account;
 }
 
 const writtenTurn = ({ ticket, cost, askedAt, holdMs, heldAt, isTold }: Turn) =>

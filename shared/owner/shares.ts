@@ -63,19 +63,13 @@ export interface Share {
 }
 
 export class Shares {
-  readonly all: Map<string, Share>;
+  readonly all: Map<string, Share> = new Map();
   /** Until then an isolate that is not listed may be one that was folded: it says itself what the owner knew of it. */
-  foldedUntil: EpochMs;
+  foldedUntil: EpochMs = NEVER;
   /** When somebody last needed what others hold. Not stored. */
   neededAt: EpochMs = NEVER;
-  readonly turns: Turns;
+  readonly turns: Turns = new Turns();
   #lookedAt: EpochMs = NEVER;
-
-  constructor(all: Map<string, Share> = new Map(), foldedUntil: EpochMs = NEVER, turns: Turns = new Turns()) {
-    this.all = all;
-    this.foldedUntil = foldedUntil;
-    this.turns = turns;
-  }
 
   /** Spending that an Ask reports for the first time. */
   unheard({ source, spent, confirmed }: Ask, now: EpochMs): number {
@@ -129,19 +123,14 @@ export class Shares {
     return Array.from(this.all.values(), ({ unused }) => unused).reduce((sum, unused) => sum + unused, 0);
   }
 
-  /** Whether others hold something and can still say what became of it. */
-  hasHolders(except: string): boolean {
-    return this.#holders(except).length > 0;
-  }
-
-  /** Whether one of them can say it now, and does not merely keep it for a request that is not charged yet. */
+  /** Whether a holder can say now what became of its credit, and does not merely keep it for a request that is not charged yet. */
   hasAnswers(except: string, now: EpochMs): boolean {
-    return this.#holders(except).some((share) => !justToldToKeep(share, now));
+    return this.holders(except).some((share) => !justToldToKeep(share, now));
   }
 
   /** Asks others for what they hold. False if all of them were asked before, or have just said that they keep it. */
   recall(except: string, now: EpochMs): boolean {
-    const asked = this.#holders(except).filter(
+    const asked = this.holders(except).filter(
       (share) => share.recalledAt === NEVER && !justToldToKeep(share, now),
     );
     for (const share of asked) share.recalledAt = now;
@@ -149,7 +138,8 @@ export class Shares {
     return asked.length > 0;
   }
 
-  #holders(except: string): readonly Share[] {
+  /** The shares of other isolates that hold something and can still say what became of it. */
+  holders(except: string): readonly Share[] {
     const holders: Share[] = [];
     for (const [source, share] of this.all)
       if (heldBy(share) > 0 && !share.isLost && source !== except && !isTakenForSpent(share))

@@ -1,13 +1,16 @@
-/** Commands for turns by name: a caller asks for one, comes again with its ticket, or settles it. */
+/**
+ * Commands for turns by name: a caller asks for one, comes again with its ticket, or settles it. Each may be repeated: a ticket
+ * has one turn, and that is settled once.
+ */
 import type { TurnResult } from "../protocol/command-result.ts";
-import type { CommandAction } from "../protocol/commands.ts";
+import type { ActionOf, CommandAction } from "../protocol/commands.ts";
 import { capacity } from "../rules/capacity.ts";
 import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
 import { type Account, bringTo, charge, type Step, serve } from "./account.ts";
 import { roomOf } from "./grant.ts";
 import { quotaOf } from "./quota.ts";
 
-export type TurnAction = Extract<CommandAction, { readonly kind: "acquire" | "settle" }>;
+export type TurnAction = ActionOf<"acquire" | "settle">;
 
 export const isOfTurns = (action: CommandAction): action is TurnAction =>
   action.kind === "acquire" || action.kind === "settle";
@@ -17,24 +20,15 @@ export interface Turned {
   readonly turn: TurnResult;
 }
 
-/** Each may be repeated: a ticket has one turn, and that is settled once. */
-export function turn(account: Account, action: TurnAction, now: EpochMs, busy: boolean): Turned {
-  return action.kind === "acquire" ? acquire(account, action, now, busy) : settle(account, action, now, busy);
-}
-
-function acquire(
-  account: Account,
-  { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt }: Extract<TurnAction, { kind: "acquire" }>,
-  now: EpochMs,
-  busy: boolean,
-): Turned {
+export function acquire(account: Account, action: ActionOf<"acquire">, now: EpochMs): Turned {
+  const { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt } = action;
   const { turns } = account.shares;
   const isNever = cost > capacity(quotaOf(account));
   const asked = { ticket, cost, holdMs, askedAt: cameAt ?? after(now, durationMs(-waitedMs)) };
   const isNew = turns.of(ticket) === undefined;
-  const isCrowded = isNew && places !== undefined && turns.waiting(now) >= places;
+  const isCrowded = isNew && places !== undefined && turns.waiting(now).length >= places;
   const isAsked = !isNever && !isCrowded && turns.ask(asked, waitMs, now);
-  const step = serve(account, now, { busy });
+  const step = serve(account, now);
   const given = turns.of(ticket);
   if (given !== undefined && given.heldAt !== NEVER) {
     const isTold = given.isTold;
@@ -53,12 +47,7 @@ function acquire(
   };
 }
 
-function settle(
-  account: Account,
-  { ticket, cost }: Extract<TurnAction, { kind: "settle" }>,
-  now: EpochMs,
-  busy: boolean,
-): Turned {
+export function settle(account: Account, { ticket, cost }: ActionOf<"settle">, now: EpochMs): Turned {
   const { policy, shares } = account;
   bringTo(account, now);
   const given = shares.turns.take(ticket);
@@ -66,7 +55,7 @@ function settle(
   const spent = isHeld && policy.atOnce !== true ? (cost ?? given.cost) : 0;
   // Cost beyond what the turn held is owed.
   if (spent > 0) charge(account, { at: now, cost: spent }, now, true);
-  const step = serve(account, now, { busy });
+  const step = serve(account, now);
   return {
     step: { ...step, store: step.store || given !== undefined },
     turn: { state: isHeld ? "settled" : "none" },

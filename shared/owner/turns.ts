@@ -44,8 +44,6 @@ export interface Given {
   readonly needsRecall: boolean;
 }
 
-const NOTHING: Given = { tickets: [], needsRecall: false };
-
 /** What the account says of a cost. */
 export interface Room {
   /** Whether it fits beside all that is spent, lent and held. */
@@ -58,29 +56,17 @@ export interface Room {
 
 export class Turns {
   /** In the order of asking. */
-  #all: Turn[];
+  all: Turn[] = [];
   /** When to look again although nobody comes; NEVER for no need. */
   wakeAt: EpochMs = NEVER;
 
-  constructor(all: readonly Turn[] = []) {
-    this.#all = [...all];
-  }
-
-  get all(): readonly Turn[] {
-    return this.#all;
-  }
-
-  get isEmpty(): boolean {
-    return this.#all.length === 0;
-  }
-
   of(ticket: string): Turn | undefined {
-    return this.#all.find((turn) => turn.ticket === ticket);
+    return this.all.find((turn) => turn.ticket === ticket);
   }
 
   /** Cost that is held. */
   get held(): number {
-    return this.#all.reduce((sum, { cost, heldAt }) => (heldAt === NEVER ? sum : sum + cost), 0);
+    return this.all.reduce((sum, { cost, heldAt }) => (heldAt === NEVER ? sum : sum + cost), 0);
   }
 
   /** What is held, as it counts. */
@@ -89,22 +75,19 @@ export class Turns {
     return cost === 0 ? [] : [{ at: now, cost }];
   }
 
-  /** Cost that those wait for who stand there: it is not there for others. */
-  awaited(now: EpochMs): number {
-    return this.#all.reduce(
-      (sum, turn) => (isWaiting(turn) && isThere(turn, now) ? sum + turn.cost : sum),
-      0,
-    );
+  /** The turns of callers that wait and are still connected. */
+  waiting(now: EpochMs): readonly Turn[] {
+    return this.all.filter((turn) => isWaiting(turn) && turn.presentUntil > now);
   }
 
-  /** How many callers wait and are connected. */
-  waiting(now: EpochMs): number {
-    return this.#all.filter((turn) => isWaiting(turn) && isThere(turn, now)).length;
+  /** Their cost: it is not there for others. */
+  awaited(now: EpochMs): number {
+    return this.waiting(now).reduce((sum, { cost }) => sum + cost, 0);
   }
 
   /** The last moment at which a turn is held. Callers only wait while something else of the account counts. */
   get endsAt(): EpochMs {
-    return this.#all.map(heldUntil).reduce(later, NEVER);
+    return this.all.map(heldUntil).reduce(later, NEVER);
   }
 
   /**
@@ -121,45 +104,39 @@ export class Turns {
     const known = this.of(asked.ticket);
     if (known !== undefined) known.presentUntil = later(known.presentUntil, presentUntil);
     if (known !== undefined) return true;
-    if (this.#all.length >= TURNS_MAX) return false;
-    const behind = this.#all.findIndex(({ askedAt }) => askedAt > asked.askedAt);
-    this.#all.splice(behind < 0 ? this.#all.length : behind, 0, {
-      ...asked,
-      heldAt: NEVER,
-      presentUntil,
-      isTold: false,
-    });
+    if (this.all.length >= TURNS_MAX) return false;
+    const behind = this.all.findIndex(({ askedAt }) => askedAt > asked.askedAt);
+    const turn = { ...asked, heldAt: NEVER, presentUntil, isTold: false };
+    this.all.splice(behind < 0 ? this.all.length : behind, 0, turn);
     return true;
   }
 
   /** Takes a turn out: it is settled, or nobody waits for it any more. `undefined` for one that is not known, or no more. */
   take(ticket: string): Turn | undefined {
     const turn = this.of(ticket);
-    if (turn !== undefined) this.#all = this.#all.filter((one) => one !== turn);
+    if (turn !== undefined) this.all = this.all.filter((one) => one !== turn);
     return turn;
   }
 
   /** Held turns count no more. Callers that wait keep their places. */
   forgive(): void {
-    this.#all = this.#all.filter(isWaiting);
+    this.all = this.all.filter(isWaiting);
   }
 
   /** Forgets those whose time is over. Returns what was held and never settled: it is to be charged. */
   expire(now: EpochMs): readonly Spending[] {
-    for (const turn of this.#all) if (turn.presentUntil === NEVER) turn.presentUntil = after(now, RETURN_MAX);
-    const over = this.#all.filter((turn) => endOf(turn) <= now);
-    if (over.length > 0) this.#all = this.#all.filter((turn) => !over.includes(turn));
+    for (const turn of this.all) if (turn.presentUntil === NEVER) turn.presentUntil = after(now, RETURN_MAX);
+    const over = this.all.filter((turn) => endOf(turn) <= now);
+    if (over.length > 0) this.all = this.all.filter((turn) => !over.includes(turn));
     return over.filter(({ isTold }) => isTold).map((turn) => ({ at: heldUntil(turn), cost: turn.cost }));
   }
 
   /** Gives turns to those who are first, as far as there is room. */
   give(room: Room, now: EpochMs): Given {
     this.wakeAt = NEVER;
-    if (this.isEmpty) return NOTHING;
     const tickets: string[] = [];
     let needsRecall = false;
-    for (const turn of this.#all) {
-      if (!isWaiting(turn) || !isThere(turn, now)) continue;
+    for (const turn of this.waiting(now)) {
       if (room.fits(turn.cost)) {
         turn.heldAt = now;
         tickets.push(turn.ticket);
@@ -176,8 +153,6 @@ export class Turns {
 }
 
 const isWaiting = ({ heldAt }: Turn): boolean => heldAt === NEVER;
-
-const isThere = ({ presentUntil }: Turn, now: EpochMs): boolean => presentUntil > now;
 
 /** When what is held has to be settled at the latest; NEVER for one that waits. */
 const heldUntil = ({ heldAt, holdMs }: Turn): EpochMs => (heldAt === NEVER ? NEVER : after(heldAt, holdMs));

@@ -13,14 +13,13 @@ import { countedOf, quotaOf } from "./quota.ts";
 export const WARNING_PAUSE: DurationMs = durationMs(10_000);
 
 /** The warning that is due now, if any. The account notes it, so its row has to be stored. */
-export function warn(account: Account, warnAt: number, now: EpochMs): QuotaWarning | undefined {
+export function warn(account: Account, now: EpochMs): QuotaWarning | undefined {
   const { policy, key, label = key, shares, warnedUntil } = account;
-  if (warnedUntil > now) return undefined;
-  const quota = quotaOf(account);
-  const limit = capacity(quota);
+  if (policy.warnAt === undefined || warnedUntil > now) return undefined;
+  const limit = capacity(quotaOf(account));
   const used = countedOf(account, shares.gone(now), now);
   // A product would be rounded: 0.55 × 100 is more than 55.
-  if (limit === 0 || used / limit < warnAt) return undefined;
+  if (limit === 0 || used / limit < policy.warnAt) return undefined;
   // Credit ends with a fixed window, and else after the length of one: so does the warning.
   account.warnedUntil = after(now, algorithmOf(policy).lendMs(policy, now));
   return { id: `${policy.version}-${key}-${now}`, rule: policy.name, key: label, used, limit, at: now };

@@ -3,8 +3,7 @@
  * the account as it was after the first time, unless somebody was counted in between.
  */
 import * as v from "valibot";
-import type { DurationMs } from "../time.ts";
-import { durationMs } from "../time.ts";
+import { type DurationMs, durationMs } from "../time.ts";
 import { refusalSchema } from "./asks.ts";
 import { termsSchema } from "./change-fields.ts";
 import { type Decoded, decode, encode } from "./codec.ts";
@@ -19,6 +18,13 @@ export type { CommandResult } from "./command-result.ts";
  * starts far away, shorter than a person gives up after.
  */
 export const COMMAND_MAX: DurationMs = durationMs(5_000);
+
+/**
+ * Another limit for one client, until it ends or is taken back. Spending stays. `none` is as in a policy. With `byCode` a site's code gave
+ * it, and every isolate repeats that: it never replaces one that was given by hand.
+ */
+export const overrideSchema = v.object({ limit: positive, until: time, none: flag, byCode: flag });
+export type Override = Readonly<v.InferOutput<typeof overrideSchema>>;
 
 const actionSchema = v.union([
   /** Tells, and changes nothing. With a cost it tells as well what became of a request of so much. */
@@ -35,8 +41,8 @@ const actionSchema = v.union([
   v.object({ kind: v.literal("refund"), cost: positive }),
   /** Bars the key until then, whatever its count. It replaces a penalty or block that stands, also by a shorter one. */
   v.object({ kind: v.literal("block"), until: time }),
-  /** Another limit for this key until then; a token bucket holds as much, too. `none` is as in a policy. `byCode`: see `Override`. */
-  v.object({ kind: v.literal("override"), limit: positive, until: time, none: flag, byCode: flag }),
+  /** Another limit for this key until then; a token bucket holds as much, too. */
+  v.object({ kind: v.literal("override"), ...overrideSchema.entries }),
   /** The rule's limit again. */
   v.object({ kind: v.literal("override"), limit: v.null(), byCode: flag }),
   v.object({
@@ -59,6 +65,7 @@ const actionSchema = v.union([
   v.object({ kind: v.literal("settle"), ticket: hex(16), cost: v.optional(count) }),
 ]);
 export type CommandAction = Readonly<v.InferOutput<typeof actionSchema>>;
+export type ActionOf<Kind extends CommandAction["kind"]> = Extract<CommandAction, { readonly kind: Kind }>;
 
 const commandSchema = v.object({
   /** Opens the account if there is none. */

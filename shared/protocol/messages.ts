@@ -13,8 +13,7 @@
  */
 
 import * as v from "valibot";
-import type { DurationMs } from "../time.ts";
-import { durationMs } from "../time.ts";
+import { type DurationMs, durationMs } from "../time.ts";
 import { changeSchema, termsSchema } from "./change-fields.ts";
 import { count, flag, hex, isCount, isPositive, length, list, positive } from "./fields.ts";
 import { policySchema } from "./policy.ts";

@@ -1,4 +1,6 @@
 /** What people do to a client's account by hand. */
+import { Allowance } from "../../../shared/isolate/allowance.ts";
+import { ruleWith } from "./by-hand.ts";
 import "./seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -111,7 +113,7 @@ describe("reset", () => {
 
   it("lets in whom its news did not reach, with whatever is said next", () => {
     const owner = full();
-    const blocks = new Blocks(MINUTE, false);
+    const blocks = new Blocks(new Allowance(ruleWith()));
     const { news: barred } = owner.command({ kind: "block", until: at(50_000) });
     if (barred !== undefined) blocks.learn(barred, T0, true, T0);
     expect(blocks.until(T0)).toBe(at(MINUTE));

@@ -26,7 +26,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
   {
     name: "a change is heard late: an isolate believes the blocks from before",
     seed: 8,
-    edits: [edit("isolate/client.ts", "this.#bars;\n    this.blocks.doubt(now);", "this.#bars;")],
+    edits: [edit("isolate/client.ts", "this.blocks.doubt(now);\n    this.#isOutdated", "this.#isOutdated")],
     caughtBy: ["room"],
     ...CHANGED,
   },

@@ -130,7 +130,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/blocks.ts",
-        "if (after(this.#heardAt, durationMs(2 * this.#windowMs)) > now) return;",
+        "if (after(this.#heardAt, durationMs(2 * this.#allowance.rule.window)) > now) return;",
         "if (now > 0) return;",
       ),
     ],

@@ -33,7 +33,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 14,
     trace: "the same Ask gets the same answer",
     edits: [
-      edit("owner/account.ts", "{ busy, again: ask.source }", "{ busy }"),
+      edit("owner/account.ts", "{ again: ask.source }", "{}"),
       edit("owner/account.ts", "if (given === undefined) share.paid = grantedAt(now, kept, keptOpen);", ""),
     ],
     caughtBy: ["lending", "bound", "known"],
@@ -80,8 +80,8 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/grant.ts",
-        "Math.max(0, capacity(quota) - taken);",
-        "Math.max(0, capacity(quota) - taken + 1);",
+        "return capacity(quotaOf(account)) -",
+        "return 1 + capacity(quotaOf(account)) -",
       ),
     ],
     caughtBy: ["lending", "bound"],

@@ -39,8 +39,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/turns.ts",
-        "this.#all = this.#all.filter((one) => one !== turn);",
-        "this.#all = [...this.#all];",
+        "this.all = this.all.filter((one) => one !== turn);",
+        "this.all = [...this.all];",
       ),
     ],
     caughtBy,
@@ -73,7 +73,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "an owner that comes back has forgotten who holds a turn",
     seed: 25,
-    edits: [edit("owner/row.ts", "new Turns(rest.turns.map(turnOf))", "new Turns()")],
+    edits: [edit("owner/row.ts", "turns.map(turnOf)", "[]")],
     caughtBy: ["turns", "settled"],
   },
   {

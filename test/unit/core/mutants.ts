@@ -164,7 +164,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "an owner lends more than there is",
     seed: 4,
-    edits: [edit("owner/grant.ts", "loan(account, quota, free - paid,", "loan(account, quota, free + 1,")],
+    edits: [edit("owner/grant.ts", "loan(account, free - paid)", "loan(account, free + 1)")],
     caughtBy: ["lending"],
   },
   {
@@ -280,9 +280,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a reset by hand leaves the client barred",
-    edits: [
-      edit("owner/commands.ts", "kept: 0 }));\n      account.barredUntil = NEVER;\n", "kept: 0 }));\n"),
-    ],
+    edits: [edit("owner/commands.ts", "kept = 0;\n      account.barredUntil = NEVER;\n", "kept = 0;\n")],
     caughtBy: ["penalty"],
     faults: COMMANDED,
   },
@@ -319,9 +317,9 @@ export const MUTANTS: readonly Mutant[] = [
     seed: 13,
     edits: [
       edit(
-        "owner/quota.ts",
-        "  account.override = override;",
-        "  account.slots.length = 0;\n  account.override = override;",
+        "owner/commands.ts",
+        "  keepFormer(account, now);",
+        "  keepFormer(account, now);\n  account.slots.length = 0;",
       ),
     ],
     caughtBy: ["bound"],

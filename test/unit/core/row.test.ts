@@ -2,7 +2,7 @@
 import "./seed.ts";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
-import { type Account, expiresAt, openAccount, take } from "../../../shared/owner/account.ts";
+import { Account, expiresAt, take } from "../../../shared/owner/account.ts";
 import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
 import { decodeRow, encodeRow, keepUnreadableUntil, ROW_KEEP_MAX } from "../../../shared/owner/row.ts";
 import type { Share } from "../../../shared/owner/shares.ts";
@@ -20,7 +20,7 @@ const pack = (frame: unknown): Uint8Array => new Packr({ useRecords: false }).pa
 
 /** An account that so many isolates have asked, each after so many requests. */
 function usedBy(isolates: number, requests: number): Account {
-  const account = openAccount(askWith({ rule: { ...POLICY, limit: 1_000 } }));
+  const account = new Account(askWith({ rule: { ...POLICY, limit: 1_000 } }));
   for (let isolate = 0; isolate < isolates; isolate += 1) {
     const recent = Array.from({ length: requests }, (_, at) => ({
       agoMs: durationMs(isolate + 100 * at),
@@ -52,15 +52,15 @@ describe("the row of an account", () => {
     account.shares.all.set("3f9c21d07ab84e55.7", share);
     account.shares.foldedUntil = later(60_000);
     // A field with the value that it has in a new account would not be missed in the row.
-    const fresh = openAccount({ rule: POLICY, key: account.key });
-    const others = ["key", "waiting", "announced", "epochUnwritten"];
+    const fresh = new Account({ rule: POLICY, key: account.key });
+    const others = ["key", "waiting", "announced", "epochUnwritten", "isBusy"];
     for (const [field, value] of Object.entries(account))
       if (!others.includes(field)) expect(value, field).not.toEqual(fresh[field as keyof Account]);
     expect(decodeRow(encodeRow(account, NOW))).toEqual({
       ...account,
       epoch: 5,
       version: 0,
-      announced: openAccount(askWith()).announced,
+      announced: new Account(askWith()).announced,
       epochUnwritten: true,
     });
   });
@@ -102,7 +102,7 @@ describe("the row of an account", () => {
 
 describe("a row of another release, or damaged", () => {
   it("of before there were resets and overrides has neither", () => {
-    const row = encodeRow(openAccount(askWith()), NOW);
+    const row = encodeRow(new Account(askWith()), NOW);
     // That of a client that nobody reset says nothing of it either.
     expect(openEnvelope(row)?.value).not.toHaveProperty("forgivenUntil");
     expect(openEnvelope(row)?.value).not.toHaveProperty("override");
@@ -165,7 +165,7 @@ describe("a row of another release, or damaged", () => {
   });
 
   it("of a window without length is none: nobody could tell when it ends", () => {
-    const value = openEnvelope(encodeRow(openAccount(askWith()), NOW))?.value as object;
+    const value = openEnvelope(encodeRow(new Account(askWith()), NOW))?.value as object;
     const grid = { ...POLICY.grid, lengthMs: 0 };
     expect(decodeRow(seal(SCHEMA, value))).toBeDefined();
     expect(decodeRow(seal(SCHEMA, { ...value, policy: { ...POLICY, grid } }))).toBeUndefined();

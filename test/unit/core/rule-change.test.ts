@@ -8,7 +8,7 @@ import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { openAccount } from "../../../shared/owner/account.ts";
+import { Account } from "../../../shared/owner/account.ts";
 import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
 import { quotaOf } from "../../../shared/owner/quota.ts";
 import { following, type RuleChange } from "../../../shared/protocol/change.ts";
@@ -153,7 +153,7 @@ it("a client's own limit goes before the change, and the change holds when that 
 it("a lower limit forgets nothing that counts under the deployed one, however many moments that is", () => {
   const { world, now } = site({ limit: 1_000 });
   const rule = world.rules[0] as Rule;
-  const account = openAccount({ rule: policyOf(rule, gridOf(rule, 0, now())), key: "" });
+  const account = new Account({ rule: policyOf(rule, gridOf(rule, 0, now())), key: "" });
   account.change = { id: 1, until: epochMs(now() + HOUR), limit: 10 };
   const { add, counted } = algorithmOf(account.policy);
   for (let ms = 1; ms <= SLOTS + 50; ms += 1)

@@ -1,15 +1,18 @@
 /** What an isolate believes of an owner: joined by (epoch, version), trusted for a while. */
+
 import { describe, expect, it } from "vitest";
+import { Allowance } from "../../../shared/isolate/allowance.ts";
 import { ASK_FIRST_SHARE, BLOCK_TRUST, Blocks } from "../../../shared/isolate/blocks.ts";
 import type { Notice } from "../../../shared/protocol/messages.ts";
 import { durationMs, NEVER } from "../../../shared/time.ts";
+import { ruleWith } from "./by-hand.ts";
 import { at, MINUTE, T0 } from "./credit-owner.ts";
 
 type Said = Partial<Record<Exclude<keyof Notice, "ordered">, number>>;
 
 /** What was said at T0 or after, with the time in which it was known. */
 function believing(...all: readonly (readonly [said: Said, ms?: number, saidMs?: number])[]): Blocks {
-  const blocks = new Blocks(MINUTE, false);
+  const blocks = new Blocks(new Allowance(ruleWith()));
   for (const [said, ms = 0, saidMs = ms] of all)
     blocks.learn({ epoch: 1, version: 1, ...said } as Notice, at(saidMs), true, at(ms));
   return blocks;
