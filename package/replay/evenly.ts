@@ -10,17 +10,16 @@ export function* evenly(log: Iterable<LogEntry>): Generator<readonly [LogEntry, 
   for (const entry of log) {
     const first = together[0];
     if (first !== undefined && (first.at !== entry.at || together.length === TOGETHER_MAX)) {
-      yield* spread(together);
+      for (let index = 0; index < together.length; index++) yield placed(together, index);
       together = [];
     }
     if (entry.wholeSecond) together.push(entry);
     else yield [entry, entry.at];
   }
-  yield* spread(together);
+  for (let index = 0; index < together.length; index++) yield placed(together, index);
 }
 
-function* spread(entries: readonly LogEntry[]): Generator<readonly [LogEntry, at: EpochMs]> {
-  let index = 0;
-  for (const entry of entries)
-    yield [entry, epochMs(entry.at + Math.floor((1_000 * (index++ + 0.5)) / entries.length))];
+function placed(entries: readonly LogEntry[], index: number): readonly [LogEntry, at: EpochMs] {
+  const entry = entries[index] as LogEntry;
+  return [entry, epochMs(entry.at + Math.floor((1_000 * (index + 0.5)) / entries.length))];
 }

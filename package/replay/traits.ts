@@ -8,8 +8,53 @@ import type { LogEntry } from "../logs/entry.ts";
 /** Stands for the host where a log has none. */
 const NO_HOST = "log.invalid";
 
-export function traitsOf(entry: LogEntry): Traits {
-  const { request, host = NO_HOST, country } = entry;
+export const traitsOf = (entry: LogEntry): Traits => new LoggedTraits(entry);
+
+/** Reads the URL and cookies only when a rule asks for them, and then as a Worker does. */
+class LoggedTraits implements Traits {
+  readonly method: string;
+  readonly client: string;
+  readonly country: string | undefined;
+  readonly asn = undefined;
+  known: Traits["known"];
+  readonly #entry: LogEntry;
+  #whole: Traits | undefined;
+
+  constructor(entry: LogEntry) {
+    this.#entry = entry;
+    this.method = entry.request.method;
+    this.client = entry.client;
+    this.country = entry.country;
+  }
+
+  get hostname(): string {
+    return this.#read().hostname;
+  }
+
+  get pathname(): string {
+    return this.#read().pathname;
+  }
+
+  header(name: string): string | undefined {
+    return headerOf(this.#entry, name) ?? undefined;
+  }
+
+  cookie(name: string): readonly string[] {
+    return this.#read().cookie(name);
+  }
+
+  query(name: string): readonly string[] {
+    return this.#read().query(name);
+  }
+
+  #read(): Traits {
+    this.#whole ??= inWorker(this.#entry);
+    return this.#whole;
+  }
+}
+
+function inWorker(entry: LogEntry): Traits {
+  const { request, host = NO_HOST } = entry;
   const said = `http://${host}${request.target}`;
   const where = hostAndPath(said) ?? read(said);
   // What a client wrote as the host may be none.
@@ -19,7 +64,6 @@ export function traitsOf(entry: LogEntry): Traits {
       method: request.method,
       url,
       headers: { get: (name) => headerOf(entry, name) },
-      cf: country === undefined ? undefined : { country },
     },
     where ?? new URL(url),
   );
