@@ -15,7 +15,7 @@ import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { SightingBox } from "../../shared/spread/sightings.ts";
 import { WATCHED_FOR } from "../../shared/telemetry/live.ts";
-import { decodeReport, type Receipt, type Report } from "../../shared/telemetry/report.ts";
+import { decodeReport, type Receipt } from "../../shared/telemetry/report.ts";
 import { Reporting } from "../../shared/telemetry/reporting.ts";
 import { Tally } from "../../shared/telemetry/tally.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
@@ -151,20 +151,9 @@ export async function playRelease(resting: Resting): Promise<RestMessages | unde
   return module && play(resting, reporterOf(module.Reporting as Released));
 }
 
-interface Hubs {
-  /** Takes a report over a connection. */
-  take(isolate: number, frame: Uint8Array, told: (receipt: Receipt) => void, now: EpochMs): void;
-  connect(isolate: number, source: string, told: (receipt: Receipt) => void, now: EpochMs): void;
-  readonly rows: number;
-}
-
-/** One for each region, with as many isolates each. */
-function hubsOfToday(): Hubs {
-  let rows = 0;
-  const written = (): void => {
-    rows += 1;
-  };
-  const stores = REGIONS.map(() => {
+/** One for each region, with as many isolates each. @param written told of each row */
+function hubsOfToday(written: () => void) {
+  return REGIONS.map(() => {
     const remove = (): boolean => {
       written();
       return true;
@@ -173,34 +162,29 @@ function hubsOfToday(): Hubs {
     const reports = new Reports();
     const memory = new RegionMemory({ kv });
     const store = new ReportStore({ kv }, reports, epochMs(START), memory);
-    const take = (report: Report, told: (receipt: Receipt) => void, now: EpochMs): void => {
-      if (reports.isNews(report)) memory.take(reports.lastOf(report.source), report, now);
-      store.take(report, told, now);
+    const take = (frame: Uint8Array, told: (receipt: Receipt) => void, now: EpochMs): void => {
+      const read = decodeReport(frame);
+      if (!read.ok) return;
+      if (reports.isNews(read.value)) memory.take(reports.lastOf(read.value.source), read.value, now);
+      store.take(read.value, told, now);
     };
     return { store, take };
   });
-  const of = (isolate: number) => stores[isolate % stores.length] as (typeof stores)[number];
-  return {
-    take: (isolate, frame, told, now) => {
-      const read = decodeReport(frame);
-      if (read.ok) of(isolate).take(read.value, told, now);
-    },
-    connect: (isolate, source, told, now) => of(isolate).store.recall(source, told, now),
-    get rows() {
-      return rows;
-    },
-  };
 }
+
+type Hub = ReturnType<typeof hubsOfToday>[number];
 
 function play(
   { isolates, seconds, every, busy, isWatched }: Resting,
   reporterOf: MakeReporter,
 ): RestMessages {
-  const hubs = hubsOfToday();
   const counted = { requests: 0, connections: 0, calls: 0, socketMessages: 0, rowsWritten: 0 };
+  const hubs = hubsOfToday(() => {
+    counted.rowsWritten += 1;
+  });
   const random = seededRandom(1);
   const all = Array.from({ length: isolates }, (_, number) => ({
-    isolate: new RestingIsolate(number, reporterOf, hubs, counted, random),
+    isolate: restingIsolate(number, reporterOf, hubs[number % hubs.length] as Hub, counted, random),
     first: Math.floor(random() * every),
     busy: busy?.[number],
   }));
@@ -213,65 +197,49 @@ function play(
       if (busy?.has(second) ?? second % every === first) isolate.request(now);
     }
   }
-  return { ...counted, rowsWritten: hubs.rows };
+  return counted;
 }
 
 /** All requests fall under one rule, and are admitted by credit. */
 const RULE = { version: "0".repeat(16), name: "site", mode: "enforce" } as Rule;
 const ADMITTED = { how: "credit", admitted: true, rule: RULE } as Decision;
 
-class RestingIsolate {
-  readonly #number: number;
-  readonly #hubs: Hubs;
-  readonly #counted: { -readonly [K in keyof RestMessages]: number };
-  readonly #random: Random;
-  readonly #tally = new Tally([RULE]);
-  readonly #reporter: Reporter;
-  readonly #watching = new Watching();
-  #until: EpochMs = NEVER;
-
-  constructor(
-    number: number,
-    reporterOf: MakeReporter,
-    hubs: Hubs,
-    counted: { -readonly [K in keyof RestMessages]: number },
-    random: Random,
-  ) {
-    this.#number = number;
-    this.#hubs = hubs;
-    this.#counted = counted;
-    this.#random = random;
-    this.#reporter = reporterOf(this.#tally, number.toString(16).padStart(16, "0"));
-  }
-
-  watched(now: EpochMs): void {
-    this.#reporter.watched(after(now, WATCHED_FOR), now);
-  }
-
-  request(now: EpochMs): void {
-    this.#counted.requests += 1;
-    this.#tally.decided(ADMITTED, 0);
-    const until = this.#watching.open(now, this.#random());
-    if (until === undefined) return;
-    this.#until = until;
-    this.#counted.connections += 1;
-    this.#hubs.connect(this.#number, this.#reporter.source, this.#told(now), now);
-    this.#reporter.connected(now, until);
-  }
-
-  /** Time has passed until then. */
-  pass(now: EpochMs): void {
-    for (const frame of this.#reporter.look(now)) {
-      this.#counted.socketMessages += 1;
-      this.#hubs.take(this.#number, frame, this.#told(now), now);
-    }
-    if (this.#until === NEVER || this.#until > now) return;
-    this.#watching.ended("expired", this.#until, this.#until, 0);
-    this.#until = NEVER;
-  }
-
-  #told =
+function restingIsolate(
+  number: number,
+  reporterOf: MakeReporter,
+  hub: Hub,
+  counted: Record<keyof RestMessages, number>,
+  random: Random,
+) {
+  const tally = new Tally([RULE]);
+  const reporter = reporterOf(tally, number.toString(16).padStart(16, "0"));
+  const watching = new Watching();
+  let endsAt: EpochMs = NEVER;
+  const told =
     (now: EpochMs) =>
     ({ source, seq, putAway }: Receipt): void =>
-      this.#reporter.receipt({ source, seq, ...(putAway !== undefined && { putAway }) }, now);
+      reporter.receipt({ source, seq, ...(putAway !== undefined && { putAway }) }, now);
+  return {
+    watched: (now: EpochMs): void => reporter.watched(after(now, WATCHED_FOR), now),
+    request(now: EpochMs): void {
+      counted.requests += 1;
+      tally.decided(ADMITTED, 0);
+      const until = watching.open(now, random());
+      if (until === undefined) return;
+      endsAt = until;
+      counted.connections += 1;
+      hub.store.recall(reporter.source, told(now), now);
+      reporter.connected(now, until);
+    },
+    /** Time has passed until then. */
+    pass(now: EpochMs): void {
+      for (const frame of reporter.look(now)) {
+        counted.socketMessages += 1;
+        hub.take(frame, told(now), now);
+      }
+      if (endsAt === NEVER || endsAt > now) return;
+      watching.ended("expired", endsAt, endsAt, 0);
+      endsAt = NEVER;
+    },
+  };
 }

@@ -33,13 +33,4 @@ export class Recent<One extends Admission = Admission> {
     this.#all = this.#all.slice(this.#first);
     this.#first = 0;
   }
-
-  /** The one that has to be forgotten before there is room for so much more under a limit; undefined if there is. */
-  inTheWay(cost: number, limit: number): One | undefined {
-    let sum = cost;
-    return this.#all.findLast((one, at) => {
-      sum += one.cost;
-      return at >= this.#first && sum > limit;
-    });
-  }
 }
