@@ -16,6 +16,7 @@ import type { ChangeTold } from "../../../shared/telemetry/live.ts";
 import { encodeReport, type Report } from "../../../shared/telemetry/report.ts";
 import { Roster } from "../../../shared/telemetry/roster.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
 import { Hub, readReport, reportOf } from "./hub.ts";
 
 const T0 = epochMs(Date.UTC(2026, 10, 25));
@@ -265,15 +266,16 @@ describe("minutes", () => {
 
   it("take as many rows and bytes on the second day as on the first, and sum up to hours", () => {
     const hub = new Hub(T0);
-    const isolates = ["LHR", "CDG", "FRA", "AMS"].map((pop) => new Isolate(pop, pop));
+    const isolates = ["LHR", "CDG", "FRA", "AMS"].slice(0, cases(4)).map((pop) => new Isolate(pop, pop));
     const days = [0, 1].map((day) => {
       const before = hub.storage.writes;
       for (let minute = 0; minute < 1_440; minute += 1) {
         hub.now = later(T0, day * 24 * HOUR_MS + minute * MINUTE_MS);
         for (const [at, isolate] of isolates.entries()) {
-          for (let one = 0; one < 5; one += 1) isolate.request(1, false, hub.now);
+          for (let one = 0; one < 20 / isolates.length; one += 1) isolate.request(1, false, hub.now);
           // Three more clients are denied each minute: more than there is room for in a day.
-          if (at < 3) isolate.request(10_000 * day + 3 * minute + at, true, hub.now);
+          for (let one = at; one < 3; one += isolates.length)
+            isolate.request(10_000 * day + 3 * minute + one, true, hub.now);
           hub.take(isolate.report(hub.now));
         }
       }

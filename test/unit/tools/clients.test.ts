@@ -5,7 +5,7 @@ import { TODAY as open } from "../../../loadtest/clients/cores.ts";
 import { ALGORITHMS, ENDS, endsOfWindows, ruleFor } from "../../../loadtest/clients/ends-of-windows.ts";
 import { IN_A_ROW_CASES, inARow, PACES_MS } from "../../../loadtest/clients/in-a-row.ts";
 import { forSeeds, placesOf } from "../../../loadtest/clients/scenario.ts";
-import { cases } from "../../length.ts";
+import { cases, isFull } from "../../length.ts";
 
 for (const { name, rules, draw } of IN_A_ROW_CASES)
   it(`in a row, ${name}: exactly what fits passes`, () => {
@@ -23,7 +23,7 @@ for (const { name, rules, draw } of IN_A_ROW_CASES)
 for (const { name, rules, draw } of CLIENT_VIEW_CASES)
   for (const isolates of [1, 4])
     it(`one window, ${name}, isolates: ${isolates}: nobody is denied with room`, () => {
-      const runs = [5, 20, 60].flatMap((limit) =>
+      const runs = (isFull ? [5, 20, 60] : [5, 20]).flatMap((limit) =>
         PATTERNS.flatMap((pattern) =>
           SHARES.map((share) => {
             const requests = Math.ceil(share * limit);
