@@ -398,8 +398,8 @@ export class Credit {
       if (one.onExpiry === "free") this.#credit = Math.max(0, this.#credit - one.cost);
       else this.#add(one.cost, one.until);
       if (this.#credit > 0 || this.#isOnce) this.#askBy(now);
-      // The limit may be full only because the owner counts this grant.
-      if (this.#isOnce) this.blocks.doubt(now);
+      // The limit may be full only because the owner counts this cost.
+      if (one.onExpiry === "free") this.blocks.doubt(now);
     }
     return this.#reserved;
   }

@@ -8,7 +8,7 @@ import { START, World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { ONCE_LIFE } from "../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { durationMs } from "../../../shared/time.ts";
+import { after, durationMs } from "../../../shared/time.ts";
 import { World as ByHand, isAdmitted, ruleWith } from "../core/by-hand.ts";
 
 const HOUR_MS = 3_600_000;
@@ -142,4 +142,18 @@ it("a first grant that went unheard takes no later request out of the count", ()
   expect([world.ask(1), world.ask(1)].map(isAdmitted)).toEqual([true, false]);
   world.pass(HOUR_MS / 2 + 1_000);
   expect(tried(world, 2, 2)[0]).toBe(false);
+});
+
+it("nobody is denied for a first grant that ends before its request has looked at it", () => {
+  const world = inAnHour({ limit: 1 }, true);
+  const requests = [world.request(0), world.request(0)];
+  world.deliver(world.take("ask"));
+  // Another request's context gets the answer, and sends the next Ask.
+  const { client, node, answer } = world.take("answer");
+  client.sender.answered(answer, world.now, 0.5);
+  world.send(node);
+  world.deliver(world.take("ask"));
+  world.now = after(world.now, ONCE_LIFE);
+  world.pass(2_000);
+  expect(requests.map(isAdmitted).sort()).toEqual([false, true]);
 });
