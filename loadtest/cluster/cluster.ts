@@ -108,12 +108,11 @@ async function startOnce(options: ClusterOptions): Promise<Cluster> {
       storageFolder: options.storage ?? join(folder, "storage"),
       pageFolder: join(folder, "page"),
     };
-    const build = async (): Promise<void> => {
-      await Promise.all([buildPage(folders.pageFolder), bundleInto(folder, options)]);
-    };
     const { schemas, limits, sources } = options;
+    const build = (): Promise<void> => bundleInto(folder, options);
     // Nothing tells when the source of another release changes.
     await (sources === undefined ? buildOnce(folder, JSON.stringify({ schemas, limits }), build) : build());
+    await buildOnce(folders.pageFolder, "page", () => buildPage(folders.pageFolder));
     await mkdir(join(folder, "storage"));
     await writeFile(join(folder, "config.capnp"), launch.config(folders));
     const process = await startWorkerd({

@@ -24,7 +24,7 @@ const OTHERS_KEPT_MS = 3_600_000;
 export async function buildOnce(
   folder: string,
   variant: string,
-  build: () => Promise<void>,
+  build: () => Promise<unknown>,
   root = ROOT,
 ): Promise<void> {
   const stamp = `${await stampOfSource(root)}\n${variant}`;

@@ -30,6 +30,8 @@ export interface WorkerdOptions {
 
 export interface WorkerdProcess {
   readonly pid: number;
+  /** The port of each socket, by its name. A socket with port 0 gets a free one. */
+  readonly ports: ReadonlyMap<string, number>;
   /** Where the DevTools protocol is offered, if it is. */
   readonly inspectorUrl: string | undefined;
   /** Resolves when the process has ended, with its last words. */
@@ -61,9 +63,9 @@ export async function startWorkerd(options: WorkerdOptions): Promise<WorkerdProc
     await guard.dismiss();
   };
   try {
-    const inspectorPort = await untilListening(child, options, ended);
-    const inspectorUrl = inspectorPort === undefined ? undefined : `http://${HOST}:${inspectorPort}`;
-    return { pid, inspectorUrl, ended, stop };
+    const ports = await untilListening(child, options, ended);
+    const inspectorUrl = ports.has(INSPECTOR) ? `http://${HOST}:${ports.get(INSPECTOR)}` : undefined;
+    return { pid, ports, inspectorUrl, ended, stop };
   } catch (error) {
     await stop();
     throw error;
@@ -98,20 +100,24 @@ function endOf(child: ChildProcess, lastLines: readonly string[]): Promise<strin
 /** What workerd calls the place of the DevTools protocol among what it listens on. */
 const INSPECTOR = "inspector";
 
-/** Resolves to the inspector's port, where there is to be one. */
+/** Resolves to the ports of the sockets, and of the inspector where there is to be one. */
 async function untilListening(
   child: ChildProcess,
   options: WorkerdOptions,
   ended: Promise<string>,
-): Promise<number | undefined> {
+): Promise<ReadonlyMap<string, number>> {
   const waiting = new Set([...options.sockets, ...(options.inspector ? [INSPECTOR] : [])]);
-  const listening = new Promise<number | undefined>((resolve) => {
-    let inspectorPort: number | undefined;
+  const listening = new Promise<ReadonlyMap<string, number>>((resolve) => {
+    const ports = new Map<string, number>();
     createInterface({ input: child.stdio[3] as Readable }).on("line", (line) => {
-      const event: { event?: string; socket?: string; port?: number } = JSON.parse(line);
-      if (event.event === "listen" && event.socket !== undefined) waiting.delete(event.socket);
-      if (event.event === `listen-${INSPECTOR}` && waiting.delete(INSPECTOR)) inspectorPort = event.port;
-      if (waiting.size === 0) resolve(inspectorPort);
+      const {
+        event,
+        socket = "",
+        port,
+      }: { event?: string; socket?: string; port: number } = JSON.parse(line);
+      const name = event === `listen-${INSPECTOR}` ? INSPECTOR : socket;
+      if (waiting.delete(name)) ports.set(name, port);
+      if (waiting.size === 0) resolve(ports);
     });
   });
   const died = ended.then((how) => Promise.reject(new ClusterError(`workerd does not start: ${how}`)));

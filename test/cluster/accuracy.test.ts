@@ -1,7 +1,8 @@
 /** Live accuracy against what clients saw, who are past their limit at several data centres at once. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
 import { cases } from "../length.ts";
+import { metricsOf } from "./api-client.ts";
 import { newAddress, send, until } from "./client.ts";
 import { ownCluster } from "./clusters.ts";
 
@@ -23,7 +24,6 @@ const cluster = await ownCluster({
   limits: { SAMPLED_SHARE: 1, OBSERVE_PAUSE: 200, OBSERVED_LIFE: 2_000, AUDIT_WAIT: 4_000 },
 });
 
-const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const windowAt = (time: number): number => Math.floor(time / WINDOW_MS);
 
 /** A client at all data centres at once, twice its limit at each, as far as the window goes on. Returns what was admitted. */
@@ -65,8 +65,7 @@ it("is over by what clients were admitted too much, and says so to who scrapes i
   expect(figures).toMatchObject({ rule: "flood", ...seen });
   expect(figures.worst).toBeLessThanOrEqual(figures.bound);
 
-  const headers = { Authorization: `Bearer ${LOCAL_TOKEN}` };
-  const text = await (await fetch(`${cluster.url}/metrics`, { headers })).text();
+  const text = await metricsOf(cluster);
   for (const [name, value] of Object.entries(seen))
     expect(text).toContain(
       `onecount_accuracy_${name}${name === "worst" ? "" : "_total"}{rule="flood"} ${value}\n`,

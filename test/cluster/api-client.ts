@@ -47,6 +47,11 @@ const bodyOf = (body: unknown): string | Uint8Array<ArrayBuffer> =>
     ? (body as string | Uint8Array<ArrayBuffer>)
     : JSON.stringify(body);
 
+/** What a scrape gets. */
+export async function metricsOf({ url }: Cluster): Promise<string> {
+  return (await fetch(`${url}/metrics`, { headers: { Authorization: `Bearer ${LOCAL_TOKEN}` } })).text();
+}
+
 /** A rule's key in a path. */
 export const keyPath = (what: "keys" | "blocks" | "overrides", rule: string, key: string): string =>
   `/v1/${what}/${rule}/${encodeURIComponent(key)}`;

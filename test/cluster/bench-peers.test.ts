@@ -1,7 +1,9 @@
 /** Each limiter that the benchmark puts beside the middleware really limits, as exactly as its design allows. */
+
 import { expect, test } from "vitest";
 import { admittedBy, SPREAD } from "../../loadtest/bench/middleware.ts";
 import { findRedis } from "../../loadtest/bench/redis-server.ts";
+import { isFull } from "../length.ts";
 
 const { pops, limit, requests } = SPREAD;
 
@@ -14,6 +16,7 @@ test.for([
 ] as const)(
   "in %s, %s admits %i requests of a client at four POPs",
   async ([frame, limiter, admitted], { skip }) => {
+    skip(!isFull && limiter !== "object");
     skip(limiter === "upstash" && findRedis() === undefined, "there is no redis-server");
     expect(await admittedBy(frame, limiter)).toBe(admitted);
   },

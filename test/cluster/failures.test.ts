@@ -1,4 +1,5 @@
 /** What the scenarios do not show of owners and hubs out of reach: many requests at once, clients that hang up, and the API. */
+import { setTimeout as pause } from "node:timers/promises";
 import { afterEach, describe, expect, it } from "vitest";
 import { COMMAND_MAX } from "../../shared/protocol/commands.ts";
 import { bound } from "../../shared/rules/bound.ts";
@@ -10,8 +11,15 @@ import { POPS, sharedCluster } from "./clusters.ts";
 const cluster = await sharedCluster();
 afterEach(() => cluster.fault({ heal: true }));
 
-const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const countOf = async (ip: string) => (await ownerOf(cluster, ip))?.count ?? 0;
+
+/** Sends a request, and beside it one that no rule covers: as long as that one takes, this machine stood still. */
+async function timed(path: string, ip: string) {
+  const at = Date.now();
+  const took = async (to: string) => ({ ...(await send(cluster, "LHR", to, ip)), ms: Date.now() - at });
+  const [{ status, ms }, { ms: stoodMs }] = await Promise.all([took(path), took("/uncovered")]);
+  return { at, status, stoodMs, tookMs: ms - stoodMs };
+}
 
 it("an owner that is cut off: of a busy client only those wait that come within the first deadline, and all are counted", async () => {
   const clients = ["/busy", "/busy-lent"].map((path) => ({ path, ip: newAddress() }));
@@ -20,12 +28,8 @@ it("an owner that is cut off: of a busy client only those wait that come within 
   await cluster.fault({ cut: ["LHR", "owner"] });
   const endsAt = Date.now() + 3_000;
   const come = async (path: string, ip: string) => {
-    const seen: Promise<{ at: number; tookMs: number; status: number }>[] = [];
-    for (; Date.now() < endsAt; await pause(40)) {
-      const at = Date.now();
-      const one = send(cluster, "LHR", path, ip);
-      seen.push(one.then(({ status }) => ({ at, tookMs: Date.now() - at, status })));
-    }
+    const seen: ReturnType<typeof timed>[] = [];
+    for (; Date.now() < endsAt; await pause(40)) seen.push(timed(path, ip));
     return Promise.all(seen);
   };
   const all = await Promise.all(clients.map(({ path, ip }) => come(path, ip)));
@@ -37,7 +41,8 @@ it("an owner that is cut off: of a busy client only those wait that come within 
     const waited = answers.filter(({ tookMs }) => tookMs > 500).map((answer) => answer.at);
     // Who was lent enough does not even notice.
     if (path === "/busy") expect(waited.length).toBeGreaterThan(0);
-    expect(Math.max(0, ...waited) - Math.min(...waited)).toBeLessThan(1_000);
+    const stoodMs = Math.max(...answers.map((answer) => answer.stoodMs));
+    expect(Math.max(0, ...waited) - Math.min(...waited)).toBeLessThan(1_000 + stoodMs);
     await until("its count", async () => (await countOf(ip)) === 20 + answers.length);
   }
 });

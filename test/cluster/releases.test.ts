@@ -2,16 +2,17 @@
  * The release before and this one, as they are deployed: its Workers and objects count and block, then the objects are
  * upgraded, and rolled back, while half the Workers are of either release. Clients go on all the time.
  */
+
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type Cluster, LOCAL_TOKEN, startCluster } from "../../loadtest/cluster/cluster.ts";
+import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
 import { NO_HISTORY, releasedSource } from "../../loadtest/tools/released.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { bound } from "../../shared/rules/bound.ts";
 import { isFull } from "../length.ts";
-import { callApi, heardEverywhere, keyPath } from "./api-client.ts";
+import { callApi, heardEverywhere, keyPath, metricsOf } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { ownCluster, POPS } from "./clusters.ts";
 
@@ -222,9 +223,8 @@ describe.skipIf(before === undefined)("beside the release before", { shuffle: fa
       expect(await round("/told", ip, 4)).toBe(4);
       // No POP alone would have asked an owner.
       await until("its owner", async () => (await ownerOf(cluster, ip))?.count === 4);
-      const headers = { Authorization: `Bearer ${LOCAL_TOKEN}` };
       const told = async () => {
-        const metrics = await (await fetch(`${cluster.url}/metrics`, { headers })).text();
+        const metrics = await metricsOf(cluster);
         const samples = metrics.matchAll(/^onecount_decisions_total{[^}]*rule="told"[^}]*} (\d+)$/gm);
         const { body } = await callApi(cluster, "GET", `/v1/usage?rule=told&key=${ip}`);
         const { usage = [] } = body as { usage?: readonly { readonly admitted: number }[] };

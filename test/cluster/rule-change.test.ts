@@ -2,6 +2,7 @@
  * Somebody on call changes a rule for everybody, at four POPs as far apart as the cities are. With FIGURES=yes it prints how long each
  * change took to hold everywhere; `test/unit/core/rule-change.test.ts` holds that to a second in virtual time.
  */
+
 import { execFile } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -11,7 +12,7 @@ import { afterAll, describe, expect, it } from "vitest";
 import { type ClusterOptions, LOCAL_TOKEN, startCluster } from "../../loadtest/cluster/cluster.ts";
 import { releasedSource } from "../../loadtest/tools/released.ts";
 import { RateLimiterClient } from "../../package/client/index.ts";
-import { audits, callApi } from "./api-client.ts";
+import { audits, callApi, metricsOf } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { POPS } from "./clusters.ts";
 
@@ -214,10 +215,7 @@ describe("when every isolate, hub and owner has ended", () => {
     expect(audits(lines)).toContainEqual(
       expect.objectContaining({ ...HOUR, what: "change", rule: "lowered", limit: 1, outcome: "done" }),
     );
-    const metrics = await fetch(`${cluster.url}/metrics`, {
-      headers: { Authorization: `Bearer ${LOCAL_TOKEN}` },
-    });
-    expect(await metrics.text()).toMatch(
+    expect(await metricsOf(cluster)).toMatch(
       /^onecount_rule_changed_until_seconds{rule="lowered",plan="",limit="1",mode=""} \d{10}\b/m,
     );
     const args = [

@@ -2,12 +2,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { createServer, type Server } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
-import { chooseFree } from "../../loadtest/cluster/ports.ts";
 import { isFull } from "../length.ts";
+import { freeInRow } from "../ports.ts";
 import { until } from "./client.ts";
 
-/** The first of ports in a row that are free now. */
-const [PORT = 0] = await chooseFree(20);
+const PORT = await freeInRow(15);
 
 interface Ended {
   readonly code: number | null;

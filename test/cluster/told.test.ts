@@ -1,9 +1,10 @@
 /** What isolates tell hubs and collectors arrives once, is there for people to see, and is gone where somebody wants that. */
+
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, expect, it } from "vitest";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
 import { RateLimiterClient } from "../../package/client/index.ts";
-import { audits, callApi } from "./api-client.ts";
+import { audits, callApi, metricsOf } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { ownCluster, POPS } from "./clusters.ts";
 
@@ -40,7 +41,7 @@ afterAll(() => looking.abort());
 
 /** The samples of a metric under a rule, summed up by the value of a label. */
 async function metric(name: string, rule: string, label = "rule"): Promise<Record<string, number>> {
-  const text = await (await fetch(`${cluster.url}/metrics`, { headers })).text();
+  const text = await metricsOf(cluster);
   const sums: Record<string, number> = {};
   for (const line of text.split("\n")) {
     if (!line.startsWith(`${name}{`) || !line.includes(`rule="${rule}"`)) continue;

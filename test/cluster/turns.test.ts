@@ -1,6 +1,8 @@
 /** Whoever calls somebody else's API waits for his turn, and the provider's own limiter never has anything to say. */
+
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, it } from "vitest";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
 import { type Denied, RateLimiterClient } from "../../package/client/index.ts";
@@ -53,7 +55,6 @@ it(`${CALLS} calls from four POPs get through under ${LIMIT} in 4 s, in the orde
     // An owner that dies may take its answer with it: who hears none says it again, and it may be done by then.
     else expect(await limiter.settle(turn.receipt ?? "")).toMatchObject({ kind: "settled" });
   };
-  const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
   const killed = pause(1.2 * WINDOW_MS).then(() => {
     isKilled = true;
     return cluster.fault({ kill: "owner", rule: "provider", key: "key=all" });
