@@ -1,8 +1,9 @@
 /** The rules check and Wrangler say the same of a configuration, and what the check says to add makes both content. */
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
+import { isFull } from "../length.ts";
 import { pasted } from "../unit/check/pasted.ts";
 import { bin, onecount, projectOf, type Ran, run } from "./tools.ts";
 
@@ -28,56 +29,59 @@ const shop = {
 const checked = (folder: string): Promise<Ran> => onecount(folder, "check");
 const deployed = (folder: string): Promise<Ran> => run(folder, bin("wrangler"), "deploy", "--dry-run");
 
-/** Runs both over a project of its own. */
-async function verdicts(name: string, more: object, code = CODE): Promise<readonly [Ran, Ran]> {
+const CASES: readonly { name: string; more: object; refusal?: string; code?: string }[] = [
+  { name: "exports alone", more: { exports: { KeyOwner: owner } } },
+  { name: "migrations and bindings", more: { migrations, durable_objects: { bindings } } },
+  { name: "another Worker's objects", more: { durable_objects: { bindings: elsewhere } } },
+  {
+    name: "exports beside migrations",
+    more: { exports: { KeyOwner: owner, RegionHub: owner }, migrations, durable_objects: { bindings } },
+    refusal: "mutually exclusive",
+  },
+  {
+    name: "a class that is created twice",
+    more: { migrations: [...migrations, { ...migrations[0], tag: "v2" }], durable_objects: { bindings } },
+    refusal: "existing class KeyOwner",
+  },
+  {
+    name: "a module without the class",
+    more: { migrations, durable_objects: { bindings } },
+    refusal: "not exported in your entrypoint",
+    code: "export default {};\n",
+  },
+];
+
+describe.each(CASES)("$name", ({ name, more, refusal, code = CODE }) => {
   const files = { "wrangler.jsonc": JSON.stringify({ ...shop, ...more }), "index.ts": code };
   const folder = projectOf(`agrees-${name.replaceAll(/\W/g, "-")}`, files);
-  return [await checked(folder), await deployed(folder)];
-}
+  const verdict = { code: refusal === undefined ? 0 : 1 };
 
-describe.concurrent("the check and Wrangler", () => {
-  it.each([
-    ["exports alone", { exports: { KeyOwner: owner } }],
-    ["migrations and bindings", { migrations, durable_objects: { bindings } }],
-    ["another Worker's objects", { durable_objects: { bindings: elsewhere } }],
-  ])("both accept %s", async (name, more) => {
-    expect(await verdicts(name, more)).toMatchObject([{ code: 0 }, { code: 0 }]);
+  it(`is ${refusal === undefined ? "accepted" : "refused"} by the check`, async () => {
+    expect(await checked(folder)).toMatchObject(verdict);
   });
 
-  it.each([
-    [
-      "exports beside migrations",
-      { exports: { KeyOwner: owner, RegionHub: owner }, migrations, durable_objects: { bindings } },
-      "mutually exclusive",
-    ],
-    [
-      "a class that is created twice",
-      { migrations: [...migrations, { ...migrations[0], tag: "v2" }], durable_objects: { bindings } },
-      "existing class KeyOwner",
-    ],
-    [
-      "a module without the class",
-      { migrations, durable_objects: { bindings } },
-      "not exported in your entrypoint",
-      "export default {};\n",
-    ],
-  ])("both refuse %s", async (name, more, why, code = CODE) => {
-    const [check, deploy] = await verdicts(name, more, code);
-    expect([check.code, deploy.code]).toEqual([1, 1]);
-    expect(deploy.stderr).toContain(why);
+  // What Wrangler says of these changes with its own releases alone.
+  it.runIf(isFull)("and by Wrangler", async () => {
+    expect(await deployed(folder)).toMatchObject({
+      ...verdict,
+      stderr: expect.stringContaining(refusal ?? ""),
+    });
   });
+});
 
-  it.each([
-    [
-      "wrangler.jsonc",
-      JSON.stringify({ ...shop, vars: undefined, migrations: [{ tag: "v1" }] }, undefined, 2),
-    ],
-    ["wrangler.toml", 'name = "shop"\nmain = "index.ts"\ncompatibility_date = "2025-01-01"\n'],
-  ])("both accept a %s with what the check says to add", async (file, text) => {
-    const folder = projectOf(`added-${file.replace(".", "-")}`, { [file]: text, "index.ts": CODE });
+describe.each([
+  ["wrangler.jsonc", JSON.stringify({ ...shop, vars: undefined, migrations: [{ tag: "v1" }] }, undefined, 2)],
+  ["wrangler.toml", 'name = "shop"\nmain = "index.ts"\ncompatibility_date = "2025-01-01"\n'],
+])("a %s with what the check says to add", (file, text) => {
+  const folder = projectOf(`added-${file.replace(".", "-")}`, { [file]: text, "index.ts": CODE });
+  beforeAll(async () => {
     const before = await checked(folder);
     expect(before.code).toBe(1);
-    writeFileSync(join(folder, file), pasted(readFileSync(join(folder, file), "utf8"), before.stderr));
-    expect([await checked(folder), await deployed(folder)]).toMatchObject([{ code: 0 }, { code: 0 }]);
+    writeFileSync(join(folder, file), pasted(text, before.stderr));
   });
+
+  it("is accepted by the check", async () => expect(await checked(folder)).toMatchObject({ code: 0 }));
+  it.runIf(isFull || file === "wrangler.jsonc")("and by Wrangler", async () =>
+    expect(await deployed(folder)).toMatchObject({ code: 0 }),
+  );
 });

@@ -2,10 +2,12 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
+import { beforeAll, describe, expect, inject, it } from "vitest";
+import { isFull } from "../length.ts";
 import { compile } from "./compile.ts";
-import { expectLimits, NAMES, type Sites, startSites, stopSites } from "./sites.ts";
+import { expectLimits, NAMES } from "./sites.ts";
 import { bin, exampleOf, onecount, run } from "./tools.ts";
+import { inWorkerd } from "./workerd.ts";
 
 /** What the check says of each. */
 const GUARANTEES = {
@@ -19,23 +21,15 @@ const GUARANTEES = {
   "nightly-job": ["at most 60 in any 1m worldwide"],
 };
 
-// First, as Wrangler looks for changes all the time that it runs.
-describe("in `wrangler dev`", () => {
-  let sites: Sites;
-  beforeAll(async () => {
-    sites = await startSites(NAMES.map((name) => exampleOf(name, `${name}-dev`)));
-  });
-  afterAll(() => stopSites(sites));
+it.each(NAMES)("the example %s limits, and tells of it", (name) =>
+  expectLimits(name, exampleOf(name, `${name}-limits`)),
+);
 
-  it.concurrent.each(NAMES)("the example %s limits, and tells of it", async (name) => {
-    await expectLimits(expect, name, sites);
-  });
-
-  it.concurrent.each(["hono", "itty"])("the example %s knows who pays", async (name) => {
-    const headers = { "X-Site": name, Authorization: "Bearer ann-secret" };
-    const answer = await fetch(`${sites.url}/hello/ann`, { headers });
-    expect(answer.headers.get("RateLimit-Policy")).toBe('"site";q=50;w=60');
-  });
+it.each(["hono", "itty"])("the example %s knows who pays", async (name) => {
+  const site = await inWorkerd(exampleOf(name, `${name}-pays`));
+  const headers = { "CF-Connecting-IP": "203.0.113.1", Authorization: "Bearer ann-secret" };
+  const answer = await fetch(`${site.url}/hello/ann`, { headers }).finally(site.stop);
+  expect(answer.headers.get("RateLimit-Policy")).toBe('"site";q=50;w=60');
 });
 
 let typed: readonly string[] = [];
@@ -43,15 +37,14 @@ beforeAll(() => {
   typed = Object.keys(GUARANTEES).map((name) => exampleOf(name, `${name}-types`));
 });
 
-// They take seconds to start, and mostly wait.
-describe.concurrent.each(Object.entries(GUARANTEES))("the example %s", (name, guarantees) => {
+describe.each(Object.entries(GUARANTEES))("the example %s", (name, guarantees) => {
   it("compiles with the strictest look at declarations, however imports are resolved", () => {
     const folder = join(inject("projects"), `${name}-types`);
     expect(compile(folder, typed)).toBe("");
     expect(compile(folder, typed, "--module", "nodenext", "--moduleResolution", "nodenext")).toBe("");
   });
 
-  it("is deployable", async () => {
+  it.runIf(isFull || name === "hono")("is deployable", async () => {
     const folder = exampleOf(name, `${name}-deploy`);
     const deployed = await run(folder, bin("wrangler"), "deploy", "--dry-run", "--outdir", "out");
     expect([deployed.code, deployed.stderr]).toEqual([0, ""]);

@@ -2,9 +2,10 @@
 
 import { cpSync, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
+import { isFull } from "../length.ts";
 import { blocksOf, filesIn, README, readManual } from "./manual.ts";
-import { bin, type Dev, dev, onecount, projectOf, ROOT } from "./tools.ts";
+import { bin, dev, onecount, projectOf, ROOT, statusesOf } from "./tools.ts";
 
 const PAGE = readManual("docs/frameworks.md");
 
@@ -41,10 +42,8 @@ it.each(Object.entries(LIMITED))(
   },
 );
 
-const running: Dev[] = [];
-afterAll(() => Promise.all(running.map(({ stop }) => stop())));
-
-it("two Workers count together as it says there", async () => {
+// Without Wrangler, cluster/beside has Workers that count at another one's objects.
+it.runIf(isFull)("two Workers count together as it says there", async () => {
   const [binding] = blocksOf(PAGE, "Several Workers, one count");
   const main = filesIn(README)["src/index.js"] ?? "";
   const config = (name: string, more: string): string => `{
@@ -65,12 +64,8 @@ it("two Workers count together as it says there", async () => {
   const statuses: number[] = [];
   for (const folder of [shop, blog]) {
     const site = await dev(folder, "env", registry, bin("wrangler"), "dev");
-    running.push(site);
-    for (let request = 1; request <= 4; request += 1) {
-      const { status, body } = await fetch(site.url);
-      await body?.cancel();
-      statuses.push(status);
-    }
+    onTestFinished(site.stop);
+    statuses.push(...(await statusesOf(4, site.url)));
   }
   expect(statuses).toEqual([200, 200, 200, 200, 200, 429, 429, 429]);
 });

@@ -3,38 +3,21 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "smol-toml";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { isFull } from "../length.ts";
 import { linkInto } from "./setup.ts";
-import { expectLimits, NAMES, type Sites, startSites, stopSites } from "./sites.ts";
+import { expectLimits, NAMES } from "./sites.ts";
 import { cloneInto, exampleOf, run } from "./tools.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-git-"));
-const projects = join(folder, "projects");
-let sites: Sites;
-afterAll(async () => {
-  await stopSites(sites);
-  rmSync(folder, { recursive: true, force: true });
-});
-
-/** Of what npm installs to build the package, what no build reads; it is most of it. */
-const UNREAD = [
-  ...["@biomejs/biome", "@cloudflare/vitest-pool-workers", "axe-core", "express-rate-limit", "ioredis"],
-  ...["node", "playwright-core", "rate-limiter-flexible", "vitest", "workerd", "wrangler"],
-];
-
-/** Takes them out of the repository's manifest. */
-function lighten(repository: string): void {
-  const file = join(repository, "package.json");
-  const manifest = JSON.parse(readFileSync(file, "utf8"));
-  for (const name of UNREAD) delete manifest.devDependencies[name];
-  writeFileSync(file, JSON.stringify(manifest));
-}
+let folder = "";
+let projects = "";
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), "onecount-git-"));
+  projects = join(folder, "projects");
   const repository = join(folder, "repository");
   cloneInto(repository);
-  if (!isFull) lighten(repository);
   const git = (...args: string[]) =>
     run(repository, "git", "-c", "user.name=test", "-c", "user.email=test@example.com", ...args);
   await git("init", "--quiet");
@@ -45,10 +28,10 @@ beforeAll(async () => {
   const installed = await run(projects, "npm", "install", "--prefer-offline", `git+file://${repository}`);
   expect(installed).toMatchObject({ code: 0 });
   linkInto(projects);
-  sites = await startSites(NAMES.map((name) => jsoncExampleOf(name)));
 }, 600_000);
 
-it("has a file behind each of its exports", () => {
+// All other files try the package as a tarball gives it.
+it.runIf(isFull)("has a file behind each of its exports", () => {
   const installed = join(projects, "node_modules/onecount");
   const { exports } = JSON.parse(readFileSync(join(installed, "package.json"), "utf8"));
   const targets = Object.values(exports).flatMap((target) =>
@@ -67,11 +50,13 @@ function jsoncExampleOf(name: string): string {
   return project;
 }
 
-describe.concurrent.each(NAMES)("the example %s, with a wrangler.jsonc", (name) => {
-  it("is found good by `npx onecount check`, and limits in `wrangler dev`", async ({ expect }) => {
-    const checked = await run(join(projects, name), "npx", "onecount", "check", "--strict");
+it.runIf(isFull).each(NAMES)(
+  "the example %s, with a wrangler.jsonc, is found good by `npx onecount check`, and limits",
+  async (name) => {
+    const project = jsoncExampleOf(name);
+    const checked = await run(project, "npx", "onecount", "check", "--strict");
     expect(checked).toMatchObject({ code: 0, stderr: "" });
     expect(checked.stdout).toMatch(/^wrangler\.jsonc: 1 rule, all right\n/);
-    await expectLimits(expect, name, sites);
-  });
-});
+    await expectLimits(name, project);
+  },
+);

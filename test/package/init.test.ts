@@ -2,10 +2,11 @@
 
 import { mkdirSync, readdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
+import { isFull } from "../length.ts";
 import { generateTypes, tsc } from "./compile.ts";
 import { filesIn, readManual } from "./manual.ts";
-import { bin, changed, dev, onecount, projectOf, ROOT, run } from "./tools.ts";
+import { bin, changed, dev, onecount, projectOf, ROOT, run, statusesOf } from "./tools.ts";
 
 const HELLO = filesIn(readManual("test/package/template.md"));
 const configOf = (more: object): string =>
@@ -103,37 +104,41 @@ async function expectLimit(config: string, path: string, ...options: string[]): 
   changed(config, "1m", "1h");
   const folder = dirname(config);
   const site = await dev(folder, bin("wrangler"), "dev", ...options);
-  const statuses: number[] = [];
-  for (let request = 1; request <= 7; request += 1) {
-    const { status, body } = await fetch(site.url + path);
-    await body?.cancel();
-    statuses.push(status);
-  }
   // It looks for changes all the time that it runs.
-  await site.stop();
+  const statuses = await statusesOf(7, site.url + path).finally(site.stop);
   expect(statuses).toEqual([200, 200, 200, 200, 200, 429, 429]);
 }
 
-// They take seconds to start, and mostly wait.
-it.concurrent.each(Object.entries(PROJECTS))(
-  "a new project is limited after one command, and as good as before: %s",
-  async (name, [files, path, ...options]) => {
+describe.each(Object.entries(PROJECTS))(
+  "after one command a new project, %s,",
+  (name, [files, path, ...options]) => {
     const folder = projectOf(`init/${name}`, files);
-    const stderr = expect.stringMatching(/^(.*: npx wrangler types\n)?$/);
-    expect(await onecount(folder, "init")).toMatchObject({ code: 0, stderr });
-    const config = readdirSync(folder).find((file) => file.startsWith("wrangler.")) ?? "";
-    await expectLimit(join(folder, config), path, ...options);
-    if ("tsconfig.json" in files) {
-      await generateTypes(folder);
-      expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
-    }
-    const deployed = await run(folder, bin("wrangler"), "deploy", "--dry-run", ...options);
-    expect(deployed).toMatchObject({ code: 0, stderr: "" });
-    expect(await onecount(folder, "check", "--strict")).toMatchObject({ code: 0 });
+    beforeAll(async () => {
+      const stderr = expect.stringMatching(/^(.*: npx wrangler types\n)?$/);
+      expect(await onecount(folder, "init")).toMatchObject({ code: 0, stderr });
+    });
+
+    it("is found good", async () => {
+      expect(await onecount(folder, "check", "--strict")).toMatchObject({ code: 0 });
+    });
+
+    it.runIf(isFull || name === "hono-with-files")("is limited", () => {
+      const config = readdirSync(folder).find((file) => file.startsWith("wrangler.")) ?? "";
+      return expectLimit(join(folder, config), path, ...options);
+    });
+
+    it.runIf(isFull)("is as good as before", async () => {
+      if ("tsconfig.json" in files) {
+        await generateTypes(folder);
+        expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
+      }
+      const deployed = await run(folder, bin("wrangler"), "deploy", "--dry-run", ...options);
+      expect(deployed).toMatchObject({ code: 0, stderr: "" });
+    });
   },
 );
 
-it("a site whose main file a build writes is limited by a Worker in front of it", async () => {
+it.runIf(isFull)("a site whose main file a build writes is limited by a Worker in front of it", async () => {
   const built = ".svelte-kit/cloudflare";
   const folder = projectOf("init/kit", {
     "wrangler.jsonc": configOf({
@@ -180,7 +185,7 @@ const AROUND = {
   ],
 } as const;
 
-it.each(Object.entries(AROUND))(
+it.runIf(isFull).each(Object.entries(AROUND))(
   "a project in TypeScript compiles with the main file around %s",
   async (name, [files, main]) => {
     const strict = TSCONFIG.replace('"skipLibCheck":true', '"skipLibCheck":false');
@@ -199,7 +204,7 @@ it.each(Object.entries(AROUND))(
   },
 );
 
-it("the tests that came with a project pass", async () => {
+it.runIf(isFull)("the tests that came with a project pass", async () => {
   const folder = projectOf("init/tested", HELLO);
   const plugin = join(folder, "node_modules/@cloudflare/vitest-plugin");
   mkdirSync(dirname(plugin), { recursive: true });

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
-import { bin, type Dev, dev, projectOf, run } from "./tools.ts";
+import { bin, configOf, type Dev, dev, projectOf, run, statusesOf } from "./tools.ts";
 
 const [ADMIN_TOKEN, VIEW_TOKEN] = ["0123456789abcdef0123456789abcdef", "0123456789abcdef0123456789abcdee"];
 const RULES = [{ name: "site", limit: 2, window: "1h", threshold: 1 }];
@@ -16,15 +16,11 @@ const MAIN = `
   export default withRateLimit(site, { livePage });
 `;
 const FILES = {
-  "src/index.js": MAIN,
+  "src/index.ts": MAIN,
   "public/index.html": "the site's own file",
   "public/page.css": "the site's own style",
-  "wrangler.json": JSON.stringify({
-    name: "site",
-    main: "src/index.js",
-    compatibility_date: "2026-01-01",
+  "wrangler.jsonc": configOf("site", {
     assets: { directory: "public" },
-    exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
     vars: { RULES, ADMIN_TOKEN, VIEW_TOKEN },
   }),
 };
@@ -70,9 +66,9 @@ describe("a site with files of its own", () => {
   });
 
   it("answers the API with the counts of its own requests", async () => {
-    const statuses: number[] = [];
-    for (let sent = 0; sent < 3; sent += 1)
-      statuses.push((await get("/shop", { "CF-Connecting-IP": "203.0.113.1" })).status);
+    const statuses = await statusesOf(3, `${worker.url}/shop`, {
+      headers: { "CF-Connecting-IP": "203.0.113.1" },
+    });
     expect(statuses).toEqual([200, 200, 429]);
     const call = (token: string, what: string): Promise<Response> =>
       fetch(`${worker.url}/_onecount/v1/${what}`, {
@@ -90,7 +86,7 @@ describe("a site with files of its own", () => {
 
 it("is no part of a Worker that does not ask for it", async () => {
   const without = MAIN.replace(/^.*live-page.*$/m, "").replace(", { livePage }", "");
-  const folder = projectOf("no-live-page", { ...FILES, "src/index.js": without });
+  const folder = projectOf("no-live-page", { ...FILES, "src/index.ts": without });
   const { code, stderr } = await run(folder, bin("wrangler"), "deploy", "--dry-run", "--outdir", "out");
   expect([code, stderr]).toEqual([0, ""]);
   expect(readFileSync(join(folder, "out/index.js"), "utf8")).not.toMatch(/v1\/together|<!doctype/i);

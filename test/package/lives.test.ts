@@ -3,7 +3,8 @@
 import { setTimeout as wait } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { isFull } from "../length.ts";
-import { bin, dev, projectOf } from "./tools.ts";
+import { configOf, projectOf } from "./tools.ts";
+import { inWorkerd } from "./workerd.ts";
 
 const LIMITS = [10, 20, 100];
 const LIVES = isFull ? 4 : 2;
@@ -15,11 +16,7 @@ import { withRateLimit } from "onecount";
 export { KeyOwner } from "onecount";
 export default withRateLimit({ fetch: () => new Response("hello") });
 `,
-  "wrangler.json": JSON.stringify({
-    name: "lives",
-    main: "src/index.ts",
-    compatibility_date: "2026-01-01",
-    exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
+  "wrangler.jsonc": configOf("lives", {
     vars: {
       RULES: LIMITS.map((limit) => ({
         ...{ name: `l${limit}`, match: { path: `/${limit}` }, limit, window: "1h", threshold: 1 },
@@ -33,7 +30,7 @@ export default withRateLimit({ fetch: () => new Response("hello") });
 it(`each of ${LIVES} lives ends a second after ${REQUESTS} requests, and nothing of a limit is lost`, async () => {
   const admitted = new Map(LIMITS.map((limit) => [limit, 0]));
   for (let life = 1; life <= LIVES; life += 1) {
-    const site = await dev(folder, bin("wrangler"), "dev");
+    const site = await inWorkerd(folder);
     let [answeredAt, gapMs] = [Number.POSITIVE_INFINITY, 0];
     const ask = async (limit: number): Promise<boolean> => {
       const { status } = await fetch(`${site.url}/${limit}`, {

@@ -1,8 +1,10 @@
 /** The example's log-in, tried by people who know their password, have forgotten it, or guess. */
+
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { cases } from "../length.ts";
-import { bin, changed, type Dev, dev, exampleOf } from "./tools.ts";
+import { changed, type Dev, exampleOf } from "./tools.ts";
+import { inWorkerd } from "./workerd.ts";
 
 const RIGHT = "correct horse";
 /** So many wrong tries from anywhere are somebody else's, here. */
@@ -12,7 +14,7 @@ let site: Dev;
 beforeAll(async () => {
   const folder = exampleOf("login", "login-dev");
   changed(join(folder, "wrangler.toml"), "limit = 100\n", `limit = ${STRANGERS}\n`);
-  site = await dev(folder, bin("wrangler"), "dev");
+  site = await inWorkerd(folder);
 });
 afterAll(() => site?.stop());
 

@@ -1,7 +1,9 @@
 /** Code that the manual gives to be copied, in a site, tried by somebody who wants more than he may have. */
+
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Block, blocksOf, readManual } from "./manual.ts";
-import { bin, type Dev, dev, projectOf } from "./tools.ts";
+import { configOf, type Dev, projectOf } from "./tools.ts";
+import { inWorkerd } from "./workerd.ts";
 
 /** A site that reads its forms by the platform's own function, and knows one account. */
 const SITE = `
@@ -26,15 +28,9 @@ beforeAll(async () => {
   const rule = { name: "login", match: { path: "/login", methods: ["POST"] }, window: "1h" };
   const folder = projectOf("manual-code", {
     "src/index.ts": `${code}${SITE}`,
-    "wrangler.json": JSON.stringify({
-      name: "manual-code",
-      main: "src/index.ts",
-      compatibility_date: "2026-01-01",
-      exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
-      vars: { RULES: [{ ...rule, limit: LIMIT, threshold: 1 }] },
-    }),
+    "wrangler.jsonc": configOf("manual-code", { vars: { RULES: [{ ...rule, limit: LIMIT, threshold: 1 }] } }),
   });
-  site = await dev(folder, bin("wrangler"), "dev");
+  site = await inWorkerd(folder);
 });
 afterAll(() => site?.stop());
 

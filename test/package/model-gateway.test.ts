@@ -1,29 +1,24 @@
 /** The example's gateway in front of a provider that streams, started by the command that its people type. */
+
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { blocksOf, readManual } from "./manual.ts";
 import { changed, type Dev, dev, exampleOf, run } from "./tools.ts";
+import { inWorkerd } from "./workerd.ts";
 
-const running: Dev[] = [];
 let gateway: Dev;
 /** The provider breaks off an answer of so many tokens, and says no cost. */
 const BROKEN = 1_000;
 beforeAll(async () => {
-  gateway = await started("gateway", (folder) => {
-    const provider = join(folder, "provider.js");
-    changed(provider, '"ann bob"', '"ann bob midst early never friend broken"');
-    changed(provider, "stream_options?.include_usage === true", `max_tokens !== ${BROKEN - 1}`);
-  });
+  const folder = exampleOf("model-gateway", "gateway");
+  const provider = join(folder, "provider.js");
+  changed(provider, '"ann bob"', '"ann bob midst early never friend broken"');
+  changed(provider, "stream_options?.include_usage === true", `max_tokens !== ${BROKEN - 1}`);
+  gateway = await dev(folder, "npm", "start", "--");
 });
-afterAll(() => Promise.all(running.map(({ stop }) => stop())));
+afterAll(() => gateway?.stop());
 
-async function started(copy: string, change: (folder: string) => void = () => {}): Promise<Dev> {
-  const folder = exampleOf("model-gateway", copy);
-  change(folder);
-  const site = await dev(folder, "npm", "start", "--");
-  running.push(site);
-  return site;
-}
+const providerUrl = (): string => /provider: (\S+)/.exec(gateway.printed())?.[1] ?? "";
 
 /** Asks for an answer that costs so many tokens: one of them is the question. */
 const ask = (
@@ -45,7 +40,7 @@ const leftOf = (response: Response): number =>
   Number(/"tokens";r=(\d+)/.exec(response.headers.get("RateLimit") ?? "")?.[1]);
 
 it("charges each key to the token, and passes streams on as they come", async () => {
-  const { url, printed } = gateway;
+  const { url } = gateway;
   const plain = await ask(url, "bob", 1_234);
   expect([plain.status, leftOf(plain), await plain.json()]).toMatchObject([
     200,
@@ -59,9 +54,8 @@ it("charges each key to the token, and passes streams on as they come", async ()
   for await (const piece of (stream.body as ReadableStream).pipeThrough(new TextDecoderStream()))
     pieces.push(piece);
   expect(pieces.length).toBeGreaterThan(1);
-  const provider = /provider: (\S+)/.exec(printed())?.[1] ?? "";
   const asked = { stream: true, stream_options: { include_usage: true } };
-  expect(pieces.join("")).toBe(await (await ask(provider, "the-gateway", 321, asked)).text());
+  expect(pieces.join("")).toBe(await (await ask(providerUrl(), "the-gateway", 321, asked)).text());
 
   // Errors of the provider cost nothing.
   expect((await ask(url, "bob", 100, { messages: null })).status).toBe(400);
@@ -99,9 +93,11 @@ it("charges what a question reserved if the provider breaks off, and tells the c
 });
 
 it("lets a client in again when its tokens are paid", async () => {
-  const { url } = await started("gateway-short", (folder) =>
-    changed(join(folder, "wrangler.toml"), '"1m"', '"4s"'),
-  );
+  const folder = exampleOf("model-gateway", "gateway-short");
+  changed(join(folder, "wrangler.toml"), '"1m"', '"4s"');
+  const variables = { PROVIDER_URL: providerUrl(), PROVIDER_KEY: "the-gateway", CLIENT_KEYS: "ann" };
+  const { url, stop } = await inWorkerd(folder, variables, { outside: new URL(providerUrl()).host });
+  onTestFinished(stop);
   // Two answers in one window are more than it has. On a slow day they are not in one.
   let response = await ask(url, "ann", 9_900);
   for (let more = 9; response.status === 200 && more > 0; more -= 1) response = await ask(url, "ann", 9_900);

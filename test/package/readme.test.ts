@@ -1,23 +1,20 @@
 /** The manual's own words, typed by somebody who has nothing but the repository. */
+
 import { appendFileSync, copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { parse as parseJson } from "jsonc-parser";
 import { parse as parseToml } from "smol-toml";
-import { afterAll, beforeAll, expect, inject, it } from "vitest";
-import { requireFree } from "../../loadtest/cluster/ports.ts";
-import { drawBelow } from "../../loadtest/tools/random.ts";
+import { afterAll, beforeAll, expect, inject, it, onTestFinished } from "vitest";
+import { isFull } from "../length.ts";
+import { freeInRow } from "../ports.ts";
 import { type Block, blocksOf, filesIn, README, readManual } from "./manual.ts";
-import { bin, type Dev, dev, installedCloneInto, ROOT, run, serve } from "./tools.ts";
+import { bin, dev, installedCloneInto, ROOT, run, serve } from "./tools.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "onecount-readme-"));
 const repository = join(folder, "onecount");
-const running: Dev[] = [];
 beforeAll(() => installedCloneInto(repository));
-afterAll(async () => {
-  await Promise.all(running.map(({ stop }) => stop()));
-  rmSync(folder, { recursive: true, force: true });
-});
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const code = (block: Block | undefined): string => block?.code ?? "";
 const lines = (block: Block | undefined): readonly string[] => code(block).trim().split("\n");
@@ -44,39 +41,28 @@ async function started(cwd: string, block: Block | undefined, ...more: string[])
     ...args,
     ...more,
   );
-  running.push(site);
+  onTestFinished(site.stop);
   return site.url;
 }
 
-/** A port with free ones after it for the POPs. Below those that the system gives to anybody. */
-async function freeInRow(): Promise<number> {
-  for (;;) {
-    const first = 20_000 + 10 * drawBelow(Math.random, 1_000);
-    const ports = Array.from({ length: 5 }, (_, at) => ({ port: first + at, use: "a cluster" }));
-    const isFree = await requireFree(ports).then(
-      () => true,
-      () => false,
-    );
-    if (isFree) return first;
-  }
-}
-
-it("“Try it” starts a cluster in which the loop sees what is promised, and runs the tests", async () => {
+it("“Try it” starts a cluster in which the loop sees what is promised", async () => {
   const blocks = blocksOf(README, "Try it");
   expect(languages(blocks)).toEqual(["sh", "sh", "text"]);
   const [start, loop, seen] = blocks;
   expect(code(start)).toBe("npm ci && npm start\n");
   expect(README).toContain("`npm ci && npm test` runs every test");
 
-  const port = await freeInRow();
+  const port = await freeInRow(5);
   const cluster = await serve(repository, "npm", "start", "--", "--port", `${port}`);
-  running.push(cluster);
+  onTestFinished(cluster.stop);
   const at = (pop: number): string => code(loop).replace(":8788/", `:${port + pop}/`);
   expect(await typed(folder, at(1))).toBe(code(seen).trim());
   // Tokyo, as it says there, once it has heard.
   const inTokyo = async () => new Set((await typed(folder, at(4))).split(" "));
   await expect.poll(inTokyo, { timeout: 30_000 }).toEqual(new Set(["429"]));
+});
 
+it.runIf(isFull)("`npm test` runs in a copy without history or builds", async () => {
   const tested = await run(
     repository,
     "npm",

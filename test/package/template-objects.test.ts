@@ -1,9 +1,12 @@
 /** The objects of a Worker that binds none: one class is enough, and whoever had bindings goes on with his counts. */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, it, vi } from "vitest";
 import { REGIONS } from "../../shared/places/region.ts";
-import { bin, type Dev, dev, projectOf } from "./tools.ts";
+import { isFull } from "../length.ts";
+import { bin, configOf, type Dev, dev, projectOf, statusesOf } from "./tools.ts";
+import { inWorkerd } from "./workerd.ts";
 
 const TOKEN = "0123456789abcdef0123456789abcdef";
 const RULE = { name: "site", limit: 5, window: "30d", threshold: 1, lease: 0, usage: true };
@@ -12,30 +15,20 @@ const WORKER = {
 };
 
 const configured = (objects: object): string =>
-  JSON.stringify({
-    name: "objects",
-    main: "src/index.ts",
-    compatibility_date: "2026-01-01",
-    vars: { RULES: [RULE], ADMIN_TOKEN: TOKEN, KEY_DISPLAY: "plain" },
-    ...objects,
-  });
+  configOf("objects", { vars: { RULES: [RULE], ADMIN_TOKEN: TOKEN, KEY_DISPLAY: "plain" }, ...objects });
 const declared = (...classes: string[]): object => ({
   exports: Object.fromEntries(classes.map((name) => [name, { type: "durable-object", storage: "sqlite" }])),
 });
 
 let worker: Dev | undefined;
 afterEach(() => worker?.stop());
+/** At full length Wrangler itself says which objects a configuration means. */
 async function start(folder: string): Promise<void> {
-  worker = await dev(folder, bin("wrangler"), "dev");
+  worker = await (isFull ? dev(folder, bin("wrangler"), "dev") : inWorkerd(folder));
 }
 
-const ask = async (ip: string): Promise<number> =>
-  (await fetch(`${worker?.url}/`, { headers: { "CF-Connecting-IP": ip } })).status;
-const asked = async (times: number): Promise<readonly number[]> => {
-  const statuses: number[] = [];
-  while (statuses.length < times) statuses.push(await ask("203.0.113.1"));
-  return statuses;
-};
+const asked = (times: number, ip = "203.0.113.1"): Promise<readonly number[]> =>
+  statusesOf(times, `${worker?.url}/`, { headers: { "CF-Connecting-IP": ip } });
 const call = (path: string, body?: object): Promise<Response> =>
   fetch(`${worker?.url}/_onecount/${path}`, {
     headers: { Authorization: `Bearer ${TOKEN}` },
@@ -53,17 +46,17 @@ async function shown(): Promise<string> {
 }
 
 it("one class counts, blocks by hand, and keeps metrics, usage and what the live page shows", async () => {
-  await start(projectOf("one-class", { ...WORKER, "wrangler.json": configured(declared("KeyOwner")) }));
+  await start(projectOf("one-class", { ...WORKER, "wrangler.jsonc": configured(declared("KeyOwner")) }));
   expect(await asked(6)).toEqual([200, 200, 200, 200, 200, 429]);
   expect((await call("v1/block", block)).status).toBe(200);
-  expect(await ask("203.0.113.2")).toBe(429);
+  expect(await asked(1, "203.0.113.2")).toEqual([429]);
   const told = await shown();
   for (const part of ['"who":"Anna"', '"key":"ip=203.0.113.1"']) expect(told).toContain(part);
   // They come with the isolate's next reports.
   await vi.waitFor(
     async () => {
-      const denied = /decision="blocked",admitted="false",region="enam"} 1\n/;
-      expect(await (await call("metrics")).text()).toMatch(denied);
+      const admitted = /decision="owner",admitted="true",region="enam"} 5\n/;
+      expect(await (await call("metrics")).text()).toMatch(admitted);
       expect(await (await call("v1/history?from=0")).text()).toMatch(/"enam":{"minutes":\[\[\d+,\d,\d\]/);
       const { usage } = (await (await call("v1/usage?rule=site")).json()) as { usage: object[] };
       const used = { key: "ip=203.0.113.1", admitted: 5, denied: 1 };
@@ -80,16 +73,16 @@ it("a Worker that had bindings and migrations goes on with its counts without th
     { name: "REGION_HUB", class_name: "RegionHub" },
   ];
   const migrations = [{ tag: "v1", new_sqlite_classes: classes }];
-  const before = configured({ durable_objects: { bindings }, migrations });
-  const folder = projectOf("moved", { ...WORKER, "wrangler.json": before });
+  const before = configured({ exports: undefined, durable_objects: { bindings }, migrations });
+  const folder = projectOf("moved", { ...WORKER, "wrangler.jsonc": before });
   await start(folder);
   expect(await asked(3)).toEqual([200, 200, 200]);
   expect((await call("v1/block", block)).status).toBe(200);
   await worker?.stop();
-  writeFileSync(join(folder, "wrangler.json"), configured(declared(...classes)));
+  writeFileSync(join(folder, "wrangler.jsonc"), configured(declared(...classes)));
   await start(folder);
   expect(await asked(3)).toEqual([200, 200, 429]);
-  expect(await ask("203.0.113.2")).toBe(429);
+  expect(await asked(1, "203.0.113.2")).toEqual([429]);
   // Hubs keep that, not owners.
   expect(await shown()).toContain('"who":"Anna"');
 });

@@ -1,4 +1,5 @@
 /** The tools of a Worker's project, run as its people run them. */
+
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,6 +10,8 @@ import { inject } from "vitest";
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 const ENVIRONMENT = {
+  // The tools are large, and started again and again.
+  NODE_COMPILE_CACHE: join(tmpdir(), "node-compile-cache"),
   ...process.env,
   CLOUDFLARE_CF_FETCH_ENABLED: "false",
   // What the tools would tell their makers.
@@ -19,8 +22,6 @@ const ENVIRONMENT = {
   // Nobody is there to be asked.
   CI: "1",
   NO_COLOR: "1",
-  // The tools are large, and started again and again.
-  NODE_COMPILE_CACHE: join(tmpdir(), "node-compile-cache"),
 };
 
 export const bin = (name: string): string => join(ROOT, "node_modules/.bin", name);
@@ -81,6 +82,27 @@ export function projectOf(name: string, files: Readonly<Record<string, string>>)
     writeFileSync(join(folder, file), text);
   }
   return folder;
+}
+
+/** The `wrangler.jsonc` of a small project whose one class is not bound. */
+export const configOf = (name: string, more: object): string =>
+  JSON.stringify({
+    name,
+    main: "src/index.ts",
+    compatibility_date: "2026-01-01",
+    exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
+    ...more,
+  });
+
+/** The statuses of so many requests, one after the other. */
+export async function statusesOf(count: number, url: string, init?: RequestInit): Promise<number[]> {
+  const statuses: number[] = [];
+  while (statuses.length < count) {
+    const { status, body } = await fetch(url, init);
+    await body?.cancel();
+    statuses.push(status);
+  }
+  return statuses;
 }
 
 /** A server that runs until it is stopped. */

@@ -115,7 +115,7 @@ describe("a Worker's project", () => {
 });
 
 describe("the recipe of docs/testing.md", () => {
-  it("compiles with the types that it names", async () => {
+  it.runIf(isFull)("compiles with the types that it names", async () => {
     const folder = recipeIn("testing-types");
     await generateTypes(folder);
     expect(tsc(folder, "-p", "tsconfig.json")).toBe("");

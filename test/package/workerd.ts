@@ -1,0 +1,48 @@
+/**
+ * Projects with the installed package in workerd alone, for tests of what their code does. `wrangler dev` takes ten
+ * times as long to start, and looks for changes all the time that it runs.
+ */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parse as parseJson } from "jsonc-parser";
+import { parse as parseToml } from "smol-toml";
+import { runWorkers, type Site, type Surroundings } from "../cluster/workers.ts";
+import type { Dev } from "./tools.ts";
+
+/** The Worker that a project's configuration describes. */
+function siteOf(folder: string, variables: object): Site {
+  const [toml, json] = [join(folder, "wrangler.toml"), join(folder, "wrangler.jsonc")];
+  const config = existsSync(toml)
+    ? parseToml(readFileSync(toml, "utf8"))
+    : parseJson(readFileSync(json, "utf8"));
+  const main = JSON.stringify(join(folder, config.main));
+  return {
+    code: `export * from ${main};\nexport { default } from ${main};\n`,
+    variables: { ...config.vars, ...variables },
+    compatibilityDate: config.compatibility_date,
+    compatibilityFlags: config.compatibility_flags ?? [],
+    classes: config.migrations?.[0].new_sqlite_classes ?? Object.keys(config.exports),
+    isBound: config.durable_objects !== undefined,
+  };
+}
+
+/**
+ * Starts a project. As under Wrangler, its objects find what they stored in the runs before.
+ * @param variables besides those of its configuration
+ */
+export async function inWorkerd(
+  folder: string,
+  variables: object = {},
+  more: Surroundings = {},
+): Promise<Dev> {
+  const lines: string[] = [];
+  const { urls, pid, stop } = await runWorkers(
+    { site: siteOf(folder, variables) },
+    { ...more, kept: join(folder, "stored"), onOutput: (line) => lines.push(line) },
+  );
+  const kill = (): Promise<void> => {
+    process.kill(pid, "SIGKILL");
+    return stop();
+  };
+  return { url: urls.site ?? "", printed: () => lines.join("\n"), stop, kill };
+}
