@@ -1,33 +1,61 @@
 /** A browser for each test file, and what a page may never do in it. */
+
+import { once } from "node:events";
 import { mkdirSync, readFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { createRequire } from "node:module";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { Browser, Page } from "playwright-core";
-import { expect, type TestContext } from "vitest";
+import type { Browser, BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
 import { findChromium, NO_CHROMIUM, startChromium } from "../../loadtest/tools/chromium.ts";
+import { isFull } from "../length.ts";
 
 /** The browser's program; without it the tests of a file are skipped, and stderr says so. */
-export const CHROMIUM = findChromium(process.env);
+const CHROMIUM = findChromium(process.env);
 if (CHROMIUM === undefined) process.stderr.write(`SKIPPED: the browser tests (${NO_CHROMIUM})\n`);
 
 export const OUT = fileURLToPath(new URL("./out", import.meta.url));
 mkdirSync(OUT, { recursive: true });
 
-export const openBrowser = (): Promise<Browser> => startChromium(CHROMIUM ?? "");
+/** `describe`, for tests that need the browser. Where all tests of a file are skipped, so are its hooks. */
+export const describeInBrowser = describe.skipIf(CHROMIUM === undefined);
+
+/** Of the file that runs. */
+let browser: Browser;
+
+/** Gives the tests of a file a browser. */
+export function useBrowser(): void {
+  beforeAll(async () => {
+    browser = await startChromium(CHROMIUM ?? "");
+  });
+  afterAll(() => browser?.close());
+}
+
+/** The windows of another person, which nobody watches. */
+export const newContext = (): Promise<BrowserContext> => browser.newContext({ reducedMotion: "reduce" });
 
 /** Pages that a test leaves open go on drawing beside the next one's. */
-export async function closePages(browser: Browser | undefined): Promise<void> {
+export async function closePages(): Promise<void> {
   await Promise.all((browser?.contexts() ?? []).map((context) => context.close()));
+}
+
+/** A server that answers every request with one page. */
+export async function serveHtml(html: string | Buffer): Promise<{ readonly port: number; stop(): void }> {
+  const server = createServer((_, response) => response.setHeader("Content-Type", "text/html").end(html));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return { port: (server.address() as AddressInfo).port, stop: () => void server.close() };
 }
 
 export interface Look {
   readonly width: 1280 | 390;
   readonly scheme: "light" | "dark";
 }
-export const LOOKS: readonly Look[] = ([1280, 390] as const).flatMap((width) =>
-  (["light", "dark"] as const).map((scheme) => ({ width, scheme })),
-);
+export const WIDE: Look = { width: 1280, scheme: "light" };
+export const WIDE_DARK: Look = { width: 1280, scheme: "dark" };
+export const PHONE: Look = { width: 390, scheme: "light" };
+export const PHONE_DARK: Look = { width: 390, scheme: "dark" };
 
 const sizeOf = (width: Look["width"]): { width: number; height: number } => ({
   width,
@@ -44,12 +72,7 @@ export interface Watched {
 export type Ending = Pick<TestContext, "onTestFinished">;
 
 /** @param test closes the page at its end */
-export async function openPage(
-  browser: Browser,
-  url: string,
-  { width, scheme }: Look,
-  test?: Ending,
-): Promise<Watched> {
+export async function openPage(url: string, { width, scheme } = WIDE, test?: Ending): Promise<Watched> {
   const context = await browser.newContext({
     viewport: sizeOf(width),
     colorScheme: scheme,
@@ -80,8 +103,8 @@ export const unfold = (page: Page): Promise<void> =>
   });
 
 /** `openPage` with nothing folded. */
-export async function openWhole(browser: Browser, url: string, look: Look, test?: Ending): Promise<Watched> {
-  const watched = await openPage(browser, url, look, test);
+export async function openWhole(url: string, look = WIDE): Promise<Watched> {
+  const watched = await openPage(url, look);
   await unfold(watched.page);
   return watched;
 }
@@ -153,4 +176,13 @@ export async function expectUsable({ page, wrongs }: Watched, look: Look, pictur
   await turn(page, look);
   await screenshot(page, `${picture}-${look.width}-${look.scheme}`);
   expect([await outOfReach(page), await violations(page), wrongs]).toEqual([[], [], []]);
+}
+
+/** A test for each look. `npm test` runs the first alone, so the views of the live page each begin with another. */
+export function itIsUsable(looks: readonly Look[], check: (look: Look) => Promise<void>): void {
+  for (const look of looks)
+    it.runIf(isFull || look === looks[0])(
+      `can be read and reached in all its parts, ${look.width} px wide, ${look.scheme}`,
+      () => check(look),
+    );
 }

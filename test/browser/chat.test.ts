@@ -1,22 +1,24 @@
 /** The chat of the examples at four POPs, as people use it. */
 
-import type { Browser, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
+import type { Page } from "playwright-core";
+import { afterAll, beforeAll, expect, it, type TestContext } from "vitest";
 import { type Chat, startChat } from "../../loadtest/chat/chat.ts";
 import { isFull } from "../length.ts";
 import {
-  CHROMIUM,
+  closePages,
+  describeInBrowser,
   type Ending,
   expectUsable,
-  LOOKS,
-  type Look,
-  openBrowser,
+  itIsUsable,
   openPage,
+  PHONE,
+  PHONE_DARK,
   until,
+  useBrowser,
   type Watched,
+  WIDE,
+  WIDE_DARK,
 } from "./browser.ts";
-
-const WIDE: Look = { width: 1280, scheme: "light" };
 
 /** The example's own rule for senders, with another limit. */
 const sending = (limit: number, window: string) => ({
@@ -24,17 +26,13 @@ const sending = (limit: number, window: string) => ({
   rules: [{ name: "sending", match: false, limit, window, threshold: 1 }],
 });
 
-let browser: Browser;
 let chat: Chat;
+useBrowser();
 beforeAll(async () => {
-  if (CHROMIUM === undefined) return;
   // Cities are close, so that nothing takes long. Each test has people of its own.
-  [browser, chat] = await Promise.all([openBrowser(), startChat(sending(100_000, "1h"))]);
+  chat = await startChat(sending(100_000, "1h"));
 });
-afterAll(async () => {
-  await browser?.close();
-  await chat?.stop();
-});
+afterAll(() => chat?.stop());
 
 /** The URL of a POP. */
 const at = (pop: string, { pops } = chat): string => pops.find(({ name }) => name === pop)?.url ?? "";
@@ -48,8 +46,8 @@ async function limitedChat(test: TestContext, limit: number, window: string): Pr
 
 const isIn = (page: Page) => page.waitForSelector("#write:not([hidden])");
 
-async function enter(test: Ending, url: string, name: string): Promise<Watched> {
-  const watched = await openPage(browser, url, WIDE, test);
+async function enter(test: Ending | undefined, url: string, name: string): Promise<Watched> {
+  const watched = await openPage(url, WIDE, test);
   const { page } = watched;
   await page.fill("[name=name]", name);
   await page.fill("[name=password]", `${name} has a secret`);
@@ -99,7 +97,7 @@ const textsOf = (messages: readonly (readonly [string, string])[], to?: string) 
   messages.filter(([addressee]) => to === undefined || addressee === to).map(([, text]) => text);
 
 // One after the other: pages that stand open beside a test go on drawing.
-describe.skipIf(CHROMIUM === undefined)("the chat", () => {
+describeInBrowser("the chat", () => {
   it("brings all messages to every window once and in order, past a person who is away and objects that die", async (test) => {
     const [ann, bob, cho] = await Promise.all([
       enter(test, at("LHR"), "ann"),
@@ -156,20 +154,23 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
     expect([...ann.wrongs, ...bob.wrongs, ...cho.wrongs]).toEqual([]);
   });
 
-  it("brings who was away all that came, and then the last hundred messages to each new window", async (test) => {
-    const { page } = await enter(test, at("LHR"), "dan");
-    const texts = Array.from({ length: 105 }, (_, index) => `note ${index}`);
-    // Nothing is shown there.
-    await page.goto(`${at("LHR")}/once.js`);
-    await page.evaluate(async (all) => {
-      for (const [index, text] of all.entries()) {
-        const body = JSON.stringify({ window: "another", number: 1 + index, text });
-        await fetch("/dan/to/dan", { method: "POST", body });
-      }
-    }, texts);
-    expect(await shown(await openWindow(page, at("CDG"), "dan"), 105)).toEqual(texts);
-    expect(await shown(await openWindow(page, at("TYO"), "dan"), 100)).toEqual(texts.slice(-100));
-  });
+  it.runIf(isFull)(
+    "brings who was away all that came, and then the last hundred messages to each new window",
+    async (test) => {
+      const { page } = await enter(test, at("LHR"), "dan");
+      const texts = Array.from({ length: 105 }, (_, index) => `note ${index}`);
+      // Nothing is shown there.
+      await page.goto(`${at("LHR")}/once.js`);
+      await page.evaluate(async (all) => {
+        for (const [index, text] of all.entries()) {
+          const body = JSON.stringify({ window: "another", number: 1 + index, text });
+          await fetch("/dan/to/dan", { method: "POST", body });
+        }
+      }, texts);
+      expect(await shown(await openWindow(page, at("CDG"), "dan"), 105)).toEqual(texts);
+      expect(await shown(await openWindow(page, at("TYO"), "dan"), 100)).toEqual(texts.slice(-100));
+    },
+  );
 
   it("takes ten of fifty that somebody sends at once from three POPs, and tells why the others wait", async (test) => {
     const own = await limitedChat(test, 10, "1h");
@@ -189,7 +190,7 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
     expect([...eve.wrongs, ...fay.wrongs]).toEqual([]);
   });
 
-  it("sends what waited by itself, in order", async (test) => {
+  it.runIf(isFull)("sends what waited by itself, in order", async (test) => {
     const { page } = await enter(test, at("LHR", await limitedChat(test, 3, "1s")), "gus");
     const texts = Array.from({ length: 8 }, (_, index) => `note ${index}`);
     await send(
@@ -199,7 +200,7 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
     expect(await shown(page, 8)).toEqual(texts);
   });
 
-  it("comes back when its connection is dead without a word", async (test) => {
+  it.runIf(isFull)("comes back when its connection is dead without a word", async (test) => {
     const { page } = await enter(test, at("LHR"), "hal");
     const context = page.context();
     let connections = 0;
@@ -228,7 +229,7 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
     expect(wrongs).toEqual([]);
     await send(page, [["ivi", "hello"]]);
     await page.getByText("“hello” was not sent: Nobody is called ivi.").waitFor();
-    const stranger = await openPage(browser, at("TYO"), { width: 390, scheme: "dark" }, test);
+    const stranger = await openPage(at("TYO"), PHONE_DARK, test);
     await stranger.page.fill("[name=name]", "Ivy");
     await stranger.page.fill("[name=password]", "not that one");
     await stranger.page.keyboard.press("Enter");
@@ -238,18 +239,24 @@ describe.skipIf(CHROMIUM === undefined)("the chat", () => {
     await stranger.page.waitForSelector("#enter:not([hidden])");
     expect(await stranger.page.locator("#messages li").count()).toBe(0);
   });
+});
 
-  it("can be read and reached in all its parts, wide and narrow, light and dark", async (test) => {
-    const door = await openPage(browser, at("LHR"), WIDE, test);
-    const { page, wrongs } = await enter(test, at("LHR"), "joe");
-    await send(page, [
+describeInBrowser("the chat's door and its room", () => {
+  let door: Watched;
+  let room: Watched;
+  beforeAll(async () => {
+    door = await openPage(at("LHR"));
+    room = await enter(undefined, at("LHR"), "joe");
+    await send(room.page, [
       ["joe", "Hello, is anybody here?"],
       ["joe", `A long word: ${"o".repeat(100)}`],
     ]);
-    await shown(page, 2);
-    for (const look of LOOKS) {
-      await expectUsable(door, look, "chat-door");
-      await expectUsable({ page, wrongs }, look, "chat");
-    }
+    await shown(room.page, 2);
+  });
+  afterAll(closePages);
+
+  itIsUsable([PHONE_DARK, PHONE, WIDE_DARK, WIDE], async (look) => {
+    await expectUsable(door, look, "chat-door");
+    await expectUsable(room, look, "chat");
   });
 });

@@ -1,33 +1,32 @@
 /** The live page of a running cluster, as a person uses it. */
 
-import type { Browser, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import type { Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
+import { isFull } from "../length.ts";
 import {
-  CHROMIUM,
   closePages,
+  describeInBrowser,
   expectUsable,
-  LOOKS,
-  type Look,
-  openBrowser,
+  itIsUsable,
   openPage,
+  PHONE,
+  PHONE_DARK,
   until,
+  useBrowser,
   type Watched,
+  WIDE,
+  WIDE_DARK,
 } from "./browser.ts";
 
 const POPS = ["LHR", "CDG", "CHI", "TYO"];
-const WIDE: Look = { width: 1280, scheme: "light" };
 
 let cluster: Cluster;
-let browser: Browser;
+useBrowser();
 beforeAll(async () => {
-  if (CHROMIUM === undefined) return;
-  [cluster, browser] = await Promise.all([startCluster({ slide: true }), openBrowser()]);
+  cluster = await startCluster({ slide: true });
 });
-afterAll(async () => {
-  await browser?.close();
-  await cluster?.stop();
-});
+afterAll(() => cluster?.stop());
 
 const badge = (page: Page, pop: string) => page.locator(`[data-pop="${pop}"] .badge`);
 
@@ -41,13 +40,13 @@ async function playTheSlide(page: Page): Promise<void> {
   if (ending !== "yes") throw new Error(`the slide ended with: ${await page.textContent("#caption-text")}`);
 }
 
-describe.skipIf(CHROMIUM === undefined)("the slide on the page of a cluster", () => {
+describeInBrowser("the slide on the page of a cluster", () => {
   let opened: Watched;
   beforeAll(async () => {
-    opened = await openPage(browser, `${cluster.url}/#sandbox`, WIDE);
+    opened = await openPage(`${cluster.url}/#sandbox`);
     await playTheSlide(opened.page);
   });
-  afterAll(() => closePages(browser));
+  afterAll(closePages);
 
   it("plays: ten are admitted, the owner is at LHR, every POP blocks", async () => {
     const { page, wrongs } = opened;
@@ -77,7 +76,7 @@ describe.skipIf(CHROMIUM === undefined)("the slide on the page of a cluster", ()
     expect(wrongs).toEqual([]);
   });
 
-  it.each(LOOKS)("can be read and reached in all its parts, $width px wide, $scheme", async (look) => {
+  itIsUsable([PHONE_DARK, PHONE, WIDE_DARK, WIDE], async (look) => {
     const { page } = opened;
     // On a busy machine its minute may be over.
     if ((await page.locator(".badge.blocks").count()) < POPS.length) await playTheSlide(page);
@@ -87,15 +86,15 @@ describe.skipIf(CHROMIUM === undefined)("the slide on the page of a cluster", ()
   });
 });
 
-describe.skipIf(CHROMIUM === undefined)("the page of a cluster", () => {
+describeInBrowser("the page of a cluster", () => {
   // What a test broke and could not mend must not break the next.
   afterEach(async () => {
-    await closePages(browser);
+    await closePages();
     await cluster.fault({ heal: true });
   });
 
-  it("shows another incarnation, with a higher epoch, once the owner is killed", async () => {
-    const { page, wrongs } = await openPage(browser, `${cluster.url}/#sandbox`, WIDE);
+  it.runIf(isFull)("shows another incarnation, with a higher epoch, once the owner is killed", async () => {
+    const { page, wrongs } = await openPage(`${cluster.url}/#sandbox`);
     await page.waitForSelector('#status[data-kind="live"]');
     await page.fill("#ip", "203.0.113.66");
     const send = async (): Promise<void> => {
@@ -116,7 +115,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a cluster", () => {
   });
 
   it("blocks a client at every POP, and unblocks it with a new count", async () => {
-    const { page, wrongs } = await openPage(browser, `${cluster.url}/#sandbox`, WIDE);
+    const { page, wrongs } = await openPage(`${cluster.url}/#sandbox`);
     const urls: string[] = [];
     page.on("request", (request) => urls.push(request.url()));
     await page.waitForSelector('#status[data-kind="live"]');
@@ -149,31 +148,35 @@ describe.skipIf(CHROMIUM === undefined)("the page of a cluster", () => {
     expect(wrongs).toEqual([]);
   });
 
-  it("sends bursts and crowds, cuts links and mends them, and says what became of it", async () => {
-    const { page, wrongs } = await openPage(browser, `${cluster.url}/#sandbox`, WIDE);
-    await page.waitForSelector('#status[data-kind="live"]');
-    const says = (id: string, text: string): Promise<unknown> =>
-      until(page, ([where = "", what = ""]) => document.getElementById(where)?.textContent?.includes(what), [
-        id,
-        text,
-      ]);
-    await page.fill("#ip", "203.0.113.200");
-    await page.click("#burst");
-    await says("sent", "20 admitted, 0 denied");
-    await page.click("#burst");
-    await says("sent", "0 admitted, 20 denied");
-    await page.fill("#ip", "198.51.100.1");
-    await page.click("#crowd");
-    await says("sent", "25 clients everywhere:");
-    await page.selectOption("#cut-pop", "TYO");
-    await page.click("#cut");
-    await says("faults", "Cut: TYO to the owners");
-    await page.click("#mend");
-    await says("faults", "Nothing is broken");
-    // What the cluster refuses is said, in its own words.
-    await page.fill("#ip", "no address");
-    await badge(page, "LHR").click();
-    await says("sent", '"ip" is "no address"; allowed');
-    expect(wrongs.filter((wrong) => !wrong.includes("400 (Bad Request)"))).toEqual([]);
-  });
+  it.runIf(isFull)(
+    "sends bursts and crowds, cuts links and mends them, and says what became of it",
+    async () => {
+      const { page, wrongs } = await openPage(`${cluster.url}/#sandbox`);
+      await page.waitForSelector('#status[data-kind="live"]');
+      const says = (id: string, text: string): Promise<unknown> =>
+        until(
+          page,
+          ([where = "", what = ""]) => document.getElementById(where)?.textContent?.includes(what),
+          [id, text],
+        );
+      await page.fill("#ip", "203.0.113.200");
+      await page.click("#burst");
+      await says("sent", "20 admitted, 0 denied");
+      await page.click("#burst");
+      await says("sent", "0 admitted, 20 denied");
+      await page.fill("#ip", "198.51.100.1");
+      await page.click("#crowd");
+      await says("sent", "25 clients everywhere:");
+      await page.selectOption("#cut-pop", "TYO");
+      await page.click("#cut");
+      await says("faults", "Cut: TYO to the owners");
+      await page.click("#mend");
+      await says("faults", "Nothing is broken");
+      // What the cluster refuses is said, in its own words.
+      await page.fill("#ip", "no address");
+      await badge(page, "LHR").click();
+      await says("sent", '"ip" is "no address"; allowed');
+      expect(wrongs.filter((wrong) => !wrong.includes("400 (Bad Request)"))).toEqual([]);
+    },
+  );
 });

@@ -1,9 +1,5 @@
-/** What a page's script sees of a limited API at another origin: a denial with what it says, and no network error. */
-import { createServer, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
-import type { Browser } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { CHROMIUM, closePages, openBrowser } from "./browser.ts";
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
+import { closePages, describeInBrowser, newContext, serveHtml, useBrowser } from "./browser.ts";
 import { type DeployedWorker, startDeployedWorker } from "./deployed-worker.ts";
 
 /** An API that lets pages of all origins in, and says nothing of quotas. */
@@ -25,29 +21,24 @@ const PATHS = ["plain", "asked", "credentials", "stranger"];
 const RULES = PATHS.map((name) => ({ ...RULE, name, match: { path: `/${name}/**` } }));
 
 let api: DeployedWorker;
-let browser: Browser;
-let pages: Server;
+let pages: Awaited<ReturnType<typeof serveHtml>>;
+useBrowser();
 beforeAll(async () => {
-  if (CHROMIUM === undefined) return;
-  pages = createServer((_, response) =>
-    response.setHeader("Content-Type", "text/html").end("<!doctype html>"),
-  );
-  await new Promise<void>((listening) => pages.listen(0, "127.0.0.1", listening));
-  [api, browser] = await Promise.all([startDeployedWorker("", { RULES }, API), openBrowser()]);
+  pages = await serveHtml("<!doctype html>");
+  api = await startDeployedWorker("", { RULES }, API);
 });
-afterEach(() => closePages(browser));
+afterEach(closePages);
 afterAll(async () => {
-  await browser?.close();
   await api?.stop();
-  pages?.close();
+  pages?.stop();
 });
 
 type Init = Pick<RequestInit, "method" | "credentials"> & { readonly headers?: Record<string, string> };
 
 /** What a script gets of three requests, each for another page below a path, sent by a page of that host. */
 async function seen(host: string, path: string, init: Init): Promise<readonly unknown[]> {
-  const page = await (await browser.newContext()).newPage();
-  await page.goto(`http://${host}:${(pages.address() as AddressInfo).port}/`);
+  const page = await (await newContext()).newPage();
+  await page.goto(`http://${host}:${pages.port}/`);
   const send = async ({ url, init }: { url: string; init: Init }) => {
     const answers: unknown[] = [];
     for (let sent = 0; sent < 3; sent += 1)
@@ -74,7 +65,7 @@ const READ = [
   { status: 429, left: "0", waits: true, title: "Quota exceeded" },
 ];
 
-describe.skipIf(CHROMIUM === undefined)("a script of another origin", () => {
+describeInBrowser("a script of another origin", () => {
   it("reads quotas and the denial", async () => {
     expect(await seen("localhost", "plain", {})).toEqual(READ);
   });

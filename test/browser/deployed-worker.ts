@@ -1,33 +1,23 @@
 /** The deployable Worker with its page, in plain workerd, in front of a site whose scripts nobody vouches for. */
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { bundle } from "../../loadtest/cluster/bundle.ts";
-import {
-  configOf,
-  NO_INTERNET,
-  objects,
-  socket,
-  storage,
-  variables,
-  worker,
-} from "../../loadtest/cluster/config.ts";
-import { chooseFree, HOST } from "../../loadtest/cluster/ports.ts";
-import { startWorkerd } from "../../loadtest/cluster/workerd-process.ts";
+import { buildOnce } from "../../loadtest/cluster/kept-build.ts";
 import { DEFAULT_WRANGLER_FILE, readWranglerFile } from "../../loadtest/cluster/wrangler-file.ts";
 import { buildPage } from "../../package/page.ts";
+import { runWorkers } from "../cluster/workers.ts";
 
-const WORKER = fileURLToPath(new URL("../../worker/index.ts", import.meta.url));
+const WORKER = JSON.stringify(fileURLToPath(new URL("../../worker/index.ts", import.meta.url)));
 
-/** Static files as Cloudflare serves them: a folder of workerd knows no types. */
+/** Static files as Cloudflare serves them. */
 const ASSETS = `
 const TYPES = { html: "text/html; charset=utf-8", css: "text/css", js: "text/javascript", svg: "image/svg+xml", json: "application/json" };
 export default {
   async fetch(request, env) {
     const name = new URL(request.url).pathname.slice(1) || "index.html";
-    const file = await env.FILES.fetch("http://files/" + name);
-    return new Response(file.body, { status: file.status, headers: { "Content-Type": TYPES[name.split(".").at(-1)] ?? "" } });
+    const file = env.FILES[name];
+    return new Response(file, { status: file === undefined ? 404 : 200, headers: { "Content-Type": TYPES[name.split(".").at(-1)] ?? "" } });
   },
 };`;
 
@@ -50,6 +40,16 @@ export default {
       : new Response("<!doctype html><title>The site</title>", { headers: { "Content-Type": "text/html", "Cross-Origin-Opener-Policy": "same-origin" } }),
 };`;
 
+/** The page's files by their names. */
+async function pageFiles(): Promise<Record<string, string>> {
+  const folder = await mkdtemp(join(tmpdir(), "onecount-page-"));
+  await buildOnce(folder, "page", () => buildPage(folder));
+  const files: Record<string, string> = {};
+  for (const name of await readdir(folder)) files[name] = await readFile(join(folder, name), "utf8");
+  await rm(folder, { recursive: true });
+  return files;
+}
+
 export interface DeployedWorker {
   /** Of the site; ends without a slash. */
   readonly url: string;
@@ -65,49 +65,17 @@ export async function startDeployedWorker(
   own: Readonly<Record<string, unknown>> = {},
   site = SITE,
 ): Promise<DeployedWorker> {
-  const folder = await mkdtemp(join(tmpdir(), "onecount-deployed-"));
-  const [port = 0] = await chooseFree(1);
-  const {
-    vars,
-    compatibilityDate = "2026-10-01",
-    compatibilityFlags,
-  } = readWranglerFile(DEFAULT_WRANGLER_FILE);
-  const compatibility = { compatibilityDate, compatibilityFlags };
-  const bindings = [
-    ...variables({ ...vars, ADMIN_TOKEN: token, ...own }),
-    `(name = "KEY_OWNER", durableObjectNamespace = "KeyOwner")`,
-    `(name = "REGION_HUB", durableObjectNamespace = "RegionHub")`,
-    `(name = "ASSETS", service = "assets")`,
-    `(name = "ORIGIN", service = "site")`,
-  ];
-  const services = [
-    worker("limiter", "limiter.js", compatibility, bindings, objects("KeyOwner", "RegionHub")),
-    worker("assets", "assets.js", compatibility, [`(name = "FILES", service = "page")`]),
-    worker("site", "site.js", compatibility, []),
-    `(name = "page", disk = "${join(folder, "page")}")`,
-    storage(join(folder, "storage")),
-    NO_INTERNET,
-  ];
-  await mkdir(join(folder, "storage"));
-  await Promise.all([
-    buildPage(join(folder, "page")),
-    bundle({ limiter: WORKER }, folder),
-    writeFile(join(folder, "assets.js"), ASSETS),
-    writeFile(join(folder, "site.js"), site),
-    writeFile(
-      join(folder, "config.capnp"),
-      configOf(services, [socket("limiter", `${HOST}:${port}`, "limiter")]),
-    ),
-  ]);
-  const configFile = join(folder, "config.capnp");
-  const { stop } = await startWorkerd({
-    configFile,
-    folder,
-    sockets: ["limiter"],
-    onOutput: () => undefined,
+  const { vars, ...compatibility } = readWranglerFile(DEFAULT_WRANGLER_FILE);
+  const { urls, stop } = await runWorkers({
+    limiter: {
+      ...compatibility,
+      code: `export * from ${WORKER};\nexport { default } from ${WORKER};\n`,
+      variables: { ...vars, ADMIN_TOKEN: token, ...own },
+      origin: "site",
+      assets: "assets",
+    },
+    assets: { code: ASSETS, variables: { FILES: await pageFiles() }, classes: [] },
+    site: { code: site, classes: [] },
   });
-  return {
-    url: `http://${HOST}:${port}`,
-    stop: () => stop().then(() => rm(folder, { recursive: true, force: true })),
-  };
+  return { url: urls.limiter ?? "", stop };
 }

@@ -1,22 +1,24 @@
 /** The live page as somebody uses it whom it wakes: who is limited, since when, why; let him in, keep him out, look back. */
-import type { Browser, Locator, Page } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import type { Locator, Page } from "playwright-core";
+import { expect, it } from "vitest";
 import { type Cluster, type ClusterOptions, startCluster } from "../../loadtest/cluster/cluster.ts";
+import { isFull } from "../length.ts";
 import {
-  CHROMIUM,
+  describeInBrowser,
   type Ending,
   type Look,
-  openBrowser,
   openPage,
   outOfReach,
+  PHONE,
   screenshot,
   until,
+  useBrowser,
   violations,
   type Watched,
+  WIDE,
 } from "./browser.ts";
 
-const WIDE: Look = { width: 1280, scheme: "light" };
-const PHONE: Look = { width: 390, scheme: "light" };
 const [SCRAPER, GUESSER] = ["203.0.113.9", "198.51.100.7"];
 const ORDINARY = Array.from({ length: 100 }, (_, index) => `192.0.2.${1 + index}`);
 /** One limit for all pages, one for log-ins. Their windows outlast the test. */
@@ -38,11 +40,7 @@ const SHOWN: Readonly<Record<string, readonly [scraper: string, guesser: string]
 };
 const TEN_MINUTES = 600_000;
 
-let browser: Browser;
-beforeAll(async () => {
-  if (CHROMIUM !== undefined) browser = await openBrowser();
-});
-afterAll(() => browser?.close());
+useBrowser();
 
 /**
  * The tests mostly wait for what is told every few seconds, so they run at once: each has a cluster and pages of its
@@ -59,8 +57,7 @@ async function startFor({ onTestFinished }: Ending, options: ClusterOptions): Pr
 const start = (test: Ending, display: string): Promise<Cluster> =>
   startFor(test, { rules: RULES, vars: { KEY_DISPLAY: display, DENIED_DETAILS: "true" } });
 
-const visit = (test: Ending, { url }: Cluster, look: Look): Promise<Watched> =>
-  openPage(browser, url, look, test);
+const visit = (test: Ending, { url }: Cluster, look: Look): Promise<Watched> => openPage(url, look, test);
 
 /** Statuses of one request to each of the POPs. */
 const ask = ({ pops }: Cluster, at: readonly string[], path: string, ip: string): Promise<number[]> =>
@@ -98,10 +95,11 @@ async function done(page: Page, text: RegExp): Promise<void> {
   await page.waitForTimeout(1_000 * Number(seconds));
 }
 
-describe.skipIf(CHROMIUM === undefined)("somebody on call", AT_ONCE, () => {
+describeInBrowser("somebody on call", AT_ONCE, () => {
   it.for(Object.keys(SHOWN))(
     "sees who is limited and acts on it, with keys shown as %s",
     async (display, test) => {
+      test.skip(!isFull && display !== "plain");
       const here = await start(test, display);
       const { page, wrongs } = await visit(test, here, WIDE);
       await page.getByText("Nobody is limited.").waitFor();
@@ -275,7 +273,7 @@ describe.skipIf(CHROMIUM === undefined)("somebody on call", AT_ONCE, () => {
   });
 });
 
-describe.skipIf(CHROMIUM === undefined)("what clients used", AT_ONCE, () => {
+describeInBrowser("what clients used", AT_ONCE, () => {
   it("stands on the page for rules that keep it, also on a phone", async (test) => {
     const here = await startFor(test, {
       rules: [{ name: "api", match: { path: "/**" }, limit: 5, window: "1h", threshold: 1, usage: true }],

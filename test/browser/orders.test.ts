@@ -1,26 +1,18 @@
-/** A local cluster beside another page in the same browser, which gives it no orders. */
-import { createServer, type Server } from "node:http";
-import type { Browser } from "playwright-core";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
 import type { Sent } from "../../worker/page/cluster-info.ts";
-import { CHROMIUM, openBrowser, openPage } from "./browser.ts";
+import { describeInBrowser, openPage, serveHtml, useBrowser } from "./browser.ts";
 
 let cluster: Cluster;
-let browser: Browser;
-let other: Server;
+let other: Awaited<ReturnType<typeof serveHtml>>;
+useBrowser();
 beforeAll(async () => {
-  if (CHROMIUM === undefined) return;
-  [cluster, browser] = await Promise.all([startCluster({ slide: true, pops: ["LHR"] }), openBrowser()]);
-  other = createServer((_, response) =>
-    response.setHeader("content-type", "text/html").end("<p>Another site"),
-  );
-  await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
+  cluster = await startCluster({ slide: true, pops: ["LHR"] });
+  other = await serveHtml("<p>Another site");
 });
 afterAll(async () => {
-  await browser?.close();
   await cluster?.stop();
-  other?.close();
+  other?.stop();
 });
 
 /** How the owner's answers come to a client of LHR: `degraded` is what a cut link leaves of them. */
@@ -30,11 +22,9 @@ async function decisionsAtLondon(ip: string): Promise<Sent["decisions"]> {
     .decisions;
 }
 
-describe.skipIf(CHROMIUM === undefined)("a page of another local port", () => {
+describeInBrowser("a page of another local port", () => {
   it.each(["fetch", "form"])("cannot cut a link with a %s", async (way) => {
-    const address = other.address();
-    const url = `http://127.0.0.1:${typeof address === "object" ? address?.port : ""}/`;
-    const { page } = await openPage(browser, url, { width: 1280, scheme: "light" });
+    const { page } = await openPage(`http://127.0.0.1:${other.port}/`);
     const answered = page.waitForResponse(`${cluster.url}/api/fault`);
     await page.evaluate(
       ([how, to = ""]) => {

@@ -3,47 +3,48 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Browser } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vitest";
 import { PAGE_TOKEN, type PageServer, servePage } from "../../loadtest/bench/page-server.ts";
+import { buildOnce } from "../../loadtest/cluster/kept-build.ts";
 import { buildPage } from "../../package/page.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { LiveMessage, LiveNews } from "../../shared/telemetry/live.ts";
 import { PAGE_HEADERS } from "../../worker/api/page-headers.ts";
 import {
-  CHROMIUM,
   closePages,
+  describeInBrowser,
   expectUsable,
-  LOOKS,
-  type Look,
-  openBrowser,
+  itIsUsable,
   openWhole,
+  PHONE,
+  PHONE_DARK,
   until,
+  useBrowser,
   violations,
   type Watched,
+  WIDE,
+  WIDE_DARK,
 } from "./browser.ts";
 
-const WIDE: Look = { width: 1280, scheme: "light" };
 const EVERY_MS = 500;
 const LOAD = { claims: 60, requestsPerSecond: 300, newsPerSecond: 5 };
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-page-"));
+let folder = "";
 let server: PageServer;
-let browser: Browser;
+useBrowser();
 beforeAll(async () => {
-  await buildPage(folder);
+  folder = mkdtempSync(join(tmpdir(), "onecount-page-"));
+  await buildOnce(folder, "page", () => buildPage(folder));
   server = await servePage(folder, LOAD, PAGE_HEADERS, EVERY_MS);
-  if (CHROMIUM !== undefined) browser = await openBrowser();
 });
 afterAll(async () => {
-  await browser?.close();
   await server.stop();
   rmSync(folder, { recursive: true, force: true });
 });
 
 /** Opens the page and gives it the token. */
 async function enter(url: string, look = WIDE): Promise<Watched> {
-  const watched = await openWhole(browser, url, look);
+  const watched = await openWhole(url, look);
   await watched.page.fill("#token", PAGE_TOKEN);
   await watched.page.keyboard.press("Enter");
   return watched;
@@ -69,11 +70,11 @@ const claimOf = (key: string, index = 0): LiveNews => ({
   released: false,
 });
 
-describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
-  afterEach(() => closePages(browser));
+describeInBrowser("the page of a deployed Worker", () => {
+  afterEach(closePages);
 
   it("asks for the token, says when it is wrong, and takes the right one", async () => {
-    const { page, wrongs } = await openWhole(browser, server.url, WIDE);
+    const { page, wrongs } = await openWhole(server.url);
     await page.waitForSelector("#token-form");
     expect(await page.locator("#board").isVisible()).toBe(false);
     expect(await violations(page)).toEqual([]);
@@ -89,7 +90,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
   });
 
   it("follows no stream while its tab is hidden, and goes on when it is shown", async () => {
-    const { page } = await openWhole(browser, server.url, WIDE);
+    const { page } = await openWhole(server.url);
     await page.clock.install();
     await page.fill("#token", PAGE_TOKEN);
     await page.keyboard.press("Enter");
@@ -175,7 +176,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
         },
       ],
     });
-    const { page, wrongs } = await enter(few.url, { width: 390, scheme: "light" });
+    const { page, wrongs } = await enter(few.url, PHONE);
     await until(page, () => document.querySelectorAll("#limited li").length === 4);
     const shown = await page.locator("#limited .who").allTextContents();
     expect(shown).toEqual(expect.arrayContaining([markup, long, "key=\\u202e9.9.9.9\\u2066"]));
@@ -239,7 +240,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
   });
 });
 
-describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker, in use", () => {
+describeInBrowser("the page of a deployed Worker, in use", () => {
   let opened: Watched;
   beforeAll(async () => {
     opened = await enter(server.url);
@@ -247,7 +248,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker, in use",
     await page.locator("#clients button").first().click();
     await until(page, () => document.querySelectorAll("#events li").length >= 5);
   });
-  afterAll(() => closePages(browser));
+  afterAll(closePages);
 
   it("has nothing that only a cluster has", async () => {
     const { page } = opened;
@@ -272,7 +273,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker, in use",
     expect(await answer.textContent()).toMatch(/^Probably nobody .* hardly more than 367 clients/);
   });
 
-  it.each(LOOKS)("can be read and reached in all its parts, $width px wide, $scheme", async (look) => {
+  itIsUsable([WIDE, WIDE_DARK, PHONE, PHONE_DARK], async (look) => {
     await expectUsable(opened, look, "deployed");
     expect(await opened.page.locator("#clients tr").count()).toBe(50);
   });

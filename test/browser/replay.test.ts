@@ -1,25 +1,28 @@
 /** The page of a replay, as somebody opens it from a file: what `docs/replay.png` shows, and what a log can never do to it. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { Browser } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
 import {
-  CHROMIUM,
   closePages,
-  LOOKS,
-  openBrowser,
+  describeInBrowser,
+  itIsUsable,
   openPage,
   outOfReach,
+  PHONE,
+  PHONE_DARK,
   screenshot,
+  serveHtml,
   turn,
+  unfold,
+  useBrowser,
   violations,
   type Watched,
+  WIDE,
+  WIDE_DARK,
 } from "./browser.ts";
 
 const CLI = fileURLToPath(new URL("../../package/cli.ts", import.meta.url));
@@ -27,10 +30,7 @@ const START = Date.parse("2026-01-12T07:00:00Z");
 const HOUR = 3_600;
 const EVIL = `</style><script>document.title="!"</script><img src=x onerror=alert(1)>`;
 
-const folder = mkdtempSync(join(tmpdir(), "onecount-page-"));
-let server: Server;
 let url = "";
-let browser: Browser;
 
 interface Visit {
   readonly second: number;
@@ -81,29 +81,24 @@ limit = 60
 window = "1m"
 `;
 
+useBrowser();
 beforeAll(async () => {
-  if (CHROMIUM === undefined) return;
+  const folder = mkdtempSync(join(tmpdir(), "onecount-page-"));
   writeFileSync(join(folder, "shop.log"), morning().map(lineOf).join(""));
   writeFileSync(join(folder, "rules.toml"), RULES);
   const args = ["replay", "shop.log", "--rules", "rules.toml", "--limit", "30,120", "--html", "page.html"];
   execFileSync(process.execPath, [CLI, ...args], { cwd: folder });
-  const page = readFileSync(join(folder, "page.html"));
-  server = createServer((_, response) => response.setHeader("Content-Type", "text/html").end(page));
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-  browser = await openBrowser();
-});
-afterAll(async () => {
-  await browser?.close();
-  server?.close();
+  const { port, stop } = await serveHtml(readFileSync(join(folder, "page.html")));
   rmSync(folder, { recursive: true });
+  url = `http://127.0.0.1:${port}/`;
+  return stop;
 });
 
-describe.skipIf(CHROMIUM === undefined)("the page of a replay", () => {
-  afterEach(() => closePages(browser));
+describeInBrowser("the page of a replay", () => {
+  afterEach(closePages);
 
   it("shows what clients sent as text, and lets nothing of it act", async () => {
-    const { page, wrongs } = await openPage(browser, url, { width: 1280, scheme: "light" });
+    const { page, wrongs } = await openPage(url);
     await page.getByText("203.0.113.66", { exact: true }).click();
     await page.locator("details").getByText(EVIL).waitFor();
     expect(await page.locator("script, img, iframe, link, [style]").count()).toBe(0);
@@ -112,7 +107,7 @@ describe.skipIf(CHROMIUM === undefined)("the page of a replay", () => {
   });
 
   it("would run no script even if one got in", async () => {
-    const { page } = await openPage(browser, url, { width: 1280, scheme: "light" });
+    const { page } = await openPage(url);
     await page.evaluate(() => {
       const script = document.createElement("script");
       script.textContent = "document.title = 'hit'";
@@ -122,22 +117,20 @@ describe.skipIf(CHROMIUM === undefined)("the page of a replay", () => {
   });
 });
 
-describe.skipIf(CHROMIUM === undefined)("the page of a replay, unfolded", () => {
+describeInBrowser("the page of a replay, unfolded", () => {
   let opened: Watched;
   beforeAll(async () => {
-    opened = await openPage(browser, url, { width: 1280, scheme: "light" });
+    opened = await openPage(url);
     await opened.page.getByText("203.0.113.80", { exact: true }).click();
     await opened.page.getByText("python-requests/2.32.3").waitFor();
   });
-  afterAll(() => closePages(browser));
+  afterAll(closePages);
 
-  it.each(LOOKS)("can be read and reached in all its parts, $width px wide, $scheme", async (look) => {
+  itIsUsable([PHONE_DARK, PHONE, WIDE_DARK, WIDE], async (look) => {
     const { page, wrongs } = opened;
     await turn(page, look);
     await screenshot(page, `replay-${look.width}-${look.scheme}`, look.width === 390);
-    await page.evaluate(() => {
-      for (const details of document.querySelectorAll("details")) details.open = true;
-    });
+    await unfold(page);
     expect(await outOfReach(page)).toEqual([]);
     expect(await violations(page)).toEqual([]);
     expect(wrongs).toEqual([]);

@@ -1,26 +1,21 @@
 /** Two people on call, each at a page of their own, change the same rule. */
-import { afterAll, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { startCluster } from "../../loadtest/cluster/cluster.ts";
-import { CHROMIUM, openBrowser, openPage, screenshot, violations } from "./browser.ts";
+import { describeInBrowser, openPage, PHONE_DARK, screenshot, useBrowser, violations } from "./browser.ts";
 
 const RULES = [{ name: "api", match: { path: "/api" }, limit: 100, window: "1h", deadline: "10s" }];
-const stops: (() => Promise<void>)[] = [];
-afterAll(() => Promise.all(stops.map((stop) => stop())));
+useBrowser();
 
-it.skipIf(CHROMIUM === undefined)(
-  "a rule is changed by a button, and a colleague sees that before ending it",
-  async () => {
-    const [cluster, browser] = await Promise.all([
-      startCluster({ rules: RULES, pops: ["LHR"], distance: 0 }),
-      openBrowser(),
-    ]);
-    stops.push(() => browser.close(), cluster.stop);
+describeInBrowser("a rule", () => {
+  it("is changed by a button, and a colleague sees that before ending it", async ({ onTestFinished }) => {
+    const cluster = await startCluster({ rules: RULES, pops: ["LHR"], distance: 0 });
+    onTestFinished(cluster.stop);
     const visit = async (client: number) =>
       (await fetch(`${cluster.pops[0]?.url}/api`, { headers: { "CF-Connecting-IP": `10.0.0.${client}` } }))
         .status;
     for (let sent = 0; sent < 12 * 6; sent += 1) await visit(sent % 12);
-    const { page: ana } = await openPage(browser, cluster.url, { width: 1280, scheme: "light" });
-    const { page: bo } = await openPage(browser, cluster.url, { width: 390, scheme: "dark" });
+    const { page: ana } = await openPage(cluster.url);
+    const { page: bo } = await openPage(cluster.url, PHONE_DARK);
     // Isolates report their clients once a page is open.
     await ana.locator("#clients tr").nth(9).waitFor({ state: "attached" });
 
@@ -47,5 +42,5 @@ it.skipIf(CHROMIUM === undefined)(
     await bo.getByRole("button", { name: "End it all the same" }).click();
     await ana.locator("#rule-changes").waitFor({ state: "hidden" });
     expect(await visit(1)).toBe(200);
-  },
-);
+  });
+});

@@ -1,9 +1,19 @@
 /** What the live page shows of a rule's switches, and of what they do to a client. */
 
-import type { Browser, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import type { Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
-import { CHROMIUM, closePages, expectUsable, type Look, openBrowser, openWhole, until } from "./browser.ts";
+import {
+  closePages,
+  describeInBrowser,
+  expectUsable,
+  itIsUsable,
+  openWhole,
+  PHONE,
+  until,
+  useBrowser,
+  WIDE_DARK,
+} from "./browser.ts";
 
 const RULE = { lease: 0, grace: 0, window: "30d", algorithm: "fixed-window" };
 const RULES = [
@@ -18,22 +28,14 @@ const RULES = [
     limits: { by: "header:x-plan", pro: 100, team: 50 },
   },
 ];
-const LOOKS: readonly Look[] = [
-  { width: 1280, scheme: "dark" },
-  { width: 390, scheme: "light" },
-];
 
 let cluster: Cluster;
-let browser: Browser;
+useBrowser();
 beforeAll(async () => {
-  if (CHROMIUM === undefined) return;
-  [cluster, browser] = await Promise.all([startCluster({ rules: RULES }), openBrowser()]);
+  cluster = await startCluster({ rules: RULES });
 });
-afterEach(() => closePages(browser));
-afterAll(async () => {
-  await browser?.close();
-  await cluster?.stop();
-});
+afterEach(closePages);
+afterAll(() => cluster?.stop());
 
 async function send(
   many: number,
@@ -64,12 +66,12 @@ async function choose(page: Page, ip: string): Promise<void> {
   await until(page, () => document.querySelector("#fact-count")?.textContent?.includes(" of "));
 }
 
-describe.skipIf(CHROMIUM === undefined)("the switches of a rule", () => {
+describeInBrowser("the switches of a rule", () => {
   it("are shown beside it, and what they do where they are on", async () => {
     await send(24, "/api", "203.0.113.1");
     await send(5, "/exact", "203.0.113.2");
     await send(5, "/plain", "203.0.113.3");
-    const { page, wrongs } = await openWhole(browser, cluster.url, LOOKS[0] as Look);
+    const { page, wrongs } = await openWhole(cluster.url, WIDE_DARK);
     await choose(page, "203.0.113.1");
     expect(await page.textContent("#story-switches")).toBe(
       "excess_max 0.02 · lease auto · grace 3 · spread auto",
@@ -97,16 +99,16 @@ describe.skipIf(CHROMIUM === undefined)("the switches of a rule", () => {
   it("are followed by the count under the plan that a client uses most", async () => {
     await send(1, "/plans", "203.0.113.5", { "x-plan": "pro" });
     await send(3, "/plans", "203.0.113.5", { "x-plan": "team" });
-    const { page, wrongs } = await openWhole(browser, cluster.url, LOOKS[0] as Look);
+    const { page, wrongs } = await openWhole(cluster.url, WIDE_DARK);
     await choose(page, "203.0.113.5");
     await until(page, () => document.querySelector("#fact-count")?.textContent === "3 of 50");
     expect(wrongs).toEqual([]);
   });
 
-  it("can be read and reached, wide and narrow", async () => {
+  itIsUsable([PHONE, WIDE_DARK], async (look) => {
     await send(30, "/api", "203.0.113.4");
-    const { page, wrongs } = await openWhole(browser, cluster.url, LOOKS[0] as Look);
+    const { page, wrongs } = await openWhole(cluster.url, WIDE_DARK);
     await choose(page, "203.0.113.4");
-    for (const look of LOOKS) await expectUsable({ page, wrongs }, look, "switches");
+    await expectUsable({ page, wrongs }, look, "switches");
   });
 });

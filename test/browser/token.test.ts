@@ -1,26 +1,22 @@
 /** The page of a deployed Worker shares its host with the site, whose scripts do not get at the admin token. */
-import type { Browser, BrowserContext, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { CHROMIUM, closePages, openBrowser, unfold } from "./browser.ts";
+import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
+import { closePages, describeInBrowser, newContext, unfold, useBrowser } from "./browser.ts";
 import { type DeployedWorker, startDeployedWorker } from "./deployed-worker.ts";
 
 const TOKEN = "correct horse battery staple";
 const LIVE = "/_onecount/live/";
 
 let worker: DeployedWorker;
-let browser: Browser;
+useBrowser();
 beforeAll(async () => {
-  if (CHROMIUM === undefined) return;
-  [worker, browser] = await Promise.all([startDeployedWorker(TOKEN), openBrowser()]);
+  worker = await startDeployedWorker(TOKEN);
 });
-afterEach(() => closePages(browser));
-afterAll(async () => {
-  await browser?.close();
-  await worker?.stop();
-});
+afterEach(closePages);
+afterAll(() => worker?.stop());
 
 async function openSite(): Promise<{ readonly site: Page; readonly context: BrowserContext }> {
-  const context = await browser.newContext();
+  const context = await newContext();
   const site = await context.newPage();
   await site.goto(`${worker.url}/`);
   return { site, context };
@@ -47,7 +43,7 @@ const kept = (page: Page): Promise<string> =>
     ]),
   );
 
-describe.skipIf(CHROMIUM === undefined)("a script of the site", () => {
+describeInBrowser("a script of the site", () => {
   it("finds the token nowhere, in the page's own tab either", async () => {
     const { site, context } = await openSite();
     const page = await context.newPage();
@@ -112,7 +108,7 @@ describe.skipIf(CHROMIUM === undefined)("a script of the site", () => {
   });
 });
 
-describe.skipIf(CHROMIUM === undefined)("the page of a deployed Worker", () => {
+describeInBrowser("the page of a deployed Worker", () => {
   it("follows the stream, blocks a client by hand, and asks anew after a reload", async () => {
     const { site: page } = await openSite();
     const wrongs: string[] = [];
