@@ -1,56 +1,60 @@
-import { statfsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { cloudflareTest } from "@cloudflare/vitest-pool-workers";
 import { defineConfig } from "vitest/config";
+import { bundled } from "./test/bundled.ts";
+import { isFull } from "./test/length.ts";
+import { keepFilesInMemory } from "./test/memory.ts";
+import { WaitingLast } from "./test/order.ts";
 
 /**
  * Each of these files has an isolate of its own; all others of workerd share theirs. They test what an isolate does once, such as
  * to log something, or they fake timers, which would catch those of objects that earlier files left running.
  */
 const FIRST_IN_ISOLATE = [
-  ...[
-    "accuracy",
-    "bad-config",
-    "calendar",
-    "callers",
-    "calls",
-    "free-plan",
-    "guesses",
-    "hub-reports",
-    "jurisdiction",
-    "logs",
-    "place",
-    "schemas",
-    "usage",
-    "watch",
-    "worker",
-  ],
+  "accuracy",
+  "bad-config",
+  "calendar",
+  "callers",
+  "calls",
+  "free-plan",
+  "guesses",
+  "hub-reports",
+  "jurisdiction",
+  "logs",
+  "place",
+  "schemas",
+  "usage",
+  "watch",
+  "worker",
 ].map((name) => `test/workerd/${name}.test.ts`);
 const inWorkerd = {
   globalSetup: ["test/workerd/setup.ts"],
-  setupFiles: ["test/workerd/quiet.ts"],
+  setupFiles: ["test/workerd/quiet.ts", "test/workerd/pace.ts"],
+  provide: { isFull },
   testTimeout: 60_000,
   // Vitest would hand over what an object logs in that object's own context, and wait for that for ever.
   disableConsoleIntercept: true,
 };
 
-// Tests start hundreds of processes: what Node has compiled for one of them the next ones read.
-process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
-
-/**
- * What clusters store is gone at their end. Where Linux keeps files in memory, and has room for them, no write
- * of an object waits for a disk.
- */
-const inMemory = process.env.TMPDIR === undefined && hasRoom("/dev/shm") ? { TMPDIR: "/dev/shm" } : {};
-
-function hasRoom(folder: string): boolean {
-  try {
-    const { bavail, bsize } = statfsSync(folder);
-    return bavail * bsize > 2 ** 30;
-  } catch {
-    return false;
+declare module "vitest" {
+  interface ProvidedContext {
+    isFull: boolean;
   }
 }
+
+// Tests start hundreds of processes: what Node has compiled for one of them the next ones read.
+process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/node", import.meta.url));
+// esbuild and the compiler collect their garbage less often: they run for moments.
+process.env.GOGC ??= "400";
+keepFilesInMemory();
+
+/** Files share a process, and its connections. */
+const overHttp = {
+  setupFiles: ["test/connections.ts"],
+  isolate: false,
+  testTimeout: 120_000,
+  hookTimeout: 60_000,
+};
 
 /** The repository's Worker, with the default headers: tests read a client's quota from its first answer on. */
 const WORKER = {
@@ -65,6 +69,10 @@ export default defineConfig({
     slowTestThreshold: Number.POSITIVE_INFINITY,
     // Files that test against a cluster wait longer than they work: six at a time fill two cores.
     maxWorkers: 6,
+    // Vitest shuffles files only where it chooses the order itself.
+    ...(!process.argv.some((word) => word.startsWith("--sequence.")) && {
+      sequence: { sequencer: WaitingLast },
+    }),
     projects: [
       // The core and the tools, in Node.
       // Properties run thousands of cases; how long that takes says nothing, so the timeout only ends what hangs.
@@ -82,7 +90,7 @@ export default defineConfig({
       },
       // The Worker and its objects, in workerd.
       {
-        plugins: [cloudflareTest(WORKER)],
+        plugins: [bundled(), cloudflareTest(WORKER)],
         test: {
           ...inWorkerd,
           name: "workerd",
@@ -92,43 +100,31 @@ export default defineConfig({
         },
       },
       {
-        plugins: [cloudflareTest(WORKER)],
+        plugins: [bundled(), cloudflareTest(WORKER)],
         test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE },
       },
-      // The whole thing over HTTP, in a local cluster. Most files of a process share one.
+      // The whole thing over HTTP, in a local cluster. Most files of a process share one; no two of their clients have one address.
+      { test: { ...overHttp, name: "cluster", include: ["test/cluster/**/*.test.ts"] } },
+      // The live page in Chromium, where there is one.
       {
         test: {
-          name: "cluster",
-          include: ["test/cluster/**/*.test.ts"],
-          env: inMemory,
-          // No two of their clients have one address.
-          isolate: false,
-          testTimeout: 120_000,
-          hookTimeout: 60_000,
-        },
-      },
-      // The live page in Chromium, where there is one. A browser needs the processor for itself: these files come after all others.
-      {
-        test: {
+          ...overHttp,
           name: "browser",
           include: ["test/browser/**/*.test.ts"],
-          sequence: { groupOrder: 1 },
-          maxWorkers: 3,
-          isolate: false,
-          testTimeout: 120_000,
-          hookTimeout: 60_000,
+          // With thousands of bots a browser needs the processor for itself: then these files come after all others.
+          ...(isFull && { sequence: { groupOrder: 1 }, maxWorkers: 3 }),
         },
       },
       // The package as it is published, in projects of its users.
       {
         test: {
+          ...overHttp,
           name: "package",
           include: ["test/package/**/*.test.ts"],
           globalSetup: ["test/package/setup.ts"],
           // These two helpers of `wrangler dev` take a third of its time. The README's commands are tried with them.
           env: { X_LOCAL_EXPLORER: "false", X_LOCAL_OBSERVABILITY: "false" },
           testTimeout: 180_000,
-          hookTimeout: 60_000,
         },
       },
     ],

@@ -1,6 +1,7 @@
 /** The client and the API that it was made for: each reads what the other writes. */
+
 import { describe, expect, it } from "vitest";
-import { RateLimiterClient } from "../../package/client/index.ts";
+import { clientAt } from "./fresh-api.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 
 const request = { rule: "test", key: "ip=203.0.113.9" };
@@ -13,9 +14,7 @@ async function clientOf(token = "secret") {
     ],
     ADMIN_TOKEN: "secret",
   });
-  const fetch = (url: string, init: object) => worker.fetch(new URL(url).pathname, init);
-  const url = "http://localhost/_onecount";
-  return { worker, client: new RateLimiterClient({ url, token, timeoutMs: 10_000, fetch }) };
+  return { worker, client: clientAt(worker, token) };
 }
 
 describe("the client and the API", () => {

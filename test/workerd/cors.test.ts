@@ -1,8 +1,10 @@
 /** What a script in a browser is let read: denials, and of other answers what the site lets it read. */
+import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { AutoRouter, cors as ittyCors } from "itty-router";
 import { describe, expect, it } from "vitest";
+import { configure } from "../../worker/config.ts";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
@@ -112,8 +114,6 @@ it("an admitted answer exposes the quotas where the site lets a page read it, an
 it.each(["https://a.example/path", "example.com", "https://*.example.com", 7, [7]])(
   "CORS_ORIGINS = %j is a problem, and says what is allowed",
   async (CORS_ORIGINS) => {
-    const { configure } = await import("../../worker/config.ts");
-    const { env } = await import("cloudflare:workers");
     const { problems } = (await configure({ ...env, RULES, CORS_ORIGINS } as never)) as never;
     expect(problems).toEqual([expect.stringMatching(/^CORS_ORIGINS: found .*; allowed is \*, none, or/)]);
   },

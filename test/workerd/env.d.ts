@@ -11,3 +11,10 @@ declare global {
   }
   type OnecountEnv = Env;
 }
+
+declare module "vitest" {
+  interface ProvidedContext {
+    /** As in `test/length.ts`, which cannot read the environment here. */
+    isFull: boolean;
+  }
+}

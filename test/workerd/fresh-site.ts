@@ -21,12 +21,15 @@ function page(request: Request): Response {
   return Response.json({ path: pathname, over: request.headers.get("x-over") }, { status });
 }
 
+/** The `fetch` of a Hono app, or of what `withRateLimit` returns. */
+export const fetchOf =
+  (site: { fetch(request: never, env: never, ctx: never): Response | Promise<Response> }): Fetch =>
+  (request, bindings, ctx) =>
+    site.fetch(request as never, bindings as never, ctx as never);
+
 /** The same site, made with each middleware. */
 export const SITES: Readonly<Record<string, (options: Options) => Fetch>> = {
-  "a plain handler": (options) => {
-    const site = withRateLimit({ fetch: (request) => page(request) }, options);
-    return (request, bindings, ctx) => site.fetch(request as never, bindings, ctx);
-  },
+  "a plain handler": (options) => fetchOf(withRateLimit({ fetch: (request) => page(request) }, options)),
   "itty-router's AutoRouter": (options) => {
     const router = AutoRouter({ ...rateLimit(options) });
     router.all("*", (request) => page(request as unknown as Request));
@@ -41,7 +44,7 @@ export const SITES: Readonly<Record<string, (options: Options) => Fetch>> = {
     const app = new Hono();
     app.use(rateLimiter(options));
     app.all("*", (c) => page(c.req.raw));
-    return (request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never);
+    return fetchOf(app);
   },
 };
 

@@ -2,16 +2,14 @@
  * What people count on who come from express-rate-limit, hono-rate-limiter and Upstash. The cases are ours; that these are things to
  * count on was read in the tests of those projects.
  */
-import { createExecutionContext } from "cloudflare:test";
-import { env } from "cloudflare:workers";
+
 import { Hono } from "hono";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
-import { RateLimiter } from "../../worker/api/service-binding.ts";
-import { configure, deployed } from "../../worker/config.ts";
+import type { RateLimiter } from "../../worker/api/service-binding.ts";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import type { Options } from "../../worker/middleware/options.ts";
-import { freshSite, SITES, type Site } from "./fresh-site.ts";
+import { freshBinding } from "./fresh-api.ts";
+import { fetchOf, freshSite, SITES, type Site } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
 
 const HOUR_MS = 3_600_000;
@@ -59,7 +57,7 @@ describe("two limiters, one for each key and one for everybody", () => {
       rateLimiter({ rules: [ruleOf({ name: "all", key: ["all"], limit: 5 })], onDenied: answer(503) }),
     );
     app.get("/", (c) => c.json(c.get("rateLimit")));
-    site = freshSite((request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never));
+    site = freshSite(fetchOf(app));
   });
 
   it("each deny with their own answer, and the second does not count what the first denies", async () => {
@@ -90,9 +88,7 @@ describe("who asks by name", () => {
   let limiter: RateLimiter;
   beforeEach(async () => {
     const RULES = [ruleOf({ name: rule, match: false, limit: 10 })];
-    const bindings = { ...env, RULES, KEY_SECRET: crypto.randomUUID() } as unknown as Env;
-    vi.spyOn(deployed, "for").mockReturnValue(await configure(bindings));
-    limiter = new RateLimiter(createExecutionContext(), bindings);
+    limiter = await freshBinding({ RULES, KEY_SECRET: crypto.randomUUID() });
   });
 
   it("can spend what a request left that was too large", async () => {

@@ -1,6 +1,6 @@
 /** Webhooks under `over = "wait"`, with real owners. The clock is the test's, so a machine that stands still changes nothing. */
 import { env } from "cloudflare:workers";
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { beforeEach, expect, inject, it, vi } from "vitest";
 import { decodeCommand } from "../../shared/protocol/commands.ts";
 import { freshWorker } from "./fresh-worker.ts";
 
@@ -10,9 +10,6 @@ let now = 0;
 beforeEach(() => {
   now = Date.now();
   vi.spyOn(Date, "now").mockImplementation(() => now);
-});
-afterEach(() => {
-  vi.restoreAllMocks();
 });
 
 /** Isolates of one deployment, what its site has got, and the tickets that were asked for and settled at owners. */
@@ -119,13 +116,15 @@ it.each([
   120_000,
 );
 
-it("of 10,000 at once 50 wait, the others get 429 before any time has passed, and a quiet client gets in", async () => {
+const FLOOD = inject("isFull") ? 10_000 : 1_000;
+
+it(`of ${FLOOD} at once 50 wait, the others get 429 before any time has passed, and a quiet client gets in`, async () => {
   // All isolates share this test's context, which has timers for the requests of two.
   const { post, tickets, answered } = await deployment(2, HOOKS);
-  const all = Promise.all(Array.from({ length: 10_000 }, (_, at) => post(at)));
-  await vi.waitUntil(() => answered(429) >= 9_945 && answered(200) >= 5, { ...PATIENCE, interval: 50 });
+  const all = Promise.all(Array.from({ length: FLOOD }, (_, at) => post(at)));
+  await vi.waitUntil(() => answered(429) >= FLOOD - 55 && answered(200) >= 5, { ...PATIENCE, interval: 50 });
   expect((await post(0, "198.51.100.7")).status).toBe(200);
-  expect([answered(200), answered(429)]).toEqual([5 + 1, 9_945]);
+  expect([answered(200), answered(429)]).toEqual([5 + 1, FLOOD - 55]);
   // No isolate asks for more places than there are.
   expect(tickets.acquire.size).toBeLessThanOrEqual(2 * 50);
   now += 1_000;

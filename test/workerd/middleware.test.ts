@@ -9,7 +9,7 @@ import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
 import type { Denied } from "../../worker/middleware/options.ts";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
-import { freshSite, SITES } from "./fresh-site.ts";
+import { fetchOf, freshSite, SITES } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
 import { logged, statusesOf } from "./seen.ts";
 
@@ -313,7 +313,7 @@ describe("rateLimiter for Hono", () => {
       throw new Error("boom");
     });
     app.onError(() => new Response("failed", { status: 500 }));
-    const site = freshSite((request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never));
+    const site = freshSite(fetchOf(app));
     const answers = [await site.fetch("/boom"), await site.fetch("/nowhere"), await site.fetch("/")];
     expect(answers.map(({ status, headers }) => [status, headers.get("RateLimit")?.slice(0, 11)])).toEqual([
       [500, '"test";r=1;'],
@@ -332,7 +332,7 @@ describe("rateLimiter for Hono", () => {
       rateLimiter({ rules: [ruleOf({ limit: 1, threshold: 1, action: { kind: "tag", header: "x-over" } })] }),
     );
     app.post("/", async (c) => c.text(`${await c.req.text()} ${c.req.raw.headers.get("x-over")}`));
-    const site = freshSite((request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never));
+    const site = freshSite(fetchOf(app));
     const post = async () => (await site.fetch("/", { method: "POST", body: "body" })).text();
     expect([await post(), await post()]).toEqual(["body null", "body test"]);
   });

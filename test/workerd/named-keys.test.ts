@@ -1,13 +1,10 @@
 /** Who names a rule and a key is under the same lists and plans as the requests of that client. */
-import { createExecutionContext } from "cloudflare:test";
-import { env } from "cloudflare:workers";
-import { describe, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
-import { admittedOr, RateLimiterClient } from "../../package/client/index.ts";
+
+import { describe, expect, it } from "vitest";
+import { admittedOr } from "../../package/client/index.ts";
 import type { LimitRequest } from "../../worker/api/limit-request.ts";
-import { RateLimiter } from "../../worker/api/service-binding.ts";
-import { configure, deployed } from "../../worker/config.ts";
-import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
+import { clientAt, freshBinding } from "./fresh-api.ts";
+import { freshWorker, ruleOf } from "./fresh-worker.ts";
 
 const DENIED = "192.0.2.7";
 const ALLOWED = "192.0.2.8";
@@ -22,24 +19,10 @@ const RULES = [
   ruleOf({ name: "watched", match: false, mode: "shadow", limit: 1, threshold: 1, ...LISTS }),
 ];
 
-interface Entrance {
-  readonly client: RateLimiterClient;
-  readonly binding: RateLimiter;
-  readonly worker: FreshWorker;
-}
-
-async function entrances(): Promise<Entrance> {
+async function entrances() {
   const variables = { RULES, ADMIN_TOKEN: "secret", KEY_SECRET: crypto.randomUUID() };
   const worker = await freshWorker(variables);
-  const fetch = (url: string, init: object) => worker.fetch(new URL(url).pathname, init);
-  const options = { url: "http://localhost/_onecount", token: "secret", timeoutMs: 10_000, fetch };
-  const bindings = { ...env, ...variables } as unknown as Env;
-  vi.spyOn(deployed, "for").mockReturnValue(await configure(bindings));
-  return {
-    worker,
-    client: new RateLimiterClient(options),
-    binding: new RateLimiter(createExecutionContext(), bindings),
-  };
+  return { worker, client: clientAt(worker, "secret"), binding: await freshBinding(variables) };
 }
 
 describe("a key on the list of those that a rule denies", () => {

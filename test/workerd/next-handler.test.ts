@@ -7,7 +7,7 @@ import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
 import type { Options } from "../../worker/middleware/options.ts";
 import { rateLimitOf, withRateLimit } from "../../worker/middleware/plain.ts";
-import { freshSite, SITES } from "./fresh-site.ts";
+import { fetchOf, freshSite, SITES } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
 import { logged, statusesOf } from "./seen.ts";
 
@@ -19,10 +19,8 @@ const TWO_RULES = [
 
 /** Sites that answer with what they are told of the quota. */
 const TELLING: Readonly<Record<string, (options: Options) => Parameters<typeof freshSite>[0]>> = {
-  "rateLimitOf(request) in a plain handler": (options) => {
-    const site = withRateLimit((request) => Response.json(rateLimitOf(request) ?? null), options);
-    return (request, bindings, ctx) => site.fetch(request as never, bindings, ctx);
-  },
+  "rateLimitOf(request) in a plain handler": (options) =>
+    fetchOf(withRateLimit((request) => Response.json(rateLimitOf(request) ?? null), options)),
   "request.rateLimit in itty-router": (options) => {
     const router = AutoRouter({ ...rateLimit(options) });
     router.all("*", (request) => Response.json(request.rateLimit ?? null));
@@ -32,7 +30,7 @@ const TELLING: Readonly<Record<string, (options: Options) => Parameters<typeof f
     const app = new Hono();
     app.use(rateLimiter(options));
     app.all("*", (c) => c.json(c.get("rateLimit") ?? null));
-    return (request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never);
+    return fetchOf(app);
   },
 };
 
@@ -44,7 +42,7 @@ it("what a site keeps under that name itself stays", async () => {
   });
   app.use(rateLimiter({ rules: TWO_RULES }));
   app.get("/", (c) => c.text(String(c.get("rateLimit"))));
-  const inHono = freshSite((request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never));
+  const inHono = freshSite(fetchOf(app));
   expect(await (await inHono.fetch("/")).text()).toBe("mine");
   const { before, finally: last } = rateLimit({ rules: TWO_RULES });
   const keep = (request: IRequest): void => {
@@ -62,7 +60,7 @@ it("a route of Hono's that fails without an answer leaves its place", async () =
     // Hono makes an answer of an Error alone.
     throw "out of order";
   });
-  const site = freshSite((request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never));
+  const site = freshSite(fetchOf(app));
   for (let times = 0; times < 3; times += 1) await expect(site.fetch("/")).rejects.toBe("out of order");
 });
 
@@ -156,7 +154,7 @@ describe("a request that two limiters count under one rule", () => {
     app.use(rateLimiter(first));
     app.use("/api/*", rateLimiter(second));
     app.all("*", (c) => c.text("hello"));
-    return freshSite((request, bindings, ctx) => app.fetch(request, bindings as object, ctx as never));
+    return freshSite(fetchOf(app));
   };
 
   it("is said once in the log, with the rule", async () => {
@@ -184,7 +182,7 @@ describe("a request that two limiters count under one rule", () => {
     const warned = logged("warn");
     const inner = withRateLimit(() => new Response(), { rules });
     const outer = withRateLimit(inner, { rules });
-    await freshSite((request, bindings, ctx) => outer.fetch(request as never, bindings, ctx)).fetch("/");
+    await freshSite(fetchOf(outer)).fetch("/");
     expect(warned).toMatchObject([{ event: "misplaced-limiter" }]);
   });
 });

@@ -2,12 +2,10 @@
  * The service binding, called over RPC as another Worker that binds it calls it. The rules are wrangler.toml's: a key
  * of "login" is claimed by its 4th request, and 20 are admitted.
  */
-import { createExecutionContext } from "cloudflare:test";
-import { env, exports } from "cloudflare:workers";
+
+import { exports } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
-import { RateLimiter } from "../../worker/api/service-binding.ts";
-import { configure, deployed } from "../../worker/config.ts";
+import { freshBinding } from "./fresh-api.ts";
 
 const limiter = exports.RateLimiter;
 let names = 0;
@@ -15,13 +13,6 @@ const newKey = (): string => {
   names += 1;
   return `binding ${names}`;
 };
-/** A limiter as a new isolate would have it, with bindings of the test's choice. */
-async function fresh(overrides: object): Promise<RateLimiter> {
-  const bindings = { ...env, ...overrides } as unknown as Env;
-  const config = await configure(bindings);
-  vi.spyOn(deployed, "for").mockReturnValue(config);
-  return new RateLimiter(createExecutionContext(), bindings);
-}
 
 describe("the service binding", () => {
   it("counts, and denies what is more than the limit", async () => {
@@ -210,7 +201,7 @@ describe("what is wrong", () => {
 
   it("an owner out of reach: throws, and is neither an admission nor a refusal", async () => {
     const KEY_OWNER = { getByName: () => ({ command: () => Promise.reject(new Error("gone")) }) };
-    const cut = await fresh({ KEY_OWNER });
+    const cut = await freshBinding({ KEY_OWNER });
     const log = vi.spyOn(console, "log").mockImplementation(() => {});
     vi.spyOn(console, "warn").mockImplementation(() => {});
     const unavailable = { name: "Unavailable", code: "unavailable" };
@@ -229,7 +220,7 @@ describe("what is wrong", () => {
   });
 
   it("a limiter that is not configured: every call throws and says why", async () => {
-    const broken = await fresh({ RULES: [{ name: "bad", limit: -1, window: "1m" }] });
+    const broken = await freshBinding({ RULES: [{ name: "bad", limit: -1, window: "1m" }] });
     for (const call of [
       () => broken.limit({ rule: "bad", key: "a" }),
       () => broken.peek({ rule: "bad", key: "a" }),
@@ -256,14 +247,14 @@ describe("a Worker that is called over its binding alone", () => {
         return new Response(null, { status: 426 });
       },
     });
-    const alone = await fresh({ REGION_HUB: { getByName } });
+    const alone = await freshBinding({ REGION_HUB: { getByName } });
     await alone.limit({ rule: "login", key: newKey() });
     await alone.limit({ rule: "login", key: newKey() });
     expect(watched).toEqual([expect.stringMatching(/^\w+ \/watch$/)]);
   });
 
   it("writes a line for each change, with what it was and under which rule, and no key", async () => {
-    const logged = await fresh({});
+    const logged = await freshBinding({});
     const log = vi.spyOn(console, "log").mockImplementation(() => {});
     const key = "203.0.113.77";
     await logged.reset("login", key);

@@ -1,0 +1,22 @@
+/** The two ways to ask by name. */
+import { createExecutionContext } from "cloudflare:test";
+import { env } from "cloudflare:workers";
+import { vi } from "vitest";
+import type { Env } from "../../coordinator/env.ts";
+import { RateLimiterClient } from "../../package/client/index.ts";
+import { RateLimiter } from "../../worker/api/service-binding.ts";
+import { configure, deployed } from "../../worker/config.ts";
+import type { FreshWorker } from "./fresh-worker.ts";
+
+/** The service binding as a new isolate would have it, with bindings of the test's choice. */
+export async function freshBinding(overrides: object): Promise<RateLimiter> {
+  const bindings = { ...env, ...overrides } as unknown as Env;
+  vi.spyOn(deployed, "for").mockReturnValue(await configure(bindings));
+  return new RateLimiter(createExecutionContext(), bindings);
+}
+
+/** The client of a Worker's HTTP API. */
+export function clientAt(worker: FreshWorker, token: string): RateLimiterClient {
+  const fetch = (url: string, init: object) => worker.fetch(new URL(url).pathname, init);
+  return new RateLimiterClient({ url: "http://localhost/_onecount", token, timeoutMs: 10_000, fetch });
+}
