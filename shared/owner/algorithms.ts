@@ -134,7 +134,9 @@ export function* inTurn(
 const bucket: CountingMethod = {
   isFlow: true,
   add(slots, spending, policy) {
-    insert(slots, { ...spending, cost: spending.cost * policy.grid.lengthMs });
+    // In a full list the first entry sums up all before it, and has used the tokens that flowed in until then.
+    const at = slots.length < SLOTS ? spending.at : later(spending.at, (slots[0] as Spending).at);
+    insert(slots, { ...spending, at, cost: spending.cost * policy.grid.lengthMs });
     bucket.shrink(slots, SLOTS, policy);
   },
   shrink(slots, most, policy) {

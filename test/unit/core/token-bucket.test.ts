@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { algorithmOf } from "../../../shared/owner/algorithms.ts";
+import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
 import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { capacity } from "../../../shared/rules/capacity.ts";
@@ -189,6 +189,17 @@ describe("the token bucket", () => {
     expect(owner.answer({ spent: 4, credit: 4, recent: [ago(12_000, 4)] }, 12_000)).toMatchObject({
       remaining: 28,
     });
+  });
+
+  it("does not forgive what comes later than all that it remembers one by one", () => {
+    const busy = { ...policy, limit: 6_000, burst: 6_000 };
+    const slots: Spending[] = [];
+    const endMs = 10 * 4 * SLOTS;
+    // Half is used up, and then each token that flows in.
+    for (let ms = 0; ms <= endMs; ms += 10)
+      bucket.add(slots, { at: at(ms), cost: ms === 0 ? 3_000 : 1 }, busy, at(ms));
+    bucket.add(slots, { at: at(1_005), cost: 100 }, busy, at(endMs));
+    expect(left(slots, endMs, busy)).toBe(2_900);
   });
 
   it("refills nothing when the clock steps back, and nothing twice when it comes forward again", () => {
