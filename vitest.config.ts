@@ -48,8 +48,12 @@ process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL("node_modules/.cache/no
 process.env.GOGC ??= "400";
 keepFilesInMemory();
 
+/** Node loads the sources itself. Vite would translate each file first, and make every use of an import a getter's call. */
+const inNode = { experimental: { viteModuleRunner: false, nodeLoader: false } };
+
 /** Files share a process, and its connections. */
 const overHttp = {
+  ...inNode,
   setupFiles: ["test/connections.ts"],
   isolate: false,
   testTimeout: 120_000,
@@ -79,11 +83,10 @@ export default defineConfig({
       // Files share a process, so that the core is loaded and compiled once: what one changes for all it has to undo.
       {
         test: {
+          ...inNode,
           name: "unit",
           include: ["test/unit/**/*.test.ts"],
           setupFiles: ["test/unit/core/seed.ts"],
-          // Node loads the sources itself. Vite would translate each file first, and make every use of an import a getter's call.
-          experimental: { viteModuleRunner: false, nodeLoader: false },
           isolate: false,
           testTimeout: 120_000,
         },

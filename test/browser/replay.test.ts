@@ -28,6 +28,8 @@ import {
 const CLI = fileURLToPath(new URL("../../package/cli.ts", import.meta.url));
 const START = Date.parse("2026-01-12T07:00:00Z");
 const HOUR = 3_600;
+/** The picture shows the whole morning; for the tests a tenth of its visitors and bursts do. */
+const SHARE = process.env.PICTURES === "yes" ? 1 : 0.1;
 const EVIL = `</style><script>document.title="!"</script><img src=x onerror=alert(1)>`;
 
 let url = "";
@@ -47,13 +49,17 @@ function morning(): readonly Visit[] {
   const browserAgent = "Mozilla/5.0 (Windows NT 10.0; Win64; x64; rv:140.0) Gecko/20100101 Firefox/140.0";
   const add = (second: number, client: string, request: string, agent = browserAgent, status = 200): void =>
     void visits.push({ second: Math.floor(second), client, request, status, agent });
-  for (let visitor = 0; visitor < 400; visitor++)
+  for (let visitor = 0; visitor < 400 * SHARE; visitor++)
     for (let page = 0, at = random() * 6 * HOUR; page < 12; page++, at += 40 * random())
       add(at, `198.51.100.${visitor % 250}`, `GET /products/${drawBelow(random, 90)} HTTP/1.1`);
-  for (let at = HOUR; at < 5 * HOUR; at += 1 + random() * (2 + 6 * Math.abs(Math.sin(at / HOUR))))
+  for (
+    let at = HOUR;
+    at < (1 + 4 * SHARE) * HOUR;
+    at += 1 + random() * (2 + 6 * Math.abs(Math.sin(at / HOUR)))
+  )
     add(at, "192.0.2.44", `GET /products/${drawBelow(random, 90)} HTTP/1.1`);
   for (const begin of [1.5, 3.2, 4.4])
-    for (let at = begin * HOUR; at < (begin + 0.25) * HOUR; at += 0.3)
+    for (let at = begin * HOUR; at < (begin + 0.25 * SHARE) * HOUR; at += 0.3)
       add(at, "203.0.113.80", `GET /api/stock?page=${Math.floor(at)} HTTP/1.1`, "python-requests/2.32.3");
   for (let at = 2.5 * HOUR; at < 2.8 * HOUR; at += 1.7)
     add(at, "203.0.113.9", "POST /login HTTP/1.1", "curl/8.5.0", 401);
