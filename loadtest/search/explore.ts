@@ -1,7 +1,8 @@
 /**
  * All orders of the events of one script, depth first. Two things keep that short, and lose no order:
  *
- * - **Equal states.** What can follow a state is played once, however many orders lead to it. The checkers' memory is part of the state.
+ * - **Equal states.** What can follow a state is played once, however many orders lead to it. The checkers' memory is part of the state;
+ *   `leftovers.ts` says what is not.
  * - **Events that commute.** If `a` and `b` touch different parties, and the checkers do not compare them, `b a` ends where `a b` did. So
  *   the second is not played: its last step is linked to the state that the first has reached.
  *

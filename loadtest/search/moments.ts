@@ -75,8 +75,9 @@ export class Moments {
     if (latest <= now || (this.#areRequestsToCome && !mayPause)) return undefined;
     const moments = later.flatMap((timers) => timers[0]?.at ?? []);
     if (this.#areRequestsToCome || !this.#mail.isEmpty) {
+      const windows = this.#script.midway === true ? [1 / 2, 1, 2] : [1, 2];
       const ends = this.#rules.flatMap(({ window }) =>
-        this.#decidedAt.flatMap((at) => [at + window, at + 2 * window]),
+        this.#decidedAt.flatMap((at) => windows.map((so) => at + so * window)),
       );
       moments.push(...ends, ...noted());
       if (this.#script.edges === true) moments.push(...moments.map((at) => at - 1));

@@ -52,6 +52,7 @@ export const FOUND_IN: Readonly<Record<string, readonly string[]>> = {
     "credit is lent and not counted",
     "credit that cannot pay for the requests that wait is kept from everybody",
   ],
+  midway: ["a folded source that comes back is counted twice"],
 };
 
 /** By what they need, and no small world has. */
@@ -63,6 +64,5 @@ export const OUT_OF_REACH: Readonly<Record<string, readonly string[]>> = {
     "the budget of claims is never filled again",
   ],
   "five admissions at different times": ["merged entries keep the earlier time"],
-  "a request between two moments": ["a folded source that comes back is counted twice"],
   distances: ["a client is told when there is room as if all that was granted had been used at once"],
 };

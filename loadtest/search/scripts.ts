@@ -9,6 +9,8 @@ interface Setting {
   readonly pauses: number;
   /** Whether the millisecond before each moment is one, too. */
   readonly edges?: boolean;
+  /** Whether half a window after each decision is a moment, too. After a silent request there is no other one within the window. */
+  readonly midway?: boolean;
   /** Whether the client comes back after each order, for the checkers of `Retry-After` and of blocks. */
   readonly encore?: boolean;
 }

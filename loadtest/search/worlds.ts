@@ -63,7 +63,9 @@ export const WORLDS: readonly WorldSpec[] = [
   ),
   world("long", "exact 1; 10 min", [2, 3, 1], each(exact(1, LONG), exact(1, { ...LONG, ...BUCKET }))),
   world("copy", "exact 1, 4", [2, 2, 1], each(exact(1), exact(4)), { faults: { copy: 1 } }),
-  world("late", "exact 1", [2, 2, 1], each(exact(1)), { faults: { late: 1 } }),
+  world("late", "exact 1; also 10 min", [2, 2, 1], each(exact(1), exact(1, { ...LONG, deadline: "2s" })), {
+    faults: { late: 1 },
+  }),
   world("away", "exact 1", [2, 2, 0], each(exact(1)), { faults: { loss: 2 } }),
   world("lost-loans", "as `loans`", [2, 2, 1], each(exact(4)), {
     costs: [1, 3],
@@ -82,9 +84,11 @@ export const WORLDS: readonly WorldSpec[] = [
   ),
   world("loans", "exact 4; costs 1, 3", [2, 3, 1], each(exact(4)), { costs: [1, 3] }),
   world("silent", "default 2, 3; grace", [3, 4, 1], each(silent(2), silent(3), grace(3))),
-  world("loss", "default 2", [2, 3, 2], each(silent(2)), { faults: { loss: 1 } }),
-  world("death", "default 2", [2, 3, 2], each(silent(2)), { faults: { death: 1 } }),
-  world("exact", "exact 1 to 3", [3, 3, 0], each(exact(1), exact(2), exact(3))),
+  world("midway", "exact 3, default 2; mid-window", [2, 3, 2], each(exact(3), silent(2)), {
+    midway: true,
+  }),
+  world("exact", "exact 2, 3", [3, 3, 2], each(exact(2), exact(3))),
+  world("one", "exact 1", [3, 3, 1], each(exact(1))),
   world("silent-faults", "default 2", [2, 3, 2], each(silent(2)), { faults: { loss: 1, death: 1 } }),
   world("exact-faults", "exact 1", [2, 2, 0], each(exact(1)), { faults: { loss: 1, death: 1 } }),
 ];
