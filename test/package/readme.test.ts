@@ -50,7 +50,7 @@ it("“Try it” starts a cluster in which the loop sees what is promised", asyn
   expect(languages(blocks)).toEqual(["sh", "sh", "text"]);
   const [start, loop, seen] = blocks;
   expect(code(start)).toBe("npm ci && npm start\n");
-  expect(README).toContain("`npm ci && npm test` runs every test");
+  expect(README).toContain("`npm ci && npm test` runs the tests");
 
   const port = await freeInRow(5);
   const cluster = await serve(repository, "npm", "start", "--", "--port", `${port}`);
