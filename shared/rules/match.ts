@@ -19,10 +19,31 @@ import { Counting } from "./requested.ts";
 import type { Conditions, Rule } from "./rule.ts";
 import { type ChangedModes, RuleSet } from "./rule-set.ts";
 
-const segmentEnd = (path: string, start: number): number => {
-  const slash = path.indexOf("/", start);
-  return slash === -1 ? path.length : slash;
-};
+/** Segments are short: a loop takes less time than a call of `indexOf`. */
+function segmentEnd(path: string, start: number): number {
+  let end = start;
+  while (end < path.length && path.charCodeAt(end) !== SLASH) end += 1;
+  return end;
+}
+
+const SLASH = 0x2f;
+
+/** Values by a segment of a path. Most segments that are not here are told by their first character, without being cut out and hashed. */
+class BySegment<Value> {
+  readonly all = new Map<string, Value>();
+  /** One bit for each first character, modulo 32. */
+  #firsts = 0;
+
+  set(segment: string, value: Value): void {
+    this.all.set(segment, value);
+    this.#firsts |= 1 << segment.charCodeAt(0);
+  }
+
+  get(path: string, start: number, end: number): Value | undefined {
+    const mayBeHere = start === end || (this.#firsts & (1 << path.charCodeAt(start))) !== 0;
+    return mayBeHere ? this.all.get(path.slice(start, end)) : undefined;
+  }
+}
 
 /** One path pattern of a rule, prepared for matching. */
 interface Candidate {
@@ -42,7 +63,7 @@ const inOrder = (a: Candidate, b: Candidate): number => a.index - b.index;
 /** Candidates by the last segment of the requested path, in the order of the rules. */
 class ByLast {
   readonly #others: readonly Candidate[];
-  readonly #byLast = new Map<string, readonly Candidate[]>();
+  readonly #byLast = new BySegment<readonly Candidate[]>();
 
   constructor(candidates: readonly Candidate[] = []) {
     const ordered = [...candidates].sort(inOrder);
@@ -56,8 +77,10 @@ class ByLast {
   }
 
   of(path: string): readonly Candidate[] {
-    if (this.#byLast.size === 0) return this.#others;
-    return this.#byLast.get(path.slice(path.lastIndexOf("/") + 1)) ?? this.#others;
+    if (this.#byLast.all.size === 0) return this.#others;
+    let start = path.length;
+    while (start > 0 && path.charCodeAt(start - 1) !== SLASH) start -= 1;
+    return this.#byLast.get(path, start, path.length) ?? this.#others;
   }
 }
 
@@ -82,7 +105,7 @@ function merged(some: readonly Candidate[], others: readonly Candidate[]): reado
  * a prepared list. One more list is merged for each `:name` segment on the way.
  */
 class Branch {
-  readonly #longer = new Map<string, Branch>();
+  readonly #longer = new BySegment<Branch>();
   /** Patterns that continue with a single non-literal segment. Its lists contain only its own candidates. */
   #any: Branch | undefined;
   /** Patterns that end here. */
@@ -97,7 +120,7 @@ class Branch {
     const glob = candidate.globs[from];
     if (glob === undefined) this.#own.push(candidate);
     else if (isLiteral(glob)) {
-      const branch = this.#longer.get(glob) ?? new Branch();
+      const branch = this.#longer.all.get(glob) ?? new Branch();
       this.#longer.set(glob, branch);
       branch.grow(candidate, from + 1);
     } else if (isOneSegment(glob)) {
@@ -114,7 +137,7 @@ class Branch {
     const wild = [...before, ...this.#wild];
     this.#below = new ByLast(wild);
     this.#here = new ByLast([...wild, ...this.#own]);
-    for (const branch of this.#longer.values()) branch.ripen(wild);
+    for (const branch of this.#longer.all.values()) branch.ripen(wild);
     this.#any?.ripen();
   }
 
@@ -126,11 +149,11 @@ class Branch {
     let branch: Branch = this;
     let others: readonly Candidate[] = NONE;
     for (let at = from; at < path.length; ) {
-      if (branch.#longer.size === 0 && branch.#any === undefined)
+      if (branch.#longer.all.size === 0 && branch.#any === undefined)
         return merged(branch.#below.of(path), others);
       const end = segmentEnd(path, at);
       if (branch.#any !== undefined) others = merged(others, branch.#any.candidates(path, end + 1));
-      const longer = branch.#longer.get(path.slice(at, end));
+      const longer = branch.#longer.get(path, at, end);
       if (longer === undefined) return merged(branch.#below.of(path), others);
       branch = longer;
       at = end + 1;
