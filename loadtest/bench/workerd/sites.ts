@@ -39,7 +39,7 @@ function localBinding(): RateLimit {
   return wranglersBinding({ fetcher: { fetch }, limit: LIMIT, period: 60 });
 }
 
-/** The deployed binding is faster than the local one, and cannot be faster than this one, which never leaves the isolate. */
+/** The deployed binding can hardly be faster than this one, which never leaves the isolate. */
 function freeBinding(): RateLimit {
   const counts = new Map<string, number>();
   let ends = 0;
