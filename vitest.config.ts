@@ -8,7 +8,8 @@ import { WaitingLast } from "./test/order.ts";
 
 /**
  * Each of these files has an isolate of its own; all others of workerd share theirs. They test what an isolate does once, such as
- * to log something, or they fake timers, which would catch those of objects that earlier files left running.
+ * to log something, or need a hub that no owner has told anything, or fake timers, which would catch those of objects that earlier
+ * files left running.
  */
 const FIRST_IN_ISOLATE = [
   "accuracy",
@@ -22,6 +23,7 @@ const FIRST_IN_ISOLATE = [
   "jurisdiction",
   "logs",
   "place",
+  "region-hub",
   "schemas",
   "usage",
   "watch",
