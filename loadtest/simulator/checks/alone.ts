@@ -19,8 +19,9 @@ export class Alone extends Checker {
       const last = admissions.at(-1);
       // Where all entries are waited for an isolate has no place to remember anybody else.
       if (last?.isPaid !== false || last.life < 0 || rule.onFailure !== "local") continue;
-      const since =
+      const start =
         truth.countsSince(isolate.clock, now) + isolate.clock.strayedSince(now - 2 * rule.window) + TICKS_MS;
+      const since = Math.max(start, ...truth.daysAgain(isolate.clock));
       let sum = 0;
       for (const one of admissions)
         if (one.isolate === isolate && one.life === last.life && one.at > since && !mayBeOlder(one))

@@ -19,6 +19,8 @@ interface Heard {
   readonly at: number;
   /** By the isolate's clock; NEVER if the client is not barred. */
   readonly until: EpochMs;
+  /** The same in virtual time: by a clock that was put back, a bar seems to last longer than it does. */
+  readonly overAt: number;
   /** How often it had forgotten the client by then. */
   readonly life: number;
 }
@@ -94,8 +96,9 @@ export class Penalty extends Checker {
     const { blockFor = Number.POSITIVE_INFINITY } = truth.rule;
     // What was barred before still is: it did not begin only now. A penalty that begins in the last moment of another is new.
     const isSame = known !== undefined && known.until > isolate.now() && until - known.until < blockFor / 2;
-    const at = isSame && !isGranted ? known.at : this.truth.world.agenda.now;
-    all.set(truth, { epoch, version, at, until, life });
+    const { now } = this.truth.world.agenda;
+    const at = isSame && !isGranted ? known.at : now;
+    all.set(truth, { epoch, version, at, until, overAt: now + barredMs, life });
   }
 
   override decided(request: Request, decision: Decision): void {
@@ -105,7 +108,8 @@ export class Penalty extends Checker {
       const heard = this.#heard.get(isolate)?.get(truth);
       // Who came before may have been granted something before.
       if (heard?.life !== this.truth.timesForgotten(isolate, truth)) continue;
-      if (heard.until <= isolate.now() || at <= heard.at) continue;
+      const isOver = heard.until <= isolate.now() || heard.overAt <= this.truth.world.agenda.now;
+      if (isOver || at <= heard.at) continue;
       if (truth.admissions.at(-1)?.isPaid === true)
         this.fail(
           `${isolate.name} admitted ${client}, who is barred under ${truth.rule.name} for ` +

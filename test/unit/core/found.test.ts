@@ -3,6 +3,9 @@ import { expect, it } from "vitest";
 import { FAULT_NAMES } from "../../../loadtest/simulator/faults.ts";
 import { runTrial } from "../../../loadtest/simulator/trial.ts";
 
+/** As `npm run simulate` draws them: with other options a seed is another world. */
+const DRAWN = { faults: FAULT_NAMES, strict: "drawn", calendar: "drawn", changes: "drawn" } as const;
+
 it.each([
   [3_368, "an owner hears what on_failure admitted, though another rule's client took the record's place"],
   [10_008, "the same, of a client whose owner lent nothing"],
@@ -10,6 +13,8 @@ it.each([
   [6_515, "a day begins once more where a clock is put back over midnight"],
   [10_094, "the same, of a client that was announced meanwhile"],
   [7_050, "what was granted just before a reset counts on"],
+  [159_961_043, "an isolate without its owner has the limit anew where a clock is put back over midnight"],
+  [159_960_634, "a block that is over need not go on where a clock is put back"],
 ])("in world %i %s", (seed) => {
-  expect(runTrial({ seed, faults: FAULT_NAMES }).violation).toBeUndefined();
+  expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });
