@@ -43,6 +43,17 @@ export const SIDE_COLUMNS: Columns<SideFigures> = {
   "requests/s": ({ requestsPerSecond }) => number(Math.round(requestsPerSecond)),
 };
 
+/**
+ * Keeps this process from sleeping until the work is done. Linux charges a server for waking a client on the same machine,
+ * which no real client costs it. A slower server lets the client fall asleep more often, and would pay for its slowness twice.
+ */
+function awake(work: Promise<void>): Promise<void> {
+  let turn = setImmediate(function again(): void {
+    turn = setImmediate(again);
+  });
+  return work.finally(() => clearImmediate(turn));
+}
+
 export class Side {
   readonly #name: string;
   readonly #scenario: Scenario;
@@ -82,7 +93,7 @@ export class Side {
       const missing = names.find((name) => !head.includes(name));
       if (missing !== undefined) fail(`${this.#name}: answered without ${missing.trim()}`);
     };
-    return inFlight(CONNECTIONS, () => this.#sent < end, send);
+    return awake(inFlight(CONNECTIONS, () => this.#sent < end, send));
   }
 
   #next(): Promise<HttpAnswer> {
