@@ -7,7 +7,8 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { duration, number } from "../../package/cli/columns.ts";
-import { QuietTable, SET_SIZE, SETS } from "../../shared/isolate/quiet-table.ts";
+import { ENTRY_BYTES, SET_SIZE } from "../../shared/isolate/entry.ts";
+import { SETS } from "../../shared/isolate/quiet-table.ts";
 import { addressOf } from "./addresses.ts";
 import { OTHERS } from "./others.ts";
 import { type Count, ours } from "./ours.ts";
@@ -60,11 +61,10 @@ export async function bench({ progress }: Context): Promise<Outcome> {
     `Ours is a table that has grown to its full size: ${number(entries)} entries of ${table.bytesPerEntry.toFixed(1)} bytes, ${megabytes(bytes)}.`,
   ];
   const perKey = filled.map((one) => ({ ...one, bytesPerKey: one.bytes / KEYS }));
-  const { entryBytes } = QuietTable;
   // What the table has besides, such as a few words for each rule, is next to nothing.
-  const isSmall = entryBytes <= 40 && table.bytesPerEntry <= 1.01 * entryBytes;
+  const isSmall = ENTRY_BYTES <= 40 && table.bytesPerEntry <= 1.01 * ENTRY_BYTES;
   return outcome(text, { keys: KEYS, perKey, table, isolate: { few, many, ratio } }, [
-    { text: "at most 40 bytes for a key's entry", actual: entryBytes, met: isSmall },
+    { text: "at most 40 bytes for a key's entry", actual: ENTRY_BYTES, met: isSmall },
     atMost(
       "one isolate holds at most 16 MB after 10 million clients, none of whom has to ask",
       many.bytes / 1e6,

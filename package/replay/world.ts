@@ -4,8 +4,8 @@
  */
 
 import { HOT_KEYS_MAX } from "../../shared/isolate/clients.ts";
+import { SET_SIZE } from "../../shared/isolate/entry.ts";
 import type { TableSize } from "../../shared/isolate/quiet-table.ts";
-import { SET_SIZE } from "../../shared/isolate/quiet-table.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Traits } from "../../shared/request/traits.ts";

@@ -3,8 +3,8 @@
  *
  *    spent, confirmed      cost admitted here, and the part that an answer has confirmed: both only grow
  *    recent                when the cost of the last window was admitted
- *    credit, creditUntil   how high `spent` may go by the last Ask or answer, and until when
- *    undecided, unanswered cost reserved for requests that other rules have yet to decide, or the site to answer
+ *    credit, creditUntil   a ceiling for `spent`, no balance: as the last Ask or answer has set it, and until when
+ *    undecided, atSite     cost reserved for requests that other rules have yet to decide, or the site to answer
  *    promised              cost that `on_failure` admitted while other rules decide: the owner hears of it once they have
  *    blocks                the owner's word on the client: over its limit, barred, to be asked first
  *    dueAt, moreAt         the next report is due; the owner may have more to lend
@@ -105,7 +105,7 @@ export class Credit {
   /** The part of `#spent` that an answer has confirmed. */
   #confirmed = 0;
   readonly #undecided = new Reservations();
-  readonly #unanswered = new Reservations();
+  readonly #atSite = new Reservations();
   readonly #promised = new Reservations();
   /** Whether the last Ask said that something is reserved: then the owner has others wait for it. */
   #isReservedTold = false;
@@ -340,7 +340,7 @@ export class Credit {
    */
   hold(cost: number, until: EpochMs, onExpiry: Reservation["onExpiry"], before?: Reservation): Reservation {
     if (before !== undefined && !this.#undecided.release(before)) this.#promised.release(before);
-    return this.#unanswered.add({ cost, until, onExpiry, isOpen: true, isExpired: false });
+    return this.#atSite.add({ cost, until, onExpiry, isOpen: true, isExpired: false });
   }
 
   /**
@@ -351,7 +351,7 @@ export class Credit {
     if (this.#promised.release(one)) return cost > 0 && this.spend(cost, now) === "silent";
     this.#reservedAt(now);
     const isUndecided = this.#undecided.release(one);
-    if (!isUndecided && !this.#unanswered.release(one)) {
+    if (!isUndecided && !this.#atSite.release(one)) {
       const more = one.isExpired ? cost - (one.onExpiry === "charge" ? one.cost : 0) : 0;
       one.isExpired = false;
       return more > 0 && this.spend(more, now) === "silent";
@@ -379,7 +379,7 @@ export class Credit {
 
   /** The part of what is reserved that may yet be free again. */
   keptOpen(now: EpochMs): number {
-    return this.#reservedAt(now) > 0 ? this.#undecided.open + this.#unanswered.open : 0;
+    return this.#reservedAt(now) > 0 ? this.#undecided.open + this.#atSite.open : 0;
   }
 
   promisedAt(now: EpochMs): number {
@@ -388,13 +388,13 @@ export class Credit {
   }
 
   get #reserved(): number {
-    return this.#undecided.cost + this.#unanswered.cost;
+    return this.#undecided.cost + this.#atSite.cost;
   }
 
   /** There is no timer, so every look at the credit calls this first. */
   #reservedAt(now: EpochMs): number {
     if (this.#reserved === 0) return 0;
-    for (const one of [...this.#undecided.expire(now), ...this.#unanswered.expire(now)]) {
+    for (const one of [...this.#undecided.expire(now), ...this.#atSite.expire(now)]) {
       if (one.onExpiry === "free") this.#credit = Math.max(0, this.#credit - one.cost);
       else this.#add(one.cost, one.until);
       if (this.#credit > 0 || this.#isOnce) this.#askBy(now);
@@ -466,7 +466,7 @@ export class Credit {
     this.#limit = answer.limit;
     if (answer.sources !== undefined) this.#allowance.observe(answer.sources, now);
     this.#used.hear({ ...answer, overAt: after(now, answer.resetMs), since: this.#spent - spent }, now);
-    // The limit can be full before anybody was denied. Isolates do not deny then (see `undenied`), so the next request asks, the owner
+    // The limit can be full before anybody was denied. Isolates do not deny then (`News.undenied`), so the next request asks, the owner
     // denies it, and everyone hears that.
     const isDenied = answer.retryMs.some((ms) => ms > 0);
     this.blocks.learn(answer, sentAt, isDenied, now);

@@ -61,19 +61,25 @@ export interface Decision {
 export const NO_RULES: readonly Rule[] = [];
 export const NONE_DUE: readonly Client[] = [];
 
-/** A request that a rule admits or refuses whatever its count: nothing is charged, and no rule says what is left. */
-export const uncounted = (rule: Rule, admitted: boolean): Decision => ({
+/** A request that is admitted, and nothing else is to be done for it. Without quotas nothing was charged. */
+export const admission = (rule: Rule, quotas: readonly Quota[] = []): Decision => ({
   kind: "decided",
-  admitted,
-  how: admitted ? "credit" : "blocked",
+  admitted: true,
+  how: "credit",
   rule,
   unavailable: false,
   retryAt: NEVER,
-  quotas: [],
+  quotas,
   tags: NO_RULES,
-  ...(!admitted && { refused: true }),
   due: NONE_DUE,
 });
 
 /** A request that a rule refuses whatever its count. */
-export const refusal = (rule: Rule): Decision => uncounted(rule, false);
+export const refusal = (rule: Rule): Decision => ({
+  ...admission(rule),
+  ...{ admitted: false, how: "blocked", refused: true },
+});
+
+/** A request that a rule admits or refuses whatever its count: nothing is charged, and no rule says what is left. */
+export const uncounted = (rule: Rule, admitted: boolean): Decision =>
+  admitted ? admission(rule) : refusal(rule);

@@ -4,10 +4,7 @@
  */
 import type { Calendar } from "../calendar.ts";
 import type { DurationMs } from "../time.ts";
-
-export const LAST = 5;
-export const HALF = 16;
-export const HALF_MAX: number = 2 ** HALF - 1;
+import { HALF, HALF_MAX, LAST } from "./entry.ts";
 
 /** What the table has to know of a rule. */
 export interface QuietRule {

@@ -10,11 +10,9 @@
 
 import { calendarWindow } from "../calendar.ts";
 import { type EpochMs, epochMs, later, NEVER } from "../time.ts";
+import { AT, HALF, HALF_MAX, LINKS, SET_SIZE, SET_WORDS, SPENT, TAG_HI, TAG_LO, WORDS } from "./entry.ts";
 import {
   addToNewest,
-  HALF,
-  HALF_MAX,
-  LAST,
   type Precision,
   precisionOf,
   putFirst,
@@ -23,22 +21,8 @@ import {
   takeBack,
 } from "./last-spent.ts";
 
-/** Entries that share a set: a few cache lines. */
-export const SET_SIZE = 8;
 /** Rules, and records of clients, that an entry can name. */
 export const LINKS_MAX: number = HALF_MAX;
-
-// The words of an entry.
-const TAG_HI = 0;
-const TAG_LO = 1;
-/** Lower half: the rule's index, plus one; 0 marks an empty place. Upper half: the index of the client's record, plus one. */
-const LINKS = 2;
-/** When cost was admitted last, ms, wrapped to 32 bits: compare by difference. */
-const AT = 3;
-/** What was admitted, and how long before AT: see last-spent.ts. */
-const SPENT = 4;
-const WORDS = SPENT + LAST;
-const SET_WORDS = SET_SIZE * WORDS;
 
 /** Sets of the credit table: 32,768 × 8 entries × 40 bytes = 10.5 MB, within the 16 MB promised of an isolate's 128. */
 export const SETS = 32_768;
@@ -239,12 +223,6 @@ export class QuietTable {
   tagOf(slot: number): { readonly hi: number; readonly lo: number } {
     return { hi: this.#cells[slot + TAG_HI] as number, lo: this.#cells[slot + TAG_LO] as number };
   }
-
-  /** Bytes of one entry, its own floor and its part of the set's included. */
-  static readonly entryBytes: number =
-    WORDS * Int32Array.BYTES_PER_ELEMENT +
-    Uint16Array.BYTES_PER_ELEMENT +
-    (2 * Float64Array.BYTES_PER_ELEMENT) / SET_SIZE;
 
   #clear(slot: number): void {
     // For so few words `fill` takes longer.

@@ -156,8 +156,8 @@ export const budgetOf = (account: Account): number =>
   loansMax(quotaOf(account).limit, account.policy.grid.lengthMs) - account.shares.lent;
 
 /**
- * Credit for requests to come, which then need not wait. The only isolate that sees the client may get all that is left,
- * several share half of it, as far as the budget for loans goes.
+ * Credit for requests to come, which then need not wait. A loan is a part of what the budget for loans has left (LOAN_SHARE). Nor is it
+ * more than the client has left, of which several isolates share half.
  */
 function loan(account: Account, left: number): number {
   const { lease = 0, grid } = account.policy;

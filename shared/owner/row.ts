@@ -77,7 +77,7 @@ const rowSchema = v.object({
 });
 
 /**
- * Writes the account's row. A denial needs none, unless it bars the client.
+ * Writes the account's row. A denial needs none, unless it bars the client, or its Ask has told something new.
  * @param keptUntil until when it is worth keeping
  */
 export function encodeRow(account: Account, now: EpochMs, keptUntil = expiresAt(account, now)): Uint8Array {

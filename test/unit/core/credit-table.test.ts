@@ -3,7 +3,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
 import { Clients } from "../../../shared/isolate/clients.ts";
-import { QuietTable, type Records, SET_SIZE } from "../../../shared/isolate/quiet-table.ts";
+import { ENTRY_BYTES, SET_SIZE } from "../../../shared/isolate/entry.ts";
+import { QuietTable, type Records } from "../../../shared/isolate/quiet-table.ts";
 import { Requests } from "../../../shared/isolate/request.ts";
 import { WAIT_MAX } from "../../../shared/isolate/sender.ts";
 import { creditAt } from "../../../shared/isolate/view.ts";
@@ -33,7 +34,7 @@ const exact = (history: History, windowMs: number, now: number): number =>
 
 describe("the table of quiet clients", () => {
   it("takes at most 40 bytes for each", () => {
-    expect(QuietTable.entryBytes).toBeLessThanOrEqual(40);
+    expect(ENTRY_BYTES).toBeLessThanOrEqual(40);
   });
 
   it.each([1_000, 60_000, 3_600_000, 30 * 86_400_000])(

@@ -20,7 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/sender.ts",
-        "const silentMs = this.deadline + moreMs;",
+        "const silentMs = this.deadline + recallMs;",
         "const silentMs = this.deadline;",
       ),
     ],

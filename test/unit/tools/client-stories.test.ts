@@ -8,7 +8,7 @@ import { Witness } from "../../../loadtest/simulator/witness.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { SET_SIZE } from "../../../shared/isolate/quiet-table.ts";
+import { SET_SIZE } from "../../../shared/isolate/entry.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { Ask } from "../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../shared/time.ts";
