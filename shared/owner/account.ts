@@ -363,10 +363,10 @@ function answerOf(
   const share = shares.all.get(ask.source);
   const unused = share?.unused ?? 0;
   const used = usedOf(account, now, ask.source);
-  const isOut = ask.refill && unused === 0 && quota.lease !== undefined;
+  const isDry = ask.refill && unused === 0 && quota.lease !== undefined;
   // With something for each isolate, so that they do not all ask for every unit that time frees. What was just granted will be spent.
   const wanted = (): number => Math.min(capacity(quota), shares.isolates);
-  const fitsAt = isOut ? fitsFrom(account, wanted(), share?.paid?.open ?? 0, now) : NEVER;
+  const fitsAt = isDry ? fitsFrom(account, wanted(), share?.paid?.open ?? 0, now) : NEVER;
   const moreMs = Math.max(between(now, fitsAt), budgetOf(account) > 0 ? 0 : NO_LOANS);
   // Credit under a changed limit ends with the change, whatever the isolate knows of that.
   const until = share?.until ?? now;
@@ -381,7 +381,7 @@ function answerOf(
     // No longer than the owner counts it: what a repeated Ask is given again may be of a window that is over.
     creditMs: durationMs(Math.max(0, between(now, usableUntil))),
     retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, barMs)) : ms)),
-    ...(isOut && { moreMs: durationMs(moreMs) }),
+    ...(isDry && { moreMs: durationMs(moreMs) }),
     remaining: Math.max(0, capacity(quota) - used.cost),
     resetMs: between(now, used.overAt),
     ...(policy.tellSources === true && { sources: shares.isolates }),

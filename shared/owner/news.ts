@@ -66,7 +66,7 @@ export interface Occasion {
 }
 
 /**
- * Says what everyone has to hear, if anything: that the client is claimed, full or barred, or a recall.
+ * Says what everyone has to hear, if anything: that the client is claimed (so report at once), full or barred, or a recall.
  * @param full as `fullUntil` says it
  */
 export function newsOf(

@@ -128,7 +128,7 @@ export class Shares {
     return this.holders(except).some((share) => !justToldToKeep(share, now));
   }
 
-  /** Asks others for what they hold. False if all of them were asked before, or have just said that they keep it. */
+  /** Marks what others hold as recalled: News tells them. False if all of them were asked before, or have just said that they keep it. */
   recall(except: string, now: EpochMs): boolean {
     const asked = this.holders(except).filter(
       (share) => share.recalledAt === NEVER && !justToldToKeep(share, now),

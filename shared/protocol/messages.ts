@@ -130,6 +130,7 @@ const notice = {
 /** Whether the client is over its limit. */
 export type Notice = Readonly<v.InferOutput<v.ObjectSchema<typeof notice, undefined>>>;
 
+/** The usual answer. It carries denials, too: see `retryMs`. */
 const grantedSchema = v.object({
   kind: v.literal("granted"),
   ...notice,

@@ -20,8 +20,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/sender.ts",
-        "const silentMs = this.deadline + recallMs;",
-        "const silentMs = this.deadline;",
+        "const giveUpMs = this.deadline + recallMs;",
+        "const giveUpMs = this.deadline;",
       ),
     ],
     caughtBy: ["decided"],
