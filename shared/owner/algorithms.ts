@@ -1,6 +1,6 @@
 /**
- * The algorithms: what of a client's spending counts, and until when. Owners ask for
- * nothing else, so for them another algorithm is another entry in `ALGORITHMS`. Isolates tell quotas by it in `isolate/shown.ts`.
+ * The algorithms: what of a client's spending counts, and until when. For owners another algorithm is another entry in
+ * `ALGORITHMS`, and its capacity in `rules/capacity.ts`. Isolates tell quotas by it in `isolate/shown.ts`.
  *
  * An owner is asked seldom, so it can afford to remember when each unit was spent instead of estimating: up to
  * SLOTS moments are exact. Beyond that two neighbours are merged, and then count too long, never too short.

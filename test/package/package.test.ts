@@ -26,6 +26,9 @@ describe("the package", () => {
     // The page's is read in browsers alone.
     const scripts = files().filter((file) => file.endsWith(".js") && !file.startsWith("dist/page/"));
     for (const script of scripts) expect(files()).toContain(`${script}.map`);
+    const hasText = (name: string) =>
+      "sourcesContent" in JSON.parse(readFileSync(join(installed(), name), "utf8"));
+    expect(["dist/hono.js.map", "dist/cli.js.map"].map(hasText)).toEqual([true, false]);
   });
 
   it("brings no other package with it, and passes on the licences of what is bundled", () => {

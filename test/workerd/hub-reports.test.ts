@@ -231,10 +231,15 @@ describe("a live page", () => {
 
   it("is shown the busiest clients first, and before them those that it wants", async () => {
     const hub = newHub();
-    const keys = [3, 9, 1, 5].map((used) => ({ ...key, used, tag: `${used}`.repeat(16), label: `${used}` }));
+    const keys = [4, 9, 1, 3, 5].map((used) => ({
+      ...key,
+      used,
+      tag: `${used}`.repeat(16),
+      label: `${used}`,
+    }));
     await hub.report(reportOf(1, 0, { keys }));
     const page = await look(hub, `wanted=${RULE}.${"3".repeat(16)}`);
-    expect((await page.next("keys")).keys.map((shown) => shown.key)).toEqual(["3", "9", "5", "1"]);
+    expect((await page.next("keys")).keys.map((shown) => shown.key)).toEqual(["3", "9", "5", "4", "1"]);
     page.socket.close();
   });
 

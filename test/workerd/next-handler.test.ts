@@ -1,10 +1,12 @@
 /** What a handler behind the limiter is told, and limiters that are put into a site in the wrong place or twice. */
 
+import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { AutoRouter, type IRequest } from "itty-router";
 import { describe, expect, it } from "vitest";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
+import { configurationFor } from "../../worker/middleware/kept.ts";
 import type { Options } from "../../worker/middleware/options.ts";
 import { rateLimitOf, withRateLimit } from "../../worker/middleware/plain.ts";
 import { fetchOf, freshSite, SITES } from "./fresh-site.ts";
@@ -145,6 +147,18 @@ it("more limiters than are kept are said once in the log, and limit as well as t
   expect(warned).toMatchObject([
     { event: "misplaced-limiter", problem: expect.stringContaining("16 are kept") },
   ]);
+});
+
+it("of the limiters that requests make, the first alone has the table of a whole site", async () => {
+  const bindings = { ...env, KEY_SECRET: crypto.randomUUID() };
+  const rooms = [];
+  for (const limit of [1, 2]) {
+    const config = await configurationFor({ rules: [ruleOf({ limit, threshold: 1 })] })(bindings).for(
+      bindings,
+    );
+    rooms.push(config.ok && config.limiter.clients.table.capacity);
+  }
+  expect(rooms).toEqual([262_144, 32_768]);
 });
 
 describe("a request that two limiters count under one rule", () => {

@@ -1,7 +1,12 @@
 /** An isolate's budget of first claims, alone and under a flood of clients. */
 import { describe, expect, it } from "vitest";
 import type { Budget } from "../../../shared/budget.ts";
-import { CLAIMS_BURST, CLAIMS_PER_SECOND, claimBudget } from "../../../shared/isolate/fair-claims.ts";
+import {
+  CLAIMS_BURST,
+  CLAIMS_PER_SECOND,
+  claimBudget,
+  FairClaims,
+} from "../../../shared/isolate/fair-claims.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { ruleWith, World } from "./by-hand.ts";
@@ -38,6 +43,17 @@ describe("the budget of claims", () => {
     expect(drain(budget, T0)).toBe(0);
     expect(drain(budget, T0 + 1_000)).toBe(CLAIMS_PER_SECOND);
   });
+});
+
+it.each([
+  ["a network", 1, 7, 1 / 2],
+  ["a rule", 2, undefined, 4 / 5],
+])("%s that floods leaves claims to the others", (_, rules, network, share) => {
+  const claims = new FairClaims(rules, 1);
+  let taken = 0;
+  while (claims.take(0, network, T0)) taken += 1;
+  expect(taken).toBe(share * CLAIMS_BURST);
+  expect(claims.take(rules - 1, 8, T0)).toBe(true);
 });
 
 describe("an isolate under a flood of clients", () => {

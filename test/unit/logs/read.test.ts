@@ -66,13 +66,13 @@ describe("a packed log", () => {
 
 describe("lines that are no request", () => {
   test("are counted by reason, and three of each shown, harmless to a terminal", async () => {
-    const { file } = await readText(`${LINE}\n\u001b[2Jé\u0000\n${"x\n".repeat(8)}${from("-")}\n`);
+    const { file } = await readText(`${LINE}\n${from("-")}\n\u001b[2Jé\u0000\n${"x\n".repeat(8)}`);
     expect(file).toMatchObject({ lines: 11, parsed: 1, leftOut: 10 });
     expect(file.reasons.map(({ count, shown }) => [count, shown.length])).toEqual([
       [9, 3],
       [1, 1],
     ]);
-    expect(file.reasons[0]?.shown[0]).toEqual({ lineNumber: 2, text: "\\x1b[2J\\xe9\\x00" });
+    expect(file.reasons[0]?.shown[0]).toEqual({ lineNumber: 3, text: "\\x1b[2J\\xe9\\x00" });
   });
 
   test("may be longer than the memory", async () => {

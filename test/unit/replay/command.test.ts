@@ -117,6 +117,14 @@ describe("npx onecount replay", () => {
     ]);
   });
 
+  it("tells the story of a client that a rule's list denies", async () => {
+    const { rules } = await answerTo(LOG, "--rules", file("deny.toml", `${LOGIN}deny = ["198.51.100.7"]\n`));
+    expect(rules[0]?.most[1]).toMatchObject({
+      denied: 4,
+      denials: { paths: [{ text: "POST /login", requests: 4 }] },
+    });
+  });
+
   it("limits each address where there are no rules", async () => {
     enterProject();
     const { rules, run } = await answerTo(LOG, "--limit", "10,30");

@@ -98,7 +98,7 @@ describe("who is limited", () => {
 
   it("is folded by what a Worker of the release before tells, too", () => {
     const crowd = crowdOf(stateWith([...bots, customer]));
-    expect(crowd).toMatchObject({ clients: 61, more: 0 });
+    expect(crowd).toMatchObject({ clients: 61, more: 0, isAtLeast: false });
     expect(crowd.lines.map(({ kind }) => kind)).toEqual(["client", "group"]);
     expect(crowd.lines[0]).toMatchObject({ row: { key: "header:x-api-key=ac*", denied: 80 } });
     const common = { path: "GET /search", agent: "botnet/1", network: "ip=203.0.113.*" };

@@ -106,6 +106,13 @@ describe("announcements", () => {
   });
 });
 
+it("a minute from before the page was opened is spread over its seconds", () => {
+  const state = stateOf();
+  fold(state, counts(NOW, {}));
+  state.series.recall(NOW - 60_000, NOW, [120, 0, 0, 0, 0]);
+  expect(state.series.totals(10).all).toBe(20);
+});
+
 describe("a region", () => {
   it("is silent until something comes from it", () => {
     const state = stateOf();
@@ -177,6 +184,17 @@ describe("clients", () => {
     const { clients, claimed, flows } = see(state);
     expect(clients).toMatchObject([{ key: "ip=203.0.113.9", used: 5, claimed: true, claimedBy: "LHR" }]);
     expect([claimed, flows]).toEqual([1, [{ from: "CDG", to: "LHR", clients: 1 }]]);
+  });
+
+  it("go to their owners by ways, of which the most used is first", () => {
+    const state = stateOf();
+    const hashes = ["a", "b", "c"].map((digit) => digit.repeat(32));
+    fold(
+      state,
+      keys("weur", ...hashes.map((hash, at) => count(at === 0 ? "CDG" : "AMS", { hash, used: 9 - at }))),
+    );
+    tell(state, true, ...hashes.map((hash) => news({ hash })));
+    expect(see(state).flows.map(({ from, clients }) => `${from} ${clients}`)).toEqual(["AMS 2", "CDG 1"]);
   });
 
   it("that are shown alike, but have different hashes, are not one", () => {

@@ -72,6 +72,14 @@ describe("limited clients", () => {
     });
   });
 
+  it("do not come back with an isolate's message once they are forgotten", () => {
+    const [own, hub] = [new Roster(), new Roster()];
+    for (const client of [1, 2]) deny(own, T0, { client });
+    const told = sent(own.tell(NEVER, T0));
+    hub.take(told, T0, (hash) => hash !== told.hashes[0]);
+    expect(hub.members(T0).map(({ hash }) => hash)).toEqual([told.hashes[1]]);
+  });
+
   it("count once under two rules, and once under each", () => {
     const roster = new Roster();
     for (const rule of ["login", "search"]) deny(roster, T0, { client: 1, rule });

@@ -1,0 +1,29 @@
+/** What a hub stores of a person says when it has to be looked at again: a hub that nobody calls deletes it by its alarm alone. */
+import { expect, it } from "vitest";
+import { BlockStore } from "../../../coordinator/block-store.ts";
+import { Forgotten } from "../../../coordinator/forgotten.ts";
+import { Feed } from "../../../shared/hub/feed.ts";
+import { keep } from "../../../shared/protocol/news.ts";
+import { Storage } from "./hub.ts";
+
+const T0 = Date.UTC(2026, 11, 24);
+const HASH = "0123456789abcdef0123456789abcdef";
+const DAY = 86_400_000;
+
+it("a block by hand is left until it ends", () => {
+  const [kv, feed] = [new Storage(), new Feed("feed")];
+  const blocks = new BlockStore({ kv }, feed, T0);
+  const said = { key: HASH, ruleVersion: HASH.slice(16), epoch: 1, version: 1, claimedMs: 0, recall: [] };
+  const news = [keep({ ...said, barredMs: DAY, byHand: true }, T0)];
+  feed.take(news, T0);
+  expect(blocks.take(news, T0)).toBe(true);
+  expect([blocks.forget(T0 + DAY - 1), kv.rows.size]).toEqual([true, 1]);
+  expect([blocks.forget(T0 + DAY), kv.rows.size]).toEqual([false, 0]);
+});
+
+it("the hash of a forgotten client is left for a week", () => {
+  const kv = new Storage();
+  expect(new Forgotten({ kv }).add([HASH], T0)).toBe(true);
+  expect([new Forgotten({ kv }).add([], T0 + 7 * DAY - 1), kv.rows.size]).toEqual([true, 1]);
+  expect([new Forgotten({ kv }).add([], T0 + 7 * DAY), kv.rows.size]).toEqual([false, 0]);
+});
