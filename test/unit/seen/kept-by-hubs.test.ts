@@ -4,26 +4,28 @@ import { BlockStore } from "../../../coordinator/block-store.ts";
 import { Forgotten } from "../../../coordinator/forgotten.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
 import { keep } from "../../../shared/protocol/news.ts";
+import { durationMs, epochMs } from "../../../shared/time.ts";
 import { Storage } from "./hub.ts";
 
-const T0 = Date.UTC(2026, 11, 24);
+const T0 = epochMs(Date.UTC(2026, 11, 24));
+const at = (ms: number) => epochMs(T0 + ms);
 const HASH = "0123456789abcdef0123456789abcdef";
-const DAY = 86_400_000;
+const DAY = durationMs(86_400_000);
 
 it("a block by hand is left until it ends", () => {
   const [kv, feed] = [new Storage(), new Feed("feed")];
   const blocks = new BlockStore({ kv }, feed, T0);
-  const said = { key: HASH, ruleVersion: HASH.slice(16), epoch: 1, version: 1, claimedMs: 0, recall: [] };
+  const said = { key: HASH, ruleVersion: HASH.slice(16), epoch: 1, version: 1, claimedMs: DAY, recall: [] };
   const news = [keep({ ...said, barredMs: DAY, byHand: true }, T0)];
   feed.take(news, T0);
   expect(blocks.take(news, T0)).toBe(true);
-  expect([blocks.forget(T0 + DAY - 1), kv.rows.size]).toEqual([true, 1]);
-  expect([blocks.forget(T0 + DAY), kv.rows.size]).toEqual([false, 0]);
+  expect([blocks.forget(at(DAY - 1)), kv.rows.size]).toEqual([true, 1]);
+  expect([blocks.forget(at(DAY)), kv.rows.size]).toEqual([false, 0]);
 });
 
 it("the hash of a forgotten client is left for a week", () => {
   const kv = new Storage();
   expect(new Forgotten({ kv }).add([HASH], T0)).toBe(true);
-  expect([new Forgotten({ kv }).add([], T0 + 7 * DAY - 1), kv.rows.size]).toEqual([true, 1]);
-  expect([new Forgotten({ kv }).add([], T0 + 7 * DAY), kv.rows.size]).toEqual([false, 0]);
+  expect([new Forgotten({ kv }).add([], at(7 * DAY - 1)), kv.rows.size]).toEqual([true, 1]);
+  expect([new Forgotten({ kv }).add([], at(7 * DAY)), kv.rows.size]).toEqual([false, 0]);
 });
