@@ -3,7 +3,7 @@ import { EXPOSED } from "../answer.ts";
 import { Visit } from "../request.ts";
 import { Middleware } from "./middleware.ts";
 import type { Options } from "./options.ts";
-import { pass } from "./passage.ts";
+import { handOn, pass } from "./passage.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
 
 export type { RateLimitInfo };
@@ -28,6 +28,7 @@ declare module "hono" {
 export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}): MiddlewareHandler {
   const middleware = new Middleware(options);
   return async (c, next) => {
+    handOn(c, c.req.raw);
     const entering = middleware.enter(c.req.raw, c.env, contextOf(c), c);
     const entered = entering instanceof Promise ? await entering : entering;
     if (entered === undefined) {
@@ -42,7 +43,7 @@ export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}):
     }
     const headers = entered.taggedHeaders;
     if (headers !== undefined) c.req.raw = withHeaders(c.req.raw, headers);
-    const { rateLimit, before } = pass(entered, c.req.raw) ?? {};
+    const { rateLimit, before } = pass(entered, c.req.raw, c) ?? {};
     // A site may keep something of its own there.
     if (rateLimit !== undefined && c.get("rateLimit") === before?.rateLimit) c.set("rateLimit", rateLimit);
     try {

@@ -38,7 +38,7 @@ export function rateLimit<Env = unknown>(
     const entered = entering instanceof Promise ? await entering : entering;
     if (!(entered instanceof Visit)) return entered;
     (request as Keeping)[VISIT] = entered;
-    const { rateLimit, before } = pass(entered, request) ?? {};
+    const { rateLimit, before } = pass(entered, request, request) ?? {};
     // A site may keep something of its own there.
     if (rateLimit !== undefined && request.rateLimit === before?.rateLimit) request.rateLimit = rateLimit;
     const headers = entered.taggedHeaders;

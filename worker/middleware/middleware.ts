@@ -20,7 +20,7 @@ import { configurationFor } from "./kept.ts";
 import { reportOnce } from "./misplaced.ts";
 import type { LivePage, Options } from "./options.ts";
 import type { OrderWatch } from "./order.ts";
-import { passageOf } from "./passage.ts";
+import { passageOf, seeking } from "./passage.ts";
 
 /** `livePage` of the package is given this, as an `object`: its type is no business of a site. */
 export interface LimiterAtHand {
@@ -44,6 +44,7 @@ export class Middleware<SiteEnv, Context> {
     this.#configurationIn = configurationFor(options);
     this.#callbacks = new Callbacks(options);
     this.order = this.#callbacks.order;
+    seeking(this);
   }
 
   /**

@@ -52,11 +52,34 @@ export class Passage {
 /** The last limiter that a request has passed. */
 export const passageOf = (request: object): Passage | undefined => (request as Keeping)[PASSAGE];
 
-/** Keeps a passage where the site's code finds it. @param request as it goes on, which may be a copy */
-export function pass(visit: Visit, request: object): Passage | undefined {
+/**
+ * How many look for passages at requests: each limiter for the ones before it, and `rateLimitOf`. A request with a property outlives V8's
+ * quick collections, which costs a Worker 5 % of its throughput. So a limiter that is alone sets none.
+ */
+let seekers = 0;
+
+/** Counts a limiter or a function that looks for passages, and returns it. */
+export function seeking<Seeker>(seeker: Seeker): Seeker {
+  seekers += 1;
+  return seeker;
+}
+
+/**
+ * Keeps a passage where the site's code finds it.
+ * @param request as it goes on, which may be a copy
+ * @param context a framework's own object for the request, which keeps the passage in any case
+ */
+export function pass(visit: Visit, request: object, context?: object): Passage | undefined {
   if (visit.decision === undefined) return undefined;
   const passage = new Passage(visit, passageOf(visit.request));
   // `Reflect.set` takes ten times as long.
-  (request as Keeping)[PASSAGE] = passage;
+  if (seekers > 1) (request as Keeping)[PASSAGE] = passage;
+  if (context !== undefined) (context as Keeping)[PASSAGE] = passage;
   return passage;
+}
+
+/** Gives a request the passage that its context has kept: one limiter may be on its way twice. */
+export function handOn(context: object, request: object): void {
+  const passage = passageOf(context);
+  if (passage !== undefined) (request as Keeping)[PASSAGE] = passage;
 }

@@ -1,7 +1,7 @@
 import { Visit } from "../request.ts";
 import { type Entered, Middleware } from "./middleware.ts";
 import type { Options } from "./options.ts";
-import { pass, passageOf } from "./passage.ts";
+import { pass, passageOf, seeking } from "./passage.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
 
 type SiteHandler<Env, Message> = ExportedHandler<Env, Message>;
@@ -54,7 +54,9 @@ function noFetch(): never {
 }
 
 /** Tells the handler behind the limiter how much the client of a request has left; `undefined` where no rule tells of a quota. */
-export const rateLimitOf = (request: object): RateLimitInfo | undefined => passageOf(request)?.rateLimit;
+export const rateLimitOf: (request: object) => RateLimitInfo | undefined =
+  // A bundler leaves this call out of a site that does not use the function.
+  /* @__PURE__ */ seeking((request) => passageOf(request)?.rateLimit);
 
 /** A handler's own functions and those of its class, which keep their `this`. */
 function bound(handler: object): object {
