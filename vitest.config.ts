@@ -1,3 +1,4 @@
+import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { cloudflareTest } from "@cloudflare/vitest-pool-workers";
 import { defineConfig } from "vitest/config";
@@ -91,6 +92,9 @@ export default defineConfig({
           setupFiles: ["test/unit/core/seed.ts"],
           isolate: false,
           testTimeout: 120_000,
+          // These files never wait, and each further process compiles the core anew. A number of its own takes a group of its own.
+          maxWorkers: availableParallelism(),
+          sequence: { groupOrder: 1 },
         },
       },
       // The Worker and its objects, in workerd.
@@ -117,7 +121,7 @@ export default defineConfig({
           name: "browser",
           include: ["test/browser/**/*.test.ts"],
           // With thousands of bots a browser needs the processor for itself: then these files come after all others.
-          ...(isFull && { sequence: { groupOrder: 1 }, maxWorkers: 3 }),
+          ...(isFull && { sequence: { groupOrder: 2 }, maxWorkers: 3 }),
         },
       },
       // The package as it is published, in projects of its users.

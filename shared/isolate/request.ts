@@ -114,7 +114,7 @@ export class Requests {
 
   /**
    * A short way to what `#look` would decide for most requests: one plain rule, and a client below the threshold. It is worth
-   * 2 % of a Worker's throughput. `undefined`, and nothing is charged, for any other request.
+   * 1 to 2 % of a Worker's throughput. `undefined`, and nothing is charged, for any other request.
    */
   #admitQuietly(set: RuleSet, charged: Charged, now: EpochMs): Decision | undefined {
     const part = this.#parts[set.indexes[0] as number] as RulePart;
