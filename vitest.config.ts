@@ -1,11 +1,20 @@
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { cloudflareTest } from "@cloudflare/vitest-pool-workers";
-import { defineConfig } from "vitest/config";
+import { configDefaults, defineConfig } from "vitest/config";
+import { parseCLI } from "vitest/node";
 import { bundled } from "./test/bundled.ts";
-import { isFull } from "./test/length.ts";
+import { isFull, LONG_FILES } from "./test/length.ts";
 import { keepFilesInMemory } from "./test/memory.ts";
 import { WaitingLast } from "./test/order.ts";
+
+const { filter, options } = parseCLI(["vitest", ...process.argv.slice(2)], { allowUnknownOptions: true });
+/** A file that somebody names runs, however long it is. */
+const namesFiles = filter.length > 0;
+const exclude = isFull || namesFiles ? [] : LONG_FILES;
+const sayExcluded = {
+  onTestRunEnd: () => console.log("SKIPPED: the long files of test/length.ts; TEST_LENGTH=full runs them"),
+};
 
 /**
  * Each of these files has an isolate of its own; all others of workerd share theirs. They test what an isolate does once, such as
@@ -57,6 +66,7 @@ const inNode = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 /** Files share a process, and its connections. */
 const overHttp = {
   ...inNode,
+  exclude,
   setupFiles: ["test/connections.ts"],
   isolate: false,
   testTimeout: 120_000,
@@ -73,13 +83,12 @@ export default defineConfig({
   test: {
     // A run prints its results, and of a test that fails what it logged.
     silent: "passed-only",
+    ...(exclude.length > 0 && { reporters: [...configDefaults.reporters, sayExcluded] }),
     slowTestThreshold: Number.POSITIVE_INFINITY,
     // Files that test against a cluster wait longer than they work: six at a time fill two cores.
     maxWorkers: 6,
     // Vitest shuffles files only where it chooses the order itself.
-    ...(!process.argv.some((word) => word.startsWith("--sequence.")) && {
-      sequence: { sequencer: WaitingLast },
-    }),
+    ...(options.sequence === undefined && { sequence: { sequencer: WaitingLast } }),
     projects: [
       // The core and the tools, in Node.
       // Properties run thousands of cases; how long that takes says nothing, so the timeout only ends what hangs.
@@ -89,6 +98,7 @@ export default defineConfig({
           ...inNode,
           name: "unit",
           include: ["test/unit/**/*.test.ts"],
+          exclude,
           setupFiles: ["test/unit/core/seed.ts"],
           isolate: false,
           testTimeout: 120_000,
@@ -99,7 +109,7 @@ export default defineConfig({
       },
       // The Worker and its objects, in workerd.
       {
-        plugins: [bundled(), cloudflareTest(WORKER)],
+        plugins: [bundled(namesFiles), cloudflareTest(WORKER)],
         test: {
           ...inWorkerd,
           name: "workerd",
@@ -109,7 +119,7 @@ export default defineConfig({
         },
       },
       {
-        plugins: [bundled(), cloudflareTest(WORKER)],
+        plugins: [bundled(namesFiles), cloudflareTest(WORKER)],
         test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE },
       },
       // The whole thing over HTTP, in a local cluster. Most files of a process share one; no two of their clients have one address.

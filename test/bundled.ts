@@ -10,6 +10,7 @@ import { ROOT } from "../package/entries.ts";
 
 /** All that Vitest asks for by name. The rest is in chunks that these share, so an isolate has one copy of each module. */
 const ENTRIES = ["worker/index.ts", "test/workerd/{quiet,pace}.ts", "test/workerd/**/*.test.ts"];
+const CHUNK = /\bchunk-[A-Z\d]{8}\.ts$/;
 
 /** Code and source maps by their paths. An entry has the path of its source, and nothing is written there. */
 async function bundle(): Promise<ReadonlyMap<string, string>> {
@@ -34,7 +35,11 @@ async function bundle(): Promise<ReadonlyMap<string, string>> {
 
 let files: ReturnType<typeof bundle> | undefined;
 
-export function bundled(): Plugin {
+/**
+ * @param mapsChunks whether a stack names the product's files and lines, not only its functions. The maps are two thirds of what
+ * an isolate is sent.
+ */
+export function bundled(mapsChunks: boolean): Plugin {
   /** To run a test again when a source changes, Vitest has to see the sources themselves. */
   let isWatching = false;
   const fileAt = async (path: string): Promise<string | undefined> => {
@@ -51,12 +56,14 @@ export function bundled(): Plugin {
       isWatching = vitest.config.watch;
     },
     resolveId(id) {
-      const [chunk] = /\bchunk-[A-Z\d]{8}\.ts$/.exec(id) ?? [];
+      const [chunk] = CHUNK.exec(id) ?? [];
       return chunk && join(ROOT, chunk);
     },
     async load(id) {
       const code = await fileAt(id);
-      return code === undefined ? undefined : { code, map: (await fileAt(`${id}.map`)) ?? null };
+      if (code === undefined) return undefined;
+      if (CHUNK.test(id) && !mapsChunks) return { code, map: { mappings: "" } };
+      return { code, map: (await fileAt(`${id}.map`)) ?? null };
     },
   };
 }

@@ -3,3 +3,18 @@ export const isFull = process.env.TEST_LENGTH === "full";
 
 /** How many of `all` cases to run. */
 export const cases = (all: number): number => (isFull ? all : Math.ceil(all / 10));
+
+/** Files that run at full length, or by name. */
+export const LONG_FILES = [
+  // Tests of the tools that measure and check the limiter.
+  "unit/core/planted",
+  "unit/search/search",
+  "unit/tools/{bench*,clients-judge,replay-virtual,simulate-cli}",
+  "cluster/{bench-*,loadtest,replay,trace}",
+  // What `unit` plays in virtual time, once more in real time.
+  "cluster/{accuracy,scenarios}",
+  // Further views of the live page, and the pages of the chat and the replay.
+  "browser/{attack,chat,cluster,replay,rule-change,switches}",
+  // Further examples and recipes.
+  "package/{nightly-job,testing}",
+].map((names) => `test/${names}.test.ts`);

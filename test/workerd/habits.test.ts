@@ -98,17 +98,22 @@ describe("who asks by name", () => {
     expect(seen).toEqual([true, false, true, false]);
   });
 
-  it.each(["user*", "user?[1]", "user\\", "2001:db8::1", "über 😀", "a/b c%2F"])(
-    "can count, look at and reset %s, and no other key with it",
-    async (key) => {
+  it("can count, look at and reset a key of any characters, and no other key with it", async () => {
+    const keys = ["user*", "user?[1]", "user\\", "2001:db8::1", "über 😀", "a/b c%2F"];
+    const RULES = keys.map((_, at) => ruleOf({ name: `named-${at}`, match: false, limit: 10 }));
+    limiter = await freshBinding({ RULES, KEY_SECRET: crypto.randomUUID() });
+    // Side by side, as each reset waits for the isolates that other files left behind.
+    const tried = keys.map(async (key, at) => {
+      const rule = `named-${at}`;
       const others = ["user", "*", `x${key}`];
       for (const one of [key, ...others]) await limiter.limit({ rule, key: one, cost: 4 });
       expect((await limiter.peek({ rule, key })).remaining).toBe(6);
       await limiter.reset(rule, key);
       expect((await limiter.peek({ rule, key })).remaining).toBe(10);
       for (const other of others) expect((await limiter.peek({ rule, key: other })).remaining).toBe(6);
-    },
-  );
+    });
+    await Promise.all(tried);
+  });
 
   it("waits for no longer than he said, and not at all where there is room", async () => {
     expect(await limiter.acquire({ rule, key: "a", cost: 10, waitMs: 60_000 })).toMatchObject({
