@@ -1,0 +1,53 @@
+/** `npm run mistakes`: whether the tests notice all that the tests of an earlier commit did. */
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { fail, options, runCli } from "../../package/cli/cli.ts";
+import { wholeOf } from "../../package/cli/values.ts";
+import { ROOT } from "../../package/entries.ts";
+import { quote } from "../../shared/quote.ts";
+import { scoped } from "../bench/scope.ts";
+import { RELEASE } from "../tools/released.ts";
+import { Clone } from "./clone.ts";
+import { drawMistakes, type Mistake } from "./draw.ts";
+import { unnoticed } from "./notice.ts";
+
+const HELP = `npm run mistakes -- [--before COMMIT] [--count N] [--seed N]
+
+Plants small mistakes into a clone of the last commit, and says which test notices each. Those that none notices are
+planted into the earlier commit, too. Exits 1 if its tests notice one of them. 60 mistakes take most of an hour.
+
+  --before COMMIT  default ${RELEASE}, the release before
+  --count N        default 60
+  --seed N         default 1
+`;
+
+function commitOf(name: string): string {
+  const args = ["rev-parse", "--verify", "--quiet", "--end-of-options", `${name}^{commit}`];
+  try {
+    return execFileSync("git", args, { cwd: ROOT, encoding: "utf8", stdio: "pipe" }).trim();
+  } catch {
+    return fail(`there is no commit ${quote(name)} here`);
+  }
+}
+
+const say = (verdict: string, { file, wrong }: Mistake): void =>
+  console.log(`${verdict}\n  ${file}: ${wrong.trim()}`);
+
+await runCli(async () => {
+  const text = { type: "string" } as const;
+  const { values } = options({ before: text, count: text, seed: text }, HELP);
+  const count = wholeOf("--count", values.count ?? "60", 1, 1_000);
+  const seed = wholeOf("--seed", values.seed ?? "1", 0, 2 ** 32 - 1);
+  const [last, earlier] = [commitOf("HEAD"), commitOf(values.before ?? RELEASE)];
+  return await scoped(async ({ folder, signal }) => {
+    const now = new Clone(join(await folder(), "now"), last, signal);
+    const before = new Clone(join(await folder(), "before"), earlier, signal);
+    const mistakes = drawMistakes(now.sources, before.sources, count, seed);
+    const missed = await unnoticed(now, mistakes, (one, [test]) => say(`noticed by ${test}`, one));
+    const never = await unnoticed(before, missed, (one, [test]) => say(`LOST: ${test} noticed it`, one));
+    for (const one of never) say("noticed neither now nor before", one);
+    const lost = missed.length - never.length;
+    console.log(`${mistakes.length - missed.length} of ${mistakes.length} are noticed, ${lost} only before`);
+    return lost > 0 ? 1 : 0;
+  });
+});
