@@ -4,6 +4,7 @@
  */
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import type { Decision, Quota } from "../../../shared/isolate/decision.ts";
 import { type Meter, Requests } from "../../../shared/isolate/request.ts";
 import { clientStates, tagAt } from "../../../shared/isolate/view.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
@@ -146,4 +147,15 @@ it("tells of a request what others want to know, whichever way it goes", () => {
   expect(quiet).toEqual({ ...counted, judged: 0 });
   expect(quiet?.picked.length).toBeGreaterThan(0);
   expect([counted?.judged, counted?.used.length]).toEqual([500, 500]);
+});
+
+it("does not count a quiet client's request that holds a turn: its owner has", () => {
+  const rules = rulesOf({});
+  const world = new World({ rules });
+  const requests = new Requests(world.node(0).clients, { enforce: true });
+  const decide = (turn?: Quota) =>
+    requests.decide(RuleSet.none(rules).and(0), { keyOf: () => "ip=1", costOf: () => 1 }, world.now, turn);
+  const [turn] = (decide() as Decision).quotas;
+  expect(decide(turn)).toMatchObject({ admitted: true, how: "owner" });
+  expect(decide()).toMatchObject({ how: "credit", quotas: [{ remaining: 8 }] });
 });

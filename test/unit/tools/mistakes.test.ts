@@ -4,10 +4,10 @@ import { drawMistakes, type Mistake, planted } from "../../../loadtest/mistakes/
 import { unnoticed } from "../../../loadtest/mistakes/notice.ts";
 
 it("draws from code alone, and only from lines that both commits have once", () => {
-  const same = ["// a > b", " * a > b", 'say("a > b");', "c && d", "c && d", "if (a > b) go();"];
-  const [now, before] = [[...same, "x || y"].join("\n"), same.join("\n")];
-  const drawn = drawMistakes(new Map([["a.ts", now]]), new Map([["a.ts", before]]), 9, 1);
-  expect(drawn.map((one) => planted(before, one))).toEqual([before.replace("(a > b)", "(a <= b)")]);
+  const same = ["// a > b", " * a > b", 'say("a > b");', "c && d\nc && d", "go();\nif (a > b) go();"];
+  const sources = (last: string) => new Map(same.map((text) => [text, text])).set("new", last);
+  const drawn = drawMistakes(sources("x || y"), sources("x || z"), 9, 1);
+  expect(drawn.map((one) => planted(one.file, one))).toEqual(["go();\nif (a <= b) go();"]);
 });
 
 it("finds each mistake that fails a test alone, and blames none for a test that always fails", async () => {
