@@ -54,7 +54,7 @@ export class Clone implements Suite {
     if (isGreen) return { passed: tests, failed: [] };
     // The tests that a failure elsewhere cut short are shown as skipped.
     const passed = Array.from(printed.matchAll(/✓ \S+ (\S+) \(\d+ tests?\)/g), ([, test = ""]) => test);
-    const [, first = ""] = /FAIL +\S+ (\S+)/.exec(printed) ?? [];
+    const [, first = ""] = /(?:❯|FAIL) +\|\S+ (\S+)/.exec(printed) ?? [];
     if (tests.includes(first)) return { passed, failed: [first] };
     const others = tests.filter((test) => !passed.includes(test));
     // An error that nobody caught fails a run whose tests all pass.
@@ -90,6 +90,7 @@ export class Clone implements Suite {
     clearTimeout(silence);
     this.#signal.removeEventListener("abort", end);
     this.#signal.throwIfAborted();
-    return { isGreen: code === 0, printed };
+    // The exit code alone is no proof that the run came to its end.
+    return { isGreen: code === 0 && /Test Files +\d+ (passed|skipped)/.test(printed), printed };
   }
 }

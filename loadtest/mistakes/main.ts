@@ -11,15 +11,18 @@ import { Clone } from "./clone.ts";
 import { drawMistakes, type Mistake } from "./draw.ts";
 import { unnoticed } from "./notice.ts";
 
-const HELP = `npm run mistakes -- [--before COMMIT] [--count N] [--seed N]
+const HELP = `npm run mistakes -- [--before COMMIT] [--count N] [--seed N] [FILE...]
 
 Plants small mistakes into a clone of the last commit, and says which test notices each. Those that none notices are
-planted into the earlier commit, too. Exits 1 if its tests notice one of them. 60 mistakes take most of an hour.
+planted into the earlier commit, too. Exits 1 if its tests notice one of them. 60 mistakes take over an hour.
+With files, only the mistakes that were drawn in these are planted.
 
   --before COMMIT  default ${RELEASE}, the release before
   --count N        default 60
   --seed N         default 1
 `;
+
+const COUNT_MAX = 1_000;
 
 function commitOf(name: string): string {
   const args = ["rev-parse", "--verify", "--quiet", "--end-of-options", `${name}^{commit}`];
@@ -32,19 +35,29 @@ function commitOf(name: string): string {
 
 const say = (verdict: string, { file, wrong }: Mistake): void =>
   console.log(`${verdict}\n  ${file}: ${wrong.trim()}`);
+const warn = (tests: readonly string[]): void =>
+  console.log(`passed over, as no single mistake explains the failure: ${tests.join(" ")}`);
 
 await runCli(async () => {
   const text = { type: "string" } as const;
-  const { values } = options({ before: text, count: text, seed: text }, HELP);
-  const count = wholeOf("--count", values.count ?? "60", 1, 1_000);
+  const { values, positionals } = options({ before: text, count: text, seed: text }, HELP, COUNT_MAX);
+  const count = wholeOf("--count", values.count ?? "60", 1, COUNT_MAX);
   const seed = wholeOf("--seed", values.seed ?? "1", 0, 2 ** 32 - 1);
   const [last, earlier] = [commitOf("HEAD"), commitOf(values.before ?? RELEASE)];
   return await scoped(async ({ folder, signal }) => {
     const now = new Clone(join(await folder(), "now"), last, signal);
     const before = new Clone(join(await folder(), "before"), earlier, signal);
-    const mistakes = drawMistakes(now.sources, before.sources, count, seed);
-    const missed = await unnoticed(now, mistakes, (one, [test]) => say(`noticed by ${test}`, one));
-    const never = await unnoticed(before, missed, (one, [test]) => say(`LOST: ${test} noticed it`, one));
+    const drawn = drawMistakes(now.sources, before.sources, count, seed);
+    const other = positionals.find((name) => !drawn.some(({ file }) => file === name));
+    if (other !== undefined) fail(`no mistake was drawn in ${quote(other)}`);
+    const mistakes = drawn.filter(({ file }) => positionals.length === 0 || positionals.includes(file));
+    const missed = await unnoticed(now, mistakes, (one, [test]) => say(`noticed by ${test}`, one), warn);
+    const never = await unnoticed(
+      before,
+      missed,
+      (one, [test]) => say(`LOST: ${test} noticed it`, one),
+      warn,
+    );
     for (const one of never) say("noticed neither now nor before", one);
     const lost = missed.length - never.length;
     console.log(`${mistakes.length - missed.length} of ${mistakes.length} are noticed, ${lost} only before`);

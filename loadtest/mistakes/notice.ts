@@ -25,6 +25,7 @@ export async function unnoticed(
   suite: Suite,
   mistakes: readonly Mistake[],
   onNoticed: (mistake: Mistake, tests: readonly string[]) => void,
+  onUnexplained: (tests: readonly string[]) => void,
 ): Promise<readonly Mistake[]> {
   const left = new Set(mistakes);
   const fails = async (tests: readonly string[], some: readonly Mistake[]): Promise<boolean> =>
@@ -46,6 +47,7 @@ export async function unnoticed(
       }
       // A test that has noticed one mistake may notice another. A failure that no single mistake explains is passed over.
       const isExplained = suspects[0] !== undefined && (await isNoticed(suspects[0], failed));
+      if (!isExplained && failed.length > 0) onUnexplained(failed);
       tests = tests.filter((test) => !passed.includes(test) && (isExplained || !failed.includes(test)));
     }
   return [...left];

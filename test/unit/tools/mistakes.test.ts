@@ -27,9 +27,10 @@ it("finds each mistake that fails a test alone, and blames none for a test that 
     { groups: [["broken", "two", "pair"], ["late"]], near: () => ["near"], run },
     [..."abcdef"].map((file) => ({ file, right: "", wrong: "" })),
     ({ file }, tests) => found.push(`${file} ${tests}`),
+    (tests) => found.push(`? ${tests}`),
   );
   expect([found, left.map(({ file }) => file).join("")]).toEqual([
-    ["a near", "b two", "f two", "d late"],
+    ["a near", "? broken", "b two", "f two", "? pair", "d late"],
     "ce",
   ]);
 });
