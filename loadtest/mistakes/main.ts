@@ -51,16 +51,18 @@ await runCli(async () => {
     const other = positionals.find((name) => !drawn.some(({ file }) => file === name));
     if (other !== undefined) fail(`no mistake was drawn in ${quote(other)}`);
     const mistakes = drawn.filter(({ file }) => positionals.length === 0 || positionals.includes(file));
-    const missed = await unnoticed(now, mistakes, (one, [test]) => say(`noticed by ${test}`, one), warn);
-    const never = await unnoticed(
-      before,
-      missed,
-      (one, [test]) => say(`LOST: ${test} noticed it`, one),
-      warn,
-    );
+    const sayNoticed = (one: Mistake, [test]: readonly string[]): void => say(`noticed by ${test}`, one);
+    const missed = await unnoticed(now, mistakes, sayNoticed, warn);
+    const testsBefore = new Map<Mistake, readonly string[]>();
+    const never = await unnoticed(before, missed, (one, tests) => testsBefore.set(one, tests), warn);
+    // Of mistakes that are planted together one may hide another, so these get a second try.
+    const near = (one: Mistake): readonly string[] => testsBefore.get(one) ?? [];
+    const again = { groups: now.groups, run: now.run.bind(now), near };
+    const lost = await unnoticed(again, [...testsBefore.keys()], sayNoticed, warn);
     for (const one of never) say("noticed neither now nor before", one);
-    const lost = missed.length - never.length;
-    console.log(`${mistakes.length - missed.length} of ${mistakes.length} are noticed, ${lost} only before`);
-    return lost > 0 ? 1 : 0;
+    for (const one of lost) say(`LOST: ${near(one)[0]} noticed it`, one);
+    const noticed = mistakes.length - never.length - lost.length;
+    console.log(`${noticed} of ${mistakes.length} are noticed, ${lost.length} only before`);
+    return lost.length > 0 ? 1 : 0;
   });
 });
