@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Allowance } from "../../../shared/isolate/allowance.ts";
-import { ASK_FIRST_SHARE, BLOCK_TRUST, Blocks } from "../../../shared/isolate/blocks.ts";
+import { ASK_FIRST_SHARE, BLOCK_TRUST, Blocks, DENIALS_MAX } from "../../../shared/isolate/blocks.ts";
 import type { Notice } from "../../../shared/protocol/messages.ts";
 import { durationMs, NEVER } from "../../../shared/time.ts";
 import { ruleWith } from "./by-hand.ts";
@@ -71,6 +71,13 @@ describe("what an isolate believes of an owner", () => {
     // The limit is full no more: then that is over, too.
     blocks.learn({ epoch: 1, version: 2 } as Notice, T0, true, T0);
     expect(blocks.until(T0, 3)).toBe(NEVER);
+  });
+
+  it("knows that of DENIALS_MAX costs, and of no more however many a client tries", () => {
+    const blocks = believing([{ fullMs: 5_000 }]);
+    const costs = Array.from({ length: 3 * DENIALS_MAX }, (_, n) => 2 + n);
+    for (const cost of costs) blocks.rememberDenial(cost, at(8_000));
+    expect(costs.filter((cost) => blocks.until(T0, cost) !== NEVER)).toEqual(costs.slice(-DENIALS_MAX));
   });
 
   it("leaves nothing silent while it is full, and for a part of a window after that", () => {

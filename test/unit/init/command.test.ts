@@ -36,6 +36,13 @@ const CODE = `export default {
 const PLAIN = { "wrangler.jsonc": CONFIG, "src/index.ts": CODE };
 
 describe("a Worker", () => {
+  it("whose configuration is a program gets its limiter in the module that this names", async () => {
+    const program = 'import * as entrypoint from "./src/index.ts" with { type: "cf-worker" };\n';
+    write({ "cloudflare.config.ts": program, "src/index.ts": CODE });
+    await init();
+    expect(read("src/index.ts")).toContain("export default withRateLimit({");
+  });
+
   it("gets a class, a rule, a limiter and a secret, and nothing more the second time", async () => {
     write(PLAIN);
     const { status, stdout, stderr } = await init();

@@ -91,6 +91,12 @@ describe("a main module", () => {
     expect(editEntry("index.ts", limited, ["KeyOwner"], false)).toEqual({ text: wanted });
   });
 
+  it("that imports nothing but types of the package has no limiter yet", () => {
+    const typed = 'import type { RateLimitEnv } from "onecount";\nexport default {};\n';
+    const text = expect.stringContaining("export default withRateLimit({});");
+    expect(editEntry("index.ts", typed, ["KeyOwner"], false)).toEqual({ text });
+  });
+
   it("is the whole Worker of the package, and stays as it is", () => {
     const text = 'export * from "onecount/worker";\nexport { default } from "onecount/worker";\n';
     expect(editEntry("index.ts", text, ["KeyOwner", "RegionHub"], false)).toEqual({ text });

@@ -77,6 +77,18 @@ describe("npx onecount replay", () => {
 `);
   });
 
+  it("tries a lower limit with a threshold that fits it", async () => {
+    const rules = file("threshold.toml", `${LOGIN}threshold = 5\n`);
+    const [rule] = (await answerTo(LOG, "--rules", rules, "--limit", "3")).rules;
+    expect(rule?.limits[0]).toMatchObject({ limit: 3, denied: 9 + 1 });
+  });
+
+  it("has its warnings on the page, too", async () => {
+    const page = file("page.html", "");
+    await replay(file("broken.log", `${line("192.0.2.1", 0)}no request\n`), ...RULES, "--html", page);
+    expect(readFileSync(page, "utf8")).toMatch(/To know.*<li>/);
+  });
+
   it("tells what other limits would do", async () => {
     const [rule] = (await answerTo(LOG, ...RULES, "--limit", "3,50,5/10s,8/day")).rules;
     const rows = rule?.limits.map(({ limit, window, own, deniedClients, denied }) => [

@@ -76,6 +76,14 @@ describe("metrics", () => {
   );
   const lines = text.split("\n");
 
+  it("name the unit of each family whose name ends in one, and of no other", () => {
+    const units = lines.flatMap((line) => line.match(/^# TYPE (\w+_seconds) /)?.[1] ?? []);
+    expect(units).not.toEqual([]);
+    expect(lines.filter((line) => line.startsWith("# UNIT"))).toEqual(
+      units.map((name) => `# UNIT ${name} seconds`),
+    );
+  });
+
   it("say what was counted", () => {
     const samples = lines.filter((line) => line !== "" && !line.startsWith("#"));
     expect(samples).toEqual([
