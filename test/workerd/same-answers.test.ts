@@ -23,9 +23,9 @@ async function told(response: Response): Promise<unknown> {
   const headers = Object.fromEntries(response.headers);
   const body = await response.text();
   if (response.ok) delete headers["content-type"];
-  // Figures that the time of the request changes.
+  // Figures that depend on when a window ends, which differs with each Worker's secret.
   for (const [name, value] of Object.entries(headers))
-    headers[name] = value.replace(/(t=|dur=)[\d.]+/g, "$1").replace(/^\d{5,}$/, "seconds");
+    headers[name] = value.replace(/retry-after|reset/.test(name) ? /^()\d+$/ : /(t=|dur=)[\d.]+/g, "$1");
   return { status: response.status, headers, ...(!response.ok && { body }) };
 }
 
