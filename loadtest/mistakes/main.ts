@@ -35,6 +35,8 @@ function commitOf(name: string): string {
 
 const say = (verdict: string, { file, wrong }: Mistake): void =>
   console.log(`${verdict}\n  ${file}: ${wrong.trim()}`);
+/** A run that ends without naming the file that failed leaves several. */
+const oneOf = (tests: readonly string[]): string => tests.join(" or ");
 const warn = (tests: readonly string[]): void =>
   console.log(`passed over, as no single mistake explains the failure: ${tests.join(" ")}`);
 
@@ -51,7 +53,8 @@ await runCli(async () => {
     const other = positionals.find((name) => !drawn.some(({ file }) => file === name));
     if (other !== undefined) fail(`no mistake was drawn in ${quote(other)}`);
     const mistakes = drawn.filter(({ file }) => positionals.length === 0 || positionals.includes(file));
-    const sayNoticed = (one: Mistake, [test]: readonly string[]): void => say(`noticed by ${test}`, one);
+    const sayNoticed = (one: Mistake, tests: readonly string[]): void =>
+      say(`noticed by ${oneOf(tests)}`, one);
     const missed = await unnoticed(now, mistakes, sayNoticed, warn);
     const testsBefore = new Map<Mistake, readonly string[]>();
     const never = await unnoticed(before, missed, (one, tests) => testsBefore.set(one, tests), warn);
@@ -60,7 +63,7 @@ await runCli(async () => {
     const again = { groups: now.groups, run: now.run.bind(now), near };
     const lost = await unnoticed(again, [...testsBefore.keys()], sayNoticed, warn);
     for (const one of never) say("noticed neither now nor before", one);
-    for (const one of lost) say(`LOST: ${near(one)[0]} noticed it`, one);
+    for (const one of lost) say(`LOST: ${oneOf(near(one))} noticed it`, one);
     const noticed = mistakes.length - never.length - lost.length;
     console.log(`${noticed} of ${mistakes.length} are noticed, ${lost.length} only before`);
     return lost.length > 0 ? 1 : 0;
