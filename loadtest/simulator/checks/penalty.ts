@@ -23,7 +23,15 @@ interface Heard {
   readonly overAt: number;
   /** How often it had forgotten the client by then. */
   readonly life: number;
+  /** The notice that came at `at`: the first one of this bar. */
+  readonly first: Said;
+  /** When the last one came, in virtual time. */
+  readonly lastAt: number;
 }
+
+type Said = Pick<Notice, "epoch" | "version">;
+
+const isOlder = (a: Said, b: Said): boolean => (a.epoch - b.epoch || a.version - b.version) < 0;
 
 export class Penalty extends Checker {
   readonly name = "penalty";
@@ -90,15 +98,20 @@ export class Penalty extends Checker {
     const life = this.truth.timesForgotten(isolate, truth);
     const last = all.get(truth);
     const known = last?.life === life ? last : undefined;
-    if (known !== undefined && (epoch < known.epoch || (epoch === known.epoch && version < known.version)))
+    const said = { epoch, version };
+    if (known !== undefined && isOlder(said, known)) {
+      // A grant between two notices shows that they tell of two bars, with an unblock between them.
+      if (isGranted && isOlder(known.first, said))
+        all.set(truth, { ...known, at: known.lastAt, first: known });
       return;
+    }
     const until = barredMs > 0 ? after(isolate.now(), barredMs) : NEVER;
     const { blockFor = Number.POSITIVE_INFINITY } = truth.rule;
     // What was barred before still is: it did not begin only now. A penalty that begins in the last moment of another is new.
     const isSame = known !== undefined && known.until > isolate.now() && until - known.until < blockFor / 2;
     const { now } = this.truth.world.agenda;
-    const at = isSame && !isGranted ? known.at : now;
-    all.set(truth, { epoch, version, at, until, overAt: now + barredMs, life });
+    const { at, first } = isSame && !isGranted ? known : { at: now, first: said };
+    all.set(truth, { ...said, at, until, overAt: now + barredMs, life, first, lastAt: now });
   }
 
   override decided(request: Request, decision: Decision): void {

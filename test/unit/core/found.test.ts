@@ -15,6 +15,7 @@ it.each([
   [7_050, "what was granted just before a reset counts on"],
   [159_961_043, "an isolate without its owner has the limit anew where a clock is put back over midnight"],
   [159_960_634, "a block that is over need not go on where a clock is put back"],
+  [13_481_076, "a grant between an unblock and the next block counts, though that block's news overtakes it"],
 ])("in world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });
