@@ -23,9 +23,12 @@ async function told(response: Response): Promise<unknown> {
   const headers = Object.fromEntries(response.headers);
   const body = await response.text();
   if (response.ok) delete headers["content-type"];
-  // Figures that depend on when a window ends, which differs with each Worker's secret.
-  for (const [name, value] of Object.entries(headers))
-    headers[name] = value.replace(/retry-after|reset/.test(name) ? /^()\d+$/ : /(t=|dur=)[\d.]+/g, "$1");
+  // When a window ends differs with each Worker's secret. An answer that tells of no window has to name the same seconds.
+  const hasWindow = "ratelimit-policy" in headers;
+  for (const [name, value] of Object.entries(headers)) {
+    const isEnd = hasWindow && /retry-after|reset/.test(name);
+    headers[name] = isEnd ? value.replace(/^\d+$/, "seconds") : value.replace(/(t=|dur=)[\d.]+/g, "$1");
+  }
   return { status: response.status, headers, ...(!response.ok && { body }) };
 }
 
