@@ -25,6 +25,8 @@ export interface Code {
   readonly forwards?: boolean | undefined;
   /** Whether a site with a middleware has `customerOf`, and whether that takes the rule's name; `undefined` where nobody can tell. */
   readonly customers?: "none" | "under-every-rule" | undefined;
+  /** Named entrypoints: those that `withRateLimit` wraps, and those that the Worker itself calls through `exports`. */
+  readonly entrypoints?: { readonly limited: readonly string[]; readonly internal: readonly string[] };
 }
 
 /** The client alone is for calls to a Worker that limits. */
@@ -46,6 +48,12 @@ const FRAMEWORK = /^@tanstack\/[\w-]+\/server-entry$/;
 const WHOLE_WORKER = /["']onecount\/worker["']/;
 /** The class itself, or all that another module exports. */
 const EXPORTS_OWNER = /\bexport\s*\*|\bexport\b[^;]*\bKeyOwner\b/;
+
+const LIMITED_ENTRYPOINT = /\bexport\s+(?:const|class)\s+([\w$]+)\s*(?:=|extends)\s*withRateLimit\b/g;
+const INTERNAL_ENTRYPOINT = /\bexports\s*\.\s*([\w$]+)\s*[.(]/g;
+
+const findNames = (codes: readonly string[], pattern: RegExp): readonly string[] =>
+  codes.flatMap((code) => Array.from(code.matchAll(pattern), ([, name = ""]) => name));
 
 /** Follows the imports of a Worker's main file. A file that only lies beside the configuration is not read by anybody. */
 export function readCode({ file, config }: Source): Code {
@@ -89,6 +97,10 @@ export function readCode({ file, config }: Source): Code {
     ownRules: own && named(own.module),
     uncalled: first && named(first.module),
     customers: withPackage.length === 0 ? undefined : customersIn(codes),
+    entrypoints: {
+      limited: findNames(codes, LIMITED_ENTRYPOINT),
+      internal: findNames(codes, INTERNAL_ENTRYPOINT),
+    },
     ...((code !== "" || isFramework) && { forwards: isWhole, ...(!hasOwner && { unexported: named(main) }) }),
   };
 }

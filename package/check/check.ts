@@ -8,11 +8,13 @@ import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.t
 import { type Block, blocksOf } from "./additions.ts";
 import { filesNote } from "./assets.ts";
 import { type BindingProblem, findsOwner } from "./bindings.ts";
+import { findCacheWarnings } from "./cache.ts";
 import { type CostReport, costReport, MIX_DEFAULT, type Mix } from "./cost.ts";
 import { freePlanNotes, notesOf, warningNotes } from "./notes.ts";
 import { contentsOf, type Part, type PartOptions } from "./parts.ts";
 import type { Position } from "./places.ts";
 import { proxyWarnings } from "./proxies.ts";
+import { findSignalWarnings } from "./request-signal.ts";
 import type { Source } from "./source.ts";
 import { codeWarnings, domainWarnings, filesAloneWarnings, unlimitedWarnings } from "./unlimited.ts";
 import { type Warning, warningsOf } from "./warnings.ts";
@@ -134,16 +136,19 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       found({ env: undefined }, source, { ...block, at: block.into }),
     ),
     warnings: [
-      ...parts.flatMap((part) =>
-        warningsOf(writtenRules(part.rules), part.tables, part.served, code.customers).map((warning) =>
-          inList(part, warning),
-        ),
-      ),
+      ...parts.flatMap((part) => {
+        const written = writtenRules(part.rules);
+        return [
+          ...warningsOf(written, part.tables, part.served, code.customers),
+          ...findSignalWarnings(written, part.scope?.compatibilityFlags),
+        ].map((warning) => inList(part, warning));
+      }),
       ...[
         ...unlimitedWarnings([...(scopes?.withoutRules ?? []), ...idle]),
         ...filesAloneWarnings(scopes?.checked ?? []),
         ...proxyWarnings(scopes?.checked ?? []),
         ...domainWarnings(code, scopes?.checked ?? []),
+        ...findCacheWarnings(scopes?.checked ?? [], code),
       ].map((warning) => found({ env: undefined }, source, warning)),
       ...(scopes === undefined ? [] : codeWarnings(code)),
     ],

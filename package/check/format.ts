@@ -9,6 +9,7 @@ import { formatVariable } from "../../shared/rules/variables.ts";
 import { formatDuration } from "../../shared/time.ts";
 import { count, number } from "../cli/columns.ts";
 import { ANSWERED } from "./assets.ts";
+import { CACHED } from "./cache.ts";
 import type { CheckedRule, CheckReport } from "./check.ts";
 import type { CostReport, RuleCost } from "./cost.ts";
 import { coverText } from "./cover-text.ts";
@@ -75,7 +76,9 @@ function groupsOf({ rules, cost }: CheckReport): readonly Group[] {
 /** Whether all is well. */
 export function formatVerdict(file: string, report: CheckReport): string {
   const { length } = report.warnings;
-  const isOpen = report.warnings.some(({ kind }) => kind === UNLIMITED || kind === ANSWERED);
+  const isOpen = report.warnings.some(
+    ({ kind }) => kind === UNLIMITED || kind === ANSWERED || kind === CACHED,
+  );
   const verdict =
     length === 0 ? "all right" : `${isOpen ? "but not all is limited, " : ""}${count(length, "warning")}`;
   return `${file}: ${count(groupsOf(report).length, "rule")}, ${verdict}`;
@@ -215,7 +218,7 @@ export function formatRemarks(file: string, { warnings, notes }: CheckReport): s
 function formatWarning(file: string, warning: CheckReport["warnings"][number]): string {
   const { kind, rule, field, text, file: own = file } = warning;
   const subject =
-    kind === UNLIMITED || kind === UNCHECKED || kind === CALLS_ITSELF
+    kind === UNLIMITED || kind === UNCHECKED || kind === CALLS_ITSELF || kind === CACHED
       ? ""
       : `${inScope(warning)}${rule === VARS ? field : `rule ${quote(rule)}${field === "" ? "" : `, ${field}`}`}: `;
   return `${located(own, warning)}: warning: ${subject}${text}`;

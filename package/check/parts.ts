@@ -61,6 +61,8 @@ export interface Part {
   readonly served?: Served | undefined;
   /** Whether the variable ENFORCE is off. */
   readonly isOff?: boolean;
+  /** The deployment that has these rules; missing for a file of rules alone. */
+  readonly scope?: Scope;
 }
 
 const listIn = ({ config, rulesIn = "rules" }: Source): readonly unknown[] => {
@@ -89,7 +91,7 @@ function scopeParts(
     bindings: isPreview ? [] : bindingProblems(scope, { ...code, wrangler }),
   };
   const served = scope.hasCode ? servedFiles(assets, dirname(source.file)) : undefined;
-  const shared = { isPreview, served, isOff: readSwitch(vars.ENFORCE) === false };
+  const shared = { scope, isPreview, served, isOff: readSwitch(vars.ENFORCE) === false };
   const written = vars.RULES;
   const read = code.files.filter(({ isOption }) => written === undefined || isOption);
   if (read.length > 0)

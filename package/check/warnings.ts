@@ -13,6 +13,7 @@ import { isPattern } from "../../shared/rules/value-pattern.ts";
 import { type Served, unseenWarnings } from "./assets.ts";
 import type { Code } from "./bundled.ts";
 import { customerWarnings } from "./customers.ts";
+import { findHeadWarnings } from "./head-requests.ts";
 import { neverMatchesWarnings } from "./never-matches.ts";
 import { overLimitWarnings } from "./over-limit.ts";
 
@@ -46,6 +47,7 @@ export function warningsOf(
       ...candidateWarnings(one),
       ...headerWarnings(one.rules[0]),
       ...keyWarnings(one, written),
+      ...findHeadWarnings(one.rules[0], written),
       ...accessWarnings(one.rules[0]),
       ...tagWarnings(one.rules[0]),
       ...customerWarnings(one.rules[0], tables[one.at], customers),

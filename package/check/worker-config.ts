@@ -5,6 +5,7 @@
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { type Declared, declaredClasses, tablesOf } from "./classes.ts";
+import { type Binding, findBindings } from "./other-bindings.ts";
 
 export type Config = Readonly<Record<string, unknown>>;
 
@@ -27,6 +28,19 @@ export interface Assets {
   readonly at: ProblemPath;
 }
 
+/** One `cache` table. */
+export interface CacheSetting {
+  readonly enabled: boolean;
+  readonly at: ProblemPath;
+}
+
+/** The settings of Workers Cache. An entrypoint's own setting overrides the one for all. */
+export interface CacheSettings {
+  readonly all: CacheSetting | undefined;
+  /** The entrypoints that `exports` declares, with their own settings. */
+  readonly entrypoints: ReadonlyMap<string, CacheSetting | undefined>;
+}
+
 /** What is deployed together. */
 export interface Scope {
   /** The environment's name; `undefined` for the top level. */
@@ -37,6 +51,10 @@ export interface Scope {
   readonly at: ProblemPath;
   readonly vars: Config;
   readonly objects: readonly ObjectBinding[];
+  /** Its bindings of every kind. */
+  readonly bindings: readonly Binding[];
+  readonly compatibilityFlags: readonly string[];
+  readonly cache: CacheSettings;
   /** The names of all service bindings. */
   readonly services: readonly unknown[];
   /** The classes that it declares or inherits, and where each field stands that declares some. */
@@ -94,6 +112,8 @@ function scopesOfTable(
     exportsAt: exported.at,
     migrationsAt: migrations.at,
     hasExports: hasExports(inherited("compatibility_date").value, inherited("compatibility_flags").value),
+    compatibilityFlags: textsOf(inherited("compatibility_flags").value),
+    cache: { all: readCacheSetting(inherited("cache")), entrypoints: readEntrypoints(exported) },
     assets: assetsOf(inherited("assets")),
     hasCode: inherited("main").value !== undefined || inherited("assets").value === undefined,
   };
@@ -103,18 +123,37 @@ function scopesOfTable(
   const deployed = { ...shared, ...ownParts(own, at), isPreview: false, customDomains: domains };
   if (!isTable(previews.value)) return [deployed];
   const preview = { ...shared, ...ownParts(previews.value, previews.at), isPreview: true, customDomains: [] };
-  return [deployed, preview];
+  const ownCache = readCacheSetting({ value: previews.value.cache, at: [...previews.at, "cache"] });
+  return [deployed, { ...preview, cache: { ...shared.cache, all: ownCache ?? shared.cache.all } }];
 }
+
+interface Field {
+  readonly value: unknown;
+  readonly at: ProblemPath;
+}
+
+const readCacheSetting = ({ value, at }: Field): CacheSetting | undefined =>
+  isTable(value) ? { enabled: value.enabled === true, at: [...at, "enabled"] } : undefined;
+
+const readEntrypoints = ({ value, at }: Field): CacheSettings["entrypoints"] =>
+  new Map(
+    Object.entries(tableOf(value)).flatMap(([name, entry]) =>
+      isTable(entry) && entry.type === "worker"
+        ? [[name, readCacheSetting({ value: entry.cache, at: [...at, name, "cache"] })] as const]
+        : [],
+    ),
+  );
 
 /** What no table inherits. */
 const ownParts = (
-  { vars, durable_objects: objects, services }: Config,
+  table: Config,
   at: ProblemPath,
-): Pick<Scope, "at" | "vars" | "objects" | "services"> => ({
+): Pick<Scope, "at" | "vars" | "objects" | "services" | "bindings"> => ({
   at,
-  vars: tableOf(vars),
-  objects: objectBindings(tableOf(objects).bindings, [...at, "durable_objects", "bindings"]),
-  services: tablesOf(services).map(({ binding }) => binding),
+  vars: tableOf(table.vars),
+  bindings: findBindings(table, at),
+  objects: objectBindings(tableOf(table.durable_objects).bindings, [...at, "durable_objects", "bindings"]),
+  services: tablesOf(table.services).map(({ binding }) => binding),
 });
 
 const objectBindings = (list: unknown, at: ProblemPath): readonly ObjectBinding[] =>

@@ -1,0 +1,19 @@
+/** Warns about rules that a client avoids by sending HEAD instead of GET. */
+import type { Finding } from "../../shared/rules/check/finding.ts";
+import { coversAllOf } from "../../shared/rules/check/overlaps.ts";
+import type { RuleWithPlans } from "../../shared/rules/check/written.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+
+export function findHeadWarnings(rule: Rule, all: readonly RuleWithPlans[]): readonly Finding[] {
+  const { methods = [], not } = rule.match;
+  if (!methods.includes("GET") || methods.includes("HEAD") || not?.methods?.includes("HEAD")) return [];
+  const asHead: Rule = { ...rule, match: { ...rule.match, methods: ["HEAD"] } };
+  // Only a rule that names HEAD is a deliberate choice. A rule for all methods usually has a far higher limit.
+  const hasOwnRule = all.some(({ rules: [{ plan: _, ...other }] }) => {
+    return other.match.methods !== undefined && other.mode === rule.mode && coversAllOf(other, asHead);
+  });
+  if (hasOwnRule) return [];
+  const text =
+    'the rule covers GET but not HEAD. Most frameworks run the GET handler for a HEAD request, so a client can run it without this limit. Add "HEAD"';
+  return [{ kind: "head-unlimited", at: ["match", "methods"], text }];
+}

@@ -1,0 +1,28 @@
+/** Warns about queues that cannot notice that a client has disconnected. */
+import type { RuleWithPlans } from "../../shared/rules/check/written.ts";
+import { denies } from "../../shared/rules/rule.ts";
+import type { Warning } from "./warnings.ts";
+
+/** No compatibility date turns this flag on. */
+const FLAG = "enable_request_signal";
+
+/**
+ * Paths begin at the list of rules.
+ * @param flags the Worker's compatibility flags; `undefined` for a file of rules alone
+ */
+export function findSignalWarnings(
+  written: readonly RuleWithPlans[],
+  flags: readonly string[] | undefined,
+): readonly Warning[] {
+  if (flags === undefined || flags.includes(FLAG)) return [];
+  const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to compatibility_flags`;
+  return written
+    .filter(({ rules: [rule] }) => rule.waitMax !== undefined && denies(rule))
+    .map(({ name, at }) => ({
+      kind: "wait-without-signal",
+      rule: name,
+      field: "over",
+      text,
+      at: [at, "over"],
+    }));
+}
