@@ -54,6 +54,11 @@ export interface CountedAs {
   readonly rulesFor?: ((set: RuleSet, requested: Countable) => RuleSet | Promise<RuleSet>) | undefined;
 }
 
+/** The client's connection, usually the request itself. Only a queued request reads `signal`, which is created on first use. */
+export interface Connection {
+  readonly signal: AbortSignal;
+}
+
 /** Tells the site of the rules under which a request's client has reached `warn_at`. */
 export const NEAR_LIMIT = "x-near-limit";
 
@@ -170,15 +175,16 @@ export class Limiter {
     now: EpochMs,
     background: Background,
     { cost = 1, keyOf, rulesFor }: CountedAs = AS_RULES_SAY,
+    connection?: Connection,
   ): Decision | undefined | Promise<Decision | undefined> {
     const requested = this.#requested.read(traits, cost, keyOf);
     if (requested.disguise !== undefined) this.#disguises.seen(requested.disguise);
     const set = this.#match(traits, requested.client);
     const own = rulesFor?.(set, requested) ?? set;
-    if (own instanceof RuleSet) return this.decideUnder(own, requested, now, background);
+    if (own instanceof RuleSet) return this.decideUnder(own, requested, now, background, connection);
     // Other requests are read into `requested` meanwhile.
     const copy = requested.copy();
-    return own.then((rules) => this.decideUnder(rules, copy, epochMs(Date.now()), background));
+    return own.then((rules) => this.decideUnder(rules, copy, epochMs(Date.now()), background, connection));
   }
 
   /** Decides a request under the rules that cover it; `undefined` when there are none. */
@@ -187,6 +193,7 @@ export class Limiter {
     requested: Countable,
     now: EpochMs,
     background: Background,
+    connection?: Connection,
   ): Decision | undefined | Promise<Decision> {
     if (set.isEmpty) {
       this.#tally.passed();
@@ -199,7 +206,7 @@ export class Limiter {
     if (outcome.kind === "decided" && outcome.over === undefined)
       return this.#told(outcome, set, requested, now, background);
     // The request waits, and `requested` is reused for the next one: copy it.
-    const decided = this.#wait(outcome, set, requested.copy(), now, background);
+    const decided = this.#wait(outcome, set, requested.copy(), now, background, connection);
     // A request whose client hangs up must still be decided: others may stand behind it.
     background.waitUntil(decided);
     return decided;
@@ -212,6 +219,7 @@ export class Limiter {
     requested: Countable,
     since: EpochMs,
     background: Background,
+    connection: Connection | undefined,
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
       first.kind === "waiting" ? { ...first, charged: requested } : first;
@@ -229,7 +237,7 @@ export class Limiter {
       if (outcome.over === undefined) break;
       // Credit that other rules had reserved goes back before the request waits.
       for (const client of outcome.due) this.#owners.drive(client, background);
-      waited = await this.#lines.wait(outcome, since, background);
+      waited = await this.#lines.wait(outcome, since, background, connection?.signal);
       if (waited === undefined) break;
       outcome = this.#requests.decide(set, requested, epochMs(Date.now()), waited.turn);
     }

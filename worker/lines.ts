@@ -3,7 +3,8 @@
  *
  *    denied ─┬─ no place, or no room in time ─▶ 429
  *            └─▶ waits for a turn ─┬─ it comes ─────▶ the other rules decide ─▶ the turn is charged, or given back
- *                                  └─ time is over ─▶ decided once more, for good
+ *                                  ├─ time is over ─▶ decided once more, for good
+ *                                  └─ disconnect ───▶ leaves the queue, and nothing is charged
  *
  * The owner keeps the order, and the bound on a client's places in the whole world. The isolate keeps to that bound too, so that a flood
  * costs no call for each request, and to one of its own for all clients.
@@ -60,8 +61,14 @@ export class Lines {
   /**
    * Lets a denied request wait for its turn. Returns `undefined` at once if the denial stands.
    * @param since when the request came
+   * @param signal aborted when the client disconnects; the denial then stands as well
    */
-  async wait(denial: Decision, since: EpochMs, background: Background): Promise<WaitEnd | undefined> {
+  async wait(
+    denial: Decision,
+    since: EpochMs,
+    background: Background,
+    signal?: AbortSignal,
+  ): Promise<WaitEnd | undefined> {
     const { rule, over, how, tooLarge, retryAt, quotas } = denial;
     const { waitMax = durationMs(0), window } = rule;
     const until = after(since, waitMax);
@@ -71,16 +78,31 @@ export class Lines {
     // More than these cannot get a turn in time.
     const places = Math.min(LINE_MAX, Math.ceil(limit / cost) * Math.ceil(waitMax / window));
     const place = { client, until, weight: 1 };
-    if (!this.#enter(place, places)) return undefined;
+    if (signal?.aborted || !this.#enter(place, places)) return undefined;
     const key = { ...keyOfHash(client.key), label: client.label };
     const ticket = newTicket();
-    const asked = { ticket, cost, cameAt: since, places, waitMs: waitMax, holdMs: COMMAND_MAX };
-    const said = await acquire(this.#env, rule, key, asked).catch(() => undefined);
+    const asked = { ticket, cost, cameAt: since, places, waitMs: waitMax, holdMs: COMMAND_MAX, signal };
+    const settleTicket = (charged: number): Promise<unknown> => {
+      const send = () => command(this.#env, rule, key, { kind: "settle", ticket, cost: charged });
+      // An owner that died is back at once. A turn that is never settled is charged when its time is over.
+      return send()
+        .catch(send)
+        .catch(() => {});
+    };
+    const acquiring = acquire(this.#env, rule, key, asked).catch(() => undefined);
+    const said = await waitUnlessAborted(acquiring, signal);
     const isHeld = said?.admitted === true;
     const isBefore = (other: LinePlace): boolean =>
       other.client === client && other.weight === 1 && other.until < until;
     for (let looks = 0; isHeld && looks < LOOKS_MAX && [...this.#places].some(isBefore); looks += 1)
       await sleep(LOOK);
+    if (signal?.aborted) {
+      this.#places.delete(place);
+      background.waitUntil(settleTicket(0));
+      // A call that is still in flight registers the ticket again when it ends, and may even get the turn.
+      if (said === undefined) background.waitUntil(acquiring.then(() => settleTicket(0)));
+      return undefined;
+    }
     const hasTicket = isHeld || said?.ticket !== undefined;
     if (hasTicket) this.#places.delete(place);
     else Object.assign(place, { until: after(epochMs(Date.now()), CLOSED), weight: LINE_MAX });
@@ -89,15 +111,7 @@ export class Lines {
         ? { rule, limit: said.limit, remaining: said.remaining ?? 0, resetAt: epochMs(said.resetAt ?? 0) }
         : undefined,
       settle: ({ admitted }) => {
-        const settled = () =>
-          command(this.#env, rule, key, { kind: "settle", ticket, cost: admitted && isHeld ? cost : 0 });
-        // An owner that died is back at once. A turn that is never settled is charged when its time is over.
-        if (hasTicket)
-          background.waitUntil(
-            settled()
-              .catch(settled)
-              .catch(() => {}),
-          );
+        if (hasTicket) background.waitUntil(settleTicket(admitted && isHeld ? cost : 0));
       },
     };
   }
@@ -113,4 +127,13 @@ export class Lines {
     if (isFree) this.#places.add(place);
     return isFree;
   }
+}
+
+/** Resolves like `promise`, or to `undefined` as soon as the signal is aborted. */
+function waitUnlessAborted<T>(promise: Promise<T>, signal?: AbortSignal): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted) resolve(undefined);
+    signal?.addEventListener("abort", () => resolve(undefined));
+    promise.then(resolve, reject);
+  });
 }

@@ -101,7 +101,7 @@ export class Visit {
       this.#enteredAt = now;
       config.limiter.listen(request, now, background);
       const traits = new RequestTraits(request, where, config.proxies);
-      return config.limiter.decide(traits, now, background, countedAs);
+      return config.limiter.decide(traits, now, background, countedAs, request);
     } catch (error) {
       return this.faulted(error);
     }

@@ -27,6 +27,7 @@ async function deployment(isolates: number, ...RULES: readonly object[]) {
   const way = {
     owner: "",
     asks: 0,
+    commands: 0,
     there: async (_ticket: string) => {},
     back: async (_ticket: string) => {},
   };
@@ -42,21 +43,28 @@ async function deployment(isolates: number, ...RULES: readonly object[]) {
       const action = read.ok ? read.value.action : undefined;
       if (action?.kind === "acquire") tickets.acquire.add(action.ticket);
       way.owner = name;
+      way.commands += 1;
       if (action?.kind === "acquire") await way.there(action.ticket);
       const reply = await env.KEY_OWNER.getByName(name).command(frame);
       if (action?.kind === "acquire") await way.back(action.ticket);
       if (action?.kind === "settle") tickets.settle.add(action.ticket);
+      way.commands -= 1;
       return reply;
     },
   });
   const vars = { RULES, ORIGIN, KEY_OWNER: { getByName }, KEY_SECRET: crypto.randomUUID() };
   const workers = await Promise.all(Array.from({ length: isolates }, () => freshWorker(vars)));
   const answers: Response[] = [];
-  const post = async (at: number, ip = "203.0.113.9"): Promise<Response> => {
+  const post = async (
+    at: number,
+    ip = "203.0.113.9",
+    signal: AbortSignal | null = null,
+  ): Promise<Response> => {
     const response = await (workers[at % isolates] as (typeof workers)[0]).fetch("/", {
       method: "POST",
       body: `${at}`,
       ip,
+      signal,
     });
     answers.push(response);
     return response;
@@ -156,4 +164,62 @@ it("a turn is given back where another rule denies the request that waited for i
   expect(await (await again).json()).toMatchObject({ "violated-policies": ["address"] });
   // Without any more time passing.
   expect((await post(2, "198.51.100.7")).status).toBe(200);
+}, 120_000);
+
+/** The queue has one slot, and the quota of the current window is used up. */
+async function startFullDeployment(isolates: number) {
+  const started = await deployment(isolates, { ...HOOKS, limit: 1, window: "1m", wait_max: "20s" });
+  await started.post(0);
+  now += 59_000;
+  return started;
+}
+
+it.each([
+  ["the isolate", 1],
+  ["the owner", 2],
+])(
+  "a disconnect frees the queue slot in %s, charges nothing and skips the handler",
+  async (_, isolates) => {
+    const { post, delivered, tickets, way } = await startFullDeployment(isolates);
+    const client = new AbortController();
+    const abandoned = post(1, undefined, client.signal);
+    await vi.waitUntil(() => tickets.acquire.size === 1, PATIENCE);
+    client.abort();
+    // The clock stands still, so only the disconnect can end the wait.
+    expect((await abandoned).status).toBe(429);
+    await vi.waitUntil(() => tickets.settle.size === 1, PATIENCE);
+    const next = post(2);
+    await vi.waitUntil(() => tickets.acquire.size === 2, PATIENCE);
+    now += 1_000;
+    expect((await next).status).toBe(200);
+    await vi.waitUntil(() => way.commands === 0, PATIENCE);
+    expect(delivered.map(({ body }) => body)).toEqual(["0", "2"]);
+    expect(await env.KEY_OWNER.getByName(way.owner).inspect()).toMatchObject([{ count: 1 }]);
+  },
+  120_000,
+);
+
+it.each(["there", "back"] as const)(
+  "a turn is returned if the client disconnects while the call for it is on the way %s",
+  async (slow) => {
+    const { post, delivered, tickets, way } = await startFullDeployment(1);
+    const client = new AbortController();
+    way[slow] = async () => {
+      client.abort();
+      await vi.waitUntil(() => tickets.settle.size === 1, PATIENCE);
+    };
+    const abandoned = post(1, undefined, client.signal);
+    await vi.waitUntil(() => tickets.acquire.size === 1, PATIENCE);
+    now += 1_000;
+    expect((await abandoned).status).toBe(429);
+    await vi.waitUntil(() => way.commands === 0, PATIENCE);
+    expect(await env.KEY_OWNER.getByName(way.owner).inspect()).toMatchObject([{ count: 0 }]);
+    expect(delivered).toHaveLength(1);
+  },
+  120_000,
+);
+
+it("a request whose client has already disconnected is not queued", async () => {
+  const { post, tickets } = await startFullDeployment(1);
+  expect([(await post(1, undefined, AbortSignal.abort())).status, tickets.acquire.size]).toEqual([429, 0]);
 }, 120_000);

@@ -33,14 +33,17 @@ interface TurnAsked extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
   readonly cameAt?: EpochMs;
   /** The caller does not wait behind so many others. */
   readonly places?: number;
+  /** After an abort the owner is not called again. The caller still has to settle the ticket. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** @param key the rule's key that is meant */
 export async function acquire(env: Env, rule: Rule, key: NamedKey, asked: TurnAsked): Promise<LimitDecision> {
-  const { waitMs = 0, holdMs = HOLD_MS, ticket = newTicket(), cost, cameAt, places } = asked;
+  const { waitMs = 0, holdMs = HOLD_MS, ticket = newTicket(), cost, cameAt, places, signal } = asked;
   const since = cameAt ?? epochMs(Date.now());
   let failures = 0;
   for (;;) {
+    signal?.throwIfAborted();
     const waitedMs = between(since, epochMs(Date.now()));
     const leftMs = durationMs(Math.max(0, waitMs - waitedMs));
     try {
