@@ -12,6 +12,7 @@
  */
 import * as v from "valibot";
 import type { Calendar } from "../calendar.ts";
+import { withLimit } from "../protocol/change.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
 import type { AnswerCost, AnswerTest } from "./answers.ts";
@@ -19,6 +20,7 @@ import { asWindowed } from "./at-once.ts";
 import { calendarProblems, onCalendar } from "./calendar-window.ts";
 import type { Algorithm } from "./capacity.ts";
 import { EVERY_PATH, patternMeaning } from "./path-pattern.ts";
+import type { RuleIds } from "./rule-ids.ts";
 import {
   allowedFor,
   bad,
@@ -34,6 +36,8 @@ import {
   EXCESS_DEFAULT,
   IPV6_PREFIX_DEFAULT,
   isTable,
+  LIMIT_MAX,
+  LIMIT_TIMES_WINDOW_MAX,
   RESPONSE_JSON,
   RULES_MAX,
   ruleSchema,
@@ -79,16 +83,21 @@ export type RuleAction =
 
 /**
  * A complete rule with all defaults. A written rule with plans becomes several of these: one for each plan,
- * and one for requests without a plan. A candidate becomes another one. They have different limits and
- * versions, and separate counts.
+ * and one for requests without a plan. A candidate becomes another one. They have different limits. Without
+ * RULE_IDS they also have different versions, and separate counters. With it, only the candidate has.
  */
 export interface Rule {
   /** A token, unique among the written rules. The name of a candidate ends in `.candidate`. */
   readonly name: string;
   /** The name shown to clients, if another rule's name differs only in case; see told-names.ts. */
   readonly toldAs?: string;
-  /** 16 hex digits, a hash of all other fields. Equal rules get different versions, see rule-versions.ts. */
+  /**
+   * 16 hex digits that name the rule's counters. With RULE_IDS this is the rule's id; see rule-ids.ts. Without it, this is a
+   * hash of all other fields, and equal rules get different versions; see rule-versions.ts.
+   */
   readonly version: string;
+  /** Set with RULE_IDS: the version survives edits, and plans share it unless their entry says otherwise. */
+  readonly stableId?: true;
   /** The requests that the rule covers; see match.ts. */
   readonly match: Match;
   /** The parts that identify a client, in order; see key-parts.ts. */
@@ -208,8 +217,9 @@ const AS_LIST = `a list of 1 to ${RULES_MAX} rules, each a [[vars.RULES]] table`
  * Reads the rules of a deployment, in any form that `rulesOf` accepts. Never throws on data from JSON or
  * TOML.
  * @param versions gives equal rules different versions; needed if there are several lists
+ * @param ids the variable RULE_IDS, as `parseRuleIds` returns it
  */
-export function parseRules(input: unknown, versions: Versions = versionsApart()): ParsedRules {
+export function parseRules(input: unknown, versions: Versions = versionsApart(), ids?: RuleIds): ParsedRules {
   const list = rulesOf(input);
   const problems: RuleProblem[] = [];
   if (!Array.isArray(list) || list.length === 0 || list.length > RULES_MAX)
@@ -229,15 +239,20 @@ export function parseRules(input: unknown, versions: Versions = versionsApart())
       const found = `${quote(labelOf(written, number))}, which rule #${before + 1} has too`;
       problems.push(bad(number, "name", found, "a name of its own", [at, "name"]));
     }
-    const parsed = parseRule(written, label);
+    const parsed = parseRule(written, label, ids !== undefined);
     problems.push(...parsed.problems.map((problem) => ({ ...problem, at: [at, ...problem.at] })));
     const own =
       before === undefined && parsed.rules !== undefined
         ? parsed.rules
-        : usableRules(written, label, parsed.problems);
+        : usableRules(written, label, parsed.problems, ids !== undefined);
     variants += own.length;
     if (own.length === 0 || variants > VARIANTS_MAX) leftOut.push(label);
-    else rules.push(...own.map((rule) => ({ ...rule, version: versions(rule.version, rule.name) })));
+    else {
+      const versioned = own.map((rule) => ({ ...rule, version: versions(rule.version, rule.name) }));
+      const assigned = ids && assignIds(versioned, ids);
+      rules.push(...(assigned?.rules ?? versioned));
+      if (assigned?.takenBy !== undefined) problems.push(reportTakenId(label, assigned.takenBy, at));
+    }
   });
   if (list.length > RULES_MAX) leftOut.push(`#${RULES_MAX + 1} and all after it`);
   for (const { name, isCandidate } of rules) {
@@ -254,6 +269,28 @@ export function parseRules(input: unknown, versions: Versions = versionsApart())
   return problems.length > 0 ? { ok: false, problems, rules: told, leftOut } : { ok: true, rules: told };
 }
 
+/** Gives one id to a rule with all its plans, and another one to its candidate. */
+function assignIds(variants: readonly Rule[], ids: RuleIds): ReturnType<RuleIds["assign"]> {
+  const [first, ...plans] = variants.filter(({ isCandidate }) => !isCandidate);
+  const assigned = first === undefined ? { rules: [] } : ids.assign([first, ...plans]);
+  const candidates = variants.flatMap((rule) => (rule.isCandidate ? ids.assign([rule]).rules : []));
+  return { ...assigned, rules: [...assigned.rules, ...candidates] };
+}
+
+function reportTakenId(name: string, takenBy: string, at: number): RuleProblem {
+  const [found, allowed] =
+    takenBy === name
+      ? [`${quote(name)}, which a different rule of another limiter has too`, "a unique name"]
+      : [
+          `${quote(name)}, whose entry in RULE_IDS has the id of the rule ${quote(takenBy)}`,
+          "one rule per id",
+        ];
+  return bad(name, "name", found, `${allowed}. Until then, every edit of this rule resets its counters`, [
+    at,
+    "name",
+  ]);
+}
+
 /**
  * A wrong rule without its wrong fields, if it is still useful. Each turn removes the problems found by the
  * previous one.
@@ -262,12 +299,13 @@ function usableRules(
   written: unknown,
   label: string,
   problems: readonly RuleProblem[],
+  hasIds: boolean,
   turns = 3,
 ): readonly Rule[] {
   const rest = turns > 0 && isTable(written) ? withoutBad(written, problems) : undefined;
   if (rest === undefined) return [];
-  const parsed = parseRule({ ...rest, name: label }, label);
-  return parsed.rules ?? usableRules(rest, label, parsed.problems, turns - 1);
+  const parsed = parseRule({ ...rest, name: label }, label, hasIds);
+  return parsed.rules ?? usableRules(rest, label, parsed.problems, hasIds, turns - 1);
 }
 
 /** The rule's name in problems: its own if that is valid, otherwise its number. */
@@ -288,6 +326,7 @@ function nameTakenBy(names: Map<string, number>, written: unknown, at: number): 
 function parseRule(
   written: unknown,
   label: string,
+  hasIds: boolean,
 ): { rules?: readonly Rule[]; problems: readonly RuleProblem[] } {
   if (!isTable(written)) {
     return { problems: [bad(label, "", quote(written), `a table with name, limit and window at least`)] };
@@ -308,7 +347,9 @@ function parseRule(
   const parsed = v.safeParse(ruleSchema, isByName ? { ...reread.written, match: {} } : reread.written);
   if (parsed.success) {
     const rule = isByName ? { ...parsed.output, match: { path: [] } } : parsed.output;
-    return problems.length > 0 ? { problems } : { rules: variantsOf(rule), problems };
+    return problems.length > 0
+      ? { problems }
+      : { rules: hasIds ? buildSharedVariants(rule) : variantsOf(rule), problems };
   }
   // One problem for each place: a limit of -1.5 is wrong in two ways, but one message is enough.
   const found = new Map<string, RuleProblem>();
@@ -345,18 +386,18 @@ function pathOf({ path, issues }: v.BaseIssue<unknown>): readonly v.IssuePathIte
 const CANDIDATE = ".candidate";
 
 /** Splits a written rule into one without a plan, one for each plan, and the candidate. */
-function variantsOf(written: WrittenRule): readonly Rule[] {
+function variantsOf(written: WrittenRule, build = complete): readonly Rule[] {
   const { limits, candidate } = written;
   const rules: Rule[] = [];
-  if (limits === undefined) rules.push(complete(written));
+  if (limits === undefined) rules.push(build(written));
   else {
     const { by, plans } = limits;
     const names = Object.keys(plans);
-    rules.push(complete(written, { plan: { by, name: undefined, others: names } }));
+    rules.push(build(written, { plan: { by, name: undefined, others: names } }));
     names.forEach((plan, at) => {
       const own = isPattern(plan) ? { like: plan, others: names.slice(0, at) } : { others: [] };
       const named = { by, name: patternText(plan), ...own };
-      rules.push(complete({ ...written, limit: plans[plan] as number }, { plan: named }));
+      rules.push(build({ ...written, limit: plans[plan] as number }, { plan: named }));
     });
   }
   if (candidate !== undefined) {
@@ -367,6 +408,22 @@ function variantsOf(written: WrittenRule): readonly Rule[] {
     );
   }
   return rules;
+}
+
+/**
+ * The variants of a rule with a stable id. All limits of a token bucket then work on the same row, so the bucket stays a bucket
+ * with a limit of 0, and a plan's burst follows its limit. Each variant still has the version that it has without ids.
+ */
+function buildSharedVariants(written: WrittenRule): readonly Rule[] {
+  return variantsOf(written, (variant, own) => {
+    const rule = complete(variant, own);
+    if (written.algorithm !== "token-bucket") return rule;
+    if (rule.limit === 0) return { ...rule, algorithm: "token-bucket" };
+    if (written.burst === undefined || written.limit === 0) return rule;
+    const scaled = withLimit({ limit: written.limit, burst: written.burst }, rule.limit).burst;
+    const burst = Math.min(scaled, LIMIT_MAX, Math.floor(LIMIT_TIMES_WINDOW_MAX / rule.window));
+    return { ...complete({ ...variant, burst }, own), version: rule.version };
+  });
 }
 
 /**

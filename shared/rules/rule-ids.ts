@@ -1,0 +1,197 @@
+/**
+ * Stable rule ids, which the variable RULE_IDS switches on.
+ *
+ * A rule's `version` names its counters, bans and overrides. It is chosen like this:
+ *
+ *    without RULE_IDS                                a hash of almost all fields, so nearly every edit resets the counters
+ *    RULE_IDS[name] = "<version>.<shape>", same shape   that version, which the rule had before the project opted in
+ *    otherwise                                       a hash of the rule's name and its shape
+ *
+ * The shape is a hash of how the rule counts. It is part of the id because a stored row is misread under another window or
+ * algorithm. All plans of a rule share one id, so a client keeps its counter when its plan changes.
+ *
+ * Before a project opted in, each plan had its own counters. The entry lists their versions under `plans`, and they stay in use until
+ * `merge_at` or until the list is deleted. Moving the counts instead would exceed the bound beside older Workers.
+ *
+ * Invariant: the same name and shape give the same id in every release. Otherwise an upgrade would reset all counters.
+ */
+import { quote } from "../quote.ts";
+import { type EpochMs, epochMs } from "../time.ts";
+import type { Rule } from "./rule.ts";
+import { isTable } from "./rule-schema.ts";
+import { versionHash } from "./rule-versions.ts";
+import type { VariableProblem } from "./variables.ts";
+
+/** The fields that decide where a counter is stored and what its row means. */
+export type CounterShape = Pick<
+  Rule,
+  "key" | "ipv6Prefix" | "window" | "calendar" | "algorithm" | "atOnce" | "align" | "owners"
+>;
+
+/** Returns 8 hex digits. */
+export function hashShape(rule: CounterShape): string {
+  const { key, ipv6Prefix, window, calendar, algorithm, atOnce = false, align, owners } = rule;
+  const period = calendar === undefined ? window : [calendar.unit, calendar.timeZone];
+  return versionHash(JSON.stringify([key, ipv6Prefix, period, algorithm, atOnce, align, owners])).slice(0, 8);
+}
+
+/** A plan's key in an entry of RULE_IDS; `undefined` for clients without a plan. A pattern may read like another plan's name. */
+export const getPlanKey = ({ plan }: Pick<Rule, "plan">): string | undefined =>
+  plan?.like === undefined ? plan?.name : `like:${plan.name}`;
+
+/** An entry of RULE_IDS. */
+export interface RuleIdEntry {
+  readonly version: string;
+  readonly shape: string;
+  /** Plans that keep their own counters, with the version of each. */
+  readonly plans: ReadonlyMap<string, string>;
+  /** From this time on, these plans share the rule's id too. It is the start of a window, when all counters are at 0. */
+  readonly mergeAt?: EpochMs;
+}
+
+const ID = /^([0-9a-f]{16})\.([0-9a-f]{8})$/;
+const VERSION = /^[0-9a-f]{16}$/;
+const TIME = /^(2\d{3})-(\d\d)-\d\dT\d\d:\d\d:\d\dZ$/;
+
+function parseEntry(written: unknown): RuleIdEntry | undefined {
+  const { id, plans = {}, merge_at: time, ...unknown } = isTable(written) ? written : { id: written };
+  const [, version, shape] = (typeof id === "string" && ID.exec(id)) || [];
+  if (version === undefined || shape === undefined || !isTable(plans) || Object.keys(unknown).length > 0)
+    return undefined;
+  if (!Object.values(plans).every((own) => typeof own === "string" && VERSION.test(own))) return undefined;
+  const entry = { version, shape, plans: new Map(Object.entries(plans as Record<string, string>)) };
+  if (time === undefined) return entry;
+  const mergeAt = parseTime(time);
+  return mergeAt === undefined ? undefined : { ...entry, mergeAt };
+}
+
+function parseTime(written: unknown): EpochMs | undefined {
+  const [text, year, month] = (typeof written === "string" && TIME.exec(written)) || [];
+  const time = Date.parse(text ?? "");
+  // `Date.parse` moves 31 February into March.
+  return time < Date.UTC(Number(year), Number(month), 1) ? epochMs(time) : undefined;
+}
+
+/** Identifies the content of a rule with its plans. Equal rules of one name share their counters, as they do without ids. */
+const getSignature = (variants: readonly Rule[]): string => variants.map(({ version }) => version).join();
+
+/** Assigns ids to the rules of one Worker. Pass one instance to `parseRules` for all of the Worker's lists, in order. */
+export class RuleIds {
+  /** By rule name; `undefined` for an entry that cannot be read. */
+  readonly entries: ReadonlyMap<string, RuleIdEntry | undefined>;
+  /** The first rule that has each id. */
+  readonly #holders = new Map<string, { readonly name: string; readonly signature: string }>();
+
+  readonly #now: EpochMs;
+
+  /** Without arguments, this is `RULE_IDS = {}`. */
+  constructor(entries: RuleIds["entries"] = new Map(), now: EpochMs = epochMs(0)) {
+    this.entries = entries;
+    this.#now = now;
+  }
+
+  /** The next time at which plans merge, so that rules have to be parsed again; `undefined` if there is none. */
+  get expiresAt(): EpochMs | undefined {
+    const times = Array.from(this.entries.values(), (entry) => entry?.mergeAt ?? []).flat();
+    return times.filter((time) => time > this.#now).sort((a, b) => a - b)[0];
+  }
+
+  /**
+   * @param variants a rule without a plan followed by its plans, with the versions that they have without ids
+   * @returns the variants with their id, and the name of an earlier rule if that one has the id already
+   */
+  assign(variants: readonly [Rule, ...Rule[]]): {
+    readonly rules: readonly Rule[];
+    readonly takenBy?: string;
+  } {
+    const [first] = variants;
+    const { name } = first;
+    const shape = hashShape(first);
+    const entry = this.#findEntry(variants, shape);
+    const id = entry?.version ?? this.#deriveId(name, shape);
+    const signature = getSignature(variants);
+    const holder = this.#holders.get(id) ?? { name, signature };
+    this.#holders.set(id, holder);
+    if (holder.name !== name || holder.signature !== signature) {
+      // On a shared counter, the traffic of one rule would use up the limit of the other.
+      const version = versionHash(`${id}.${name}.${signature}`);
+      return { rules: variants.map((rule) => ({ ...rule, version, stableId: true })), takenBy: holder.name };
+    }
+    const isMerged = entry?.mergeAt !== undefined && entry.mergeAt <= this.#now;
+    const rules = variants.map((rule): Rule => {
+      const plan = getPlanKey(rule);
+      const own = plan === undefined || isMerged ? undefined : entry?.plans.get(plan);
+      return { ...rule, version: own ?? id, stableId: true };
+    });
+    return { rules };
+  }
+
+  #findEntry(variants: readonly [Rule, ...Rule[]], shape: string): RuleIdEntry | undefined {
+    const [{ name, version }] = variants;
+    if (!this.entries.has(name)) return undefined;
+    const entry = this.entries.get(name);
+    if (entry !== undefined) return entry.shape === shape ? entry : undefined;
+    // The entry is damaged, which is reported. Unless the rule was edited since it was written, it held these versions.
+    return isEmptyBucket(variants[0]) ? undefined : { version, shape, plans: collectPlanVersions(variants) };
+  }
+
+  /** A renamed rule keeps its id through an entry. A new rule that takes the old name must not get that id too. */
+  #deriveId(name: string, shape: string): string {
+    const pinned = new Set(Array.from(this.entries.values(), (entry) => entry?.version));
+    let id = versionHash(`id.${name}.${shape}`);
+    while (pinned.has(id)) id = versionHash(id);
+    return id;
+  }
+}
+
+/** Without ids, such a rule is counted in a sliding window. A bucket would misread those rows, so its version cannot be kept. */
+export const isEmptyBucket = ({ algorithm, limit }: Rule): boolean =>
+  algorithm === "token-bucket" && limit === 0;
+
+/** The version of each plan, by its key in an entry. */
+export const collectPlanVersions = (variants: readonly Rule[]): RuleIdEntry["plans"] =>
+  new Map(
+    variants.flatMap((rule) => {
+      const plan = getPlanKey(rule);
+      return plan === undefined || isEmptyBucket(rule) ? [] : [[plan, rule.version] as const];
+    }),
+  );
+
+export interface ParsedRuleIds {
+  /** `undefined` if the variable is missing or unreadable. Rules then have the versions that they have without ids. */
+  readonly ids: RuleIds | undefined;
+  readonly problems: readonly VariableProblem[];
+}
+
+/** Reads the variable RULE_IDS: a table, or the same as JSON text. Never throws. */
+export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
+  if (value === undefined) return { ids: undefined, problems: [] };
+  const table = typeof value === "string" ? parseJson(value) : value;
+  if (!isPlainTable(table)) {
+    const allowed =
+      'a table, or the same as JSON text: {} in a new project, and otherwise what "onecount ids" writes. Until this is fixed, rules may use other counters than before';
+    return { ids: undefined, problems: [{ name: "RULE_IDS", found: quote(value), allowed }] };
+  }
+  const entries = new Map(Object.entries(table).map(([name, entry]) => [name, parseEntry(entry)]));
+  const problems = [...entries]
+    .filter(([, entry]) => entry === undefined)
+    .map(([name]) => ({
+      name: "RULE_IDS",
+      found: `${quote(table[name])} for the rule ${quote(name)}`,
+      allowed:
+        'an id such as "0123456789abcdef.01234567", or { id = "…", plans = { NAME = "0123456789abcdef" }, merge_at = "2027-01-01T00:00:00Z" }. Restore the entry; until then, the rule may use other counters than before',
+    }));
+  return { ids: new RuleIds(entries, now), problems };
+}
+
+/** A binding is an object without fields of its own, and must not be mistaken for `{}`. */
+const isPlainTable = (value: unknown): value is Record<string, unknown> =>
+  isTable(value) && [null, Object.prototype].includes(Object.getPrototypeOf(value));
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
