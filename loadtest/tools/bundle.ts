@@ -10,7 +10,7 @@ import { fail, options, runCli } from "../../package/cli/cli.ts";
  * look at and steer with: the API, the stream of the live page, the metrics. Four are what reads the messages and rows of
  * the release before, four what looks at answers, two turns, and nine what clients used and were denied.
  */
-const GZIP_KIB_MAX = 118;
+const GZIP_KIB_MAX = 132;
 
 const HELP = `npm run bundle
 

@@ -3,7 +3,7 @@
  * a reader leaves out what it does not know. A reader that meets a number it does not know, or a frame that is no
  * message, says so instead of guessing. `schema.ts` lists the numbers.
  */
-import { Encoder, decode as unpack } from "@msgpack/msgpack";
+import { Packr } from "msgpackr/pack";
 import * as v from "valibot";
 import { assert } from "../assert.ts";
 import { SCHEMA, SCHEMA_MIN } from "./schema.ts";
@@ -14,10 +14,11 @@ export type Decoded<T> =
   | { readonly ok: false; readonly schema: number; readonly error: "unknown-schema" | "malformed" };
 
 /**
- * What is undefined is left out. Whole numbers of more than 32 bits, such as times, become floats with `useBigInt64`:
- * releases before read 64 bits as a BigInt.
+ * Writes plain MessagePack without msgpackr's extensions, so that every release can read it. An undefined field is
+ * omitted, and any other undefined value becomes nil.
  */
-const encoder = new Encoder({ useBigInt64: true, ignoreUndefined: true });
+const OPTIONS = { useRecords: false, skipValues: [undefined], encodeUndefinedAsNil: true };
+const packr = new Packr(OPTIONS);
 
 /**
  * Writes what is not of the conversation between isolates, owners and hubs: rows, commands and reports.
@@ -31,7 +32,7 @@ export function encode(value: unknown, schema: number = SCHEMA, ...rest: readonl
 
 /** The envelope that every schema has. The bytes have a buffer of their own, as storage would keep all of a shared one. */
 export const seal = (schema: number, value: unknown, ...rest: readonly unknown[]): Uint8Array =>
-  encoder.encode([schema, value, ...rest]);
+  new Uint8Array(packr.pack([schema, value, ...rest]));
 
 interface Envelope {
   readonly schema: number;
@@ -43,8 +44,8 @@ interface Envelope {
 export function openEnvelope(bytes: unknown): Envelope | undefined {
   if (!(bytes instanceof Uint8Array)) return undefined;
   try {
-    // Room is made for a list before its items are read: a damaged length must not take all memory.
-    const frame = unpack(bytes, { maxArrayLength: bytes.length });
+    // msgpackr adds a property to the array that it reads, so it gets a view of its own.
+    const frame: unknown = packr.unpack(bytes.subarray());
     if (!Array.isArray(frame)) return undefined;
     const [schema, value, ...rest] = frame as readonly unknown[];
     return typeof schema === "number" && Number.isSafeInteger(schema) ? { schema, value, rest } : undefined;

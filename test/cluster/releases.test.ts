@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
-import { NO_HISTORY, releasedSource } from "../../loadtest/tools/released.ts";
+import { LATEST_RELEASE, NO_HISTORY, RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { bound } from "../../shared/rules/bound.ts";
 import { isFull } from "../length.ts";
@@ -16,8 +16,9 @@ import { callApi, heardEverywhere, keyPath, metricsOf } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { ownCluster, POPS } from "./clusters.ts";
 
-const before = releasedSource();
-if (before === undefined) console.warn(NO_HISTORY);
+const RELEASES = isFull ? [LATEST_RELEASE, RELEASE] : [LATEST_RELEASE];
+const hasHistory = releasedSource(LATEST_RELEASE) !== undefined;
+if (!hasHistory) console.warn(NO_HISTORY);
 
 /** POPs that run the release before. */
 const OLDER = ["LHR", "CHI"];
@@ -139,7 +140,8 @@ async function command(pop: string): Promise<void> {
   expect(await round("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
-describe.skipIf(before === undefined)("beside the release before", { shuffle: false }, () => {
+describe.skipIf(!hasHistory).each(RELEASES)("beside release %s", { shuffle: false }, (commit) => {
+  const before = releasedSource(commit);
   let storage: string;
   let isRunning = true;
   const lines: string[] = [];

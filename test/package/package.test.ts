@@ -35,8 +35,9 @@ describe("the package", () => {
     const names = readdirSync(join(inject("projects"), "node_modules"));
     expect(names).not.toContain("valibot");
     const licences = readFileSync(join(installed(), "dist/LICENSES.txt"), "utf8");
-    for (const bundled of ["valibot", "@msgpack/msgpack", "itty-router"])
+    for (const bundled of ["valibot", "msgpackr", "itty-router"])
       expect(licences).toContain(`${bundled}\n\n`);
+    expect(licences).not.toContain("@msgpack/msgpack");
   });
 
   it("imports nothing but itself, the platform's module, and for the command what Node has", () => {

@@ -2,12 +2,20 @@
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, inject, it } from "vitest";
-import { NO_HISTORY, OLDER_RELEASE, RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
+import {
+  LATEST_RELEASE,
+  NO_HISTORY,
+  OLDER_RELEASE,
+  RELEASE,
+  releasedSource,
+} from "../../loadtest/tools/released.ts";
 import { compile } from "./compile.ts";
 import { expectLimits, NAMES } from "./sites.ts";
 import { ROOT, run } from "./tools.ts";
 
-const RELEASES = [OLDER_RELEASE, RELEASE].map((release) => [release, releasedSource(release)] as const);
+const RELEASES = [OLDER_RELEASE, RELEASE, LATEST_RELEASE].map(
+  (release) => [release, releasedSource(release)] as const,
+);
 if (releasedSource() === undefined) console.warn(NO_HISTORY);
 
 interface Manifest {

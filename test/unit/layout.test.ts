@@ -45,7 +45,7 @@ const CLASSES = ["coordinator/key-owner.ts", "coordinator/region-hub.ts"];
 
 describe("arrows point towards shared", () => {
   it("the core imports nothing but itself and pure packages, and has nothing asynchronous", () => {
-    const pure = ["shared/", "valibot", "@msgpack/msgpack"];
+    const pure = ["shared/", "valibot", "msgpackr/pack"];
     expect(foreign("shared/", (target) => !isIn(target, pure))).toEqual([]);
     const waiting = [...SOURCES].filter(
       ([file, text]) =>

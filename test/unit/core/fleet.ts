@@ -67,9 +67,15 @@ export interface Code {
   decodeNews(frame: Uint8Array, now: EpochMs): readonly News[] | undefined;
 }
 
-export const today: Code = {
-  ...({ Clients, Requests } as unknown as Code),
-  ...{ KeyHasher, RuleSet, parseRules, Accounts, encodeAsks, encodeNews },
+const MODULES = {
+  ...{ Clients, Requests, KeyHasher, RuleSet, parseRules, Accounts },
+  ...{ encodeAsks, decodeAsks, encodeReply, decodeReply, encodeNews, decodeNews },
+};
+export type CoreModules = typeof MODULES;
+
+/** Adapts the modules of a release that have today's signatures. */
+export const toCode = (modules: CoreModules): Code => ({
+  ...(modules as unknown as Code),
   isDue(client, now) {
     const at = (client as Client).sender.nextAt(now);
     return at !== NEVER && at <= now;
@@ -78,18 +84,20 @@ export const today: Code = {
   answered: (client, answer, now, jitter) => (client as Client).sender.answered(answer, now, jitter),
   hear: (clients, news, now, jitter) => (clients as unknown as Clients).hear(news, now, jitter),
   hearAsks(frame) {
-    const read = decodeAsks(frame);
-    return read.ok ? { asks: read.value, reply: encodeReply } : undefined;
+    const read = modules.decodeAsks(frame);
+    return read.ok ? { asks: read.value, reply: modules.encodeReply } : undefined;
   },
   decodeReply(frame, asks) {
-    const read = decodeReply(frame, asks);
+    const read = modules.decodeReply(frame, asks);
     return read.ok ? read.answers : undefined;
   },
   decodeNews(frame) {
-    const read = decodeNews(frame);
+    const read = modules.decodeNews(frame);
     return read.ok ? read.value : undefined;
   },
-};
+});
+
+export const today: Code = toCode(MODULES);
 
 export interface FleetOptions {
   readonly released: Code;

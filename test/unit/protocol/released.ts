@@ -1,11 +1,17 @@
 /** What the tests need of releases before: today's owners and isolates have to get on with the last one, and open the rows of all. */
 import { pathToFileURL } from "node:url";
-import { NO_HISTORY, OLDER_RELEASE, RELEASE, releasedSource } from "../../../loadtest/tools/released.ts";
+import {
+  LATEST_RELEASE,
+  NO_HISTORY,
+  OLDER_RELEASE,
+  RELEASE,
+  releasedSource,
+} from "../../../loadtest/tools/released.ts";
 import type { Command, CommandReply } from "../../../shared/protocol/commands.ts";
 import type { Answer, Ask, News } from "../../../shared/protocol/messages.ts";
 import type { parseRules } from "../../../shared/rules/rule.ts";
 import type { EpochMs } from "../../../shared/time.ts";
-import type { Code } from "../core/fleet.ts";
+import { type Code, type CoreModules, toCode } from "../core/fleet.ts";
 
 type Modules = Readonly<Record<string, unknown>>;
 
@@ -69,6 +75,20 @@ const modules = await load(
 );
 /** The release before. */
 export const released: Code | undefined = modules && codeOf(modules);
+
+/** The core of the latest release. Its functions have today's signatures. */
+export const latestModules = await load(
+  LATEST_RELEASE,
+  ...["isolate/clients", "isolate/request", "keys/key", "owner/accounts", "rules/rule", "rules/rule-set"],
+  ...["protocol/asks", "protocol/codec", "protocol/commands", "protocol/news"],
+);
+export const latest: Code | undefined = latestModules && toCode(latestModules as CoreModules);
+
+/** Every release that runs side by side with today's code, by commit. */
+export const COMPATIBLE = [
+  [RELEASE, released],
+  [LATEST_RELEASE, latest],
+] as [string, Code][];
 
 /** What is left to get on with of the one before that: its rows, and that it is told clearly that it is not understood. */
 export interface Older {

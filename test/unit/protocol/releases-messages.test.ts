@@ -2,6 +2,7 @@
 import "../core/seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { openEnvelope, seal } from "../../../shared/protocol/codec.ts";
 import {
   decodeCommand,
   decodeCommandReply,
@@ -10,19 +11,21 @@ import {
 } from "../../../shared/protocol/commands.ts";
 import { aged, decodeFeed, encodeFeed, keep } from "../../../shared/protocol/news.ts";
 import { epochMs } from "../../../shared/time.ts";
+import { cases } from "../../length.ts";
 import { NOW } from "../core/credit-asks.ts";
-import { type Code, today } from "../core/fleet.ts";
+import { today } from "../core/fleet.ts";
 import { answer, ask, command, commandReply, news, newsOfDays } from "./arbitrary-messages.ts";
-import { released, releasedFrames } from "./released.ts";
+import { COMPATIBLE, latestModules, released, releasedFrames } from "./released.ts";
 
 describe.skipIf(released === undefined)("beside the release before", () => {
-  const before = released as Code;
   const frames = releasedFrames as NonNullable<typeof releasedFrames>;
 
-  it.each([
-    ["from it", before, today],
-    ["to it", today, before],
-  ])("every message %s is read as it was written: Asks, answers and news", (_what, from, to) => {
+  it.each(
+    COMPATIBLE.flatMap(([commit, before]) => [
+      [`from ${commit}`, before, today] as const,
+      [`to ${commit}`, today, before] as const,
+    ]),
+  )("every message %s is read as it was written: Asks, answers and news", (_what, from, to) => {
     const pairs = fc.array(fc.tuple(ask, answer), { maxLength: 4 });
     fc.assert(
       fc.property(pairs, fc.array(news, { maxLength: 4 }), (pairs, news) => {
@@ -67,5 +70,40 @@ describe.skipIf(released === undefined)("beside the release before", () => {
         });
       }),
     );
+  });
+});
+
+// The latest release used another MessagePack library. Every row, message, report and call passes through this envelope.
+describe.skipIf(latestModules === undefined)("the envelope of the latest release", () => {
+  const before = latestModules as { seal: typeof seal; openEnvelope: typeof openEnvelope };
+  const { value } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.constantFrom(undefined, null, true, false),
+      fc.maxSafeInteger(),
+      fc.double().filter((number) => !Object.is(number, -0)),
+      fc.string({ unit: "binary", maxLength: 300, size: "max" }),
+      fc.uint8Array({ maxLength: 300, size: "max" }),
+      fc.array(tie("value"), { maxLength: 20 }),
+      fc.dictionary(fc.stringMatching(/^[a-zA-Z]{1,40}$/), tie("value"), { maxKeys: 20 }),
+    ),
+  }));
+
+  it("holds the same value, whichever release writes or reads it", () => {
+    fc.assert(
+      fc.property(value, (value) => {
+        const expected = before.openEnvelope(before.seal(2, value));
+        expect(expected).toBeDefined();
+        expect(before.openEnvelope(seal(2, value))).toStrictEqual(expected);
+        expect(openEnvelope(before.seal(2, value))).toStrictEqual(expected);
+      }),
+      { numRuns: cases(2_000) },
+    );
+  });
+
+  it("has a buffer of its own, because storage would keep all of a shared one", () => {
+    const bytes = seal(2, "first");
+    seal(2, "second");
+    expect([bytes.buffer.byteLength, openEnvelope(bytes)?.value]).toEqual([bytes.length, "first"]);
   });
 });

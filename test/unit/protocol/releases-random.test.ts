@@ -5,8 +5,8 @@ import { describe, expect, it } from "vitest";
 import { capacity } from "../../../shared/rules/capacity.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
-import { type Code, Fleet, type Release } from "../core/fleet.ts";
-import { released } from "./released.ts";
+import { Fleet, type Release } from "../core/fleet.ts";
+import { COMPATIBLE, released } from "./released.ts";
 
 const WINDOW = 60_000;
 const LIMIT = 5;
@@ -47,7 +47,7 @@ function most(admitted: readonly Admitted[], allowedIn: (ms: number) => number):
   return most;
 }
 
-describe.skipIf(released === undefined)("a mixed fleet", () => {
+describe.skipIf(released === undefined).each(COMPATIBLE)("a mixed fleet with %s", (_commit, released) => {
   it.each(["sliding-window", "fixed-window", "token-bucket"])(
     "%s: admits no more than the limit, and comes back to all of it",
     (algorithm) => {
@@ -55,7 +55,7 @@ describe.skipIf(released === undefined)("a mixed fleet", () => {
       const isolates = fc.array(release, { minLength: 4, maxLength: 4 });
       fc.assert(
         fc.property(isolates, release, fc.array(step, { maxLength: 60 }), (isolates, owner, steps) => {
-          const fleet = new Fleet({ released: released as Code, rule, isolates, owner });
+          const fleet = new Fleet({ released, rule, isolates, owner });
           const admitted = live(fleet, steps);
           if (algorithm === "token-bucket")
             expect(most(admitted, (ms) => (LIMIT * ms) / WINDOW)).toBeLessThanOrEqual(capacity(fleet.rule));

@@ -13,7 +13,7 @@ import { cases } from "../../length.ts";
 import { NOW, POLICY } from "../core/credit-asks.ts";
 import { type Code, Fleet, type Release } from "../core/fleet.ts";
 import { firstRelease } from "./first-release.ts";
-import { type Older, older, released } from "./released.ts";
+import { COMPATIBLE, type Older, older, released } from "./released.ts";
 
 const RUNS = { numRuns: cases(100) };
 const WINDOW = 60_000;
@@ -42,11 +42,11 @@ const steps = (mostCost: number) =>
   );
 type Steps = readonly { readonly at: number; readonly cost: number; readonly ms: number }[];
 
-describe.skipIf(released === undefined)("a row", () => {
+describe.skipIf(released === undefined).each(COMPATIBLE)("a row, beside %s", (_commit, released) => {
   /** A fleet that has lived through some days. */
   function live(algorithm: string, owner: Release, steps: Steps): Fleet {
     const rule = { limit: 5, window: "60s", threshold: 1, lease: 0, grace: 0, algorithm };
-    const fleet = new Fleet({ released: released as Code, rule, isolates: ["before", "today"], owner });
+    const fleet = new Fleet({ released, rule, isolates: ["before", "today"], owner });
     for (const { at, ms } of steps) {
       fleet.pass(ms);
       fleet.request(at);

@@ -8,7 +8,7 @@ import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { askWith, POLICY } from "../core/credit-asks.ts";
 import { type Code, Fleet, type FleetOptions, type Release } from "../core/fleet.ts";
-import { type Older, older, released } from "./released.ts";
+import { COMPATIBLE, type Older, older, released } from "./released.ts";
 
 /** Nothing is silent and nothing lent ahead, so each number is exact. */
 const SLIDING = { limit: 5, window: "60s", threshold: 1, lease: 0, grace: 0, algorithm: "sliding-window" };
@@ -19,16 +19,22 @@ const CHANGES = [
 ] as const;
 const plus = (time: EpochMs, ms: number): EpochMs => epochMs(time + ms);
 
-const open = (options: Partial<FleetOptions>): Fleet =>
-  new Fleet({
-    released: released as Code,
-    rule: SLIDING,
-    isolates: ["before", "today"],
-    owner: "today",
-    ...options,
-  });
+const opener =
+  (released: Code) =>
+  (options: Partial<FleetOptions>): Fleet =>
+    new Fleet({
+      released,
+      rule: SLIDING,
+      isolates: ["before", "today"],
+      owner: "today",
+      ...options,
+    });
 
-describe.skipIf(released === undefined)("isolates beside the release before", () => {
+const forEachRelease = describe.skipIf(released === undefined).each(COMPATIBLE);
+
+forEachRelease("isolates beside %s", (_commit, released) => {
+  const open = opener(released);
+
   it("look for a client's owner under the same name, whatever the rule says", () => {
     // The release before takes no lower limit for exact in eight places.
     const rule = { name: "login", match: { path: "/" }, key: ["ip"], limit: 60, window: "60s" };
@@ -40,7 +46,7 @@ describe.skipIf(released === undefined)("isolates beside the release before", ()
       { strict: true },
       { grace: 2 },
     ]) {
-      const versions = [parseRules, (released as Code).parseRules].map((parse) => {
+      const versions = [parseRules, released.parseRules].map((parse) => {
         const parsed = parse([{ ...rule, ...more }]);
         return parsed.ok ? (parsed.rules[0] as Rule).version : undefined;
       });
@@ -121,7 +127,9 @@ describe.skipIf(released === undefined)("isolates beside the release before", ()
   });
 });
 
-describe.skipIf(released === undefined)("an owner that changes its release", () => {
+forEachRelease("an owner that changes between today's code and %s", (_commit, released) => {
+  const open = opener(released);
+
   it.each(CHANGES)("%s: what was spent stays spent, and is counted once", (_what, from, to) => {
     const fleet = open({ owner: from });
     expect([fleet.admitted(0, 2), fleet.admitted(1, 1)]).toEqual([2, 1]);
@@ -215,7 +223,8 @@ describe.skipIf(older === undefined)("the release before that one, which speaks 
   });
 });
 
-describe.skipIf(released === undefined)("a quota by the calendar", () => {
+forEachRelease("a quota by the calendar, beside %s", (_commit, released) => {
+  const open = opener(released);
   const MONTHLY = { limit: 5, window: "month", threshold: 1, lease: 0, grace: 0 };
   const END = epochMs(Date.parse("2027-03-01T00:00Z"));
 
