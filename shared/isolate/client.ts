@@ -24,7 +24,7 @@
  */
 
 import { overAt } from "../calendar.ts";
-import { type Ask, type Granted, type News, SOON } from "../protocol/messages.ts";
+import { type Ask, type Granted, type News, type Notice, SOON } from "../protocol/messages.ts";
 import { isLongWindow, loanLife } from "../rules/loans.ts";
 import type { Rule } from "../rules/rule.ts";
 import { Recent } from "../spending.ts";
@@ -130,7 +130,9 @@ export class Credit {
   isRecalled = false;
   readonly blocks: Blocks;
   claimedUntil: EpochMs = NEVER;
+  /** The limit of the client's override, and when the override ends. */
   #limit: number | undefined;
+  #limitUntil: EpochMs = NEVER;
   /** What clients are told by. */
   readonly #used: ShownUsage;
 
@@ -281,9 +283,14 @@ export class Credit {
     return Math.max(0, this.#allowance.silent - floor - this.usedOrKept(now));
   }
 
-  /** The client's limit, where its owner said that it has another than the rule's: it wants to be asked first for as long. */
+  /** The limit of the client's override; `undefined` if it has none, or if the override has ended. */
   limitAt(now: EpochMs): number | undefined {
-    return this.blocks.ownerFirstUntil > now ? this.#limit : undefined;
+    return this.#limitUntil > now ? this.#limit : undefined;
+  }
+
+  #setOverride({ limit, overrideMs, askFirstMs }: Notice, now: EpochMs): void {
+    this.#limit = limit;
+    this.#limitUntil = limit === undefined ? NEVER : after(now, overrideMs ?? askFirstMs ?? durationMs(0));
   }
 
   /** What is left for everyone, as far as is known here. Of what is held only places are taken. */
@@ -463,7 +470,7 @@ export class Credit {
     this.#credit = answer.credit;
     this.#creditUntil = after(sentAt, answer.creditMs);
     this.#lentAt = now;
-    this.#limit = answer.limit;
+    this.#setOverride(answer, now);
     if (answer.sources !== undefined) this.#allowance.observe(answer.sources, now);
     this.#used.hear({ ...answer, overAt: after(now, answer.resetMs), since: this.#spent - spent }, now);
     // The limit can be full before anybody was denied. Isolates do not deny then (`News.undenied`), so the next request asks, the owner
@@ -500,7 +507,7 @@ export class Credit {
   hear(news: News, isRecalled: boolean, pauseMs: DurationMs, now: EpochMs): void {
     if (news.sources !== undefined) this.#allowance.observe(news.sources, now);
     const isReleased = news.released === true && !this.blocks.isKnown(news);
-    if (this.blocks.learn(news, now, news.undenied !== true, now)) this.#limit = news.limit;
+    if (this.blocks.learn(news, now, news.undenied !== true, now)) this.#setOverride(news, now);
     this.claimedUntil = later(this.claimedUntil, after(now, news.claimedMs));
     // If the count began anew, its owner counts no more what it had granted, and has to hear when that is spent.
     // Its last report may have been put off until then.

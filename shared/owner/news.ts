@@ -39,6 +39,7 @@ export function noticeOf(account: Account, now: EpochMs, full: EpochMs = fullUnt
     ...(askFirst > 0 && { askFirstMs: askFirst }),
     // Of one that admits nothing everybody hears that it is full.
     ...(override !== undefined && override.none !== true && { limit: override.limit }),
+    ...(override !== undefined && { overrideMs: between(now, later(now, override.until)) }),
     ...(change !== undefined && { changeId: change.id }),
   };
 }

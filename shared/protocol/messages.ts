@@ -122,8 +122,10 @@ const notice = {
   ordered: flag,
   /** For so long nobody admits anything without asking. */
   askFirstMs: v.optional(length),
-  /** The client's limit, where it has another than the rule's. It lasts no longer than that. */
+  /** The limit of the client's override, if it has one. */
   limit: v.optional(positive),
+  /** How long the override lasts. Older releases omit this field: then `askFirstMs` is an upper bound. */
+  overrideMs: v.optional(length),
   /** The newest change of the rule that the owner knew of when it said this. */
   changeId: v.optional(positive),
 };

@@ -13,14 +13,18 @@ export const decodeFeed = (bytes: unknown): Decoded<FeedFrame> =>
   decode(feedSchema, bytes, CREDIT_SCHEMA, CREDIT_SCHEMA);
 
 /** News by the clock of the hub that keeps it. NEVER stands for what it does not say. */
-export interface KeptNews extends Omit<News, "claimedMs" | "fullMs" | "barredMs" | "askFirstMs"> {
+export interface KeptNews
+  extends Omit<News, "claimedMs" | "fullMs" | "barredMs" | "askFirstMs" | "overrideMs"> {
   readonly claimedUntil: EpochMs;
   readonly fullUntil: EpochMs;
   readonly barredUntil: EpochMs;
   readonly askFirstUntil: EpochMs;
+  /** Missing if the announcement does not say when an override ends. */
+  readonly overrideUntil?: EpochMs;
 }
 
-export function keep({ claimedMs, fullMs, barredMs, askFirstMs, ...rest }: News, now: EpochMs): KeptNews {
+export function keep(news: News, now: EpochMs): KeptNews {
+  const { claimedMs, fullMs, barredMs, askFirstMs, overrideMs, ...rest } = news;
   const until = (ms: DurationMs = durationMs(0)): EpochMs => (ms > 0 ? after(now, ms) : NEVER);
   return {
     ...rest,
@@ -28,12 +32,13 @@ export function keep({ claimedMs, fullMs, barredMs, askFirstMs, ...rest }: News,
     fullUntil: until(fullMs),
     barredUntil: until(barredMs),
     askFirstUntil: until(askFirstMs),
+    ...(overrideMs !== undefined && { overrideUntil: until(overrideMs) }),
   };
 }
 
 /** What of it holds now. */
 export function aged(kept: KeptNews, now: EpochMs): News {
-  const { claimedUntil, fullUntil, barredUntil, askFirstUntil, ...rest } = kept;
+  const { claimedUntil, fullUntil, barredUntil, askFirstUntil, overrideUntil, ...rest } = kept;
   // An isolate reads no number that is not exact, nor the frame that it stands in.
   const left = (until: EpochMs): DurationMs =>
     durationMs(Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, between(now, until))));
@@ -43,5 +48,6 @@ export function aged(kept: KeptNews, now: EpochMs): News {
     fullMs: left(fullUntil) || undefined,
     barredMs: left(barredUntil) || undefined,
     askFirstMs: left(askFirstUntil) || undefined,
+    ...(overrideUntil !== undefined && { overrideMs: left(overrideUntil) }),
   };
 }

@@ -1,4 +1,4 @@
-/** Worlds in which the simulator once found a broken promise. */
+/** Every seed for which the simulator ever reported a violation. Add a seed here when you fix its cause. */
 import { expect, it } from "vitest";
 import { FAULT_NAMES } from "../../../loadtest/simulator/faults.ts";
 import { runTrial } from "../../../loadtest/simulator/trial.ts";
@@ -16,6 +16,15 @@ it.each([
   [159_961_043, "an isolate without its owner has the limit anew where a clock is put back over midnight"],
   [159_960_634, "a block that is over need not go on where a clock is put back"],
   [13_481_076, "a grant between an unblock and the next block counts, though that block's news overtakes it"],
+  [700_008_957, "an override that has ended no longer limits how many requests may wait"],
 ])("in world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });
+
+// Earlier versions of the simulator failed with these seeds. It has drawn other worlds from them since.
+it.each([867, 1_054, 1_200, 1_268, 1_368, 1_631, 1_698, 6_612, 16_192, 700_120, 3_001_965])(
+  "world %i has no violation",
+  (seed) => {
+    expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
+  },
+);
