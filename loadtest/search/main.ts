@@ -3,8 +3,6 @@ import { fail, options, runCli } from "../../package/cli/cli.ts";
 import { count, duration, number, table } from "../../package/cli/columns.ts";
 import { wholeOf } from "../../package/cli/values.ts";
 import { quote } from "../../shared/quote.ts";
-import { commitHere, seedOfCommit } from "../simulator/commit-seed.ts";
-import { seededRandom, shuffled } from "../tools/random.ts";
 import { type Finding, formatFinding } from "./finding.ts";
 import { runJobs, type ScriptJob, type ScriptResult } from "./jobs.ts";
 import { load } from "./load.ts";
@@ -84,14 +82,13 @@ void runCli(async () => {
   return findings.length === 0 ? 0 : 1;
 });
 
-/** The others follow in an order that differs from commit to commit, so that each has its turn. */
+/** Worlds whose behaviour differs from the record come first. The others follow in their listed order. */
 async function changedFirst(worlds: readonly WorldSpec[]): Promise<readonly WorldSpec[]> {
   const [World, recorded] = [await load(), readRecord()];
   const changed = worlds.filter((world) => behaviourOf(World, world) !== recorded[world.name]?.behaviour);
   print(`Changed since the record: ${changed.map(({ name }) => name).join(", ") || "none"}`);
   const others = worlds.filter((world) => !changed.includes(world));
-  const hash = commitHere();
-  return [...changed, ...(hash === undefined ? others : shuffled(others, seededRandom(seedOfCommit(hash))))];
+  return [...changed, ...others];
 }
 
 interface Outcome {
