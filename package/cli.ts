@@ -9,6 +9,7 @@ Commands:
   init [LOG...]  puts the limiter into the Worker's project in this folder, with rules that fit the access logs
   check [FILE]   says whether a deploy of a wrangler.jsonc, wrangler.json or wrangler.toml (by default the one that
                  wrangler reads here) limits as its rules say, and what to add; also checks a rules.json alone
+  ids [FILE]     gives the rules of an existing project stable ids, so that edits keep their counters, bans and overrides
   replay LOG...  puts the requests of access logs through these rules, tells who would have been denied, and
                  proposes rules
 
@@ -24,6 +25,9 @@ if (command === "init") {
 } else if (command === "check") {
   const { check } = await import("./check/command.ts");
   await runCli(() => check(rest, "npx --no-install onecount check"));
+} else if (command === "ids") {
+  const { addRuleIds } = await import("./ids/command.ts");
+  await runCli(() => addRuleIds(rest, "npx --no-install onecount ids"));
 } else if (command === "replay") {
   // A replay keeps little and drops much. By itself V8 would let the heap grow to four times what is kept.
   (await import("node:v8")).setFlagsFromString("--heap-growing-percent=80");

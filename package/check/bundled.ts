@@ -25,6 +25,10 @@ export interface Code {
   readonly forwards?: boolean | undefined;
   /** Whether a site with a middleware has `customerOf`, and whether that takes the rule's name; `undefined` where nobody can tell. */
   readonly customers?: "none" | "under-every-rule" | undefined;
+  /** The paths of the project's own source modules that the main module imports, directly or not. */
+  readonly modules?: readonly string[];
+  /** True if one of them imports the package. */
+  readonly usesPackage?: boolean;
   /** Named entrypoints: those that `withRateLimit` wraps, and those that the Worker itself calls through `exports`. */
   readonly entrypoints?: { readonly limited: readonly string[]; readonly internal: readonly string[] };
 }
@@ -97,6 +101,8 @@ export function readCode({ file, config }: Source): Code {
     ownRules: own && named(own.module),
     uncalled: first && named(first.module),
     customers: withPackage.length === 0 ? undefined : customersIn(codes),
+    modules: [...modules].filter((_, index) => codes[index] !== ""),
+    usesPackage: withPackage.length > 0,
     entrypoints: {
       limited: findNames(codes, LIMITED_ENTRYPOINT),
       internal: findNames(codes, INTERNAL_ENTRYPOINT),

@@ -5,6 +5,8 @@ import { explainSwitches } from "../../shared/rules/check/switches.ts";
 import { writtenRules } from "../../shared/rules/check/written.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
+import { epochMs } from "../../shared/time.ts";
+import { findRuleOptions } from "../ids/rule-options.ts";
 import { type Block, blocksOf } from "./additions.ts";
 import { filesNote } from "./assets.ts";
 import { type BindingProblem, findsOwner } from "./bindings.ts";
@@ -15,6 +17,7 @@ import { contentsOf, type Part, type PartOptions } from "./parts.ts";
 import type { Position } from "./places.ts";
 import { proxyWarnings } from "./proxies.ts";
 import { findSignalWarnings } from "./request-signal.ts";
+import { checkEntries, findIdWarnings } from "./rule-ids.ts";
 import type { Source } from "./source.ts";
 import { codeWarnings, domainWarnings, filesAloneWarnings, unlimitedWarnings } from "./unlimited.ts";
 import { type Warning, warningsOf } from "./warnings.ts";
@@ -127,6 +130,18 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
     })),
   );
   const idle = scopes?.checked.filter((scope) => scope.isPreview && !findsOwner(scope)) ?? [];
+  const entries = (scopes?.checked ?? [])
+    .filter(({ vars }) => vars.RULE_IDS !== undefined)
+    .map((scope) => {
+      const own = parts.filter((part) => part.scope === scope);
+      // The variable RULES is not among the parts if the code imports a file of rules.
+      const isHidden = scope.vars.RULES !== undefined && own.some((part) => part.source !== source);
+      const isComplete = !isHidden && findRuleOptions(code).every(({ isFile }) => isFile);
+      return {
+        scope,
+        ...checkEntries(scope, own, { isComplete, format: source.format, now: epochMs(Date.now()) }),
+      };
+    });
   return {
     ok: problems.length === 0 && bindings.length === 0,
     rules,
@@ -141,6 +156,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         return [
           ...warningsOf(written, part.tables, part.served, code.customers),
           ...findSignalWarnings(written, part.scope?.compatibilityFlags),
+          ...findIdWarnings(part),
         ].map((warning) => inList(part, warning));
       }),
       ...[
@@ -150,12 +166,14 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         ...domainWarnings(code, scopes?.checked ?? []),
         ...findCacheWarnings(scopes?.checked ?? [], code),
       ].map((warning) => found({ env: undefined }, source, warning)),
+      ...entries.flatMap(({ scope, warnings }) => warnings.map((warning) => found(scope, source, warning))),
       ...(scopes === undefined ? [] : codeWarnings(code)),
     ],
     notes: [
       ...(scopes === undefined ? [] : notesOf(scopes, code)),
       ...new Set(parts.flatMap(({ served }) => filesNote(served))),
       ...(scopes === undefined ? [] : warningNotes(rules, scopes)),
+      ...new Set(entries.flatMap(({ notes }) => notes)),
       ...freePlanNotes(rules),
       ...formatNotes(rules),
     ],

@@ -10,7 +10,7 @@ const ISOLATES_MAX = 10_000;
 const help = (
   usage: string,
 ): string => `Usage: ${usage} [FILE] [--env NAME] [--strict] [--verbose] [--json] [--busy S] [--blocked S] [--isolates N] [--pace S]
-       ${usage} --url URL [--strict] [--json]
+       ${usage} [FILE] --url URL [--env NAME] [--strict] [--json]
 
 Says whether a deploy would limit as it should, and what each rule admits. Every error is told at once, with its line and
 column, and with the lines to add.
@@ -24,8 +24,9 @@ Options:
   --strict      exit with 1 on warnings, too
   --verbose     say what each rule guarantees and why, and what a million requests under it cost
   --json        one JSON document on stdout: { file, ok, rules, problems, bindings, add, warnings, notes, cost }
-  --url URL     instead of a file: the rules of the Worker whose API is at URL, and who has changed which for a time. It needs
-                a token in the variable ONECOUNT_TOKEN. With --strict a changed rule is an error
+  --url URL     check the deployed Worker whose API is at URL. This lists its rules and their temporary changes, and warns
+                about each rule whose counters a deploy of FILE would reset, about missing secrets and about unreachable
+                hubs. It needs a token in the variable ONECOUNT_TOKEN. With --strict, a temporary change is an error too
   --help        this text
 
 The traffic that the cost of a million requests is told for. Each option turns on --verbose, and S is a share from 0 to 1:
@@ -40,6 +41,8 @@ const TRAFFIC = ["busy", "blocked", "isolates", "pace"] as const;
 
 export interface Wish {
   readonly file: string;
+  /** False if `file` is the default, which may not exist. */
+  readonly isFileNamed: boolean;
   readonly url: string | undefined;
   readonly env: string | undefined;
   readonly strict: boolean;
@@ -62,9 +65,9 @@ export function readWish(args: string[], usage: string): Wish {
     pace: { type: "string" },
   } as const;
   const { values, positionals } = options(spec, help(usage), 1, args);
-  const isOfFile = [positionals[0], values.env, values.verbose, ...TRAFFIC.map((name) => values[name])];
+  const isOfFile = [values.verbose, ...TRAFFIC.map((name) => values[name])];
   if (values.url !== undefined && isOfFile.some((one) => one !== undefined))
-    fail("--url asks a running Worker: only --strict and --json go with it");
+    fail("--url asks a running Worker: only a file, --env, --strict and --json go with it");
   const share = (name: "busy" | "blocked" | "pace"): number => {
     const text = values[name];
     return text === undefined ? MIX_DEFAULT[name] : numberOf(`--${name}`, text, 0, 1);
@@ -80,6 +83,7 @@ export function readWish(args: string[], usage: string): Wish {
       : wholeOf("--isolates", values.isolates, 1, ISOLATES_MAX);
   return {
     file: positionals[0] ?? defaultFile(),
+    isFileNamed: positionals[0] !== undefined,
     url: values.url,
     env: values.env,
     strict: values.strict === true,

@@ -1,22 +1,22 @@
 /** What belongs together in a file: a list of rules, the deployment that it is for, and what is wrong with both. */
 import { dirname } from "node:path";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { parseRuleIds, type RuleIds } from "../../shared/rules/rule-ids.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { rulesOf } from "../../shared/rules/rules-text.ts";
 import { readSwitch } from "../../shared/rules/variables.ts";
+import { epochMs } from "../../shared/time.ts";
 import type { Addition } from "./additions.ts";
 import { type Served, servedFiles } from "./assets.ts";
 import { type BindingProblem, bindingProblems } from "./bindings.ts";
 import type { Code } from "./bundled.ts";
 import { withHint } from "./hints.ts";
+import { VARIABLE_BYTES_MAX } from "./rule-ids.ts";
 import { type Choice, type Scopes, scopesOf } from "./scopes.ts";
 import type { Source } from "./source.ts";
 import { variableProblems } from "./variables.ts";
 import type { Scope } from "./worker-config.ts";
-
-/** Bytes one variable of a Worker holds; a deploy with more is refused by the platform. */
-const VARIABLE_BYTES_MAX = 5 * 1024;
 
 export interface PartOptions extends Choice {
   /** What the Worker's code says. */
@@ -71,10 +71,10 @@ const listIn = ({ config, rulesIn = "rules" }: Source): readonly unknown[] => {
 };
 
 /** The rules of a file of rules alone. */
-const filePart = (source: Source, env: string | undefined): Part => {
+const filePart = (source: Source, env: string | undefined, ids?: RuleIds): Part => {
   const { config, rulesIn = "rules" } = source;
   const none = { variables: [], bindings: [], additions: [] };
-  return { env, source, at: [rulesIn], ...checkList(config[rulesIn]), ...none };
+  return { env, source, at: [rulesIn], ...checkList(config[rulesIn], ids), ...none };
 };
 
 /** The rules of a Worker: its variable's, or those of the bundled files. */
@@ -93,10 +93,11 @@ function scopeParts(
   const served = scope.hasCode ? servedFiles(assets, dirname(source.file)) : undefined;
   const shared = { scope, isPreview, served, isOff: readSwitch(vars.ENFORCE) === false };
   const written = vars.RULES;
+  const { ids } = parseRuleIds(vars.RULE_IDS, epochMs(Date.now()));
   const read = code.files.filter(({ isOption }) => written === undefined || isOption);
   if (read.length > 0)
     return read.map((bundled, at) => ({
-      ...filePart(bundled.source, env),
+      ...filePart(bundled.source, env, ids),
       ...shared,
       ...(at === 0 && own),
     }));
@@ -104,7 +105,7 @@ function scopeParts(
   const { problems, ...list } =
     written === undefined
       ? { rules: [], tables: [], problems: [noRules(code.ownRules, unread)] }
-      : checkList(rulesOf(written));
+      : checkList(rulesOf(written), ids);
   const additions =
     written === undefined && code.ownRules === undefined && unread === undefined
       ? [{ into: scope.at, at: ["vars", "RULES"], value: [RULE] }]
@@ -143,8 +144,8 @@ function noRules(ownRules: string | undefined, unread: string | undefined): Rule
 const holderIn = (written: unknown): ProblemPath =>
   isTable(written) ? [(written.rules ?? written.RULES) === written.rules ? "rules" : "RULES"] : [];
 
-function checkList(list: unknown): Pick<Part, "rules" | "tables" | "problems"> {
-  const parsed = parseRules(list);
+function checkList(list: unknown, ids: RuleIds | undefined): Pick<Part, "rules" | "tables" | "problems"> {
+  const parsed = parseRules(list, undefined, ids);
   const tables = Array.isArray(list) ? list : [];
   return parsed.ok
     ? { rules: parsed.rules, tables, problems: [] }

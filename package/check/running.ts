@@ -1,44 +1,21 @@
-/** `check --url`: which rules a running Worker goes by, and who has changed which of them for a time. */
+/** `check --url`: which rules a running Worker goes by, who has changed which of them for a time, and what a deploy would reset. */
 import { quote, visible } from "../../shared/quote.ts";
 import type { LiveRule, SignedChange } from "../../shared/telemetry/live.ts";
 import { durationMs, formatDuration } from "../../shared/time.ts";
 import { fail } from "../cli/cli.ts";
 import { count } from "../cli/columns.ts";
-import { exchange } from "../client/exchange.ts";
+import { fetchDeployed } from "../ids/deployed.ts";
+import { checkDeployment } from "./deployment.ts";
 import type { Wish } from "./options.ts";
 
-/** The Worker waits up to 5 s for its hub. */
-const ANSWER_MS = 10_000;
-
-/** The answer of `GET /v1/rules`. */
-interface Running {
-  readonly rules: readonly LiveRule[];
-  /** `null` if the Worker did not reach its hub. Older releases leave it out, and go by no changes. */
-  readonly changes?: readonly SignedChange[] | null;
-}
-
 /** Returns the exit code. Only within `runCli`. */
-export async function checkRunning(url: string, { strict, json }: Wish): Promise<number> {
-  if (!/^https?:\/\/[^/]/.test(url))
-    fail(`--url ${quote(url)}: allowed is the address of the API, such as https://example.com/_onecount`);
-  // An option would show the token to every user of the machine.
-  const token =
-    process.env.ONECOUNT_TOKEN ||
-    fail("--url needs the Worker's VIEW_TOKEN or ADMIN_TOKEN in ONECOUNT_TOKEN");
-  const address = `${url.replace(/\/+$/, "")}/v1/rules`;
-  const answer = await exchange({
-    fetch,
-    url: address,
-    token,
-    timeoutMs: ANSWER_MS,
-    method: "GET",
-    body: undefined,
-  });
-  if (answer.kind === "failed") fail(`${address}: ${visible(answer.message)}`);
-  const { rules, changes = [] } = (answer.json ?? {}) as Running;
-  if (!Array.isArray(rules)) fail(`${address}: the answer has no rules; is this the address of the API?`);
+export async function checkRunning(url: string, wish: Wish): Promise<number> {
+  const { strict, json } = wish;
+  const deployed = await fetchDeployed(url);
+  const { rules, changes = [] } = deployed;
   if (changes === null)
     fail(`${url}: the Worker cannot reach its hub, so it does not know which rules are changed`);
+  const { compared, warnings, notes } = await checkDeployment(url, deployed, wish);
   const lines = rules.flatMap((rule) => [
     `  ${describe(rule)}`,
     ...changes
@@ -46,11 +23,22 @@ export async function checkRunning(url: string, { strict, json }: Wish): Promise
       .map((one) => `    ${describeChange(one)}`),
   ]);
   const verdict = `${url}: ${count(rules.length, "rule")} running, ${changes.length || "none"} changed`;
+  const isSafe = compared !== undefined && !warnings.some(({ kind }) => kind === "reset");
+  const remarks = [
+    ...(compared === undefined
+      ? []
+      : [`${compared}: a deploy would ${isSafe ? "reset nothing" : "reset state"}`]),
+    ...warnings.map(
+      ({ rule, text }) => `warning: ${rule === undefined ? "" : `rule ${quote(rule)}: `}${text}`,
+    ),
+    ...notes.map((note) => `note: ${note}`),
+  ];
   console.log(
     json
-      ? JSON.stringify({ url, rules, changes }, undefined, 2)
-      : [verdict, ...lines].map(visible).join("\n"),
+      ? JSON.stringify({ url, rules, changes, compared, warnings, notes }, undefined, 2)
+      : [verdict, ...lines, "", ...remarks].map(visible).join("\n").trimEnd(),
   );
+  if (strict && warnings.length > 0) fail(`${url}: ${count(warnings.length, "warning")} (--strict)`);
   if (strict && changes.length > 0) fail(`${url}: ${count(changes.length, "rule")} changed (--strict)`);
   return 0;
 }

@@ -2,11 +2,14 @@
 
 import { quote } from "../../shared/quote.ts";
 import { readProxies } from "../../shared/request/proxies.ts";
+import { parseRuleIds } from "../../shared/rules/rule-ids.ts";
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { variableProblems as problemsOf, type VariableProblem } from "../../shared/rules/variables.ts";
+import { epochMs } from "../../shared/time.ts";
 import { readersProblems } from "../../worker/cors.ts";
 import { withHint } from "./hints.ts";
 import { repeatedKeyIn } from "./json.ts";
+import { findIdsSizeProblems } from "./rule-ids.ts";
 import type { Scope } from "./worker-config.ts";
 
 /** What problems of variables have in the place of a rule's name. */
@@ -20,6 +23,8 @@ export function variableProblems({ vars, at }: Scope): readonly RuleProblem[] {
     ...webhookProblems(vars.WARN_URL),
     ...queueProblems(vars.WARN_QUEUE),
     ...readProxies(vars.TRUSTED_PROXIES).problems,
+    ...parseRuleIds(vars.RULE_IDS, epochMs(Date.now())).problems,
+    ...findIdsSizeProblems(vars.RULE_IDS),
   ].map(({ name, found, allowed }) =>
     withHint({ rule: VARS, field: name, found, allowed, at: [...at, VARS, name] }),
   );

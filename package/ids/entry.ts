@@ -1,5 +1,10 @@
 /** Writes the entries of RULE_IDS, which shared/rules/rule-ids.ts reads. */
-import type { RuleIdEntry } from "../../shared/rules/rule-ids.ts";
+import { calendarWindow } from "../../shared/calendar.ts";
+import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
+import { hashShape, type RuleIdEntry } from "../../shared/rules/rule-ids.ts";
+import type { EpochMs } from "../../shared/time.ts";
+import type { Source } from "../check/source.ts";
+import { tomlKey, tomlText } from "../init/toml-text.ts";
 
 /** `2027-01-01T00:00:00Z`. */
 export const formatTime = (time: number): string => new Date(time).toISOString().replace(/\.\d+/, "");
@@ -13,4 +18,27 @@ export function formatEntry({ version, shape, plans, mergeAt }: RuleIdEntry): un
     plans: Object.fromEntries(plans),
     ...(mergeAt !== undefined && { merge_at: formatTime(mergeAt) }),
   };
+}
+
+/** The entry as a line to paste into a configuration. */
+export const formatEntryLine = (name: string, entry: RuleIdEntry, format: Source["format"]): string =>
+  format === "toml"
+    ? `${tomlKey(name)} = ${tomlText(formatEntry(entry))}`
+    : `${JSON.stringify(name)}: ${JSON.stringify(formatEntry(entry))}`;
+
+/** These parts describe a request, not a client. One client then has several plans at the same time. */
+const REQUEST_PARTS = ["method", "path", "host"];
+
+/** True if one client's requests under one plan would use up its limit under another, once the plans share a counter. */
+export const mixesPlans = ({ plansBy, shape }: Pick<CounterIdentity, "plansBy" | "shape">): boolean =>
+  plansBy !== undefined && REQUEST_PARTS.includes(plansBy) && !shape.key.includes(plansBy);
+
+/** The entry under which a rule keeps the counters that it has. */
+export function buildEntry(rule: CounterIdentity, now: EpochMs): RuleIdEntry {
+  const { version, shape, hasBans } = rule;
+  const plans = new Map(Object.entries(rule.plans).filter(([, own]) => own !== version));
+  const entry = { version, shape: hashShape(shape), plans };
+  // At the start of a calendar window all counters are at 0. A ban from `block_for` outlasts it, and is stored under the plan.
+  if (plans.size === 0 || shape.calendar === undefined || hasBans || mixesPlans(rule)) return entry;
+  return { ...entry, mergeAt: calendarWindow(shape.calendar, now).end };
 }

@@ -92,7 +92,10 @@ function limit(
   proposed: readonly Table[],
   isFile: IsFile,
 ): readonly ConfigChange[] {
-  const known = scopes.find(({ vars }) => vars.RULES !== undefined)?.vars.RULES;
+  const existing = scopes.find(({ vars }) => vars.RULES !== undefined)?.vars;
+  const known = existing?.RULES;
+  // Setting RULE_IDS for rules that are deployed already would reset them. Copied rules get the ids of their originals.
+  const ruleIds = existing === undefined ? {} : existing.RULE_IDS;
   return scopes.flatMap((scope) => {
     const before = scope.vars.RULES ?? known ?? first;
     const added = missingIn(before, proposed);
@@ -105,7 +108,10 @@ function limit(
     // A project that has rules keeps the headers that its clients know.
     const isNew = known === undefined && scope.vars.HEADERS === undefined;
     const near = isNew ? [{ at: [...textsOf(scope.at), "vars", "HEADERS"], value: "near" }] : [];
-    return [...own, ...near, ...answerFirst(config, scope, rules, isFile)];
+    const needsIds =
+      ruleIds !== undefined && scope.vars.RULES === undefined && scope.vars.RULE_IDS === undefined;
+    const ids = needsIds ? [{ at: [...textsOf(scope.at), "vars", "RULE_IDS"], value: ruleIds }] : [];
+    return [...own, ...near, ...ids, ...answerFirst(config, scope, rules, isFile)];
   });
 }
 

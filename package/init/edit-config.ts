@@ -1,7 +1,7 @@
 /** Changes the text of a configuration, and makes sure that it then says what was meant and nothing else. */
 import { isDeepStrictEqual } from "node:util";
 import { getNodeValue, parseTree } from "jsonc-parser";
-import { parse } from "smol-toml";
+import { parse, TomlError } from "smol-toml";
 import { ParseError } from "toml-eslint-parser";
 import { type ConfigChange, changedConfig } from "./config-change.ts";
 import { editJson } from "./json-edit.ts";
@@ -35,7 +35,7 @@ export function editConfig(
     changed = next;
     meant = changedConfig(meant, change);
   }
-  return isSame(read(changed), meant) ? changed : undefined;
+  return attempt(() => (isSame(read(changed), meant) ? changed : undefined));
 }
 
 /** One of the two readers of TOML may refuse what the other one takes. */
@@ -43,7 +43,7 @@ function attempt(edit: () => string | undefined): string | undefined {
   try {
     return edit();
   } catch (error) {
-    if (error instanceof ParseError) return undefined;
+    if (error instanceof ParseError || error instanceof TomlError) return undefined;
     throw error;
   }
 }

@@ -28,7 +28,7 @@ export function leftInProgram(file: string, rules: readonly object[]): readonly 
   if (textOf(file)?.includes("KeyOwner")) return [];
   const lines = `// in \`worker\`
 exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
-env: { RULES: { type: "json", value: ${JSON.stringify(rules)} } },
+env: { RULES: { type: "json", value: ${JSON.stringify(rules)} }, RULE_IDS: { type: "json", value: {} } },
 `;
   return [{ file, problem: "it is a program, which only its author can change", lines }];
 }

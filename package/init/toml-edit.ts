@@ -31,7 +31,8 @@ export function editToml(text: string, change: ConfigChange): string | undefined
     return parts && splice(text, parts);
   }
   const added = isItem ? [value] : value;
-  const isBlock = isTable(added) || (Array.isArray(added) && added.length > 0 && added.every(isTable));
+  const isFilled = isTable(added) && Object.keys(added).length > 0;
+  const isBlock = isFilled || (Array.isArray(added) && added.length > 0 && added.every(isTable));
   const line = isBlock ? undefined : lineBeside(text, { root, tables, entries }, at, added);
   if (line !== undefined) return splice(text, [line]);
   // A field whose table is nowhere yet begins that table.

@@ -24,6 +24,8 @@ export interface Deployment {
   /** False where the variable ENFORCE makes every rule a shadow. */
   readonly enforce: boolean;
   readonly secret: string | undefined;
+  /** The variable RULE_IDS, with which the plans of a rule share a counter. */
+  readonly ruleIds?: unknown;
   readonly proxies?: TrustedProxies | undefined;
   readonly home: Home;
 }
@@ -74,6 +76,7 @@ export function findRules(
     tables: lists.flatMap(({ tables }) => tables.filter(isTable)),
     enforce: readSwitch(vars.ENFORCE ?? true) !== false,
     secret: typeof vars.KEY_SECRET === "string" ? vars.KEY_SECRET : undefined,
+    ruleIds: vars.RULE_IDS,
     proxies,
     home,
   };

@@ -4,6 +4,8 @@
  */
 import { CALENDAR_UNITS, windowName } from "../../shared/calendar.ts";
 import { denies, formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { parseRuleIds } from "../../shared/rules/rule-ids.ts";
+import { epochMs } from "../../shared/time.ts";
 import { fail } from "../cli/cli.ts";
 import { asLogged, type Fitted, type Gap } from "./gaps.ts";
 import type { Quota } from "./quota.ts";
@@ -53,7 +55,7 @@ export function trialsOf(
   isLive = false,
 ): Trials {
   const { tables } = deployment;
-  const written = rulesIn(tables);
+  const written = rulesIn(tables, deployment);
   const fitted = written.map((rule) => asLogged(rule, fields));
   const rules = usable(fitted, deployment);
   const isWanted = ({ name }: Rule): boolean => only === undefined || name === only;
@@ -90,8 +92,8 @@ export function trialsOf(
 const usable = (fitted: readonly Fitted[], { enforce }: Deployment): readonly Rule[] =>
   fitted.flatMap(({ rule }) => (rule === undefined || enforce ? (rule ?? []) : { ...rule, mode: "shadow" }));
 
-function rulesIn(tables: readonly Table[], context = ""): readonly Rule[] {
-  const parsed = parseRules(tables);
+function rulesIn(tables: readonly Table[], { ruleIds }: Deployment, context = ""): readonly Rule[] {
+  const parsed = parseRules(tables, undefined, parseRuleIds(ruleIds, epochMs(Date.now())).ids);
   return parsed.ok ? parsed.rules : fail(`${context}${parsed.problems.map(formatProblem).join("; ")}`);
 }
 
@@ -131,7 +133,7 @@ function otherLimit(
   const changed = deployment.tables.map((table) =>
     table.name === name ? withQuota(table, limit, window) : table,
   );
-  const fitted = rulesIn(changed, `--limit ${limit}: `).map((rule) => asLogged(rule, fields));
+  const fitted = rulesIn(changed, deployment, `--limit ${limit}: `).map((rule) => asLogged(rule, fields));
   const rules = usable(fitted, deployment);
   const active = rules.filter(denies);
   const rule = rules.find((one) => one.name === name);

@@ -108,7 +108,7 @@ export class RuleIds {
     const { name } = first;
     const shape = hashShape(first);
     const entry = this.#findEntry(variants, shape);
-    const id = entry?.version ?? this.#deriveId(name, shape);
+    const id = entry?.version ?? this.deriveId(name, shape);
     const signature = getSignature(variants);
     const holder = this.#holders.get(id) ?? { name, signature };
     this.#holders.set(id, holder);
@@ -132,11 +132,13 @@ export class RuleIds {
     const entry = this.entries.get(name);
     if (entry !== undefined) return entry.shape === shape ? entry : undefined;
     // The entry is damaged, which is reported. Unless the rule was edited since it was written, it held these versions.
-    return isEmptyBucket(variants[0]) ? undefined : { version, shape, plans: collectPlanVersions(variants) };
+    const plans = collectPlanVersions(variants.filter((rule) => !isEmptyBucket(rule)));
+    return isEmptyBucket(variants[0]) ? undefined : { version, shape, plans };
   }
 
-  /** A renamed rule keeps its id through an entry. A new rule that takes the old name must not get that id too. */
-  #deriveId(name: string, shape: string): string {
+  /** The id of a rule without an entry. */
+  deriveId(name: string, shape: string): string {
+    // A renamed rule keeps its id through an entry. A new rule that takes the old name must not get that id too.
     const pinned = new Set(Array.from(this.entries.values(), (entry) => entry?.version));
     let id = versionHash(`id.${name}.${shape}`);
     while (pinned.has(id)) id = versionHash(id);
@@ -153,7 +155,7 @@ export const collectPlanVersions = (variants: readonly Rule[]): RuleIdEntry["pla
   new Map(
     variants.flatMap((rule) => {
       const plan = getPlanKey(rule);
-      return plan === undefined || isEmptyBucket(rule) ? [] : [[plan, rule.version] as const];
+      return plan === undefined ? [] : [[plan, rule.version] as const];
     }),
   );
 

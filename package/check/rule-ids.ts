@@ -1,0 +1,135 @@
+/** Checks the variable RULE_IDS, and warns about rules whose state an edit would reset. */
+
+import { calendarWindow } from "../../shared/calendar.ts";
+import { quote } from "../../shared/quote.ts";
+import { writtenRules } from "../../shared/rules/check/written.ts";
+import { type CounterIdentity, identifyCounters } from "../../shared/rules/counter-identity.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { hashShape, parseRuleIds, type RuleIdEntry } from "../../shared/rules/rule-ids.ts";
+import type { VariableProblem } from "../../shared/rules/variables.ts";
+import { type EpochMs, formatDuration } from "../../shared/time.ts";
+import { formatEntryLine, formatTime, mixesPlans } from "../ids/entry.ts";
+import type { Part } from "./parts.ts";
+import type { Source } from "./source.ts";
+import type { Warning } from "./warnings.ts";
+import type { Scope } from "./worker-config.ts";
+
+/** The size of one variable of a Worker. The platform refuses a deploy with more. */
+export const VARIABLE_BYTES_MAX = 5 * 1024;
+
+/** After the reset of a shorter window, counters are right again within the hour. */
+const SHORT_WINDOW_MAX_MS = 3_600_000;
+
+export function findIdsSizeProblems(value: unknown): readonly VariableProblem[] {
+  const bytes = new TextEncoder().encode(typeof value === "string" ? value : JSON.stringify(value)).length;
+  if (bytes <= VARIABLE_BYTES_MAX) return [];
+  const allowed = `${VARIABLE_BYTES_MAX} bytes, the size of one variable. Delete the entries of rules that may be reset once`;
+  return [{ name: "RULE_IDS", found: `${bytes} bytes as JSON`, allowed }];
+}
+
+/** Paths begin at the list of rules. A file of rules alone has no variables, and gets no warnings. */
+export function findIdWarnings({ scope, rules, tables }: Part): readonly Warning[] {
+  if (scope === undefined) return [];
+  const identities = identifyCounters(tables, rules);
+  return writtenRules(rules).flatMap(({ name, at, rules: [rule] }): readonly Warning[] => {
+    const state = rule.stableId === true || scope.isPreview ? undefined : describeLastingState(rule);
+    if (state !== undefined) {
+      const text = `it has ${state} but no stable id, so almost any edit of the rule resets its counters, bans and overrides. Before you edit it, run: npx --no-install onecount ids`;
+      return [{ kind: "no-stable-id", rule: name, field: "", text, at: [at] }];
+    }
+    const identity = identities.find((one) => one.name === name);
+    if (
+      identity === undefined ||
+      !mixesPlans(identity) ||
+      !Object.values(identity.plans).includes(rule.version)
+    )
+      return [];
+    const by = quote(identity.plansBy);
+    const text = `plans share one counter, so a client's requests with one ${identity.plansBy} use up its limit for another. Add ${by} to key, or write one rule for each limit`;
+    return [{ kind: "plans-share-counter", rule: name, field: "limits.by", text, at: [at, "limits", "by"] }];
+  });
+}
+
+function describeLastingState({ window, calendar, blockFor, usage, atOnce }: Rule): string | undefined {
+  if (window > SHORT_WINDOW_MAX_MS && atOnce !== true)
+    return `a long window (${calendar?.unit ?? formatDuration(window)})`;
+  if (blockFor !== undefined) return "bans (block_for)";
+  return usage === true ? "usage records" : undefined;
+}
+
+export interface EntryRemarks {
+  /** Paths begin at the configuration file. */
+  readonly warnings: readonly Warning[];
+  readonly notes: readonly string[];
+}
+
+/**
+ * Checks the entries of one deployment against its rules.
+ * @param isComplete false if the Worker may have rules that the check cannot read
+ */
+export function checkEntries(
+  scope: Scope,
+  parts: readonly Part[],
+  { isComplete, format, now }: { isComplete: boolean; format: Source["format"]; now: EpochMs },
+): EntryRemarks {
+  const { ids } = parseRuleIds(scope.vars.RULE_IDS, now);
+  if (ids === undefined || parts.some(({ problems }) => problems.length > 0))
+    return { warnings: [], notes: [] };
+  const rules = parts.flatMap(({ tables, rules }) => identifyCounters(tables, rules));
+  const warnings: Warning[] = [];
+  const notes = scope.objects.some(({ scriptName }) => scriptName !== undefined) ? [SHARED_OBJECTS] : [];
+  for (const [name, entry] of ids.entries) {
+    if (entry === undefined) continue;
+    const warn = (kind: string, text: string) =>
+      warnings.push({
+        kind,
+        rule: "vars",
+        field: "RULE_IDS",
+        text,
+        at: [...scope.at, "vars", "RULE_IDS", name],
+      });
+    const rule = rules.find((one) => one.name === name);
+    if (rule === undefined) {
+      const renamed = rules
+        .filter((one) => !ids.entries.has(one.name) && hashShape(one.shape) === entry.shape)
+        .map(
+          (one) =>
+            `If it was renamed to ${quote(one.name)}, this entry keeps its counters: ${formatEntryLine(one.name, entry, format)}. `,
+        );
+      if (isComplete)
+        warn(
+          "unused-id",
+          `no rule is named ${quote(name)}. ${renamed.join("")}If the rule was removed, delete its entry`,
+        );
+    } else if (hashShape(rule.shape) !== entry.shape) {
+      warn(
+        "outdated-id",
+        `the rule ${quote(name)} counts differently than when its entry was written (key, ipv6_prefix, window, hold_max, time_zone, algorithm, align or owners). Deploying that change resets its counters, bans and overrides. If that is intended, delete the entry`,
+      );
+    } else if (entry.plans.size > 0)
+      notes.push(`RULE_IDS, rule ${quote(name)}: ${explainPlans(rule, entry, now)}`);
+  }
+  return { warnings, notes };
+}
+
+const SHARED_OBJECTS =
+  "this Worker uses another Worker's objects. Rules of both share counters if their names, their way of counting and their entries in RULE_IDS are equal";
+
+function explainPlans(rule: CounterIdentity, { mergeAt }: RuleIdEntry, now: EpochMs): string {
+  const { calendar } = rule.shape;
+  if (mergeAt !== undefined && mergeAt > now)
+    return `its plans share one counter from ${formatTime(mergeAt)} on. Deploy before then`;
+  if (mergeAt !== undefined) {
+    const next =
+      calendar === undefined ? "a later time" : `"${formatTime(calendarWindow(calendar, now).end)}"`;
+    return `merge_at (${formatTime(mergeAt)}) has passed. If the entry was deployed before then, you can delete "plans" and "merge_at". If not, a deploy resets the counters of its plans, so set merge_at to ${next}`;
+  }
+  if (mixesPlans(rule))
+    return `its plans keep separate counters. Keep "plans" in the entry, because otherwise a client's requests with one ${rule.plansBy} use up its limit for another`;
+  const lost = rule.hasBans ? "counters and automatic bans" : "counters";
+  const harmless =
+    calendar === undefined
+      ? `if they may use their limit twice within one ${formatDuration(rule.shape.window)}`
+      : `at the start of a ${calendar.unit}`;
+  return `its plans keep separate counters, so a client that changes plans starts from 0. Deleting "plans" from the entry ends that, and resets the ${lost} of clients with a plan once. That is harmless ${harmless}${rule.hasBans ? ", provided that none of them is banned" : ""}`;
+}

@@ -1,0 +1,68 @@
+/** Where a rule's counters are stored. `GET /v1/rules?details` reports this, and the command line compares it with a project. */
+import { parseRules, type Rule } from "./rule.ts";
+import { type CounterShape, collectPlanVersions, isEmptyBucket, RuleIds } from "./rule-ids.ts";
+
+/** A rule with its plans, or a candidate. */
+export interface CounterIdentity {
+  readonly name: string;
+  readonly version: string;
+  readonly stableId: boolean;
+  readonly shape: CounterShape;
+  /** The version of each plan, by its key in an entry of RULE_IDS. */
+  readonly plans: Readonly<Record<string, string>>;
+  /** The field `limits.by`. */
+  readonly plansBy?: string | undefined;
+  readonly hasBans: boolean;
+  readonly hasUsage: boolean;
+  readonly isCandidate: boolean;
+  /** True for a token bucket that is counted as a sliding window, because it has a limit of 0 and no stable id. */
+  readonly isEmptyBucket: boolean;
+}
+
+/** The rules of one limiter. */
+export interface LimiterIdentity {
+  /** True if the rules come from the option `rules`, false if from the variable RULES. */
+  readonly hasOwnRules: boolean;
+  /** True if a handler creates the limiter. Other such limiters may exist that the reporting isolate has not seen. */
+  readonly isCreatedInRequest: boolean;
+  readonly rules: readonly CounterIdentity[];
+}
+
+/** The field `details` in the response to `GET /v1/rules?details`. */
+export interface DeploymentDetails {
+  readonly limiters: readonly LimiterIdentity[];
+  /** The variable JURISDICTION. Each jurisdiction has its own objects. */
+  readonly jurisdiction: string | undefined;
+  /** The names of secrets that the Worker needs and does not have. */
+  readonly missingSecrets: readonly string[];
+  /** The problems that the Worker logs as `bad-config`. */
+  readonly problems: readonly string[];
+}
+
+/**
+ * @param written a list of rules, in any form that `parseRules` accepts
+ * @param rules the same list, parsed as the Worker parses it
+ */
+export function identifyCounters(written: unknown, rules: readonly Rule[]): readonly CounterIdentity[] {
+  const withIds = parseRules(written, undefined, new RuleIds()).rules;
+  const isMiscounted = (rule: Rule, index: number): boolean =>
+    rule.stableId !== true && isEmptyBucket(withIds[index] ?? rule);
+  return rules.flatMap((rule, index) => {
+    if (rule.plan?.name !== undefined) return [];
+    const { name, version, key, ipv6Prefix, window, calendar, algorithm, atOnce, align, owners } = rule;
+    const variants = rules.filter((other, at) => other.name === name && !isMiscounted(other, at));
+    const shape = { key, ipv6Prefix, window, algorithm, align, owners };
+    return {
+      name,
+      version,
+      stableId: rule.stableId === true,
+      shape: { ...shape, ...(calendar && { calendar }), ...(atOnce && { atOnce }) },
+      plans: Object.fromEntries(collectPlanVersions(variants)),
+      plansBy: rule.plan?.by,
+      hasBans: rule.blockFor !== undefined,
+      hasUsage: rule.usage === true,
+      isCandidate: rule.isCandidate === true,
+      isEmptyBucket: isMiscounted(rule, index),
+    };
+  });
+}
