@@ -62,7 +62,7 @@ export async function api(
   const { continent, longitude } = placeOf(request);
   const region = regionOf(continent, longitude);
   const env = { ...bindings, ...config.objects };
-  const byName = new ByName(config.limiter, env, background, region);
+  const byName = new ByName(config.limiter, env, background, region, request);
   const path = where.pathname.slice(apiPrefix(bindings).length);
   const mayChange = admin !== undefined;
   if (!mayChange && request.method !== "GET" && !ONLY_LOOKS.test(path))

@@ -11,7 +11,7 @@ import { listed } from "../../shared/rules/lists.ts";
 import { type Counting, type KeyNamed, type NamedPart, named } from "../../shared/rules/requested.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Limiter } from "../limiter.ts";
+import type { Connection, Limiter } from "../limiter.ts";
 import type { Background } from "../owners/courier.ts";
 import { BadRequest, HASH } from "./limit-request.ts";
 
@@ -45,9 +45,11 @@ export function keyOfHash(hash: string): NamedKey {
 export class NamedKeys {
   readonly #limiter: Limiter;
   readonly #background: Background;
+  readonly #connection: Connection | undefined;
 
   /** @param background of the call that names the keys */
-  constructor(limiter: Limiter, background: Background) {
+  constructor(limiter: Limiter, background: Background, connection?: Connection) {
+    this.#connection = connection;
     this.#limiter = limiter;
     this.#background = background;
   }
@@ -85,7 +87,13 @@ export class NamedKeys {
       else if (!admits) set = set.refusing(index);
     }
     const now = epochMs(Date.now());
-    const decision = await this.#limiter.decideUnder(set, named(parts), now, this.#background);
+    const decision = await this.#limiter.decideUnder(
+      set,
+      named(parts),
+      now,
+      this.#background,
+      this.#connection,
+    );
     if (decision === undefined) return uncounted(rules[asked[0]?.index ?? 0] as Rule, true);
     if (decision.held === undefined) return decision;
     // There is no answer to wait for. A place under a rule on calls at once is free again; anything else was used.
