@@ -25,9 +25,9 @@ export interface ClientOptions {
   /** The Worker's ADMIN_TOKEN. */
   readonly token: string;
   /** How long to wait for a whole answer, in milliseconds; 500 unless given. `peek`, `reset` and `unblock` get 500 more. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Instead of the platform's `fetch`. */
-  readonly fetch?: Fetch;
+  readonly fetch?: Fetch | undefined;
 }
 
 export interface LimitRequest {
@@ -36,20 +36,20 @@ export interface LimitRequest {
   /** What is counted by, such as an address or the id of a user. */
   readonly key: string;
   /** How many requests it counts as; 1 unless given. Below 0, `limit` gives back so much of what was counted before. */
-  readonly cost?: number;
+  readonly cost?: number | undefined;
   /** Of a rule with plans: the one that is meant. */
-  readonly plan?: string;
+  readonly plan?: string | undefined;
   /** Holds the cost for so many milliseconds, up to an hour, until `settle` says what it was. */
-  readonly holdMs?: number;
+  readonly holdMs?: number | undefined;
   /** If `limit` denies it, what is left is used up, though it was too little. Not together with other rules, nor with `holdMs`. */
-  readonly drain?: boolean;
+  readonly drain?: boolean | undefined;
 }
 
 export interface TurnRequest extends LimitRequest {
   /** How long to wait, in milliseconds, up to a quarter of an hour; not at all unless given. */
-  readonly waitMs?: number;
+  readonly waitMs?: number | undefined;
   /** Of an outcome that was denied: goes on waiting in the same place. */
-  readonly ticket?: string;
+  readonly ticket?: string | undefined;
 }
 
 /** A request that is counted under several rules, each named once: all of them admit it, or none counts it. */
@@ -60,28 +60,28 @@ export interface LimitTogether {
 export interface UsageRequest {
   readonly rule: string;
   /** One client's; all unless given. */
-  readonly key?: string;
+  readonly key?: string | undefined;
   /** Times such as `2026-12-01`; `to` is the first moment that is not meant. */
-  readonly from?: string;
-  readonly to?: string;
-  readonly by?: "hour" | "day" | "month";
+  readonly from?: string | undefined;
+  readonly to?: string | undefined;
+  readonly by?: "hour" | "day" | "month" | undefined;
 }
 
 /** A change of a rule for all its clients. It replaces the one before. */
 export interface RuleChange {
   /** For how long, up to 30 days. 0, without `limit`, `blockFor` and `mode`, ends the change that stands. */
   readonly seconds: number;
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /** A longer block than the rule's, such as `"10m"`. */
-  readonly blockFor?: string;
+  readonly blockFor?: string | undefined;
   /** `shadow` counts and denies nobody; `off` does not even count. */
-  readonly mode?: "shadow" | "off";
+  readonly mode?: "shadow" | "off" | undefined;
   /** Of a rule with plans: the one that is meant; all unless given. */
-  readonly plan?: string;
+  readonly plan?: string | undefined;
   /** Your name, for the log and for colleagues. */
-  readonly who?: string;
+  readonly who?: string | undefined;
   /** Goes on after the failure `unconfirmed`: the number in its message, or `true` whatever the reasons are. */
-  readonly confirm?: boolean | number;
+  readonly confirm?: boolean | number | undefined;
 }
 
 /** A change calls hubs up to four times, and waits up to 5 s each time. */
@@ -95,7 +95,11 @@ const TIMEOUT_MS = 500;
 /** Whoever looks at a count, or lets a key in, waits until all isolates have told what they admitted, or heard of it. */
 const SURVEY_MS = 500;
 
-/** No method rejects for what the network or the limiter does: every outcome is a value, and a failure is no decision. */
+/**
+ * No method rejects for what the network or the limiter does: every outcome is a value, and a failure is no decision.
+ *
+ * The client never retries. After a failure, repeating `limit`, `record`, or `acquire` without a `ticket` can apply the call twice.
+ */
 export class RateLimiterClient {
   readonly #base: string;
   readonly #token: string;
@@ -118,7 +122,7 @@ export class RateLimiterClient {
   /** Counts a request and decides it: under one rule, or under several, all or nothing. */
   async limit(request: LimitRequest | LimitTogether): Promise<Outcome> {
     // What isolates have not told is asked for first.
-    const isSurvey = "rule" in request && (request.drain === true || (request.cost ?? 1) < 0);
+    const isSurvey = !hasSeveralRules(request) && (request.drain === true || (request.cost ?? 1) < 0);
     return this.#decide("/v1/limit", request, isSurvey ? SURVEY_MS : 0);
   }
 
@@ -209,9 +213,12 @@ export class RateLimiterClient {
   }
 }
 
+const hasSeveralRules = (request: LimitRequest | LimitTogether): request is LimitTogether =>
+  "all" in request && request.all !== undefined;
+
 /** Only what the API knows: it refuses a field that it does not. */
 const asked = (request: LimitRequest | LimitTogether): object =>
-  "all" in request ? { all: request.all.map(askedOne) } : askedOne(request);
+  hasSeveralRules(request) ? { all: request.all.map(askedOne) } : askedOne(request);
 
 const askedOne = ({ rule, key, cost = 1, plan, holdMs, drain }: LimitRequest): object => ({
   ...{ rule, key, cost, plan, holdMs, drain },

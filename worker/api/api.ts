@@ -15,7 +15,8 @@ import type { Background } from "../owners/courier.ts";
 import { placeOf, popHere } from "../place.ts";
 import { isGuess, tokenOf } from "./admin-token.ts";
 import { ByName } from "./by-name.ts";
-import { BadRequest, Unavailable } from "./limit-request.ts";
+import { toUnavailable } from "./faults.ts";
+import { BadRequest } from "./limit-request.ts";
 import { type ApiCall, known, ONLY_LOOKS, router } from "./routes.ts";
 
 /** Where the API is unless API_PREFIX says otherwise. */
@@ -94,10 +95,10 @@ const routed = ({ method, url, body }: Request, path: string): IRequest =>
 
 function failure(error: unknown): Response {
   if (error instanceof BadRequest) return problem(error.code === "unknown-rule" ? 404 : 400, error.message);
-  if (!(error instanceof Unavailable))
-    console.error(JSON.stringify({ event: "api-fault", error: String(error) }));
-  const detail = error instanceof Unavailable ? error.message : "this could not be done; the log says why";
-  const response = problem(503, detail);
+  const { message, repeatable } = toUnavailable(error);
+  // Many HTTP libraries retry by themselves when they see Retry-After.
+  if (!repeatable) return problem(503, message, { repeatable });
+  const response = problem(503, message);
   response.headers.set("Retry-After", String(Math.ceil(UNAVAILABLE_RETRY / 1_000)));
   return response;
 }
@@ -109,10 +110,10 @@ const TITLES: Readonly<Record<number, string>> = {
   503: "Service Unavailable",
 };
 
-const problem = (status: number, detail: string): Response =>
+const problem = (status: number, detail: string, fields?: object): Response =>
   noStore(
     Response.json(
-      { type: "about:blank", title: TITLES[status], status, detail },
+      { type: "about:blank", title: TITLES[status], status, detail, ...fields },
       { status, headers: { "Content-Type": "application/problem+json" } },
     ),
   );

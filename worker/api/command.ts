@@ -77,6 +77,22 @@ export async function inTime<T>(whom: string, call: () => Promise<T>): Promise<T
   }
   if (answer !== undefined) return answer;
   throw new Unavailable(
-    `${whom} could not be reached within ${formatDuration(COMMAND_MAX)}; what was asked may have been done or not, and can be repeated`,
+    `${whom} could not be reached within ${formatDuration(COMMAND_MAX)}${SAFE_TO_REPEAT}`,
   );
+}
+
+const SAFE_TO_REPEAT = "; what was asked may have been done or not, and can be repeated";
+
+/**
+ * Marks a call that is not idempotent: if its outcome is unknown, the error warns against repeating it.
+ * @param risk what a repeat could cause
+ */
+export async function forbidRepeat<T>(call: Promise<T>, risk: string): Promise<T> {
+  try {
+    return await call;
+  } catch (error) {
+    if (!(error instanceof Unavailable)) throw error;
+    const cause = error.message.replace(SAFE_TO_REPEAT, "");
+    throw new Unavailable(`${cause}. The call may have taken effect. Do not repeat it: ${risk}`, false);
+  }
 }

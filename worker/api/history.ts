@@ -14,8 +14,8 @@ export const HISTORY_CALL_MAX: DurationMs = durationMs(3_000);
 export async function history({ REGION_HUB }: Env, query: Readonly<Record<string, unknown>>) {
   const { from = "0", at, rule } = query;
   const time = Number(at ?? from);
-  if (!Number.isSafeInteger(time) || time < 0)
-    throw new BadRequest(`the query: found ${quote(at ?? from)}; allowed is a time in ms since 1970`);
+  if (!/^\d+$/.test(String(at ?? from)) || !Number.isSafeInteger(time))
+    throw new BadRequest(`the query: found ${quote(at ?? from)}; allowed is Unix time in milliseconds`);
   const told = REGIONS.map(async (region) => {
     const hub = REGION_HUB.getByName(region, { locationHint: region });
     const call: Promise<unknown> =

@@ -1,7 +1,7 @@
 /** Reads the calls that name a client. A call that is wrong is refused with its field, the value found, and the values allowed. */
 import * as v from "valibot";
 import { quote } from "../../shared/quote.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, duration } from "../../shared/rules/rule-schema.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, duration, isTable } from "../../shared/rules/rule-schema.ts";
 import { type SharedTraits, TOGETHER_MAX } from "../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../shared/time.ts";
 
@@ -32,24 +32,24 @@ export interface LimitRequest {
    */
   readonly key: string;
   /** How many requests it counts as; 1 unless given. Below 0, `limit` gives back so much of what was counted before. */
-  readonly cost?: number;
+  readonly cost?: number | undefined;
   /** Of a rule with plans: the one that is meant. One that is not listed has the rule's own limit. */
-  readonly plan?: string;
+  readonly plan?: string | undefined;
   /**
    * Holds the cost for so long, in ms, until `settle` says what it was. The decision has a receipt for that. Not together with
    * other rules.
    */
-  readonly holdMs?: number;
+  readonly holdMs?: number | undefined;
   /** If it is denied, what is left is used up, though it was too little. Only with `limit`, under one rule and without `holdMs`. */
-  readonly drain?: boolean;
+  readonly drain?: boolean | undefined;
 }
 
 /** Somebody waits for his turn, and holds it until he settles it. */
 export interface TurnRequest extends LimitRequest {
   /** How long he waits, in ms; not at all unless given. */
-  readonly waitMs?: number;
+  readonly waitMs?: number | undefined;
   /** Of somebody who has waited before: he keeps his place. */
-  readonly ticket?: string;
+  readonly ticket?: string | undefined;
 }
 
 /** Somebody says what a client used, beside any limit. */
@@ -64,7 +64,7 @@ export interface Settlement {
   /** The decision's. */
   readonly receipt: string;
   /** The turn's cost, from 0 on; as much as was held unless given. */
-  readonly cost?: number;
+  readonly cost?: number | undefined;
 }
 
 /** A request that is counted under several rules, each named once: all of them admit it, or none counts it. */
@@ -206,18 +206,26 @@ export class BadRequest extends Error {
   }
 }
 
-/** The key's owner, or a hub, was not reached, or not in time. Trying again may help, and does no harm. */
+/** A Durable Object was unreachable or too slow, so the call may or may not have taken effect. */
 export class Unavailable extends Error {
   readonly code = "unavailable";
+  /** False if repeating the call could apply it twice. */
+  readonly repeatable: boolean;
 
-  constructor(message: string) {
+  constructor(message: string, repeatable = true) {
     super(message);
     this.name = "Unavailable";
+    this.repeatable = repeatable;
   }
 }
 
-const has = (input: unknown, field: string): boolean =>
-  typeof input === "object" && input !== null && field in input;
+const has = (input: unknown, field: string): boolean => isTable(input) && input[field] !== undefined;
+
+/** Drops fields that are `undefined`, as JSON does, so that a call means the same over RPC as over HTTP. */
+export const dropUndefined = (input: unknown): unknown =>
+  isTable(input) && Object.values(input).includes(undefined)
+    ? Object.fromEntries(Object.entries(input).filter(([, value]) => value !== undefined))
+    : input;
 
 const list = v.pipe(v.array(v.unknown()), v.minLength(1), v.maxLength(BATCH_REQUESTS_MAX));
 
@@ -317,7 +325,7 @@ function read<S extends v.GenericSchema>(
   what: string,
   secondsMax = 0,
 ): v.InferOutput<S> {
-  const parsed = v.safeParse(schema, input);
+  const parsed = v.safeParse(schema, dropUndefined(input));
   if (parsed.success && !Array.isArray(input)) return parsed.output;
   const [issue] = parsed.issues ?? [];
   const field = issue?.path?.[0]?.key;

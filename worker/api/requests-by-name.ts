@@ -7,7 +7,7 @@ import { type Decision, type Quota, uncounted } from "../../shared/isolate/decis
 import { capacity, type Rule } from "../../shared/rules/rule.ts";
 import { epochMs, secondsUntil } from "../../shared/time.ts";
 import type { LimitDecision, RuleQuota, SettlementResult } from "./answers.ts";
-import { command } from "./command.ts";
+import { command, forbidRepeat } from "./command.ts";
 import {
   type LimitRequest,
   readCounted,
@@ -74,7 +74,9 @@ export class RequestsByName {
         ...decisionOf(uncounted(rule, admits), rule),
         ...(admits && { receipt: `${rule.version}.${named.hash}.${NOTHING_HELD}` }),
       };
-    return acquire(this.#env, rule, named, { ...turn, cost: rule.cost * (turn.cost ?? 1) });
+    const acquired = acquire(this.#env, rule, named, { ...turn, cost: rule.cost * (turn.cost ?? 1) });
+    // The owner recognizes a repeat by its ticket, and the caller never learns the one that `acquire` generates.
+    return turn.ticket === undefined ? forbidRepeat(acquired, "the cost could be charged twice") : acquired;
   }
 
   /** Settles a request that holds its cost. A second call changes nothing. */

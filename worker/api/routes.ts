@@ -13,6 +13,7 @@ import { accuracyOf } from "./accuracy.ts";
 import type { LimitDecision } from "./answers.ts";
 import type { ByName } from "./by-name.ts";
 import { logged, told, write } from "./change-log.ts";
+import { toUnavailable } from "./faults.ts";
 import { history } from "./history.ts";
 import { jsonOf } from "./json-body.ts";
 import {
@@ -24,7 +25,6 @@ import {
   readOrder,
   readPerson,
   readTogether,
-  Unavailable,
 } from "./limit-request.ts";
 import { live } from "./live.ts";
 import { metrics } from "./metrics.ts";
@@ -248,9 +248,10 @@ async function each(input: unknown, act: (request: unknown) => Promise<LimitDeci
   if (requests === undefined) return { decision: await act(input) };
   const decisions = requests.map((request) =>
     act(request).catch((error: unknown) => {
-      if (error instanceof BadRequest || error instanceof Unavailable)
-        return { error: { code: error.code, message: error.message } };
-      throw error;
+      if (error instanceof BadRequest) return { error: { code: error.code, message: error.message } };
+      // Failing the whole batch would hide that its other requests were counted.
+      const { code, message, repeatable } = toUnavailable(error);
+      return { error: { code, message, ...(!repeatable && { repeatable }) } };
     }),
   );
   return { decisions: await Promise.all(decisions) };

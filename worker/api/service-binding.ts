@@ -89,12 +89,12 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
   /** Tells how much clients used: this month by the day, unless told otherwise. */
   async usage(asked: {
     readonly rule: string;
-    readonly key?: string;
-    readonly from?: string;
-    readonly to?: string;
-    readonly by?: UsageReport["by"];
+    readonly key?: string | undefined;
+    readonly from?: string | undefined;
+    readonly to?: string | undefined;
+    readonly by?: UsageReport["by"] | undefined;
   }): Promise<UsageReport> {
-    const { rule, key, ...query } = asked;
+    const { rule, key, ...query } = { ...asked };
     return (await this.#byName()).usage(rule, key, query);
   }
 

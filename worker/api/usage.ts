@@ -7,7 +7,8 @@ import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, collectorName } from "../../shared/usage/collectors.ts";
 import { OTHERS } from "../../shared/usage/others.ts";
 import { ANSWERS_MAX, HOUR_MS, hourAt, type UsageAnswer } from "../../shared/usage/parts.ts";
-import { BadRequest, Unavailable } from "./limit-request.ts";
+import { DATE_FORMAT, parseDate } from "./dates.ts";
+import { BadRequest, dropUndefined, Unavailable } from "./limit-request.ts";
 
 const CALL_MAX: DurationMs = durationMs(10_000);
 
@@ -38,13 +39,7 @@ export interface UsageReport {
   readonly usage: readonly ClientUsage[];
 }
 
-const time = v.pipe(
-  v.string(),
-  // Fewer digits are a year, or seconds since 1970, which are refused.
-  v.transform((text) => (/^\d{12,}$/.test(text) ? Number(text) : Date.parse(text))),
-  v.safeInteger(),
-  v.minValue(0),
-);
+const time = v.pipe(v.string(), v.transform(parseDate), v.number());
 
 const querySchema = v.object({
   from: v.exactOptional(time),
@@ -53,14 +48,14 @@ const querySchema = v.object({
 });
 
 const ALLOWED: Readonly<Record<string, string>> = {
-  from: "a time such as 2026-12-01 or 2026-12-01T10:00:00Z",
-  to: "a time such as 2026-12-01 or 2026-12-01T10:00:00Z",
+  from: DATE_FORMAT,
+  to: DATE_FORMAT,
   by: PERIODS.join(", "),
 };
 
 /** Reads `from`, `to` and `by` of a query. Without them it is this month, by the day. Whole hours count. */
 export function readPeriod(query: Readonly<Record<string, unknown>>): Period {
-  const parsed = v.safeParse(querySchema, query);
+  const parsed = v.safeParse(querySchema, dropUndefined(query));
   if (!parsed.success) {
     const field = String(parsed.issues[0]?.path?.[0]?.key);
     throw new BadRequest(`the query, "${field}": found ${quote(query[field])}; allowed is ${ALLOWED[field]}`);
@@ -71,6 +66,10 @@ export function readPeriod(query: Readonly<Record<string, unknown>>): Period {
     to = now.getTime() + HOUR_MS,
     by,
   } = parsed.output;
+  if (query.to !== undefined && to < from)
+    throw new BadRequest(
+      `the query, "to": found ${quote(query.to)}; allowed is a time after "from", which is ${new Date(from).toISOString()}`,
+    );
   // Collectors keep no older hours, and the future has none.
   const end = Math.min(hourAt(epochMs(now.getTime())) + 1, hourAt(epochMs(to)));
   const first = Math.max(end - HOURS_MAX, hourAt(epochMs(from)));

@@ -45,7 +45,7 @@ function textOf(options: object): string | undefined {
 const configurationOf = (options: object, table?: TableSize): Configuration =>
   new Configuration({
     ...options,
-    hasApi: "livePage" in options,
+    hasApi: "livePage" in options && options.livePage !== undefined,
     problems: optionProblems(options),
     ...(table !== undefined && { table }),
   });

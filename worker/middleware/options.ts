@@ -46,58 +46,56 @@ export interface Options<Env = unknown, Context = unknown>
    * Another answer to a denied request. `Retry-After` and the fields that tell of quotas are added to it where it does
    * not have them.
    */
-  readonly onDenied?: (
-    denied: Denied,
-    request: Request,
-    env: Env,
-    ctx: ExecutionContext,
-  ) => Response | Promise<Response>;
+  readonly onDenied?:
+    | ((denied: Denied, request: Request, env: Env, ctx: ExecutionContext) => Response | Promise<Response>)
+    | undefined;
   /**
    * Says whose a request is and which limit it has under a rule, so the limiter has to come after the site's log-in:
    * `customerOf: (c) => ({ key: c.get("user")?.id, limit: c.get("user")?.plan })`. It is asked for every rule that covers
    * the request: return `undefined` for those that count addresses or everybody. To notice the wrong order, it is asked once more
    * after some requests without a key.
    */
-  readonly customerOf?: (
-    context: Context,
-    ruleName: string,
-    env: Env,
-  ) => CustomerOrNone | Promise<CustomerOrNone>;
+  readonly customerOf?:
+    | ((context: Context, ruleName: string, env: Env) => CustomerOrNone | Promise<CustomerOrNone>)
+    | undefined;
   /**
    * How long a request waits for the promise of `customerOf`, `keyOf`, `costOf` or `skip`. Unless it is given, that is 1,000 for
    * `customerOf` and `costOf`, and the others are waited for. A request with a body waits as long again once that has arrived, and
    * without a limit if the body is over 64 KiB or the function has used it up.
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * Gives the key that a request is counted by under a rule; `undefined` or `""` leaves that to the rule's `key`, and `REFUSE` answers
    * 403. `body` reads the request's body, up to 64 KiB, and leaves it for the handler.
    */
-  readonly keyOf?: (
-    request: Request,
-    ruleName: string,
-    body: SmallBody,
-    context: Context,
-  ) => OwnKey | Promise<OwnKey>;
+  readonly keyOf?:
+    | ((request: Request, ruleName: string, body: SmallBody, context: Context) => OwnKey | Promise<OwnKey>)
+    | undefined;
   /** How many requests it counts as: a whole number from 1 on. `body` as for `keyOf`. */
-  readonly costOf?: (request: Request, body: SmallBody, context: Context) => number | Promise<number>;
+  readonly costOf?:
+    | ((request: Request, body: SmallBody, context: Context) => number | Promise<number>)
+    | undefined;
   /**
    * How many requests it counts as, now that it is answered: a whole number from 0 on; `undefined` leaves it at what
    * `costOf` said. Each rule holds that until then. `response` has no body; `body` has it, up to 64 KiB, when the client does. Rules
    * that say themselves what answers cost go by that, and token buckets by `costOf`.
    */
-  readonly costAfter?: (
-    response: Response,
-    request: Request,
-    body: SmallBody,
-  ) => number | undefined | Promise<number | undefined>;
+  readonly costAfter?:
+    | ((
+        response: Response,
+        request: Request,
+        body: SmallBody,
+      ) => number | undefined | Promise<number | undefined>)
+    | undefined;
   /**
    * `livePage` of `onecount/live-page`: the Worker answers the HTTP API and has the live page, both below API_PREFIX, whoever
    * else serves its files.
    */
-  readonly livePage?: LivePage;
+  readonly livePage?: LivePage | undefined;
   /** True for requests that pass uncounted. `body` as for `keyOf`. */
-  readonly skip?: (request: Request, body: SmallBody, context: Context) => boolean | Promise<boolean>;
+  readonly skip?:
+    | ((request: Request, body: SmallBody, context: Context) => boolean | Promise<boolean>)
+    | undefined;
 }
 
 /** All of them. */

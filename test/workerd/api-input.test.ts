@@ -1,0 +1,236 @@
+/** Calls by name: optional fields, dates, and what a failed call says about repeating it. */
+import { env } from "cloudflare:workers";
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { messageLimiter } from "../../worker/middleware/messages.ts";
+import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { clientAt, freshBinding } from "./fresh-api.ts";
+import { fetchOf, freshSite } from "./fresh-site.ts";
+import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
+
+const ADMIN_TOKEN = "0123456789abcdef0123456789abcdef";
+const headers = { Authorization: `Bearer ${ADMIN_TOKEN}` };
+const RULES = [ruleOf({ limit: 20, threshold: 1, usage: true }), ruleOf({ name: "other", limit: 30 })];
+const request = { rule: "test", key: "ann" };
+
+const createBinding = (overrides: object = {}) =>
+  freshBinding({ RULES, KEY_SECRET: crypto.randomUUID(), ...overrides });
+const post = (worker: FreshWorker, path: string, body: object): Promise<Response> =>
+  worker.fetch(`/_onecount/v1/${path}`, { method: "POST", headers, body: JSON.stringify(body) });
+
+afterEach(() => {
+  vi.restoreAllMocks();
+});
+
+// This file is compiled with `exactOptionalPropertyTypes`, so it also tests the types.
+describe("an optional field that is undefined", () => {
+  const unset = { ...request, cost: undefined, plan: undefined, holdMs: undefined, drain: undefined };
+  const turn = { ...unset, waitMs: undefined, ticket: undefined };
+  const period = { rule: "test", key: undefined, from: undefined, to: undefined, by: undefined };
+
+  it("is ignored by the service binding", async () => {
+    const binding = await createBinding();
+    expect(await binding.limit(unset)).toMatchObject({ admitted: true, remaining: 19 });
+    expect(await binding.limit({ ...unset, all: undefined })).toMatchObject({ remaining: 18 });
+    expect(await binding.limit({ ...unset, cost: -1 })).toMatchObject({ remaining: 19 });
+    expect(await binding.peek(unset)).toMatchObject({ admitted: true, remaining: 19 });
+    const both = { all: [unset, { ...unset, rule: "other" }], rule: undefined };
+    expect((await binding.limit(both)).quotas).toHaveLength(2);
+    const { receipt = "" } = await binding.acquire(turn);
+    expect(await binding.settle({ receipt, cost: undefined })).toEqual({ found: true });
+    expect(await binding.usage(period)).toMatchObject({ rule: "test", by: "day" });
+  });
+
+  it("is ignored by the Node client", async () => {
+    const client = clientAt(await freshWorker({ RULES, ADMIN_TOKEN }), ADMIN_TOKEN);
+    expect(await client.limit({ ...unset, all: undefined })).toMatchObject({ remaining: 19 });
+    expect(await client.peek(unset)).toMatchObject({ kind: "admitted", remaining: 19 });
+    expect(await client.acquire(turn)).toMatchObject({ kind: "admitted" });
+    expect(await client.usage(period)).toMatchObject({ kind: "usage" });
+    const change = { limit: undefined, blockFor: undefined, mode: undefined, plan: undefined };
+    const ended = await client.changeRule("other", {
+      ...change,
+      seconds: 0,
+      who: undefined,
+      confirm: undefined,
+    });
+    expect(ended).toEqual({ kind: "done" });
+  });
+
+  it("is ignored by messageLimiter", async () => {
+    const bindings = { ...env, RULES, KEY_SECRET: crypto.randomUUID() };
+    const message = { ...request, cost: undefined, plan: undefined };
+    expect(await messageLimiter({ rules: undefined })({}, bindings, message)).toMatchObject({
+      remaining: 19,
+    });
+  });
+
+  it("is ignored in the options of a middleware and in its rules", async () => {
+    const logs = [vi.spyOn(console, "error"), vi.spyOn(console, "warn")];
+    const limited = withRateLimit(() => new Response(), {
+      rules: [
+        {
+          ...{ name: "test", limit: 1, window: "30d", threshold: 1, deadline: "10s" },
+          ...{ key: undefined, burst: undefined, match: { path: undefined, not: undefined } },
+        },
+      ],
+      ...{ headers: undefined, corsOrigins: undefined, onDenied: undefined, customerOf: undefined },
+      ...{ timeoutMs: undefined, keyOf: undefined, costOf: undefined, costAfter: undefined },
+      ...{ livePage: undefined, skip: undefined },
+    });
+    // Without `livePage` there is no API, so a short ADMIN_TOKEN belongs to the host Worker.
+    const site = freshSite(fetchOf(limited), { ADMIN_TOKEN: "short" });
+    expect([(await site.fetch()).status, (await site.fetch()).status]).toEqual([200, 429]);
+    expect(logs.flatMap((log) => log.mock.calls).join()).not.toMatch(/bad-config|weak-secret/);
+  });
+
+  it("does not excuse a required field", async () => {
+    const binding = await createBinding();
+    await expect(binding.limit({ rule: "test", key: undefined as never })).rejects.toThrow(
+      '"key": found nothing',
+    );
+    await expect(binding.usage(undefined as never)).rejects.toThrow("found rule nothing");
+  });
+});
+
+describe("a date", () => {
+  const year = new Date().getUTCFullYear() - 1;
+  const december = `${year}-12-01T00:00:00Z`;
+
+  it.each([
+    ...["01.12.2026", "12/01/2026", "1-12-2026", "26-12-01", "Dec 1", "report 5", "12", ""],
+    ...["2026-02-31", "2026-02-29", "2026-04-31T10:00:00Z", "2026-13", "2026-12-01T25:00Z"],
+    ...["20261201", "202612011000", "20261201100000", "1796083200", "Tue, 31 Feb 2026 00:00:00 GMT"],
+  ])("%j is refused, and the error names the format", async (date) => {
+    const worker = await freshWorker({ RULES, ADMIN_TOKEN });
+    const binding = await createBinding();
+    for (const field of ["from", "to"]) {
+      const detail = expect.stringMatching(`"${field}": found ${JSON.stringify(date)}; .*YYYY-MM-DD`);
+      const query = new URLSearchParams({ rule: "test", [field]: date });
+      const response = await worker.fetch(`/_onecount/v1/usage?${query}`, { headers });
+      expect([response.status, await response.json()]).toMatchObject([400, { detail }]);
+      await expect(binding.usage({ rule: "test", [field]: date })).rejects.toMatchObject({ message: detail });
+    }
+  });
+
+  it.each([
+    ...[
+      "",
+      "-01",
+      "-01T00:00",
+      "-01 00:00:00",
+      "-01T00:00:00.123456Z",
+      "-01T02:00:00+02:00",
+      "-01T01:00+0100",
+    ].map((rest) => `${year}-12${rest}`),
+    `${year}-11-30T19:00:00-05:00`,
+    String(Date.parse(december)),
+    new Date(december).toUTCString(),
+  ])("%j is read exactly", async (from) => {
+    expect(await (await createBinding()).usage({ rule: "test", from })).toMatchObject({ from: december });
+  });
+
+  it("is refused as the end of a period that starts later", async () => {
+    const binding = await createBinding();
+    for (const from of [`${year}-12-02`, undefined])
+      await expect(binding.usage({ rule: "test", from, to: december })).rejects.toThrow('"to"');
+  });
+
+  it.each(["from=", "at=", "from=1e3", "at=0x10", "from=12.0", "from=2026-12-01"])(
+    "is refused in /v1/history?%s",
+    async (query) => {
+      const worker = await freshWorker({ RULES, ADMIN_TOKEN });
+      const response = await worker.fetch(`/_onecount/v1/history?${query}`, { headers });
+      const detail = expect.stringContaining("Unix time in milliseconds");
+      expect([response.status, await response.json()]).toMatchObject([400, { detail }]);
+    },
+  );
+});
+
+describe("when the owner applies a command but its reply is lost", () => {
+  /** The real owners, behind a link that can drop their replies to commands. */
+  function createLossyOwners() {
+    const link = { isLossy: false, lost: 0 };
+    const getByName = (name: string) => {
+      const owner = env.KEY_OWNER.getByName(name);
+      const command = async (frame: Uint8Array) => {
+        const reply = await owner.command(frame);
+        if (!link.isLossy) return reply;
+        link.lost += 1;
+        throw new Error("the connection was reset");
+      };
+      return { ask: (frame: Uint8Array) => owner.ask(frame), observe: async () => true, command };
+    };
+    return { link, KEY_OWNER: { getByName } };
+  }
+
+  async function createWorker() {
+    vi.spyOn(console, "warn").mockImplementation(() => {});
+    const { link, KEY_OWNER } = createLossyOwners();
+    const worker = await freshWorker({ RULES, ADMIN_TOKEN, KEY_OWNER });
+    const { decision } = await (await post(worker, "acquire", request)).json<{
+      decision: { receipt: string };
+    }>();
+    await post(worker, "limit", { ...request, cost: 10 });
+    link.isLossy = true;
+    const inspect = async () => {
+      link.isLossy = false;
+      const { accounts } = await (await post(worker, "inspect", request)).json<{
+        accounts: { count: number }[];
+      }>();
+      link.isLossy = true;
+      return accounts[0]?.count;
+    };
+    return { worker, link, inspect, receipt: decision.receipt };
+  }
+
+  it.each([
+    ["limit", { cost: -2 }, false],
+    ["limit", { holdMs: 60_000 }, false],
+    ["acquire", {}, false],
+    ["acquire", { ticket: "0123456789abcdef" }, true],
+    ["settle", { cost: 3 }, true],
+    ["peek", {}, true],
+    ["block", { seconds: 60 }, true],
+    ["override", { limit: 50, seconds: 60 }, true],
+  ])("the 503 of %s %j says truthfully whether it can be repeated", async (path, fields, isIdempotent) => {
+    const { worker, inspect, receipt } = await createWorker();
+    const body = { ...(path === "settle" ? { receipt } : request), ...fields };
+    const response = await post(worker, path, body);
+    const countAfterFirst = await inspect();
+    await post(worker, path, body);
+    const countAfterSecond = await inspect();
+    expect(countAfterSecond === countAfterFirst, `${countAfterFirst}, ${countAfterSecond}`).toBe(
+      isIdempotent,
+    );
+
+    const { detail, repeatable } = await response.json<{ detail: string; repeatable?: boolean }>();
+    expect(response.status).toBe(503);
+    expect(detail.includes("can be repeated")).toBe(isIdempotent);
+    expect(detail.includes("Do not repeat")).toBe(!isIdempotent);
+    expect(repeatable ?? true).toBe(isIdempotent);
+    expect(response.headers.has("Retry-After")).toBe(isIdempotent);
+  });
+
+  it("a batch and the service binding warn against repeating a refund", async () => {
+    const refund = { ...request, cost: -2 };
+    const { worker } = await createWorker();
+    const error = {
+      code: "unavailable",
+      repeatable: false,
+      message: expect.stringContaining("Do not repeat"),
+    };
+    const batch = await post(worker, "limit", { requests: [refund] });
+    expect(await batch.json()).toEqual({ decisions: [{ error }] });
+
+    const { link, KEY_OWNER } = createLossyOwners();
+    link.isLossy = true;
+    await expect((await createBinding({ KEY_OWNER })).limit(refund)).rejects.toMatchObject(error);
+  });
+
+  it("the Node client sends a refund once, and passes the warning on", async () => {
+    const { worker, link, inspect } = await createWorker();
+    const outcome = await clientAt(worker, ADMIN_TOKEN).limit({ ...request, cost: -2 });
+    expect(outcome).toMatchObject({ kind: "failed", message: expect.stringContaining("Do not repeat") });
+    expect([link.lost, await inspect()]).toEqual([1, 9]);
+  });
+});
