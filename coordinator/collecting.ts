@@ -60,11 +60,11 @@ export class Collecting {
     return { answer: writeThrough(through), later: isDue ? this.#look() : undefined };
   }
 
-  /** Drops usage from before a client's data was deleted, as well as that of the same hour. */
+  /** Drops an erased client's rows from every part that began before the erasure. */
   #read(text: string): readonly UsagePart[] {
     return readParts(text).map((part) => ({
       ...part,
-      rows: part.rows.filter(([key]) => this.#forgotten.allows(key, part.hour * HOUR_MS)),
+      rows: part.rows.filter(([key]) => this.#forgotten.allows(key, part.since ?? part.hour * HOUR_MS)),
     }));
   }
 

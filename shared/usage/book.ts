@@ -40,6 +40,12 @@ export class UsageBook {
   #hour = 0;
   #hourEnds = 0;
   #isBegun = false;
+  /** The time of the first usage in the open part. */
+  #since = 0;
+  /** The time of the last cut. Later parts are dated after it, even if this isolate's clock lags. */
+  #cutAt = 0;
+  /** True if a cut has closed a part that was not sent yet. */
+  #hasUnsent = false;
   #seq = 0;
   /** The hour of the last part. */
   #toldHour = 0;
@@ -58,6 +64,7 @@ export class UsageBook {
       this.#hour = hourAt(now);
       this.#hourEnds = (this.#hour + 1) * HOUR_MS;
     }
+    if (!this.#isBegun) this.#since = Math.max(Math.floor(now), this.#cutAt + 1);
     return this.#cells.find(hi, lo);
   }
 
@@ -101,12 +108,19 @@ export class UsageBook {
     const rows = folded(all, () => left-- > 0);
     for (let from = 0; from < rows.length; from += ROWS_MAX) {
       this.#seq += 1;
-      const part = { source: this.#source, seq: this.#seq, hour: this.#hour };
+      const part = { source: this.#source, seq: this.#seq, hour: this.#hour, since: this.#since };
       this.#unheard.push({ ...part, rows: rows.slice(from, from + ROWS_MAX) });
     }
     this.#isBegun = false;
     // Forgets clients that came once. An isolate that is behind keeps them, as it takes no new ones.
     if (this.#cells.size >= CLIENTS_MAX / 2 && !this.#isBehind) this.#cells = new Cells();
+  }
+
+  /** Closes the open part, so that usage from before an erasure is reported apart from later usage. */
+  cut(at: number): void {
+    this.#hasUnsent ||= this.#isBegun;
+    this.#close();
+    this.#cutAt = at;
   }
 
   #renew(): void {
@@ -120,7 +134,7 @@ export class UsageBook {
 
   /** True if some usage was never sent. */
   get hasNews(): boolean {
-    return this.#isBegun;
+    return this.#isBegun || this.#hasUnsent;
   }
 
   /** True if some parts were sent and not confirmed. */
@@ -131,6 +145,7 @@ export class UsageBook {
   /** Returns the unconfirmed parts to send now, oldest first. */
   tell(): readonly UsagePart[] {
     if (!this.#isBehind) this.#close();
+    this.#hasUnsent = false;
     let told = 0;
     return this.#unheard.filter(({ rows }) => {
       told += rows.length;

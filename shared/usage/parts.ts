@@ -25,6 +25,8 @@ export interface UsagePart {
   readonly seq: number;
   /** The hour of all this usage, since 1970. */
   readonly hour: number;
+  /** None of this usage is older, in Unix milliseconds. Older releases omit it, and then the start of the hour applies. */
+  readonly since?: number;
   readonly rows: readonly UsedRow[];
 }
 
@@ -64,13 +66,26 @@ const row = v.union([
   v.strictTuple([v.string(), count, count]),
   v.strictTuple([v.string(), count, count, v.string()]),
 ]);
-const part = v.object({ source: v.string(), seq: positive, hour: count, rows: v.array(row) });
+const part = v.object({
+  source: v.string(),
+  seq: positive,
+  hour: count,
+  since: v.exactOptional(count),
+  rows: v.array(row),
+});
 const told = v.object({ rule: v.string(), parts: v.array(part) });
 const heard = v.object({ usage: v.record(v.string(), count) });
+const cut = v.object({ cutUsageAt: count });
 
 /** Text, as hubs take bytes over a connection for reports. */
 export const writeTold = (said: RuleParts): string => JSON.stringify(said);
 export const writeThrough = (usage: Through): string => JSON.stringify({ usage });
+
+/**
+ * A hub sends this to its isolates after a client was erased. A collector keeps or drops a client's row as a whole, so isolates
+ * must not add later usage to a part that holds earlier usage. Older releases ignore the message.
+ */
+export const writeCut = (cutUsageAt: EpochMs): string => JSON.stringify({ cutUsageAt });
 
 function read<S extends v.GenericSchema>(schema: S, text: string): v.InferOutput<S> | undefined {
   try {
@@ -84,4 +99,5 @@ function read<S extends v.GenericSchema>(schema: S, text: string): v.InferOutput
 /** Returns `undefined` for anything else. */
 export const readTold = (text: string): RuleParts | undefined => read(told, text);
 export const readParts = (text: string): readonly UsagePart[] => read(v.array(part), text) ?? [];
+export const readCut = (text: string): number | undefined => read(cut, text)?.cutUsageAt;
 export const readThrough = (text: string): Through | undefined => read(heard, text)?.usage;

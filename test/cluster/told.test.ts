@@ -131,7 +131,11 @@ it("who is forgotten is known nowhere any more, and does not come back with what
   const some = expect.any(Number);
   expect([status, body]).toEqual([
     200,
-    { found: { rules: expect.arrayContaining(["metered"]), history: some, usage: some, accuracy: some } },
+    {
+      found: { rules: expect.arrayContaining(["metered"]), history: some, usage: some, accuracy: some },
+      complete: true,
+      unreached: [],
+    },
   ]);
   const { found } = body as { found: { history: number; usage: number } };
   expect(Math.min(found.history, found.usage)).toBeGreaterThan(0);

@@ -1,5 +1,6 @@
 /** Deletes what is kept of one person: at owners first, as hubs hear of that, and then wherever else there may be something. */
 import type { Env } from "../../coordinator/env.ts";
+import { sleep } from "../../coordinator/timer.ts";
 import { auditorName } from "../../shared/accuracy/report.ts";
 import { tagDigits } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";
@@ -7,6 +8,9 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, collectorName } from "../../shared/usage/collectors.ts";
 import { command, inTime } from "./command.ts";
 import type { NamedKey } from "./named-keys.ts";
+
+/** Time for a hub's message to reach its isolates. With this wait, usage that follows the response is billed. */
+const CUT_DELIVERY_MS = 100;
 
 /** All keys that a person may be counted by under one rule. */
 export interface ForgottenClient {
@@ -52,19 +56,25 @@ export async function forget(env: Env, clients: readonly ForgottenClient[]): Pro
     const count = await inTime(name, () => object.forget(names));
     found[what] += count;
   };
+  await Promise.all(
+    clients.flatMap(({ rule, usage }) =>
+      (usage.length === 0 ? [] : COLLECTORS).map((which) =>
+        at("usage", collectorName(rule.name, which), usage, COLLECTOR_REGIONS[which]),
+      ),
+    ),
+  );
+  // Hubs come after collectors: they make isolates start new usage parts, which must be dated after the erasure.
   const hashes = clients.flatMap(({ named }) => named.map(({ hash }) => hash));
   await Promise.all([
     ...REGIONS.map((region) => at("history", region, hashes, region)),
-    ...clients.flatMap(({ rule, named, usage }) => [
+    ...clients.map(({ rule, named }) =>
       at(
         "accuracy",
         auditorName(rule.version),
         named.map(({ hash }) => tagDigits(hash)),
       ),
-      ...(usage.length === 0 ? [] : COLLECTORS).map((which) =>
-        at("usage", collectorName(rule.name, which), usage, COLLECTOR_REGIONS[which]),
-      ),
-    ]),
+    ),
   ]);
+  if (clients.some(({ usage }) => usage.length > 0)) await sleep(CUT_DELIVERY_MS);
   return { rules: [...rules], ...found };
 }

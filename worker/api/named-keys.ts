@@ -139,6 +139,11 @@ export class NamedKeys {
     return found && this.#limiter.usage?.keyOf(index, found.key);
   }
 
+  /** Reports this isolate's usage so far apart from later usage. */
+  cutUsage(): void {
+    this.#limiter.usage?.cut(Math.floor(Date.now()));
+  }
+
   /** Adds what a client used elsewhere, whatever its limit. */
   record(index: number, key: string, amount: number): void {
     const { usage, shown } = this.#limiter;

@@ -8,6 +8,15 @@ import type { AccountsByName } from "./accounts-by-name.ts";
 import { type ForgetResult, forget } from "./forget.ts";
 import { BadRequest } from "./limit-request.ts";
 import type { NamedKey, NamedKeys } from "./named-keys.ts";
+import { findUnreached, type UnreachedRule } from "./unreached.ts";
+
+/** The response to `POST /v1/forget`. */
+export interface Erasure {
+  readonly found: ForgetResult;
+  /** False if some rules may still hold data of the client. */
+  readonly complete: boolean;
+  readonly unreached: readonly UnreachedRule[];
+}
 
 export class People {
   readonly #env: Env;
@@ -58,23 +67,29 @@ export class People {
     return text.startsWith(`${part}=`) ? [text] : [`${part}=${text}`, text, `ip=${text}`];
   }
 
-  /** Deletes everything that is kept of a client, under every rule, by the key as a person has it. */
-  forget(text: string): Promise<ForgetResult> {
-    const clients = this.#rules.flatMap((rule, index) => {
-      const named = new Map<string, NamedKey>();
-      const usage = new Set<string>();
-      for (const one of this.#textsOf(index, text)) {
-        for (const counted of [one, ...PREFLIGHTS.map((prefix) => prefix + one)]) {
-          const found = this.#keys.find(index, counted, false);
-          if (found !== undefined) named.set(found.hash, found);
-        }
-        const used = this.#keys.usageKey(index, one);
-        if (used !== undefined) usage.add(used);
-      }
-      return named.size === 0 ? [] : [{ rule, named: [...named.values()], usage: [...usage] }];
+  /** Erases a client under every rule where the text determines its keys, and names the other rules. */
+  async forget(text: string): Promise<Erasure> {
+    const isValid = (index: number): boolean => this.#keys.find(index, text, false) !== undefined;
+    const clients = this.#rules.map((rule, index) => {
+      const texts = this.#textsOf(index, text).flatMap((one) => [
+        one,
+        ...PREFLIGHTS.map((prefix) => prefix + one),
+      ]);
+      const named = texts.flatMap((one) => this.#keys.find(index, one, false) ?? []);
+      const usage = texts.flatMap((one) => this.#keys.usageKey(index, one) ?? []);
+      return { rule, named, usage: [...new Set(usage)] };
     });
-    if (clients.length === 0)
+    if (clients.every(({ named }) => named.length === 0))
       throw new BadRequest(`found key ${quote(text)}, which no client of any rule can have`);
-    return forget(this.#env, clients);
+    for (const [index, client] of clients.entries()) {
+      // `limit` counts any text, also one that no request could have as its key.
+      if (!isValid(index)) client.named.push(this.#keys.find(index, text, true) as NamedKey);
+      client.named = [...new Map(client.named.map((key) => [key.hash, key])).values()];
+    }
+    const found = await forget(this.#env, clients);
+    // The hub's message misses this isolate if it is not connected yet.
+    this.#keys.cutUsage();
+    const unreached = findUnreached(this.#rules, text, isValid);
+    return { found, complete: unreached.length === 0, unreached };
   }
 }

@@ -154,11 +154,12 @@ on("post", "/v1/forget", async (request, { byName, by }) => {
   const { key, who } = readPerson(await jsonOf(request));
   // The log is not to name whom it forgets.
   const line = { event: "audit", at: new Date().toISOString(), by, who, what: "forget" };
-  const ended = (outcome: "done" | "unknown"): void => console.log(JSON.stringify({ ...line, outcome }));
+  const ended = (outcome: "done" | "partial" | "unknown"): void =>
+    console.log(JSON.stringify({ ...line, outcome }));
   try {
-    const found = await byName.people.forget(key);
-    ended("done");
-    return { found };
+    const erasure = await byName.people.forget(key);
+    ended(erasure.complete ? "done" : "partial");
+    return erasure;
   } catch (error) {
     // Some objects may have forgotten it.
     if (!(error instanceof BadRequest)) ended("unknown");

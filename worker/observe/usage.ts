@@ -9,7 +9,7 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../../shared/time.ts";
 import { type MeteredClient, UsageBook } from "../../shared/usage/book.ts";
 import type { Name } from "../../shared/usage/cells.ts";
-import { readThrough, USAGE_PAUSE, writeTold } from "../../shared/usage/parts.ts";
+import { readCut, readThrough, USAGE_PAUSE, writeTold } from "../../shared/usage/parts.ts";
 
 /** The pause before unconfirmed usage is sent again. The hub itself waits for USAGE_PAUSE before it stores anything. */
 const UNHEARD_PAUSE: DurationMs = durationMs(2 * USAGE_PAUSE);
@@ -87,8 +87,15 @@ export class Usage implements Meter, UsageTopic {
       .map(writeTold);
   }
 
-  /** Drops what the hub says is stored. */
+  /** Starts new parts, because a client was erased at this time. */
+  cut(at: number): void {
+    for (const book of this.#books.values()) book.cut(at);
+  }
+
+  /** Handles a message from the hub: a cut, or a confirmation of stored parts, which are then dropped. */
   heard(text: string): void {
+    const cutAt = readCut(text);
+    if (cutAt !== undefined) this.cut(cutAt);
     const through = readThrough(text);
     if (through === undefined) return;
     for (const [rule, book] of this.#books) book.heard(through[`${rule} ${book.source}`] ?? 0);

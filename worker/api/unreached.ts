@@ -1,0 +1,36 @@
+/**
+ * Finds the rules under which `forget` cannot derive all keys of a client. Counters are stored by the hash of the whole key, so an
+ * IP address alone does not lead to the counters of a rule with `key = ["ip", "path"]`.
+ */
+import { isLikeAddress, isLikeParts } from "../../shared/request/key-text.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+
+/** A rule that may still hold data of the client. */
+export interface UnreachedRule {
+  readonly rule: string;
+  /** The parts of the rule's key. A call that names exactly these erases that one key. */
+  readonly key: readonly string[];
+}
+
+/**
+ * @param text a bare value, or named parts such as `ip=203.0.113.9&path=/a`
+ * @param isValid tells whether the rule at an index can read the text as one of its keys
+ */
+export function findUnreached(
+  rules: readonly Rule[],
+  text: string,
+  isValid: (index: number) => boolean,
+): readonly UnreachedRule[] {
+  // A name that a caller supplied is a whole key under every rule.
+  if (text.startsWith("key=")) return [];
+  const allParts = new Set(rules.flatMap(({ key }) => key));
+  const given = [...allParts].filter((part) => `&${text}`.includes(`&${part}=`));
+  const isUnreached = ({ key }: Rule, index: number): boolean => {
+    if (!isLikeParts(text)) return key.length > 1 || (isLikeAddress(text) && !isValid(index));
+    const shared = key.filter((part) => given.includes(part)).length;
+    return shared > 0 && !(shared === key.length && shared === given.length && isValid(index));
+  };
+  // The plans of a rule share its name and key.
+  const keys = new Map(rules.filter(isUnreached).map(({ name, key }) => [name, key]));
+  return Array.from(keys, ([rule, key]) => ({ rule, key }));
+}
