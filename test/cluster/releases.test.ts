@@ -140,7 +140,10 @@ async function command(pop: string): Promise<void> {
   expect(await round("/exact", reset, LIMIT + 2)).toBe(LIMIT);
 }
 
-describe.skipIf(!hasHistory).each(RELEASES)("beside release %s", { shuffle: false }, (commit) => {
+for (const commit of RELEASES)
+  describe.skipIf(!hasHistory)(`beside release ${commit}`, { shuffle: false }, () => testBeside(commit));
+
+function testBeside(commit: string): void {
   const before = releasedSource(commit);
   let storage: string;
   let isRunning = true;
@@ -258,7 +261,7 @@ describe.skipIf(!hasHistory).each(RELEASES)("beside release %s", { shuffle: fals
       expect(lines.filter((line) => /unreadable|degraded/.test(line))).toEqual([]);
     });
   });
-});
+}
 
 // In workerd, test/workerd/schemas.test.ts and rows.test.ts ask the same of each message and each row.
 describe.runIf(isFull).each([{ objects: SCHEMA + 1 }, { workers: SCHEMA + 1 }])(
