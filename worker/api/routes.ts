@@ -13,6 +13,7 @@ import { accuracyOf } from "./accuracy.ts";
 import type { LimitDecision } from "./answers.ts";
 import type { ByName } from "./by-name.ts";
 import { logged, told, write } from "./change-log.ts";
+import { toUnavailable } from "./faults.ts";
 import { history } from "./history.ts";
 import { jsonOf } from "./json-body.ts";
 import {
@@ -24,7 +25,6 @@ import {
   readOrder,
   readPerson,
   readTogether,
-  Unavailable,
 } from "./limit-request.ts";
 import { live } from "./live.ts";
 import { metrics } from "./metrics.ts";
@@ -154,11 +154,12 @@ on("post", "/v1/forget", async (request, { byName, by }) => {
   const { key, who } = readPerson(await jsonOf(request));
   // The log is not to name whom it forgets.
   const line = { event: "audit", at: new Date().toISOString(), by, who, what: "forget" };
-  const ended = (outcome: "done" | "unknown"): void => console.log(JSON.stringify({ ...line, outcome }));
+  const ended = (outcome: "done" | "partial" | "unknown"): void =>
+    console.log(JSON.stringify({ ...line, outcome }));
   try {
-    const found = await byName.people.forget(key);
-    ended("done");
-    return { found };
+    const erasure = await byName.people.forget(key);
+    ended(erasure.complete ? "done" : "partial");
+    return erasure;
   } catch (error) {
     // Some objects may have forgotten it.
     if (!(error instanceof BadRequest)) ended("unknown");
@@ -248,9 +249,10 @@ async function each(input: unknown, act: (request: unknown) => Promise<LimitDeci
   if (requests === undefined) return { decision: await act(input) };
   const decisions = requests.map((request) =>
     act(request).catch((error: unknown) => {
-      if (error instanceof BadRequest || error instanceof Unavailable)
-        return { error: { code: error.code, message: error.message } };
-      throw error;
+      if (error instanceof BadRequest) return { error: { code: error.code, message: error.message } };
+      // Failing the whole batch would hide that its other requests were counted.
+      const { code, message, repeatable } = toUnavailable(error);
+      return { error: { code, message, ...(!repeatable && { repeatable }) } };
     }),
   );
   return { decisions: await Promise.all(decisions) };
