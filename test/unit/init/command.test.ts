@@ -63,7 +63,8 @@ describe("a Worker", () => {
 				"threshold": 1
 			}
 		],
-		"HEADERS": "near"
+		"HEADERS": "near",
+		"RULE_IDS": {}
 	},
 }
 `);
