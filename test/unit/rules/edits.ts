@@ -31,7 +31,7 @@ export const EDITS: Readonly<Record<Field, Edit>> = {
     resets: true,
   },
 
-  match: { set: { match: {} } },
+  match: match({ path: "/api/:id" }),
   "match.path": match({ path: ["/api/*", "/v2/*"] }),
   "match.methods": match({ methods: ["GET", "HEAD"] }),
   "match.hosts": match({ hosts: ["127.0.0.1", "localhost"] }),
@@ -41,7 +41,8 @@ export const EDITS: Readonly<Record<Field, Edit>> = {
   "match.asn": match({ not: { asn: [64_496] } }),
   "match.not": match({ not: { path: "/api/health" } }),
   missing: { set: { missing: "deny" } },
-  limit: { set: { limit: 150 } },
+  // Raising a limit or a burst pardons an automatic ban.
+  limit: { set: { limit: 90 } },
   limits: { set: { limits: { by: "header:x-plan", pro: 500 } } },
   "limits.by": { set: { limits: { by: "code", pro: 500 } } },
   "limits.like": { set: { limits: { by: "header:x-plan", like: { "acme-*": 500 } } } },
@@ -49,7 +50,7 @@ export const EDITS: Readonly<Record<Field, Edit>> = {
   excess_max: { set: { threshold: "auto", excess_max: 0.01 } },
   lease: { set: { lease: 0.1 } },
   grace: { set: { grace: 1 } },
-  burst: { given: { ...sliding, algorithm: "token-bucket", lease: 0 }, set: { burst: 120 } },
+  burst: { given: { ...sliding, algorithm: "token-bucket", lease: 0 }, set: { burst: 80 } },
   cost: { set: { cost: 2 } },
   "cost.by": { set: { cost: { by: "header:x-cost", max: 5 } } },
   "cost.max": { set: { cost: { by: "response-header:x-cost", max: 9 } } },

@@ -1,0 +1,136 @@
+/**
+ * Under `wrangler dev` with persistent storage, state survives an edit of every field that does not change how a rule counts, and
+ * the rollback of that edit. Each field has its own rules, so that three starts of the Worker test all fields.
+ */
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { ALLOWED, type Field } from "../../shared/rules/rule-schema.ts";
+import { EDITS, type Table } from "../unit/rules/edits.ts";
+import { ADMIN_TOKEN, command, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./rule-ids.ts";
+import { bin, configOf, type Dev, dev, projectOf } from "./tools.ts";
+
+const FIELDS = (Object.keys(ALLOWED) as Field[]).filter((field) => EDITS[field].resets !== true);
+const [COUNTED, BANNED, OVERRIDDEN, REPEATING] = ["192.0.3.1", "192.0.3.2", "192.0.3.3", "192.0.3.4"];
+
+/** A full month would hide the end of a ban, so bans escalate under a second rule with a short window. */
+const LISTS = {
+  monthly: { window: "month", time_zone: TIME_ZONE },
+  escalating: { window: "2s", block_for: ["1s", "7d"] },
+} as const;
+type List = keyof typeof LISTS;
+
+function buildRule(list: List, field: Field, isEdited: boolean): Table {
+  const { given, set } = EDITS[field];
+  const window = list === "monthly" && given?.window ? { window: given.window, time_zone: undefined } : {};
+  const base = { name: `${list}-${field}`, match: { path: "/api/*" }, limit: 100, lease: 0, deadline: "10s" };
+  const threshold = isEdited && set.strict ? {} : { threshold: 1 };
+  const rule = { ...base, ...threshold, ...given, ...LISTS[list], ...window, ...(isEdited && set) };
+  return JSON.parse(JSON.stringify(rule).replaceAll("/api/", `/${field}/`));
+}
+
+/** One list is in a file, and one in the code. */
+function writeProject(isEdited: boolean): string {
+  const buildList = (list: List): string =>
+    JSON.stringify(FIELDS.map((field) => buildRule(list, field, isEdited)));
+  return projectOf("rule-edits", {
+    "wrangler.jsonc": configOf("rule-edits", { vars: { RULE_IDS: {}, ADMIN_TOKEN, KEY_SECRET } }),
+    "rules.json": `{ "rules": ${buildList("monthly")} }`,
+    "src/index.ts": `
+      import { withRateLimit } from "onecount";
+      import { livePage } from "onecount/live-page";
+      import rules from "../rules.json";
+      export { KeyOwner } from "onecount";
+
+      const app = { fetch: () => new Response("ok") };
+      const costOf = (request) => Number(request.headers.get("x-weight") ?? 1);
+      const lists = {
+        monthly: withRateLimit(app, { livePage, costOf, rules }),
+        escalating: withRateLimit(app, { livePage, costOf, rules: ${buildList("escalating")} }),
+      };
+      export default { fetch: (request, env, ctx) => lists[request.headers.get("x-list")].fetch(request, env, ctx) };`,
+  });
+}
+
+let worker: Dev | undefined;
+afterAll(() => worker?.stop());
+
+async function deploy(isEdited: boolean): Promise<void> {
+  await worker?.stop();
+  worker = await dev(writeProject(isEdited), bin("wrangler"), "dev", "--persist-to", "state");
+}
+
+const request = (list: List, field: Field, ip: string, weight = 1): Promise<Response> =>
+  send(`${worker?.url}/${field}/x?v=1`, ip, { "x-list": list, "x-app": "1", "x-weight": String(weight) });
+
+async function call(action: string, list: List, field: Field, key: string, order: object = {}) {
+  const [account] = await command(
+    `${worker?.url}`,
+    action,
+    { rule: `${list}-${field}`, key, ...order },
+    { "x-list": list },
+  );
+  return account;
+}
+
+async function readState(field: Field) {
+  const inspect = (list: List, ip: string) => call("inspect", list, field, ip);
+  return {
+    count: (await inspect("monthly", COUNTED))?.count,
+    bannedUntil: (await inspect("monthly", BANNED))?.blockedUntil,
+    override: (await inspect("monthly", OVERRIDDEN))?.limit,
+    escalatedUntil: (await inspect("escalating", REPEATING))?.blockedUntil,
+  };
+}
+
+const states = new Map<Field, Awaited<ReturnType<typeof readState>>>();
+
+beforeAll(async () => {
+  await deploy(false);
+  for (const field of FIELDS) {
+    await request("monthly", field, COUNTED, 60);
+    await call("block", "monthly", field, BANNED, { seconds: WEEK_SECONDS });
+    await call("override", "monthly", field, OVERRIDDEN, { limit: 700, seconds: WEEK_SECONDS });
+  }
+  let pending = FIELDS;
+  const countPending = async (): Promise<number> => {
+    const responses = await Promise.all(pending.map((field) => request("escalating", field, REPEATING, 100)));
+    pending = pending.filter((_, at) => Number(responses[at]?.headers.get("retry-after")) < 86_400);
+    return pending.length;
+  };
+  await vi.waitUntil(async () => (await countPending()) === 0, { timeout: 90_000, interval: 100 });
+  for (const field of FIELDS) states.set(field, await readState(field));
+}, 240_000);
+
+it.each(FIELDS)("before the edit of %s, clients have a count, bans and an override", (field) => {
+  const inSixDays = expect.toSatisfy((time: number) => time > Date.now() + 6 * DAY_MS);
+  expect(states.get(field)).toEqual({
+    count: 60,
+    bannedUntil: inSixDays,
+    override: 700,
+    escalatedUntil: inSixDays,
+  });
+});
+
+describe.each([
+  ["the edit", true],
+  ["the rollback", false],
+])("after %s", (_, isEdited) => {
+  beforeAll(() => deploy(isEdited), 120_000);
+
+  it.each(FIELDS)("of %s, they still have them", async (field) => {
+    expect(await readState(field)).toEqual(states.get(field));
+    const { mode, action } = buildRule("monthly", field, isEdited) as {
+      mode?: string;
+      action?: { kind: string; status?: number };
+    };
+    const denied = mode === "shadow" || action?.kind === "tag" ? 200 : (action?.status ?? 429);
+    const responses = [
+      await request("monthly", field, BANNED),
+      await request("escalating", field, REPEATING),
+    ];
+    expect(responses.map(({ status }) => status)).toEqual([denied, denied]);
+  });
+
+  it("every rule was valid", () => {
+    expect(worker?.printed()).not.toContain("bad-config");
+  });
+});

@@ -1,0 +1,313 @@
+/** A project that runs the latest release upgrades, opts in to stable ids, edits its rules, and rolls back. */
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { LATEST_RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
+import { formatTime } from "../../package/ids/entry.ts";
+import { ADMIN_TOKEN, command, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./rule-ids.ts";
+import { changed, configOf, type Dev, onecount, projectOf, type Ran } from "./tools.ts";
+import { inWorkerd } from "./workerd.ts";
+
+const RELEASED = releasedSource(LATEST_RELEASE);
+
+const EXACT = { threshold: 1, lease: 0, deadline: "10s" };
+const API = {
+  name: "api",
+  match: { path: "/api" },
+  limit: 100,
+  limits: { by: "code", pro: 200, like: { "acme-*": 300 } },
+  window: "month",
+  time_zone: TIME_ZONE,
+  ...EXACT,
+};
+const LOGIN = { name: "login", match: { path: "/login" }, limit: 1, window: "1h", block_for: "7d", ...EXACT };
+const RULES = [API, LOGIN];
+
+const buildCode = (options = ""): string => `
+  import { withRateLimit } from "onecount";
+  import { livePage } from "onecount/live-page";
+  export { KeyOwner } from "onecount";
+
+  const app = { fetch: () => new Response("ok") };
+  const customerOf = ({ headers }) => ({ limit: Number(headers.get("x-plan")) || headers.get("x-plan") });
+  export default withRateLimit(app, { livePage, customerOf, ${options} });`;
+
+/** The limit of each client: none of its own, a plan, a plan by pattern, and a number from the code. */
+const PLANS = { "192.0.3.1": "", "192.0.3.2": "pro", "192.0.3.3": "acme-eu", "192.0.3.4": "5000" };
+const [BANNED, OVERRIDDEN, GUESSING] = ["192.0.3.5", "192.0.3.6", "192.0.3.7"];
+
+let worker: Dev | undefined;
+afterEach(async () => {
+  await worker?.stop();
+  worker = undefined;
+});
+
+class Project {
+  readonly folder: string;
+  readonly config: string;
+
+  constructor(name: string, vars: object, code = buildCode()) {
+    this.folder = projectOf(`rule-ids-${name}`, {
+      "src/index.ts": code,
+      "wrangler.jsonc": configOf(name, { vars }),
+    });
+    this.config = join(this.folder, "wrangler.jsonc");
+  }
+
+  /** Runs the project with the packed package or with the latest release. Its objects keep their storage. */
+  async deploy(release: "released" | "packed", secrets: object = { KEY_SECRET }): Promise<void> {
+    await worker?.stop();
+    const page = projectOf("rule-ids-page", { "page.js": 'export const FILES = {}, VERSION = "";' });
+    const alias = {
+      onecount: `${RELEASED}/package/index.ts`,
+      "onecount/live-page": `${RELEASED}/worker/middleware/live-page.ts`,
+      "onecount:page": join(page, "page.js"),
+    };
+    const variables = { ADMIN_TOKEN, HEADERS: "legacy", ...secrets };
+    worker = await inWorkerd(this.folder, variables, release === "released" ? { alias } : {});
+  }
+
+  run(...args: string[]): Promise<Ran> {
+    const url = `${worker?.url}/_onecount`;
+    return onecount(this.folder, ...args.flatMap((arg) => (arg === "--url" ? [arg, url] : arg)));
+  }
+
+  /** The warnings of `check --url --strict`, which fails if and only if there are any. */
+  async findWarnings(): Promise<readonly string[]> {
+    const { code, stdout } = await this.run("check", "--url", "--strict");
+    const warnings = stdout.split("\n").filter((line) => line.startsWith("warning: "));
+    expect([code, stdout]).toEqual([warnings.length > 0 ? 1 : 0, expect.stringContaining("running")]);
+    return warnings;
+  }
+
+  edit(change: (vars: { RULES: Record<string, unknown>[]; RULE_IDS?: unknown }) => void): void {
+    const text = readFileSync(this.config, "utf8");
+    const config = JSON.parse(text);
+    change(config.vars);
+    changed(this.config, text, JSON.stringify(config));
+  }
+}
+
+async function writeState(): Promise<void> {
+  const url = `${worker?.url}`;
+  for (const [ip, plan] of Object.entries(PLANS))
+    for (let sent = 0; sent < 3; sent++) await send(`${url}/api`, ip, { "x-plan": plan });
+  await command(url, "block", { rule: "api", key: BANNED, seconds: WEEK_SECONDS });
+  await command(url, "override", { rule: "api", key: OVERRIDDEN, limit: 700, seconds: WEEK_SECONDS });
+  for (let sent = 0; sent < 2; sent++) await send(`${url}/login`, GUESSING);
+}
+
+/** Sends one more request for each client. @param used how many each has sent before */
+async function expectState(used: number): Promise<void> {
+  const url = `${worker?.url}`;
+  for (const [ip, plan] of Object.entries(PLANS)) {
+    expect((await send(`${url}/api`, ip, { "x-plan": plan })).status).toBe(200);
+    const accounts = await command(url, "inspect", { rule: "api", key: ip });
+    expect([plan, Math.max(...accounts.map(({ count }) => count))]).toEqual([plan, used + 1]);
+  }
+  for (const plan of ["", "pro"])
+    expect((await send(`${url}/api`, BANNED, { "x-plan": plan })).status).toBe(429);
+  expect(await command(url, "inspect", { rule: "api", key: OVERRIDDEN })).toEqual(
+    expect.arrayContaining([expect.objectContaining({ limit: 700 })]),
+  );
+  const [guessing] = await command(url, "inspect", { rule: "login", key: GUESSING });
+  expect(guessing?.blockedUntil).toBeGreaterThan(Date.now() + 6 * DAY_MS);
+}
+
+const denyOne = ({ RULES: rules }: { RULES: Record<string, unknown>[] }): void => {
+  for (const rule of rules) rule.deny = ["198.51.100.7"];
+};
+
+// An argument would show the token to other users of the machine.
+vi.hoisted(() => {
+  process.env.ONECOUNT_TOKEN = "0123456789abcdef0123456789abcdef";
+});
+
+describe.skipIf(RELEASED === undefined)(`state that ${LATEST_RELEASE} wrote`, { timeout: 120_000 }, () => {
+  async function startReleased(name: string, vars: object = { RULES }, code?: string): Promise<Project> {
+    const project = new Project(name, vars, code);
+    await project.deploy("released");
+    await writeState();
+    return project;
+  }
+
+  it("is intact after an upgrade without the opt-in, where the check names what an edit would reset", async () => {
+    const project = await startReleased("upgrade");
+    expect(await project.findWarnings()).toEqual([]);
+    await project.deploy("packed");
+    await expectState(3);
+    expect(await project.findWarnings()).toEqual([]);
+    project.edit(denyOne);
+    expect(await project.findWarnings()).toEqual([
+      expect.stringMatching(/rule "api": a deploy would reset .* no stable id/),
+      expect.stringMatching(/rule "login": a deploy would reset .* no stable id/),
+    ]);
+    // The rules are edited already, so only the deployed Worker has the versions.
+    expect((await project.run("ids", "--url")).code).toBe(0);
+    expect(await project.findWarnings()).toEqual([]);
+    await project.deploy("packed");
+    await expectState(4);
+  });
+
+  it("is intact after the opt-in, an upgrade together with edits, and a rollback", async () => {
+    const project = await startReleased("opt-in");
+    const original = readFileSync(project.config, "utf8");
+    project.edit((vars) => Object.assign(vars, { RULE_IDS: {} }));
+    expect(await project.findWarnings()).toEqual(
+      Array(2).fill(expect.stringContaining("does not give it its deployed id")),
+    );
+    project.edit((vars) => Object.assign(vars, { RULE_IDS: undefined }));
+    expect((await project.run("ids")).code).toBe(0);
+    expect((await project.run("ids", "--url")).stdout).toContain("nothing to change");
+    project.edit(denyOne);
+    expect(await project.findWarnings()).toEqual([]);
+    await project.deploy("packed");
+    await expectState(3);
+    changed(project.config, readFileSync(project.config, "utf8"), original);
+    await project.deploy("released");
+    await expectState(4);
+  });
+
+  it("is intact with rules in code, which the command takes from the upgraded Worker", async () => {
+    const project = await startReleased("code", {}, buildCode(`rules: ${JSON.stringify(RULES)}`));
+    expect(await project.run("ids")).toMatchObject({ code: 1, stderr: expect.stringContaining("--url") });
+    expect(await project.run("ids", "--url")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("Deploy this release"),
+    });
+    await project.deploy("packed");
+    expect(await project.run("ids", "--url")).toMatchObject({ code: 0 });
+    changed(join(project.folder, "src/index.ts"), '"threshold"', '"deny":["198.51.100.7"],"threshold"');
+    await project.deploy("packed");
+    await expectState(3);
+  });
+
+  it("is not guessed at if a rule was edited since that release was deployed", async () => {
+    const project = await startReleased("edited");
+    project.edit(denyOne);
+    expect(await project.findWarnings()).toHaveLength(2);
+    expect(await project.run("ids", "--url")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("Undo the edit"),
+    });
+  });
+
+  it("of plans is used until merge_at, when a running isolate turns to the shared counter", async () => {
+    const project = await startReleased("merge");
+    await project.run("ids");
+    const [, mergeAt = ""] = /"merge_at": ?"(.*?)"/.exec(readFileSync(project.config, "utf8")) ?? [];
+    changed(project.config, mergeAt, "2026-01-01T00:00:00Z");
+    expect(await project.findWarnings()).toEqual([
+      expect.stringMatching(/plans "pro", "like:acme-\*".* passed before its entry was deployed/),
+    ]);
+    expect((await project.run("ids", "--url")).stdout).toContain(mergeAt);
+    expect(await project.findWarnings()).toEqual([]);
+
+    // The Worker's clock jumps to the time in a request's header.
+    const clock = `const realNow = Date.now; let shift = 0;
+      Date.now = () => realNow() + shift;
+      const limited = withRateLimit`;
+    const main = join(project.folder, "src/index.ts");
+    changed(main, "export default withRateLimit", clock);
+    changed(
+      main,
+      "customerOf,  });",
+      `customerOf });
+      export default { fetch(request, env, ctx) {
+        if (request.headers.has("x-now")) shift = Date.parse(request.headers.get("x-now")) - realNow();
+        return limited.fetch(request, env, ctx);
+      } };`,
+    );
+    await project.deploy("packed");
+    await expectState(3);
+    const url = `${worker?.url}`;
+    await send(`${url}/`, "192.0.3.9", { "x-now": formatTime(Date.parse(mergeAt) + 1_000) });
+    for (const plan of ["", "pro", "acme-eu"]) await send(`${url}/api`, "192.0.3.2", { "x-plan": plan });
+    const accounts = await command(url, "inspect", { rule: "api", key: "192.0.3.2" });
+    expect(new Set(accounts.map(({ count }) => count))).toEqual(new Set([3]));
+  });
+});
+
+describe("a new project", { timeout: 120_000 }, () => {
+  it("is told why a deploy would reset a rule, and how a renamed rule keeps its state", async () => {
+    const project = new Project("new", { RULES, RULE_IDS: {} });
+    await project.deploy("packed");
+    await send(`${worker?.url}/login`, GUESSING);
+    const original = readFileSync(project.config, "utf8");
+    const findAfter = async (change: Parameters<Project["edit"]>[0]): Promise<readonly string[]> => {
+      changed(project.config, readFileSync(project.config, "utf8"), original);
+      project.edit(change);
+      return project.findWarnings();
+    };
+    const set = (fields: object) => (vars: { RULES: object[] }) => Object.assign(vars.RULES[1] ?? {}, fields);
+    expect(await findAfter(denyOne)).toEqual([]);
+    expect(await findAfter((vars) => vars.RULES.pop())).toEqual([]);
+    expect(await findAfter(set({ owners: 64, window: "2h" }))).toEqual([
+      expect.stringContaining("counts differently (window, owners)"),
+    ]);
+    expect(await findAfter((vars) => delete vars.RULE_IDS)).toEqual(
+      Array(2).fill(expect.stringContaining("Restore it")),
+    );
+    expect(await findAfter((vars) => Object.assign(vars, { JURISDICTION: "eu" }))).toEqual([
+      expect.stringContaining("JURISDICTION"),
+    ]);
+    const [renamed = ""] = await findAfter(set({ name: "sign-in" }));
+    project.edit((vars) =>
+      Object.assign(vars, { RULE_IDS: `{ ${/keeps its state: (.*)$/.exec(renamed)?.[1]} }` }),
+    );
+    expect(await project.findWarnings()).toEqual([]);
+    await project.deploy("packed");
+    expect((await send(`${worker?.url}/login`, GUESSING)).status).toBe(429);
+  });
+
+  it("is told of missing secrets and a damaged RULE_IDS, also outside of its folder", async () => {
+    const project = new Project("secrets", {
+      RULES,
+      RULE_IDS: { api: "x" },
+      WARN_URL: "https://example.com/hook",
+    });
+    await project.deploy("packed", {});
+    rmSync(project.config);
+    expect(await project.findWarnings()).toEqual([
+      expect.stringMatching(/RULE_IDS: found "x" for the rule "api"/),
+      expect.stringContaining("has no KEY_SECRET"),
+      expect.stringContaining("has no WARN_SECRET"),
+    ]);
+  });
+
+  const buildTwo = (create: string): string => `
+    import { withRateLimit } from "onecount";
+    import { livePage } from "onecount/live-page";
+    export { KeyOwner } from "onecount";
+    const app = { fetch: () => new Response("ok") };
+    const rule = { name: "all", window: "1h", threshold: 1, lease: 0, deadline: "10s" };
+    const low = ${create} withRateLimit(app, { livePage, rules: [{ ...rule, limit: 2 }] });
+    const high = ${create} withRateLimit(app, { rules: [{ ...rule, limit: 100 }] });
+    const use = (limited) => (limited.fetch ? limited : limited());
+    export default { fetch: (request, env, ctx) => use(request.url.endsWith("/high") ? high : low).fetch(request, env, ctx) };`;
+
+  it("keeps two different rules of one name apart, and logs that", async () => {
+    const project = new Project("same-name", { RULE_IDS: {} }, buildTwo(""));
+    await project.deploy("packed");
+    const statuses: number[] = [];
+    for (const path of ["high", "high", "high", "low", "low", "low"])
+      statuses.push((await send(`${worker?.url}/${path}`, GUESSING)).status);
+    expect(statuses).toEqual([200, 200, 200, 200, 200, 429]);
+    await vi.waitFor(() => expect(worker?.printed()).toContain("a different rule of another limiter"));
+    expect(await project.run("ids", "--url")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("two different rules"),
+    });
+  });
+
+  it("logs it if handlers create them, which no isolate can put in order", async () => {
+    const project = new Project("in-handlers", { RULE_IDS: {} }, buildTwo("() =>"));
+    await project.deploy("packed");
+    for (const path of ["high", "low"]) await send(`${worker?.url}/${path}`, GUESSING);
+    await vi.waitFor(() => expect(worker?.printed()).toContain("share one counter"));
+    expect(await project.run("ids", "--url")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("handlers create"),
+    });
+  });
+});
