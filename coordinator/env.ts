@@ -1,13 +1,29 @@
 /** The bindings and variables in wrangler.toml, as seen by the Worker and its objects. */
 import type { KeyOwner } from "../coordinator/key-owner.ts";
 import type { RegionHub } from "../coordinator/region-hub.ts";
-import { readSwitch } from "../shared/rules/variables.ts";
+import {
+  DATASET,
+  describeType,
+  isSecretBinding,
+  OBJECTS,
+  PARSED,
+  QUEUE,
+  SECRET,
+  SERVICE,
+  type SecretBinding,
+  TEXT,
+  type VariableKind,
+} from "../shared/rules/variable-kinds.ts";
+import { formatVariable, readSwitch } from "../shared/rules/variables.ts";
+import { within } from "./timer.ts";
 
 /**
  * Projects without bindings for objects use `Partial<RateLimitEnv>`. Both bindings stay required here,
  * because existing code reads them through this type.
+ *
+ * `Secret` is the type of the secrets. With Secrets Store bindings, use `RateLimitEnv<string | SecretsStoreSecret>`.
  */
-export interface Env {
+export interface Env<Secret extends string | SecretBinding = string> {
   /** One object for each busy key. */
   readonly KEY_OWNER: DurableObjectNamespace<KeyOwner>;
   /** One object for each region, named by its location hint. */
@@ -23,10 +39,10 @@ export interface Env {
   /** Receives a message when a client reaches a rule's `warn_at`. */
   readonly WARN_QUEUE?: Queue;
   /** The webhook that receives the same, and the secret, in base64, that it is signed under. */
-  readonly WARN_URL?: string;
-  readonly WARN_SECRET?: string;
+  readonly WARN_URL?: Secret;
+  readonly WARN_SECRET?: Secret;
   /** The secret for hashing keys. Without it a public default is used, and anybody can compute the hashes. */
-  readonly KEY_SECRET?: string;
+  readonly KEY_SECRET?: Secret;
   /** How people see keys: `hash` (default) hides them, `masked` shortens them, `plain` shows them. */
   readonly KEY_DISPLAY?: string;
   /** The jurisdiction of all objects: `eu`, `us`, `fedramp` or `fedramp-high`. */
@@ -42,11 +58,11 @@ export interface Env {
   /** The pages that may read a denial in a browser: `*` (default), `none`, or a list of origins. */
   readonly CORS_ORIGINS?: string | readonly string[];
   /** The proxies that may name the client: networks, `worker:ZONE` or `header:NAME=SECRET`, and `client:HEADER`. */
-  readonly TRUSTED_PROXIES?: string | readonly string[];
+  readonly TRUSTED_PROXIES?: Secret | readonly string[];
   /** The bearer token of the admin API. Without it the API answers 404. */
-  readonly ADMIN_TOKEN?: string;
+  readonly ADMIN_TOKEN?: Secret;
   /** A token for reading the admin API without changing anything. */
-  readonly VIEW_TOKEN?: string;
+  readonly VIEW_TOKEN?: Secret;
   /** The path of the HTTP API; `/_onecount` by default. */
   readonly API_PREFIX?: string;
   /** `true` adds the `x-onecount` header. */
@@ -60,3 +76,69 @@ export interface Env {
 /** Reads a switch, which a variable may contain as text; see variables.ts. */
 export const isOn = (value: string | boolean | undefined, fallback: boolean): boolean =>
   value === undefined ? fallback : (readSwitch(value) ?? fallback);
+
+/** The type of value that each variable accepts. A new variable needs a line here, which also adds it to the tests. */
+export const VARIABLE_KINDS: Readonly<Record<keyof Env, VariableKind>> = {
+  KEY_OWNER: OBJECTS,
+  REGION_HUB: OBJECTS,
+  RULES: PARSED,
+  ORIGIN: SERVICE,
+  ASSETS: SERVICE,
+  ANALYTICS: DATASET,
+  WARN_QUEUE: QUEUE,
+  WARN_URL: SECRET,
+  WARN_SECRET: SECRET,
+  KEY_SECRET: SECRET,
+  KEY_DISPLAY: PARSED,
+  JURISDICTION: PARSED,
+  DENIED_DETAILS: PARSED,
+  ENFORCE: PARSED,
+  HEADERS: PARSED,
+  CORS_ORIGINS: PARSED,
+  TRUSTED_PROXIES: PARSED,
+  ADMIN_TOKEN: SECRET,
+  VIEW_TOKEN: SECRET,
+  API_PREFIX: TEXT,
+  DEBUG_HEADERS: PARSED,
+  SERVER_TIMING: PARSED,
+  FAIL_CLOSED_ON_BAD_CONFIG: PARSED,
+};
+
+/** Lists the variables that have a value of the wrong type. */
+export const findUnusable = (env: Env): readonly (keyof Env)[] =>
+  (Object.keys(VARIABLE_KINDS) as (keyof Env)[]).filter(
+    (name) => env[name] !== undefined && !VARIABLE_KINDS[name].accepts(env[name]),
+  );
+
+export const describeUnusable = (name: keyof Env, value: unknown): string =>
+  formatVariable({ name, found: describeType(value), allowed: VARIABLE_KINDS[name].allowed });
+
+/** Returns a copy of `env` without these variables, by default the unusable ones. Returns `env` itself if there are none. */
+export function omitVariables(env: Env, names: readonly (keyof Env)[] = findUnusable(env)): Env {
+  return names.length === 0 ? env : { ...env, ...Object.fromEntries(names.map((name) => [name, undefined])) };
+}
+
+/** The first requests of an isolate wait for the Secrets Store, so a store that hangs must not hold them for longer. */
+const SECRET_TIMEOUT_MS = 2_000;
+
+/**
+ * Returns a secret from a variable or from the Secrets Store; `undefined` if it is not set. Throws an error that can be logged if
+ * the value has the wrong type, or if the store fails, is too slow or has no text. A failure must never pass for "not set".
+ */
+export async function readSecret(env: Env, name: keyof Env): Promise<string | undefined> {
+  const value: unknown = env[name] ?? undefined;
+  if (value === undefined) return undefined;
+  if (!SECRET.accepts(value)) throw new Error(describeUnusable(name, value));
+  if (!isSecretBinding(value)) return String(value);
+  let cause: string;
+  try {
+    // The array tells a result of `undefined` from a timeout.
+    const read = await within(Promise.all([value.get()]), SECRET_TIMEOUT_MS);
+    const secret: unknown = read?.[0];
+    if (typeof secret === "string" && secret.trim() !== "") return secret;
+    cause = read === undefined ? `no reply within ${SECRET_TIMEOUT_MS} ms` : "it is empty or not a string";
+  } catch (error) {
+    cause = String(error);
+  }
+  throw new Error(`${name} could not be read from the Secrets Store (${cause})`);
+}

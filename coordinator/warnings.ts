@@ -13,7 +13,7 @@ import { WARNING_PAUSE } from "../shared/owner/warning.ts";
 import type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
 import { CALL_MAX } from "./calls.ts";
-import { type Env, isOn } from "./env.ts";
+import { type Env, isOn, readSecret } from "./env.ts";
 import type { Kv } from "./report-store.ts";
 
 /** Before the account's name. */
@@ -70,13 +70,16 @@ export class Warnings {
 }
 
 /** Webhooks are signed as Standard Webhooks (standardwebhooks.com) has it, so its libraries verify them. */
-async function send(
-  warning: QuotaWarning,
-  { WARN_QUEUE, WARN_URL, WARN_SECRET }: Env,
-  now: EpochMs,
-): Promise<void> {
-  await WARN_QUEUE?.send(warning);
-  if (!WARN_URL) return;
+async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void> {
+  await env.WARN_QUEUE?.send(warning);
+  if (!env.WARN_URL) return;
+  const [WARN_URL = "", WARN_SECRET] = await Promise.all([
+    readSecret(env, "WARN_URL"),
+    readSecret(env, "WARN_SECRET"),
+  ]);
+  // The error of `fetch` would quote the URL, which may contain a secret.
+  if (!/^https?:/i.test(WARN_URL.trim()) || !URL.canParse(WARN_URL))
+    throw new Error("WARN_URL is not an HTTP URL");
   if (!WARN_SECRET) throw new Error("WARN_SECRET is not set");
   const { id } = warning;
   const body = JSON.stringify(warning);

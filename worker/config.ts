@@ -1,6 +1,6 @@
 /** From bindings, variables and options to a limiter, or to a list of everything that is wrong with them. */
 
-import { type Env, isOn } from "../coordinator/env.ts";
+import { describeUnusable, type Env, findUnusable, isOn, omitVariables } from "../coordinator/env.ts";
 import { type Objects, objectsOf } from "../coordinator/objects.ts";
 import bundled from "../rules.json";
 import { HEADER_STYLES, type HeaderStyle } from "../shared/headers.ts";
@@ -9,12 +9,16 @@ import { readProxies, type TrustedProxies } from "../shared/request/proxies.ts";
 import { byCode } from "../shared/rules/answers.ts";
 import { formatProblem, type ParsedRules, parseRules, type Rule } from "../shared/rules/rule.ts";
 import { versionsApart } from "../shared/rules/rule-versions.ts";
+import { isSecretBinding } from "../shared/rules/variable-kinds.ts";
 import { formatVariable, variableProblems } from "../shared/rules/variables.ts";
 import { Guesses } from "./api/guesses.ts";
+import { Tokens } from "./api/tokens.ts";
 import { ANYONE, type Readers, readersOf, readersProblems } from "./cors.ts";
+import { type KeySecrets, loadKeySecrets } from "./key-secrets.ts";
 import { Limiter } from "./limiter.ts";
 import { writeLog } from "./log.ts";
 import { markOf } from "./origin.ts";
+import type { Background } from "./owners/courier.ts";
 import { findPlatform, type Platform } from "./platform.ts";
 import { secretWords } from "./secret.ts";
 import type { Settings } from "./settings.ts";
@@ -24,6 +28,9 @@ export type Configured = {
   /** Marks requests that this deployment sends to its origin. */
   readonly mark: string;
   readonly guesses: Guesses;
+  readonly tokens: Tokens;
+  /** Variables with a value of the wrong type. Remove them from a request's `env` with `omitVariables`. */
+  readonly unusable: readonly (keyof Env)[];
   readonly backgroundOf: Platform["backgroundOf"];
   /** The Durable Objects: those that are bound, or else the Worker's own exports. */
   readonly objects: Partial<Objects>;
@@ -50,31 +57,47 @@ const writtenRules = (env: Env, settings: Settings): unknown =>
 /**
  * Builds the limiter. Call it within a request: hashing and random numbers are not to be had before. A rule that
  * can be read holds, whatever is wrong with the others.
+ *
+ * If KEY_SECRET or a stored TRUSTED_PROXIES cannot be read, there is no limiter. The default key is public and leads to other
+ * counters, and without the proxies all of their clients would share one counter.
  */
 export async function configure(
   bindings: Env,
   settings: Settings = {},
   parsed = parseRules(writtenRules(bindings, settings)),
+  loaded?: KeySecrets,
 ): Promise<Configured> {
-  const problems: string[] = [];
+  const keySecrets = loaded ?? (await loadKeySecrets(bindings));
+  const unusable = findUnusable(bindings).filter((name) => !settings.unread?.includes(name));
+  // A variable that is null counts as not set. `loadKeySecrets` reports KEY_SECRET.
+  const problems = unusable
+    .filter((name) => bindings[name] !== null && name !== "KEY_SECRET")
+    .map((name) => describeUnusable(name, bindings[name]));
+  if (!keySecrets.ok)
+    problems.push(...keySecrets.problems.map((problem) => `${problem}; no rule applies until this is fixed`));
+  const usable = omitVariables(bindings, unusable);
   const { exported, backgroundOf } = await findPlatform();
-  const objects = objectsOf(bindings, exported);
-  const env = { ...bindings, ...objects };
+  const objects = objectsOf(usable, exported);
+  const env = { ...usable, ...objects };
   // An unknown jurisdiction leaves no objects either, and is reported by itself.
   if (objects.KEY_OWNER === undefined && !("KEY_OWNER" in objects)) problems.push(undeclared());
   if (!parsed.ok) problems.push(...parsed.problems.map(formatProblem));
   const style = settings.headers ?? env.HEADERS;
   const pages = settings.corsOrigins ?? env.CORS_ORIGINS;
-  const { proxies, problems: untrusted } = readProxies(env.TRUSTED_PROXIES);
+  const { proxies, problems: untrusted } = readProxies(keySecrets.ok ? keySecrets.trustedProxies : undefined);
   const wrong = [...variableProblems({ ...env, HEADERS: style }), ...readersProblems(pages), ...untrusted];
   problems.push(...wrong.map(formatVariable), ...(settings.problems ?? []));
+  // Wrong tokens are counted even without a limiter, and never under the public key in place of a configured one.
+  const keySecret = keySecrets.ok ? keySecrets.keySecret : crypto.randomUUID();
   const secrets = {
-    keys: await secretWords("keys", env.KEY_SECRET),
-    sample: await secretWords("sample", env.KEY_SECRET),
+    keys: await secretWords("keys", keySecret),
+    sample: await secretWords("sample", keySecret),
   };
   const common = {
     mark: markOf(env),
     guesses: new Guesses(env, secrets),
+    tokens: new Tokens(),
+    unusable,
     backgroundOf,
     objects,
     headers: HEADER_STYLES.find((known) => known === style) ?? "draft-10",
@@ -86,7 +109,8 @@ export async function configure(
   const leftOut = parsed.ok ? [] : parsed.leftOut;
   // Nobody knows which requests an unreadable rule was for: an operator who wants them refused has all requests refused.
   const isRefused = leftOut.length > 0 && isOn(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
-  if (objects.KEY_OWNER === undefined || rules.length === 0 || isRefused) return { ok: false, ...common };
+  if (!keySecrets.ok || objects.KEY_OWNER === undefined || rules.length === 0 || isRefused)
+    return { ok: false, ...common };
   return { ok: true, limiter: new Limiter(env, rules, secrets, settings.table), leftOut, ...common };
 }
 
@@ -98,10 +122,22 @@ const inOrder: Configuration[] = [];
 /** The name of the rule that has each version; see rule-versions.ts. */
 const versionNames = new Map<string, string>();
 
-/** The configuration of one isolate, made by its first request. */
+/** How often secrets are read from the Secrets Store again. Isolates that disagree on KEY_SECRET have separate counters. */
+const RELOAD_MS = 60_000;
+/** The same while they have never been read, and no rule applies. */
+const RETRY_MS = 5_000;
+
+/** For callers without a context. The platform's own `waitUntil` takes its place where there is one. */
+const NO_CONTEXT: Background = { waitUntil: () => {} };
+
+/** The configuration of one isolate, made by its first request, and again when a secret in the Secrets Store has changed. */
 export class Configuration {
   readonly #settings: Settings;
   #configured: Configured | undefined;
+  /** The secrets that `#configured` was built with. */
+  #secrets: KeySecrets | undefined;
+  /** When to read the Secrets Store again; `undefined` if it is not used. A time survives a cancelled request, unlike a flag. */
+  #reloadAt: number | undefined;
 
   constructor(settings: Settings = {}) {
     this.#settings = settings;
@@ -120,14 +156,52 @@ export class Configuration {
     return read(this, false);
   }
 
-  /** Concurrent first requests may each build one; all use the first that is done. */
-  for(env: Env): Configured | Promise<Configured> {
-    return this.#configured ?? this.#build(env);
+  /**
+   * Concurrent first requests may each build one; all use the first that is done. A request must not await another request's promise.
+   * @param ctx of an HTTP request, which never waits for a reload. Other callers wait for it if they would otherwise fail.
+   */
+  for(env: Env, ctx?: Background): Configured | Promise<Configured> {
+    const configured = this.#configured;
+    if (configured === undefined) return this.#build(env);
+    if (this.#reloadAt === undefined || Date.now() < this.#reloadAt) return configured;
+    return this.#reload(env, configured, ctx);
   }
 
-  async #build(env: Env): Promise<Configured> {
-    const built = await configure(env, this.#settings, this.#read(env));
-    if (this.#configured !== undefined) return this.#configured;
+  #reload(env: Env, current: Configured, ctx: Background | undefined): Configured | Promise<Configured> {
+    this.#scheduleReload();
+    const reloaded = this.#build(env, true).catch((error: unknown) => {
+      writeLog("error", () => ({ event: "limiter-fault", error: String(error) }));
+      return current;
+    });
+    if (ctx === undefined && !current.ok) return reloaded;
+    current.backgroundOf(ctx ?? NO_CONTEXT).waitUntil(reloaded);
+    return current;
+  }
+
+  #scheduleReload(): void {
+    this.#reloadAt = Date.now() + (this.#secrets?.ok ? RELOAD_MS : RETRY_MS);
+  }
+
+  /** Returns the current configuration, unless these secrets call for a new one. A failed read never replaces working secrets. */
+  #keep(secrets: KeySecrets): Configured | undefined {
+    const old = this.#secrets;
+    const isSame =
+      !secrets.ok ||
+      (old?.ok === true &&
+        old.keySecret === secrets.keySecret &&
+        // A list is a plain variable, and cannot change.
+        (typeof secrets.trustedProxies !== "string" || old.trustedProxies === secrets.trustedProxies));
+    return isSame ? this.#configured : undefined;
+  }
+
+  async #build(env: Env, isReload = false): Promise<Configured> {
+    const secrets = await loadKeySecrets(env);
+    if (isReload && !secrets.ok)
+      writeLog("error", () => ({ event: "bad-config", problems: secrets.problems }));
+    const built = this.#keep(secrets) ?? (await configure(env, this.#settings, this.#read(env), secrets));
+    // Another request may have finished in the meantime.
+    const kept = this.#keep(secrets);
+    if (kept !== undefined) return kept;
     const { problems } = built;
     if (problems.length > 0)
       writeLog("error", () => ({
@@ -137,6 +211,8 @@ export class Configuration {
       }));
     if (built.ok) this.#warn(env, built.limiter.rules);
     this.#configured = built;
+    this.#secrets = secrets;
+    if (isSecretBinding(env.KEY_SECRET) || isSecretBinding(env.TRUSTED_PROXIES)) this.#scheduleReload();
     return built;
   }
 

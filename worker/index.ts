@@ -1,6 +1,6 @@
 /** The deployable Worker: a limiter in front of an origin, and the two Durable Object classes it needs. */
 
-import type { Env } from "../coordinator/env.ts";
+import { type Env, omitVariables } from "../coordinator/env.ts";
 import { type Configured, deployed } from "./config.ts";
 import { handle } from "./front.ts";
 
@@ -10,10 +10,10 @@ export { RateLimiter } from "./api/service-binding.ts";
 
 const worker: { fetch(request: Request, env: Env, ctx: ExecutionContext): Response | Promise<Response> } = {
   fetch(request, env, ctx) {
-    const config = deployed.for(env);
+    const config = deployed.for(env, ctx);
     return config instanceof Promise
       ? handleFirst(request, env, ctx, config)
-      : handle(request, env, config.backgroundOf(ctx), config);
+      : handle(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
   },
 };
 export default worker;
@@ -26,5 +26,5 @@ async function handleFirst(
   configured: Promise<Configured>,
 ): Promise<Response> {
   const config = await configured;
-  return handle(request, env, config.backgroundOf(ctx), config);
+  return handle(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
 }

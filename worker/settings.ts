@@ -13,6 +13,8 @@ export interface Settings {
   readonly bundled?: unknown;
   /** Whether the Worker answers the HTTP API, which ADMIN_TOKEN is for. */
   readonly hasApi?: boolean;
+  /** Variables that this limiter never reads. A host Worker may use these names for its own purposes. */
+  readonly unread?: readonly string[];
   /** Problems that were found in the options of a site. */
   readonly problems?: readonly string[];
   /** The size of a limiter's table, if it is to be smaller than a site's. */

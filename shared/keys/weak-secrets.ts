@@ -11,7 +11,8 @@ export const NO_KEY_SECRET =
  * @param name the variable's name
  */
 export function shortToken(token: unknown, name: "ADMIN_TOKEN" | "VIEW_TOKEN"): string | undefined {
-  const { length } = String(token ?? "").trim();
+  if (typeof token !== "string" && typeof token !== "number") return undefined;
+  const { length } = String(token).trim();
   if (length === 0 || length >= TOKEN_LENGTH_MIN) return undefined;
   return `${name} has fewer than ${TOKEN_LENGTH_MIN} characters and can be guessed; take 32 random bytes (openssl rand -hex 32)`;
 }

@@ -10,6 +10,7 @@ import { quote } from "../quote.ts";
 /** Reads common spellings of on and off, in any case; `undefined` for anything else. */
 export function readSwitch(value: unknown): boolean | undefined {
   if (typeof value === "boolean") return value;
+  if (typeof value !== "string" && typeof value !== "number") return undefined;
   const word = String(value);
   if (/^(true|on|yes|1)$/i.test(word)) return true;
   return /^(false|off|no|0)$/i.test(word) ? false : undefined;

@@ -67,6 +67,8 @@ describe("a Worker's project", () => {
         export const idOf = (env: RateLimitEnv) => env.KEY_OWNER.idFromName("a");
         interface Unbound extends Partial<RateLimitEnv> { readonly MINE: string }
         export const unbound = (env: { RULES: string; MINE: string }): Unbound => env;
+        export const token = (env: RateLimitEnv): string | undefined => env.ADMIN_TOKEN?.trim();
+        export interface Stored extends RateLimitEnv<string | SecretsStoreSecret> { ADMIN_TOKEN: SecretsStoreSecret; KEY_SECRET: string }
       `,
     });
     expect(tsc(folder, ...STRICT, ...WORKER, "env.ts")).toBe("");

@@ -2,7 +2,8 @@
 import { hex32 } from "../../shared/keys/hash.ts";
 
 /** The token as it is compared. One that is empty or blank is none; a variable may be a number. */
-export const usable = (token: unknown): string | undefined => String(token ?? "").trim() || undefined;
+export const usable = (token: unknown): string | undefined =>
+  (typeof token === "string" || typeof token === "number" ? String(token).trim() : "") || undefined;
 
 const carriedBy = (request: Request): string | undefined =>
   /^Bearer +(\S.*)$/i.exec(request.headers.get("Authorization") ?? "")?.[1];

@@ -16,7 +16,7 @@ import { placeOf, popHere } from "../place.ts";
 import { isGuess, tokenOf } from "./admin-token.ts";
 import { ByName } from "./by-name.ts";
 import { toUnavailable } from "./faults.ts";
-import { BadRequest } from "./limit-request.ts";
+import { BadRequest, Unavailable } from "./limit-request.ts";
 import { type ApiCall, known, ONLY_LOOKS, router } from "./routes.ts";
 
 /** Where the API is unless API_PREFIX says otherwise. */
@@ -51,11 +51,19 @@ export async function api(
   config: Configured,
   background: Background,
 ): Promise<Response> {
-  const admin = await tokenOf(request, bindings.ADMIN_TOKEN);
-  const by = admin ?? (await tokenOf(request, bindings.VIEW_TOKEN));
+  if (!isGuess(request)) return notFound();
+  const [adminToken, viewToken] = await Promise.all([
+    config.tokens.read(bindings, "ADMIN_TOKEN"),
+    config.tokens.read(bindings, "VIEW_TOKEN"),
+  ]);
+  const admin = await tokenOf(request, adminToken.value);
+  const by = admin ?? (await tokenOf(request, viewToken.value));
   if (by === undefined) {
-    if (isGuess(request)) await config.guesses.count(request, where, background);
-    return notFound();
+    await config.guesses.count(request, where, background);
+    // A 404 would tell a caller with the right token that it is wrong.
+    return adminToken.hasFailed || viewToken.hasFailed
+      ? failure(new Unavailable("the token could not be checked, so nothing was done; the log says why"))
+      : notFound();
   }
   if (!config.ok) return problem(503, config.problems.join("; "));
   // A caller that counts by name alone has to hear of blocks, too.

@@ -5,6 +5,7 @@
 
 import type { Env } from "../../coordinator/env.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
+import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import type { Configured } from "../config.ts";
 import type { Background } from "../owners/courier.ts";
 import { usable } from "./admin-token.ts";
@@ -14,7 +15,7 @@ import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS } from "./page-headers.ts"
 /** There is one with a token set and the files bound. Without a prefix it would take a path from the site. */
 const hasPage = (env: Env): env is Env & Required<Pick<Env, "ASSETS">> =>
   env.ASSETS !== undefined &&
-  (usable(env.ADMIN_TOKEN) ?? usable(env.VIEW_TOKEN)) !== undefined &&
+  [env.ADMIN_TOKEN, env.VIEW_TOKEN].some((token) => usable(token) !== undefined || isSecretBinding(token)) &&
   apiPrefix(env) !== "";
 
 /** Answers a request for a path of the API's, or of the page's. */

@@ -5,6 +5,7 @@
  */
 import type { Env } from "../../coordinator/env.ts";
 import type { TableSize } from "../../shared/isolate/quiet-table.ts";
+import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { VARIABLES } from "../../shared/rules/variables.ts";
 import { Configuration } from "../config.ts";
 import { reportOnce } from "./misplaced.ts";
@@ -42,13 +43,20 @@ function textOf(options: object): string | undefined {
   }
 }
 
-const configurationOf = (options: object, table?: TableSize): Configuration =>
-  new Configuration({
+function configurationOf(options: object, table?: TableSize): Configuration {
+  const hasApi = "livePage" in options && options.livePage !== undefined;
+  return new Configuration({
     ...options,
-    hasApi: "livePage" in options && options.livePage !== undefined,
+    hasApi,
+    unread: ["ORIGIN", "ASSETS", ...(hasApi ? [] : ["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"])],
     problems: optionProblems(options),
     ...(table !== undefined && { table }),
   });
+}
+
+/** Tracing libraries wrap a binding again for each request. That must not start a new limiter with empty counters. */
+const isSameValue = (a: unknown, b: unknown): boolean =>
+  a === b || (isSecretBinding(a) && isSecretBinding(b));
 
 /** Finds the limiter once there are bindings. */
 export function configurationFor(options: object): (env: Env) => Configuration {
@@ -61,7 +69,7 @@ export function configurationFor(options: object): (env: Env) => Configuration {
 }
 
 function keptIn(env: Env, options: object): Configuration {
-  if (kept === undefined || READ.some((name) => env[name] !== kept?.env[name]))
+  if (kept === undefined || READ.some((name) => !isSameValue(env[name], kept?.env[name])))
     kept = { env, limiters: new Map() };
   const { limiters } = kept;
   const text = textOf(options);

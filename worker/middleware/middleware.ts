@@ -6,7 +6,7 @@
  *                                                                                 └─▶ denied ─▶ `onDenied`
  */
 
-import type { Env } from "../../coordinator/env.ts";
+import { type Env, omitVariables } from "../../coordinator/env.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { quote } from "../../shared/quote.ts";
 import { denial, EXPOSED, SERVER_TIMING } from "../answer.ts";
@@ -58,12 +58,12 @@ export class Middleware<SiteEnv, Context> {
     context: Context,
   ): Entered | Promise<Entered> {
     // Which bindings there are is looked at when the limiter is configured.
-    const env = (siteEnv ?? {}) as unknown as Env;
+    const bindings = (siteEnv ?? {}) as unknown as Env;
     // Without a context work outlives its request, and other requests that wait for it hang.
     if (ctx === undefined) return this.#unlimited("no context: pass (request, env, ctx) on");
     let config: Configured | Promise<Configured>;
     try {
-      config = this.#configurationIn(env).for(env);
+      config = this.#configurationIn(bindings).for(bindings, ctx);
     } catch (error) {
       return this.#unlimited(String(error));
     }
@@ -72,6 +72,7 @@ export class Middleware<SiteEnv, Context> {
         () => this.enter(request, siteEnv, ctx, context),
         (error) => this.#unlimited(String(error)),
       );
+    const env = omitVariables(bindings, config.unusable);
     const background = config.backgroundOf(ctx);
     const ofPage = this.#livePage?.(request, { env, config, background } satisfies LimiterAtHand);
     if (ofPage !== undefined) return ofPage;

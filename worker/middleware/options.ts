@@ -41,7 +41,7 @@ export type LivePage = (request: Request, limiter: object) => Promise<Response> 
  * `Context` is what the framework knows of a request: Hono's `c`, itty-router's request, or the request of a plain Worker.
  */
 export interface Options<Env = unknown, Context = unknown>
-  extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems"> {
+  extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems" | "unread"> {
   /**
    * Another answer to a denied request. `Retry-After` and the fields that tell of quotas are added to it where it does
    * not have them.

@@ -1,0 +1,65 @@
+/**
+ * The type of value that each variable accepts. A Worker's configuration can give any name a string, JSON or a binding, and a
+ * binding that is used as a string becomes a public text such as `[object Fetcher]`. So values are checked here before they are used.
+ */
+
+export interface VariableKind {
+  readonly accepts: (value: unknown) => boolean;
+  /** Completes the sentence "allowed is …". */
+  readonly allowed: string;
+}
+
+/** A Secrets Store binding. `get` resolves to the secret. */
+export interface SecretBinding {
+  get(): unknown;
+}
+
+const hasMethod = (value: unknown, name: string): boolean =>
+  Object(value) === value && typeof (value as Record<string, unknown>)[name] === "function";
+
+/** A service binding appears to have every method, because any name can be an RPC call. */
+const isFetcher = (value: unknown): boolean => hasMethod(value, "noSuchMethod");
+
+/** Secrets Store bindings are `Fetcher`s. KV, R2 and Durable Object namespaces have a `get` method too, and must not be called. */
+export const isSecretBinding = (value: unknown): value is SecretBinding =>
+  hasMethod(value, "get") &&
+  (isFetcher(value) || !(hasMethod(value, "put") || hasMethod(value, "idFromName")));
+
+/** The variable has a parser of its own, which is given any value and reports the wrong ones. */
+export const PARSED: VariableKind = { accepts: () => true, allowed: "" };
+
+export const TEXT: VariableKind = { accepts: (value) => typeof value === "string", allowed: "a string" };
+
+/** A secret that consists of digits is a number if it is written without quotes. */
+export const SECRET: VariableKind = {
+  accepts: (value) => typeof value === "string" || typeof value === "number" || isSecretBinding(value),
+  allowed: "a string or a Secrets Store binding",
+};
+
+export const OBJECTS: VariableKind = {
+  accepts: (value) => hasMethod(value, "getByName") && !isFetcher(value),
+  allowed: "a Durable Object binding",
+};
+
+export const SERVICE: VariableKind = {
+  accepts: (value) => hasMethod(value, "fetch"),
+  allowed: "a binding with a fetch method",
+};
+
+export const DATASET: VariableKind = {
+  accepts: (value) => hasMethod(value, "writeDataPoint") && !isFetcher(value),
+  allowed: "an Analytics Engine binding",
+};
+
+export const QUEUE: VariableKind = {
+  accepts: (value) => hasMethod(value, "send"),
+  allowed: "a queue producer binding",
+};
+
+/** Names a value's type. The value itself may be a secret, also one of the host Worker. */
+export function describeType(value: unknown): string {
+  if (Array.isArray(value)) return "a list";
+  if (value === null) return "null";
+  if (typeof value !== "object") return `a ${typeof value}`;
+  return Object.getPrototypeOf(value) === Object.prototype ? "a table" : "another kind of binding";
+}
