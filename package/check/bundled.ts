@@ -23,6 +23,8 @@ export interface Code {
   readonly unexported?: string | undefined;
   /** Whether it passes requests on to an origin of their own, as the whole Worker does; `undefined` where nobody can tell. */
   readonly forwards?: boolean | undefined;
+  /** Whether it serves the admin API; `undefined` where nobody can tell. */
+  readonly hasApi?: boolean | undefined;
   /** Whether a site with a middleware has `customerOf`, and whether that takes the rule's name; `undefined` where nobody can tell. */
   readonly customers?: "none" | "under-every-rule" | undefined;
   /** Named entrypoints: those that `withRateLimit` wraps, and those that the Worker itself calls through `exports`. */
@@ -46,6 +48,7 @@ const NAMES_PLANS = /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["']
 /** Its own entry, in whose place it takes the project's `src/server.ts` if there is one. */
 const FRAMEWORK = /^@tanstack\/[\w-]+\/server-entry$/;
 const WHOLE_WORKER = /["']onecount\/worker["']/;
+const SERVES_API = /["']onecount\/(?:worker|live-page)["']/;
 /** The class itself, or all that another module exports. */
 const EXPORTS_OWNER = /\bexport\s*\*|\bexport\b[^;]*\bKeyOwner\b/;
 
@@ -96,6 +99,7 @@ export function readCode({ file, config }: Source): Code {
     files,
     ownRules: own && named(own.module),
     uncalled: first && named(first.module),
+    hasApi: withPackage.length === 0 ? undefined : withPackage.some((one) => SERVES_API.test(one.code)),
     customers: withPackage.length === 0 ? undefined : customersIn(codes),
     entrypoints: {
       limited: findNames(codes, LIMITED_ENTRYPOINT),

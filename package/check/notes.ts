@@ -10,9 +10,12 @@ import type { Code } from "./bundled.ts";
 import { FREE_PLAN } from "./prices.ts";
 import type { Scopes } from "./scopes.ts";
 import { callsItself } from "./unlimited.ts";
+import { isInSecretsStore } from "./variable-types.ts";
 
 export const notesOf = ({ checked, withoutRules }: Scopes, { forwards }: Code): readonly string[] => [
-  secretNote(checked.some(({ vars }) => vars.KEY_SECRET !== undefined)),
+  ...(checked.every((scope) => isInSecretsStore(scope, "KEY_SECRET"))
+    ? []
+    : [secretNote(checked.some(({ vars }) => vars.KEY_SECRET !== undefined))]),
   ...new Set(
     checked.flatMap(({ vars }) => [
       ...tokenNotes(vars.ADMIN_TOKEN, "ADMIN_TOKEN"),
@@ -37,14 +40,16 @@ const PROXY_SECRET =
 /** A secret or a queue may say where warnings go, and the header alone may be what is wanted: so these are no warnings. */
 export function warningNotes(rules: readonly Rule[], { checked }: Scopes): readonly string[] {
   const warning = rules.find(({ warnAt }) => warnAt !== undefined);
-  const hooks = checked.filter(({ vars }) => vars.WARN_URL);
+  const hooks = checked.filter((scope) => scope.vars.WARN_URL || isInSecretsStore(scope, "WARN_URL"));
   if (warning === undefined)
     return hooks.length === 0 ? [] : ["WARN_URL gets nothing, as no rule here has warn_at"];
   if (hooks.length === 0)
     return [
       `the rule ${quote(warning.name)} has warn_at, and there is no WARN_URL here: without that or the queue WARN_QUEUE only the header x-near-limit tells of it`,
     ];
-  return hooks.some(({ vars }) => vars.WARN_SECRET === undefined)
+  return hooks.some(
+    (scope) => scope.vars.WARN_SECRET === undefined && !isInSecretsStore(scope, "WARN_SECRET"),
+  )
     ? [
         "WARN_SECRET is a secret and cannot be seen here; without it nothing is sent to WARN_URL (openssl rand -base64 32 | wrangler secret put WARN_SECRET)",
       ]

@@ -86,7 +86,7 @@ function scopeParts(
 ): readonly Part[] {
   const { env, isPreview, vars, assets } = scope;
   const own = {
-    variables: variableProblems(scope),
+    variables: variableProblems(scope, code),
     // Previews that limit nobody are no reason to deploy nothing.
     bindings: isPreview ? [] : bindingProblems(scope, { ...code, wrangler }),
   };

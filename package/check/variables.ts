@@ -5,16 +5,19 @@ import { readProxies } from "../../shared/request/proxies.ts";
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { variableProblems as problemsOf, type VariableProblem } from "../../shared/rules/variables.ts";
 import { readersProblems } from "../../worker/cors.ts";
+import type { Code } from "./bundled.ts";
 import { withHint } from "./hints.ts";
 import { repeatedKeyIn } from "./json.ts";
+import { findTypeProblems } from "./variable-types.ts";
 import type { Scope } from "./worker-config.ts";
 
 /** What problems of variables have in the place of a rule's name. */
 export const VARS = "vars";
 
 /** Their places begin at the file. */
-export function variableProblems({ vars, at }: Scope): readonly RuleProblem[] {
-  const problems = [
+export function variableProblems(scope: Scope, code: Code): readonly RuleProblem[] {
+  const { vars, at } = scope;
+  const wrongValues = [
     ...problemsOf(vars),
     ...readersProblems(vars.CORS_ORIGINS),
     ...webhookProblems(vars.WARN_URL),
@@ -23,6 +26,10 @@ export function variableProblems({ vars, at }: Scope): readonly RuleProblem[] {
   ].map(({ name, found, allowed }) =>
     withHint({ rule: VARS, field: name, found, allowed, at: [...at, VARS, name] }),
   );
+  const wrongTypes = findTypeProblems(scope, code)
+    .filter(({ field }) => !wrongValues.some((problem) => problem.field === field))
+    .map((problem) => ({ rule: VARS, ...problem }));
+  const problems = [...wrongValues, ...wrongTypes];
   const repeated = typeof vars.RULES === "string" ? repeatedKeyIn(vars.RULES) : undefined;
   if (repeated === undefined) return problems;
   const found = `${JSON.stringify(repeated)} twice in one table`;

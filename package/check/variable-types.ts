@@ -1,0 +1,57 @@
+/** Reports variables of the limiter that are given the wrong type of value or the wrong kind of binding. */
+
+import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
+import {
+  DATASET,
+  describeType,
+  OBJECTS,
+  QUEUE,
+  SECRET,
+  SERVICE,
+  type VariableKind,
+} from "../../shared/rules/variable-kinds.ts";
+import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
+import type { Code } from "./bundled.ts";
+import { SECRETS_STORE } from "./other-bindings.ts";
+import type { Scope } from "./worker-config.ts";
+
+/** The fields of a configuration that can declare a binding for each type of variable. */
+const BINDING_FIELDS = new Map<VariableKind, readonly string[]>([
+  [SECRET, [SECRETS_STORE]],
+  [OBJECTS, ["durable_objects.bindings"]],
+  [SERVICE, ["services", "assets", "vpc_services", "vpc_networks", "mtls_certificates"]],
+  [DATASET, ["analytics_engine_datasets"]],
+  [QUEUE, ["queues.producers"]],
+]);
+
+/** Paths begin at the configuration file. */
+export function findTypeProblems(
+  { vars, bindings, at }: Scope,
+  code: Code,
+): readonly Omit<RuleProblem, "rule">[] {
+  return Object.entries(VARIABLE_TABLE).flatMap(([field, kind]) => {
+    if (!isRead(field, code)) return [];
+    const fields = BINDING_FIELDS.get(field === "TRUSTED_PROXIES" ? SECRET : kind);
+    const allowed =
+      fields === undefined
+        ? "a value in vars"
+        : `${kind.allowed || "a value in vars or a Secrets Store binding"} (${fields[0]})`;
+    const wrong = bindings
+      // An unsafe binding can be of any kind.
+      .filter(({ name, kind }) => name === field && kind !== "unsafe.bindings" && !fields?.includes(kind))
+      .map(({ kind, at }) => ({ field, found: `a binding in ${kind}`, allowed, at }));
+    const value = vars[field];
+    if (value === undefined || value === null || kind.accepts(value)) return wrong;
+    const found = typeof value === "object" && !Array.isArray(value) ? "a table" : describeType(value);
+    return [...wrong, { field, found, allowed: kind.allowed, at: [...at, "vars", field] }];
+  });
+}
+
+/** A host Worker may use a name for its own purposes, unless the part of the package that reads it is in use. */
+function isRead(name: string, { forwards, hasApi }: Code): boolean {
+  if (name === "ORIGIN" || name === "ASSETS") return forwards === true;
+  return hasApi !== false || !["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"].includes(name);
+}
+
+export const isInSecretsStore = ({ bindings }: Scope, variable: string): boolean =>
+  bindings.some(({ name, kind }) => name === variable && kind === SECRETS_STORE);
