@@ -30,6 +30,8 @@ export interface Env<Secret extends string | SecretBinding = string> {
   readonly REGION_HUB: DurableObjectNamespace<RegionHub>;
   /** `[[vars.RULES]]`: a list of rules, or the same as JSON text. */
   readonly RULES?: unknown;
+  /** Keeps a rule's counters across edits: `{}` in a new project, and otherwise what `onecount ids` writes. A table, or JSON text. */
+  readonly RULE_IDS?: unknown;
   /** Receives admitted requests. Without it they go to their own URL. */
   readonly ORIGIN?: Fetcher;
   /** The files of the live page. Without it there is no page. */
@@ -82,6 +84,7 @@ export const VARIABLE_KINDS: Readonly<Record<keyof Env, VariableKind>> = {
   KEY_OWNER: OBJECTS,
   REGION_HUB: OBJECTS,
   RULES: PARSED,
+  RULE_IDS: PARSED,
   ORIGIN: SERVICE,
   ASSETS: SERVICE,
   ANALYTICS: DATASET,

@@ -7,10 +7,13 @@ import { HEADER_STYLES, type HeaderStyle } from "../shared/headers.ts";
 import { NO_KEY_SECRET, shortToken } from "../shared/keys/weak-secrets.ts";
 import { readProxies, type TrustedProxies } from "../shared/request/proxies.ts";
 import { byCode } from "../shared/rules/answers.ts";
+import { identifyCounters, type LimiterIdentity } from "../shared/rules/counter-identity.ts";
 import { formatProblem, type ParsedRules, parseRules, type Rule } from "../shared/rules/rule.ts";
+import { type ParsedRuleIds, parseRuleIds, type RuleIds } from "../shared/rules/rule-ids.ts";
 import { versionsApart } from "../shared/rules/rule-versions.ts";
 import { isSecretBinding } from "../shared/rules/variable-kinds.ts";
 import { formatVariable, variableProblems } from "../shared/rules/variables.ts";
+import { type EpochMs, epochMs } from "../shared/time.ts";
 import { Guesses } from "./api/guesses.ts";
 import { Tokens } from "./api/tokens.ts";
 import { ANYONE, type Readers, readersOf, readersProblems } from "./cors.ts";
@@ -22,6 +25,7 @@ import type { Background } from "./owners/courier.ts";
 import { findPlatform, type Platform } from "./platform.ts";
 import { secretWords } from "./secret.ts";
 import type { Settings } from "./settings.ts";
+import { findSharedNames } from "./shared-names.ts";
 import { undeclared } from "./undeclared.ts";
 
 export type Configured = {
@@ -38,6 +42,8 @@ export type Configured = {
   /** The pages that may read a denial. */
   readonly readers: Readers;
   readonly proxies: TrustedProxies | undefined;
+  /** Lists the rules of all limiters that this isolate knows, for `check --url`. */
+  readonly listLimiters: () => readonly LimiterIdentity[];
   /** All that is wrong, in words. */
   readonly problems: readonly string[];
 } & (
@@ -54,6 +60,8 @@ export type Configured = {
 const writtenRules = (env: Env, settings: Settings): unknown =>
   settings.rules ?? env.RULES ?? settings.bundled;
 
+const readIds = (env: Env): ParsedRuleIds => parseRuleIds(env.RULE_IDS, epochMs(Date.now()));
+
 /**
  * Builds the limiter. Call it within a request: hashing and random numbers are not to be had before. A rule that
  * can be read holds, whatever is wrong with the others.
@@ -64,7 +72,7 @@ const writtenRules = (env: Env, settings: Settings): unknown =>
 export async function configure(
   bindings: Env,
   settings: Settings = {},
-  parsed = parseRules(writtenRules(bindings, settings)),
+  parsed = parseRules(writtenRules(bindings, settings), undefined, readIds(bindings).ids),
   loaded?: KeySecrets,
 ): Promise<Configured> {
   const keySecrets = loaded ?? (await loadKeySecrets(bindings));
@@ -82,6 +90,7 @@ export async function configure(
   // An unknown jurisdiction leaves no objects either, and is reported by itself.
   if (objects.KEY_OWNER === undefined && !("KEY_OWNER" in objects)) problems.push(undeclared());
   if (!parsed.ok) problems.push(...parsed.problems.map(formatProblem));
+  problems.push(...readIds(bindings).problems.map(formatVariable));
   const style = settings.headers ?? env.HEADERS;
   const pages = settings.corsOrigins ?? env.CORS_ORIGINS;
   const { proxies, problems: untrusted } = readProxies(keySecrets.ok ? keySecrets.trustedProxies : undefined);
@@ -103,6 +112,7 @@ export async function configure(
     headers: HEADER_STYLES.find((known) => known === style) ?? "draft-10",
     readers: readersOf(pages) ?? ANYONE,
     proxies,
+    listLimiters: () => Configuration.listLimiters(bindings, settings),
     problems,
   } as const;
   const rules = settings.costAfter === undefined ? parsed.rules : parsed.rules.map(byCode);
@@ -138,6 +148,8 @@ export class Configuration {
   #secrets: KeySecrets | undefined;
   /** When to read the Secrets Store again; `undefined` if it is not used. A time survives a cancelled request, unlike a flag. */
   #reloadAt: number | undefined;
+  /** When plans merge, so that the rules have to be read again; see rule-ids.ts. */
+  #expiresAt: EpochMs | undefined;
 
   constructor(settings: Settings = {}) {
     this.#settings = settings;
@@ -146,14 +158,27 @@ export class Configuration {
   }
 
   /** Reads the rules of the limiters before this one first, as the versions of rules depend on their order. */
-  #read(env: Env): ParsedRules {
+  #read(env: Env, ids: RuleIds | undefined): ParsedRules {
     const read = (one: Configuration, isOrdered: boolean): ParsedRules =>
-      parseRules(writtenRules(env, one.#settings), versionsApart(versionNames, isOrdered));
+      parseRules(writtenRules(env, one.#settings), versionsApart(versionNames, isOrdered), ids);
     for (const one of inOrder) {
       const parsed = read(one, true);
       if (one === this) return parsed;
     }
-    return read(this, false);
+    return findSharedNames(read(this, false));
+  }
+
+  /** Lists the limiters that modules created, and the one with these settings. */
+  static listLimiters(env: Env, own: Settings): readonly LimiterIdentity[] {
+    const { ids } = readIds(env);
+    const ordered = inOrder.map((one) => one.#settings);
+    return [...new Set([...ordered, own])].map((settings) => {
+      const isOrdered = ordered.includes(settings);
+      const written = writtenRules(env, settings);
+      const { rules } = parseRules(written, versionsApart(versionNames, isOrdered), ids);
+      const hasOwnRules = settings.rules !== undefined;
+      return { hasOwnRules, isCreatedInRequest: !isOrdered, rules: identifyCounters(written, rules) };
+    });
   }
 
   /**
@@ -161,6 +186,10 @@ export class Configuration {
    * @param ctx of an HTTP request, which never waits for a reload. Other callers wait for it if they would otherwise fail.
    */
   for(env: Env, ctx?: Background): Configured | Promise<Configured> {
+    if (this.#expiresAt !== undefined && Date.now() >= this.#expiresAt) {
+      this.#configured = undefined;
+      this.#expiresAt = undefined;
+    }
     const configured = this.#configured;
     if (configured === undefined) return this.#build(env);
     if (this.#reloadAt === undefined || Date.now() < this.#reloadAt) return configured;
@@ -195,10 +224,13 @@ export class Configuration {
   }
 
   async #build(env: Env, isReload = false): Promise<Configured> {
-    const secrets = await loadKeySecrets(env);
+    // When plans merge, a Secrets Store that happens to fail must not take the working secrets away.
+    const secrets = !isReload && this.#secrets?.ok ? this.#secrets : await loadKeySecrets(env);
     if (isReload && !secrets.ok)
       writeLog("error", () => ({ event: "bad-config", problems: secrets.problems }));
-    const built = this.#keep(secrets) ?? (await configure(env, this.#settings, this.#read(env), secrets));
+    const { ids } = readIds(env);
+    const built =
+      this.#keep(secrets) ?? (await configure(env, this.#settings, this.#read(env, ids), secrets));
     // Another request may have finished in the meantime.
     const kept = this.#keep(secrets);
     if (kept !== undefined) return kept;
@@ -212,6 +244,7 @@ export class Configuration {
     if (built.ok) this.#warn(env, built.limiter.rules);
     this.#configured = built;
     this.#secrets = secrets;
+    this.#expiresAt = ids?.expiresAt;
     if (isSecretBinding(env.KEY_SECRET) || isSecretBinding(env.TRUSTED_PROXIES)) this.#scheduleReload();
     return built;
   }

@@ -11,10 +11,10 @@ import { bin, configOf, type Dev, dev, projectOf } from "./tools.ts";
 const FIELDS = (Object.keys(ALLOWED) as Field[]).filter((field) => EDITS[field].resets !== true);
 const [COUNTED, BANNED, OVERRIDDEN, REPEATING] = ["192.0.3.1", "192.0.3.2", "192.0.3.3", "192.0.3.4"];
 
-/** A full month would hide the end of a ban, so bans escalate under a second rule with a short window. */
+/** A full month would hide the end of a ban, so bans escalate under a second rule with a shorter window. */
 const LISTS = {
   monthly: { window: "month", time_zone: TIME_ZONE },
-  escalating: { window: "2s", block_for: ["1s", "7d"] },
+  escalating: { window: "1d", block_for: ["1s", "7d"] },
 } as const;
 type List = keyof typeof LISTS;
 
@@ -71,33 +71,45 @@ async function call(action: string, list: List, field: Field, key: string, order
   return account;
 }
 
-async function readState(field: Field) {
-  const inspect = (list: List, ip: string) => call("inspect", list, field, ip);
-  return {
-    count: (await inspect("monthly", COUNTED))?.count,
-    bannedUntil: (await inspect("monthly", BANNED))?.blockedUntil,
-    override: (await inspect("monthly", OVERRIDDEN))?.limit,
-    escalatedUntil: (await inspect("escalating", REPEATING))?.blockedUntil,
-  };
+/** Works on eight fields at a time, because a busy machine would not create hundreds of objects within the API's time limit. */
+async function mapFields<T>(work: (field: Field) => Promise<T>): Promise<readonly T[]> {
+  const results: T[] = [];
+  for (let at = 0; at < FIELDS.length; at += 8)
+    results.push(...(await Promise.all(FIELDS.slice(at, at + 8).map(work))));
+  return results;
 }
 
-const states = new Map<Field, Awaited<ReturnType<typeof readState>>>();
+/** An owner takes 400 ms to collect a client's count, so several are asked at once. */
+async function readStates(): Promise<ReadonlyMap<Field, object>> {
+  const readState = async (field: Field) => {
+    const [counted, banned, overridden, repeating] = await Promise.all([
+      ...[COUNTED, BANNED, OVERRIDDEN].map((ip) => call("inspect", "monthly", field, ip)),
+      call("inspect", "escalating", field, REPEATING),
+    ]);
+    const bans = { bannedUntil: banned?.blockedUntil, escalatedUntil: repeating?.blockedUntil };
+    return [field, { count: counted?.count, override: overridden?.limit, ...bans }] as const;
+  };
+  return new Map(await mapFields(readState));
+}
+
+let states: ReadonlyMap<Field, object>;
 
 beforeAll(async () => {
   await deploy(false);
-  for (const field of FIELDS) {
+  const writeState = async (field: Field): Promise<void> => {
     await request("monthly", field, COUNTED, 60);
     await call("block", "monthly", field, BANNED, { seconds: WEEK_SECONDS });
     await call("override", "monthly", field, OVERRIDDEN, { limit: 700, seconds: WEEK_SECONDS });
-  }
+  };
+  await mapFields(writeState);
   let pending = FIELDS;
   const countPending = async (): Promise<number> => {
     const responses = await Promise.all(pending.map((field) => request("escalating", field, REPEATING, 100)));
-    pending = pending.filter((_, at) => Number(responses[at]?.headers.get("retry-after")) < 86_400);
+    pending = pending.filter((_, at) => Number(responses[at]?.headers.get("retry-after")) < WEEK_SECONDS / 2);
     return pending.length;
   };
-  await vi.waitUntil(async () => (await countPending()) === 0, { timeout: 90_000, interval: 100 });
-  for (const field of FIELDS) states.set(field, await readState(field));
+  await vi.waitUntil(async () => (await countPending()) === 0, { timeout: 90_000, interval: 500 });
+  states = await readStates();
 }, 240_000);
 
 it.each(FIELDS)("before the edit of %s, clients have a count, bans and an override", (field) => {
@@ -114,10 +126,14 @@ describe.each([
   ["the edit", true],
   ["the rollback", false],
 ])("after %s", (_, isEdited) => {
-  beforeAll(() => deploy(isEdited), 120_000);
+  let found: ReadonlyMap<Field, object>;
+  beforeAll(async () => {
+    await deploy(isEdited);
+    found = await readStates();
+  }, 120_000);
 
   it.each(FIELDS)("of %s, they still have them", async (field) => {
-    expect(await readState(field)).toEqual(states.get(field));
+    expect(found.get(field)).toEqual(states.get(field));
     const { mode, action } = buildRule("monthly", field, isEdited) as {
       mode?: string;
       action?: { kind: string; status?: number };
@@ -131,6 +147,6 @@ describe.each([
   });
 
   it("every rule was valid", () => {
-    expect(worker?.printed()).not.toContain("bad-config");
+    expect(worker?.printed().match(/.*bad-config.*/g)).toBeNull();
   });
 });

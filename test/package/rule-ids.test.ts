@@ -1,11 +1,11 @@
 /** A project that runs the latest release upgrades, opts in to stable ids, edits its rules, and rolls back. */
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { afterEach, describe, expect, inject, it, vi } from "vitest";
 import { LATEST_RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
 import { formatTime } from "../../package/ids/entry.ts";
 import { ADMIN_TOKEN, command, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./rule-ids.ts";
-import { changed, configOf, type Dev, onecount, projectOf, type Ran } from "./tools.ts";
+import { changed, configOf, type Dev, projectOf, type Ran, run } from "./tools.ts";
 import { inWorkerd } from "./workerd.ts";
 
 const RELEASED = releasedSource(LATEST_RELEASE);
@@ -69,14 +69,21 @@ class Project {
 
   run(...args: string[]): Promise<Ran> {
     const url = `${worker?.url}/_onecount`;
-    return onecount(this.folder, ...args.flatMap((arg) => (arg === "--url" ? [arg, url] : arg)));
+    const onecount = join(inject("projects"), "node_modules/.bin/onecount");
+    return run(
+      this.folder,
+      "env",
+      `ONECOUNT_TOKEN=${ADMIN_TOKEN}`,
+      onecount,
+      ...args.flatMap((arg) => (arg === "--url" ? [arg, url] : arg)),
+    );
   }
 
   /** The warnings of `check --url --strict`, which fails if and only if there are any. */
   async findWarnings(): Promise<readonly string[]> {
-    const { code, stdout } = await this.run("check", "--url", "--strict");
+    const { code, stdout, stderr } = await this.run("check", "--url", "--strict");
     const warnings = stdout.split("\n").filter((line) => line.startsWith("warning: "));
-    expect([code, stdout]).toEqual([warnings.length > 0 ? 1 : 0, expect.stringContaining("running")]);
+    expect([code, stdout], stderr).toEqual([warnings.length > 0 ? 1 : 0, expect.stringContaining("running")]);
     return warnings;
   }
 
@@ -117,11 +124,6 @@ async function expectState(used: number): Promise<void> {
 const denyOne = ({ RULES: rules }: { RULES: Record<string, unknown>[] }): void => {
   for (const rule of rules) rule.deny = ["198.51.100.7"];
 };
-
-// An argument would show the token to other users of the machine.
-vi.hoisted(() => {
-  process.env.ONECOUNT_TOKEN = "0123456789abcdef0123456789abcdef";
-});
 
 describe.skipIf(RELEASED === undefined)(`state that ${LATEST_RELEASE} wrote`, { timeout: 120_000 }, () => {
   async function startReleased(name: string, vars: object = { RULES }, code?: string): Promise<Project> {
@@ -273,6 +275,20 @@ describe("a new project", { timeout: 120_000 }, () => {
       expect.stringContaining("has no KEY_SECRET"),
       expect.stringContaining("has no WARN_SECRET"),
     ]);
+  });
+
+  it("is told of a hub that is unreachable", async () => {
+    const failing = `import { KeyOwner as Owner } from "onecount";
+      export class KeyOwner extends Owner {
+        metrics() {
+          if (this.ctx.id.name === "apac") throw new Error("overloaded");
+          return super.metrics();
+        }
+      }`;
+    const code = buildCode().replace('export { KeyOwner } from "onecount";', failing);
+    const project = new Project("hubs", { RULES, RULE_IDS: {} }, code);
+    await project.deploy("packed");
+    expect(await project.findWarnings()).toEqual([expect.stringContaining("region apac is unreachable")]);
   });
 
   const buildTwo = (create: string): string => `

@@ -40,7 +40,8 @@ describe.each(Object.keys(VARIABLE_KINDS))("%s", (name) => {
     const problems = config.problems.join("\n");
     if (worksFor.includes(name)) expect(problems).toBe("");
     else expect(problems).toMatch(name === "RULES" ? /^(RULES|rule #1)/ : new RegExp(`^${name}\\b`));
-    if (name !== "RULES") expect(problems).not.toMatch(/secret-text|\[object/);
+    // These two name the rule that a problem is about.
+    if (name !== "RULES" && name !== "RULE_IDS") expect(problems).not.toMatch(/secret-text|\[object/);
 
     vi.spyOn(deployed, "for").mockReturnValue(config);
     const send = async (path: string, token = "") => {

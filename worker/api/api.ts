@@ -79,6 +79,7 @@ export async function api(
   try {
     const answer: unknown = await router.fetch(routed(request, path), {
       byName,
+      config,
       by,
       mayChange,
       pop: popHere(request),

@@ -8,11 +8,13 @@ import type { Env } from "../../coordinator/env.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";
 import type { ChangedTogether } from "../../shared/telemetry/live.ts";
+import type { Configured } from "../config.ts";
 import type { Background } from "../owners/courier.ts";
 import { accuracyOf } from "./accuracy.ts";
 import type { LimitDecision } from "./answers.ts";
 import type { ByName } from "./by-name.ts";
 import { logged, told, write } from "./change-log.ts";
+import { describeDeployment } from "./details.ts";
 import { toUnavailable } from "./faults.ts";
 import { history } from "./history.ts";
 import { jsonOf } from "./json-body.ts";
@@ -34,6 +36,7 @@ import { csvOf } from "./usage.ts";
 /** A call of the API, once its token is known: everything that a handler works with. */
 export interface ApiCall {
   readonly byName: ByName;
+  readonly config: Configured;
   /** The token's name. */
   readonly by: string;
   readonly mayChange: boolean;
@@ -67,9 +70,10 @@ on("get", "/metrics", async (_, call) => {
 });
 on("get", "/v1/live", ({ query }, call) => live(call, chosen(query)));
 on("get", "/v1/history", ({ query }, { env }) => history(env, query));
-on("get", "/v1/rules", async (_, call) => ({
+on("get", "/v1/rules", async ({ query }, call) => ({
   rules: call.byName.rules.summaries(),
   changes: await changesInForce(call),
+  ...(query.details !== undefined && { details: await describeDeployment(call.env, call.config) }),
 }));
 on("post", "/v1/rules/:rule", async (request, call) =>
   changeRule(named(request).rule, await jsonOf(request), call),

@@ -19,6 +19,7 @@ const SMALL: TableSize = { sets: 4_096 };
 const READ = [
   ...Object.keys(VARIABLES),
   "RULES",
+  "RULE_IDS",
   "KEY_SECRET",
   "CORS_ORIGINS",
   "TRUSTED_PROXIES",

@@ -57,7 +57,7 @@ describe.each(Object.keys(VARIABLE_TABLE))("%s", (field) => {
       if (field === "RULES") expect(problems).not.toEqual([]);
       else expect(problems).toMatchObject([{ field }]);
       // An id is no secret, and is quoted.
-    if (field !== "RULE_IDS") expect(JSON.stringify(problems)).not.toContain("private");
+      if (field !== "RULE_IDS") expect(JSON.stringify(problems)).not.toContain("private");
     },
   );
 });
