@@ -2,18 +2,13 @@
 import type { KeyOwner } from "../coordinator/key-owner.ts";
 import type { RegionHub } from "../coordinator/region-hub.ts";
 import {
-  DATASET,
   describeType,
   isSecretBinding,
-  OBJECTS,
-  PARSED,
-  QUEUE,
   SECRET,
-  SERVICE,
   type SecretBinding,
-  TEXT,
   type VariableKind,
 } from "../shared/rules/variable-kinds.ts";
+import { VARIABLE_TABLE } from "../shared/rules/variable-table.ts";
 import { formatVariable, readSwitch } from "../shared/rules/variables.ts";
 import { within } from "./timer.ts";
 
@@ -77,32 +72,8 @@ export interface Env<Secret extends string | SecretBinding = string> {
 export const isOn = (value: string | boolean | undefined, fallback: boolean): boolean =>
   value === undefined ? fallback : (readSwitch(value) ?? fallback);
 
-/** The type of value that each variable accepts. A new variable needs a line here, which also adds it to the tests. */
-export const VARIABLE_KINDS: Readonly<Record<keyof Env, VariableKind>> = {
-  KEY_OWNER: OBJECTS,
-  REGION_HUB: OBJECTS,
-  RULES: PARSED,
-  ORIGIN: SERVICE,
-  ASSETS: SERVICE,
-  ANALYTICS: DATASET,
-  WARN_QUEUE: QUEUE,
-  WARN_URL: SECRET,
-  WARN_SECRET: SECRET,
-  KEY_SECRET: SECRET,
-  KEY_DISPLAY: PARSED,
-  JURISDICTION: PARSED,
-  DENIED_DETAILS: PARSED,
-  ENFORCE: PARSED,
-  HEADERS: PARSED,
-  CORS_ORIGINS: PARSED,
-  TRUSTED_PROXIES: PARSED,
-  ADMIN_TOKEN: SECRET,
-  VIEW_TOKEN: SECRET,
-  API_PREFIX: TEXT,
-  DEBUG_HEADERS: PARSED,
-  SERVER_TIMING: PARSED,
-  FAIL_CLOSED_ON_BAD_CONFIG: PARSED,
-};
+/** The type of value that each variable accepts. A new variable needs a line in that table, which also adds it to the tests. */
+export const VARIABLE_KINDS: Readonly<Record<keyof Env, VariableKind>> = VARIABLE_TABLE;
 
 /** Lists the variables that have a value of the wrong type. */
 export const findUnusable = (env: Env): readonly (keyof Env)[] =>
