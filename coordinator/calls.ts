@@ -6,6 +6,7 @@
 import { openEnvelope, seal } from "../shared/protocol/codec.ts";
 import { SCHEMA } from "../shared/protocol/schema.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
+import { startTimer } from "./timer.ts";
 
 /** The longest time that an object waits for another. */
 export const CALL_MAX: DurationMs = durationMs(10_000);
@@ -34,7 +35,7 @@ export const ending = <Stub extends object>(stub: Stub): Stub =>
 async function call(callee: Callee, name: string, args: readonly unknown[]): Promise<unknown> {
   const end = new AbortController();
   const { signal } = end;
-  const timer = setTimeout(() => end.abort(), CALL_MAX);
+  const timer = startTimer(() => end.abort(), CALL_MAX);
   try {
     if (Date.now() >= olderUntil) {
       const sent = callee.fetch(`https://object/${name}`, {

@@ -1,6 +1,6 @@
 /** Handles calls that reach an object at about the same time together, so that they share one write to storage. */
 
-import { sleep } from "./timer.ts";
+import { startTimer } from "./timer.ts";
 
 export class Gathering<Item> {
   readonly #doAll: (items: readonly Item[]) => Promise<void>;
@@ -24,7 +24,8 @@ export class Gathering<Item> {
 
   async #gather(): Promise<void> {
     // The platform runs timers after all calls that have arrived.
-    await sleep(this.#apartMs - Math.abs(Date.now() - this.#begunAt));
+    const pauseMs = this.#apartMs - Math.abs(Date.now() - this.#begunAt);
+    await new Promise<void>((resolve) => startTimer(resolve, pauseMs));
     this.#begunAt = Date.now();
     const items = this.#items;
     this.#items = [];

@@ -38,7 +38,7 @@ import { FOUND_ROW, HubParts } from "./hub-parts.ts";
 import { forgetAt } from "./memory.ts";
 import { requireName } from "./object-name.ts";
 import { objectsOf } from "./objects.ts";
-import { sleep } from "./timer.ts";
+import { sleep, startTimer } from "./timer.ts";
 
 /** Marks isolates' connections, in contrast to those of live pages. */
 const WATCH_TAG = "watch";
@@ -84,7 +84,7 @@ export class RegionHub extends platform.DurableObject<Env> {
     const pause = feed.take(news, now);
     // A repeated announcement may be older than the latest denial.
     for (const item of news) if (feed.isNewest(item)) memory.heard(item, now);
-    if (pause !== undefined) setTimeout(() => this.#flush(), pause);
+    if (pause !== undefined) startTimer(() => this.#flush(), pause);
     if (this.#hub.blocks.take(news, now)) this.#inBackground(this.#forgetLater(now));
     return CREDIT_SCHEMA;
   }

@@ -1,17 +1,29 @@
-/** Timers within a request's context. */
+/**
+ * Timers of the Worker and the objects. Cloudflare truncates a timer's delay to whole milliseconds, and inside the callback `Date.now()`
+ * is exactly the scheduled time. A loop that waits for the last 0.4 ms before a deadline would therefore never end. So every delay is
+ * rounded up, and `sleep` and `within` wait at least 1 ms: a loop around them always moves the clock.
+ */
+
+type Timer = ReturnType<typeof setTimeout>;
+
+/** Never fires before `ms` are over. Warning: a delay of 0 does not move the clock, so a loop has to use `sleep`. */
+export const startTimer = (callback: () => void, ms: number): Timer =>
+  setTimeout(callback, ms > 0 ? Math.ceil(ms) : 0);
+
+const atLeastOneMs = (ms: number): number => (ms > 1 ? ms : 1);
 
 export const sleep = (ms: number): Promise<void> =>
-  new Promise((resolve) => setTimeout(resolve, Math.max(0, ms)));
+  new Promise((resolve) => startTimer(resolve, atLeastOneMs(ms)));
 
 /** Waits for a promise, but at most `ms`, and then returns `undefined`. No timer is left running. */
 export async function within<T>(promise: Promise<T>, ms: number): Promise<T | undefined> {
-  let timer: ReturnType<typeof setTimeout> | null = null;
+  let timer: Timer | undefined;
   const late = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), Math.max(0, ms));
+    timer = startTimer(() => resolve(undefined), atLeastOneMs(ms));
   });
   try {
     return await Promise.race([promise, late]);
   } finally {
-    clearTimeout(timer);
+    if (timer !== undefined) clearTimeout(timer);
   }
 }

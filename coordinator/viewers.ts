@@ -21,6 +21,7 @@ import {
 import { type EpochMs, epochMs, later, NEVER } from "../shared/time.ts";
 import type { ChangeStore } from "./change-store.ts";
 import { lasts, type RegionMemory } from "./memory.ts";
+import { startTimer } from "./timer.ts";
 
 /** The most clients of a region to send to a live page. */
 export const KEYS_SHOWN_MAX = 200;
@@ -103,7 +104,7 @@ export class Viewers {
   reported(): void {
     if (this.#pushDue || this.#viewers().length === 0) return;
     this.#pushDue = true;
-    setTimeout(() => {
+    startTimer(() => {
       this.#pushDue = false;
       // All pages get the same texts, so they are built once.
       const told = this.#told(this.#toldAt);
@@ -127,7 +128,7 @@ export class Viewers {
     this.#tell(notice);
     if (this.#renewalDue) return;
     this.#renewalDue = true;
-    setTimeout(() => {
+    startTimer(() => {
       this.#renewalDue = false;
       this.#renew();
     }, WATCHED_FOR / 2);
