@@ -27,6 +27,7 @@ const FIRST_IN_ISOLATE = [
   "calendar",
   "callers",
   "calls",
+  "cancelled-requests",
   "free-plan",
   "guesses",
   "hub-reports",
@@ -123,7 +124,14 @@ export default defineConfig({
         test: { ...inWorkerd, name: "workerd-first", include: FIRST_IN_ISOLATE },
       },
       // The whole thing over HTTP, in a local cluster. Most files of a process share one; no two of their clients have one address.
-      { test: { ...overHttp, name: "cluster", include: ["test/cluster/**/*.test.ts"] } },
+      {
+        test: {
+          ...overHttp,
+          name: "cluster",
+          include: ["test/cluster/**/*.test.ts"],
+          setupFiles: [...overHttp.setupFiles, "test/cluster/production-rules.ts"],
+        },
+      },
       // The live page in Chromium, where there is one.
       {
         test: {

@@ -13,6 +13,8 @@ export const LONG_FILES = [
   "cluster/{bench-*,loadtest,replay,trace}",
   // What `unit` plays in virtual time, once more in real time.
   "cluster/{accuracy,scenarios}",
+  // Runs for 90 s in real time.
+  "cluster/production-clock",
   // Further views of the live page, and the pages of the chat and the replay.
   "browser/{attack,chat,cluster,replay,rule-change,switches}",
   // Further examples and recipes.

@@ -6,6 +6,8 @@ import { type BuildOptions, build, type Plugin } from "esbuild";
 import { messageOf } from "../../package/cli/cli.ts";
 import { CREDIT_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { ClusterError } from "./error.ts";
+import { emulateProduction, hasProductionRules } from "./production-rules.ts";
+import type { EmulationOptions } from "./violations.ts";
 
 const SOURCE = fileURLToPath(new URL("../..", import.meta.url));
 const entryOf = (name: "pop" | "core", source = SOURCE): string =>
@@ -41,6 +43,9 @@ export interface Code {
   readonly sources?: Sources | undefined;
 }
 
+/** A POP reaches its hub through a service of the cluster, which adds the distance. */
+const POP_EMULATION: EmulationOptions = { objectBindings: ["HUB_LINK"] };
+
 /** Writes `core.js` and the modules of the POPs into `folder`. Rejects with `ClusterError` when the source does not build. */
 export async function bundleInto(
   folder: string,
@@ -53,22 +58,33 @@ export async function bundleInto(
     ...(names.length === 0 ? [] : [limiting(limits, found)]),
   ];
   const others = otherPops(sources).map((source, at) =>
-    bundle({ [`pop-${at}`]: entryOf("pop", source) }, folder),
+    bundle({ [`pop-${at}`]: entryOf("pop", source) }, folder, { emulation: POP_EMULATION }),
   );
   await Promise.all([
-    bundle({ pop: entryOf("pop") }, folder, { plugins: pluginsOf(schemas.workers) }),
-    bundle({ core: entryOf("core", sources.objects) }, folder, { plugins: pluginsOf(schemas.objects) }),
+    bundle({ pop: entryOf("pop") }, folder, {
+      plugins: pluginsOf(schemas.workers),
+      emulation: POP_EMULATION,
+    }),
+    bundle({ core: entryOf("core", sources.objects) }, folder, {
+      plugins: pluginsOf(schemas.objects),
+      emulation: { objectsOnly: true },
+    }),
     ...others,
   ]);
   const missing = names.filter((name) => !found.has(name));
   if (missing.length > 0) throw new ClusterError(`no bound ${missing.join(", ")} in shared/`);
 }
 
+interface BundleOptions extends Pick<BuildOptions, "alias" | "plugins" | "minify" | "keepNames"> {
+  /** How production's rules apply, if they are switched on. */
+  readonly emulation?: EmulationOptions;
+}
+
 /** Bundles each entry point into `folder`, under its name. */
 export async function bundle(
   entryPoints: Record<string, string>,
   folder: string,
-  more: Pick<BuildOptions, "alias" | "plugins" | "minify" | "keepNames"> = {},
+  { emulation = {}, plugins = [], ...more }: BundleOptions = {},
 ): Promise<void> {
   await build({
     entryPoints,
@@ -77,10 +93,11 @@ export async function bundle(
     format: "esm",
     target: "es2024",
     conditions: ["workerd", "worker", "browser"],
-    external: ["cloudflare:workers", "node:assert", "node:buffer"],
+    external: ["cloudflare:workers", "node:assert", "node:async_hooks", "node:buffer"],
     // Names of functions and classes appear in error messages.
     keepNames: true,
     logLevel: "silent",
+    plugins: hasProductionRules() ? [emulateProduction(emulation), ...plugins] : plugins,
     ...more,
   }).catch((error: unknown) => {
     throw new ClusterError(`the Worker does not build: ${messageOf(error)}`);

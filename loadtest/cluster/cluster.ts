@@ -19,6 +19,7 @@ import { buildOnce } from "./kept-build.ts";
 import { pageInfo } from "./page-info.ts";
 import { DEFAULT_POPS, resolvePops } from "./pops.ts";
 import { chooseFree, HOST, requireFree } from "./ports.ts";
+import { hasProductionRules } from "./production-rules.ts";
 import type { ClusterState, ClusterWaiting, Pop, Traffic } from "./shapes.ts";
 import { startWorkerd, type WorkerdProcess } from "./workerd-process.ts";
 import { DEFAULT_WRANGLER_FILE, readWranglerFile } from "./wrangler-file.ts";
@@ -109,9 +110,10 @@ async function startOnce(options: ClusterOptions): Promise<Cluster> {
       pageFolder: join(folder, "page"),
     };
     const { schemas, limits, sources } = options;
+    const variant = JSON.stringify({ schemas, limits, productionRules: hasProductionRules() });
     const build = (): Promise<void> => bundleInto(folder, options);
     // Nothing tells when the source of another release changes.
-    await (sources === undefined ? buildOnce(folder, JSON.stringify({ schemas, limits }), build) : build());
+    await (sources === undefined ? buildOnce(folder, variant, build) : build());
     await buildOnce(folders.pageFolder, "page", () => buildPage(folders.pageFolder));
     await mkdir(join(folder, "storage"));
     await writeFile(join(folder, "config.capnp"), launch.config(folders));

@@ -1,5 +1,6 @@
 /** The cluster as a workerd configuration, in Cap'n Proto's text form. */
 import type { ClusterInfo } from "../../worker/page/cluster-info.ts";
+import { addEmulationFlags } from "./production-rules.ts";
 import type { ClusterSetup, Pop } from "./shapes.ts";
 
 export interface Compatibility {
@@ -96,7 +97,7 @@ export function worker(
   return `(name = ${text(name)}, worker = (
       modules = [(name = ${text(module)}, esModule = embed ${text(module)})],
       compatibilityDate = ${text(input.compatibilityDate)},
-      compatibilityFlags = [${input.compatibilityFlags.map(text).join(", ")}],${more}
+      compatibilityFlags = [${addEmulationFlags(input.compatibilityFlags).map(text).join(", ")}],${more}
       bindings = [
         ${bindings.join(",\n        ")}
       ]

@@ -6,6 +6,7 @@ import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { ClusterError } from "./error.ts";
 import { HOST } from "./ports.ts";
+import { recordViolation } from "./production-rules.ts";
 
 /** How long workerd may take to end by itself. A request that hangs on a cut link would keep it for ever. */
 const STOP_GRACE_MS = 1_000;
@@ -79,6 +80,7 @@ function keepOutput(child: ChildProcess, onOutput: (line: string) => void): read
     createInterface({ input: stream }).on("line", (line) => {
       lines.push(line);
       if (lines.length > OUTPUT_LINES_KEPT) lines.shift();
+      recordViolation(line);
       onOutput(line);
     });
   }
