@@ -67,6 +67,11 @@ export class Letters {
     this.#topics.counts.lost();
   }
 
+  /** The context has stopped looking before its time, so another one may begin. */
+  abandon(): void {
+    this.#endsAt = NEVER;
+  }
+
   /** A context that seems to last for longer has ended, and the clock was put back: usage would wait until it is as late again. */
   #isLooking(now: EpochMs): boolean {
     const left = between(now, this.#endsAt);

@@ -69,6 +69,12 @@ export class Watching {
     return this.#until;
   }
 
+  /** The latest context was cancelled or cannot make calls, so the next request opens a connection. */
+  abandon(): void {
+    this.#until = NEVER;
+    this.#nextAt = NEVER;
+  }
+
   connected(): void {
     this.#failures = 0;
   }

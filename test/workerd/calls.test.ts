@@ -43,10 +43,14 @@ it("an owner that fails is asked once more, and then `on_failure` decides at onc
 
 it("an owner that never answers is given up, so that nothing holds the request's context that asked", async () => {
   const silent = { getByName: () => ({ ask: () => new Promise(() => {}) }) };
-  const asked = new Courier({ KEY_OWNER: silent } as never).send("silent", {
-    ask: askOf(),
-    sentAt: 0,
-  } as never);
+  const asked = new Courier({ KEY_OWNER: silent } as never).send(
+    "silent",
+    {
+      ask: askOf(),
+      sentAt: 0,
+    } as never,
+    { waitUntil: () => {} },
+  );
   await vi.advanceTimersByTimeAsync(ASK_CALL_MAX);
   expect(await asked).toEqual({ kind: "failed" });
 });

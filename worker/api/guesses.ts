@@ -9,7 +9,7 @@ import { sleep } from "../../coordinator/timer.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import type { DurationMs } from "../../shared/time.ts";
-import { between, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
+import { after, between, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { Limiter, type Secrets } from "../limiter.ts";
 import { writeLog } from "../log.ts";
 import type { Background } from "../owners/courier.ts";
@@ -50,8 +50,8 @@ export class Guesses {
   readonly #env: Env;
   readonly #secrets: Secrets;
   #limiter: Limiter | undefined;
-  /** Answers that are late now. */
-  #paused = 0;
+  /** When each delayed response is due, earliest first. A counter would never go down for a request that is cancelled. */
+  readonly #pausedUntil: EpochMs[] = [];
   #guesses = 0;
   #lastAt: EpochMs = NEVER;
   #nextLogged = 1;
@@ -81,13 +81,11 @@ export class Guesses {
   }
 
   async #pause(): Promise<void> {
-    if (this.#paused >= GUESSES_PAUSED_MAX) return;
-    this.#paused += 1;
-    try {
-      await sleep(GUESS_PAUSE);
-    } finally {
-      this.#paused -= 1;
-    }
+    const now = epochMs(Date.now());
+    while ((this.#pausedUntil[0] ?? Number.POSITIVE_INFINITY) <= now) this.#pausedUntil.shift();
+    if (this.#pausedUntil.length >= GUESSES_PAUSED_MAX) return;
+    this.#pausedUntil.push(after(now, GUESS_PAUSE));
+    await sleep(GUESS_PAUSE);
   }
 
   /** The first guess has a line, then the tenth, the hundredth and so on. After a long pause it begins anew. */

@@ -135,7 +135,7 @@ class LiveStream {
     const query = new URLSearchParams(this.#wanted.map((name) => ["wanted", name]));
     if (region === this.#context.region) query.set("news", "1");
     this.#calls += 1;
-    return hubSocket(this.#context.env, region, `/live?${query}`);
+    return hubSocket(this.#context.env, region, `/live?${query}`, this.#context.background);
   }
 
   /** Passes on what a hub says, until the connection ends. */

@@ -2,6 +2,9 @@
  * Connects this isolate to its hub. The isolate hears over the connection what owners announce, and `outbox.ts` sends counts and usage.
  * A connection lives under the `waitUntil` of the request that opened it; `shared/hub/watching.ts` says when it opens and closes. An
  * isolate without requests hears nothing: that costs accuracy, never the bound.
+ *
+ * The platform may cancel that request at any moment, and then none of its code runs again. A connection therefore counts as open only
+ * while its request shows signs of life (`isCancelled`). Otherwise the next request opens a new one.
  */
 
 import type { Env } from "../../coordinator/env.ts";
@@ -21,10 +24,11 @@ import { decodeFeed } from "../../shared/protocol/news.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { CREDIT_SCHEMA } from "../../shared/protocol/schema.ts";
 import type { DurationMs } from "../../shared/time.ts";
-import { after, between, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
+import { after, between, durationMs, type EpochMs, epochMs, later, NEVER } from "../../shared/time.ts";
+import { canCall } from "../owners/call-budget.ts";
 import type { Background } from "../owners/courier.ts";
 import type { OwnerClient } from "../owners/owner-client.ts";
-import type { Outbox, Telling } from "./outbox.ts";
+import { isCancelled, type Outbox, type Telling } from "./outbox.ts";
 import { hubSocket } from "./socket.ts";
 
 /** After a longer gap between connections the isolate may have missed the end of a block, or a recall of its credit. */
@@ -50,7 +54,10 @@ export class Watch {
   readonly #hearing: Hearing;
   /** When the last connection closed; NEVER before that. */
   #lastAt: EpochMs = NEVER;
-  #open = 0;
+  /** The contexts with an open connection. Read it through `#isConnected`, which drops cancelled ones. */
+  readonly #connected = new Set<Telling>();
+  /** The latest context, while it listens or tries to connect. */
+  #listener: Telling | undefined;
   /** Until then the isolate expects to hear what it has missed, such as a change of a rule; NEVER once it has. */
   catchesUpBy: EpochMs = NEVER;
 
@@ -64,24 +71,41 @@ export class Watch {
 
   /** Milliseconds since the last connection; 0 during one, null before the first. */
   ageMs(now: EpochMs): number | null {
-    if (this.#open > 0) return 0;
+    if (this.#isConnected(now)) return 0;
     // The clock may have been put back.
     return this.#lastAt === NEVER ? null : Math.max(0, between(this.#lastAt, now));
   }
 
   /** True if `keep` is to be called. Every request asks. */
   isDue(now: EpochMs): boolean {
-    return this.#watching.isDue(now);
+    return this.#watching.isDue(now) || this.#isListenerCancelled(now);
+  }
+
+  #isListenerCancelled(now: EpochMs): boolean {
+    return this.#listener !== undefined && isCancelled(this.#listener, now);
+  }
+
+  #isConnected(now: EpochMs): boolean {
+    for (const telling of this.#connected) {
+      if (!isCancelled(telling, now)) continue;
+      this.#connected.delete(telling);
+      this.#lastAt = later(this.#lastAt, telling.aliveAt);
+    }
+    return this.#connected.size > 0;
   }
 
   /** Opens a connection, as there is none, or none that lasts much longer. */
   keep(region: Region, now: EpochMs, background: Background): void {
+    if (!canCall(background, now)) return;
+    if (this.#isListenerCancelled(now)) this.#watching.abandon();
     const until = this.#watching.open(now, Math.random());
     if (until === undefined) return;
-    if (this.#open === 0 && this.#lastAt !== NEVER && between(this.#lastAt, now) > DEAF_MAX)
-      this.#clients.doubt(now);
-    if (this.#open === 0) this.catchesUpBy = after(now, FIRST_FRAME_MAX);
+    if (!this.#isConnected(now)) {
+      if (this.#lastAt !== NEVER && between(this.#lastAt, now) > DEAF_MAX) this.#clients.doubt(now);
+      this.catchesUpBy = after(now, FIRST_FRAME_MAX);
+    }
     const telling = this.#outbox.begin(region, after(until, LAST_LOOK), now, background);
+    this.#listener = telling;
     background.waitUntil(this.#run(until, telling));
   }
 
@@ -91,10 +115,13 @@ export class Watch {
       const how = await this.#listen(until, telling);
       const now = epochMs(Date.now());
       if (how === "lost") this.catchesUpBy = NEVER;
+      if (telling === this.#listener && !canCall(telling.background, now)) this.#watching.abandon();
       const again = this.#watching.ended(how, until, now, Math.random());
-      if (again === undefined) return this.#leave(telling.background);
+      if (again === undefined) break;
       await sleep(between(now, again));
     }
+    if (telling === this.#listener) this.#listener = undefined;
+    await this.#leave(telling.background);
   }
 
   /**
@@ -104,7 +131,7 @@ export class Watch {
   async #leave(background: Background): Promise<void> {
     await sleep(SUCCESSOR_MAX);
     const now = epochMs(Date.now());
-    if (this.#open > 0 || !this.#watching.isDue(now)) return;
+    if (this.#isConnected(now) || !this.#watching.isDue(now) || !canCall(background, now)) return;
     for (const client of this.#clients.records()) {
       client.credit.leave(now);
       this.#owners.drive(client, background);
@@ -113,7 +140,7 @@ export class Watch {
 
   /** Opens one connection, and returns why it ended. */
   async #listen(until: EpochMs, telling: Telling): Promise<WatchEnd> {
-    const socket = await this.#connect(telling.hub);
+    const socket = await this.#connect(telling);
     if (socket === undefined) return "lost";
     this.#watching.connected();
     const ended = new Promise<"gap" | "lost">((resolve) => {
@@ -125,23 +152,24 @@ export class Watch {
     });
     socket.binaryType = "arraybuffer";
     socket.accept();
-    this.#open += 1;
+    this.#connected.add(telling);
     telling.socket = socket;
     const closeAt = after(until, WATCH_OVERLAP);
     const outcome = (await within(ended, between(epochMs(Date.now()), closeAt))) ?? "expired";
-    this.#open -= 1;
+    this.#connected.delete(telling);
     this.#outbox.disconnected(telling);
     this.#lastAt = epochMs(Date.now());
     socket.close(1000, "a successor follows");
     return outcome;
   }
 
-  #connect(hub: Region): Promise<WebSocket | undefined> {
+  #connect({ hub, background }: Telling): Promise<WebSocket | undefined> {
     const { feed, number } = this.#watching.place;
     return hubSocket(
       this.#env,
       hub,
       `/watch?feed=${feed}&number=${number}&schema=${CREDIT_SCHEMA}&source=${this.#outbox.source}`,
+      background,
     );
   }
 

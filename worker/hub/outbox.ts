@@ -22,6 +22,7 @@ import type { Tally } from "../../shared/telemetry/tally.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { USAGE_PAUSE } from "../../shared/usage/parts.ts";
 import { writeLog } from "../log.ts";
+import { canCall, countCall } from "../owners/call-budget.ts";
 import type { Background } from "../owners/courier.ts";
 
 /** How long a context without a connection sends. The platform ends it 30 s after the response. */
@@ -32,6 +33,9 @@ const CALL_MAX: DurationMs = durationMs(5_000);
 
 /** The hub answers once usage is stored, and gathers it for USAGE_PAUSE before. */
 const USAGE_CALL_MAX: DurationMs = durationMs(USAGE_PAUSE + CALL_MAX);
+
+/** A context that has missed its timer for this long counts as cancelled. A wrong guess costs one more connection to the hub. */
+const SILENCE_MAX: DurationMs = durationMs(3 * LOOK_PAUSE);
 
 /** The sources of what a report says besides counts. */
 export interface Surroundings {
@@ -53,7 +57,12 @@ export interface Telling {
   readonly background: Background;
   /** The connection of this context. The platform lets no other context use it. */
   socket: WebSocket | undefined;
+  /** When the context last ran. */
+  aliveAt: EpochMs;
 }
+
+/** The platform cancels a context without running any of its code, so the only sign is that its timer stops firing. */
+export const isCancelled = ({ aliveAt }: Telling, now: EpochMs): boolean => now - aliveAt > SILENCE_MAX;
 
 export class Outbox {
   readonly #env: Env;
@@ -118,11 +127,13 @@ export class Outbox {
 
   /** Sends from the context of this request if there is something to send and no other context does. Called after every decision. */
   keep(region: Region, now: EpochMs, background: Background): void {
-    if (this.#letters.isLeft(now)) this.#begin(this.#hub ?? region, after(now, TELLING_MAX), now, background);
+    if (this.#telling !== undefined && isCancelled(this.#telling, now)) this.#abandon();
+    if (this.#letters.isLeft(now) && canCall(background, now))
+      this.#begin(this.#hub ?? region, after(now, TELLING_MAX), now, background);
   }
 
   #begin(hub: Region, endsAt: EpochMs, now: EpochMs, background: Background): Telling {
-    const telling: Telling = { hub, endsAt, background, socket: undefined };
+    const telling: Telling = { hub, endsAt, background, socket: undefined, aliveAt: now };
     this.#telling = telling;
     this.#letters.begin(now, endsAt);
     background.waitUntil(this.#run(telling));
@@ -134,6 +145,8 @@ export class Outbox {
       await sleep(Math.min(LOOK_PAUSE, telling.endsAt - Date.now()));
       if (telling !== this.#telling) return;
       now = epochMs(Date.now());
+      telling.aliveAt = now;
+      if (telling.socket === undefined && !canCall(telling.background, now)) return this.#abandon();
       // Guesses at the admin token have a limiter that does not listen. They are no requests of the site, which hubs count.
       for (const letter of this.#letters.take(now, this.#hub !== undefined)) this.#send(letter, telling);
     }
@@ -141,9 +154,15 @@ export class Outbox {
     this.#telling = undefined;
   }
 
+  /** Lets the next request take over. Unconfirmed letters are sent again. */
+  #abandon(): void {
+    this.#telling = undefined;
+    this.#letters.abandon();
+  }
+
   #send(letter: Letter, { hub, socket, background }: Telling): void {
     const isForHub = letter.method === "report" || letter.method === "usage";
-    if (socket === undefined || !isForHub) background.waitUntil(this.#call(letter, hub));
+    if (socket === undefined || !isForHub) background.waitUntil(this.#call(letter, hub, background));
     else
       try {
         socket.send(letter.body);
@@ -152,10 +171,10 @@ export class Outbox {
       }
   }
 
-  async #call(letter: Letter, region: Region): Promise<void> {
+  async #call(letter: Letter, region: Region, background: Background): Promise<void> {
     const longest = letter.method === "usage" ? USAGE_CALL_MAX : CALL_MAX;
     // A hub of an older release may lack the method, which counts as a failed call.
-    const call = async () => ({ value: await this.#carry(letter, region) });
+    const call = async () => ({ value: await countCall(background, () => this.#carry(letter, region)) });
     const reply = await within(call(), longest).catch(() => undefined);
     this.#refused(this.#letters.answered(letter, reply, epochMs(Date.now())));
   }

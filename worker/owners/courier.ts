@@ -9,6 +9,7 @@ import { sleep, within } from "../../coordinator/timer.ts";
 import { type Parcel, Route } from "../../shared/isolate/route.ts";
 import { askAt, type Call, type Outcome } from "../../shared/isolate/sender.ts";
 import { between, type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
+import { canCall, countCall } from "./call-budget.ts";
 
 /** Longer than any deadline. Then nothing holds the request's context any more, and the call ends with that. */
 export const ASK_CALL_MAX: DurationMs = durationMs(15_000);
@@ -30,8 +31,8 @@ export class Courier {
   }
 
   /** Sends an Ask to an object that is the key's alone. */
-  async send(name: string, call: Call): Promise<Outcome> {
-    const [outcome] = await this.#call(name, [call]);
+  async send(name: string, call: Call, background: Background): Promise<Outcome> {
+    const [outcome] = await this.#call(name, [call], background);
     return outcome ?? FAILED;
   }
 
@@ -43,11 +44,17 @@ export class Courier {
     const route = this.#routes.get(name) ?? new Route();
     this.#routes.set(name, route);
     const now = epochMs(Date.now());
-    background.waitUntil(this.#carry(name, route, parcel, between(now, route.put(parcel, now))));
+    background.waitUntil(this.#carry(name, route, parcel, between(now, route.put(parcel, now)), background));
   }
 
   /** Carries the parcel, and what waits with it, unless another request did so within `pauseMs`. */
-  async #carry(name: string, route: Route, parcel: Parcel, pauseMs: DurationMs): Promise<void> {
+  async #carry(
+    name: string,
+    route: Route,
+    parcel: Parcel,
+    pauseMs: DurationMs,
+    background: Background,
+  ): Promise<void> {
     // What else comes with the same event goes along.
     await (pauseMs > 0 ? sleep(pauseMs) : undefined);
     if (!route.has(parcel)) return;
@@ -58,19 +65,25 @@ export class Courier {
       const outcomes = await this.#call(
         name,
         parcels.map(({ call }) => call),
+        background,
       );
       for (const [at, { deliver }] of parcels.entries()) deliver(outcomes[at] ?? FAILED);
-      load = route.load(since, epochMs(Date.now()), ticket);
+      const now = epochMs(Date.now());
+      // The sender of each waiting parcel has a timer of its own, and takes over.
+      load = canCall(background, now) ? route.load(since, now, ticket) : undefined;
     }
     if (route.isEmpty) this.#routes.delete(name);
   }
 
   /** Turns the ways a call can end into values; an owner that cannot read the Asks counts as not reached. */
-  async #call(name: string, calls: readonly Call[]): Promise<readonly Outcome[]> {
+  async #call(name: string, calls: readonly Call[], background: Background): Promise<readonly Outcome[]> {
     try {
       const now = epochMs(Date.now());
       const asks = calls.map((call) => askAt(call, now));
-      const answers = await within(this.#asking.ask(name, asks), ASK_CALL_MAX);
+      const answers = await within(
+        countCall(background, () => this.#asking.ask(name, asks)),
+        ASK_CALL_MAX,
+      );
       return answers?.map((answer) => ({ kind: "answered", answer })) ?? [];
     } catch (error) {
       const overloaded =

@@ -14,6 +14,7 @@ import { type Call, type Context, lookPause, type Outcome } from "../../shared/i
 import { ownerName } from "../../shared/rules/owner-name.ts";
 import type { Tally } from "../../shared/telemetry/tally.ts";
 import { between, earlier, epochMs } from "../../shared/time.ts";
+import { canCall } from "./call-budget.ts";
 import { type Background, Courier } from "./courier.ts";
 
 /** A request's context that sends for a client. */
@@ -37,7 +38,7 @@ export class OwnerClient {
   /** Sends what is due for a client in the background of this request. Cheap when nothing is due. */
   drive(client: Client, background: Background): void {
     const now = epochMs(Date.now());
-    if (client.sender.isNeeded(now))
+    if (client.sender.isNeeded(now) && canCall(background, now))
       background.waitUntil(this.#run(client, { since: now, background, again: () => {} }));
   }
 
@@ -46,6 +47,7 @@ export class OwnerClient {
     const { background } = context;
     for (;;) {
       const now = epochMs(Date.now());
+      if (!canCall(background, now)) break;
       const step = sender.next(context, now, Math.random());
       if (step.kind === "over") break;
       if (step.kind === "send") background.waitUntil(this.#attempt(client, step.call, context));
@@ -78,7 +80,8 @@ export class OwnerClient {
       sender.ended(call, outcome, now, Math.random());
     };
     // One whose answer may take its time goes alone: nobody else should wait for it.
-    if (rule.owners === 0 || call.ask.patienceMs > 0) deliver(await this.#courier.send(name, call));
+    if (rule.owners === 0 || call.ask.patienceMs > 0)
+      deliver(await this.#courier.send(name, call, background));
     else this.#courier.sendShared(name, { call, deliver }, background);
     for (let now = sentAt; !isOver && now < call.giveUpAt; now = epochMs(Date.now()))
       await sleep(lookPause(between(sentAt, now)));

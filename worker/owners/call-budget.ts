@@ -1,0 +1,56 @@
+/**
+ * Counts the limiter's calls to Durable Objects for each request. Cloudflare allows a request 1,000 calls on the Free plan and 10,000 on
+ * paid plans, and a WebSocket that a Worker holds is a single request. Beyond the limit every call of that request fails.
+ *
+ * Such a request must not work for the whole isolate. Otherwise it would take the hub connection or a client's lease requests away from
+ * requests that can still call, and fail at both.
+ */
+import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
+import { writeLog } from "../log.ts";
+import type { Background } from "./courier.ts";
+
+/** Matches "Too many API requests by single Worker invocation." and "Too many subrequests." */
+const LIMIT_REACHED = /too many (?:api requests|subrequests)/i;
+
+/** A request that reached its limit tries again after this time, because a Durable Object gets new calls with each event. */
+const EXHAUSTED_FOR: DurationMs = durationMs(10_000);
+
+export interface CallBudget {
+  calls: number;
+  /** The request makes no calls until then; NEVER if it has not reached its limit. */
+  exhaustedUntil: EpochMs;
+}
+
+const budgets = new WeakMap<Background, CallBudget>();
+
+export const createBudget = (): CallBudget => ({ calls: 0, exhaustedUntil: NEVER });
+
+/** Counts the calls of `background` in `budget`. All messages of a connection share one. */
+export function shareBudget(background: Background, budget: CallBudget): void {
+  budgets.set(background, budget);
+}
+
+/** False if the platform refuses the calls of this request. */
+export const canCall = (background: Background, now: EpochMs): boolean =>
+  (budgets.get(background)?.exhaustedUntil ?? NEVER) <= now;
+
+/** Makes a call, counts it, and notes whether the platform refused it. Passes on the call's result or error. */
+export async function countCall<T>(background: Background, call: () => Promise<T>): Promise<T> {
+  const budget = budgets.get(background) ?? createBudget();
+  budgets.set(background, budget);
+  budget.calls += 1;
+  try {
+    return await call();
+  } catch (error) {
+    if (LIMIT_REACHED.test(String(error))) markExhausted(budget, error);
+    throw error;
+  }
+}
+
+function markExhausted(budget: CallBudget, cause: unknown): void {
+  if (budget.exhaustedUntil === NEVER) {
+    const error = `a request or WebSocket has reached its limit on calls, so on_failure decides for it: ${cause}`;
+    writeLog("error", () => ({ event: "limiter-fault", error }));
+  }
+  budget.exhaustedUntil = after(epochMs(Date.now()), EXHAUSTED_FOR);
+}
