@@ -67,7 +67,7 @@ export async function bundleInto(
     }),
     bundle({ core: entryOf("core", sources.objects) }, folder, {
       plugins: pluginsOf(schemas.objects),
-      emulation: { objectsOnly: true },
+      emulation: { playsNetwork: true },
     }),
     ...others,
   ]);

@@ -13,7 +13,7 @@ import type { EmulationOptions } from "../../violations.ts";
 import { limitBindings } from "./call-limits.ts";
 import { Clock } from "./clock.ts";
 import { beginEvent, contexts, type RuntimeContext } from "./context.ts";
-import { replaceGlobals } from "./globals.ts";
+import { replaceGlobals, treatWaitsAsIo } from "./globals.ts";
 import { Lifetime, trackWebSocketPairs } from "./lifetime.ts";
 import { counters } from "./report.ts";
 
@@ -76,10 +76,10 @@ function listMethods(target: object): ReadonlyMap<string, Method> {
 /** Wraps the methods in place. A method that is called within a context is no new event. */
 function instrumentClass(
   prototype: object,
-  { objectBindings = [], objectsOnly = false }: EmulationOptions,
+  { objectBindings = [], playsNetwork = false }: EmulationOptions,
 ): void {
   const isEntrypoint = prototype instanceof WorkerEntrypoint;
-  if (isEntrypoint && objectsOnly) return;
+  if (isEntrypoint && playsNetwork) return;
   for (const [name, method] of listMethods(prototype)) {
     function value(this: { ctx: ExecutionContext; env?: object }, ...args: unknown[]): unknown {
       const handle = (): unknown => method.apply(this, args);
@@ -106,11 +106,12 @@ function instrumentHandlers(handlers: object, { objectBindings = [] }: Emulation
 
 /** Instruments the exported classes of a module, and returns the default export to use in place of its own. */
 export function instrument(module: Readonly<Record<string, unknown>>, options: EmulationOptions): unknown {
+  if (options.playsNetwork === true) treatWaitsAsIo();
   for (const value of new Set(Object.values(module)))
     if (typeof value === "function" && value.prototype !== undefined)
       instrumentClass(value.prototype, options);
   const { default: main = {} } = module;
-  return typeof main === "function" || options.objectsOnly === true
+  return typeof main === "function" || options.playsNetwork === true
     ? main
     : instrumentHandlers(main as object, options);
 }

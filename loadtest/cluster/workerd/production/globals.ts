@@ -9,6 +9,8 @@ type Callback = (...args: unknown[]) => void;
 const timers = new WeakMap<Clock, Map<number, Timer>>();
 let lastId = 0;
 
+const nativeWait = scheduler.wait.bind(scheduler);
+
 function replaceTimer(name: "setTimeout" | "setInterval"): void {
   const start = globalThis[name].bind(globalThis) as (...args: unknown[]) => number;
   const replacement = (callback: Callback, delayMs: unknown = 0, ...args: unknown[]): number => {
@@ -47,9 +49,21 @@ function replaceClocks(): void {
   const construct: ProxyHandler<DateConstructor>["construct"] = (target, args, newTarget) =>
     Reflect.construct(target, args.length === 0 ? [readClock()] : args, newTarget);
   Reflect.set(globalThis, "Date", new Proxy(Date, { construct }));
-  const wait = scheduler.wait.bind(scheduler);
   scheduler.wait = (delayMs, options) =>
-    options === undefined ? new Promise((resolve) => setTimeout(resolve, delayMs)) : wait(delayMs, options);
+    options === undefined
+      ? new Promise((resolve) => setTimeout(resolve, delayMs))
+      : nativeWait(delayMs, options);
+}
+
+/**
+ * Makes `scheduler.wait` count as I/O. The cluster plays network latency with it inside the objects. As timers, those waits would hold
+ * an object's clock back on a busy machine, which a network never does.
+ */
+export function treatWaitsAsIo(): void {
+  scheduler.wait = async (delayMs, options) => {
+    await nativeWait(delayMs, options);
+    contexts.getStore()?.clock.sync();
+  };
 }
 
 /** The events of a WebSocket belong to the context that listens to them. */
