@@ -31,9 +31,9 @@ import {
   writeReceipt,
 } from "../shared/telemetry/report.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../shared/time.ts";
-import { readTold, TAKES_USAGE } from "../shared/usage/parts.ts";
+import { readTold, TAKES_USAGE, writeCut } from "../shared/usage/parts.ts";
 import { answerCall, ending } from "./calls.ts";
-import type { Env } from "./env.ts";
+import { type Env, omitVariables } from "./env.ts";
 import { FOUND_ROW, HubParts } from "./hub-parts.ts";
 import { forgetAt } from "./memory.ts";
 import { requireName } from "./object-name.ts";
@@ -53,7 +53,8 @@ export class RegionHub extends platform.DurableObject<Env> {
   #unreadableReported = false;
 
   constructor(ctx: DurableObjectState, env: Env) {
-    super(ctx, { ...env, ...objectsOf(env, platform.exports, ending) });
+    const usable = omitVariables(env);
+    super(ctx, { ...usable, ...objectsOf(usable, platform.exports, ending) });
   }
 
   get #hub(): HubParts {
@@ -145,6 +146,7 @@ export class RegionHub extends platform.DurableObject<Env> {
     const now = epochMs(Date.now());
     const { memory, stories, store, viewers, forgotten } = this.#hub;
     forgotten.add(hashes, now);
+    for (const socket of this.#watchers()) send(socket, writeCut(now));
     for (const hash of hashes) stories.delete(tagDigits(hash));
     const found = memory.forgetClients(new Set(hashes));
     store.storeNow(now);

@@ -14,7 +14,7 @@ import type { Options } from "./options.ts";
 /** A message, named as in a call of `limit`. */
 export interface LimitedMessage extends Pick<LimitRequest, "rule" | "key" | "cost" | "plan"> {
   /** The request that opened the connection. It tells the isolate where it is, so that it listens to the nearest hub. */
-  readonly request?: Request;
+  readonly request?: Request | undefined;
 }
 
 export interface MessageDecision extends LimitDecision {
