@@ -55,7 +55,7 @@ export interface CountedAs {
 }
 
 /** The client's connection, usually the request itself. Only a queued request reads `signal`, which is created on first use. */
-export interface Connection {
+export interface ClientConnection {
   readonly signal: AbortSignal;
 }
 
@@ -175,7 +175,7 @@ export class Limiter {
     now: EpochMs,
     background: Background,
     { cost = 1, keyOf, rulesFor }: CountedAs = AS_RULES_SAY,
-    connection?: Connection,
+    connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision | undefined> {
     const requested = this.#requested.read(traits, cost, keyOf);
     if (requested.disguise !== undefined) this.#disguises.seen(requested.disguise);
@@ -193,7 +193,7 @@ export class Limiter {
     requested: Countable,
     now: EpochMs,
     background: Background,
-    connection?: Connection,
+    connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision> {
     if (set.isEmpty) {
       this.#tally.passed();
@@ -219,7 +219,7 @@ export class Limiter {
     requested: Countable,
     since: EpochMs,
     background: Background,
-    connection: Connection | undefined,
+    connection: ClientConnection | undefined,
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
       first.kind === "waiting" ? { ...first, charged: requested } : first;

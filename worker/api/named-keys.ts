@@ -11,7 +11,7 @@ import { listed } from "../../shared/rules/lists.ts";
 import { type Counting, type KeyNamed, type NamedPart, named } from "../../shared/rules/requested.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Connection, Limiter } from "../limiter.ts";
+import type { ClientConnection, Limiter } from "../limiter.ts";
 import type { Background } from "../owners/courier.ts";
 import { BadRequest, HASH } from "./limit-request.ts";
 
@@ -45,10 +45,10 @@ export function keyOfHash(hash: string): NamedKey {
 export class NamedKeys {
   readonly #limiter: Limiter;
   readonly #background: Background;
-  readonly #connection: Connection | undefined;
+  readonly #connection: ClientConnection | undefined;
 
   /** @param background of the call that names the keys */
-  constructor(limiter: Limiter, background: Background, connection?: Connection) {
+  constructor(limiter: Limiter, background: Background, connection?: ClientConnection) {
     this.#connection = connection;
     this.#limiter = limiter;
     this.#background = background;
