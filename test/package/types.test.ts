@@ -95,6 +95,73 @@ describe("a Worker's project", () => {
     expect(tsc(folder, ...STRICT, ...WORKER, "site.ts")).toBe("");
   });
 
+  it.each(["typescript", "typescript-api"] as const)(
+    "keeps the types of a wrapped handler under %s",
+    (compiler) => {
+      const folder = projectOf(`preserved-${compiler}`, {
+        "tsconfig.json": JSON.stringify({
+          compilerOptions: {
+            ...{ strict: true, noEmit: true, skipLibCheck: true, target: "es2022", lib: ["es2022"] },
+            ...{ module: "esnext", moduleResolution: "bundler", types: ["@cloudflare/workers-types"] },
+          },
+        }),
+        "src/site.ts": `
+        import { WorkerEntrypoint } from "cloudflare:workers";
+        import { Hono } from "hono";
+        import { AutoRouter } from "itty-router";
+        import { type Options, withRateLimit } from "onecount";
+        interface Env { readonly NAME: string }
+        declare const request: Request;
+        declare const incoming: Request<unknown, IncomingRequestCfProperties>;
+        declare const env: Env;
+        declare const ctx: ExecutionContext;
+        declare const controller: ScheduledController;
+
+        const worker = withRateLimit({
+          async fetch(request: Request, _env: unknown, _ctx: ExecutionContext) { return new Response(request.url); },
+          async scheduled(_controller: ScheduledController) { return; },
+          version: () => 7,
+        });
+        export const response: Promise<Response> = worker.fetch(request, {}, ctx);
+        export const scheduled: Promise<void> = worker.scheduled(controller);
+        export const version: number = worker.version();
+        // @ts-expect-error a string is not a request
+        worker.fetch("/", {}, ctx);
+        const bare = withRateLimit((request: Request, env: Env) => new Response(request.url + env.NAME));
+        export const promised: Promise<Response> = bare.fetch(request, env);
+        withRateLimit(new Hono<{ Bindings: Env }>()).fetch(request, env, ctx);
+        withRateLimit(AutoRouter()).fetch(request, env, ctx);
+
+        class Api extends WorkerEntrypoint<Env> {
+          override async fetch(request: Request) { return new Response(request.url); }
+          add(a: number, b: number) { return a + b; }
+        }
+        const Limited = withRateLimit(Api, { onDenied: (_denied, _request, env) => new Response(env.NAME) });
+        export const same: typeof Api = Limited;
+        export const sum = (service: Service<InstanceType<typeof Limited>>): Promise<number> => service.add(1, 2);
+        export class Derived extends withRateLimit(Api) { twice(a: number) { return this.add(a, a); } }
+        withRateLimit<Env>(Api);
+
+        // Programs that were written against earlier signatures.
+        bare.fetch(incoming, env, ctx);
+        export const one: ExportedHandler<Env> = withRateLimit<Env>({ fetch: (request, env) => new Response(request.cf?.colo + env.NAME) });
+        export const two = withRateLimit<Env, { id: string }>({ queue(batch) { void batch.messages[0]?.body.id; } });
+        export const three: number = withRateLimit<Env, unknown, number>({ request: 1 }).request;
+        export const inferred = withRateLimit({ fetch: (request, _env, ctx) => { ctx.waitUntil(Promise.resolve()); return new Response(request.cf?.colo); } });
+        export const contextual: ExportedHandler<Env> = withRateLimit({ fetch: (_request, env) => new Response(env.NAME) });
+        export const satisfied = withRateLimit({ fetch: (_request, env) => new Response(env.NAME) }) satisfies ExportedHandler<Env>;
+        export const declared = (handler: ExportedHandler<Env>) => withRateLimit(handler).fetch(incoming, env, ctx);
+        export const generic = <E>(handler: ExportedHandler<E>, options: Options<E>): ExportedHandler<E> => withRateLimit(handler, options);
+        export const options: Parameters<typeof withRateLimit>[1] = { timeoutMs: 5 };
+        export const returned: ReturnType<typeof withRateLimit<Env>> = bare;
+        // @ts-expect-error fetch must return a response
+        withRateLimit({ fetch: () => 7 });
+      `,
+      });
+      expect(compileWith(compiler, folder, [folder])).toBe("");
+    },
+  );
+
   it("compiles with tests that ask a limited site as they asked it before", () => {
     const folder = projectOf("asked", {
       "site.ts": `
