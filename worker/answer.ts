@@ -21,6 +21,7 @@ import {
 import type { Decision, Quota } from "../shared/isolate/decision.ts";
 import { joinHeaders } from "../shared/joined-headers.ts";
 import type { Rule } from "../shared/rules/rule.ts";
+import { isSharedCacheable } from "../shared/shared-cache.ts";
 import { denialStatus } from "../shared/status.ts";
 import { type EpochMs, epochMs, secondsUntil } from "../shared/time.ts";
 import type { Configured } from "./config.ts";
@@ -171,20 +172,23 @@ function tellQuotas(
 export function tell(visit: Visit, response: Response): Response {
   if (!hasToTell(visit)) return response;
   const now = epochMs(Date.now());
+  // A shared cache would serve this client's quota to everyone.
+  if (isSharedCacheable(response.headers, now)) return response;
   const ours = told(visit, now);
   // A client that sees nothing left may not follow a redirection: draft-12 advises against the field there.
   if (visit.config.headers === "draft-12" && response.status >= 300 && response.status < 400)
     delete ours.RateLimit;
   // A WebSocket is handed through as it is: its response cannot be built anew.
   if (Object.keys(ours).length === 0 || (response.webSocket ?? null) !== null) return response;
-  // A copy costs more than the decision. But fetched headers cannot be changed, and a response without a body may serve many clients.
-  if (response.url === "" && response.body !== null)
-    try {
-      return withHeaders(response, ours, now);
-    } catch {
-      // Nor can those of a response from the cache.
-    }
-  return withHeaders(new Response(response.body, response), ours, now);
+  let copy: Response;
+  try {
+    // The handler may still use its response, for example to store its headers, so only a copy is changed.
+    copy = new Response(response.body, response);
+  } catch {
+    // The constructor refuses some responses that `fetch` can return, such as one with status 999.
+    return response;
+  }
+  return withHeaders(copy, ours, now);
 }
 
 function withHeaders(response: Response, ours: HeaderValues, now: EpochMs): Response {

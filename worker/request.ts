@@ -22,12 +22,13 @@ import { capacity } from "../shared/rules/capacity.ts";
 import { statusWithoutRules } from "../shared/status.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { denial, notConfigured, tell, unreadable } from "./answer.ts";
+import { getBodyLength } from "./body-length.ts";
 import type { Configured } from "./config.ts";
 import { type CountedAs, NEAR_LIMIT } from "./limiter.ts";
 import { writeLog } from "./log.ts";
 import type { Background } from "./owners/courier.ts";
 import { RequestTraits } from "./request-traits.ts";
-import { begin, type CostFunction, failed, settle } from "./settle.ts";
+import { begin, type CostFunction, dropIfAbandoned, failed, settle } from "./settle.ts";
 
 /** The functions of a site behind a middleware, as far as they matter once a request is decided. */
 export interface SiteCode {
@@ -35,6 +36,29 @@ export interface SiteCode {
   readonly keyOf: unknown;
   /** Gives the function that says what a request has cost, once it is answered; `undefined` where there is none. */
   costAfter(request: Request): CostFunction | undefined;
+}
+
+/** Copies a request with other headers. The copy keeps `cf`, the signal, the redirect mode, and properties that code has added. */
+export function copyRequest(request: Request, headers: Headers): Request {
+  // An earlier middleware may have read the body. Hono keeps what was read.
+  const isBodyTaken = request.bodyUsed || request.body?.locked === true;
+  const copy = new Request(request, isBodyTaken ? { headers, body: null } : { headers });
+  for (const name of Reflect.ownKeys(request))
+    if (!(name in copy)) Reflect.set(copy, name, Reflect.get(request, name));
+  return copy;
+}
+
+/**
+ * A HEAD request can state the length of an upload without sending it. Rules then see no `Content-Length`, so no bytes are charged.
+ * If the request does have a body, the header counts: otherwise HEAD would be a free way to upload.
+ */
+function hideUnsentLength(request: Request): ConstructorParameters<typeof RequestTraits>[0] {
+  const { method } = request;
+  if (method !== "HEAD" || !request.headers.has("Content-Length") || getBodyLength(request) !== 0)
+    return request;
+  const headers = new Headers(request.headers);
+  headers.delete("Content-Length");
+  return { method, url: request.url, headers, cf: request.cf };
 }
 
 /** A request on its way: what is known of it, and what was decided. */
@@ -100,7 +124,7 @@ export class Visit {
       const now = epochMs(Date.now());
       this.#enteredAt = now;
       config.limiter.listen(request, now, background);
-      const traits = new RequestTraits(request, where, config.proxies);
+      const traits = new RequestTraits(hideUnsentLength(request), where, config.proxies);
       return config.limiter.decide(traits, now, background, countedAs, request);
     } catch (error) {
       return this.faulted(error);
@@ -126,6 +150,9 @@ export class Visit {
       this.decidedInMs = Math.max(0, now - (this.#enteredAt ?? now));
     }
     if (decision?.admitted === false) return denial(this, decision, at);
+    // Nobody receives this response. Status 499 is the convention of logs for a client that has disconnected.
+    if (at === undefined && dropIfAbandoned(this, Date.now() - (this.#enteredAt ?? Number.POSITIVE_INFINITY)))
+      return new Response(null, { status: 499 });
     begin(this);
     return undefined;
   }
@@ -135,7 +162,7 @@ export class Visit {
     let response: Response;
     try {
       const headers = this.taggedHeaders;
-      const answer = site(headers === undefined ? this.request : new Request(this.request, { headers }));
+      const answer = site(headers === undefined ? this.request : copyRequest(this.request, headers));
       response = answer instanceof Response ? answer : await answer;
     } catch (error) {
       this.failed();
@@ -145,7 +172,7 @@ export class Visit {
   }
 
   /**
-   * The headers of the request for the site; `undefined` where no rule tags, and they stay as they are. Headers that tell of a
+   * The headers of the request for the site; `undefined` if they stay as they are. Headers that tell of a
    * limit are this limiter's to write: one that a client sends is taken off.
    */
   get taggedHeaders(): Headers | undefined {
@@ -160,12 +187,17 @@ export class Visit {
       if (rule.warnAt !== undefined && (most - remaining) / most >= rule.warnAt)
         headers.append(NEAR_LIMIT, rule.name);
     }
-    return headers;
+    return tagHeaders.some((name) => headers.get(name) !== this.request.headers.get(name))
+      ? headers
+      : undefined;
   }
 
   /** The site's answer as the client gets it: settled, and told of the quotas. */
   answered(response: Response): Response {
-    return tell(this, settle(this, response));
+    if (response instanceof Response) return tell(this, settle(this, response));
+    // The runtime reports this mistake of the handler, as it does without the limiter.
+    this.failed();
+    return response;
   }
 
   /** The site gave no answer. */

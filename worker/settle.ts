@@ -20,6 +20,8 @@ import {
   chargeIfLeft,
 } from "../shared/rules/answers.ts";
 import type { Rule } from "../shared/rules/rule.ts";
+import { type DurationMs, durationMs } from "../shared/time.ts";
+import { getBodyLength } from "./body-length.ts";
 import { type Onlooker, passing } from "./passing.ts";
 import type { Visit } from "./request.ts";
 
@@ -37,6 +39,18 @@ export type CostFunction = (response: Response) => OwnCost;
 const FAILED: AnswerTraits = { status: 502, header: () => null, isEmpty: true };
 
 /**
+ * Code around the limiter may drop a response without reading or cancelling its body. If no reader has appeared after this time,
+ * the concurrency slot is released. Otherwise the client would be rejected until `hold_max` has passed.
+ */
+const UNREAD_BODY_MAX: DurationMs = durationMs(1_000);
+
+/**
+ * A shorter wait may be a mere round trip to the owner. Such a request runs even if its client has disconnected, because it would
+ * have started without the limiter, and some senders never wait for a response.
+ */
+const ROUND_TRIP_MAX: DurationMs = durationMs(1_000);
+
+/**
  * The site begins to work on an admitted request. With the flag `enable_request_signal` a client that hangs up is heard of at once;
  * without, when there is an answer.
  */
@@ -47,9 +61,31 @@ export function begin(visit: Visit): void {
   });
   // Without this a request whose client hangs up ends at once, and nobody hears what it cost.
   visit.background.waitUntil(within(ended, ANSWER_MAX));
-  visit.request.signal.addEventListener("abort", () => {
+  const { signal } = visit.request;
+  const onDisconnect = (): void => {
     if (isFirst(visit)) charge(visit, chargeIfLeft);
-  });
+  };
+  // The client may have disconnected while the request waited for its owner.
+  if (signal.aborted) onDisconnect();
+  else signal.addEventListener("abort", onDisconnect);
+}
+
+/**
+ * Drops a request whose client disconnected while it was queued for a concurrency slot or behind other reservations, and releases
+ * what it has reserved.
+ * @returns true if the request was dropped
+ */
+export function dropIfAbandoned(visit: Visit, waitedMs: number): boolean {
+  const { decision, request } = visit;
+  if (decision?.held === undefined || waitedMs <= ROUND_TRIP_MAX || !request.signal.aborted) return false;
+  charge(visit, () => 0);
+  visit.decision = undefined;
+  return true;
+}
+
+/** Releases the request's concurrency slots. Rules that charge by the response keep their reservations. */
+export function releaseSlots(visit: Visit): void {
+  charge(visit, ({ atOnce }) => (atOnce === true ? 0 : undefined));
 }
 
 /** Whether this is the first that is heard of the site's work: an answer, a failure, or that the client hung up. */
@@ -79,10 +115,12 @@ export function settle(visit: Visit, response: Response): Response {
     : undefined;
   const asked = own?.said;
   const isLater = asked instanceof Promise;
+  const hasBody = response.body !== null && request.method !== "HEAD";
   const answer: AnswerTraits = {
     status: response.status,
     header: (name) => response.headers.get(name),
-    isEmpty: response.body === null || request.method === "OPTIONS",
+    isEmpty: !hasBody || request.method === "OPTIONS",
+    sentBytes: hasBody ? getBodyLength(response) : 0,
     ...(!isLater && { ownCost: asked }),
   };
   charge(visit, (rule, held, isUnread) => chargeFor(rule, answer, held, isUnread));
@@ -104,7 +142,8 @@ function settleAtEnd(visit: Visit, response: Response, own: OwnCost | undefined)
     const ending = { isWhole, said: (field: string) => readers.get(field)?.said, ownCost: await own?.said };
     charge(visit, (rule, held, isUnread) => chargeAtEnd(rule, ending, held, isUnread));
   };
-  if (response.body === null) {
+  // The body of a response to HEAD is never sent. Hono drops it without reading it.
+  if (response.body === null || request.method === "HEAD") {
     own?.body.end(true);
     background.waitUntil(end(true));
     return response;
@@ -115,14 +154,27 @@ function settleAtEnd(visit: Visit, response: Response, own: OwnCost | undefined)
   });
   background.waitUntil(passed.then(end));
   const onlookers: Onlooker[] = [...readers.values(), ...(own === undefined ? [] : [own.body])];
-  return passing(response, response.body, onlookers, request.signal, hasPassed);
+  const observed = passing(response, response.body, onlookers, request.signal, hasPassed);
+  const releaseIfUnread = (isWhole: boolean | undefined): void => {
+    if (isWhole === undefined && observed.body?.locked === false) releaseSlots(visit);
+  };
+  background.waitUntil(within(passed, UNREAD_BODY_MAX).then(releaseIfUnread));
+  return observed;
 }
 
 const isWebSocket = ({ webSocket }: Response): boolean => (webSocket ?? null) !== null;
 
 /** A WebSocket cannot be built anew, and has no body. */
-const headOf = (response: Response): Response =>
-  isWebSocket(response) ? response : new Response(null, response);
+function headOf(response: Response): Response {
+  if (isWebSocket(response)) return response;
+  try {
+    return new Response(null, response);
+  } catch {
+    // `fetch` can return a status or a status text that the constructor refuses.
+    const { status, headers } = response;
+    return new Response(null, { status: status >= 200 && status <= 599 ? status : 502, headers });
+  }
+}
 
 /** Where the rules that wait find the cost of an answer. */
 const costsAfter = ({ config, decision }: Visit): readonly AnswerCost[] =>

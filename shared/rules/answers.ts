@@ -46,6 +46,8 @@ export interface AnswerTraits {
   header(name: string): string | null;
   /** True without a body, and for bodies that only a browser reads. Such a response may lack a cost. */
   readonly isEmpty?: boolean;
+  /** The number of body bytes that are sent, if it is known. It is 0 for HEAD and 304, whatever `Content-Length` says. */
+  readonly sentBytes?: number | undefined;
   /**
    * The cost given by the site's code. Missing if the code decides at the end of the response, `undefined` if
    * it gave none.
@@ -100,10 +102,14 @@ export function chargeFor(
   if (costAfter === undefined) return held;
   if ("code" in costAfter)
     return "ownCost" in answer ? ownCost(costAfter, answer, held, isUnread) : undefined;
+  if (isByLength(costAfter) && answer.sentBytes !== undefined)
+    return costSaid(costAfter, String(answer.sentBytes), isUnread);
   const said = "header" in costAfter ? (answer.header(costAfter.header) ?? undefined) : undefined;
   if (answer.isEmpty === true && said === undefined) return held;
   return "field" in costAfter ? undefined : costSaid(costAfter, said, isUnread);
 }
+
+const isByLength = (cost: AnswerCost): boolean => "header" in cost && cost.header === "content-length";
 
 /** Without a cost from code, the reserved cost is charged. */
 const ownCost = (

@@ -1,4 +1,4 @@
-/** Heads of responses are kept, and headers are written into the site's own response: no client may get another one's. */
+/** The limiter reuses response heads, and handlers reuse responses. No client may get another client's headers. */
 import { expect, it } from "vitest";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite } from "./fresh-site.ts";
@@ -21,13 +21,7 @@ let kept: Response | undefined;
 it.each<[string, () => Promise<Response | undefined>]>([
   ["a new response", async () => new Response("page")],
   ["one response without a body for all", async () => (kept ??= new Response(null, { status: 204 }))],
-  [
-    "a response from the cache, whose headers cannot be changed",
-    async () => {
-      await caches.default.put(CACHED, new Response("page", { headers: { "Cache-Control": "max-age=60" } }));
-      return caches.default.match(CACHED);
-    },
-  ],
+  ["a response with immutable headers", async () => Response.redirect("https://site.example/other")],
 ])("tells each client its own quota with %s", async (_, answer) => {
   const { fetch } = withRateLimit(answer as () => Promise<Response>, { headers: "draft-10" });
   const site = freshSite(fetch as never, { RULES: [ruleOf({ limit: 100 })] });
@@ -35,4 +29,11 @@ it.each<[string, () => Promise<Response | undefined>]>([
   for (const ip of ["203.0.113.1", "203.0.113.1", "203.0.113.2"])
     left.push((await site.fetch("/", { ip })).headers.get("RateLimit")?.match(/r=(\d+)/)?.[1]);
   expect(left).toEqual(["99", "98", "99"]);
+});
+
+it("adds no quota to a response from the cache, which other shared caches may store as well", async () => {
+  await caches.default.put(CACHED, new Response("page", { headers: { "Cache-Control": "max-age=60" } }));
+  const { fetch } = withRateLimit(async () => (await caches.default.match(CACHED)) as Response);
+  const response = await freshSite(fetch as never, { RULES: [ruleOf({ limit: 100 })] }).fetch();
+  expect([await response.text(), response.headers.get("RateLimit")]).toEqual(["page", null]);
 });

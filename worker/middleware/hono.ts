@@ -1,6 +1,8 @@
 import type { Context, MiddlewareHandler } from "hono";
+import { CDN_CACHE_HEADERS, isSharedCacheable } from "../../shared/shared-cache.ts";
+import { epochMs } from "../../shared/time.ts";
 import { EXPOSED } from "../answer.ts";
-import { Visit } from "../request.ts";
+import { copyRequest, Visit } from "../request.ts";
 import { Middleware } from "./middleware.ts";
 import type { Options } from "./options.ts";
 import { handOn, pass } from "./passage.ts";
@@ -39,10 +41,12 @@ export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}):
       // Hono has headers that an earlier middleware set replace those of the answer.
       const exposed = entered.headers.get(EXPOSED);
       if (exposed !== null && c.res.headers.has(EXPOSED)) c.res.headers.append(EXPOSED, exposed);
-      return entered;
+      c.res = entered;
+      keepUncacheable(entered, c.res);
+      return c.res;
     }
     const headers = entered.taggedHeaders;
-    if (headers !== undefined) c.req.raw = withHeaders(c.req.raw, headers);
+    if (headers !== undefined) c.req.raw = copyRequest(c.req.raw, headers);
     const { rateLimit, before } = pass(entered, c.req.raw, c) ?? {};
     // A site may keep something of its own there.
     if (rateLimit !== undefined && c.get("rateLimit") === before?.rateLimit) c.set("rateLimit", rateLimit);
@@ -54,6 +58,11 @@ export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}):
       throw error;
     }
     middleware.order?.answered(entered);
+    if (!c.finalized) {
+      // No handler has responded. Hono reports that as an error, unless a response is set here.
+      entered.failed();
+      return undefined;
+    }
     const told = entered.answered(c.res);
     if (told !== c.res) {
       // Hono merges the headers of a response that is set over another one.
@@ -64,11 +73,13 @@ export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}):
   };
 }
 
-/** A copy of a request, whose body may have been read by then: Hono keeps what was read. */
-const withHeaders = (request: Request, headers: Headers): Request =>
-  request.bodyUsed
-    ? new Request(request.url, { method: request.method, headers, signal: request.signal })
-    : new Request(request, { headers });
+/** Caching headers that an earlier middleware has set for the route must not let a cache serve one client's 429 to everyone. */
+function keepUncacheable(denial: Response, merged: Response): void {
+  const now = epochMs(Date.now());
+  if (!isSharedCacheable(merged.headers, now) || isSharedCacheable(denial.headers, now)) return;
+  merged.headers.set("Cache-Control", "no-store");
+  for (const name of CDN_CACHE_HEADERS) merged.headers.delete(name);
+}
 
 /** Hono throws where there is no context. */
 function contextOf(c: Context): ExecutionContext | undefined {

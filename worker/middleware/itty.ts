@@ -1,5 +1,6 @@
 import type { IRequest, RequestHandler, ResponseHandler } from "itty-router";
 import { Visit } from "../request.ts";
+import { releaseSlots } from "../settle.ts";
 import { Middleware } from "./middleware.ts";
 import type { Options } from "./options.ts";
 import { pass } from "./passage.ts";
@@ -49,8 +50,12 @@ export function rateLimit<Env = unknown>(
   };
   const last = (response: unknown, request: IRequest): Response | undefined => {
     const visit = (request as Keeping)[VISIT];
-    if (visit !== undefined) middleware.order?.answered(visit);
-    return visit !== undefined && response instanceof Response ? visit.answered(response) : undefined;
+    if (visit === undefined) return undefined;
+    middleware.order?.answered(visit);
+    if (response instanceof Response) return visit.answered(response);
+    // Later code turns this value into a response, which the limiter never sees.
+    releaseSlots(visit);
+    return undefined;
   };
   return { before: [before], finally: [last] };
 }

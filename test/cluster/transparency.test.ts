@@ -1,0 +1,193 @@
+/**
+ * The limiter is invisible to an allowed request. Each random request goes over HTTP to the same Worker with and without a limiter, and
+ * the client and the handler must observe the same. `SEED=7` selects other cases.
+ */
+import { join } from "node:path";
+import { brotliDecompressSync, gunzipSync } from "node:zlib";
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { cases } from "../length.ts";
+import { ORIGIN_RESPONSES, sendOnWire, startOrigin, type WireResponse } from "./wire.ts";
+import { type Site, startWorkers } from "./workers.ts";
+
+const SEED = Number(process.env.SEED ?? 1);
+const STYLES = ["object", "function", "class", "sentry", "hono", "itty", "gateway"];
+
+const RESPONSES = [
+  ...["null", "string", "bytes", "buffer", "blob", "form", "json", "wrong length", "download", "echo"],
+  ...["stream", "stream with a wrong length", "byte stream", "fixed-length stream", "transform stream"],
+  ...["heartbeat", "reused buffer", "tee", "broken stream", "204", "206", "304", "redirect", "websocket"],
+  ...[
+    "compressed by the runtime",
+    "stream compressed by the runtime",
+    "precompressed",
+    "precompressed stream",
+  ],
+  ...["fetched and copied", "fetched without decoding", "fetched and rewritten"],
+  ...["thrown error", "error response", "no response", "used body"],
+  ...Object.keys(ORIGIN_RESPONSES).map((name) => `origin: ${name}`),
+];
+
+const AMPLE = { limit: 1_000_000, window: "1h" };
+const EXHAUSTED = { limit: 1, window: "1h", threshold: 1 };
+const RULE_KINDS = {
+  sliding: AMPLE,
+  fixed: { ...AMPLE, algorithm: "fixed-window", threshold: 1, lease: 0 },
+  bucket: { ...AMPLE, algorithm: "token-bucket" },
+  // With a single slot, a request that does not release it makes the next one fail.
+  concurrent: { algorithm: "concurrent", limit: 1, hold_max: "10m" },
+  count: { ...AMPLE, count: { status: ["2xx", "5xx"] } },
+  "request-header": { ...AMPLE, cost: { by: "header:content-length", max: 9 } },
+  "response-header": { ...AMPLE, cost: { by: "response-header:content-length", hold: 1, max: 9 } },
+  "response-json": { ...AMPLE, cost: { by: "response-json:usage", hold: 1, max: 9 } },
+  queue: { ...AMPLE, over: "wait" },
+  usage: { ...AMPLE, usage: true },
+  warning: { ...AMPLE, warn_at: 0.5 },
+  tag: { ...EXHAUSTED, action: { kind: "tag", header: "x-over" } },
+  shadow: { ...EXHAUSTED, mode: "shadow" },
+};
+const RULES = Object.entries(RULE_KINDS).map(([name, rule]) => ({
+  name,
+  match: { path: `/${name}` },
+  deadline: "10s",
+  ...rule,
+}));
+
+const ADDED_TO_RESPONSE = ["ratelimit", "ratelimit-policy", "access-control-expose-headers"];
+/** `host` differs because each Worker has its own port. */
+const ADDED_TO_REQUEST = ["x-over", "x-near-limit", "x-onecount-passed", "host"];
+
+const path = JSON.stringify(join(import.meta.dirname, "..", "fixtures", "transparency-worker.js"));
+const sites: Record<string, Site> = {};
+for (const STYLE of STYLES)
+  for (const LIMITER of ["none", "rules", "callbacks"])
+    sites[`${STYLE}-${LIMITER}`] = {
+      code: `export * from ${path}; export { default } from ${path};`,
+      variables: { STYLE, LIMITER, RULES, KEY_SECRET: "a secret for the transparency test" },
+      compatibilityFlags: LIMITER === "callbacks" ? ["enable_request_signal"] : [],
+      ...(STYLE === "gateway" && { origin: "object-none" }),
+    };
+const faults: string[] = [];
+const urls = await startWorkers(sites, {
+  outside: await startOrigin(),
+  onOutput: (line) => /limiter-fault|callback-fault|bad-config/.test(line) && faults.push(line),
+});
+
+const anyCase = fc.record({
+  style: fc.constantFrom(...STYLES),
+  limiter: fc.constantFrom("rules", "callbacks"),
+  // Half of the cases use the two rules that observe the body.
+  rule: fc.oneof(fc.constantFrom(...Object.keys(RULE_KINDS)), fc.constantFrom("concurrent", "response-json")),
+  method: fc.constantFrom("GET", "GET", "POST", "POST", "HEAD", "OPTIONS"),
+  upload: fc.record({ size: fc.constantFrom(0, 10, 70_000), isChunked: fc.boolean() }),
+  forgesTag: fc.boolean(),
+  size: fc.constantFrom(0, 1, 100, 5_000, 200_000),
+  chunk: fc.constantFrom("bytes", "buffer", "view", "subarray", "words", "string"),
+  status: fc.constantFrom(200, 200, 201, 401, 404, 503),
+  statusText: fc.constantFrom(undefined, "Custom Text"),
+  headers: fc.subarray([
+    ["Set-Cookie", "a=1; Expires=Wed, 21 Oct 2099 07:28:00 GMT"],
+    ["Set-Cookie", "b=2"],
+    ["Content-Type", "text/event-stream"],
+    ["Access-Control-Allow-Origin", "*"],
+    ["Cache-Control", "private, max-age=60"],
+    ["ETag", '"v1"'],
+  ]),
+});
+type Case = (typeof anyCase extends fc.Arbitrary<infer Value> ? Value : never) & {
+  response: string;
+  id: string;
+};
+
+/** A compressed body of unknown length may be split into other blocks, so its content is compared. */
+function decodeIfChunked({ headers, body }: WireResponse): Buffer {
+  const [encoding] = headers["content-encoding"] ?? [];
+  if (headers["content-length"] !== undefined || body.length === 0) return body;
+  if (encoding === "gzip") return gunzipSync(body);
+  return encoding === "br" ? brotliDecompressSync(body) : body;
+}
+
+const omit = (headers: object, names: readonly string[]): object =>
+  Object.fromEntries(Object.entries(headers).filter(([name]) => !names.includes(name)));
+
+const UPGRADE = {
+  ...{ Connection: "Upgrade", Upgrade: "websocket" },
+  ...{ "Sec-WebSocket-Version": "13", "Sec-WebSocket-Key": "dGhlIHNhbXBsZSBub25jZQ==" },
+};
+
+/** Returns what the client and the handler observe. */
+async function observe(limiter: string, wanted: Case) {
+  const { style, rule, upload, forgesTag, id } = wanted;
+  const url = urls[`${style}-${limiter}`];
+  const isSocket = wanted.response === "websocket";
+  const method = isSocket ? "GET" : wanted.method;
+  const body = method === "POST" ? "x".repeat(upload.size) : undefined;
+  const headers = {
+    "x-case": JSON.stringify(wanted),
+    // A WebSocket keeps its concurrency slot, so each one has its own IP address.
+    "CF-Connecting-IP": isSocket ? `2001:db8:${Number(id).toString(16)}::1` : "203.0.113.9",
+    "Accept-Encoding": "gzip, br",
+    ...(forgesTag && { "x-over": "forged" }),
+    ...(body !== undefined && !upload.isChunked && { "Content-Length": body.length }),
+    ...(isSocket && UPGRADE),
+  };
+  const response = await sendOnWire(`${url}/${rule}`, { method, headers, body });
+  const report = JSON.parse(`${(await sendOnWire(`${url}/report/${id}`)).body}`);
+  const { status, statusText, isComplete } = response;
+  return {
+    hasQuota: response.headers.ratelimit !== undefined,
+    client: {
+      status,
+      statusText,
+      isComplete,
+      headers: omit(response.headers, ADDED_TO_RESPONSE),
+      body: decodeIfChunked(response).toString("latin1"),
+    },
+    handler: report && {
+      ...report,
+      seen: { ...report.seen, headers: omit(report.seen.headers, ADDED_TO_REQUEST) },
+    },
+  };
+}
+
+/**
+ * The one known difference. Over a service binding, a precompressed body has a length that neither a header nor the stream reveals. A
+ * rule that observes the body has to compress it again, so the client gets the same content in chunks.
+ */
+const isRecompressed = ({ style, response, rule, method }: Case): boolean =>
+  style === "gateway" &&
+  response === "precompressed" &&
+  method !== "HEAD" &&
+  (rule === "concurrent" || (rule === "response-json" && method !== "OPTIONS"));
+
+function toChunked(client: Awaited<ReturnType<typeof observe>>["client"]) {
+  const headers = { ...omit(client.headers, ["content-length"]), "transfer-encoding": ["chunked"] };
+  return { ...client, headers, body: gunzipSync(Buffer.from(client.body, "latin1")).toString("latin1") };
+}
+
+let requests = 0;
+
+it.each(RESPONSES)("an allowed request is served unchanged: %s", async (response) => {
+  const seed = SEED * 1_000 + RESPONSES.indexOf(response);
+  for (const random of fc.sample(anyCase, { seed, numRuns: cases(60), unbiased: true })) {
+    const wanted = { ...random, response, id: String(requests++) };
+    const expected = await observe("none", wanted);
+    const actual = await observe(wanted.limiter, wanted);
+    const label = JSON.stringify(wanted);
+    expect(expected.handler, label).not.toBeNull();
+    expect(actual.client, label).toEqual(
+      isRecompressed(wanted) ? toChunked(expected.client) : expected.client,
+    );
+    expect(actual.handler, label).toEqual(expected.handler);
+  }
+  expect(faults.splice(0)).toEqual([]);
+});
+
+it.each(STYLES)("the limiter is active in the %s Worker", async (style) => {
+  const [random] = fc.sample(anyCase, { seed: SEED, numRuns: 1 });
+  const wanted = { ...(random as Case), style, rule: "sliding", response: "string", id: String(requests++) };
+  const observed = await Promise.all(
+    ["none", "rules", "callbacks"].map((limiter) => observe(limiter, wanted)),
+  );
+  expect(observed.map(({ hasQuota }) => hasQuota)).toEqual([false, true, true]);
+});

@@ -1,0 +1,102 @@
+/** An HTTP client that neither decompresses nor adds headers, and an origin for the Workers to fetch from. */
+import { once } from "node:events";
+import { createServer, type OutgoingHttpHeaders, request } from "node:http";
+import type { AddressInfo } from "node:net";
+import { brotliCompressSync, gzipSync } from "node:zlib";
+import { afterAll } from "vitest";
+
+export interface WireRequest {
+  readonly method?: string;
+  readonly headers?: OutgoingHttpHeaders;
+  readonly body?: string | undefined;
+  /** The connection is reset after this time. Local workerd does not report an orderly close as a disconnect. */
+  readonly timeoutMs?: number;
+}
+
+export interface WireResponse {
+  readonly status: number;
+  readonly statusText: string;
+  /** By lower-case name, with one value for each header line. */
+  readonly headers: NodeJS.Dict<string[]>;
+  /** For a WebSocket, the first bytes that the server sent. */
+  readonly body: Buffer;
+  /** False if the connection broke before the end of the response. */
+  readonly isComplete: boolean;
+}
+
+const NO_RESPONSE = { status: 0, statusText: "", headers: {}, body: Buffer.of(), isComplete: false };
+
+export function sendOnWire(
+  url: string,
+  { body, timeoutMs, ...options }: WireRequest = {},
+): Promise<WireResponse> {
+  return new Promise((resolve) => {
+    const outgoing = request(url, { ...options, agent: false });
+    let hasResponse = false;
+    if (timeoutMs !== undefined) {
+      const timer = setTimeout(() => outgoing.socket?.resetAndDestroy(), timeoutMs);
+      outgoing.on("close", () => clearTimeout(timer));
+    }
+    outgoing.on("error", () => hasResponse || resolve(NO_RESPONSE));
+    outgoing.on("upgrade", async ({ statusMessage = "", headersDistinct }, socket, head) => {
+      const [first] = head.length > 0 ? [head] : await once(socket, "data");
+      socket.destroy();
+      const frame = (first as Buffer).subarray(0, 2);
+      resolve({
+        status: 101,
+        statusText: statusMessage,
+        headers: headersDistinct,
+        body: frame,
+        isComplete: true,
+      });
+    });
+    outgoing.on("response", (incoming) => {
+      hasResponse = true;
+      const chunks: Buffer[] = [];
+      const { statusCode: status = 0, statusMessage: statusText = "", headersDistinct: headers } = incoming;
+      incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
+      incoming.on("error", () => undefined);
+      incoming.on("close", () =>
+        resolve({ status, statusText, headers, body: Buffer.concat(chunks), isComplete: incoming.complete }),
+      );
+    });
+    if (body !== undefined) outgoing.write(body);
+    outgoing.end();
+  });
+}
+
+type OriginResponse = readonly [status: number, headers: OutgoingHttpHeaders, body?: Buffer];
+
+/** Level 1, so that compressing the same text again gives other bytes. */
+const gzip = (text: Buffer): Buffer => gzipSync(text, { level: 1 });
+const GZIP = { "Content-Encoding": "gzip" };
+const CHUNKED = { "Transfer-Encoding": "chunked" };
+
+export const ORIGIN_RESPONSES: Readonly<Record<string, (text: Buffer) => OriginResponse>> = {
+  plain: (text) => [200, { "Set-Cookie": ["a=1", "b=2"] }, text],
+  chunked: (text) => [200, CHUNKED, text],
+  gzip: (text) => [200, GZIP, gzip(text)],
+  brotli: (text) => [200, { "Content-Encoding": "br" }, brotliCompressSync(text)],
+  "chunked-gzip": (text) => [200, { ...GZIP, ...CHUNKED }, gzip(text)],
+  "gzip-range": (text) => [206, { ...GZIP, "Content-Range": "bytes 5-14/99" }, gzip(text).subarray(5, 15)],
+  "unknown-encoding": (text) => [200, { "Content-Encoding": "x-other" }, text],
+  "not-modified": () => [304, { ETag: '"a"', "Content-Length": 5000 }],
+  redirect: (text) => [302, { Location: "/plain" }, text],
+  "status-999": (text) => [999, {}, text],
+};
+
+/** Serves `/NAME?size=N` until the tests of the file are done. Resolves to `host:port`. */
+export async function startOrigin(): Promise<string> {
+  const server = createServer((incoming, outgoing) => {
+    const { pathname, searchParams } = new URL(incoming.url ?? "", "http://origin.test");
+    const text = Buffer.alloc(Number(searchParams.get("size")), "0123456789");
+    const [status, headers, body] = ORIGIN_RESPONSES[pathname.slice(1)]?.(text) ?? [404, {}];
+    const length =
+      body === undefined || "Transfer-Encoding" in headers ? {} : { "Content-Length": body.length };
+    outgoing.sendDate = false;
+    outgoing.writeHead(status, { ...length, ...headers }).end(body);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  afterAll(() => void server.close().closeAllConnections());
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}

@@ -1,0 +1,119 @@
+/** A body that is never sent costs no bytes and holds no concurrency slot. */
+import { Hono } from "hono";
+import { AutoRouter, Router } from "itty-router";
+import { describe, expect, it } from "vitest";
+import { rateLimiter } from "../../worker/middleware/hono.ts";
+import { rateLimit } from "../../worker/middleware/itty.ts";
+import type { Options } from "../../worker/middleware/options.ts";
+import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { fetchOf, freshSite } from "./fresh-site.ts";
+import { ruleOf } from "./fresh-worker.ts";
+
+const ONE_SLOT = {
+  rules: [{ name: "slots", algorithm: "concurrent", limit: 1, hold_max: "10m", deadline: "10s" }],
+} as const;
+const byBytes = (cost: object): Options => ({ rules: [ruleOf({ limit: 1_000, threshold: 1, cost })] });
+const getRemaining = ({ headers }: Response): number =>
+  Number(/;r=(\d+)/.exec(headers.get("RateLimit") ?? "")?.[1]);
+
+function respond({ url }: { readonly url: string }): Response {
+  const headers = { "Content-Length": "300" };
+  if (url.endsWith("/204") || url.endsWith("/304"))
+    return new Response(null, { status: Number(url.slice(-3)), headers });
+  if (url.endsWith("/endless")) return new Response(new ReadableStream());
+  return new Response("x".repeat(300), url.endsWith("/undeclared") ? {} : { headers });
+}
+
+const FRAMEWORKS = {
+  plain: (options: Options) => fetchOf(withRateLimit(respond, options)),
+  Hono: (options: Options) => fetchOf(new Hono().use(rateLimiter(options)).all("*", (c) => respond(c.req))),
+  itty: (options: Options) => AutoRouter({ ...rateLimit(options) }).all("*", respond).fetch,
+};
+
+describe.each(Object.entries(FRAMEWORKS))("%s", (_name, create) => {
+  it("charges the bytes of a response only if they are sent", async () => {
+    const site = freshSite(create(byBytes({ by: "response-header:content-length", hold: 1, max: 900 })));
+    const remaining = [
+      await site.fetch("/", { method: "HEAD" }),
+      await site.fetch("/204"),
+      await site.fetch("/304"),
+      await site.fetch("/"),
+      await site.fetch("/undeclared"),
+    ].map(getRemaining);
+    expect(remaining).toEqual([1_000, 1_000, 1_000, 700, 400]);
+  });
+
+  it("charges the bytes of a request only if they are sent", async () => {
+    const site = freshSite(create(byBytes({ by: "header:content-length", max: 900 })));
+    const headers = { "Content-Length": "300" };
+    expect(getRemaining(await site.fetch("/", { method: "HEAD", headers }))).toBe(999);
+    expect(getRemaining(await site.fetch("/", { method: "PUT", headers, body: "x".repeat(300) }))).toBe(699);
+  });
+
+  it.each([
+    ["HEAD", "/"],
+    ["HEAD", "/endless"],
+    ["GET", "/204"],
+    ["GET", "/304"],
+    ["GET", "/endless"],
+  ])("releases the slot of %s %s although nobody reads the body", async (method, path) => {
+    const site = freshSite(create(ONE_SLOT));
+    expect((await site.fetch(path, { method })).status).not.toBe(429);
+    expect((await site.fetch()).status).toBe(200);
+  });
+});
+
+it("keeps the slot for as long as a client reads the body", async () => {
+  const site = freshSite(FRAMEWORKS.plain(ONE_SLOT));
+  const reader = (await site.fetch("/endless")).body?.getReader();
+  expect((await site.fetch()).status).toBe(429);
+  await reader?.cancel();
+  expect((await site.fetch()).status).toBe(200);
+});
+
+it("releases the slot if an itty route returns a value that is formatted later", async () => {
+  const router = Router({ ...rateLimit(ONE_SLOT) }).all("*", () => ({ ok: true }));
+  const site = freshSite(async (...args) => {
+    const result = await router.fetch(...args);
+    return result instanceof Response ? result : Response.json(result);
+  });
+  expect([(await site.fetch()).status, (await site.fetch()).status]).toEqual([200, 200]);
+});
+
+it("releases the slot of a client that disconnected before the handler started", async () => {
+  const hang = (request: Request) =>
+    request.signal.aborted ? new Promise<Response>(() => {}) : respond(request);
+  let started = (): void => {};
+  const hasStarted = new Promise<void>((resolve) => {
+    started = resolve;
+  });
+  const site = freshSite(
+    fetchOf(
+      withRateLimit((request) => {
+        started();
+        return hang(request);
+      }, ONE_SLOT),
+    ),
+  );
+  void site.fetch("/", { signal: AbortSignal.abort() });
+  await hasStarted;
+  expect((await site.fetch()).status).toBe(200);
+});
+
+it("does not run the handler for a client that disconnected while it was queued for a slot", async () => {
+  const paths: string[] = [];
+  const handler = (request: Request): Response => {
+    paths.push(new URL(request.url).pathname);
+    return respond(request);
+  };
+  const site = freshSite(fetchOf(withRateLimit(handler, ONE_SLOT)));
+  const reader = (await site.fetch("/endless")).body?.getReader();
+  const client = new AbortController();
+  const abandoned = site.fetch("/abandoned", { signal: client.signal });
+  // Only a wait of more than a second counts as queued.
+  await scheduler.wait(1_100);
+  client.abort();
+  await reader?.cancel();
+  await abandoned;
+  expect([(await site.fetch("/next")).status, paths]).toEqual([200, ["/endless", "/next"]]);
+});
