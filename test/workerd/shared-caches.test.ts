@@ -71,3 +71,10 @@ it("a 429 stays uncacheable if an earlier Hono middleware has set caching header
     null,
   ]);
 });
+
+it("a cacheable response from onDenied gets no per-client headers", async () => {
+  const onDenied = () => new Response("a fallback page", { headers: control("public, max-age=60") });
+  const handler = withRateLimit(() => new Response("page"), { rules: [ruleOf({ limit: 0 })], onDenied });
+  const { headers } = await freshSite(fetchOf(handler), { SERVER_TIMING: "true" }).fetch();
+  expect([...headers.keys()]).toEqual(["cache-control", "content-type"]);
+});

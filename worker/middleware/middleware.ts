@@ -9,6 +9,8 @@
 import { type Env, omitVariables } from "../../coordinator/env.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { quote } from "../../shared/quote.ts";
+import { isSharedCacheable } from "../../shared/shared-cache.ts";
+import { epochMs } from "../../shared/time.ts";
 import { denial, EXPOSED, SERVER_TIMING } from "../answer.ts";
 import type { Configuration, Configured } from "../config.ts";
 import { writeLog } from "../log.ts";
@@ -142,10 +144,13 @@ const ADDED: ReadonlySet<string> = new Set(
 function completed(own: Response, response: Response): Response {
   // A WebSocket cannot be built anew.
   if (own === response || (own.webSocket ?? null) !== null) return own;
+  // A shared cache would serve this client's quota and `Retry-After` to everyone.
+  const isShared = isSharedCacheable(own.headers, epochMs(Date.now()));
   const copy = new Response(own.body, own);
   // A site that says which pages may read its answer also says whether that holds with credentials.
   const saysWho = own.headers.has("Access-Control-Allow-Origin");
   for (const [name, value] of response.headers) {
+    if (isShared && name !== "vary" && !name.startsWith("access-control-allow-")) continue;
     if (ADDED.has(name)) copy.headers.append(name, value);
     else if (name === "access-control-allow-credentials" && saysWho) continue;
     else if (name !== "content-type" && !copy.headers.has(name)) copy.headers.set(name, value);
