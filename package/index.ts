@@ -7,7 +7,13 @@ export { RegionHub } from "../coordinator/region-hub.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
 export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 export { RateLimiter } from "../worker/api/service-binding.ts";
-export { type LimitedMessage, type LimitMessage, messageLimiter } from "../worker/middleware/messages.ts";
+export {
+  type LimitedMessage,
+  type LimitMessage,
+  type MessageDecision,
+  type MessageLimiterOptions,
+  messageLimiter,
+} from "../worker/middleware/messages.ts";
 export type { Customer, Denied, Options } from "../worker/middleware/options.ts";
 export { rateLimitOf, withRateLimit } from "../worker/middleware/plain.ts";
 export type { RateLimitInfo } from "../worker/middleware/rate-limit-info.ts";

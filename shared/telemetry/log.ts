@@ -102,7 +102,14 @@ export interface FaultEvent {
   readonly error: string;
 }
 
+/** Cloudflare refuses further calls of one request or WebSocket, so `on_failure` decides for it. */
+export interface CallLimitEvent {
+  readonly event: "call-limit";
+  readonly error: string;
+}
+
 export type LogEvent =
+  | CallLimitEvent
   | OwnerEvent
   | DegradedEvent
   | BadConfigEvent

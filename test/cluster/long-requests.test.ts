@@ -131,7 +131,7 @@ it("a connection without calls left is limited locally, and does not disturb oth
   while (replies.length < 30) replies.push(await send({ rule: "small", key: "ann" }));
   expect(replies.filter(({ admitted }) => admitted)).toHaveLength(5);
   expect(replies.every(({ reconnect }) => reconnect)).toBe(true);
-  expect(output.filter((line) => line.includes("reached its limit on calls"))).toHaveLength(1);
+  expect(output.filter((line) => line.includes('"event":"call-limit"'))).toHaveLength(1);
 
   const sendOnNew = await connect(`${urls.exhausted}/socket`);
   expect(await sendOnNew({ rule: "patient", key: "bob" })).toMatchObject({ admitted: true, how: "owner" });

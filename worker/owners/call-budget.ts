@@ -48,9 +48,7 @@ export async function countCall<T>(background: Background, call: () => Promise<T
 }
 
 function markExhausted(budget: CallBudget, cause: unknown): void {
-  if (budget.exhaustedUntil === NEVER) {
-    const error = `a request or WebSocket has reached its limit on calls, so on_failure decides for it: ${cause}`;
-    writeLog("error", () => ({ event: "limiter-fault", error }));
-  }
+  if (budget.exhaustedUntil === NEVER)
+    writeLog("error", () => ({ event: "call-limit", error: String(cause) }));
   budget.exhaustedUntil = after(epochMs(Date.now()), EXHAUSTED_FOR);
 }
