@@ -15,6 +15,8 @@ export const LONG_FILES = [
   "cluster/{accuracy,scenarios}",
   // Runs for 90 s in real time.
   "cluster/production-clock",
+  // A sender with a timeout, in real time.
+  "cluster/queue-disconnect",
   // Further views of the live page, and the pages of the chat and the replay.
   "browser/{attack,chat,cluster,replay,rule-change,switches}",
   // Further examples and recipes.

@@ -161,7 +161,7 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
   },
   "cost.by": {
     meaning: "The header or the answer's field that says the cost.",
-    more: "Of a request what is no whole number from 1 on counts as a missing header does; of an answer it costs `max`. In streams the last event that has the field counts. An answer without a body costs what it held, and one that your code makes loses its Content-Length.",
+    more: "Of a request what is no whole number from 1 on counts as a missing header does; of an answer it costs `max`. In streams the last event that has the field counts. A response without a body costs what it held. Under `response-header:content-length` it costs nothing.",
     otherwise: undefined,
     example: 'cost = { by = "header:x-cost", max = 10 }',
   },
