@@ -156,9 +156,12 @@ async function prepare(options: ClusterOptions): Promise<Launch> {
   );
   const url = urlOf(port);
   const pops = cities.map((pop, index) => ({ ...pop, url: urlOf(popPorts[index]) }));
+  const { RULE_IDS, ...inFile } = file.vars;
   const vars = {
     ADMIN_TOKEN: LOCAL_TOKEN,
-    ...file.vars,
+    ...inFile,
+    // The ids belong to the rules of the file.
+    ...(RULE_IDS !== undefined && !Array.isArray(options.rules) && { RULE_IDS }),
     // The sandbox and the replay read a client's window from its first answer.
     ...(file.vars.HEADERS === "near" && { HEADERS: "draft-10" }),
     RULES: rules,

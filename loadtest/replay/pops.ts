@@ -34,10 +34,16 @@ export function checkSpread(spread: number, names: readonly string[]): void {
 }
 
 async function startOwn(wish: ReplayOptions, rules: ReplayRules, signal: AbortSignal): Promise<Pops> {
-  const { tables, enforce, secret } = rules;
+  const { tables, enforce, secret, ruleIds } = rules;
   const wanted: ClusterOptions = {
     ...{ rules: tables, distance: 1 / wish.speed, signal },
-    vars: { ENFORCE: String(enforce), ...(secret !== undefined && { KEY_SECRET: secret }) },
+    vars: {
+      ENFORCE: String(enforce),
+      ...(secret !== undefined && { KEY_SECRET: secret }),
+      ...(ruleIds !== undefined && {
+        RULE_IDS: typeof ruleIds === "string" ? ruleIds : JSON.stringify(ruleIds),
+      }),
+    },
     ...(wish.pops !== undefined && { pops: wish.pops }),
   };
   try {
