@@ -88,7 +88,7 @@ function compareProject(deployed: Deployed, { file, isFileNamed, env }: Wish): D
   );
   const isPartial = deployed.details === undefined && project.optionCount > 0 && unreported.length > 0;
   return {
-    compared: unreadable === undefined || project.rules.length > 0 ? compared : undefined,
+    compared: unreadable === undefined ? compared : `${compared} (without edits of rules in code)`,
     warnings: [...(deployed.details !== undefined && before !== after ? [moved] : []), ...warnings],
     notes: [
       ...notes,

@@ -1,7 +1,7 @@
 /** Compares a project with its deployed Worker, and explains for each rule why a deploy would reset its state. */
 import { quote } from "../../shared/quote.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
-import type { CounterShape, RuleIdEntry } from "../../shared/rules/rule-ids.ts";
+import { type CounterShape, hashShape, type RuleIdEntry } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Source } from "../check/source.ts";
 import { buildEntry, formatEntryLine, formatTime } from "./entry.ts";
@@ -130,7 +130,11 @@ export class ResetFinder {
   #explainMissing(stored: StoredRule): Finding | string {
     const { name, reported } = stored;
     const { rules, unreadable, ids } = this.#project;
-    if (unreadable !== undefined) return `rule ${quote(name)} was not compared, because ${unreadable}`;
+    if (unreadable !== undefined)
+      return (
+        this.#compareUnreadable(stored) ??
+        `edits of the rule ${quote(name)} were not checked, because ${unreadable}`
+      );
     const added = rules.filter((own) => this.#isNew(own));
     if (added.length === 0) return `rule ${quote(name)} is not in the project, so a deploy removes it`;
     const alike = added.filter(({ shape }) => findShapeChanges(reported, shape).length === 0);
@@ -139,6 +143,22 @@ export class ResetFinder {
       return `. Was it renamed to ${quote(own.name)}? ${how}${this.#adviseEntry(stored, own)}`;
     });
     return reset(name, `the project has no rule of this name${advice.join("")}`);
+  }
+
+  /** The code of a rule cannot be read, but RULE_IDS shows whether the rule would be reset even without an edit. */
+  #compareUnreadable(stored: StoredRule): Finding | undefined {
+    const { name, version, shape, stableId } = stored;
+    const { ids } = this.#project;
+    if (ids === undefined) return stableId ? reset(name, this.#explainNoIds(stored)) : undefined;
+    const written = ids.entries.get(name);
+    const entry = shape === undefined || written?.shape === hashShape(shape) ? written : undefined;
+    const id = entry?.version ?? (shape && ids.deriveId(name, hashShape(shape)));
+    const isMerged = entry?.mergeAt !== undefined && entry.mergeAt <= this.#now;
+    const keepsPlans = Object.entries(stored.plans).every(
+      ([plan, own]) => own === ((isMerged ? undefined : entry?.plans.get(plan)) ?? id),
+    );
+    if (id === version && keepsPlans) return undefined;
+    return reset(name, `RULE_IDS does not give it, or its plans, the deployed id. Run: ${OPT_IN} URL`);
   }
 
   #adviseEntry(stored: StoredRule, own: CounterIdentity): string {

@@ -178,7 +178,10 @@ describe.skipIf(RELEASED === undefined)(`state that ${LATEST_RELEASE} wrote`, { 
       stderr: expect.stringContaining("Deploy this release"),
     });
     await project.deploy("packed");
+    project.edit((vars) => Object.assign(vars, { RULE_IDS: {} }));
+    expect(await project.findWarnings()).toEqual(Array(2).fill(expect.stringContaining("the deployed id")));
     expect(await project.run("ids", "--url")).toMatchObject({ code: 0 });
+    expect(await project.findWarnings()).toEqual([]);
     changed(join(project.folder, "src/index.ts"), '"threshold"', '"deny":["198.51.100.7"],"threshold"');
     await project.deploy("packed");
     await expectState(3);
