@@ -22,6 +22,7 @@ import { hex64 } from "../shared/keys/hash.ts";
 import { KeyHasher, type KeyMessage } from "../shared/keys/key.ts";
 import { type Region, regionOf } from "../shared/places/region.ts";
 import type { RuleChange } from "../shared/protocol/change.ts";
+import type { RequestLimit } from "../shared/protocol/limit.ts";
 import type { KeyHash } from "../shared/protocol/policy.ts";
 import type { Traits } from "../shared/request/traits.ts";
 import { compileMatcher, type Matcher } from "../shared/rules/match.ts";
@@ -50,12 +51,14 @@ export interface CountedAs {
   readonly cost?: number | undefined;
   /** A key to count by under a rule, instead of what the rule's `key` says; `undefined` for that. */
   readonly keyOf?: ((ruleIndex: number) => string | undefined) | undefined;
+  /** The request's own limits by rule index. `rulesFor` fills them in. */
+  readonly limits?: ReadonlyMap<number, RequestLimit> | undefined;
   /** Asks the site's code, and gives the rules that decide the request then. A promise if `keyOf` cannot say the keys yet. */
   readonly rulesFor?: ((set: RuleSet, requested: Countable) => RuleSet | Promise<RuleSet>) | undefined;
 }
 
 /** The client's connection, usually the request itself. Only a queued request reads `signal`, which is created on first use. */
-export interface Connection {
+export interface ClientConnection {
   readonly signal: AbortSignal;
 }
 
@@ -174,10 +177,10 @@ export class Limiter {
     traits: Traits,
     now: EpochMs,
     background: Background,
-    { cost = 1, keyOf, rulesFor }: CountedAs = AS_RULES_SAY,
-    connection?: Connection,
+    { cost = 1, keyOf, limits, rulesFor }: CountedAs = AS_RULES_SAY,
+    connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision | undefined> {
-    const requested = this.#requested.read(traits, cost, keyOf);
+    const requested = this.#requested.read(traits, cost, keyOf, limits);
     if (requested.disguise !== undefined) this.#disguises.seen(requested.disguise);
     const set = this.#match(traits, requested.client);
     const own = rulesFor?.(set, requested) ?? set;
@@ -193,7 +196,7 @@ export class Limiter {
     requested: Countable,
     now: EpochMs,
     background: Background,
-    connection?: Connection,
+    connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision> {
     if (set.isEmpty) {
       this.#tally.passed();
@@ -219,7 +222,7 @@ export class Limiter {
     requested: Countable,
     since: EpochMs,
     background: Background,
-    connection: Connection | undefined,
+    connection: ClientConnection | undefined,
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
       first.kind === "waiting" ? { ...first, charged: requested } : first;

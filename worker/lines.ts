@@ -79,7 +79,7 @@ export class Lines {
     const places = Math.min(LINE_MAX, Math.ceil(limit / cost) * Math.ceil(waitMax / window));
     const place = { client, until, weight: 1 };
     if (signal?.aborted || !this.#enter(place, places)) return undefined;
-    const key = { ...keyOfHash(client.key), label: client.label };
+    const key = { ...keyOfHash(client.key), label: client.label, limit: over.requestLimit };
     const ticket = newTicket();
     const asked = { ticket, cost, cameAt: since, places, waitMs: waitMax, holdMs: COMMAND_MAX, signal };
     const settleTicket = (charged: number): Promise<unknown> => {

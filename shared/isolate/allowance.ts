@@ -5,17 +5,26 @@
  * Under an automatic threshold these numbers follow how many isolates see a busy client. They fall when an owner tells of more
  * isolates. They rise again when a request would have to wait for an owner: until then it matters to nobody.
  *
- * While somebody has changed the rule they follow its limit, and silent credit is never more than the deployed rule's.
+ * The numbers follow a temporary change of the rule, or a request's own limit (`forRequest`). The local allowance is then never more
+ * than the deployed rule's.
  */
-import { newest, type RuleChange, withLimit } from "../protocol/change.ts";
+import { newest, type RuleChange } from "../protocol/change.ts";
+import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import { silentMost } from "../rules/bound.ts";
 import { capacity, type Rule } from "../rules/rule.ts";
-import { SOURCES_FLOOR, silentFor, type ThresholdBasis } from "../rules/threshold.ts";
+import { graceAuto, SOURCES_FLOOR, silentFor, type ThresholdBasis } from "../rules/threshold.ts";
+import { getVariantId } from "../rules/variant-id.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 import { ACTIVE } from "./client.ts";
 
 export class Allowance {
   readonly rule: Rule;
+  /** The allowance for requests with the rule's limit. Only that one receives changes; the others are short-lived copies. */
+  readonly base: Allowance;
+  /** What the request says about its limit. */
+  readonly requestLimit: RequestLimit;
+  /** The number from code that applies: the request's, or for an unknown limit the client's last one. */
+  readonly codeLimit: number | undefined;
   /** The newest change of the rule that was heard of, until nobody has to be told of it any more. */
   heard: RuleChange | undefined;
   /** The same while it is in force. */
@@ -42,21 +51,51 @@ export class Allowance {
   #basis: ThresholdBasis | undefined;
   readonly #isolates: IsolateEstimate;
 
-  constructor(rule: Rule) {
+  constructor(rule: Rule, base?: Allowance, requestLimit: RequestLimit = "rule", codeLimit?: number) {
     this.rule = rule;
+    this.base = base ?? this;
+    this.requestLimit = requestLimit;
+    this.codeLimit = codeLimit;
+    this.heard = base?.heard;
     const { algorithm, limit, window, lease } = rule;
-    this.#goBy(undefined);
+    this.#goBy(base?.change);
     this.isBucket = algorithm === "token-bucket";
-    this.emptyMs = this.isBucket ? durationMs(Math.ceil((this.capacity * window) / limit)) : window;
+    this.emptyMs =
+      this.isBucket && limit > 0 ? durationMs(Math.ceil((capacity(rule) * window) / limit)) : window;
     this.tellMs = durationMs(lease === 0 ? Math.min(ACTIVE, Math.floor(window / 8)) : 0);
-    this.#isolates = new IsolateEstimate(window);
+    this.#isolates = base === undefined ? new IsolateEstimate(window) : base.#isolates;
+  }
+
+  /**
+   * Returns the allowance for a request under this rule.
+   * @param lastCodeLimit the client's last number from code, which applies if the request's limit is unknown
+   */
+  forRequest(limit: RequestLimit, lastCodeLimit: number | undefined, now: EpochMs): Allowance {
+    if (limit === "rule") return this.base;
+    const allowance = new Allowance(this.rule, this.base, limit, limit === "unknown" ? lastCodeLimit : limit);
+    allowance.review(now);
+    return allowance;
+  }
+
+  /** True if one Ask can carry requests of both allowances. */
+  hasSameLimit(other: Allowance): boolean {
+    return this.base === other.base && this.requestLimit === other.requestLimit;
+  }
+
+  /**
+   * True if the owner may know a higher limit, so that a cost above this one is not rejected without asking. That is a number which this
+   * isolate has not seen, or a manual override of a client that the code refuses.
+   */
+  get mayBeHigher(): boolean {
+    return this.requestLimit === "unknown" || this.requestLimit === 0;
   }
 
   /** Takes changes of rules, and ends this rule's if its time is over. True if the rule is different now. */
   hear(changes: readonly RuleChange[], now: EpochMs): boolean {
     const before = this.heard;
     const all = newest(before === undefined ? changes : [before, ...changes]);
-    const heard = all.find(({ ruleVersion }) => ruleVersion === this.rule.version);
+    const id = getVariantId(this.rule);
+    const heard = all.find(({ ruleVersion }) => ruleVersion === id);
     this.heard = heard !== undefined && heard.keptUntil > now ? heard : undefined;
     const change = heard !== undefined && heard.until > now ? heard : undefined;
     // An end by hand counts even if the change itself was missed: owners may have gone by it.
@@ -71,18 +110,20 @@ export class Allowance {
     return (this.rule.blockFor ?? this.change?.blockForMs) !== undefined;
   }
 
-  /** Sets the numbers to those of a change, or of the deployed rule. */
+  /** Sets the numbers to those of the limit in force. */
   #goBy(change: RuleChange | undefined): void {
-    const { rule } = this;
+    const { rule, codeLimit } = this;
     const { algorithm, excessMax, threshold } = rule;
-    const changed = change?.limit === undefined ? undefined : withLimit(rule, change.limit);
-    const { limit } = changed ?? rule;
+    const resolved = resolveLimit(rule, rule.window, { fromCode: codeLimit, change: change?.limit });
+    const { limit } = resolved;
     this.change = change;
-    this.limit = change?.limit ?? limit;
-    this.capacity = capacity(changed ?? rule);
-    const most = changed === undefined ? Number.POSITIVE_INFINITY : Math.min(limit, this.capacity);
+    this.limit = resolved.none === true ? 0 : limit;
+    this.capacity = capacity(resolved);
+    const most = resolved === rule ? Number.POSITIVE_INFINITY : Math.min(limit, this.capacity);
     this.#quietMost = Math.max(0, Math.min(threshold, most) - 1);
-    this.#silentMost = Math.min(silentMost(rule), most);
+    // A number below the threshold gets the grace that a plan with this limit has by default. A limit of 1 is then exact.
+    const isCut = codeLimit !== undefined && most < threshold;
+    this.#silentMost = Math.min(silentMost(rule), most, isCut ? this.#quietMost + graceAuto(most) : most);
     this.quiet = this.#quietMost;
     this.silent = this.#silentMost;
     this.#basis = excessMax === undefined ? undefined : { algorithm, limit, excessMax };

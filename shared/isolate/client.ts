@@ -2,6 +2,7 @@
  * One client at one isolate, once its owner was asked or was heard of: what it has spent, and how much more it may spend here.
  *
  *    spent, confirmed      cost admitted here, and the part that an answer has confirmed: both only grow
+ *    leaseLimit            the limit under which the credit was granted: a request with a lower limit does not spend it
  *    recent                when the cost of the last window was admitted
  *    credit, creditUntil   a ceiling for `spent`, no balance: as the last Ask or answer has set it, and until when
  *    undecided, atSite     cost reserved for requests that other rules have yet to decide, or the site to answer
@@ -24,7 +25,8 @@
  */
 
 import { overAt } from "../calendar.ts";
-import { type Ask, type Granted, type News, type Notice, SOON } from "../protocol/messages.ts";
+import { isWithin, type LimitValue, maxLimit } from "../protocol/limit.ts";
+import { type Ask, type Granted, type News, SOON } from "../protocol/messages.ts";
 import { isLongWindow, loanLife } from "../rules/loans.ts";
 import type { Rule } from "../rules/rule.ts";
 import { Recent } from "../spending.ts";
@@ -77,8 +79,8 @@ export type CreditReport = Pick<
 
 /** The record of a client. */
 export interface Client {
+  /** The plan of the first request, if plans share the counter. `credit.allowance` has the latest one. */
   readonly rule: Rule;
-  readonly allowance: Allowance;
   /** 128 bits that name the owner; the first 64 are the tag. */
   readonly key: string;
   /** The readable key, only where `KEY_DISPLAY` allows it. */
@@ -93,8 +95,9 @@ export interface Client {
   readonly floor: (now: EpochMs) => number;
 }
 
+const NO_LIMIT: LimitValue = { limit: 0, capacity: 0 };
+
 export class Credit {
-  readonly #allowance: Allowance;
   readonly #recent: Recent;
   /** Both count all of this record's life. */
   #spent = 0;
@@ -102,6 +105,11 @@ export class Credit {
   /** Lent credit ends then. */
   #creditUntil: EpochMs = NEVER;
   #lentAt: EpochMs = NEVER;
+  #leaseLimit: LimitValue = NO_LIMIT;
+  /** The limit in force when the last Ask left. An owner of an older release does not say which one it applied. */
+  #askedLimit: LimitValue = NO_LIMIT;
+  /** An owner has replied, so the client's usage at other isolates is known. */
+  hasReply = false;
   /** The part of `#spent` that an answer has confirmed. */
   #confirmed = 0;
   readonly #undecided = new Reservations();
@@ -130,20 +138,25 @@ export class Credit {
   isRecalled = false;
   readonly blocks: Blocks;
   claimedUntil: EpochMs = NEVER;
-  /** The limit of the client's override, and when the override ends. */
-  #limit: number | undefined;
-  #limitUntil: EpochMs = NEVER;
   /** What clients are told by. */
   readonly #used: ShownUsage;
 
   /** @param tagLo the last 32 bits of the client's tag */
   constructor(allowance: Allowance, tagLo = 0) {
-    this.#allowance = allowance;
     const { rule, isBucket } = allowance;
     this.blocks = new Blocks(allowance);
     // A bucket may take longer than a window to fill again.
     this.#recent = new Recent(rule.window, RECENT_SLOTS, isBucket, rule.calendar);
-    this.#used = nothingUsed(allowance, tagLo, this.#recent);
+    this.#used = nothingUsed(allowance, tagLo, this.#recent, (now) => this.blocks.getLimit(now));
+  }
+
+  /** The rule and limit of the request that is being decided, or else of the client's latest request here. All methods go by it. */
+  get allowance(): Allowance {
+    return this.blocks.allowance;
+  }
+
+  set allowance(allowance: Allowance) {
+    this.blocks.allowance = allowance;
   }
 
   /** The rule was changed, or its change is over. Credit and blocks from before hold no more: the owner has to say them anew. */
@@ -200,7 +213,7 @@ export class Credit {
     }
     const isDue = wasLent ? isFirst || this.#isLow(now) : this.#mustTell(now);
     // A first request of a long window is reported when its client has gone (ACTIVE), so that the owner lends nothing for it.
-    if (isDue) this.#askBy(wasLent ? after(now, isFirst ? ACTIVE : this.#allowance.tellMs) : now);
+    if (isDue) this.#askBy(wasLent ? after(now, isFirst ? ACTIVE : this.allowance.tellMs) : now);
     return wasLent ? "lent" : isDue ? "told" : "silent";
   }
 
@@ -219,7 +232,7 @@ export class Credit {
 
   /** Most clients of a long window never come again: the first request of one takes no loan, which would have to go back. */
   get #isFirst(): boolean {
-    return this.#usedAt === NEVER && isLongWindow(this.#allowance.rule.window);
+    return this.#usedAt === NEVER && isLongWindow(this.allowance.rule.window);
   }
 
   #isLow(now: EpochMs): boolean {
@@ -232,7 +245,7 @@ export class Credit {
 
   /** Silent credit was used. The owner hears of it if the client is claimed, or has reached the threshold here. */
   #mustTell(now: EpochMs): boolean {
-    return this.claimedUntil > now || this.#recent.used(now) > this.#allowance.quiet;
+    return this.claimedUntil > now || this.#recent.used(now) > this.allowance.quiet;
   }
 
   #askBy(at: EpochMs): void {
@@ -259,11 +272,11 @@ export class Credit {
   #idleAt(now: EpochMs): EpochMs {
     const kept = this.#reservedAt(now);
     if (this.#isOut || this.#credit - this.#spent - kept <= 0) return NEVER;
-    const isLong = isLongWindow(this.#allowance.rule.window);
+    const isLong = isLongWindow(this.allowance.rule.window);
     const idleMs = isLong ? Math.min(IDLE_MAX, Math.max(IDLE_MIN, IDLE_GAPS * this.#gapMs)) : IDLE_MAX;
     const idleAt = after(later(this.#usedAt, this.#lentAt), durationMs(idleMs));
     // A bucket whose owner hears nothing is charged for what may have been spent.
-    if (this.#allowance.isBucket) return earlier(idleAt, this.#creditUntil);
+    if (this.allowance.isBucket) return earlier(idleAt, this.#creditUntil);
     return isLong ? idleAt : NEVER;
   }
 
@@ -273,29 +286,24 @@ export class Credit {
     return this.#creditUntil > now ? Math.max(0, this.#credit - this.#spent - kept) : 0;
   }
 
+  /** The same, but 0 if it was granted under a higher limit than the one in force. */
+  #spendable(now: EpochMs): number {
+    return isWithin(this.#leaseLimit, this.blocks.getLimit(now)) ? this.lent(now) : 0;
+  }
+
   /** What may be admitted without asking. */
   free(floor: number, now: EpochMs): number {
-    return this.blocks.barredUntil > now ? 0 : Math.max(this.lent(now), this.#silent(floor, now));
+    return this.blocks.isBarred(now) ? 0 : Math.max(this.#spendable(now), this.#silent(floor, now));
   }
 
   #silent(floor: number, now: EpochMs): number {
     if (this.#isOut || this.blocks.askFirstUntil > now) return 0;
-    return Math.max(0, this.#allowance.silent - floor - this.usedOrKept(now));
-  }
-
-  /** The limit of the client's override; `undefined` if it has none, or if the override has ended. */
-  limitAt(now: EpochMs): number | undefined {
-    return this.#limitUntil > now ? this.#limit : undefined;
-  }
-
-  #setOverride({ limit, overrideMs, askFirstMs }: Notice, now: EpochMs): void {
-    this.#limit = limit;
-    this.#limitUntil = limit === undefined ? NEVER : after(now, overrideMs ?? askFirstMs ?? durationMs(0));
+    return Math.max(0, this.allowance.silent - floor - this.usedOrKept(now));
   }
 
   /** What is left for everyone, as far as is known here. Of what is held only places are taken. */
   remaining(capacity: number, now: EpochMs): number {
-    const held = this.#allowance.rule.atOnce === true ? this.#reservedAt(now) : 0;
+    const held = this.allowance.rule.atOnce === true ? this.#reservedAt(now) : 0;
     return capacity - this.#used.cost(now) - held;
   }
 
@@ -306,7 +314,7 @@ export class Credit {
 
   /** Until when something is known or kept here that a new record would lack. */
   knownUntil(now: EpochMs): EpochMs {
-    const used = this.usedOrKept(now) > 0 ? after(this.#usedAt, this.#allowance.rule.window) : NEVER;
+    const used = this.usedOrKept(now) > 0 ? after(this.#usedAt, this.allowance.rule.window) : NEVER;
     return [this.#creditUntil, this.claimedUntil, this.blocks.knownUntil].reduce(later, used);
   }
 
@@ -427,15 +435,19 @@ export class Credit {
     const idleAt = this.#idleAt(now);
     if (idleAt !== NEVER && idleAt <= now) this.#returns = true;
     const kept = this.#reservedAt(now);
-    const lent = this.lent(now);
+    const lent = this.#spendable(now);
     const silent = this.#silent(floor, now);
     const left = isWaited || this.#returns ? 0 : Math.max(lent, silent);
     const isNew = left > lent || (kept > 0 && this.#creditUntil <= now);
     if (isNew) {
-      const { rule } = this.#allowance;
+      const { rule } = this.allowance;
       this.#creditUntil = after(now, loanLife(rule.window, between(now, overAt(rule, now))));
     }
     this.#credit = this.#spent + kept + left;
+    const { limit, capacity } = this.blocks.getLimit(now);
+    this.#askedLimit = { limit, capacity };
+    if (left > lent) this.#leaseLimit = this.#askedLimit;
+    else if (left === 0) this.#leaseLimit = NO_LIMIT;
     const refill = !this.#returns && !(isWaited ? this.#isFirst : this.#isGone(now));
     this.#returns = false;
     this.isRecalled = false;
@@ -463,16 +475,27 @@ export class Credit {
    * Takes the credit that an answer gives, and what it says of blocks. Returns what it pays for the requests that waited: the caller keeps
    * that for them before anything else is decided.
    */
-  answered({ spent, kept, once = false }: Ask, answer: Granted, sentAt: EpochMs, now: EpochMs): number {
+  answered(
+    { spent, kept, codeLimit, once = false }: Ask,
+    answer: Granted,
+    sentAt: EpochMs,
+    now: EpochMs,
+  ): number {
     this.#isOut = false;
     this.#isOnce = once;
     this.#confirm(spent, sentAt);
     this.#credit = answer.credit;
     this.#creditUntil = after(sentAt, answer.creditMs);
     this.#lentAt = now;
-    this.#setOverride(answer, now);
-    if (answer.sources !== undefined) this.#allowance.observe(answer.sources, now);
-    this.#used.hear({ ...answer, overAt: after(now, answer.resetMs), since: this.#spent - spent }, now);
+    this.hasReply = true;
+    const { limit, quota = limit === undefined ? this.#askedLimit : { limit, capacity: limit } } = answer;
+    // The new credit includes what the Ask kept of the previous lease.
+    this.#leaseLimit = maxLimit(this.#leaseLimit, quota);
+    if (this.allowance.requestLimit === "unknown" && codeLimit === undefined)
+      this.allowance = this.allowance.forRequest("unknown", answer.codeLimit, now);
+    if (answer.sources !== undefined) this.allowance.observe(answer.sources, now);
+    const { remaining, resetMs } = answer;
+    this.#used.hear({ remaining, quota, overAt: after(now, resetMs), since: this.#spent - spent }, now);
     // The limit can be full before anybody was denied. Isolates do not deny then (`News.undenied`), so the next request asks, the owner
     // denies it, and everyone hears that.
     const isDenied = answer.retryMs.some((ms) => ms > 0);
@@ -485,7 +508,7 @@ export class Credit {
   /** After the requests that waited took their part: from how much on the next refill is due. */
   refilled(now: EpochMs): void {
     if (this.#isOutdated) this.#dropLoan(now);
-    const share = isLongWindow(this.#allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT;
+    const share = isLongWindow(this.allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT;
     this.#low = Math.floor(this.lent(now) * share);
   }
 
@@ -505,16 +528,19 @@ export class Credit {
    * @param pauseMs a report may wait so long: a claim must not bring every isolate to the owner at once
    */
   hear(news: News, isRecalled: boolean, pauseMs: DurationMs, now: EpochMs): void {
-    if (news.sources !== undefined) this.#allowance.observe(news.sources, now);
+    if (news.sources !== undefined) this.allowance.observe(news.sources, now);
     const isReleased = news.released === true && !this.blocks.isKnown(news);
-    if (this.blocks.learn(news, now, news.undenied !== true, now)) this.#setOverride(news, now);
+    this.blocks.learn(news, now, news.undenied !== true, now);
+    // An override was lowered or removed.
+    if (this.lent(now) > this.#spendable(now)) this.#dropLoan(now);
     this.claimedUntil = later(this.claimedUntil, after(now, news.claimedMs));
     // If the count began anew, its owner counts no more what it had granted, and has to hear when that is spent.
     // Its last report may have been put off until then.
     const isToTell = news.tell === true || (isReleased && this.#moreAt > now);
     if (isReleased) {
       this.#moreAt = NEVER;
-      this.#used.hear({ remaining: this.#allowance.capacity, overAt: now, since: 0 }, now);
+      const quota = this.blocks.getLimit(now);
+      this.#used.hear({ remaining: quota.capacity, quota, overAt: now, since: 0 }, now);
     }
     if (isRecalled) {
       this.isRecalled = true;

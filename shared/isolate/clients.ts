@@ -58,8 +58,8 @@ const isPinned = ({ sender, credit }: Client, now: EpochMs): boolean =>
  * Whether one more request would wait in vain: nothing was left a moment ago, and the requests that wait here already could use up
  * the whole limit, or are as many as may wait. Without this a flood of a client that is over its limit would have `on_failure` decide, as if its owner was out of reach.
  */
-const isCrowded = ({ sender, credit, allowance: { capacity } }: Client, now: EpochMs): boolean =>
-  sender.waiting >= Math.min(credit.limitAt(now) ?? capacity, WAITERS_MAX) && credit.blocks.wasFull(now);
+const isCrowded = ({ sender, credit: { blocks } }: Client, now: EpochMs): boolean =>
+  sender.waiting >= Math.min(Math.max(1, blocks.getLimit(now).capacity), WAITERS_MAX) && blocks.wasFull(now);
 
 /**
  * Whether a record is of no use any more. Its owner may count for two windows what was lent here, and only this record can say
@@ -134,6 +134,7 @@ export class Clients {
     part.hi = hasher.hi;
     part.lo = hasher.lo;
     part.cost = charged.costOf(part.index);
+    part.requestLimit = charged.getLimit?.(part.index) ?? "rule";
   }
 
   /** Finds the part's client, and says whether there is credit for its cost here. What was reserved for it may have ended meanwhile. */
@@ -154,6 +155,9 @@ export class Clients {
     part.slot = this.table.find(part.index, part.hi, part.lo, now);
     part.client = part.slot < 0 ? undefined : this.at(part.slot);
     part.used = part.slot < 0 || part.client !== undefined ? 0 : this.table.used(part.slot, now);
+    const credit = part.client?.credit;
+    part.allowance = part.allowance.forRequest(part.requestLimit, credit?.allowance.codeLimit, now);
+    if (credit !== undefined) credit.allowance = part.allowance;
   }
 
   /** The client of a rule that was looked at later may have taken its place. */
@@ -163,15 +167,18 @@ export class Clients {
 
   #weigh({ allowance, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
     const floor = this.table.floor(slot, now);
+    const { window, calendar } = allowance.rule;
     if (client !== undefined) {
       const { credit } = client;
       // Only its owner knows whether it has another limit by now; there is none beyond that.
-      const isPossible = isCountable(cost, client.rule.window, client.rule.calendar);
-      const mayFit = cost <= allowance.capacity || (isPossible && credit.blocks.ownerFirstUntil > now);
+      const isPossible = isCountable(cost, window, calendar);
+      const mayBeHigher = allowance.mayBeHigher || credit.blocks.ownerFirstUntil > now;
+      const mayFit = cost <= allowance.capacity || (isPossible && mayBeHigher);
       const verdict = mayFit ? credit.weigh(cost, floor, now) : "denied";
       return verdict === "ask" && isCrowded(client, now) ? "denied" : verdict;
     }
-    if (cost > allowance.capacity) return "denied";
+    if (cost > allowance.capacity)
+      return allowance.mayBeHigher && isCountable(cost, window, calendar) ? "ask" : "denied";
     return used + cost + floor <= allowance.silent ? "fits" : "ask";
   }
 
@@ -192,6 +199,7 @@ export class Clients {
     if (part.client !== undefined || part.slot < 0) return part.client;
     const key = (this.hashers[part.index] as KeyHasher).hash(charged.keyOf(part.index));
     part.client = this.open(part.slot, key, labelOf?.(charged, part.index), now);
+    if (part.client !== undefined) part.client.credit.allowance = part.allowance;
     return part.client;
   }
 
@@ -210,7 +218,7 @@ export class Clients {
 
   /** Whether it would fit if nobody else saw the client: what `on_failure = "local"` goes by. */
   fitsAlone({ allowance, cost, client, used }: RulePart, cause: Cause, now: EpochMs): boolean {
-    const most = client?.credit.limitAt(now) ?? allowance.capacity;
+    const most = (client?.credit.blocks.getOverride(now) ?? allowance).capacity;
     // Those who wait for an owner that is well come first.
     const before = cause === "no-room" ? (client?.sender.waiting ?? 0) : 0;
     const counted =
@@ -241,7 +249,7 @@ export class Clients {
     const credit = new Credit(allowance, this.table.tagOf(slot).lo);
     this.table.replay(slot, now, { spend: (cost, at) => credit.remember(cost, at) });
     const record: Omit<Client, "sender"> = {
-      ...{ rule: allowance.rule, allowance, key, label, slot },
+      ...{ rule: allowance.rule, key, label, slot },
       source: `${this.#isolate}.${this.#lives}`,
       credit,
       floor: (then) => (record.slot < 0 ? 0 : this.table.floor(record.slot, then)),
@@ -332,7 +340,13 @@ export class Clients {
     const ends = this.allowances.flatMap(({ change, heard }) => change?.until ?? heard?.keptUntil ?? []);
     this.changeEndsAt = Math.min(...ends);
     if (changed.length === 0) return false;
-    for (const { allowance, credit } of this.records()) if (changed.includes(allowance)) credit.changed(now);
+    const versions = new Set(changed.map(({ rule }) => rule.version));
+    for (const { rule, credit } of this.records()) {
+      if (!versions.has(rule.version)) continue;
+      const { allowance } = credit;
+      credit.allowance = allowance.forRequest(allowance.requestLimit, allowance.codeLimit, now);
+      credit.changed(now);
+    }
     return true;
   }
 

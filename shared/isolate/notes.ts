@@ -44,16 +44,20 @@ export class Notes {
     isDenied: boolean,
     now: EpochMs,
   ): void {
-    const { rule, capacity, change } = allowance;
+    const { rule, capacity, change, codeLimit } = allowance;
     if (cost > capacity) return;
     const admitted = settled?.how === "degraded" ? "unowned" : "admitted";
     // A rule that bars clients itself does so in an exact count as well, but that knows nothing of blocks that grow.
     const isModelled = rule.blockFor !== undefined && rule.blockAgain === undefined;
-    const isBarred = !isModelled && client !== undefined && client.credit.blocks.barredUntil > now;
+    const isBarred = !isModelled && client !== undefined && client.credit.blocks.isBarred(now);
+    const hasOwnLimit =
+      codeLimit !== undefined ||
+      rule.sharesId === true ||
+      client?.credit.blocks.getOverride(now) !== undefined;
     this.judged.push({
       ...{ ruleIndex: index, hi, lo, at: now, cost },
       outcome: isDenied ? "denied" : admitted,
-      byHand: isBarred || change !== undefined || client?.credit.limitAt(now) !== undefined,
+      byHand: isBarred || change !== undefined || hasOwnLimit,
     });
   }
 }

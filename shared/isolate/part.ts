@@ -1,4 +1,6 @@
 /** One rule's part of a request: whose count it is, what it costs, and what is known of it so far. */
+import type { RequestLimit } from "../protocol/limit.ts";
+import type { EpochMs } from "../time.ts";
 import type { Allowance } from "./allowance.ts";
 import type { Client, Verdict } from "./client.ts";
 import type { Quota } from "./decision.ts";
@@ -9,8 +11,10 @@ import type { Cause } from "./sender.ts";
 export interface RulePart {
   /** The rule's. */
   readonly index: number;
-  /** The rule, its limit and its change. */
-  readonly allowance: Allowance;
+  /** What the request says about its limit. */
+  requestLimit: RequestLimit;
+  /** The rule, its change, and the request's limit. */
+  allowance: Allowance;
   /** The client's entry, and its tag; −1 if there is no place for one, as requests wait for all that could go. */
   slot: number;
   hi: number;
@@ -38,7 +42,7 @@ export interface SettledPart {
 }
 
 export const newPart = (allowance: Allowance, index: number): RulePart => ({
-  ...{ index, allowance, slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
+  ...{ index, requestLimit: "rule", allowance, slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
   ...{ verdict: "ask", settled: undefined },
 });
 
@@ -52,3 +56,7 @@ export function weightOf(part: RulePart): number {
   if (part.settled?.how === "degraded") return 2;
   return part.settled?.how === "owner" ? 1 : 0;
 }
+
+/** True if the Worker's code gave the client a limit of 0, and no manual override is known. */
+export const isRefused = ({ requestLimit, client }: RulePart, now: EpochMs): boolean =>
+  requestLimit === 0 && client?.credit.blocks.getOverride(now) === undefined;

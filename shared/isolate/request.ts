@@ -19,14 +19,22 @@ import type { RuleSet } from "../rules/rule-set.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Client } from "./client.ts";
 import type { Clients, LabelOf } from "./clients.ts";
-import { admission, type Decision, type HeldCharge, NO_RULES, NONE_DUE, type Quota } from "./decision.ts";
+import {
+  admission,
+  type Decision,
+  type HeldCharge,
+  NO_RULES,
+  NONE_DUE,
+  type Quota,
+  refusal,
+} from "./decision.ts";
 import type { How } from "./how.ts";
 import { type Judged, Notes } from "./notes.ts";
-import { isDenied, newPart, type RulePart, weightOf } from "./part.ts";
+import { isDenied, isRefused, newPart, type RulePart, weightOf } from "./part.ts";
 import { noReservation } from "./reservation.ts";
 import type { Picked } from "./sampler.ts";
 import { type Cause, WAIT_MAX, type Waiter } from "./sender.ts";
-import { blockedUntil, isTooLarge, quotaDenied, shownQuota } from "./shown.ts";
+import { blockedUntil, isQuotaKnown, isTooLarge, quotaDenied, shownQuota } from "./shown.ts";
 import { WaitingRoom } from "./waiting-room.ts";
 
 /** `Retry-After` of a 503: the owner may be reached again at any moment, and the quota is not used up. */
@@ -125,7 +133,7 @@ export class Requests {
     if (part.verdict !== "fits" || !this.#clients.countQuietly(part, now)) return undefined;
     this.#judge(part, rule, false, now);
     this.#notes.silent(part);
-    return admission(rule, [shownQuota(part, this.#clients.table, now)]);
+    return admission(rule, isQuotaKnown(part) ? [shownQuota(part, this.#clients.table, now)] : []);
   }
 
   /**
@@ -224,7 +232,7 @@ export class Requests {
   #withoutOwner(request: Undecided, part: RulePart, cause: Cause, now: EpochMs): Decision | undefined {
     const { rule } = part.allowance;
     // Its own thrift is no failure: the isolate counts the client alone until it may claim it.
-    const onFailure = cause === "claim-budget" ? "local" : rule.onFailure;
+    const onFailure = cause === "claim-budget" || isRefused(part, now) ? "local" : rule.onFailure;
     const { client } = part;
     part.settled = { how: "degraded", cause };
     if (onFailure === "open" || (onFailure === "local" && this.#clients.fitsAlone(part, cause, now))) {
@@ -296,7 +304,8 @@ export class Requests {
       if (part.settled?.how === "degraded") degraded = [...degraded, rule];
       const client = later?.client ?? this.#charge(part, request, now);
       if (this.#isDue(client, charged, now)) due = [...due, client];
-      if (rule === set.enforced[quotas.length]) quotas.push(shownQuota(part, this.#clients.table, now));
+      if (set.enforced.includes(rule) && isQuotaKnown(part))
+        quotas.push(shownQuota(part, this.#clients.table, now));
     }
     return {
       kind: "decided",
@@ -386,13 +395,14 @@ export class Requests {
         client.credit.settle(reservation, 0, now);
         if (this.#isDue(client, charged, now)) due = [...due, client];
       }
-      if (part.allowance.rule !== set.enforced[quotas.length]) continue;
+      if (!set.enforced.includes(part.allowance.rule) || (part !== denied && !isQuotaKnown(part))) continue;
       const quota = shownQuota(part, this.#clients.table, now);
       if (part !== denied || unavailable) quotas.push(quota);
       // Nobody knows what is left where the owner was not reached.
       else if (how === "degraded") quotas.push({ ...quota, remaining: 0, resetAt: retryAt });
       else quotas.push(quotaDenied(part, quota, retryAt, now));
     }
+    if (isRefused(denied, now)) return { ...refusal(rule), due };
     const tooLarge = !unavailable && isTooLarge(denied, now);
     const blocks = how === "degraded" ? undefined : denied.client?.credit.blocks;
     return {
@@ -406,7 +416,7 @@ export class Requests {
       tags: NO_RULES,
       due,
       cause,
-      barred: blocks && blocks.barredUntil > now ? (blocks.isPenalty ? "penalty" : "by-hand") : undefined,
+      barred: blocks?.isBarred(now) ? (blocks.isPenalty ? "penalty" : "by-hand") : undefined,
       ...(tooLarge && { tooLarge }),
       ...(mayWait && { over: { ...denied } }),
     };

@@ -3,8 +3,10 @@
  * algorithm, and its owner's word corrects the count. What may be admitted without asking is another matter: see `allowance.ts`.
  */
 import { overAt } from "../calendar.ts";
-import { type Granted, SOON } from "../protocol/messages.ts";
+import type { LimitValue } from "../protocol/limit.ts";
+import { SOON } from "../protocol/messages.ts";
 import { endOfWindow } from "../rules/grid.ts";
+import { isLongWindow } from "../rules/loans.ts";
 import { capacity } from "../rules/rule.ts";
 import type { Recent } from "../spending.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later, NEVER } from "../time.ts";
@@ -19,8 +21,9 @@ export function shownQuota(part: RulePart, table: QuietTable, now: EpochMs): Quo
   if (part.settled?.turn !== undefined) return part.settled.turn;
   const { rule, capacity: most } = allowance;
   if (client !== undefined) {
-    const limit = client.credit.limitAt(now);
-    return quotaOf(allowance, limit, client.credit.remaining(limit ?? most, now), client.credit.resetAt(now));
+    const { credit } = client;
+    const { limit, capacity } = credit.blocks.getOverride(now) ?? allowance;
+    return quotaOf(allowance, limit, credit.remaining(capacity, now), credit.resetAt(now));
   }
   // The client of another rule may have taken its place.
   if (used === 0 || slot < 0 || !table.isAt(slot, hi, lo)) return quotaOf(allowance, undefined, most, now);
@@ -28,10 +31,23 @@ export function shownQuota(part: RulePart, table: QuietTable, now: EpochMs): Quo
     const leftMs = durationMs(rule.window - table.sinceMs(slot, now));
     return quotaOf(allowance, undefined, most - used, after(now, leftMs));
   }
-  const usage = allowance.isBucket ? new BucketUsage(allowance) : new WindowUsage(allowance, lo);
+  const usage = allowance.isBucket
+    ? new BucketUsage(allowance, () => allowance)
+    : new WindowUsage(allowance, lo);
   table.replay(slot, now, usage);
   return quotaOf(allowance, undefined, most - usage.cost(now), usage.overAt(now));
 }
+
+/**
+ * False if the part's quota is only this isolate's count, and may be far off. In a long window most of a client's usage can be older
+ * than the isolate, so nothing is shown until the owner has replied.
+ */
+export const isQuotaKnown = ({ allowance: { rule }, client, settled }: RulePart): boolean =>
+  rule.stableId !== true ||
+  !isLongWindow(rule.window) ||
+  rule.atOnce === true ||
+  client?.credit.hasReply === true ||
+  settled?.turn !== undefined;
 
 const quotaOf = (allowance: Allowance, limit = allowance.limit, left: number, resetAt: EpochMs): Quota => ({
   rule: allowance.rule,
@@ -42,7 +58,12 @@ const quotaOf = (allowance: Allowance, limit = allowance.limit, left: number, re
 
 /** Whether the part costs more than its client can ever have, now or when another limit of it ends. */
 export const isTooLarge = ({ allowance, client, cost }: RulePart, now: EpochMs): boolean =>
-  cost > Math.max(capacity(allowance.rule), allowance.capacity, client?.credit.limitAt(now) ?? 0);
+  cost >
+  Math.max(
+    capacity(allowance.rule),
+    allowance.capacity,
+    client?.credit.blocks.getOverride(now)?.capacity ?? 0,
+  );
 
 /**
  * What the client is told of the rule that denied it: what is left, which is less than the request costs, and when that fits.
@@ -76,14 +97,19 @@ export interface ShownUsage {
 }
 
 /** What an owner says of a client, at all isolates. */
-export interface OwnersWord extends Pick<Granted, "remaining" | "limit"> {
+export interface OwnersWord {
+  readonly remaining: number;
+  /** The limit that `remaining` refers to. */
+  readonly quota: LimitValue;
   readonly overAt: EpochMs;
   /** Cost that was admitted here since the owner was asked. */
   readonly since: number;
 }
 
-const costOf = ({ remaining, limit }: OwnersWord, allowance: Allowance): number =>
-  (limit ?? allowance.capacity) - remaining;
+const costOf = ({ remaining, quota }: OwnersWord): number => quota.capacity - remaining;
+
+/** Returns the limit in force. */
+type GetLimit = (now: EpochMs) => LimitValue;
 
 class SlidingUsage implements ShownUsage {
   readonly #allowance: Allowance;
@@ -105,7 +131,7 @@ class SlidingUsage implements ShownUsage {
   }
 
   hear(word: OwnersWord, now: EpochMs): void {
-    const cost = costOf(word, this.#allowance) + word.since;
+    const cost = costOf(word) + word.since;
     if (cost < this.#own.used(now, this.#from)) this.#from = after(now, durationMs(1));
     this.#others = cost - this.#own.used(now, this.#from);
     this.#until = word.overAt;
@@ -147,7 +173,7 @@ class WindowUsage implements ShownUsage {
   hear(word: OwnersWord): void {
     const wayMs = Math.min(WAY_MAX, this.#allowance.rule.window / 2);
     this.#end = endOfWindow(this.#allowance.rule, this.#tagLo, epochMs(word.overAt - wayMs));
-    this.#cost = costOf(word, this.#allowance) + word.since;
+    this.#cost = costOf(word) + word.since;
   }
 
   cost(now: EpochMs): number {
@@ -162,17 +188,17 @@ class WindowUsage implements ShownUsage {
 /** What is missing from a bucket is counted as owners do: in cost × window, of which a millisecond brings `limit`. */
 class BucketUsage implements ShownUsage {
   readonly #allowance: Allowance;
-  /** Of the client's override. */
-  #ownLimit: number | undefined;
+  readonly #getLimit: GetLimit;
   #missing = 0;
   #at: EpochMs = NEVER;
 
-  constructor(allowance: Allowance) {
+  constructor(allowance: Allowance, getLimit: GetLimit) {
     this.#allowance = allowance;
+    this.#getLimit = getLimit;
   }
 
-  get #limit(): number {
-    return this.#ownLimit ?? Math.max(1, this.#allowance.limit);
+  #getRate(now: EpochMs): number {
+    return Math.max(1, this.#getLimit(now).limit);
   }
 
   spend(cost: number, at: EpochMs): void {
@@ -182,11 +208,10 @@ class BucketUsage implements ShownUsage {
   }
 
   hear(word: OwnersWord, now: EpochMs): void {
-    this.#ownLimit = word.limit;
-    this.#missing = between(now, word.overAt) * this.#limit;
+    this.#missing = between(now, word.overAt) * Math.max(1, word.quota.limit);
     // Both are rounded up. Of an empty one only the time says how much is missing.
     if (word.remaining > 0)
-      this.#missing = Math.min(this.#missing, costOf(word, this.#allowance) * this.#allowance.rule.window);
+      this.#missing = Math.min(this.#missing, costOf(word) * this.#allowance.rule.window);
     this.#at = now;
     this.spend(word.since, now);
   }
@@ -196,11 +221,11 @@ class BucketUsage implements ShownUsage {
   }
 
   overAt(now: EpochMs): EpochMs {
-    return after(now, durationMs(Math.ceil(this.#missingAt(now) / this.#limit)));
+    return after(now, durationMs(Math.ceil(this.#missingAt(now) / this.#getRate(now))));
   }
 
   #missingAt(then: EpochMs): number {
-    return Math.max(0, this.#missing - this.#limit * Math.max(0, between(this.#at, then)));
+    return Math.max(0, this.#missing - this.#getRate(then) * Math.max(0, between(this.#at, then)));
   }
 }
 
@@ -209,8 +234,13 @@ class BucketUsage implements ShownUsage {
  * @param tagLo the last 32 bits of the client's tag
  * @param own what was admitted here in the last window; it is added there first
  */
-export function nothingUsed(allowance: Allowance, tagLo: number, own: Recent): ShownUsage {
-  if (allowance.isBucket) return new BucketUsage(allowance);
+export function nothingUsed(
+  allowance: Allowance,
+  tagLo: number,
+  own: Recent,
+  getLimit: GetLimit,
+): ShownUsage {
+  if (allowance.isBucket) return new BucketUsage(allowance, getLimit);
   const isFixed = allowance.rule.algorithm === "fixed-window";
   return isFixed ? new WindowUsage(allowance, tagLo) : new SlidingUsage(allowance, own);
 }

@@ -70,7 +70,7 @@ export function isSpent(clients: Clients, slot: number, now: EpochMs): boolean {
   const left =
     credit === undefined
       ? capacity - clients.table.used(slot, now)
-      : credit.remaining(credit.limitAt(now) ?? capacity, now);
+      : credit.remaining(credit.blocks.getLimit(now).capacity, now);
   return left < rule.cost;
 }
 

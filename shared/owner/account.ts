@@ -32,11 +32,11 @@ import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { after, between, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
 import { algorithmOf, type FormerLimit, inTurn } from "./algorithms.ts";
-import { adopt } from "./change.ts";
 import { AGAIN, type Awaited, budgetOf, type Grant, grant, roomOf } from "./grant.ts";
 import { type Announced, isExceeded, NOTHING_ANNOUNCED, newsOf, noticeOf } from "./news.ts";
 import { type Penalty, penaltyOf } from "./penalty.ts";
-import { asOf, endOverride, fitsFrom, fullUntil, quotaOf, usedOf } from "./quota.ts";
+import { asOf, endOverride, fitsFrom, fullUntil, getRequestLimit, quotaOf, usedOf } from "./quota.ts";
+import { applyRequestLimit, viewAccount } from "./request-limit.ts";
 import { type GrantedCost, heldBy, lastMoment, type Share, Shares } from "./shares.ts";
 
 /** How far a source's clock may run ahead of an owner's. Cloudflare's machines keep NTP time; 1 s is generous. */
@@ -134,8 +134,7 @@ export function take(account: Account, ask: Ask, call: number, now: EpochMs): St
     if (!account.epochUnwritten) return "stale";
     account.epoch = ask.epochSeen + 1;
   }
-  const isChanged = adopt(account, ask.change, now);
-  endOverride(account, now);
+  const isChanged = !isHub(ask.source) && applyRequestLimit(account, ask, now);
   account.claimedBy ||= ask.pop;
   account.label ??= ask.label;
   if (isHub(ask.source)) {
@@ -143,7 +142,6 @@ export function take(account: Account, ask: Ask, call: number, now: EpochMs): St
     const answer = answerOf(account, ask, { paid: 0, retryMs: [] }, now);
     return { ...step, answers: [...step.answers, { calls: [call], answer }] };
   }
-  account.policy = ask.rule;
   const { shares, policy } = account;
   const known = shares.all.get(ask.source);
   if (known !== undefined && ask.seq < known.seq) return only(call, { kind: "replaced", seq: ask.seq });
@@ -173,7 +171,10 @@ const only = (call: number, answer: Answer): Step => ({ ...NO_STEP, answers: [{ 
  */
 function join(account: Account, first: WaitingAsk, ask: Ask, call: number, now: EpochMs): Step {
   if (first.calls.length === 0)
-    return only(call, answerOf(account, ask, { paid: 0, retryMs: ask.want.map(() => AGAIN) }, now));
+    return only(
+      call,
+      answerOf(viewAccount(account, ask, now), ask, { paid: 0, retryMs: ask.want.map(() => AGAIN) }, now),
+    );
   first.calls.push(call);
   return NO_STEP;
 }
@@ -262,15 +263,19 @@ export function serve(account: Account, now: EpochMs, serving: Serving = {}): St
   // Isolates silently admitted more than the limit: each has to return its credit.
   if (full > now && isExceeded(account, now)) needy.add("");
   const isRecall = needy.size > 0 && shares.recall(needy.size === 1 ? [...needy].join() : "", now);
-  const isDenied = decided.some(({ said }) => said?.retryMs.some((ms) => ms > 0));
-  const penalty = isDenied ? penaltyOf(account, full, now) : undefined;
+  const fullFor = (view: Account): EpochMs => (view === account ? full : fullUntil(view, now));
+  const denied = decided.find(({ said }) => said?.retryMs.some((ms) => ms > 0));
+  const isDenied = denied !== undefined;
+  const deniedView = denied && viewAccount(account, denied.one.ask, now);
+  const penalty = deniedView && penaltyOf(deniedView, fullFor(deniedView), now);
   if (penalty !== undefined) Object.assign(account, { penalty, barredUntil: penalty.until });
   const news = newsOf(account, { isDenied, isRecall, isFound: serving.isFound === true }, now, full);
   if (decided.length > 0 && full > account.announced.saidFullUntil)
     account.announced = { ...account.announced, saidFullUntil: full };
   const answers = decided.map(({ one: { ask, calls }, said }): AnsweredAsk => {
     if (said === undefined) return { calls, answer: { kind: "replaced", seq: ask.seq } };
-    return { calls, answer: answerOf(account, ask, said, now, full) };
+    const view = viewAccount(account, ask, now);
+    return { calls, answer: answerOf(view, ask, said, now, fullFor(view)) };
   });
   const isGranted = decided.some(({ said }) => said !== undefined && said.paid + said.lent > 0);
   const isBarred = penalty !== undefined;
@@ -296,7 +301,8 @@ function decide(account: Account, needy: Set<string>, again: string | undefined,
     const keptOpen = Math.min(kept, ask.keptOpen ?? 0);
     if (given === undefined) share.paid = grantedAt(now, kept, keptOpen);
     if (calls.length === 0 && answerBy <= now) continue;
-    const said = grant(account, ask, { mayLend: waiting.length === 0, given, awaited }, now);
+    const view = viewAccount(account, ask, now);
+    const said = grant(view, ask, { mayLend: waiting.length === 0, given, awaited }, now);
     if (said.needsRecall) needy.add(ask.source);
     if (given === undefined) share.paid = grantedAt(now, kept + said.paid, keptOpen + said.open);
     const isPending = said.retryMs.includes(AGAIN);
@@ -358,7 +364,7 @@ function answerOf(
   now: EpochMs,
   full: EpochMs = fullUntil(account, now),
 ): Granted {
-  const { policy, shares, barredUntil, change } = account;
+  const { policy, shares, barredUntil, override, change } = account;
   const quota = quotaOf(account);
   const share = shares.all.get(ask.source);
   const unused = share?.unused ?? 0;
@@ -368,9 +374,10 @@ function answerOf(
   const wanted = (): number => Math.min(capacity(quota), shares.isolates);
   const fitsAt = isDry ? fitsFrom(account, wanted(), share?.paid?.open ?? 0, now) : NEVER;
   const moreMs = Math.max(between(now, fitsAt), budgetOf(account) > 0 ? 0 : NO_LOANS);
-  // Credit under a changed limit ends with the change, whatever the isolate knows of that.
+  // A lease under an override or a changed limit ends with it, whatever the isolate knows about that.
   const until = share?.until ?? now;
-  const usableUntil = change?.limit === undefined ? until : earlier(until, change.until);
+  const limitUntil = override?.until ?? (change?.limit === undefined ? until : change.until);
+  const usableUntil = earlier(until, limitUntil);
   // A denial that bars the client says for how long.
   const barMs = between(now, later(now, barredUntil));
   return {
@@ -384,6 +391,7 @@ function answerOf(
     ...(isDry && { moreMs: durationMs(moreMs) }),
     remaining: Math.max(0, capacity(quota) - used.cost),
     resetMs: between(now, used.overAt),
+    ...(ask.codeLimit === undefined && override?.byCode === true && { codeLimit: getRequestLimit(account) }),
     ...(policy.tellSources === true && { sources: shares.isolates }),
     ...(account.isBusy && { busy: true }),
   };

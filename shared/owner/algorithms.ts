@@ -72,11 +72,10 @@ function untilEnd(endOf: (at: EpochMs, policy: RulePolicy) => EpochMs): Counting
       insert(slots, spending, ends);
       while (slots.length > 0 && ends((slots[0] as Spending).at) <= now) slots.shift();
       if (slots.length <= SLOTS) return;
-      // Nothing depends on what came before the last `limit`.
+      // Under this limit nothing depends on what came before the last `limit`. It is joined and not dropped, as the limit may rise.
       let newer = -(slots[0] as Spending).cost;
       for (const { cost } of slots) newer += cost;
-      if (newer >= policy.limit && !policy.isChanged) slots.shift();
-      else mergeLeast(slots);
+      mergeLeast(slots, newer >= policy.limit && !policy.isChanged ? 2 : slots.length);
     },
     counted(slots, others, policy, now) {
       let sum = 0;

@@ -17,6 +17,7 @@ import { AGAIN, type Circumstances, grant } from "./grant.ts";
 import { newsOf, toldToAll } from "./news.ts";
 import { pardon, penaltyOf } from "./penalty.ts";
 import { asOf, countedOf, fullUntil, keepFormer, quotaOf, usedOf } from "./quota.ts";
+import { applyRequestLimit, viewAccount } from "./request-limit.ts";
 import { chargeGranted, isTakenForSpent } from "./shares.ts";
 import { acquire, isOfTurns, settle } from "./turn-commands.ts";
 
@@ -40,8 +41,9 @@ export function opens({ action }: Command): boolean {
 const isForgetting = (action: CommandAction): boolean => action.kind === "reset" && action.forget === true;
 
 /** A client without an account, as people are shown it. @param fresh an account that is not kept */
-export function inspectNone(fresh: Account, { change, action }: Command, now: EpochMs): CommandResult {
-  adopt(fresh, change, now);
+export function inspectNone(fresh: Account, command: Command, now: EpochMs): CommandResult {
+  const { action } = command;
+  applyRequestLimit(fresh, command, now);
   return {
     ...peek(fresh, "cost" in action ? action.cost : undefined, now),
     epoch: 0,
@@ -55,15 +57,25 @@ export function carryOut(account: Account, command: Command, now: EpochMs): Comm
   const { action, label } = command;
   const error = refusalOf(account, action, now);
   if (error !== undefined) return { reply: { error }, step: NO_STEP };
-  adopt(account, command.change, now);
+  // A command that is no request does not know the client's plan, so it must not replace it.
+  const isRequest = action.kind === "acquire" || (action.kind === "peek" && action.cost !== undefined);
+  const request = isRequest || command.rule.plan === account.policy.plan ? command : { rule: account.policy };
+  if (action.kind === "peek") {
+    if (command.rule.plan === account.policy.plan) adopt(account, command.change, now);
+    // Or a turn that nobody settled would be shown as held until the next Ask.
+    expire(account, now);
+    return { reply: { result: peek(viewAccount(account, request, now), action.cost, now) }, step: NO_STEP };
+  }
+  const isChanged = applyRequestLimit(account, request, now);
   if (isOfTurns(action)) {
     const { step, turn } =
       action.kind === "acquire" ? acquire(account, action, now) : settle(account, action, now);
-    return { reply: { result: { ...inspect(account, now), turn } }, step };
+    return {
+      reply: { result: { ...inspect(account, now), turn } },
+      step: { ...step, store: step.store || isChanged },
+    };
   }
-  // Or a turn that nobody settled would be shown as held until the next Ask.
   expire(account, now);
-  if (action.kind === "peek") return { reply: { result: peek(account, action.cost, now) }, step: NO_STEP };
   const wasFull = fullUntil(account, now) > now;
   const wasBarred = account.barredUntil > now;
   const found = foundBy(account, action, now);
@@ -161,7 +173,10 @@ function override(account: Account, action: ActionOf<"override">, now: EpochMs):
 function stands({ override }: Account, said: ActionOf<"override">, now: EpochMs): boolean {
   if (override?.byCode !== true) return override !== undefined;
   return (
-    said.limit !== null && said.limit === override.limit && override.until - now > 0.75 * (said.until - now)
+    override.unannounced !== true &&
+    said.limit !== null &&
+    said.limit === override.limit &&
+    override.until - now > 0.75 * (said.until - now)
   );
 }
 
@@ -190,7 +205,8 @@ function peek(account: Account, cost: number | undefined, now: EpochMs): Command
   const ask = { source: "", want: [cost], refill: false };
   const circumstances: Circumstances = { mayLend: false, given: undefined, awaited: new Map() };
   // Those who wait go first. What they wait for is added to `awaited`.
-  for (const waiting of account.waiting) grant(account, waiting.ask, circumstances, now);
+  for (const waiting of account.waiting)
+    grant(viewAccount(account, waiting.ask, now), waiting.ask, circumstances, now);
   // AGAIN means that the request would be let in after a recall, or in a moment.
   const [retryMs = AGAIN] = grant(account, ask, circumstances, now).retryMs;
   const isBarred = account.barredUntil > now;
@@ -214,6 +230,7 @@ export function inspect(kept: Account, now: EpochMs): CommandResult {
   return {
     rule: policy.name,
     key: label ?? key,
+    ...(policy.plan !== undefined && { plan: policy.plan }),
     epoch,
     window: windowAt(gridAt(policy, now), now),
     count: used.cost,

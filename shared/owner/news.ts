@@ -1,12 +1,13 @@
 /** News from an owner to all isolates: that the client is claimed, full or barred, and whose credit is wanted back. */
 
+import type { Override } from "../protocol/commands.ts";
 import type { News, Notice } from "../protocol/messages.ts";
 import { capacity } from "../rules/capacity.ts";
 import { isLongWindow } from "../rules/loans.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { isPenalty } from "./penalty.ts";
-import { countedOf, fullUntil, quotaOf } from "./quota.ts";
+import { countedOf, fullUntil, getLimitValue, quotaOf } from "./quota.ts";
 import { MESSAGE_LIFE_MAX } from "./shares.ts";
 
 /** Silent admissions matter to an owner once this part of the limit is used: before, each would cost a call for nothing. */
@@ -26,29 +27,42 @@ export type Announced = Readonly<typeof NOTHING_ANNOUNCED>;
 
 /** @param full as `fullUntil` says it */
 export function noticeOf(account: Account, now: EpochMs, full: EpochMs = fullUntil(account, now)): Notice {
-  const { epoch, version, barredUntil, override, change } = account;
+  const { epoch, version, barredUntil, penalty, change } = account;
+  const override = getAnnouncedOverride(account);
   const askFirst = askFirstMs(account, now);
   return {
     epoch,
     version,
+    quota: getLimitValue(account),
     ...(full > now && { fullMs: between(now, full) }),
     ...(barredUntil > now && { barredMs: between(now, barredUntil) }),
     ...(barredUntil > now &&
       (account.policy.blockForMs ?? change?.blockForMs) !== undefined &&
       !isPenalty(account) && { ordered: true }),
+    ...(barredUntil > now &&
+      penalty !== undefined &&
+      isPenalty(account) && { penalty: { limit: penalty.limit, ...(penalty.shadow && { shadow: true }) } }),
     ...(askFirst > 0 && { askFirstMs: askFirst }),
     // Of one that admits nothing everybody hears that it is full.
     ...(override !== undefined && override.none !== true && { limit: override.limit }),
-    ...(override !== undefined && { overrideMs: between(now, later(now, override.until)) }),
+    ...(override !== undefined && {
+      overrideMs: between(now, override.byCode === true ? now : later(now, override.until)),
+    }),
     ...(change !== undefined && { changeId: change.id }),
   };
 }
+
+/** The client's override, unless it is a number that each request brings itself. */
+export const getAnnouncedOverride = ({ override }: Account): Override | undefined =>
+  override?.unannounced === true ? undefined : override;
 
 /**
  * Nothing is silent under a rule that leases nothing, while a limit holds that isolates do not know, nor for a client that is
  * spread thinly: it would have silent credit at each of the many isolates that it finds.
  */
-function askFirstMs({ policy, override, announced }: Account, now: EpochMs): DurationMs {
+function askFirstMs(account: Account, now: EpochMs): DurationMs {
+  const { policy, announced } = account;
+  const override = getAnnouncedOverride(account);
   const forwarded = policy.lease === undefined ? announced.claimedUntil : NEVER;
   const until = [forwarded, announced.foundUntil, override?.until ?? NEVER].reduce(later);
   return durationMs(Math.max(0, between(now, until)));
@@ -140,8 +154,8 @@ export const isExceeded = (account: Account, now: EpochMs): boolean =>
  * first Ask, and with an override.
  */
 function isToClaim(account: Account, now: EpochMs): boolean {
-  const { policy, override, shares } = account;
-  if (override !== undefined) return true;
+  const { policy, shares } = account;
+  if (getAnnouncedOverride(account) !== undefined) return true;
   // A client that was blocked by hand before its first request is not claimed.
   if (policy.lease === undefined) return shares.all.size > 0;
   return countedOf(account, [], now) >= quotaOf(account).limit * CLAIM_SHARE;

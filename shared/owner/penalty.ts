@@ -7,17 +7,22 @@
  */
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
+import { getRequestLimit } from "./quota.ts";
 
 /** A client's last penalty. */
 export interface Penalty {
   readonly until: EpochMs;
   /** From then on the next penalty is the first of the list again. Each spell before that is one step up. */
   readonly forgottenAt: EpochMs;
+  /** The limit of the request that earned it. A request with a higher limit ends the penalty. */
+  readonly limit: number;
+  /** It was earned under a rule that rejects nobody. */
+  readonly shadow?: boolean | undefined;
 }
 
 /** The penalty of a client that is denied now; `undefined` if the rule has none, one is running, or the limit is not used up. */
 export function penaltyOf(
-  { policy, barredUntil, penalty, change }: Account,
+  { policy, override, barredUntil, penalty, change }: Account,
   full: EpochMs,
   now: EpochMs,
 ): Penalty | undefined {
@@ -34,7 +39,12 @@ export function penaltyOf(
   const changed =
     change?.blockForMs === undefined ? NEVER : earlier(after(now, change.blockForMs), change.until);
   const until = later(after(now, lengths[step] as DurationMs), changed);
-  return { until, forgottenAt: after(until, durationMs(Math.min(step + 1, blockAgainMs.length) * spellMs)) };
+  return {
+    until,
+    forgottenAt: after(until, durationMs(Math.min(step + 1, blockAgainMs.length) * spellMs)),
+    limit: getRequestLimit({ policy, override }),
+    ...(policy.shadow === true && { shadow: true }),
+  };
 }
 
 /** True if the client's bar is a penalty, and was not set by hand. */

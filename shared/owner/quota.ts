@@ -1,5 +1,5 @@
 /** A client's quota: the limit that holds for it now, how much of it is used, and when a cost fits. */
-import { withLimit } from "../protocol/change.ts";
+import { type LimitValue, resolveLimit } from "../protocol/limit.ts";
 import { ONCE_LIFE } from "../protocol/messages.ts";
 import { capacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
@@ -14,13 +14,26 @@ const FORMER_MAX = 16;
 /** Places that are held now may be given back at any moment: a request that lacks one is to come again after this. */
 export const OPEN_RETRY: DurationMs = durationMs(1_000);
 
-/** The rule's policy, with the limit of the client's override, or else of the rule's change. */
+/** The policy with the limit that is in force. */
 export function quotaOf({ policy, override, change, former }: Account): ClientQuota {
   const quota = former.length === 0 ? policy : { ...policy, former };
-  if (override === undefined)
-    return change?.limit === undefined ? quota : { ...withLimit(quota, change.limit), isChanged: true };
-  const { limit, none = false } = override;
-  return { ...quota, limit, none, ...(algorithmOf(policy).isFlow && { burst: limit }) };
+  if (override === undefined && change?.limit === undefined) return quota;
+  const own = override && { [override.byCode === true ? "fromCode" : "override"]: readLimit(override) };
+  const resolved = resolveLimit(quota, policy.grid.lengthMs, { ...own, change: change?.limit });
+  return override === undefined ? { ...resolved, isChanged: true } : resolved;
+}
+
+const readLimit = ({ limit, none }: Pick<ClientQuota, "limit" | "none">): number =>
+  none === true ? 0 : limit;
+
+/** The limit of the account's latest request, regardless of manual overrides and temporary changes. */
+export const getRequestLimit = ({ policy, override }: Pick<Account, "policy" | "override">): number =>
+  readLimit(override?.byCode === true ? override : policy);
+
+/** The limit in force, as messages carry it. */
+export function getLimitValue(account: Account): LimitValue {
+  const quota = quotaOf(account);
+  return { limit: readLimit(quota), capacity: capacity(quota) };
 }
 
 /** Notes that the limit of now has held until then. */

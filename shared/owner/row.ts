@@ -11,13 +11,14 @@ import * as v from "valibot";
 import { termsSchema } from "../protocol/change-fields.ts";
 import { decode, encode, openEnvelope, seal } from "../protocol/codec.ts";
 import { overrideSchema } from "../protocol/commands.ts";
-import { count, hex, length, positive, time } from "../protocol/fields.ts";
+import { count, flag, hex, length, positive, time } from "../protocol/fields.ts";
 import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
 import { Account, expiresAt } from "./account.ts";
 import { FOR_ROLLBACK, meterSchema, slotsOf, toldUntil } from "./older-row.ts";
+import { getRequestLimit } from "./quota.ts";
 import { type Share, SOURCES_HARD_MAX } from "./shares.ts";
 import { TURNS_MAX, type Turn } from "./turns.ts";
 
@@ -43,7 +44,9 @@ const rowSchema = v.object({
   claimedBy: v.string(),
   epoch: count,
   penaltyUntil: time,
-  penalty: v.exactOptional(v.object({ until: time, forgottenAt: time })),
+  penalty: v.exactOptional(
+    v.object({ until: time, forgottenAt: time, limit: v.exactOptional(count), shadow: flag }),
+  ),
   override: v.exactOptional(overrideSchema),
   change: v.exactOptional(termsSchema),
   former: v.exactOptional(v.array(v.object({ limit: positive, burst: positive, until: time })), []),
@@ -108,10 +111,12 @@ export function decodeRow(bytes: unknown): Account | undefined {
   const row = decode(rowSchema, bytes);
   if (!row.ok) return undefined;
   // The other fields have the same names and shapes in an account.
-  const { epoch, penaltyUntil, meter, slots, shares, turns, foldedUntil, ...same } = row.value;
+  const { epoch, penaltyUntil, penalty, meter, slots, shares, turns, foldedUntil, ...same } = row.value;
   const { key, policy } = same;
   const account: Account = Object.assign(new Account({ rule: policy, key, epochSeen: epoch }), same);
   account.barredUntil = penaltyUntil;
+  // Older releases did not store the limit of a penalty.
+  account.penalty = penalty && { limit: getRequestLimit(account), ...penalty };
   account.slots = slots === undefined ? slotsOf(meter, policy) : readSpendings(slots);
   account.shares.foldedUntil = slots === undefined ? toldUntil(meter, policy) : foldedUntil;
   for (const share of shares) account.shares.all.set(share[0], shareOf(share, policy));

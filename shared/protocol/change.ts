@@ -56,14 +56,3 @@ export function newest<Change extends RuleChange>(changes: readonly Change[]): r
   }
   return [...byRule.values()];
 }
-
-/** A rule or a policy with another limit. A bucket grows or shrinks in proportion. */
-export const withLimit = <Limited extends { readonly limit: number; readonly burst?: number | undefined }>(
-  deployed: Limited,
-  limit: number,
-): Limited & { readonly none: boolean } => ({
-  ...deployed,
-  limit: Math.max(1, limit),
-  none: limit === 0,
-  ...(deployed.burst && { burst: Math.max(1, Math.round((deployed.burst / deployed.limit) * limit)) }),
-});

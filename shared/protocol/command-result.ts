@@ -17,6 +17,8 @@ export interface CommandResult {
   readonly rule: string;
   /** The readable key where it was told, else its hash. */
   readonly key: string;
+  /** The plan of the client's latest request, if the rule's plans share one counter. */
+  readonly plan?: string;
   /** 0 for a key that no account is kept of. */
   readonly epoch: number;
   readonly window: number;

@@ -21,9 +21,16 @@ export const COMMAND_MAX: DurationMs = durationMs(5_000);
 
 /**
  * Another limit for one client, until it ends or is taken back. Spending stays. `none` is as in a policy. With `byCode` a site's code gave
- * it, and every isolate repeats that: it never replaces one that was given by hand.
+ * it, and it never replaces a manual override. Workers up to `a346ff38` set such a number by a command, and expect it to be announced.
+ * Later ones send it with each Ask, and it is then `unannounced`.
  */
-export const overrideSchema = v.object({ limit: positive, until: time, none: flag, byCode: flag });
+export const overrideSchema = v.object({
+  limit: positive,
+  until: time,
+  none: flag,
+  byCode: flag,
+  unannounced: flag,
+});
 export type Override = Readonly<v.InferOutput<typeof overrideSchema>>;
 
 const actionSchema = v.union([
@@ -41,7 +48,7 @@ const actionSchema = v.union([
   v.object({ kind: v.literal("refund"), cost: positive }),
   /** Bars the key until then, whatever its count. It replaces a penalty or block that stands, also by a shorter one. */
   v.object({ kind: v.literal("block"), until: time }),
-  /** Another limit for this key until then; a token bucket holds as much, too. */
+  /** Another limit for this key until then. A token bucket's burst changes in proportion. */
   v.object({ kind: v.literal("override"), ...overrideSchema.entries }),
   /** The rule's limit again. */
   v.object({ kind: v.literal("override"), limit: v.null(), byCode: flag }),
@@ -71,6 +78,8 @@ const commandSchema = v.object({
   /** Opens the account if there is none. */
   rule: policySchema,
   change: v.optional(termsSchema),
+  /** As in an Ask. */
+  codeLimit: v.optional(v.nullable(count)),
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),
@@ -81,6 +90,7 @@ export type Command = Readonly<v.InferOutput<typeof commandSchema>>;
 const resultFields = v.object({
   rule: v.string(),
   key: v.string(),
+  plan: v.exactOptional(v.string()),
   epoch: count,
   window: count,
   count,

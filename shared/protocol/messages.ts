@@ -16,6 +16,7 @@ import * as v from "valibot";
 import { type DurationMs, durationMs } from "../time.ts";
 import { changeSchema, termsSchema } from "./change-fields.ts";
 import { count, flag, hex, isCount, isPositive, length, list, positive } from "./fields.ts";
+import { limitValueSchema } from "./limit.ts";
 import { policySchema } from "./policy.ts";
 
 /**
@@ -67,6 +68,11 @@ const askSchema = v.object({
   rule: policySchema,
   /** The newest change of the rule that the isolate has heard of. */
   change: v.optional(termsSchema),
+  /**
+   * The number that the Worker's code gave as the limit, which `rule` has as well. With `null` the code gave none. If the field is
+   * missing, the client keeps the number that it had last.
+   */
+  codeLimit: v.optional(v.nullable(count)),
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),
@@ -122,9 +128,13 @@ const notice = {
   ordered: flag,
   /** For so long nobody admits anything without asking. */
   askFirstMs: v.optional(length),
+  /** The limit under which this was decided. `fullMs` says nothing about a request with a higher limit. Older releases omit it. */
+  quota: v.optional(limitValueSchema),
+  /** Set if the ban is a penalty. A request with a higher limit lifts it, and so does an enforced rule if it was earned in shadow mode. */
+  penalty: v.optional(v.object({ limit: count, shadow: flag })),
   /** The limit of the client's override, if it has one. */
   limit: v.optional(positive),
-  /** How long the override lasts. Older releases omit this field: then `askFirstMs` is an upper bound. */
+  /** How long a manual override lasts; 0 if `limit` is a number from code. Older releases omit this field: then `askFirstMs` is an upper bound. */
   overrideMs: v.optional(length),
   /** The newest change of the rule that the owner knew of when it said this. */
   changeId: v.optional(positive),
@@ -151,6 +161,8 @@ const grantedSchema = v.object({
   /** What is left for everyone, and when all of the quota is back if nobody spends anything more. For display only. */
   remaining: count,
   resetMs: length,
+  /** The client's last number from code, in reply to an Ask without `codeLimit`. */
+  codeLimit: v.optional(count),
   /** How many isolates the owner knows to have seen the client; only if the policy says `tellSources`. */
   sources: v.optional(count),
   /** The owner has much to do, and lends more. For display only. */

@@ -9,10 +9,14 @@ export type { KeyHash } from "../keys/hash.ts";
 export type { Algorithm } from "../rules/capacity.ts";
 
 const fields = v.object({
-  /** 16 hex digits over everything that the rule says, except its name. */
+  /** 16 hex digits that name the rule's counters. */
   version: hex(16),
   /** The rule's name, for display only. */
   name: v.string(),
+  /** The request's plan, if the rule's plans share one counter. */
+  plan: v.optional(v.string()),
+  /** The rule rejects nobody. A penalty that is earned under it ends when the rule is enforced. */
+  shadow: flag,
   algorithm: v.picklist(ALGORITHM_NAMES),
   /** Cost admitted per window, worldwide. A limit of 0 would have no one to admit: see `none`. */
   limit: positive,

@@ -1,9 +1,11 @@
 /** The rule as an owner needs it. Owners have no configuration, so every Ask and command carries it. */
 
+import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
+import type { Ask } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import type { WindowGrid } from "../time.ts";
 import { silentMost } from "./bound.ts";
-import type { Rule } from "./rule.ts";
+import { denies, type Rule } from "./rule.ts";
 
 /**
  * With `lease = "auto"`, isolates ask for the credit they use and get at most this share of what is left. The
@@ -15,6 +17,8 @@ export const LEASE_AUTO = 0.5;
 export const policyOf = (rule: Rule, grid: WindowGrid): RulePolicy => ({
   version: rule.version,
   name: rule.name,
+  ...(rule.sharesId === true && { plan: rule.plan?.name }),
+  ...(rule.stableId === true && !denies(rule) && { shadow: true }),
   algorithm: rule.algorithm,
   limit: Math.max(1, rule.limit),
   ...(rule.limit === 0 && { none: true }),
@@ -23,7 +27,7 @@ export const policyOf = (rule: Rule, grid: WindowGrid): RulePolicy => ({
   ...(rule.excessMax !== undefined && silentMost(rule) > 0 && { tellSources: true }),
   ...(rule.grace > 0 && { grace: rule.grace }),
   ...(rule.lease !== 0 && { lease: rule.lease === "auto" ? LEASE_AUTO : rule.lease }),
-  ...(rule.algorithm === "token-bucket" && { burst: rule.burst }),
+  ...(rule.algorithm === "token-bucket" && { burst: Math.max(1, rule.burst) }),
   ...(rule.blockFor !== undefined && { blockForMs: rule.blockFor }),
   ...(rule.blockAgain !== undefined && { blockAgainMs: rule.blockAgain }),
   ...(rule.warnAt !== undefined && rule.mode === "enforce" && { warnAt: rule.warnAt }),
@@ -33,3 +37,18 @@ export const policyOf = (rule: Rule, grid: WindowGrid): RulePolicy => ({
   grid,
   ...(rule.calendar !== undefined && { calendar: rule.calendar }),
 });
+
+/**
+ * The fields of an Ask or a command that state the rule and the request's limit. A number from code is in the policy too, because
+ * owners of older releases read only that.
+ */
+export function describeLimit(
+  rule: Rule,
+  grid: WindowGrid,
+  limit: RequestLimit,
+): Pick<Ask, "rule" | "codeLimit"> {
+  const policy = policyOf(rule, grid);
+  if (limit === "unknown") return { rule: policy };
+  if (limit === "rule") return { rule: policy, codeLimit: null };
+  return { rule: resolveLimit(policy, rule.window, { fromCode: limit }), codeLimit: limit };
+}

@@ -1,6 +1,7 @@
 /** The key and cost of a request under each rule that covers it. */
 
 import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
+import type { RequestLimit } from "../protocol/limit.ts";
 import { ClientAddress } from "../request/address.ts";
 import { type Disguise, isAlias, readCaller } from "../request/caller.ts";
 import { isTorn, type KeyPart, partOf, readKeyPart } from "../request/key-parts.ts";
@@ -15,6 +16,8 @@ export interface Charged {
   keyOf(ruleIndex: number): KeyMessage;
   /** The cost of the request. */
   costOf(ruleIndex: number): number;
+  /** The request's own limit; `rule` if the method is missing. */
+  getLimit?(ruleIndex: number): RequestLimit;
   /** The client's network, if known. A client with many keys is recognised by its network. */
   network?(): KeyMessage;
 }
@@ -34,6 +37,7 @@ export interface NamedPart {
   readonly key: KeyMessage;
   readonly text: string;
   readonly cost: number;
+  readonly limit: RequestLimit;
 }
 
 /**
@@ -45,6 +49,7 @@ export const named = (parts: ReadonlyMap<number, NamedPart>): Countable => {
   const countable: Countable = {
     keyOf: (ruleIndex) => partOf(ruleIndex).key,
     costOf: (ruleIndex) => partOf(ruleIndex).cost,
+    getLimit: (ruleIndex) => partOf(ruleIndex).limit,
     textOf: (ruleIndex) => partOf(ruleIndex).text,
     copy: () => countable,
   };
@@ -242,6 +247,7 @@ export class Requested implements Countable {
   #traits: Traits | undefined;
   #cost = 1;
   #custom: ((ruleIndex: number) => string | undefined) | undefined;
+  #limits: ReadonlyMap<number, RequestLimit> | undefined;
   /** A preflight's keys by rule. They must not change while it waits. */
   #preflight: Map<number, string> | undefined;
 
@@ -253,8 +259,15 @@ export class Requested implements Countable {
   /**
    * @param cost number of requests that it counts as
    * @param custom supplies a key for a rule, in place of the rule's own `key`
+   * @param limits the request's own limits by rule index
    */
-  read(traits: Traits, cost: number, custom?: (ruleIndex: number) => string | undefined): this {
+  read(
+    traits: Traits,
+    cost: number,
+    custom?: (ruleIndex: number) => string | undefined,
+    limits?: ReadonlyMap<number, RequestLimit>,
+  ): this {
+    this.#limits = limits;
     this.#traits = traits;
     this.#cost = cost;
     this.#custom = custom;
@@ -266,7 +279,7 @@ export class Requested implements Countable {
   /** A copy that stays valid when this object reads the next request. */
   copy(): Requested {
     const copy = new Requested(this.#countings, this.#isSpent);
-    if (this.#traits !== undefined) copy.read(this.#traits, this.#cost, this.#custom);
+    if (this.#traits !== undefined) copy.read(this.#traits, this.#cost, this.#custom, this.#limits);
     copy.#preflight = this.#preflight;
     return copy;
   }
@@ -298,6 +311,10 @@ export class Requested implements Countable {
     const own = this.#custom?.(ruleIndex);
     if (own !== undefined) return customKey(own);
     return (this.#countings[ruleIndex] as Counting).keyOf(this.#traits as Traits, this.client);
+  }
+
+  getLimit(ruleIndex: number): RequestLimit {
+    return this.#limits?.get(ruleIndex) ?? "rule";
   }
 
   network(): KeyMessage {

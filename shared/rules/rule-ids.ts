@@ -115,13 +115,22 @@ export class RuleIds {
     if (holder.name !== name || holder.signature !== signature) {
       // On a shared counter, the traffic of one rule would use up the limit of the other.
       const version = versionHash(`${id}.${name}.${signature}`);
-      return { rules: variants.map((rule) => ({ ...rule, version, stableId: true })), takenBy: holder.name };
+      return {
+        rules: variants.map((rule) => ({
+          ...rule,
+          version,
+          stableId: true,
+          ...(rule !== first && { sharesId: true }),
+        })),
+        takenBy: holder.name,
+      };
     }
     const isMerged = entry?.mergeAt !== undefined && entry.mergeAt <= this.#now;
     const rules = variants.map((rule): Rule => {
       const plan = getPlanKey(rule);
       const own = plan === undefined || isMerged ? undefined : entry?.plans.get(plan);
-      return { ...rule, version: own ?? id, stableId: true };
+      const sharesId = plan !== undefined && own === undefined;
+      return { ...rule, version: own ?? id, stableId: true, ...(sharesId && { sharesId }) };
     });
     return { rules };
   }

@@ -12,7 +12,7 @@
  */
 import * as v from "valibot";
 import type { Calendar } from "../calendar.ts";
-import { withLimit } from "../protocol/change.ts";
+import { withLimit } from "../protocol/limit.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
 import type { AnswerCost, AnswerTest } from "./answers.ts";
@@ -98,6 +98,8 @@ export interface Rule {
   readonly version: string;
   /** Set with RULE_IDS: the version survives edits, and plans share it unless their entry says otherwise. */
   readonly stableId?: true;
+  /** Set for a plan that shares its version, and so its counters, with the variant for clients without a plan. */
+  readonly sharesId?: true;
   /** The requests that the rule covers; see match.ts. */
   readonly match: Match;
   /** The parts that identify a client, in order; see key-parts.ts. */

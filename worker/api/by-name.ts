@@ -7,7 +7,7 @@
  */
 import type { Env } from "../../coordinator/env.ts";
 import type { Region } from "../../shared/places/region.ts";
-import type { Connection, Limiter } from "../limiter.ts";
+import type { ClientConnection, Limiter } from "../limiter.ts";
 import type { Background } from "../owners/courier.ts";
 import { AccountsByName } from "./accounts-by-name.ts";
 import type { Claim } from "./answers.ts";
@@ -33,7 +33,13 @@ export class ByName {
    * @param background of the call that it serves
    * @param region whose hub is asked
    */
-  constructor(limiter: Limiter, env: Env, background: Background, region: Region, connection?: Connection) {
+  constructor(
+    limiter: Limiter,
+    env: Env,
+    background: Background,
+    region: Region,
+    connection?: ClientConnection,
+  ) {
     this.#limiter = limiter;
     this.#env = env;
     this.#keys = new NamedKeys(limiter, background, connection);

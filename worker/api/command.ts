@@ -16,7 +16,7 @@ import {
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { gridOf } from "../../shared/rules/grid.ts";
 import { ownerName } from "../../shared/rules/owner-name.ts";
-import { policyOf } from "../../shared/rules/policy.ts";
+import { describeLimit } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs, formatDuration } from "../../shared/time.ts";
 import { BadRequest, Unavailable } from "./limit-request.ts";
@@ -33,11 +33,11 @@ const REFUSALS: Readonly<Record<Refusal, string>> = {
 export async function command(
   env: Env,
   rule: Rule,
-  { hash, tagLo, label, change }: NamedKey,
+  { hash, tagLo, label, change, limit = "unknown" }: NamedKey,
   action: CommandAction,
 ): Promise<CommandResult> {
-  const policy = policyOf(rule, gridOf(rule, tagLo, epochMs(Date.now())));
-  const told = { rule: policy, change, key: hash, ...(label !== undefined && { label }), action };
+  const described = describeLimit(rule, gridOf(rule, tagLo, epochMs(Date.now())), limit);
+  const told = { ...described, change, key: hash, ...(label !== undefined && { label }), action };
   const reply = await say(env, ownerName(rule, hash), told);
   if (reply.ok && !("speaks" in reply.value)) {
     if ("error" in reply.value) throw new BadRequest(REFUSALS[reply.value.error]);

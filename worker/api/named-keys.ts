@@ -5,13 +5,14 @@
 import { type Decision, type Quota, uncounted } from "../../shared/isolate/decision.ts";
 import { type KeyMessage, tagOf } from "../../shared/keys/key.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
+import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
 import { listed } from "../../shared/rules/lists.ts";
 import { type Counting, type KeyNamed, type NamedPart, named } from "../../shared/rules/requested.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Connection, Limiter } from "../limiter.ts";
+import type { ClientConnection, Limiter } from "../limiter.ts";
 import type { Background } from "../owners/courier.ts";
 import { BadRequest, HASH } from "./limit-request.ts";
 
@@ -33,6 +34,8 @@ export interface NamedKey {
   readonly label: string | undefined;
   /** The newest change of its rule, of which its owner may not have heard. */
   readonly change?: RuleChange | undefined;
+  /** The limit of the request that the command is for; `unknown` if missing. */
+  readonly limit?: RequestLimit;
 }
 
 /** The client of a hash as people are shown it. */
@@ -45,10 +48,10 @@ export function keyOfHash(hash: string): NamedKey {
 export class NamedKeys {
   readonly #limiter: Limiter;
   readonly #background: Background;
-  readonly #connection: Connection | undefined;
+  readonly #connection: ClientConnection | undefined;
 
   /** @param background of the call that names the keys */
-  constructor(limiter: Limiter, background: Background, connection?: Connection) {
+  constructor(limiter: Limiter, background: Background, connection?: ClientConnection) {
     this.#connection = connection;
     this.#limiter = limiter;
     this.#background = background;
@@ -81,7 +84,7 @@ export class NamedKeys {
     // `RuleSet.and` wants rules in their order.
     for (const { index, key, cost } of asked.toSorted((a, b) => a.index - b.index)) {
       const found = (countings[index] as Counting).keyNamed(key) as KeyNamed;
-      parts.set(index, { ...found, cost });
+      parts.set(index, { ...found, cost, limit: this.#getLimit(index) });
       const admits = this.admits(index, key);
       if (admits === undefined) set = set.and(index);
       else if (!admits) set = set.refusing(index);
@@ -115,7 +118,18 @@ export class NamedKeys {
     const hasher = clients.hashers[index];
     if (found === undefined || hasher === undefined) return undefined;
     const hash = hasher.hash(found.key);
-    return { hash, tagLo: hasher.lo, label: shown.label(found.text), change: this.changeOf(index) };
+    return {
+      hash,
+      tagLo: hasher.lo,
+      label: shown.label(found.text),
+      change: this.changeOf(index),
+      limit: isCounted ? this.#getLimit(index) : "unknown",
+    };
+  }
+
+  /** A caller can name a plan, but not a number. Without a plan, the client keeps the number that the Worker's code gave it last. */
+  #getLimit(index: number): RequestLimit {
+    return this.#limiter.rules[index]?.sharesId === true ? "rule" : "unknown";
   }
 
   /** The keys that `find` takes to look for a client, for people. */

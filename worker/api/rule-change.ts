@@ -8,7 +8,8 @@
  */
 import type { Env } from "../../coordinator/env.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
-import { following, newest, withLimit } from "../../shared/protocol/change.ts";
+import { following, newest } from "../../shared/protocol/change.ts";
+import { withLimit } from "../../shared/protocol/limit.ts";
 import { quote } from "../../shared/quote.ts";
 import { isCountable } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";

@@ -79,8 +79,7 @@ export class Callbacks<Env, Context> implements SiteCode {
     const wanted = "a whole number from 1 on";
     const said =
       costOf && this.#askInTime(question, "costOf", wanted, isCost, () => costOf(request, body, context));
-    const own =
-      (keyOf ?? customerOf) && ownRules(visit, limiter, (rule) => this.#wordOf(question, visit, rule));
+    const own = (keyOf ?? customerOf) && ownRules(limiter, (rule) => this.#wordOf(question, visit, rule));
     return withValue(said, (cost) => ({ cost, ...own }));
   }
 

@@ -1,4 +1,5 @@
 /** Applies what a site's code says of a request to the rules that cover it: a key, a plan, a number as the limit, or a refusal. */
+import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import { isPreflight } from "../../shared/request/preflight.ts";
 import type { Traits } from "../../shared/request/traits.ts";
 import type { Countable } from "../../shared/rules/requested.ts";
@@ -6,9 +7,7 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
 import { planNamed, RuleNames } from "../api/rule-names.ts";
 import type { CountedAs, Limiter } from "../limiter.ts";
-import type { Visit } from "../request.ts";
 import { type OwnKey, REFUSE } from "../small-body.ts";
-import { keepLimit } from "./own-limits.ts";
 
 /** What the site's code says of a request under one rule. */
 export interface OwnWord {
@@ -19,42 +18,34 @@ export interface OwnWord {
 
 /** @param ask is called once for each rule: a decision reads a key several times, and must not read two */
 export function ownRules(
-  visit: Visit,
   limiter: Limiter,
   ask: (rule: Rule) => OwnWord | Promise<OwnWord>,
-): Required<Pick<CountedAs, "keyOf" | "rulesFor">> {
+): Required<Pick<CountedAs, "keyOf" | "limits" | "rulesFor">> {
   const keys = new Map<number, string>();
+  const limits = new Map<number, RequestLimit>();
 
-  const apply = (
-    set: RuleSet,
-    words: readonly OwnWord[],
-    requested: Countable,
-  ): RuleSet | Promise<RuleSet> => {
+  const apply = (set: RuleSet, words: readonly OwnWord[], requested: Countable): RuleSet => {
+    // A preflight has neither body nor credentials: refusing it would keep out the request after it.
+    const isAsking = isPreflight(requested.traits as Traits);
     const indexes: number[] = [];
-    const refusing: number[] = [];
+    let refused = set;
     for (const [at, { key, limit }] of words.entries()) {
       const index = variantOf(limiter, set.indexes[at] as number, limit);
       indexes.push(index);
-      if (key === REFUSE || limit === 0) refusing.push(index);
-      else if (key) keys.set(index, key);
+      if (key === REFUSE && !isAsking) refused = refused.refusing(index);
+      else if (key && key !== REFUSE) keys.set(index, key);
+      if (limit === undefined) limits.set(index, "unknown");
+      else if (typeof limit === "number" && !(limit === 0 && isAsking)) limits.set(index, limit);
     }
-    // A preflight has neither body nor credentials: refusing it would keep out the request after it.
-    const isAsking = isPreflight(requested.traits as Traits);
-    const refused = isAsking ? set : refusing.reduce((all, index) => all.refusing(index), set);
     if (refused.refusedBy !== undefined) return refused;
     // The plans of a rule stand next to each other, so the indexes are still in order.
     const isSame = indexes.every((index, at) => index === set.indexes[at]);
-    const rules = isSame ? set : indexes.reduce((all, index) => all.and(index), limiter.noRules);
-    const told = words.flatMap(({ limit }, at) => {
-      if (limit === undefined || limit === 0) return [];
-      const number = typeof limit === "number" ? limit : undefined;
-      return keepLimit(visit, limiter, indexes[at] as number, requested, number) ?? [];
-    });
-    return told.length === 0 ? rules : Promise.all(told).then(() => rules);
+    return isSame ? set : indexes.reduce((all, index) => all.and(index), limiter.noRules);
   };
 
   return {
     keyOf: (ruleIndex) => keys.get(ruleIndex),
+    limits,
     rulesFor(set, requested) {
       const words = set.indexes.map((index) => ask(limiter.rules[index] as Rule));
       if (!words.some((word) => word instanceof Promise)) return apply(set, words as OwnWord[], requested);

@@ -1,5 +1,6 @@
 /** The changes of one rule: when each was made, when each isolate has to go by it, and which limits may therefore have decided a request. */
-import { type RuleChange, withLimit } from "../../../shared/protocol/change.ts";
+import type { RuleChange } from "../../../shared/protocol/change.ts";
+import { withLimit } from "../../../shared/protocol/limit.ts";
 import { capacity, type Rule } from "../../../shared/rules/rule.ts";
 import type { Isolate } from "../isolate.ts";
 

@@ -53,9 +53,14 @@ export class Orders {
     const back = { ...this.#rules, at: limit === null ? at : action.until - aheadMs };
     this.#quotas = [
       ...before,
-      ...(limit === null ? [] : [{ at, limit, capacity: limit, isOverride: true as const }]),
+      ...(limit === null ? [] : [{ at, limit, capacity: this.#scale(limit), isOverride: true as const }]),
       back,
     ];
+  }
+
+  /** A token bucket's burst follows an override in proportion. */
+  #scale(limit: number): number {
+    return Math.max(1, Math.round((this.#rules.capacity / this.#rules.limit) * limit));
   }
 
   /** The last reset until then. */

@@ -41,6 +41,7 @@ describe("reset", () => {
     const window = windowAt(owner.rule.grid, T0);
     expect(reply).toEqual({ result: { ...SHOWN, window, resetAt: T0, found: true } });
     expect(news).toEqual({
+      quota: { limit: 4, capacity: 4 },
       key: KEY,
       ruleVersion: owner.rule.version,
       claimedBy: "LHR",
@@ -113,7 +114,7 @@ describe("reset", () => {
 
   it("lets in whom its news did not reach, with whatever is said next", () => {
     const owner = full();
-    const blocks = new Blocks(new Allowance(ruleWith()));
+    const blocks = new Blocks(new Allowance(ruleWith({ limit: 4 })));
     const { news: barred } = owner.command({ kind: "block", until: at(50_000) });
     if (barred !== undefined) blocks.learn(barred, T0, true, T0);
     expect(blocks.until(T0)).toBe(at(MINUTE));
@@ -159,7 +160,15 @@ describe("block and unblock", () => {
     expect([...rows.keys()]).toEqual([`${owner.rule.version}.${KEY}`]);
     // Two windows after the block ends nobody remembers the account's epoch.
     expect(alarmAt).toBe(at(90_000 + 2 * MINUTE + 2 * CLOCK_SKEW_MAX));
-    const said = { epoch: 1, version: 1, barredMs: 90_000, byHand: true, claimedMs: 0, recall: [] };
+    const said = {
+      epoch: 1,
+      version: 1,
+      quota: { limit: 4, capacity: 4 },
+      barredMs: 90_000,
+      byHand: true,
+      claimedMs: 0,
+      recall: [],
+    };
     expect(news).toEqual([{ key: KEY, ruleVersion: owner.rule.version, ...said }]);
     owner.row = rows.values().next().value;
     expect(owner.restart().answer({ want: [1] })).toMatchObject({ epoch: 2, credit: 0, barredMs: 90_000 });

@@ -93,7 +93,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/client.ts",
-        "return this.claimedUntil > now || this.#recent.used(now) > this.#allowance.quiet;",
+        "return this.claimedUntil > now || this.#recent.used(now) > this.allowance.quiet;",
         "return now < 0;",
       ),
     ],
@@ -130,7 +130,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/blocks.ts",
-        "if (after(this.#heardAt, durationMs(2 * this.#allowance.rule.window)) > now) return;",
+        "if (after(this.#heardAt, durationMs(2 * this.allowance.rule.window)) > now) return;",
         "if (now > 0) return;",
       ),
     ],

@@ -81,8 +81,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/client.ts",
-        "this.#allowance.silent - floor - this.usedOrKept(now)",
-        "this.#allowance.silent - floor - Math.max(0, this.usedOrKept(now) - this.#confirmed)",
+        "this.allowance.silent - floor - this.usedOrKept(now)",
+        "this.allowance.silent - floor - Math.max(0, this.usedOrKept(now) - this.#confirmed)",
       ),
     ],
     caughtBy: ["bound", "spending"],
@@ -195,7 +195,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "who is barred may use what was lent",
     seed: 21,
-    edits: [edit("isolate/client.ts", "this.blocks.barredUntil > now ? 0 :", "now < 0 ? 0 :")],
+    edits: [edit("isolate/client.ts", "this.blocks.isBarred(now) ? 0 :", "now < 0 ? 0 :")],
     caughtBy: ["penalty"],
   },
   {

@@ -47,7 +47,7 @@ describe("the row of an account", () => {
     Object.assign(account, { former: [{ limit: 7, burst: 8, until: NOW }], commandedAt: epochMs(NOW - 2) });
     account.warnedUntil = later(5);
     account.change = { id: 1, until: later(7), limit: 0, blockForMs: durationMs(6) };
-    account.penalty = { until: later(9), forgottenAt: later(99) };
+    account.penalty = { until: later(9), forgottenAt: later(99), limit: 3, shadow: true };
     account.slots.push({ at: NOW, cost: 2, spanMs: durationMs(7) });
     account.shares.all.set("3f9c21d07ab84e55.7", share);
     account.shares.foldedUntil = later(60_000);

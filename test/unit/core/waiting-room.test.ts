@@ -1,6 +1,7 @@
 /** How many requests may wait in one isolate, over all clients: what is left for whom, and that places come back. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { Allowance } from "../../../shared/isolate/allowance.ts";
 import { CLAIMS_BURST } from "../../../shared/isolate/fair-claims.ts";
 import { WAIT_MAX, WAITERS_MAX, type Waiter } from "../../../shared/isolate/sender.ts";
 import { WAITERS_MAX_ALL, WaitingRoom } from "../../../shared/isolate/waiting-room.ts";
@@ -12,6 +13,7 @@ import { at, T0 } from "./credit-owner.ts";
 
 const waiterAt = (queuedAt: EpochMs): Waiter => ({
   ...{ cost: 1, isOpen: false, queuedAt, state: "waits", kept: undefined, retryAt: NEVER },
+  allowance: new Allowance(ruleWith()),
   wake: () => {},
 });
 /** Lets as many requests of one key in as may come at once. */

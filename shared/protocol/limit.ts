@@ -1,0 +1,72 @@
+/**
+ * A limit is a value that each request brings along. It is not part of a counter's identity, so requests with different limits
+ * can share one counter, and each is judged by its own limit. The first of these that exists is the limit in force:
+ *
+ *    1. a manual override of the client
+ *    2. a number that the Worker's code returned for this request
+ *    3. a temporary change of the rule or plan
+ *    4. the limit of the plan, or else of the rule
+ *
+ * `resolveLimit` is the only place that knows this order. Isolates, owners and the API all call it.
+ */
+import * as v from "valibot";
+import { LIMIT_TIMES_WINDOW_MAX } from "../rules/rule-schema.ts";
+import { count } from "./fields.ts";
+
+/** A limit per window, and the largest cost that fits at once. They differ only for a token bucket. Both may be 0. */
+export const limitValueSchema = v.object({ limit: count, capacity: count });
+export type LimitValue = Readonly<v.InferOutput<typeof limitValueSchema>>;
+
+/** True if `a` allows no more than `b`. A client that is over `b` is then over `a`, and a lease under `a` is valid under `b`. */
+export const isWithin = (a: LimitValue, b: LimitValue): boolean =>
+  a.limit <= b.limit && a.capacity <= b.capacity;
+
+export const maxLimit = (a: LimitValue, b: LimitValue): LimitValue =>
+  isWithin(a, b) ? b : { limit: Math.max(a.limit, b.limit), capacity: Math.max(a.capacity, b.capacity) };
+
+/**
+ * What a request says about its limit: a number from code, `rule` for the limit of its rule or plan, or `unknown` if the code
+ * failed or was not involved. With `unknown`, the client keeps the number that it had last.
+ */
+export type RequestLimit = number | "rule" | "unknown";
+
+/** A rule or a policy. */
+interface Limited {
+  readonly limit: number;
+  readonly burst?: number | undefined;
+}
+
+/** The sources of a limit besides the rule, in order of precedence. */
+export interface LimitSources {
+  readonly override?: number | undefined;
+  readonly fromCode?: number | undefined;
+  readonly change?: number | undefined;
+}
+
+/** Returns the rule with the limit that is in force, or the rule itself if no source has a limit. */
+export function resolveLimit<Rule extends Limited>(
+  rule: Rule,
+  windowMs: number,
+  { override, fromCode, change }: LimitSources,
+): Rule & { readonly none?: boolean | undefined } {
+  const limit = override ?? fromCode ?? change;
+  return limit === undefined ? rule : withLimit(rule, limit, windowMs);
+}
+
+/**
+ * Returns a rule or a policy with another limit. A token bucket's burst changes in proportion. Messages cannot carry a limit of 0,
+ * so 0 becomes 1 with `none`.
+ * @param windowMs caps the burst at what an owner can count exactly
+ */
+export function withLimit<Rule extends Limited>(
+  rule: Rule,
+  wanted: number,
+  windowMs = 1,
+): Rule & { readonly none: boolean } {
+  const limit = Math.max(1, wanted);
+  const limited = { ...rule, limit, none: wanted === 0 };
+  if (rule.burst === undefined) return limited;
+  const scaled = rule.burst === 0 ? limit : Math.round((rule.burst / rule.limit) * limit);
+  const burstMax = Math.max(limit, Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs));
+  return { ...limited, burst: Math.max(1, Math.min(scaled, burstMax)) };
+}
