@@ -16,11 +16,15 @@ export class ChangeStore {
     this.#all = (kv.get(ROW) as readonly SignedChange[] | undefined) ?? [];
   }
 
-  /** Stores changes that are newer than its own, and forgets those that nobody has to be told of any more. Returns all that it keeps. */
+  /** Stores changes that are newer than its own, and forgets those that nobody has to be told of any more. Returns all that it keeps: the same array as before if nothing changed. */
   take(changes: readonly SignedChange[], now: EpochMs): readonly SignedChange[] {
     const kept = newest([...this.#all, ...changes]).filter(({ keptUntil }) => keptUntil > now);
-    const isSame = changes.length === 0 && kept.length === this.#all.length;
-    if (!isSame) this.#kv.put(ROW, kept);
+    const isKnown = ({ id, ruleVersion, keptUntil }: SignedChange): boolean =>
+      this.#all.some(
+        (own) => own.id === id && own.ruleVersion === ruleVersion && own.keptUntil === keptUntil,
+      );
+    if (kept.length === this.#all.length && kept.every(isKnown)) return this.#all;
+    this.#kv.put(ROW, kept);
     this.#all = kept;
     return kept;
   }

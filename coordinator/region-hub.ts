@@ -12,6 +12,7 @@
  * those clients.
  */
 import * as platform from "cloudflare:workers";
+import { ChangeSync } from "../shared/hub/change-sync.ts";
 import type { ClaimTold } from "../shared/hub/claim-told.ts";
 import type { KeptFrame } from "../shared/hub/feed.ts";
 import { LOOK_PAUSE } from "../shared/hub/letters.ts";
@@ -49,6 +50,7 @@ const REPORTED: DurationMs = durationMs(LOOK_PAUSE + 300);
 export class RegionHub extends platform.DurableObject<Env> {
   #opened: HubParts | undefined;
   #name: string | undefined;
+  readonly #changeSync = new ChangeSync();
   #alarmStands = false;
   #unreadableReported = false;
 
@@ -169,12 +171,24 @@ export class RegionHub extends platform.DurableObject<Env> {
   /** Stores changes of rules, and tells the region's isolates. Returns all that it keeps. */
   ruleChanges(changes: readonly SignedChange[]): readonly SignedChange[] {
     const now = epochMs(Date.now());
+    const before = this.#hub.changes.take([], now);
     const kept = this.#hub.changes.take(changes, now);
-    if (changes.length === 0) return kept;
+    if (kept === before) return kept;
     deliver(this.#watchers(), [{ ...this.#hub.feed.here, changes: kept }]);
     this.#hub.viewers.reported();
     this.#inBackground(this.#forgetLater(now));
     return kept;
+  }
+
+  /** Exchanges rule changes with another hub if that is due, in case one of the two missed a call. */
+  #syncChanges(now: EpochMs): void {
+    const own = this.#hub.changes.take([], now);
+    const peer = this.#changeSync.choosePeer(requireName(this.ctx), own, now);
+    if (peer === undefined) return;
+    const exchange = async (): Promise<void> => {
+      this.ruleChanges(await this.env.REGION_HUB.getByName(peer, { locationHint: peer }).ruleChanges(own));
+    };
+    this.#inBackground(exchange());
   }
 
   /** Returns the busiest clients of each isolate. Isolates report them only while somebody looks, so they may have to be asked. */
@@ -286,6 +300,7 @@ export class RegionHub extends platform.DurableObject<Env> {
     const place = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
     const missed = this.#hub.changes.before(this.#hub.feed.catchUp(query.get("feed") ?? "", place, now), now);
+    this.#syncChanges(now);
     const { notice } = this.#hub.viewers;
     deliver([server], notice === undefined ? missed : [...missed, notice]);
     this.#hub.store.recall(query.get("source") ?? "", (receipt) => tell(server, receipt), now);

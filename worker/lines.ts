@@ -4,13 +4,14 @@
  *    denied ─┬─ no place, or no room in time ─▶ 429
  *            └─▶ waits for a turn ─┬─ it comes ─────▶ the other rules decide ─▶ the turn is charged, or given back
  *                                  ├─ time is over ─▶ decided once more, for good
+ *                                  ├─ rule changes ─▶ leaves the queue, and is decided under the change
  *                                  └─ disconnect ───▶ leaves the queue, and nothing is charged
  *
  * The owner keeps the order, and the bound on a client's places in the whole world. The isolate keeps to that bound too, so that a flood
  * costs no call for each request, and to one of its own for all clients.
  */
 import type { Env } from "../coordinator/env.ts";
-import { sleep } from "../coordinator/timer.ts";
+import { sleep, within } from "../coordinator/timer.ts";
 import type { Client } from "../shared/isolate/client.ts";
 import type { Decision, Quota } from "../shared/isolate/decision.ts";
 import { COMMAND_MAX } from "../shared/protocol/commands.ts";
@@ -33,6 +34,9 @@ const CLOSED: DurationMs = durationMs(250);
  */
 const LOOK: DurationMs = durationMs(5);
 const LOOKS_MAX = 50;
+
+/** A queued request checks this often whether its rule was changed. No other request's context may wake it. */
+const CHANGE_POLL: DurationMs = durationMs(250);
 
 interface LinePlace {
   readonly client: Client;
@@ -79,9 +83,26 @@ export class Lines {
     const places = Math.min(LINE_MAX, Math.ceil(limit / cost) * Math.ceil(waitMax / window));
     const place = { client, until, weight: 1 };
     if (signal?.aborted || !this.#enter(place, places)) return undefined;
-    const key = { ...keyOfHash(client.key), label: client.label, limit: over.requestLimit };
+    const { base } = over.allowance;
+    const changeId = base.change?.id;
+    const isOutdated = (): boolean => base.change?.id !== changeId;
+    const key = {
+      ...keyOfHash(client.key),
+      label: client.label,
+      limit: over.requestLimit,
+      change: base.heard,
+    };
     const ticket = newTicket();
-    const asked = { ticket, cost, cameAt: since, places, waitMs: waitMax, holdMs: COMMAND_MAX, signal };
+    const asked = {
+      ticket,
+      cost,
+      cameAt: since,
+      places,
+      waitMs: waitMax,
+      holdMs: COMMAND_MAX,
+      signal,
+      isOutdated,
+    };
     const settleTicket = (charged: number): Promise<unknown> => {
       const send = () => command(this.#env, rule, key, { kind: "settle", ticket, cost: charged });
       // An owner that died is back at once. A turn that is never settled is charged when its time is over.
@@ -90,18 +111,18 @@ export class Lines {
         .catch(() => {});
     };
     const acquiring = acquire(this.#env, rule, key, asked).catch(() => undefined);
-    const said = await waitUnlessAborted(acquiring, signal);
+    const said = await waitUnlessOutdated(waitUnlessAborted(acquiring, signal), isOutdated);
     const isHeld = said?.admitted === true;
     const isBefore = (other: LinePlace): boolean =>
       other.client === client && other.weight === 1 && other.until < until;
     for (let looks = 0; isHeld && looks < LOOKS_MAX && [...this.#places].some(isBefore); looks += 1)
       await sleep(LOOK);
-    if (signal?.aborted) {
+    if (signal?.aborted || (isOutdated() && !isHeld)) {
       this.#places.delete(place);
       background.waitUntil(settleTicket(0));
       // A call that is still in flight registers the ticket again when it ends, and may even get the turn.
       if (said === undefined) background.waitUntil(acquiring.then(() => settleTicket(0)));
-      return undefined;
+      return signal?.aborted ? undefined : { turn: undefined, settle: () => {} };
     }
     const hasTicket = isHeld || said?.ticket !== undefined;
     if (hasTicket) this.#places.delete(place);
@@ -136,4 +157,14 @@ function waitUnlessAborted<T>(promise: Promise<T>, signal?: AbortSignal): Promis
     signal?.addEventListener("abort", () => resolve(undefined));
     promise.then(resolve, reject);
   });
+}
+
+/** Resolves like `promise`, or to `undefined` soon after `isOutdated` begins to return true. */
+async function waitUnlessOutdated<T>(promise: Promise<T>, isOutdated: () => boolean): Promise<T | undefined> {
+  const boxed = promise.then((value) => ({ value }));
+  while (!isOutdated()) {
+    const result = await within(boxed, CHANGE_POLL);
+    if (result !== undefined) return result.value;
+  }
+  return undefined;
 }

@@ -19,7 +19,7 @@ export async function checkRunning(url: string, wish: Wish): Promise<number> {
   const lines = rules.flatMap((rule) => [
     `  ${describe(rule)}`,
     ...changes
-      .filter(({ ruleVersion }) => ruleVersion === rule.version)
+      .filter(({ ruleVersion }) => ruleVersion === (rule.variantId ?? rule.version))
       .map((one) => `    ${describeChange(one)}`),
   ]);
   const verdict = `${url}: ${count(rules.length, "rule")} running, ${changes.length || "none"} changed`;

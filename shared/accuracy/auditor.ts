@@ -127,6 +127,8 @@ export class Auditor {
   }
 
   #stateFor({ rule, stepMs }: AccuracyReport, now: EpochMs): AuditState {
+    // A rule keeps its auditor when it is edited. Decisions under the old limit say nothing about the new one.
+    if (this.#state !== undefined && !decidesAlike(this.#state.policy, rule)) this.#state = undefined;
     this.#state ??= {
       policy: rule,
       stepMs,
@@ -245,3 +247,6 @@ const gridOf = ({ policy }: AuditState, { offsetMs }: AuditedKey, index: number)
   policy.calendar === undefined
     ? { lengthMs: policy.grid.lengthMs, offsetMs }
     : gridAround(calendarWindowOf(policy.calendar, index));
+
+const decidesAlike = (a: RulePolicy, b: RulePolicy): boolean =>
+  a.limit === b.limit && a.none === b.none && a.burst === b.burst && a.blockForMs === b.blockForMs;

@@ -81,7 +81,8 @@ export class Observations {
   note({ ruleIndex, hi, lo, at, cost, outcome, byHand }: Judged): void {
     const rule = this.#rules[ruleIndex];
     const desk = this.#desks[ruleIndex];
-    if (rule === undefined || desk === undefined) return;
+    // An auditor replays requests under one limit, the rule's own.
+    if (rule === undefined || desk === undefined || rule.sharesId === true) return;
     const grid = gridOf(rule, lo, at);
     const window = windowAt(grid, at);
     const open = this.#open(desk, hex32(hi) + hex32(lo), grid.offsetMs, window);

@@ -73,6 +73,7 @@ export class Episodes {
       const rule = rules.find(({ version }) => version === told.rule)?.name ?? told.rule;
       const episode: Episode = {
         ...{ ...known, ...told, name: rule, parts: known?.parts ?? [] },
+        limit: told.limit,
         since: earlier(known?.since ?? told.since, told.since),
         last: later(known?.last ?? told.last, told.last),
       };
@@ -164,10 +165,10 @@ const stored = (episode: Episode): StoredEpisode => ({ ...episode, denied: Math.
 
 /** An episode for the live page. */
 export const toldOf = (episode: Episode): EpisodeTold => {
-  const { rule, name, hash, label, others, since, last, about = null, parts, letInAt } = episode;
+  const { rule, name, hash, label, others, since, last, about = null, parts, letInAt, limit } = episode;
   const pops: Record<string, number> = {};
   for (const [, pop, , , denied] of parts) pops[pop] = (pops[pop] ?? 0) + denied;
-  const who = { rule, name, hash, key: label ?? hash, others };
+  const who = { rule, name, hash, key: label ?? hash, others, ...(limit !== undefined && { limit }) };
   const told = { ...who, since, last, denied: deniedIn(episode), pops, about, perSecond: 0 };
   return letInAt === undefined ? told : { ...told, letInAt };
 };

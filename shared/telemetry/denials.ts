@@ -52,6 +52,8 @@ export interface DeniedClient extends DeniedWho {
   readonly since: EpochMs;
   readonly last: EpochMs;
   readonly denied: number;
+  /** The limit of the latest rejected request, if that was not the rule's own. */
+  readonly limit?: number | undefined;
   readonly about?: About;
 }
 
@@ -59,6 +61,7 @@ interface OpenEpisode extends DeniedWho {
   readonly since: EpochMs;
   last: EpochMs;
   denied: number;
+  limit?: number | undefined;
   about?: About;
 }
 
@@ -72,8 +75,9 @@ export class Denials {
    * @param who called once per episode
    * @param about called for the 1st, 2nd, 4th, 8th … denial; returns `undefined` where details are not
    *   allowed
+   * @param limit the request's limit, if it is not the rule's own
    */
-  note(tag: Tag, now: EpochMs, who: () => DeniedWho, about: () => About | undefined): void {
+  note(tag: Tag, now: EpochMs, who: () => DeniedWho, about: () => About | undefined, limit?: number): void {
     const name = nameOf(tag);
     const known = this.#episodes.get(name);
     const isOn = known !== undefined && after(known.last, EPISODE_GAP) > now;
@@ -82,6 +86,7 @@ export class Denials {
     if (episode !== this.#newest) this.#putLast(name, episode);
     episode.last = now;
     episode.denied += 1;
+    if (limit !== episode.limit) episode.limit = limit;
     // Scrapers change their path with each request. Reading the details at powers of two keeps them recent at
     // little cost.
     const shown = (episode.denied & (episode.denied - 1)) === 0 ? about() : undefined;

@@ -41,6 +41,8 @@ export interface Switches {
 /** A rule of the Worker that serves the page. */
 export interface LiveRule extends Switches {
   readonly version: string;
+  /** Only for a plan that shares `version` with its rule: the id that a temporary change of this plan has as `ruleVersion`. */
+  readonly variantId?: string;
   readonly name: string;
   readonly plan?: string;
   readonly limit: number;
@@ -221,6 +223,8 @@ export interface EpisodeTold {
   readonly key: string;
   /** The same client under other rules: rule version and key hash. */
   readonly others: readonly (readonly [rule: string, hash: string])[];
+  /** The limit of the latest rejected request, if that was not the rule's own. */
+  readonly limit?: number;
   readonly since: number;
   readonly last: number;
   readonly denied: number;

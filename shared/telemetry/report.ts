@@ -60,6 +60,7 @@ export const deniedSchema = v.object({
   since: time,
   last: time,
   denied: positive,
+  limit: v.optional(count),
   about: v.exactOptional(v.object({ path: v.string(), country: v.string(), agent: v.string() })),
 });
 

@@ -113,14 +113,22 @@ export class Tally {
 
   /** A snapshot by name. Rules without requests are left out. */
   read({ counts }: Counted): TallyReading {
-    const rules = this.rules.flatMap((rule, index) => {
+    const rows = new Map<string, RuleCounts>();
+    for (const [index, { version, name, mode }] of this.rules.entries()) {
       const outcomes = part(counts, index * OUTCOME_COUNT, OUTCOME_COUNT);
+      if (outcomes.every((count) => count === 0)) continue;
       const causes = part(counts, this.#degradedAt + index * DEGRADED_CAUSES.length, DEGRADED_CAUSES.length);
-      if (outcomes.every((count) => count === 0)) return [];
-      const { version, name, mode } = rule;
       const further = part(counts, this.#furtherAt + index * FURTHER_COUNT, FURTHER_COUNT);
-      return [{ version, name, mode, counts: outcomes, degraded: causes, further }];
-    });
+      // Hubs expect one row per version, which the plans of a rule may share.
+      const known = rows.get(version);
+      rows.set(version, {
+        ...{ version, name, mode },
+        counts: addUp(outcomes, known?.counts),
+        degraded: addUp(causes, known?.degraded),
+        further: addUp(further, known?.further),
+      });
+    }
+    const rules = [...rows.values()];
     const single = (index: number): number => counts[this.#singlesAt + index] ?? 0;
     return {
       rules,
@@ -146,6 +154,9 @@ const SINGLES = 6;
 
 const part = (counts: Float64Array, from: number, length: number): number[] =>
   Array.from(counts.subarray(from, from + length));
+
+const addUp = (counts: readonly number[], more: readonly number[] = []): number[] =>
+  counts.map((count, index) => count + (more[index] ?? 0));
 
 /** A snapshot of a tally. */
 export class Counted {

@@ -36,7 +36,7 @@ export class AccountsByName {
   /** Under which names hubs know a key: rule version, dot, tag; one for each plan. */
   tagsOf(rule: string, key: string, byHash: boolean): readonly string[] {
     return this.#rules
-      .named(rule)
+      .listCounters(rule)
       .map((one) => `${one.rule.version}.${tagDigits(this.#named(one, key, byHash).hash)}`);
   }
 
@@ -83,7 +83,7 @@ export class AccountsByName {
     action: CommandAction,
     byHash: boolean,
   ): Promise<readonly AccountState[]> {
-    const rules = this.#rules.named(name);
+    const rules = this.#rules.listCounters(name);
     for (const { rule } of rules) refuseTooLarge(rule, action);
     const ended = await Promise.allSettled(
       rules.map(async (one) => {

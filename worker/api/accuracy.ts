@@ -20,7 +20,8 @@ export async function accuracyOf(
   env: Pick<Env, "KEY_OWNER">,
   rules: readonly Pick<Rule, "version">[],
 ): Promise<readonly AccuracyFigures[]> {
-  const answers = await Promise.all(rules.map(({ version }) => ask(env, version)));
+  const versions = new Set(rules.map(({ version }) => version));
+  const answers = await Promise.all(Array.from(versions, (version) => ask(env, version)));
   const byName = new Map<string, AccuracyFigures>();
   for (const figures of answers) {
     if (figures === undefined || figures === null) continue;

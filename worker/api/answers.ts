@@ -50,6 +50,8 @@ export interface AccountState extends CommandResult {
 export interface RuleSummary extends Switches {
   readonly name: string;
   readonly version: string;
+  /** Only for a plan that shares `version` with its rule: the id that a temporary change of this plan has as `ruleVersion`. */
+  readonly variantId?: string;
   readonly plan?: string;
   readonly limit: number;
   readonly windowMs: number;

@@ -38,7 +38,7 @@ export class Hubs {
 
   /** Keys whose owner counts for everyone, under these rules, as far as this region's hub has heard. Newest first. */
   async claims(rules: readonly Rule[]): Promise<readonly Claim[]> {
-    const byVersion = new Map(rules.map((rule) => [rule.version, rule]));
+    const byVersion = new Map(rules.filter(({ sharesId }) => !sharesId).map((rule) => [rule.version, rule]));
     const hub = this.#env.REGION_HUB.getByName(this.#region, { locationHint: this.#region });
     const news = await inTime("the region's hub", () => hub.claims([...byVersion.keys()], CLAIMS_LISTED_MAX));
     return news.flatMap((item) => {

@@ -86,7 +86,10 @@ export class People {
       if (!isValid(index)) client.named.push(this.#keys.find(index, text, true) as NamedKey);
       client.named = [...new Map(client.named.map((key) => [key.hash, key])).values()];
     }
-    const found = await forget(this.#env, clients);
+    const found = await forget(
+      this.#env,
+      clients.filter(({ rule }) => rule.sharesId !== true),
+    );
     // The hub's message misses this isolate if it is not connected yet.
     this.#keys.cutUsage();
     const unreached = findUnreached(this.#rules, text, isValid);

@@ -4,8 +4,9 @@
  */
 import type { Env } from "../../coordinator/env.ts";
 import { type Decision, type Quota, uncounted } from "../../shared/isolate/decision.ts";
+import { withLimit } from "../../shared/protocol/limit.ts";
 import { capacity, type Rule } from "../../shared/rules/rule.ts";
-import { epochMs, secondsUntil } from "../../shared/time.ts";
+import { type EpochMs, epochMs, secondsUntil } from "../../shared/time.ts";
 import type { LimitDecision, RuleQuota, SettlementResult } from "./answers.ts";
 import { command, forbidRepeat } from "./command.ts";
 import {
@@ -19,7 +20,7 @@ import {
 import { keyOfHash, type NamedKey, type NamedKeys, type NamedRequest } from "./named-keys.ts";
 import { refund } from "./refund.ts";
 import type { RuleNames } from "./rule-names.ts";
-import { acquire } from "./turns.ts";
+import { acquire, newTicket } from "./turns.ts";
 
 /** A request under the rule that its caller means. */
 export interface PlacedRequest extends NamedRequest {
@@ -65,18 +66,28 @@ export class RequestsByName {
     return this.#acquire(readTurn(input));
   }
 
-  async #acquire(turn: TurnRequest): Promise<LimitDecision> {
-    const { index, rule } = this.#rules.of(turn);
-    const named = this.#keys.find(index, turn.key, true) as NamedKey;
-    const admits = this.#keys.admitsUnasked(index, turn.key);
-    if (admits !== undefined)
-      return {
-        ...decisionOf(uncounted(rule, admits), rule),
-        ...(admits && { receipt: `${rule.version}.${named.hash}.${NOTHING_HELD}` }),
-      };
-    const acquired = acquire(this.#env, rule, named, { ...turn, cost: rule.cost * (turn.cost ?? 1) });
-    // The owner recognizes a repeat by its ticket, and the caller never learns the one that `acquire` generates.
+  #acquire(turn: TurnRequest): Promise<LimitDecision> {
+    const acquired = this.#waitForTurn({ ...turn, ticket: turn.ticket ?? newTicket() }, epochMs(Date.now()));
+    // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.
     return turn.ticket === undefined ? forbidRepeat(acquired, "the cost could be charged twice") : acquired;
+  }
+
+  /** Starts over, with the same ticket, whenever a temporary change of the rule begins or ends. */
+  async #waitForTurn(turn: TurnRequest, since: EpochMs): Promise<LimitDecision> {
+    const { index, rule } = this.#rules.of(turn);
+    for (;;) {
+      const named = this.#keys.find(index, turn.key, true) as NamedKey;
+      const admits = this.#keys.admitsUnasked(index, turn.key);
+      if (admits !== undefined)
+        return {
+          ...decisionOf(uncounted(rule, admits), rule),
+          ...(admits && { receipt: `${rule.version}.${named.hash}.${NOTHING_HELD}` }),
+        };
+      const isOutdated = (): boolean => this.#keys.changeOf(index)?.id !== named.change?.id;
+      const asked = { ...turn, cost: rule.cost * (turn.cost ?? 1), since, isOutdated };
+      const decision = await acquire(this.#env, rule, named, asked);
+      if (decision.ticket === undefined || !isOutdated()) return decision;
+    }
   }
 
   /** Settles a request that holds its cost. A second call changes nothing. */
@@ -111,7 +122,7 @@ export class RequestsByName {
     const now = epochMs(Date.now());
     const { remaining, retryAt } = account;
     const admitted = retryAt === null;
-    const tooLarge = cost > Math.max(capacity(rule), account.override?.limit ?? 0, named.change?.limit ?? 0);
+    const tooLarge = cost > Math.max(capacity(rule), capacity(withLimit(rule, account.limit, rule.window)));
     return {
       admitted,
       how: "owner",

@@ -13,6 +13,7 @@ import { withLimit } from "../../shared/protocol/limit.ts";
 import { quote } from "../../shared/quote.ts";
 import { isCountable } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { getVariantId } from "../../shared/rules/variant-id.ts";
 import type { SignedChange } from "../../shared/telemetry/live.ts";
 import { durationMs, epochMs, formatDuration } from "../../shared/time.ts";
 import { write } from "./change-log.ts";
@@ -43,8 +44,7 @@ export const changesInForce = async ({
   region,
   byName,
 }: ApiCall): Promise<readonly SignedChange[] | null> =>
-  (await exchange(env, region))?.filter((one) => isInForce(one) && byName.rules.ofVersion(one.ruleVersion)) ??
-  null;
+  (await exchange(env, region))?.filter((one) => isInForce(one) && byName.rules.hasTarget(one)) ?? null;
 
 export async function changeRule(name: string, input: unknown, call: ApiCall): Promise<unknown> {
   const { env, region, byName, by } = call;
@@ -60,7 +60,7 @@ export async function changeRule(name: string, input: unknown, call: ApiCall): P
     Promise.all(REGIONS.map((one) => exchange(env, one, changes)));
   const ofRules = (kept: readonly (readonly SignedChange[] | undefined)[]): readonly SignedChange[] =>
     newest(kept.flatMap((one) => one ?? [])).filter((one) =>
-      rules.some(({ version }) => version === one.ruleVersion),
+      rules.some((rule) => getVariantId(rule) === one.ruleVersion),
     );
 
   const nearest = await exchange(env, region);
@@ -90,7 +90,7 @@ export async function changeRule(name: string, input: unknown, call: ApiCall): P
 
   const times = following(known, durationMs(1_000 * seconds), epochMs(Date.now()), Math.random());
   const kept = await everywhere(
-    rules.map((rule) => ({ ...change, ...times, plan: rule.plan?.name, ruleVersion: rule.version })),
+    rules.map((rule) => ({ ...change, ...times, plan: rule.plan?.name, ruleVersion: getVariantId(rule) })),
   );
   const silent = REGIONS.filter((_, index) => !kept[index]).join(", ");
   write({ ...change, what: "change", plan, seconds }, silent ? "unknown" : "done");
@@ -127,7 +127,7 @@ async function deniedBy(
 ): Promise<number> {
   const limits = new Map<string, number>();
   for (const rule of rules) {
-    const before = replaced.find(({ ruleVersion }) => ruleVersion === rule.version);
+    const before = replaced.find(({ ruleVersion }) => ruleVersion === getVariantId(rule));
     const limit = limitOf(rule, change);
     if (change.blockForMs || limit < limitOf(rule, before)) limits.set(rule.version, limit);
   }

@@ -1,10 +1,12 @@
 /** Rules as callers name them. One name stands for several rules where each plan has its own. */
+import type { RuleChange } from "../../shared/protocol/change.ts";
 import { quote } from "../../shared/quote.ts";
 import { explainBound } from "../../shared/rules/bound.ts";
 import { planTest } from "../../shared/rules/conditions.ts";
 import { gridOf } from "../../shared/rules/grid.ts";
 import { isOfPlan } from "../../shared/rules/lists.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { getVariantId } from "../../shared/rules/variant-id.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { RuleSummary } from "./answers.ts";
 import { BadRequest, type LimitRequest } from "./limit-request.ts";
@@ -38,6 +40,16 @@ export class RuleNames {
     throw new BadRequest(`found rule ${quote(name)}; the rules are ${names}`, "unknown-rule");
   }
 
+  /** One rule for each counter that a client can have under a name. Plans that share the rule's counter are left out. */
+  listCounters(name: string): readonly PlacedRule[] {
+    return this.named(name).filter(({ rule }) => rule.sharesId !== true);
+  }
+
+  /** True if a temporary change is for one of these rules. */
+  hasTarget({ ruleVersion }: Pick<RuleChange, "ruleVersion">): boolean {
+    return this.#rules.some((rule) => getVariantId(rule) === ruleVersion);
+  }
+
   /** The rule that a request falls under: of its plan, or of the one that its key is in. An unlisted plan has the rule's own limit. */
   of({ rule: name, plan, key }: LimitRequest): PlacedRule {
     const rules = this.named(name);
@@ -63,6 +75,7 @@ export class RuleNames {
     return this.#rules.map((rule) => ({
       name: rule.name,
       version: rule.version,
+      ...(rule.sharesId === true && { variantId: getVariantId(rule) }),
       ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
       limit: rule.limit,
       windowMs: gridOf(rule, 0, epochMs(Date.now())).lengthMs,

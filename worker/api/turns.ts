@@ -31,6 +31,10 @@ interface TurnAsked extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
   readonly cost: number;
   /** Of a request: it has waited since then. */
   readonly cameAt?: EpochMs;
+  /** When the caller began to wait, if that was before this call. */
+  readonly since?: EpochMs;
+  /** Once this returns true, the wait ends with the owner's next reply. The caller keeps its ticket. */
+  readonly isOutdated?: () => boolean;
   /** The caller does not wait behind so many others. */
   readonly places?: number;
   /** After an abort the owner is not called again. The caller still has to settle the ticket. */
@@ -40,7 +44,7 @@ interface TurnAsked extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
 /** @param key the rule's key that is meant */
 export async function acquire(env: Env, rule: Rule, key: NamedKey, asked: TurnAsked): Promise<LimitDecision> {
   const { waitMs = 0, holdMs = HOLD_MS, ticket = newTicket(), cost, cameAt, places, signal } = asked;
-  const since = cameAt ?? epochMs(Date.now());
+  const since = cameAt ?? asked.since ?? epochMs(Date.now());
   let failures = 0;
   for (;;) {
     signal?.throwIfAborted();
@@ -54,7 +58,7 @@ export async function acquire(env: Env, rule: Rule, key: NamedKey, asked: TurnAs
       failures = 0;
       const { turn } = result;
       const isOver = turn?.state !== "waits" || epochMs(Date.now()) - since >= waitMs;
-      if (isOver) return decided(result, turn, rule, key, ticket);
+      if (isOver || asked.isOutdated?.()) return decided(result, turn, rule, key, ticket);
     } catch (error) {
       const pauseMs = PAUSES_MS[failures] ?? PAUSES_MS.at(-1) ?? 0;
       failures += 1;

@@ -5,7 +5,7 @@
 
 import { type Env, isOn } from "../../coordinator/env.ts";
 import type { Clients } from "../../shared/isolate/clients.ts";
-import type { Decision } from "../../shared/isolate/decision.ts";
+import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import { maskKey } from "../../shared/keys/display.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { Countable } from "../../shared/rules/requested.ts";
@@ -48,9 +48,9 @@ export class Observer {
   }
 
   /** Notes the decision of a request. */
-  decided({ rule, how, admitted, cause, retryAt }: Decision, charged: Countable, now: EpochMs): void {
+  decided({ rule, how, admitted, cause, retryAt, quotas }: Decision, charged: Countable, now: EpochMs): void {
     const ruleIndex = admitted ? -1 : this.#clients.rules.indexOf(rule);
-    if (!admitted) this.#deny(ruleIndex, charged, retryAt, now);
+    if (!admitted) this.#deny(ruleIndex, charged, retryAt, quotas, now);
     if (!admitted && this.#analytics !== undefined) this.#denied(rule, ruleIndex, how, charged, now);
     if (how === "degraded" || this.#degraded.isOn)
       this.#spells(this.#clients.rules.indexOf(rule), how, charged, now, cause);
@@ -75,7 +75,13 @@ export class Observer {
     };
   }
 
-  #deny(ruleIndex: number, charged: Countable, retryAt: EpochMs, now: EpochMs): void {
+  #deny(
+    ruleIndex: number,
+    charged: Countable,
+    retryAt: EpochMs,
+    quotas: readonly Quota[],
+    now: EpochMs,
+  ): void {
     const { rules, hashers } = this.#clients;
     const [rule, hasher] = [rules[ruleIndex], hashers[ruleIndex]];
     if (rule === undefined || hasher === undefined) return;
@@ -83,7 +89,10 @@ export class Observer {
     const who = () => {
       const others = rules.flatMap((other, index): [string, KeyHash][] =>
         // A caller names a key under one rule only.
-        charged.traits !== undefined && other !== rule && other.key.join("&") === rule.key.join("&")
+        charged.traits !== undefined &&
+        other.version !== rule.version &&
+        !other.sharesId &&
+        other.key.join("&") === rule.key.join("&")
           ? [[other.version, hashers[index]?.hash(charged.keyOf(index)) ?? ""]]
           : [],
       );
@@ -92,7 +101,9 @@ export class Observer {
       return { rule: rule.version, hash, label, others: others.slice(0, OTHER_RULES_MAX) };
     };
     const about = () => (this.#isTold ? aboutOf(charged) : undefined);
-    this.#denials.note(hasher, now, who, about);
+    const limit = quotas.find((quota) => quota.rule === rule)?.limit;
+    const isOwnLimit = rule.sharesId === true || limit !== this.#clients.allowances[ruleIndex]?.limit;
+    this.#denials.note(hasher, now, who, about, isOwnLimit ? limit : undefined);
     this.#roster.note(hasher, retryAt, now, () => {
       const { hash, label, others } = who();
       const { path = "", agent = "", country = "" } = about() ?? {};

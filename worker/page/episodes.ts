@@ -17,8 +17,10 @@ const GAP_MS = 300_000;
 /** A continuous time in which one rule denied one client. */
 export interface ClientEpisode extends ChosenClient {
   readonly id: string;
-  /** The rule's version, which also tells the client's plan. */
+  /** The rule's version. */
   readonly version: string;
+  /** The limit of the latest rejected request, if that was not the rule's own. */
+  readonly limit?: number | undefined;
   readonly since: number;
   readonly last: number;
   readonly denied: number;
@@ -189,6 +191,7 @@ function together(known: ClientEpisode | undefined, told: EpisodeTold, state: St
     id: known?.id ?? `${told.name} ${told.hash} ${told.since}`,
     ...{ version: told.rule, rule: told.name, key: told.key, hash: told.hash },
     others: known?.others ?? others,
+    limit: known !== undefined && known.last > told.last ? known.limit : told.limit,
     since: known?.since ?? told.since,
     last: Math.max(known?.last ?? 0, told.last),
     denied: (known?.denied ?? 0) + told.denied,
@@ -211,7 +214,7 @@ const LETS_IN = ["unblock", "reset", "override"];
 export function quotasOf(
   state: State,
   now: number,
-): (client: Pick<ClientEpisode, "version" | "rule" | "hash">) => LiveRule | undefined {
+): (client: Pick<ClientEpisode, "version" | "rule" | "hash" | "limit">) => LiveRule | undefined {
   const byName = new Map(Array.from(state.rules.values(), (rule) => [rule.name, rule]));
   const own = new Map(
     state.everywhere
@@ -220,9 +223,9 @@ export function quotasOf(
         what === "override" && limit != null ? [[`${rule} ${hash}`, limit] as const] : [],
       ),
   );
-  return ({ version, rule, hash }) => {
+  return ({ version, rule, hash, limit }) => {
     const quota = state.rules.get(version) ?? byName.get(rule);
-    return quota && { ...quota, limit: own.get(`${rule} ${hash}`) ?? quota.limit };
+    return quota && { ...quota, limit: own.get(`${rule} ${hash}`) ?? limit ?? quota.limit };
   };
 }
 

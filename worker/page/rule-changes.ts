@@ -6,6 +6,7 @@ import type { Unconfirmed } from "./admin.ts";
 import { byId, html, keyed, setText } from "./dom.ts";
 import { tellDone } from "./done.ts";
 import { count } from "./format.ts";
+import { getRuleKey } from "./state.ts";
 import { quota, timeOfDay } from "./words.ts";
 
 export interface RuleChangesOptions {
@@ -78,7 +79,7 @@ export class RuleChanges {
 
   #words(change: SignedChange): string {
     const { who, by, limit, mode, blockForMs, until, ruleVersion } = change;
-    const rule = this.#deployed.find(({ version }) => version === ruleVersion);
+    const rule = this.#deployed.find((one) => getRuleKey(one) === ruleVersion);
     const effects = [
       limit !== undefined && rule && `admits ${quota({ ...rule, limit })} instead of ${count(rule.limit)}`,
       blockForMs !== undefined && `blocks for ${formatDuration(blockForMs)}`,

@@ -85,7 +85,7 @@ export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
       state.beganAt ||= message.now;
       state.mayChange = message.mayChange !== false;
       state.deployed = message.rules;
-      state.rules = new Map(message.rules.map((rule) => [rule.version, rule]));
+      state.rules = new Map(message.rules.map((rule) => [getRuleKey(rule), rule]));
       // After `hello`, everything in force is sent again.
       state.claims.clear();
       state.silent.clear();
@@ -126,17 +126,20 @@ export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
   }
 }
 
+/** A rule's key in `State.rules`. A version that plans share leads to the variant for clients without a plan. */
+export const getRuleKey = ({ variantId, version }: LiveRule): string => variantId ?? version;
+
 /** Gives the rules the limits of the changes that are in force now, and returns these changes. */
 export function applyChanges(state: State, now: number): readonly SignedChange[] {
   const known = newest([...state.limited.values()].flatMap(({ ruleChanges = [] }) => ruleChanges));
   const changes = known.filter(({ until, ruleVersion }) => until > now && state.rules.has(ruleVersion));
   const changed = (rule: LiveRule): LiveRule => {
-    const change = changes.find(({ ruleVersion }) => ruleVersion === rule.version);
+    const change = changes.find(({ ruleVersion }) => ruleVersion === getRuleKey(rule));
     return change === undefined
       ? rule
       : { ...rule, limit: change.limit ?? rule.limit, mode: change.mode ? "shadow" : rule.mode };
   };
-  state.rules = new Map(state.deployed.map((rule) => [rule.version, changed(rule)]));
+  state.rules = new Map(state.deployed.map((rule) => [getRuleKey(rule), changed(rule)]));
   return changes;
 }
 
