@@ -32,14 +32,14 @@ import {
   writeReceipt,
 } from "../shared/telemetry/report.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../shared/time.ts";
-import { readTold, TAKES_USAGE } from "../shared/usage/parts.ts";
+import { readTold, TAKES_USAGE, writeCut } from "../shared/usage/parts.ts";
 import { answerCall, ending } from "./calls.ts";
-import type { Env } from "./env.ts";
+import { type Env, omitVariables } from "./env.ts";
 import { FOUND_ROW, HubParts } from "./hub-parts.ts";
 import { forgetAt } from "./memory.ts";
 import { requireName } from "./object-name.ts";
 import { objectsOf } from "./objects.ts";
-import { sleep } from "./timer.ts";
+import { sleep, startTimer } from "./timer.ts";
 
 /** Marks isolates' connections, in contrast to those of live pages. */
 const WATCH_TAG = "watch";
@@ -55,7 +55,8 @@ export class RegionHub extends platform.DurableObject<Env> {
   #unreadableReported = false;
 
   constructor(ctx: DurableObjectState, env: Env) {
-    super(ctx, { ...env, ...objectsOf(env, platform.exports, ending) });
+    const usable = omitVariables(env);
+    super(ctx, { ...usable, ...objectsOf(usable, platform.exports, ending) });
   }
 
   get #hub(): HubParts {
@@ -86,7 +87,7 @@ export class RegionHub extends platform.DurableObject<Env> {
     const pause = feed.take(news, now);
     // A repeated announcement may be older than the latest denial.
     for (const item of news) if (feed.isNewest(item)) memory.heard(item, now);
-    if (pause !== undefined) setTimeout(() => this.#flush(), pause);
+    if (pause !== undefined) startTimer(() => this.#flush(), pause);
     if (this.#hub.blocks.take(news, now)) this.#inBackground(this.#forgetLater(now));
     return CREDIT_SCHEMA;
   }
@@ -147,6 +148,7 @@ export class RegionHub extends platform.DurableObject<Env> {
     const now = epochMs(Date.now());
     const { memory, stories, store, viewers, forgotten } = this.#hub;
     forgotten.add(hashes, now);
+    for (const socket of this.#watchers()) send(socket, writeCut(now));
     for (const hash of hashes) stories.delete(tagDigits(hash));
     const found = memory.forgetClients(new Set(hashes));
     store.storeNow(now);
