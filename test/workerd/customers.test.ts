@@ -15,7 +15,8 @@ import { ruleOf } from "./fresh-worker.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
-const RULES = [ruleOf({ limit: 3, limits: { by: "code", pro: 6, like: { "team-*": 4 } } })];
+// With a threshold of 1, a new isolate asks the owner before it allows anything.
+const RULES = [ruleOf({ limit: 3, threshold: 1, limits: { by: "code", pro: 6, like: { "team-*": 4 } } })];
 
 function siteOf(options: Options<unknown, Request>, bindings: Record<string, unknown> = {}): Site {
   const site = withRateLimit(() => new Response(null), { rules: RULES, timeoutMs: 30_000, ...options });
@@ -35,14 +36,14 @@ function faults(): () => readonly string[] {
 }
 
 /** Isolates of one Worker, and the API of the same. */
-async function deployment(bindings: Record<string, unknown> = {}) {
+async function deployment(bindings: Record<string, unknown> = {}, options: Options = {}) {
   const variables = { KEY_SECRET: crypto.randomUUID(), RULES };
   const all = { ...env, ...variables } as unknown as Env;
   vi.spyOn(deployed, "for").mockReturnValue(await configure(all));
   const ann: { limit: Customer["limit"] } = { limit: undefined };
   const customerOf = () => ({ key: "ann", ...ann });
   // The limiters of one isolate know each other by their bindings.
-  const isolate = () => siteOf({ customerOf }, { ...variables, RULES: [...RULES], ...bindings });
+  const isolate = () => siteOf({ customerOf, ...options }, { ...variables, RULES: [...RULES], ...bindings });
   return { ann, isolate, api: new RateLimiter(createExecutionContext(), all) };
 }
 
@@ -64,6 +65,7 @@ describe("a limit from code", () => {
   it("comes before the plan in a header, and leaves a candidate its own limit", async () => {
     const rule = {
       limit: 3,
+      threshold: 1,
       limits: { by: "header:x-plan", pro: 6 },
       candidate: { limit: 1, window: "30d" },
     };
@@ -86,7 +88,7 @@ describe("a limit from code", () => {
   });
 
   it("holds at an isolate that begins later, also below the threshold", async () => {
-    const { ann, isolate } = await deployment();
+    const { ann, isolate } = await deployment({}, { rules: [ruleOf({ limit: 3, threshold: 3 })] });
     ann.limit = 1;
     expect([await passing(isolate()), await passing(isolate())]).toEqual([1, 0]);
   });
@@ -136,7 +138,7 @@ describe("a limit from code", () => {
     ]);
   });
 
-  it("is told to the owner once, however many requests come together", async () => {
+  it("needs no call of its own, however many requests come together", async () => {
     let commands = 0;
     const getByName = (name: string) => ({
       ask: (frame: Uint8Array) => env.KEY_OWNER.getByName(name).ask(frame),
@@ -151,15 +153,15 @@ describe("a limit from code", () => {
     await site.fetch();
     ann.limit = 10;
     const answers = await Promise.all(Array.from({ length: 15 }, () => site.fetch()));
-    expect([answers.filter(({ ok }) => ok).length, commands]).toEqual([9, 1]);
+    expect([answers.filter(({ ok }) => ok).length, commands]).toEqual([9, 0]);
   });
 
-  it("is the rule's while the owner is out of reach", async () => {
+  it("holds while the owner is unreachable", async () => {
     vi.spyOn(console, "warn").mockImplementation(() => undefined);
     const fail = () => Promise.reject(new Error("out of reach"));
     const rules = [ruleOf({ limit: 3, deadline: "100ms" })];
     const KEY_OWNER = { getByName: () => ({ ask: fail, command: fail }) };
-    expect(await passing(siteOf({ rules, customerOf: () => ({ limit: 9 }) }, { KEY_OWNER }))).toBe(3);
+    expect(await passing(siteOf({ rules, customerOf: () => ({ limit: 9 }) }, { KEY_OWNER }))).toBe(9);
   });
 });
 
