@@ -280,6 +280,53 @@ describe("a new project", { timeout: 120_000 }, () => {
     ]);
   });
 
+  /** Sends requests one after the other, and returns how many were allowed. */
+  async function countAllowed(requests: number, ip: string, plan = ""): Promise<number> {
+    let allowed = 0;
+    for (let sent = 0; sent < requests; sent++)
+      if ((await send(`${worker?.url}/api`, ip, { "x-plan": plan })).ok) allowed += 1;
+    return allowed;
+  }
+
+  it("keeps a customer's count through its plans, and its ban under a plan that is added", async () => {
+    const rule = { ...API, limit: 5, limits: { by: "code", pro: 10 } };
+    const project = new Project("plans", { RULES: [rule], RULE_IDS: {} });
+    await project.deploy("packed");
+    expect([await countAllowed(7, GUESSING), await countAllowed(7, GUESSING, "pro")]).toEqual([5, 5]);
+    await command(`${worker?.url}`, "block", { rule: "api", key: BANNED, seconds: WEEK_SECONDS });
+    project.edit((vars) =>
+      Object.assign(vars, { RULES: [{ ...rule, limits: { ...rule.limits, max: 20 } }] }),
+    );
+    expect(await project.findWarnings()).toEqual([]);
+    await project.deploy("packed");
+    expect([await countAllowed(12, GUESSING, "max"), await countAllowed(1, BANNED, "max")]).toEqual([10, 0]);
+  });
+
+  it("keeps the content of a bucket while its limit, or a client's plan, is 0", async () => {
+    const limits = { by: "code", suspended: 0, pro: 4 };
+    const bucket = {
+      ...API,
+      window: "1d",
+      time_zone: undefined,
+      algorithm: "token-bucket",
+      limit: 2,
+      burst: 6,
+      limits,
+    };
+    const project = new Project("bucket", { RULES: [bucket], RULE_IDS: {} });
+    await project.deploy("packed");
+    expect([await countAllowed(4, GUESSING), await countAllowed(1, GUESSING, "suspended")]).toEqual([4, 0]);
+    expect(await countAllowed(14, OVERRIDDEN, "pro")).toBe(12);
+    for (const [limit, allowed] of [
+      [0, 0],
+      [2, 2],
+    ]) {
+      project.edit((vars) => Object.assign(vars, { RULES: [{ ...bucket, limit }] }));
+      await project.deploy("packed");
+      expect([limit, await countAllowed(4, GUESSING)]).toEqual([limit, allowed]);
+    }
+  });
+
   it("is told of a hub that is unreachable", async () => {
     const failing = `import { KeyOwner as Owner } from "onecount";
       export class KeyOwner extends Owner {
