@@ -25,6 +25,9 @@ export const FAULTS = {
 export type Fault = keyof typeof FAULTS;
 export const FAULT_NAMES = Object.keys(FAULTS) as readonly Fault[];
 
+/** Faults that cost neither accuracy nor time: without any other no source may be counted too high. */
+export const HARMLESS: readonly Fault[] = ["reorder", "sleep", "hub", "idle", "command"];
+
 /** The rows of the failure table, as a run counts how often it came through each. */
 export const ROWS = {
   retry: "an Ask timed out or its object was reset: sent once more",
@@ -41,10 +44,40 @@ export const ROWS = {
 
 export type Row = keyof typeof ROWS;
 
+/** What the limit worlds draw (see `limits/trial.ts`). */
+export const FEATURES = {
+  plan: "a request came under a plan",
+  number: "a request had a number from code as its limit",
+  zero: "that number was 0",
+  unknown: "a request's limit was unknown",
+  switch: "a customer's plan or number changed",
+  disagree: "an isolate used a customer's outdated plan or number",
+  penalty: "a client earned a block_for penalty",
+  escalation: "that penalty was a later step of an escalating ban",
+  pardon: "a higher limit or an enforced rule lifted a penalty",
+  queued: "a request was queued",
+  slot: "a queued request got its slot",
+  refund: "cost was refunded",
+  deploy: "a rule was edited and deployed",
+  gradual: "the deploy was gradual, so that two versions were live",
+  rollback: "a deploy was rolled back",
+  limit: "an edit raised or lowered the limit",
+  threshold: "an edit changed the threshold",
+  lease: "an edit changed the lease",
+  mode: "an edit switched between shadow and enforce",
+  on_failure: "an edit changed on_failure",
+  block_for: "an edit added, changed or removed block_for",
+  over: "an edit switched the queue on or off",
+  limits: "an edit added a plan",
+} as const;
+
+export type Feature = keyof typeof FEATURES;
+
 /** How often each fault was injected, and each row of the failure table reached. */
 export class Tally {
   readonly faults: Record<Fault, number> = zeros(FAULT_NAMES);
   readonly rows: Record<Row, number> = zeros(Object.keys(ROWS) as Row[]);
+  readonly features: Record<Feature, number> = zeros(Object.keys(FEATURES) as Feature[]);
   steps = 0;
   requests = 0;
   admitted = 0;
@@ -63,6 +96,7 @@ export class Tally {
   add(other: Pick<Tally, Exclude<keyof Tally, "add">>): void {
     for (const [name, count] of Object.entries(other.faults)) this.faults[name as Fault] += count;
     for (const [name, count] of Object.entries(other.rows)) this.rows[name as Row] += count;
+    for (const [name, count] of Object.entries(other.features)) this.features[name as Feature] += count;
     for (const name of COUNTS) this[name] += other[name];
   }
 }

@@ -1,6 +1,6 @@
 /** What many trials came to, for people and for programs. */
 import { number } from "../../package/cli/columns.ts";
-import { FAULTS, type Fault, ROWS, type Row } from "./faults.ts";
+import { FAULTS, type Fault, FEATURES, type Feature, ROWS, type Row } from "./faults.ts";
 import type { Found, TrialsReport } from "./trials.ts";
 
 export function formatTrials(report: TrialsReport, more: string): string {
@@ -20,23 +20,26 @@ export function formatTrials(report: TrialsReport, more: string): string {
     "Rows of the failure table reached",
     ...Object.entries(tally.rows).map(([name, count]) => line(count, name, ROWS[name as Row])),
     "",
+    "Drawn in the limit worlds",
+    ...Object.entries(tally.features).map(([name, count]) => line(count, name, FEATURES[name as Feature])),
+    "",
     violations.length === 0 ? "No violation." : "Violations",
     ...violations.map((found) => formatViolation(found, more)),
     "",
   ].join("\n");
 }
 
-const formatViolation = ({ seed, checker, text, atMs }: Found, more: string): string =>
-  `  seed ${seed}, ${(atMs / 1000).toFixed(3)} s: ${checker}: ${text}\n    ${replayOf(seed, more)}`;
+const formatViolation = (found: Found, more: string): string =>
+  `  seed ${found.seed}, ${(found.atMs / 1000).toFixed(3)} s: ${found.checker}: ${found.text}\n    ${replayOf(found, more)}`;
 
 /** @param more options besides the seed, as the trials had them */
-const replayOf = (seed: number, more: string): string =>
-  `npm run simulate -- --seed ${seed} --transcript${more}`;
+const replayOf = ({ seed, isLimitWorld }: Found, more: string): string =>
+  `npm run simulate -- --seed ${seed} --transcript${more}${isLimitWorld && !more.includes("--limits") ? " --limits only" : ""}`;
 
 /** What a program gets. */
 export function trialsJson({ tally, violations, ...report }: TrialsReport, more: string): object {
   const { faults, rows, ...counts } = tally;
   const injected = Object.fromEntries(report.faults.map((name: Fault) => [name, faults[name]]));
-  const found = violations.map((one) => ({ ...one, replay: replayOf(one.seed, more) }));
+  const found = violations.map((one) => ({ ...one, replay: replayOf(one, more) }));
   return { ...report, ...counts, injected, rows, violations: found };
 }

@@ -11,6 +11,10 @@ export class Incarnation {
   writtenAt = 0;
   /** Calls that wait for an answer, by the names that the core knows them by. */
   readonly calls = new Map<number, (answer: Answer) => void>();
+  /** Commands that are in progress. They keep the object awake. */
+  openCalls = 0;
+  /** Calls that wait for a slot in a queue, by ticket. */
+  readonly queued = new Map<string, () => void>();
 }
 
 export function answerAll(calls: Incarnation["calls"], answers: readonly AnsweredAsk[]): void {

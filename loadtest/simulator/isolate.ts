@@ -12,6 +12,7 @@ import type { Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { News } from "../../shared/protocol/messages.ts";
 import { ownerName } from "../../shared/rules/owner-name.ts";
+import type { Charged } from "../../shared/rules/requested.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { sightingOf } from "../../shared/spread/picked.ts";
 import { SightingBox } from "../../shared/spread/sightings.ts";
@@ -19,6 +20,7 @@ import type { EpochMs } from "../../shared/time.ts";
 import type { Clock } from "./clock.ts";
 import { Courier } from "./courier.ts";
 import type { Links } from "./network.ts";
+import { Queue, type QueueExit } from "./queue.ts";
 import type { Arrival, Request } from "./request.ts";
 import { Watch } from "./watch.ts";
 import type { World } from "./world.ts";
@@ -49,6 +51,7 @@ export class Isolate extends Shell {
   readonly idle: boolean;
   readonly unlimited: boolean;
   readonly #courier: Courier;
+  readonly #queue: Queue;
   readonly #watch: Watch;
   #noRules: RuleSet;
   readonly #region: Region;
@@ -73,6 +76,7 @@ export class Isolate extends Shell {
     this.unlimited = options.unlimited;
     this.#noRules = RuleSet.none(options.rules);
     this.#courier = new Courier(this);
+    this.#queue = new Queue(this);
     this.#watch = new Watch(this, options.region);
   }
 
@@ -109,18 +113,39 @@ export class Isolate extends Shell {
       return request;
     }
     world.witness.arrived(request);
-    const { client, keyOf = () => client, cost, network } = arrival;
+    const { client, keyOf = () => client, cost, network, limit = "rule" } = arrival;
     const costOf = (index: number): number => (this.clients.rules[index]?.cost ?? 1) * cost;
-    const charged = { keyOf, costOf, ...(network !== undefined && { network: () => network }) };
-    this.#go(request, this.requests.decide(set, charged, this.now()));
+    const charged = {
+      ...{ keyOf, costOf, getLimit: () => limit },
+      ...(network !== undefined && { network: () => network }),
+    };
+    this.#decide(request, set, charged);
     return request;
   }
 
-  #go(request: Request, outcome: Decision | WaitingRequest): void {
-    if (outcome.kind === "waiting") {
-      this.#wait(request, outcome);
-      return;
-    }
+  /** Decides a request, and lets it wait for its owner or in a queue, as `Limiter` does. */
+  #decide(request: Request, set: RuleSet, charged: Charged, waited?: QueueExit): void {
+    const proceed = (outcome: Decision | WaitingRequest): void => {
+      if (outcome.kind === "waiting") {
+        request.waited = true;
+        this.waiting.add(request);
+        this.wait(outcome, proceed);
+        return;
+      }
+      waited?.settle(outcome);
+      const retry = (exit: QueueExit): void => this.#decide(request, set, charged, exit);
+      if (outcome.over === undefined || !this.#queue.enter(request, outcome, retry)) {
+        this.#finish(request, outcome);
+        return;
+      }
+      request.waited = true;
+      this.waiting.add(request);
+      for (const client of outcome.due) this.drive(client);
+    };
+    proceed(this.requests.decide(set, charged, this.now(), waited?.turn));
+  }
+
+  #finish(request: Request, outcome: Decision): void {
     const { site } = this.world;
     // Where no site answers all requests count.
     const decided =
@@ -161,12 +186,6 @@ export class Isolate extends Shell {
     this.world.network.carry(this.links.toHub, this.world.hubDistance(this.place, this.#region), () =>
       this.world.hub(this.#region).sighted(sightings),
     );
-  }
-
-  #wait(request: Request, waiting: WaitingRequest): void {
-    request.waited = true;
-    this.waiting.add(request);
-    this.wait(waiting, (outcome) => this.#go(request, outcome));
   }
 
   override hear(news: News): void {

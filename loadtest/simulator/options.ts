@@ -46,6 +46,8 @@ ${FAULT_NAMES.map((name) => `                 ${name.padEnd(10)} ${FAULTS[name]}
 --ahead none   no rule leases or has grace (default: half of them, drawn)
 --auto drawn   every sixth rule has an automatic threshold (default: none)
 --changes WHEN all: in each trial somebody changes rules for everybody; none: in none (default: in a quarter, drawn)
+--limits WHICH only: play only each seed's limit world, with plans, numbers from code, escalating bans, queues,
+               refunds and deploys; none: play only its main world (default: both, but a transcript shows the main world)
 --pops N       POPs in each trial (default: 1 to 4, drawn); when there are more than places, they share them
 --planet FILE  with --seeds, --from or --seed: places from this list of data centres
 
@@ -103,7 +105,16 @@ const TEXT = { type: "string" } as const;
 const FLAG = { type: "boolean" } as const;
 const SPEC = {
   ...{ seeds: TEXT, from: TEXT, seed: TEXT, transcript: FLAG, core: TEXT },
-  ...{ faults: TEXT, ahead: TEXT, strict: TEXT, auto: TEXT, changes: TEXT, pops: TEXT, planet: TEXT },
+  ...{
+    faults: TEXT,
+    ahead: TEXT,
+    strict: TEXT,
+    auto: TEXT,
+    changes: TEXT,
+    limits: TEXT,
+    pops: TEXT,
+    planet: TEXT,
+  },
   ...{ requests: TEXT, clients: TEXT, isolates: TEXT, minutes: TEXT, thin: FLAG, json: FLAG },
 };
 type Given = Readonly<{
@@ -127,6 +138,9 @@ function trialsOf(given: Given): TrialsWish | TranscriptWish {
     strict: oneOf(given, "strict", ["none", "all"], "all or none is allowed") ?? "drawn",
     calendar: "drawn",
     changes: oneOf(given, "changes", ["none", "all"], "all or none is allowed") ?? "drawn",
+    limits:
+      oneOf(given, "limits", ["none", "only"], "only or none is allowed") ??
+      (given.transcript ? "none" : "drawn"),
     faults: faultsOf(given.faults ?? "all"),
     ...(ahead && { ahead }),
     ...(auto && { auto }),
@@ -135,7 +149,7 @@ function trialsOf(given: Given): TrialsWish | TranscriptWish {
   };
   if (given.seed !== undefined && given.transcript)
     return { kind: "transcript", seed: whole(given, "seed"), ...plan };
-  const more = (["faults", "ahead", "strict", "auto", "changes", "pops", "planet"] as const)
+  const more = (["faults", "ahead", "strict", "auto", "changes", "limits", "pops", "planet"] as const)
     .map((name) => (given[name] === undefined ? "" : ` --${name} ${given[name]}`))
     .join("");
   const size =
@@ -217,7 +231,11 @@ function refuseContradictions(given: Given): void {
     both(name, ["seeds", "from"], "a planet run has one seed, --seed N");
     both(name, ["transcript"], "only a trial has a transcript");
     both(name, ["faults"], "a planet run has no faults");
-    both(name, ["ahead", "strict", "auto", "changes"], "the rules of a planet run are what they are");
+    both(
+      name,
+      ["ahead", "strict", "auto", "changes", "limits"],
+      "the rules of a planet run are what they are",
+    );
   }
   both("seed", ["seeds"], "one trial or many, not both");
   both("seed", ["from"], "--from is for many trials");

@@ -3,13 +3,14 @@
  * to be durable, and nothing leaves it before.
  */
 
+import { once } from "../../package/replay/agenda.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import { accountName, type Effects } from "../../shared/owner/accounts.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Command, CommandReply } from "../../shared/protocol/commands.ts";
-import type { Answer, Ask, News } from "../../shared/protocol/messages.ts";
+import { type Answer, type Ask, type News, RECALL_MAX } from "../../shared/protocol/messages.ts";
 import { encodeNews } from "../../shared/protocol/news.ts";
-import { between, type EpochMs, NEVER } from "../../shared/time.ts";
+import { between, durationMs, type EpochMs, NEVER } from "../../shared/time.ts";
 import type { Clock } from "./clock.ts";
 import { accountIn, answerAll, Incarnation } from "./incarnation.ts";
 import { openWay, type Way } from "./network.ts";
@@ -22,6 +23,9 @@ export type Death = "before" | "taken" | "written" | "answered";
 const WRITE_MS = 4;
 /** The answers of an owner that dies take up to so long to leave, ms. */
 const LAST_WORDS_MS = 400;
+
+/** How long an owner gives isolates to report before a refund, as SURVEY_MAX does in production. */
+export const SURVEY_MS = 400;
 
 /** How a call ends for its caller. */
 export type CallResult = readonly Answer[] | "failed" | "overloaded";
@@ -109,14 +113,14 @@ export class Owner {
   }
 
   /** A command arrives. `reply` as with `ask`. */
-  command(command: Command, reply: (result: CommandReply | "failed") => void): void {
+  command(command: Command, reply: (result: CommandReply | "failed") => void, reached?: Incarnation): void {
     const { world } = this;
     const death = world.deathOf(this);
     if (death === "before") {
       this.#fail(this.current, reply);
       return;
     }
-    const incarnation = this.#reached();
+    const incarnation = reached ?? this.#reached();
     const name = accountName(command);
     for (const missing of incarnation.accounts.missing([command])) this.#load(incarnation, missing);
     const granted = grantedBy(accountIn(incarnation, name));
@@ -134,6 +138,43 @@ export class Owner {
       reply: () => reply(commanded.reply),
     });
     this.#serveAt(incarnation);
+  }
+
+  /** Takes a command as `KeyOwner` does: a refund may have to survey the isolates first, and a call for a slot waits for it. */
+  receive(command: Command, reply: (result: CommandReply | "failed") => void): void {
+    const { action } = command;
+    const { agenda } = this.world;
+    const incarnation = this.#reached();
+    const resume = (next: Command): void =>
+      incarnation.alive ? this.command(next, reply, incarnation) : reply("failed");
+    for (const missing of incarnation.accounts.missing([command])) this.#load(incarnation, missing);
+    if (action.kind === "refund" && incarnation.accounts.needsSurvey(command, this.clock.now())) {
+      this.#announce([incarnation.accounts.survey(command, this.clock.now())]);
+      incarnation.openCalls += 1;
+      agenda.after(SURVEY_MS, () => {
+        incarnation.openCalls -= 1;
+        resume(command);
+      });
+      return;
+    }
+    const since = agenda.now;
+    const wait = (result: CommandReply | "failed"): void => {
+      const isWaiting = result !== "failed" && "result" in result && result.result.turn?.state === "waits";
+      if (action.kind !== "acquire" || !isWaiting) {
+        reply(result);
+        return;
+      }
+      const wake = once(() => {
+        incarnation.openCalls -= 1;
+        incarnation.queued.delete(action.ticket);
+        const waitedMs = durationMs(action.waitedMs + Math.floor(agenda.now - since));
+        resume({ ...command, action: { ...action, waitMs: durationMs(0), waitedMs } });
+      });
+      incarnation.openCalls += 1;
+      incarnation.queued.set(action.ticket, wake);
+      agenda.after(Math.max(action.waitMs, RECALL_MAX), wake);
+    };
+    this.command(command, wait, incarnation);
   }
 
   /** Looks again at Asks that wait for what other isolates hold. */
@@ -164,10 +205,12 @@ export class Owner {
   ): void {
     const { world } = this;
     const commit = this.#write(incarnation, effects.rows);
+    for (const ticket of effects.turns) world.witness.slotGranted(ticket);
     if (effects.alarmAt !== undefined) this.#wakeBy(effects.alarmAt);
     const speak = (): void => {
       answerAll(incarnation.calls, effects.answers);
       reply();
+      for (const ticket of effects.turns) incarnation.queued.get(ticket)?.();
     };
     const leave = (): void => {
       const isStored = incarnation.alive && commit();
@@ -239,7 +282,7 @@ export class Owner {
   sleep(): boolean {
     const { current } = this;
     if (current === undefined || current.writtenAt > this.world.agenda.now) return false;
-    if (current.accounts.nextAt !== NEVER) return false;
+    if (current.accounts.nextAt !== NEVER || current.openCalls > 0) return false;
     this.current = undefined;
     return true;
   }

@@ -31,7 +31,7 @@ const LONG_WINDOWS = [durationMs(150_000), durationMs(600_000)];
 /** Of the built-in cities, as places of a world. */
 export const CITY_PLACES: readonly WorldPlace[] = builtInPlaces();
 
-const pick = <T>(random: Random, of: readonly T[]): T => of[drawBelow(random, of.length)] as T;
+export const pick = <T>(random: Random, of: readonly T[]): T => of[drawBelow(random, of.length)] as T;
 
 export interface PlanOptions {
   /** Those that may happen: each trial draws some of them, one in eight none. */
@@ -53,6 +53,8 @@ export interface PlanOptions {
   readonly calendar?: "drawn";
   /** Whether somebody changes rules for everybody: in every fourth trial, or in all. Nobody does unless given. */
   readonly changes?: "drawn" | "all" | "none";
+  /** Whether a seed plays its limit world (`limits/trial.ts`) after its main world, or instead of it. The default is `none`. */
+  readonly limits?: "drawn" | "only" | "none";
 }
 
 type MaybeDrawn = { readonly [K in "ahead" | "strict" | "auto"]: Random | undefined };
@@ -157,7 +159,7 @@ function strictPlan(plan: Plan, random: Random): Plan {
 }
 
 /** The second POP at LHR is called LHR2. */
-const popsAt = (places: readonly WorldPlace[], count: number): readonly WorldPlace[] =>
+export const popsAt = (places: readonly WorldPlace[], count: number): readonly WorldPlace[] =>
   Array.from({ length: count }, (_, index) => {
     const place = places[index % places.length] as WorldPlace;
     const round = Math.floor(index / places.length);

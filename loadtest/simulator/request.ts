@@ -1,6 +1,7 @@
 /** A request in the simulator: what it asks for, and what became of it. */
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
+import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { Isolate } from "./isolate.ts";
 
 /** What arrives at an isolate. */
@@ -14,6 +15,8 @@ export interface Arrival {
   /** Indexes of the rules that match, in order. */
   readonly rules: readonly number[];
   readonly cost: number;
+  /** What the Worker's code says about its limit; `rule` if missing. */
+  readonly limit?: RequestLimit;
 }
 
 export interface Request extends Arrival {

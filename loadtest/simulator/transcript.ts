@@ -32,15 +32,34 @@ export class Transcript extends Witness {
   #name = ({ version }: { readonly version: string }, key: string): string =>
     this.#names.get(`${version}.${key}`) ?? key;
 
-  #meet(index: number, client: string): void {
-    const { name, version } = this.#world.rules[index] ?? {};
-    this.#names.set(`${version}.${this.#world.hashers[index]?.hash(client)}`, `${client}/${name}`);
+  #meet(
+    index: number,
+    client: string,
+    { rules, hashers }: Pick<World, "rules" | "hashers"> = this.#world,
+  ): void {
+    const { name, version } = rules[index] ?? {};
+    this.#names.set(`${version}.${hashers[index]?.hash(client)}`, `${client}/${name}`);
   }
 
-  override arrived({ isolate, client, cost, rules }: Request): void {
-    for (const index of rules) this.#meet(index, client);
-    const under = rules.map((index) => this.#world.rules[index]?.name).join(", ");
-    this.#line(isolate.name, `${client} comes, cost ${cost}, ${under}`);
+  override arrived({ isolate, client, cost, rules, limit }: Request): void {
+    const { clients } = isolate;
+    for (const index of rules) this.#meet(index, client, clients);
+    const under = rules.map((index) => clients.rules[index]?.name).join(", ");
+    const rule = clients.rules[rules[0] ?? 0];
+    const own =
+      limit === undefined ? "" : `, limit ${limit} (plan ${rule?.plan?.name ?? "none"}: ${rule?.limit})`;
+    this.#line(isolate.name, `${client} comes, cost ${cost}, ${under}${own}`);
+  }
+
+  override queued({ isolate, client }: Request, ticket: string | undefined): void {
+    this.#line(
+      isolate.name,
+      `${client} ${ticket === undefined ? "finds the queue full" : `is queued: ${ticket}`}`,
+    );
+  }
+
+  override slotGranted(ticket: string): void {
+    this.#line("owner", `grants a slot to ${ticket}`);
   }
 
   override decided({ isolate, client, cost }: Request, decision: Decision): void {
@@ -60,8 +79,23 @@ export class Transcript extends Witness {
     this.#line(
       name,
       `${again ? "repeats" : "asks"} ${source} #${seq} for ${this.#name(rule, key)}: spent ${spent} (${confirmed} confirmed; ${recent}), ` +
-        `kept ${kept}, credit ${credit}, wants [${want}]${refill ? " and more" : ""}, patience ${patienceMs}, epoch seen ${epochSeen}`,
+        `kept ${kept}, credit ${credit}, wants [${want}]${refill ? " and more" : ""}, patience ${patienceMs}, epoch seen ${epochSeen}${this.#describeLimit(ask)}`,
     );
+  }
+
+  /** True if requests can have different limits, so that each message should show its own. */
+  get #showsLimits(): boolean {
+    return this.#world.rules[0]?.stableId === true;
+  }
+
+  #describeLimit({ rule, codeLimit }: Ask): string {
+    if (!this.#showsLimits) return "";
+    return `, limit ${rule.limit} (plan ${rule.plan ?? "none"}, number ${codeLimit === undefined ? "unknown" : (codeLimit ?? "none")})`;
+  }
+
+  #describeQuota({ quota, penalty }: Notice): string {
+    if (!this.#showsLimits) return "";
+    return `, under ${quota?.limit}${penalty === undefined ? "" : `, penalty ${JSON.stringify(penalty)}`}`;
   }
 
   override commands(rule: number, client: string, action: CommandAction): void {
@@ -122,14 +156,14 @@ export class Transcript extends Witness {
     if (answer.kind !== "granted") return `#${answer.seq}: ${answer.kind}`;
     const { seq, credit, creditMs, retryMs, moreMs } = answer;
     const more = moreMs === undefined ? "" : `, more in ${moreMs}`;
-    return `#${seq}: credit ${credit} for ${creditMs} ms, retry [${retryMs}]${more}, ${notice(answer)}`;
+    return `#${seq}: credit ${credit} for ${creditMs} ms, retry [${retryMs}]${more}, ${notice(answer)}${this.#describeQuota(answer)}`;
   }
 
   override hearsNews({ name }: Isolate, news: News): void {
     const recall = news.recall.length === 0 ? "" : `, recalls ${news.recall.join(", ")}`;
     this.#line(
       name,
-      `hears of ${this.#name({ version: news.ruleVersion }, news.key)}: claimed ${news.claimedMs}, ${notice(news)}${recall}`,
+      `hears of ${this.#name({ version: news.ruleVersion }, news.key)}: claimed ${news.claimedMs}, ${notice(news)}${this.#describeQuota(news)}${recall}`,
     );
   }
 

@@ -11,7 +11,8 @@ import { changeRules } from "./changer.ts";
 import { Checks, Chorus } from "./checks/all.ts";
 import type { Violation } from "./checks/checker.ts";
 import { command } from "./commander.ts";
-import type { Fault, Tally } from "./faults.ts";
+import { HARMLESS, type Tally } from "./faults.ts";
+import { runLimitTrial } from "./limits/trial.ts";
 import { Mischief } from "./mischief.ts";
 import { draw, type Plan, type PlanOptions } from "./plan.ts";
 import type { Request } from "./request.ts";
@@ -19,8 +20,6 @@ import { settlingViolation } from "./settling.ts";
 import { Transcript } from "./transcript.ts";
 import { World } from "./world.ts";
 
-/** Faults that cost neither accuracy nor time: without any other no source may be counted too high. */
-const HARMLESS: readonly Fault[] = ["reorder", "sleep", "hub", "idle", "command"];
 /** The first clients come once everybody watches, ms. */
 const LEAD_MS = 1_000;
 /** How long everything gets to come to rest after it was mended, ms. */
@@ -71,7 +70,17 @@ function planWith({ seed, print: _, ...options }: TrialOptions, commands: Random
 export const planOf = (options: TrialOptions): Plan =>
   planWith(options, seededRandom(seedFor(options.seed, "commands")));
 
+/** Plays the worlds of one seed, up to the first violation. */
 export function runTrial(options: TrialOptions): TrialResult {
+  if (options.limits === "only") return runLimitTrial(options);
+  const main = runMainTrial(options);
+  if (options.limits !== "drawn" || main.violation !== undefined) return main;
+  const second = runLimitTrial(options);
+  second.tally.add(main.tally);
+  return { ...second, plan: second.violation === undefined ? main.plan : second.plan };
+}
+
+function runMainTrial(options: TrialOptions): TrialResult {
   const { seed, print } = options;
   const commands = seededRandom(seedFor(seed, "commands"));
   const overrides = seededRandom(seedFor(seed, "overrides"));

@@ -30,6 +30,10 @@ export class Witness {
   hearsChange(_isolate: Isolate, _change: RuleChange): void {}
   /** An owner has carried out a command; nothing of it has left yet, and it is forgotten if the owner dies now. */
   commanded(_owner: Owner, _done: CarriedOut): void {}
+  /** A request is queued, or is rejected because the queue is full. */
+  queued(_request: Request, _ticket: string | undefined): void {}
+  /** An owner has given a queued request its slot. */
+  slotGranted(_ticket: string): void {}
   /** From now on it holds whatever becomes of the owner. */
   holds(_owner: Owner, _done: CarriedOut): void {}
   /** An owner has read an account from its row. */

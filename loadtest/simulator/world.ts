@@ -10,7 +10,7 @@ import { cityOf, HUB_CITIES } from "../../shared/places/cities.ts";
 import { roundTripMs } from "../../shared/places/distance.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
-import type { CommandAction } from "../../shared/protocol/commands.ts";
+import type { Command, CommandAction, CommandReply } from "../../shared/protocol/commands.ts";
 import type { Ask } from "../../shared/protocol/messages.ts";
 import { gridOf } from "../../shared/rules/grid.ts";
 import { ownerName } from "../../shared/rules/owner-name.ts";
@@ -80,6 +80,11 @@ export class World {
   reachesStale: () => boolean = () => this.random() < 0.4;
   /** The clock of a new owner; a run with faults sets it. */
   dress: (owner: Owner) => void = () => {};
+  /** The rules that a new isolate gets. A run with deploys sets this. */
+  chooseDeployment: () => Pick<IsolateOptions, "rules" | "hashers"> = () => ({
+    rules: this.rules,
+    hashers: this.hashers,
+  });
   readonly #hubs: ReadonlyMap<Region, Hub>;
   readonly #distance: number;
   readonly #hostFor: (place: number) => number;
@@ -116,8 +121,7 @@ export class World {
       isolate: this.#born.toString(16).padStart(16, "0"),
       pop: at.code,
       seed: drawBelow(this.random, 0x1_0000_0000),
-      rules: this.rules,
-      hashers: this.hashers,
+      ...this.chooseDeployment(),
       place,
       region: at.region,
       links,
@@ -203,6 +207,17 @@ export class World {
         if (result !== "failed") this.network.carry(links.fromOwner, oneWayMs, end);
       }),
     );
+  }
+
+  /** Sends a command from an isolate to a client's owner. `end` is called at most once, and never if a message is lost. */
+  send(
+    isolate: Isolate,
+    rule: Rule,
+    command: Command,
+    end: (reply: CommandReply | "failed" | "overloaded") => void,
+  ): void {
+    const name = ownerName(rule, command.key);
+    this.#call<CommandReply>(isolate, name, (owner, reply) => owner.receive(command, reply), end);
   }
 
   /** A change of a rule goes from a place to every hub. */

@@ -56,6 +56,12 @@ export class Chorus extends Witness {
   override commanded(...said: Parameters<Witness["commanded"]>): void {
     for (const one of this.#all) one.commanded(...said);
   }
+  override queued(...args: Parameters<Witness["queued"]>): void {
+    for (const one of this.#all) one.queued(...args);
+  }
+  override slotGranted(...args: Parameters<Witness["slotGranted"]>): void {
+    for (const one of this.#all) one.slotGranted(...args);
+  }
   override holds(...said: Parameters<Witness["holds"]>): void {
     for (const one of this.#all) one.holds(...said);
   }

@@ -8,6 +8,8 @@ export interface Violation {
   readonly text: string;
   /** Virtual time since the start, ms. */
   readonly atMs: number;
+  /** Set if the violation is in the seed's limit world. */
+  readonly isLimitWorld?: true;
 }
 
 export type Report = (checker: string, text: string) => void;

@@ -1,0 +1,163 @@
+/**
+ * A ban lasts until the time that the owner named, across deploys and rollbacks. A penalty ends early only for a higher limit, for an
+ * enforced rule if it was earned in shadow mode, or by a manual command. A manual ban ends early only by another manual command.
+ */
+import { ACTIVE } from "../../../../shared/isolate/client.ts";
+import type { Accounts } from "../../../../shared/owner/accounts.ts";
+import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.ts";
+import { denies } from "../../../../shared/rules/rule.ts";
+import type { CarriedOut, Owner } from "../../owner.ts";
+import type { Request } from "../../request.ts";
+import type { SentAsk } from "../history.ts";
+import type { Ledger, Statement } from "../ledger.ts";
+import { getMaxCapacity } from "../oracle.ts";
+import { describeEntry, LimitChecker } from "./checker.ts";
+
+/** A ban as a command or a reply stated it. */
+interface Ban {
+  /** The owner stated it between these two times. */
+  readonly statedAfter: number;
+  readonly from: number;
+  readonly until: number;
+  /** `undefined` for a manual ban. */
+  readonly penalty: Granted["penalty"];
+  /** The capacity that was in force for the rejected request. */
+  readonly capacity: number;
+}
+
+/** Something that reached the owner and may lift a ban. */
+interface Event {
+  readonly at: number;
+  readonly mayLift: (ban: Ban) => boolean;
+}
+
+export class Bans extends LimitChecker {
+  readonly name = "bans";
+  readonly #bans = new Map<Ledger, Ban[]>();
+  readonly #events = new Map<Ledger, Event[]>();
+  /** The temporary changes that each client's owner has confirmed. */
+  readonly #knownChanges = new Map<Ledger, number[]>();
+
+  /** True if the request may be allowed in spite of the ban. */
+  #mayLift(ledger: Ledger, statement: Statement): Event["mayLift"] {
+    const { oracle } = this.history;
+    const stated = Math.max(...oracle.getStatedLimits(ledger, statement));
+    const span = this.history.getSpan(ledger, statement.isolate, statement.from);
+    const inForce = oracle.made.length > 0 ? getMaxCapacity(oracle.getOwnLimits(ledger, statement, span)) : 0;
+    return ({ penalty, capacity }) =>
+      penalty !== undefined &&
+      (stated > penalty.limit || inForce > capacity || (penalty.shadow === true && denies(statement.rule)));
+  }
+
+  /** A message speaks for the requests and calls that its isolate had at about that time, and for no older ones. */
+  #addMessage(ledger: Ledger, statements: readonly Statement[], changeId: number | undefined): void {
+    const lifters = statements.map((statement) => this.#mayLift(ledger, statement));
+    const isNewChange = changeId !== undefined && !getList(this.#knownChanges, ledger).includes(changeId);
+    getList(this.#events, ledger).push({
+      at: this.history.now,
+      mayLift: (ban) => (isNewChange && ban.penalty !== undefined) || lifters.some((mayLift) => mayLift(ban)),
+    });
+  }
+
+  override taking(_accounts: Accounts, asks: readonly Ask[]): void {
+    for (const ask of asks) {
+      const sent = this.history.findAsk(ask);
+      if (sent !== undefined) this.#addMessage(sent.ledger, listRecentRequests(sent), ask.change?.id);
+    }
+  }
+
+  override commanded(_owner: Owner, { command: { key, action, change } }: CarriedOut): void {
+    const { history } = this;
+    const ledger = history.findLedger(key);
+    if (ledger === undefined) return;
+    const isManual = action.kind === "block" || action.kind === "unblock";
+    if (isManual || action.kind === "override")
+      getList(this.#events, ledger).push({
+        at: history.now,
+        mayLift: ({ penalty }) => isManual || penalty !== undefined,
+      });
+    const isOfQueue = action.kind === "acquire" || action.kind === "settle";
+    const senders = isOfQueue
+      ? ledger.entries.filter(({ queue }) => queue !== undefined)
+      : ledger.statements.filter((statement) => !("cost" in statement));
+    this.#addMessage(ledger, senders, change?.id);
+  }
+
+  override holds({ clock }: Owner, { command: { key, action }, reply, at }: CarriedOut): void {
+    const ledger = this.history.findLedger(key);
+    if (ledger === undefined || action.kind !== "block" || "error" in reply) return;
+    const until = action.until - clock.aheadMs;
+    getList(this.#bans, ledger).push({
+      statedAfter: at + 1e-3,
+      from: this.history.now,
+      until,
+      penalty: undefined,
+      capacity: 0,
+    });
+  }
+
+  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+    const sent = this.history.findAsk(ask);
+    if (sent === undefined || answer.kind !== "granted" || answer.seq !== ask.seq) return;
+    const { barredMs, penalty, quota, changeId, retryMs } = answer;
+    if (changeId !== undefined) getList(this.#knownChanges, sent.ledger).push(changeId);
+    if (barredMs === undefined || penalty === undefined || retryMs.length === 0) return;
+    const capacity = answer.overrideMs === undefined ? (quota?.capacity ?? 0) : 0;
+    const ban = {
+      statedAfter: sent.at,
+      from: this.history.now,
+      until: sent.at + barredMs,
+      penalty,
+      capacity,
+    };
+    getList(this.#bans, sent.ledger).push(ban);
+  }
+
+  /** True if a penalty may have been lifted since a time. */
+  mayBeLifted(ledger: Ledger, penalty: Granted["penalty"], capacity: number, since: number): boolean {
+    const ban = { statedAfter: since, from: since, until: since, penalty, capacity };
+    return this.#mayBeLifted(ledger, ban);
+  }
+
+  #mayBeLifted(ledger: Ledger, ban: Ban): boolean {
+    return getList(this.#events, ledger).some(({ at, mayLift }) => at >= ban.statedAfter && mayLift(ban));
+  }
+
+  override decided(request: Request): void {
+    const { history } = this;
+    const entry = history.getEntry(request);
+    if (entry.paidBy === undefined || entry.paidBy === "fallback") return;
+    const ledger = history.getLedger(request.client);
+    for (const ban of getList(this.#bans, ledger)) {
+      if (ban.until <= history.now || ban.until - history.getDrift(ledger, ban.statedAfter) <= history.now)
+        continue;
+      const mustKnow = entry.grantedAt > ban.from || history.hasReceived(entry.isolate, ban.from, entry.from);
+      // An isolate that has not seen the client's number goes by the rule, within its local allowance.
+      const own =
+        entry.limit === "unknown" && entry.paidBy === "local"
+          ? [entry, { ...entry, limit: "rule" as const }]
+          : [entry];
+      if (!mustKnow || this.#mayBeLifted(ledger, ban) || own.some((one) => this.#mayLift(ledger, one)(ban)))
+        continue;
+      const kind = ban.penalty === undefined ? "a manual ban" : `the penalty ${JSON.stringify(ban.penalty)}`;
+      this.fail(
+        `${describeEntry(ledger, entry)} was allowed ${Math.round(ban.until - history.now)} ms before the end of ${kind}`,
+      );
+      return;
+    }
+  }
+}
+
+/** The requests that a lease request may speak for. */
+export const listRecentRequests = ({ isolate, ledger, at }: SentAsk): readonly Statement[] => {
+  const since = at - ACTIVE - isolate.clock.strayedSince(at - 2 * ACTIVE);
+  return ledger.entries.filter(
+    (entry) => entry.isolate === isolate && entry.from <= at && entry.until >= since,
+  );
+};
+
+export function getList<Item>(lists: Map<Ledger, Item[]>, ledger: Ledger): Item[] {
+  const list = lists.get(ledger) ?? [];
+  lists.set(ledger, list);
+  return list;
+}

@@ -1,0 +1,95 @@
+/**
+ * A request is allowed only within its own limit, or within its isolate's local allowance. Beyond that allowance it needs a grant. The
+ * grant must fit under the request's limit beside everything that the owner had to know of then, whatever limits those requests had.
+ * Only the local allowances of other isolates, `on_failure` and refunds come on top. This holds under all faults and deploys.
+ */
+import type { LimitValue } from "../../../../shared/protocol/limit.ts";
+import type { Request } from "../../request.ts";
+import { type Entry, type Ledger, sumCharged } from "../ledger.ts";
+import { getMaxCapacity, type Span } from "../oracle.ts";
+import { describeEntry, LimitChecker } from "./checker.ts";
+
+export class OwnLimit extends LimitChecker {
+  readonly name = "own-limit";
+
+  override decided(request: Request): void {
+    const { history } = this;
+    const entry = history.getEntry(request);
+    if (entry.paidBy !== "owner" && entry.paidBy !== "slot") return;
+    const ledger = history.getLedger(request.client);
+    const span = history.getSpan(ledger, entry.isolate, this.#getOldestKnowledge(entry));
+    const limits = history.oracle.getLimits(ledger, entry, span);
+    const problem =
+      history.shape.algorithm === "token-bucket"
+        ? this.#checkBucket(ledger, entry, limits, span)
+        : this.#checkWindow(ledger, entry, limits);
+    if (problem !== undefined) this.fail(`${describeEntry(ledger, entry)} was allowed, ${problem}`);
+  }
+
+  /** Overrides that ended before this time cannot have paid for the request. */
+  #getOldestKnowledge({ isolate, from, grantedAt, paidBy }: Entry): number {
+    const announcedAt = from - this.history.network.newsMs;
+    const isInformed = paidBy === "owner" && this.history.hasReceived(isolate, grantedAt, from);
+    return isInformed ? announcedAt : Math.min(from, grantedAt);
+  }
+
+  /** The requests that the owner had to count together with this one, since a time. */
+  #getCounted(ledger: Ledger, entry: Entry, since: number): readonly Entry[] {
+    const { history } = this;
+    const resetAt = ledger.getLastReset(history.now);
+    // A request that arrived before a reset may have been granted before it.
+    const arrivedAfter = resetAt + history.getDrift(ledger, resetAt);
+    const isSameCredit = (other: Entry): boolean =>
+      entry.paidBy === "owner" &&
+      other.paidBy !== "slot" &&
+      other.isolate === entry.isolate &&
+      other.life === entry.life;
+    return ledger.allowed.filter(
+      (other) =>
+        other.paidBy !== "fallback" &&
+        other.until > since &&
+        other.from > arrivedAfter &&
+        (other.knownAt < entry.grantedAt ||
+          other === entry ||
+          (isSameCredit(other) && other.knownAt <= history.now)),
+    );
+  }
+
+  #checkWindow(ledger: Ledger, entry: Entry, limits: readonly LimitValue[]): string | undefined {
+    const since = this.history.getWindowStart(ledger);
+    const count = sumCharged(this.#getCounted(ledger, entry, since)) - sumRefunds(ledger, since);
+    const limit = getMaxCapacity(limits);
+    return count <= limit && entry.cost <= limit ? undefined : `which makes ${count} of ${limit}`;
+  }
+
+  #checkBucket(ledger: Ledger, entry: Entry, limits: readonly LimitValue[], span: Span): string | undefined {
+    const { history } = this;
+    const { window } = history.shape;
+    const boundary = history.oracle.getLastBoundary(ledger, span);
+    // An owner forgets a client that has been idle for two windows, even if a lower limit would still see a debt.
+    const since = Math.max(boundary + span.errorMs, history.now - 2 * window);
+    const counted = this.#getCounted(ledger, entry, since);
+    const driftMs = history.getDrift(ledger, since - window);
+    const getExcess = ({ limit, capacity }: LimitValue): number => {
+      let [missing, last] = [0, since];
+      for (const { until, charged } of counted) {
+        // A debt of more than one window is forgiven.
+        missing = Math.min(
+          capacity + limit,
+          Math.max(0, missing - (limit * (until - last)) / window) + charged,
+        );
+        last = until;
+      }
+      return (
+        Math.max(entry.cost, missing - sumRefunds(ledger, since) - (limit * driftMs) / window) - capacity
+      );
+    };
+    const excess = Math.min(...limits.map(getExcess));
+    return excess <= 1e-6
+      ? undefined
+      : `with ${excess.toFixed(2)} too few tokens under ${JSON.stringify(limits)}`;
+  }
+}
+
+const sumRefunds = ({ refunds }: Ledger, since: number): number =>
+  refunds.reduce((sum, { at, cost }) => (at >= since ? sum + cost : sum), 0);

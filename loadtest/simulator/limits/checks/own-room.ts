@@ -1,0 +1,96 @@
+/**
+ * Where nothing fails, a request is never rejected while the true count leaves room under its own limit. A ban excuses a rejection, but
+ * a penalty does not if the request lifts it, or if another request has. Leases of unreachable isolates count as spent.
+ */
+import type { Decision } from "../../../../shared/isolate/decision.ts";
+import type { Accounts } from "../../../../shared/owner/accounts.ts";
+import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.ts";
+import { denies } from "../../../../shared/rules/rule.ts";
+import type { CarriedOut, Owner } from "../../owner.ts";
+import type { Request } from "../../request.ts";
+import type { Entry, Ledger } from "../ledger.ts";
+import { getList } from "./bans.ts";
+import { describeEntry, LimitChecker } from "./checker.ts";
+import { wasFull } from "./count.ts";
+
+interface Ban {
+  readonly from: number;
+  until: number;
+  readonly penalty: Granted["penalty"];
+}
+
+export class OwnRoom extends LimitChecker {
+  readonly name = "own-room";
+  readonly #bans = new Map<Ledger, Ban[]>();
+
+  override holds(_owner: Owner, { command: { key, action }, reply, at }: CarriedOut): void {
+    const ledger = this.history.findLedger(key);
+    if (ledger === undefined || "error" in reply || (action.kind !== "block" && action.kind !== "unblock"))
+      return;
+    const bans = getList(this.#bans, ledger);
+    for (const ban of bans) if (ban.from < at) ban.until = Math.min(ban.until, this.history.now);
+    if (action.kind === "block") bans.push({ from: at, until: action.until, penalty: undefined });
+  }
+
+  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+    const ledger = this.history.findAsk(ask)?.ledger;
+    if (ledger === undefined || answer.kind !== "granted" || answer.penalty === undefined) return;
+    const { now } = this.history;
+    getList(this.#bans, ledger).push({
+      from: now,
+      until: now + (answer.barredMs ?? 0),
+      penalty: answer.penalty,
+    });
+  }
+
+  override taking(_accounts: Accounts, asks: readonly Ask[]): void {
+    const { history } = this;
+    for (const ask of asks) {
+      const sent = history.findAsk(ask);
+      if (sent === undefined || ask.want.length === 0) continue;
+      const { ledger, isolate, at } = sent;
+      const waiting = ledger.entries.filter(
+        (one) => one.isolate === isolate && one.from <= at && one.until >= at,
+      );
+      for (const ban of getList(this.#bans, ledger)) {
+        if (ban.until <= history.now || !waiting.every((entry) => this.#mustLift(ledger, entry, ban)))
+          continue;
+        ban.until = history.now;
+        history.world.tally.features.pardon += 1;
+      }
+    }
+  }
+
+  #mustLift(ledger: Ledger, entry: Entry, { penalty, from }: Ban): boolean {
+    if (penalty === undefined) return false;
+    if (penalty.shadow === true && denies(entry.rule)) return true;
+    const { oracle, network } = this.history;
+    const span = this.history.getSpan(ledger, entry.isolate, from - network.newsMs);
+    // A manual override outranks the request's limit.
+    if (oracle.getOverrides(ledger, span).length > 0) return false;
+    // An isolate that has not seen the client's number goes by the rule.
+    const limits = [
+      ...oracle.getStatedLimits(ledger, entry),
+      ...(entry.limit === "unknown" ? [entry.rule.limit] : []),
+    ];
+    return Math.min(...limits) > penalty.limit;
+  }
+
+  override decided(request: Request, { admitted, how }: Decision): void {
+    const { history } = this;
+    const entry = history.getEntry(request);
+    if (admitted || how === "degraded" || entry.queue === "full") return;
+    const ledger = history.getLedger(request.client);
+    const { isolate, cost } = entry;
+    const since = history.now - history.network.newsMs;
+    // The isolate may have missed that there is room again.
+    if (how === "blocked" && history.network.deafAt(isolate) > since) return;
+    if (getList(this.#bans, ledger).some((ban) => ban.until > since && !this.#mustLift(ledger, entry, ban)))
+      return;
+    const limits = history.oracle.getLimits(ledger, entry, history.getSpan(ledger, isolate, since));
+    if (!wasFull(history, ledger, limits, cost, since, entry))
+      this.fail(
+        `${describeEntry(ledger, entry)} was rejected (${how}) with room under ${JSON.stringify(limits)}`,
+      );
+  }
+}

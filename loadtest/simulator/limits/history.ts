@@ -1,0 +1,299 @@
+/** Keeps the ledgers of a limit world. It watches requests, decisions and messages, and never reads an account or a client's record. */
+import type { Decision } from "../../../shared/isolate/decision.ts";
+import type { KeyHasher } from "../../../shared/keys/key.ts";
+import type { RuleChange } from "../../../shared/protocol/change.ts";
+import type { RequestLimit } from "../../../shared/protocol/limit.ts";
+import type { Answer, Ask } from "../../../shared/protocol/messages.ts";
+import { gridOf } from "../../../shared/rules/grid.ts";
+import { ownerName } from "../../../shared/rules/owner-name.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { epochMs, NEVER, windowAt, windowStart } from "../../../shared/time.ts";
+import { silenceOf, TICKS_MS, Truth } from "../checks/truth.ts";
+import type { Clock } from "../clock.ts";
+import type { Isolate } from "../isolate.ts";
+import type { CarriedOut, Owner } from "../owner.ts";
+import type { Request } from "../request.ts";
+import { Witness } from "../witness.ts";
+import type { World } from "../world.ts";
+import { type Entry, Ledger, sumCharged } from "./ledger.ts";
+import { getMaxCapacity, LimitOracle, type Span } from "./oracle.ts";
+import type { LimitPlan } from "./plan.ts";
+
+/** A lease request as it first left its isolate. */
+export interface SentAsk {
+  readonly isolate: Isolate;
+  readonly ledger: Ledger;
+  readonly at: number;
+}
+
+export class History extends Witness {
+  readonly world: World;
+  /** The first version of the rule. The others count in the same way. */
+  readonly shape: Rule;
+  readonly oracle: LimitOracle;
+  /** True if the world has no fault that may cost accuracy. */
+  readonly nothingFails: boolean;
+  /** Knows how long messages take, and when isolates had no connection to their hub. */
+  readonly network: Truth;
+  readonly #byClient = new Map<string, Ledger>();
+  readonly #byKey = new Map<string, Ledger>();
+  readonly #entries = new Map<Request, Entry>();
+  readonly #byTicket = new Map<string, Entry>();
+  /** By source and sequence number. */
+  readonly #asks = new Map<string, SentAsk>();
+  /** By source: the sequence number of the lease request whose reply is awaited. */
+  readonly #awaited = new Map<string, number>();
+  /** By isolate and client: when the lease request left whose reply last raised the isolate's credit. */
+  readonly #grantedAt = new Map<string, number>();
+  /** By isolate and tag: how often the client was evicted. */
+  readonly #evictions = new Map<Isolate, Map<string, number>>();
+
+  constructor(world: World, plan: LimitPlan, nothingFails: boolean) {
+    super();
+    this.world = world;
+    this.shape = plan.versions[0].rules[0];
+    this.oracle = new LimitOracle(plan.versions.flatMap(({ rules }) => rules));
+    this.nothingFails = nothingFails;
+    this.network = new Truth(world);
+  }
+
+  get now(): number {
+    return this.world.agenda.now;
+  }
+
+  getLedger(client: string): Ledger {
+    const known = this.#byClient.get(client);
+    if (known !== undefined) return known;
+    const hasher = this.world.hashers[0] as KeyHasher;
+    const ledger = new Ledger(client, hasher.hash(client), { hi: hasher.hi, lo: hasher.lo });
+    this.#byClient.set(client, ledger);
+    this.#byKey.set(ledger.key, ledger);
+    return ledger;
+  }
+
+  findLedger(key: string): Ledger | undefined {
+    return this.#byKey.get(key);
+  }
+
+  getEntry(request: Request): Entry {
+    return this.#entries.get(request) as Entry;
+  }
+
+  findAsk({ source, seq }: Ask): SentAsk | undefined {
+    return this.#asks.get(`${source} ${seq}`);
+  }
+
+  /** Requests that are undecided in isolates that are still alive. */
+  getUndecided(): readonly Request[] {
+    return [...this.#entries.keys()].filter(
+      ({ decision, isolate }) => decision === undefined && isolate.alive,
+    );
+  }
+
+  // ── Time ──────────────────────────────────────────────────────────────────────────────────────
+
+  #getOwnerClock({ key }: Ledger): Clock | undefined {
+    return this.world.owners.get(ownerName(this.shape, key))?.clock;
+  }
+
+  /** By how much the client's owner and isolates may have mismeasured durations since then. */
+  getDrift(ledger: Ledger, since: number): number {
+    const clocks = new Set(
+      ledger.entries.filter(({ until }) => until >= since).map(({ isolate }) => isolate.clock),
+    );
+    const isolates = Math.max(0, ...Array.from(clocks, (clock) => clock.strayedSince(since)));
+    return (this.#getOwnerClock(ledger)?.strayedSince(since) ?? 0) + isolates + TICKS_MS;
+  }
+
+  /** The time from `from` until now, with the error that the clocks of the isolate and the owner may have. */
+  getSpan(ledger: Ledger, { clock }: Isolate, from: number): Span {
+    const errorMs = 2 * (clock.wrongMs + (this.#getOwnerClock(ledger)?.wrongMs ?? 0)) + TICKS_MS;
+    return { from, until: this.now, errorMs };
+  }
+
+  /** Everything that was allowed after this time counts now, whatever the clocks say. Not for token buckets. */
+  getWindowStart(ledger: Ledger): number {
+    const { shape, now } = this;
+    const drift = this.getDrift(ledger, now - 2 * shape.window);
+    if (shape.algorithm !== "fixed-window") return now - shape.window + drift;
+    const grid = gridOf(shape, ledger.tag.lo, epochMs(now));
+    const { aheadMs = 0, steps = [] } = this.#getOwnerClock(ledger) ?? {};
+    const getIndex = (at: number, ahead: number): number => windowAt(grid, epochMs(at + ahead));
+    const jumps = steps.filter(({ at, before, since }) => getIndex(at, before) !== getIndex(at, since));
+    return Math.max(
+      windowStart(grid, getIndex(now, aheadMs)) - aheadMs + drift,
+      ...jumps.map(({ at }) => at),
+    );
+  }
+
+  /** True if the isolate must have received all that the owner announced before `at`. */
+  hasReceived(isolate: Isolate, at: number, by: number): boolean {
+    return this.nothingFails && at + this.network.newsMs <= by && this.network.deafAt(isolate) < at;
+  }
+
+  /** The requests that the entry's isolate allowed in the last window and still remembers, with the entry itself. */
+  getLocalWindow(ledger: Ledger, { isolate, life }: Entry): readonly Entry[] {
+    const { window } = this.shape;
+    const since = this.now - window + isolate.clock.strayedSince(this.now - 2 * window) + TICKS_MS;
+    return ledger.allowed.filter(
+      (other) =>
+        other.isolate === isolate && other.life === life && other.paidBy !== "slot" && other.until > since,
+    );
+  }
+
+  // ── Events ────────────────────────────────────────────────────────────────────────────────────
+
+  override stepped(): void {
+    this.network.stepped();
+  }
+
+  override changes(change: RuleChange): void {
+    this.oracle.addChange(change, this.now);
+  }
+
+  override hearsChange(isolate: Isolate, change: RuleChange): void {
+    this.oracle.deliverChange(isolate, change, this.now);
+  }
+
+  noteCall(isolate: Isolate, client: string, rule: Rule, limit: RequestLimit): void {
+    this.getLedger(client).statements.push({ isolate, rule, limit, from: this.now, until: this.now });
+  }
+
+  override arrived(request: Request): void {
+    const { isolate, client, cost, limit = "rule", rules, at } = request;
+    if (!this.#evictions.has(isolate)) this.#countEvictions(isolate);
+    const rule = isolate.clients.rules[rules[0] as number] as Rule;
+    const never = Number.POSITIVE_INFINITY;
+    const entry: Entry = {
+      ...{ isolate, rule, limit, cost, from: at, until: never, charged: 0, paidBy: undefined },
+      ...{ life: 0, grantedAt: 0, knownAt: never, queue: undefined },
+    };
+    const ledger = this.getLedger(client);
+    ledger.entries.push(entry);
+    ledger.statements.push(entry);
+    this.#entries.set(request, entry);
+    const { features } = this.world.tally;
+    if (rule.sharesId === true) features.plan += 1;
+    if (limit !== "rule") features[limit === "unknown" ? "unknown" : "number"] += 1;
+    if (limit === 0) features.zero += 1;
+  }
+
+  /** An isolate that evicts a client has its local allowance again, which the bound allows for. */
+  #countEvictions(isolate: Isolate): void {
+    const evictions = new Map<string, number>();
+    this.#evictions.set(isolate, evictions);
+    const { table } = isolate.clients;
+    const remove = table.remove.bind(table);
+    table.remove = (slot, now) => {
+      const { hi, lo } = table.tagOf(slot);
+      evictions.set(`${hi} ${lo}`, (evictions.get(`${hi} ${lo}`) ?? 0) + 1);
+      remove(slot, now);
+    };
+  }
+
+  override queued(request: Request, ticket: string | undefined): void {
+    const entry = this.getEntry(request);
+    entry.queue = ticket === undefined ? "full" : "waiting";
+    if (ticket === undefined) return;
+    this.#byTicket.set(ticket, entry);
+    this.world.tally.features.queued += 1;
+  }
+
+  override slotGranted(ticket: string): void {
+    const entry = this.#byTicket.get(ticket);
+    if (entry?.queue !== "waiting") return;
+    entry.queue = "granted";
+    entry.grantedAt = this.now;
+  }
+
+  override decided(request: Request, { admitted, retryAt, how }: Decision): void {
+    const entry = this.getEntry(request);
+    const ledger = this.getLedger(request.client);
+    const { isolate } = entry;
+    const { hi, lo } = ledger.tag;
+    entry.until = this.now;
+    // A client for which the table has no place is forgotten at once.
+    const isKept = isolate.clients.table.lookup(hi, lo) >= 0;
+    entry.life = isKept
+      ? (this.#evictions.get(isolate)?.get(`${hi} ${lo}`) ?? 0)
+      : -ledger.entries.indexOf(entry) - 1;
+    // A shadow rule does not count a request that it would have rejected.
+    if (!admitted || retryAt !== NEVER) return;
+    entry.charged = entry.cost;
+    ledger.allowed.push(entry);
+    if (how === "degraded") entry.paidBy = "fallback";
+    else if (entry.queue === "granted") {
+      entry.paidBy = "slot";
+      entry.knownAt = this.now;
+      this.world.tally.features.slot += 1;
+    } else this.#classify(ledger, entry);
+  }
+
+  #classify(ledger: Ledger, entry: Entry): void {
+    const { isolate } = entry;
+    const span = this.getSpan(ledger, isolate, entry.from);
+    const limits = [
+      ...this.oracle.getOwnLimits(ledger, entry, span),
+      ...this.oracle.getOverrides(ledger, span),
+      // An isolate that has not seen the client's number goes by the rule.
+      ...(entry.limit === "unknown" ? this.oracle.getRuleLimits(entry, span) : []),
+    ];
+    const allowance = Math.min(Math.max(...isolate.clients.rules.map(silenceOf)), getMaxCapacity(limits));
+    const recent = this.getLocalWindow(ledger, entry);
+    entry.paidBy = sumCharged(recent) <= allowance ? "local" : "owner";
+    if (entry.paidBy === "local") return;
+    entry.grantedAt = this.#grantedAt.get(`${isolate.name} ${ledger.client}`) ?? 0;
+    // Credit is a ceiling for all that an isolate has spent, so the owner counts the earlier requests too.
+    for (const other of recent) other.knownAt = Math.min(other.knownAt, this.now);
+  }
+
+  override sent(isolate: Isolate, ask: Ask, again: boolean): void {
+    const ledger = this.findLedger(ask.key);
+    if (again || ledger === undefined) return;
+    this.#asks.set(`${ask.source} ${ask.seq}`, { isolate, ledger, at: this.now });
+    this.#awaited.set(ask.source, ask.seq);
+  }
+
+  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+    const sent = this.findAsk(ask);
+    if (sent === undefined || answer.kind !== "granted" || answer.seq !== ask.seq) return;
+    const { isolate, ledger } = sent;
+    const last = ledger.holdings.findLast((holding) => holding.isolate === isolate);
+    if (last !== undefined) last.reportedAt = this.now;
+    ledger.holdings.push({
+      isolate,
+      cost: answer.credit - ask.spent,
+      from: this.now,
+      reportedAt: Number.POSITIVE_INFINITY,
+    });
+  }
+
+  override hears(isolate: Isolate, ask: Ask, answer: Answer): void {
+    const sent = this.findAsk(ask);
+    if (sent === undefined || answer.kind !== "granted" || this.#awaited.get(ask.source) !== answer.seq)
+      return;
+    this.#awaited.delete(ask.source);
+    const { ledger, at } = sent;
+    if (answer.credit > ask.credit) this.#grantedAt.set(`${isolate.name} ${ledger.client}`, at);
+    if (typeof ask.codeLimit === "number" && ask.want.length > 0)
+      ledger.numberStoredAt = Math.min(ledger.numberStoredAt, this.now);
+  }
+
+  override holds({ clock }: Owner, { command, reply, at }: CarriedOut): void {
+    const { action, key } = command;
+    const ledger = this.findLedger(key);
+    if (ledger === undefined || "error" in reply) return;
+    if (action.kind === "refund") ledger.refunds.push({ at, cost: action.cost });
+    if (action.kind === "unblock") ledger.resets.push(at);
+    if (action.kind !== "override") return;
+    const last = ledger.overrides.at(-1);
+    if (last !== undefined) last.replacedAt = this.now;
+    const until = action.limit === null ? at : action.until - clock.aheadMs;
+    ledger.overrides.push({
+      limit: action.limit ?? undefined,
+      from: at,
+      until,
+      replacedAt: Number.POSITIVE_INFINITY,
+    });
+  }
+}

@@ -1,0 +1,101 @@
+/** The exact record of one client in a limit world: its requests, what was allowed, and the commands that were carried out for it. */
+import type { RequestLimit } from "../../../shared/protocol/limit.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import type { Isolate } from "../isolate.ts";
+
+/** A request or a call of the API, with what it says about its limit. All times are virtual. */
+export interface Statement {
+  readonly isolate: Isolate;
+  /** The plan's variant of the rule, in the isolate's version. */
+  readonly rule: Rule;
+  readonly limit: RequestLimit;
+  readonly from: number;
+  /** When it was decided; infinity before that. */
+  until: number;
+}
+
+export interface Entry extends Statement {
+  readonly cost: number;
+  /** The cost that counts: 0 unless the request was allowed, and less after a refund in its isolate. */
+  charged: number;
+  /**
+   * What allowed it. `local`: the isolate's local allowance can cover it. `owner`: only a grant or a lease can. `slot`: a slot in the
+   * queue. `fallback`: `on_failure`.
+   */
+  paidBy: "local" | "owner" | "slot" | "fallback" | undefined;
+  /** How often its isolate had evicted the client before. */
+  life: number;
+  /** The owner made the grant that paid for it no earlier than this. */
+  grantedAt: number;
+  /** From this time on, the owner must count it. */
+  knownAt: number;
+  /** The state of its last wait in the queue. */
+  queue: "waiting" | "granted" | "full" | undefined;
+}
+
+export interface Refund {
+  readonly at: number;
+  readonly cost: number;
+}
+
+export interface ManualOverride {
+  /** `undefined` for the rule's limit. */
+  readonly limit: number | undefined;
+  readonly from: number;
+  /** When it expires by itself. */
+  readonly until: number;
+  /** When the next command replaced it. */
+  replacedAt: number;
+}
+
+/** What an owner has granted to an isolate beyond what that had reported. */
+export interface Holding {
+  readonly isolate: Isolate;
+  readonly cost: number;
+  readonly from: number;
+  /** When the isolate's next report arrived. */
+  reportedAt: number;
+}
+
+export class Ledger {
+  readonly client: string;
+  readonly key: string;
+  readonly tag: { readonly hi: number; readonly lo: number };
+  /** By arrival. */
+  readonly entries: Entry[] = [];
+  /** Requests and calls of the API, by arrival. */
+  readonly statements: Statement[] = [];
+  /** The requests that count, by the time of their decision. */
+  readonly allowed: Entry[] = [];
+  /** Those that the owner carried out. */
+  readonly refunds: Refund[] = [];
+  readonly overrides: ManualOverride[] = [];
+  readonly holdings: Holding[] = [];
+  /** When the counter was reset. */
+  readonly resets: number[] = [];
+  /** When an isolate first got a reply to a lease request with a number. The owner has stored a number since. */
+  numberStoredAt: number = Number.POSITIVE_INFINITY;
+
+  constructor(client: string, key: string, tag: Ledger["tag"]) {
+    this.client = client;
+    this.key = key;
+    this.tag = tag;
+  }
+
+  /** Takes the cost off the isolate's latest requests. */
+  refundLocally(isolate: Isolate, cost: number): void {
+    let left = cost;
+    for (const entry of this.allowed.toReversed()) {
+      const refunded = entry.isolate === isolate ? Math.min(left, entry.charged) : 0;
+      entry.charged -= refunded;
+      left -= refunded;
+    }
+  }
+
+  getLastReset(before: number): number {
+    return this.resets.findLast((at) => at <= before) ?? 0;
+  }
+}
+
+export const sumCharged = (entries: readonly Entry[]): number =>
+  entries.reduce((sum, { charged }) => sum + charged, 0);

@@ -1,0 +1,117 @@
+/** Calls of the API in a limit world: refunds, manual commands and temporary changes. Each goes through an isolate and its version. */
+import { following, type RuleChange } from "../../../shared/protocol/change.ts";
+import type { CommandAction } from "../../../shared/protocol/commands.ts";
+import { gridOf } from "../../../shared/rules/grid.ts";
+import { describeLimit } from "../../../shared/rules/policy.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import { getVariantId } from "../../../shared/rules/variant-id.ts";
+import { durationMs, epochMs } from "../../../shared/time.ts";
+import { drawBelow, type Random } from "../../tools/random.ts";
+import type { Isolate } from "../isolate.ts";
+import { pick } from "../plan.ts";
+import type { World } from "../world.ts";
+import type { Customers } from "./customers.ts";
+import type { History } from "./history.ts";
+import { drawLimit, type LimitPlan } from "./plan.ts";
+
+const REFUNDS = 6;
+const COMMANDS = 4;
+const CHANGES = 3;
+/** A ban, an override or a change lasts at most this long. */
+const LASTS_MS = 6_000;
+
+export class Operator {
+  readonly #world: World;
+  readonly #history: History;
+  readonly #customers: Customers;
+  readonly #random: Random;
+  readonly #changes: RuleChange[] = [];
+
+  constructor(world: World, history: History, customers: Customers, random: Random) {
+    this.#world = world;
+    this.#history = history;
+    this.#customers = customers;
+    this.#random = random;
+  }
+
+  schedule(plan: LimitPlan, from: number): void {
+    const [world, random] = [this.#world, this.#random];
+    const repeat = (times: number, call: (isolate: Isolate, client: string) => void): void => {
+      for (let time = 0; time < times; time += 1)
+        world.agenda.at(from + random() * plan.lengthMs, () => {
+          const isolate = pick(random, world.isolates);
+          isolate.listen();
+          if (!isolate.unlimited) call(isolate, pick(random, plan.clients));
+        });
+    };
+    if (plan.hasRefunds) repeat(REFUNDS, (isolate, client) => this.#refund(isolate, client));
+    if (plan.faults.has("command")) repeat(COMMANDS, (isolate, client) => this.#command(isolate, client));
+    if (plan.hasChanges) repeat(CHANGES, (isolate) => this.#change(isolate));
+  }
+
+  /** Refunds as `worker/api/refund.ts` does: in the isolate if no owner knows of the cost, and otherwise at the owner. */
+  #refund(isolate: Isolate, client: string): void {
+    const cost = 1 + drawBelow(this.#random, 5);
+    const { index } = this.#customers.choose(isolate, client);
+    const ledger = this.#history.getLedger(client);
+    const { hi, lo } = ledger.tag;
+    this.#world.tally.features.refund += 1;
+    if (isolate.clients.takeBack(index, hi, lo, cost, isolate.now()) === undefined)
+      this.#send(isolate, client, index, { kind: "refund", cost });
+    else {
+      this.#world.witness.note(() => `${isolate.name} refunds ${cost} to ${client}`);
+      ledger.refundLocally(isolate, cost);
+    }
+  }
+
+  #command(isolate: Isolate, client: string): void {
+    const random = this.#random;
+    const until = epochMs(Math.ceil(this.#world.agenda.now + random() * LASTS_MS));
+    const override = { kind: "override", limit: drawLimit(random), until } as const;
+    const action = pick<CommandAction>(random, [
+      ...[override, override, override],
+      { kind: "override", limit: null },
+      { kind: "block", until },
+      { kind: "block", until },
+      { kind: "unblock" },
+    ]);
+    this.#world.tally.faults.command += 1;
+    this.#send(isolate, client, 0, action);
+  }
+
+  /** A caller can name a plan, but not a number. */
+  #send(isolate: Isolate, client: string, index: number, action: CommandAction): void {
+    const { rule, heard } = isolate.clients.allowances[index] ?? {};
+    if (rule === undefined) throw new RangeError(`there is no rule ${index}`);
+    const { key, tag } = this.#history.getLedger(client);
+    const limit = rule.sharesId === true ? "rule" : "unknown";
+    const stated = describeLimit(rule, gridOf(rule, tag.lo, isolate.now()), limit);
+    this.#world.witness.note(
+      () =>
+        `${isolate.name} sends ${JSON.stringify(action)} for ${client}, plan ${rule.plan?.name ?? "none"}`,
+    );
+    this.#history.noteCall(isolate, client, rule, limit);
+    this.#world.send(isolate, rule, { ...stated, change: heard, key, action }, () => {});
+  }
+
+  #change(isolate: Isolate): void {
+    const [world, random] = [this.#world, this.#random];
+    const rule = pick<Rule>(random, isolate.clients.rules);
+    const kind = pick(random, ["limit", "limit", "limit", "limit", "zero", "shadow", "off", "end"] as const);
+    const ruleVersion = getVariantId(rule);
+    const known = this.#changes.filter((change) => change.ruleVersion === ruleVersion);
+    const lastsMs = durationMs(kind === "end" ? 0 : Math.ceil(random() * LASTS_MS));
+    const change: RuleChange = {
+      ...following(known, lastsMs, epochMs(Math.floor(world.agenda.now)), random()),
+      ruleVersion,
+      ...(kind === "limit" && { limit: drawLimit(random) }),
+      ...(kind === "zero" && { limit: 0 }),
+      ...((kind === "shadow" || kind === "off") && { mode: kind }),
+    };
+    this.#changes.push(change);
+    world.witness.note(() => `the plan ${rule.plan?.name ?? "none"} is changed`);
+    world.witness.changes(change);
+    world.tally.changes += 1;
+    world.change(isolate.place, change);
+  }
+}

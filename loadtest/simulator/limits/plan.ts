@@ -1,0 +1,159 @@
+/** Draws a limit world: one rule with a stable id, the edits that are deployed to it, places, clients and faults. */
+import type { Algorithm } from "../../../shared/protocol/policy.ts";
+import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
+import { RuleIds } from "../../../shared/rules/rule-ids.ts";
+import { drawBelow, type Random, shuffled } from "../../tools/random.ts";
+import { type Fault, type Feature, HARMLESS } from "../faults.ts";
+import { CITY_PLACES, type Plan, type PlanOptions, pick, popsAt } from "../plan.ts";
+
+/** The plans that a customer can have. A deploy may not know all of them. */
+export const PLAN_NAMES = ["free", "pro", "team"] as const;
+
+const DEPLOYS_MAX = 3;
+const LENGTH_MS_MAX = 16_000;
+/** Any two of these differ by more than a message takes, so that the steps of a ban can be told apart. */
+const BAN_LENGTHS = [["1s"], ["3s"], ["1s", "2s"], ["1s", "2s", "4s"], ["1s", "3s"]] as const;
+
+/** The fields of a rule as they are written, except that `burst` is a multiple of the limit. */
+interface Draft {
+  readonly algorithm: Algorithm;
+  readonly window: string;
+  readonly align: string;
+  readonly owners: number | undefined;
+  readonly deadline: string;
+  readonly burstRatio: number;
+  readonly limit: number;
+  readonly threshold: number;
+  readonly lease: number | "auto";
+  readonly mode: "enforce" | "shadow";
+  readonly on_failure: string;
+  readonly block_for: readonly string[] | undefined;
+  readonly over: "deny" | "wait";
+  readonly limits: Readonly<Record<string, number>>;
+}
+
+/** One version of the Worker. */
+export interface Version {
+  /** The rule for clients without a plan, followed by its plans. */
+  readonly rules: readonly [Rule, ...Rule[]];
+  /** The fields that differ from the previous version. */
+  readonly edits: readonly Feature[];
+}
+
+export interface LimitPlan extends Plan {
+  /** In the order in which they are deployed. */
+  readonly versions: readonly [Version, ...Version[]];
+  /** True if the Worker's code returns numbers as limits. */
+  readonly hasNumbers: boolean;
+  readonly hasRefunds: boolean;
+  readonly hasChanges: boolean;
+}
+
+export function drawLimitPlan(random: Random, options: PlanOptions): LimitPlan {
+  const { places = CITY_PLACES, pops, changes = "none" } = options;
+  // A rejection can be judged only where nothing fails, so half of the worlds have harmless faults at most.
+  const allowed = random() < 0.5 ? options.faults.filter((one) => HARMLESS.includes(one)) : options.faults;
+  const faults = new Set<Fault>(allowed.filter(() => random() < 0.4));
+  let draft = drawDraft(random);
+  const versions: [Version, ...Version[]] = [{ rules: parseDraft(draft), edits: [] }];
+  for (let left = drawBelow(random, DEPLOYS_MAX + 1); left > 0; left -= 1) {
+    const before = draft;
+    for (let edits = 1 + drawBelow(random, 2); edits > 0; edits -= 1)
+      draft = { ...draft, ...pick(random, EDITS)(draft, random) };
+    const edits = EDITED_FIELDS.filter((field) => draft[field] !== before[field]);
+    versions.push({ rules: parseDraft(draft), edits });
+  }
+  const [{ rules }] = versions;
+  return {
+    versions,
+    rules,
+    places: popsAt(shuffled(places, random), pops ?? 1 + drawBelow(random, 3)),
+    isolatesPerPlace: 1 + drawBelow(random, 2),
+    clients: Array.from({ length: 1 + drawBelow(random, 2) }, (_, index) => `ip=c${index}`),
+    requests: 60 + drawBelow(random, 100),
+    lengthMs: Math.min(LENGTH_MS_MAX, rules[0].window * (2 + 4 * random())),
+    faults,
+    sets: faults.has("evict") ? 1 : 16,
+    hasNumbers: random() < 0.6,
+    hasRefunds: random() < 0.3,
+    hasChanges: random() < { none: 0, drawn: 1 / 4, all: 1 }[changes],
+  };
+}
+
+/** Owners lend only a part of a limit, so leases need a limit that is not small. */
+export const drawLimit = (random: Random): number => 1 + drawBelow(random, pick(random, [6, 20, 60]));
+
+const drawThreshold = (random: Random): number => pick(random, [1, 1, 2, 3, 6]);
+const drawLease = (random: Random): Draft["lease"] => pick(random, ["auto", "auto", 0.5, 0] as const);
+const drawFailureMode = (random: Random): string => pick(random, ["local", "local", "open", "closed"]);
+
+function addPlan({ limits }: Pick<Draft, "limits">, random: Random): Pick<Draft, "limits"> {
+  const name = PLAN_NAMES.find((one) => !(one in limits));
+  if (name === undefined) return { limits };
+  return { limits: { ...limits, [name]: random() < 0.1 ? 0 : drawLimit(random) } };
+}
+
+function drawDraft(random: Random): Draft {
+  let plans = { limits: {} };
+  for (let left = pick(random, [0, 0, 1, 2]); left > 0; left -= 1) plans = addPlan(plans, random);
+  const over = random() < 0.2 ? "wait" : "deny";
+  return {
+    algorithm: pick<Algorithm>(random, ["fixed-window", "sliding-window", "sliding-window", "token-bucket"]),
+    window: pick(random, ["1s", "2s", "2s", "5s", "10s", "10m"]),
+    align: pick(random, ["key", "clock"]),
+    owners: random() < 0.2 ? 1 : undefined,
+    deadline: pick(random, ["auto", "auto", "500ms"]),
+    burstRatio: pick(random, [1, 1.5, 2]),
+    limit: drawLimit(random),
+    threshold: drawThreshold(random),
+    lease: drawLease(random),
+    mode: random() < 0.15 ? "shadow" : "enforce",
+    on_failure: drawFailureMode(random),
+    block_for: over === "deny" && random() < 0.5 ? pick(random, BAN_LENGTHS) : undefined,
+    over,
+    ...plans,
+  };
+}
+
+const EDITED_FIELDS = [
+  "limit",
+  "threshold",
+  "lease",
+  "mode",
+  "on_failure",
+  "block_for",
+  "over",
+  "limits",
+] as const;
+
+const EDITS: readonly ((draft: Draft, random: Random) => Partial<Draft>)[] = [
+  ({ limit }, random) => ({ limit: limit + drawLimit(random) }),
+  ({ limit }, random) => ({ limit: 1 + drawBelow(random, limit) }),
+  (_, random) => ({ threshold: drawThreshold(random) }),
+  (_, random) => ({ lease: drawLease(random) }),
+  ({ mode }) => ({ mode: mode === "shadow" ? "enforce" : "shadow" }),
+  (_, random) => ({ on_failure: drawFailureMode(random) }),
+  (_, random) => ({ block_for: random() < 0.3 ? undefined : pick(random, BAN_LENGTHS), over: "deny" }),
+  ({ over }) => (over === "wait" ? { over: "deny" } : { over: "wait", block_for: undefined }),
+  addPlan,
+];
+
+/** Parses a draft as a newly deployed Worker with `RULE_IDS = {}` does. */
+function parseDraft({ burstRatio, threshold, lease, over, limits, ...draft }: Draft): Version["rules"] {
+  const { algorithm, limit, mode } = draft;
+  const isBucket = algorithm === "token-bucket";
+  // A queue needs an enforced rule, and sets its own threshold and lease.
+  const isQueued = over === "wait" && mode === "enforce";
+  const written = {
+    name: "api",
+    ...draft,
+    ...(isBucket && { burst: Math.round(limit * burstRatio) }),
+    ...(isQueued
+      ? { over, wait_max: "3s" }
+      : { threshold: Math.min(threshold, limit), ...(!isBucket && { lease }) }),
+    ...(Object.keys(limits).length > 0 && { limits: { by: "code", ...limits } }),
+  };
+  const parsed = parseRules(JSON.stringify([written]), undefined, new RuleIds());
+  if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));
+  return parsed.rules as Version["rules"];
+}

@@ -1,0 +1,134 @@
+/**
+ * A seed's limit world. Requests with different limits share one counter here, while the faults of the main world strike.
+ *
+ *    plan.ts        one rule with plans, bans or a queue, and the edits of its later versions
+ *    deploys.ts     deploys these versions, at once or gradually, and rolls some back
+ *    customers.ts   the plans and numbers that the Worker's code returns
+ *    operator.ts    refunds, manual commands and temporary changes
+ *    history.ts     the exact record, in which `oracle.ts` looks up the limits that may apply to a request
+ *    checks/        the invariants
+ *
+ * The world has its own random streams, so a seed's main world does not depend on it.
+ */
+import { messageOf } from "../../../package/cli/cli.ts";
+import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/random.ts";
+import { Chorus } from "../checks/all.ts";
+import type { Report, Violation } from "../checks/checker.ts";
+import { Durable } from "../checks/owners.ts";
+import { Progress } from "../checks/progress.ts";
+import { HARMLESS } from "../faults.ts";
+import { Mischief } from "../mischief.ts";
+import { pick } from "../plan.ts";
+import { Transcript } from "../transcript.ts";
+import type { TrialOptions, TrialResult } from "../trial.ts";
+import type { Witness } from "../witness.ts";
+import { World } from "../world.ts";
+import { Bans } from "./checks/bans.ts";
+import { Escalation } from "./checks/escalation.ts";
+import { Fallback } from "./checks/fallback.ts";
+import { OwnLimit } from "./checks/own-limit.ts";
+import { OwnRoom } from "./checks/own-room.ts";
+import { Customers } from "./customers.ts";
+import { scheduleDeploys } from "./deploys.ts";
+import { History } from "./history.ts";
+import { Operator } from "./operator.ts";
+import { drawLimitPlan, type LimitPlan } from "./plan.ts";
+
+/** The first requests arrive once all isolates are connected to their hubs. */
+const LEAD_MS = 1_000;
+/** After the faults end, every request must be decided within this time: a queue's wait, and a call that is lost. */
+const DRAIN_MS = 12_000;
+/** Other clients' requests keep the connections to the hubs open. */
+const HEARTBEAT_MS = 5_000;
+
+/** The checkers that only limit worlds have. */
+export const LIMIT_CHECKERS = ["own-limit", "own-room", "fallback", "bans", "escalation"] as const;
+
+export function runLimitTrial({ seed, print, ...options }: TrialOptions): TrialResult {
+  const getStream = (name: string): Random => seededRandom(seedFor(seed, `limits ${name}`));
+  const plan = drawLimitPlan(getStream("plan"), options);
+  const world = new World({
+    rules: plan.rules,
+    places: plan.places,
+    random: getStream("world"),
+    wire: "bytes",
+  });
+  const start = world.agenda.now;
+  const violations: Violation[] = [];
+  const report: Report = (checker, text) => {
+    violations.push({ checker, text, atMs: world.agenda.now - start, isLimitWorld: true });
+  };
+  const history = new History(
+    world,
+    plan,
+    [...plan.faults].every((fault) => HARMLESS.includes(fault)),
+  );
+  const transcript = print === undefined ? [] : [new Transcript(world, print)];
+  world.witness = new Chorus([...transcript, history, ...createCheckers(history, report)]);
+
+  const runUntil = (time: number): boolean => {
+    while (world.agenda.nextAt <= time && violations.length === 0) world.step();
+    if (violations.length === 0) world.agenda.runUntil(time);
+    return violations.length === 0;
+  };
+  try {
+    const from = start + LEAD_MS;
+    const end = from + plan.lengthMs;
+    const mischief = new Mischief(world, plan, getStream("faults"));
+    scheduleDeploys(world, plan, mischief, from, getStream("deploys"));
+    for (let place = 0; place < plan.places.length; place += 1)
+      for (let count = 0; count < plan.isolatesPerPlace; count += 1) mischief.birth(place);
+    const customers = new Customers(world, plan, from, getStream("customers"));
+    scheduleRequests(world, plan, customers, from, getStream("requests"));
+    new Operator(world, history, customers, getStream("operator")).schedule(plan, from);
+    for (let at = from; at < end + DRAIN_MS; at += HEARTBEAT_MS)
+      world.agenda.at(at, () => {
+        for (const isolate of world.isolates) isolate.listen();
+      });
+    if (runUntil(end)) mischief.heal();
+    if (runUntil(end + DRAIN_MS))
+      for (const { client, isolate } of history.getUndecided())
+        report("decided", `${client} still waits at ${isolate.name}`);
+  } catch (error) {
+    report("assertion", messageOf(error));
+  }
+  return { seed, plan, tally: world.tally, violation: violations[0] };
+}
+
+function createCheckers(history: History, report: Report): readonly Witness[] {
+  const bans = new Bans(history, report);
+  return [
+    new OwnLimit(history, report),
+    new Fallback(history, report),
+    bans,
+    new Durable(history.network, report),
+    new Progress(history.network, report),
+    ...(history.nothingFails ? [new OwnRoom(history, report), new Escalation(history, report, bans)] : []),
+  ];
+}
+
+/** Requests arrive alone and in bursts, at any isolate. */
+function scheduleRequests(
+  world: World,
+  plan: LimitPlan,
+  customers: Customers,
+  from: number,
+  random: Random,
+): void {
+  for (let left = plan.requests; left > 0; ) {
+    const burst = random() < 0.2 ? Math.min(left, 1 + drawBelow(random, 12)) : 1;
+    const at = from + random() * plan.lengthMs;
+    const client = pick(random, plan.clients);
+    for (let count = 0; count < burst; count += 1) {
+      const cost = random() < 0.85 ? 1 : 1 + drawBelow(random, 3);
+      const position = random();
+      world.agenda.at(at + random() * 30, () => {
+        const isolate = world.isolates[Math.floor(position * world.isolates.length)];
+        if (isolate === undefined) return;
+        const { index, limit } = customers.choose(isolate, client);
+        isolate.request({ client, cost, rules: [index], limit }, () => {});
+      });
+    }
+    left -= burst;
+  }
+}

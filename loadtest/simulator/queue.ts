@@ -1,0 +1,116 @@
+/** The queue of a rule with `over = "wait"` in virtual time. It follows `worker/lines.ts` and `worker/api/turns.ts`. */
+import { once } from "../../package/replay/agenda.ts";
+import type { Client } from "../../shared/isolate/client.ts";
+import type { Decision, Quota } from "../../shared/isolate/decision.ts";
+import type { RulePart } from "../../shared/isolate/part.ts";
+import { COMMAND_MAX, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";
+import { gridOf } from "../../shared/rules/grid.ts";
+import { describeLimit } from "../../shared/rules/policy.ts";
+import { after, between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
+import type { Isolate } from "./isolate.ts";
+import type { Request } from "./request.ts";
+
+/** The longest wait within one call to an owner. */
+const CALL_WAIT_MS = COMMAND_MAX - 2_000;
+/** The pause after a failed call. */
+const RETRY_MS = 200;
+/** The most requests of one client that may be queued. */
+const PLACES_MAX = 256;
+
+/** How a request leaves the queue. */
+export interface QueueExit {
+  /** The client's quota if the request got a slot. */
+  readonly turn: Quota | undefined;
+  /** Charges or returns the slot once the request is decided. */
+  settle(decision: Decision): void;
+}
+
+type Send = (action: CommandAction, end: (result: CommandResult | undefined) => void) => void;
+
+export class Queue {
+  readonly #isolate: Isolate;
+  /** Requests that have been turned away because the queue was full. */
+  readonly #turnedAway = new WeakSet<Request>();
+  #tickets = 0;
+
+  constructor(isolate: Isolate) {
+    this.#isolate = isolate;
+  }
+
+  /** Queues a denied request, and calls `exit` when its wait ends. Returns false if the denial stands. */
+  enter(request: Request, denial: Decision, exit: (how: QueueExit) => void): boolean {
+    const isolate = this.#isolate;
+    const { world } = isolate;
+    const { rule, over, how, tooLarge, retryAt, quotas } = denial;
+    const { waitMax = durationMs(0), window } = rule;
+    const since = epochMs(isolate.now() - Math.floor(world.agenda.now - request.at));
+    const until = after(since, waitMax);
+    if (over?.client === undefined || how === "degraded" || tooLarge || retryAt >= until) return false;
+    const { limit } = quotas.find((quota) => quota.rule === rule) ?? rule;
+    const { cost } = over;
+    const places = Math.min(PLACES_MAX, Math.ceil(limit / cost) * Math.ceil(waitMax / window));
+    if (places === 0 || this.#turnedAway.has(request)) return false;
+    this.#tickets += 1;
+    const ticket = [isolate.number, this.#tickets].map((part) => part.toString(16).padStart(8, "0")).join("");
+    world.witness.queued(request, ticket);
+    const send = this.#connect(over, over.client);
+    this.#acquire(send, { ticket, cost, places, cameAt: since }, until, (result) => {
+      const state = result?.turn?.state ?? "none";
+      if (state === "none") {
+        this.#turnedAway.add(request);
+        world.witness.queued(request, undefined);
+      }
+      const turn =
+        result !== undefined && state === "held"
+          ? {
+              rule,
+              limit: result.limit,
+              remaining: Math.max(0, result.limit - result.count),
+              resetAt: result.resetAt,
+            }
+          : undefined;
+      const settle = ({ admitted }: Decision): void => {
+        const action = { kind: "settle", ticket, cost: admitted && turn !== undefined ? cost : 0 } as const;
+        if (state !== "none") send(action, (settled) => settled ?? send(action, () => {}));
+      };
+      exit({ turn, settle });
+    });
+    return true;
+  }
+
+  /** Asks for a slot until the request has one, or its time is over. */
+  #acquire(
+    send: Send,
+    asked: { ticket: string; cost: number; places: number; cameAt: EpochMs },
+    until: EpochMs,
+    end: (result: CommandResult | undefined) => void,
+  ): void {
+    const isolate = this.#isolate;
+    const leftMs = Math.max(0, between(isolate.now(), until));
+    const waitedMs = durationMs(Math.max(0, between(asked.cameAt, isolate.now())));
+    const waitMs = durationMs(Math.min(leftMs, CALL_WAIT_MS));
+    const again = (): void => this.#acquire(send, asked, until, end);
+    send({ kind: "acquire", ...asked, waitedMs, waitMs, holdMs: COMMAND_MAX }, (result) => {
+      if (result === undefined && leftMs > RETRY_MS) isolate.world.agenda.after(RETRY_MS, again);
+      else if (result?.turn?.state === "waits" && isolate.now() < until) again();
+      else end(result);
+    });
+  }
+
+  /** Returns a function that sends commands under the request's limit. Its result is `undefined` if the call fails. */
+  #connect({ allowance, requestLimit, lo }: RulePart, { key }: Client): Send {
+    const isolate = this.#isolate;
+    const { rule, base } = allowance;
+    return (action, end) => {
+      if (!isolate.alive) return;
+      let result: CommandResult | undefined;
+      const finish = once(() => isolate.alive && end(result));
+      const stated = describeLimit(rule, gridOf(rule, lo, isolate.now()), requestLimit);
+      isolate.world.send(isolate, rule, { ...stated, change: base.heard, key, action }, (reply) => {
+        if (typeof reply !== "string" && "result" in reply) result = reply.result;
+        finish();
+      });
+      isolate.world.agenda.after(COMMAND_MAX, finish);
+    };
+  }
+}
