@@ -6,6 +6,7 @@ import type { RulePart } from "../../shared/isolate/part.ts";
 import { COMMAND_MAX, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";
 import { gridOf } from "../../shared/rules/grid.ts";
 import { describeLimit } from "../../shared/rules/policy.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
 import { after, between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Isolate } from "./isolate.ts";
 import type { Request } from "./request.ts";
@@ -14,6 +15,8 @@ import type { Request } from "./request.ts";
 const CALL_WAIT_MS = COMMAND_MAX - 2_000;
 /** The pause after a failed call. */
 const RETRY_MS = 200;
+/** A queued request checks this often whether its rule was changed. */
+const CHANGE_POLL_MS = 250;
 /** The most requests of one client that may be queued. */
 const PLACES_MAX = 256;
 
@@ -26,6 +29,11 @@ export interface QueueExit {
 }
 
 type Send = (action: CommandAction, end: (result: CommandResult | undefined) => void) => void;
+
+const readQuota = (rule: Rule, { limit, count, resetAt }: CommandResult): Quota => ({
+  ...{ rule, limit, resetAt },
+  remaining: Math.max(0, limit - count),
+});
 
 export class Queue {
   readonly #isolate: Isolate;
@@ -54,27 +62,42 @@ export class Queue {
     const ticket = [isolate.number, this.#tickets].map((part) => part.toString(16).padStart(8, "0")).join("");
     world.witness.queued(request, ticket);
     const send = this.#connect(over, over.client);
-    this.#acquire(send, { ticket, cost, places, cameAt: since }, until, (result) => {
-      const state = result?.turn?.state ?? "none";
-      if (state === "none") {
-        this.#turnedAway.add(request);
-        world.witness.queued(request, undefined);
+    const { base } = over.allowance;
+    const changeId = base.change?.id;
+    let hasLeft = false;
+    const settleTicket = (charged: number): void => {
+      const action = { kind: "settle", ticket, cost: charged } as const;
+      send(action, (settled) => settled ?? send(action, () => {}));
+    };
+    // A temporary change of the rule ends the wait, and the request is decided under the change.
+    const poll = (): void => {
+      if (hasLeft || !isolate.alive) return;
+      if (base.change?.id === changeId) {
+        world.agenda.after(CHANGE_POLL_MS, poll);
+        return;
       }
-      const turn =
-        result !== undefined && state === "held"
-          ? {
-              rule,
-              limit: result.limit,
-              remaining: Math.max(0, result.limit - result.count),
-              resetAt: result.resetAt,
-            }
-          : undefined;
+      hasLeft = true;
+      settleTicket(0);
+      world.witness.dequeued(request, "expired");
+      exit({ turn: undefined, settle: () => {} });
+    };
+    const leave = (result: CommandResult | undefined): void => {
+      if (hasLeft) {
+        settleTicket(0);
+        return;
+      }
+      hasLeft = true;
+      const state = result?.turn?.state ?? "none";
+      if (state === "none") this.#turnedAway.add(request);
+      world.witness.dequeued(request, state === "held" ? "granted" : state === "none" ? "full" : "expired");
+      const turn = result === undefined || state !== "held" ? undefined : readQuota(rule, result);
       const settle = ({ admitted }: Decision): void => {
-        const action = { kind: "settle", ticket, cost: admitted && turn !== undefined ? cost : 0 } as const;
-        if (state !== "none") send(action, (settled) => settled ?? send(action, () => {}));
+        if (state !== "none") settleTicket(admitted && turn !== undefined ? cost : 0);
       };
       exit({ turn, settle });
-    });
+    };
+    this.#acquire(send, { ticket, cost, places, cameAt: since }, () => (hasLeft ? since : until), leave);
+    poll();
     return true;
   }
 
@@ -82,17 +105,17 @@ export class Queue {
   #acquire(
     send: Send,
     asked: { ticket: string; cost: number; places: number; cameAt: EpochMs },
-    until: EpochMs,
+    getDeadline: () => EpochMs,
     end: (result: CommandResult | undefined) => void,
   ): void {
     const isolate = this.#isolate;
-    const leftMs = Math.max(0, between(isolate.now(), until));
+    const leftMs = Math.max(0, between(isolate.now(), getDeadline()));
     const waitedMs = durationMs(Math.max(0, between(asked.cameAt, isolate.now())));
     const waitMs = durationMs(Math.min(leftMs, CALL_WAIT_MS));
-    const again = (): void => this.#acquire(send, asked, until, end);
+    const again = (): void => this.#acquire(send, asked, getDeadline, end);
     send({ kind: "acquire", ...asked, waitedMs, waitMs, holdMs: COMMAND_MAX }, (result) => {
       if (result === undefined && leftMs > RETRY_MS) isolate.world.agenda.after(RETRY_MS, again);
-      else if (result?.turn?.state === "waits" && isolate.now() < until) again();
+      else if (result?.turn?.state === "waits" && isolate.now() < getDeadline()) again();
       else end(result);
     });
   }
@@ -101,12 +124,13 @@ export class Queue {
   #connect({ allowance, requestLimit, lo }: RulePart, { key }: Client): Send {
     const isolate = this.#isolate;
     const { rule, base } = allowance;
+    const change = base.heard;
     return (action, end) => {
       if (!isolate.alive) return;
       let result: CommandResult | undefined;
       const finish = once(() => isolate.alive && end(result));
       const stated = describeLimit(rule, gridOf(rule, lo, isolate.now()), requestLimit);
-      isolate.world.send(isolate, rule, { ...stated, change: base.heard, key, action }, (reply) => {
+      isolate.world.send(isolate, rule, { ...stated, change, key, action }, (reply) => {
         if (typeof reply !== "string" && "result" in reply) result = reply.result;
         finish();
       });

@@ -51,11 +51,12 @@ export class Transcript extends Witness {
     this.#line(isolate.name, `${client} comes, cost ${cost}, ${under}${own}`);
   }
 
-  override queued({ isolate, client }: Request, ticket: string | undefined): void {
-    this.#line(
-      isolate.name,
-      `${client} ${ticket === undefined ? "finds the queue full" : `is queued: ${ticket}`}`,
-    );
+  override queued({ isolate, client }: Request, ticket: string): void {
+    this.#line(isolate.name, `${client} is queued: ${ticket}`);
+  }
+
+  override dequeued({ isolate, client }: Request, how: string): void {
+    this.#line(isolate.name, `${client} leaves the queue: ${how}`);
   }
 
   override slotGranted(ticket: string): void {

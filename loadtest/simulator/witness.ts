@@ -30,8 +30,10 @@ export class Witness {
   hearsChange(_isolate: Isolate, _change: RuleChange): void {}
   /** An owner has carried out a command; nothing of it has left yet, and it is forgotten if the owner dies now. */
   commanded(_owner: Owner, _done: CarriedOut): void {}
-  /** A request is queued, or is rejected because the queue is full. */
-  queued(_request: Request, _ticket: string | undefined): void {}
+  /** A request joins a queue. */
+  queued(_request: Request, _ticket: string): void {}
+  /** It leaves the queue with a slot, because there was no place for it, or because it stops waiting. */
+  dequeued(_request: Request, _how: "granted" | "full" | "expired"): void {}
   /** An owner has given a queued request its slot. */
   slotGranted(_ticket: string): void {}
   /** From now on it holds whatever becomes of the owner. */

@@ -10,7 +10,13 @@ import { cityOf, HUB_CITIES } from "../../shared/places/cities.ts";
 import { roundTripMs } from "../../shared/places/distance.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
-import type { Command, CommandAction, CommandReply } from "../../shared/protocol/commands.ts";
+import {
+  type Command,
+  type CommandAction,
+  type CommandReply,
+  decodeCommand,
+  encodeCommand,
+} from "../../shared/protocol/commands.ts";
 import type { Ask } from "../../shared/protocol/messages.ts";
 import { gridOf } from "../../shared/rules/grid.ts";
 import { ownerName } from "../../shared/rules/owner-name.ts";
@@ -217,7 +223,9 @@ export class World {
     end: (reply: CommandReply | "failed" | "overloaded") => void,
   ): void {
     const name = ownerName(rule, command.key);
-    this.#call<CommandReply>(isolate, name, (owner, reply) => owner.receive(command, reply), end);
+    const read = decodeCommand(encodeCommand(command));
+    if (!read.ok) throw new Error(`an owner cannot read a command: ${read.error}`);
+    this.#call<CommandReply>(isolate, name, (owner, reply) => owner.receive(read.value, reply), end);
   }
 
   /** A change of a rule goes from a place to every hub. */

@@ -254,7 +254,10 @@ export function serve(account: Account, now: EpochMs, serving: Serving = {}): St
   bringTo(account, now);
   account.version += 1;
   const { shares } = account;
-  const { tickets, needsRecall } = shares.turns.give(roomOf(account, now), now);
+  const { tickets, needsRecall } = shares.turns.give(
+    (limit) => roomOf(limit === undefined ? account : viewAccount(account, limit, now), now),
+    now,
+  );
   // Isolates that need credit of others; an empty name where the account itself does.
   const needy = new Set<string>(needsRecall ? [""] : []);
   const decided = decide(account, needy, serving.again, now);

@@ -69,7 +69,7 @@ export function carryOut(account: Account, command: Command, now: EpochMs): Comm
   const isChanged = applyRequestLimit(account, request, now);
   if (isOfTurns(action)) {
     const { step, turn } =
-      action.kind === "acquire" ? acquire(account, action, now) : settle(account, action, now);
+      action.kind === "acquire" ? acquire(account, action, request, now) : settle(account, action, now);
     return {
       reply: { result: { ...inspect(account, now), turn } },
       step: { ...step, store: step.store || isChanged },

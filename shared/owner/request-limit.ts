@@ -36,9 +36,10 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
   return isAdopted || changes !== undefined;
 }
 
-/** Returns the account as a request sees it, without changing the account. This is the account itself if the limits are the same. */
+/** Returns the account as a request sees it, without changing the account. For the latest request this is the account itself. */
 export function viewAccount(account: Account, request: StatedLimit, now: EpochMs): Account {
-  if (findChanges(account, request, now) === undefined) return account;
+  // During a gradual deploy, policies with the same limit may still differ in their mode or their bans.
+  if (request.rule === account.policy && findChanges(account, request, now) === undefined) return account;
   const view = { ...account };
   applyRequestLimit(view, request, now);
   return view;

@@ -9,6 +9,7 @@ import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
 import { type Account, bringTo, charge, type Step, serve } from "./account.ts";
 import { roomOf } from "./grant.ts";
 import { quotaOf } from "./quota.ts";
+import type { StatedLimit } from "./request-limit.ts";
 
 export type TurnAction = ActionOf<"acquire" | "settle">;
 
@@ -20,11 +21,16 @@ export interface Turned {
   readonly turn: TurnResult;
 }
 
-export function acquire(account: Account, action: ActionOf<"acquire">, now: EpochMs): Turned {
+export function acquire(
+  account: Account,
+  action: ActionOf<"acquire">,
+  limit: StatedLimit,
+  now: EpochMs,
+): Turned {
   const { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt } = action;
   const { turns } = account.shares;
   const isNever = cost > capacity(quotaOf(account));
-  const asked = { ticket, cost, holdMs, askedAt: cameAt ?? after(now, durationMs(-waitedMs)) };
+  const asked = { ticket, cost, holdMs, limit, askedAt: cameAt ?? after(now, durationMs(-waitedMs)) };
   const isNew = turns.of(ticket) === undefined;
   const isCrowded = isNew && places !== undefined && turns.waiting(now).length >= places;
   const isAsked = !isNever && !isCrowded && turns.ask(asked, waitMs, now);

@@ -11,6 +11,7 @@
  */
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import type { StatedLimit } from "./request-limit.ts";
 
 /** Turns of one client, given and awaited. A row has room for them. */
 export const TURNS_MAX = 4_096;
@@ -34,6 +35,8 @@ export interface Turn {
   presentUntil: EpochMs;
   /** The caller knows that it holds the turn. A turn that nobody knows of is free again. */
   isTold: boolean;
+  /** The limit of the caller's request. It is not stored, so it is missing after a restart until the caller asks again. */
+  limit?: StatedLimit | undefined;
 }
 
 /** Turns that were given in one look. */
@@ -96,14 +99,19 @@ export class Turns {
    * @returns false if there is no place for one more
    */
   ask(
-    asked: Pick<Turn, "ticket" | "cost" | "askedAt" | "holdMs">,
+    asked: Pick<Turn, "ticket" | "cost" | "askedAt" | "holdMs" | "limit">,
     waitMs: DurationMs,
     now: EpochMs,
   ): boolean {
     const presentUntil = after(now, durationMs(waitMs + RETURN_MAX));
     const known = this.of(asked.ticket);
-    if (known !== undefined) known.presentUntil = later(known.presentUntil, presentUntil);
-    if (known !== undefined) return true;
+    if (known !== undefined) {
+      known.presentUntil = later(known.presentUntil, presentUntil);
+      // After a restart the turn may have been given under another request's limit, so it is judged again.
+      if (known.limit === undefined && !known.isTold) known.heldAt = NEVER;
+      known.limit = asked.limit;
+      return true;
+    }
     if (this.all.length >= TURNS_MAX) return false;
     const behind = this.all.findIndex(({ askedAt }) => askedAt > asked.askedAt);
     const turn = { ...asked, heldAt: NEVER, presentUntil, isTold: false };
@@ -131,12 +139,13 @@ export class Turns {
     return over.filter(({ isTold }) => isTold).map((turn) => ({ at: heldUntil(turn), cost: turn.cost }));
   }
 
-  /** Gives turns to those who are first, as far as there is room. */
-  give(room: Room, now: EpochMs): Given {
+  /** Gives turns to those who are first, as far as there is room under each one's own limit. */
+  give(getRoom: (limit: StatedLimit | undefined) => Room, now: EpochMs): Given {
     this.wakeAt = NEVER;
     const tickets: string[] = [];
     let needsRecall = false;
     for (const turn of this.waiting(now)) {
+      const room = getRoom(turn.limit);
       if (room.fits(turn.cost)) {
         turn.heldAt = now;
         tickets.push(turn.ticket);

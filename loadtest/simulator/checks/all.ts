@@ -59,6 +59,9 @@ export class Chorus extends Witness {
   override queued(...args: Parameters<Witness["queued"]>): void {
     for (const one of this.#all) one.queued(...args);
   }
+  override dequeued(...args: Parameters<Witness["dequeued"]>): void {
+    for (const one of this.#all) one.dequeued(...args);
+  }
   override slotGranted(...args: Parameters<Witness["slotGranted"]>): void {
     for (const one of this.#all) one.slotGranted(...args);
   }

@@ -191,19 +191,23 @@ export class History extends Witness {
     };
   }
 
-  override queued(request: Request, ticket: string | undefined): void {
+  override queued(request: Request, ticket: string): void {
     const entry = this.getEntry(request);
-    entry.queue = ticket === undefined ? "full" : "waiting";
-    if (ticket === undefined) return;
+    entry.queue = "waiting";
+    entry.grantedAt = 0;
     this.#byTicket.set(ticket, entry);
     this.world.tally.features.queued += 1;
   }
 
   override slotGranted(ticket: string): void {
     const entry = this.#byTicket.get(ticket);
-    if (entry?.queue !== "waiting") return;
-    entry.queue = "granted";
-    entry.grantedAt = this.now;
+    if (entry?.queue === "waiting") entry.grantedAt ||= this.now;
+  }
+
+  override dequeued(request: Request, how: Entry["queue"]): void {
+    const entry = this.getEntry(request);
+    entry.queue = how;
+    if (how !== "granted") entry.grantedAt = 0;
   }
 
   override decided(request: Request, { admitted, retryAt, how }: Decision): void {

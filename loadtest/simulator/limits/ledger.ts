@@ -30,7 +30,7 @@ export interface Entry extends Statement {
   /** From this time on, the owner must count it. */
   knownAt: number;
   /** The state of its last wait in the queue. */
-  queue: "waiting" | "granted" | "full" | undefined;
+  queue: "waiting" | "granted" | "full" | "expired" | undefined;
 }
 
 export interface Refund {
