@@ -108,6 +108,8 @@ export class Credit {
   #leaseLimit: LimitValue = NO_LIMIT;
   /** The limit in force when the last Ask left. An owner of an older release does not say which one it applied. */
   #askedLimit: LimitValue = NO_LIMIT;
+  /** When a request last stated its limit; NEVER once the owner has got that. */
+  #selectedAt: EpochMs = NEVER;
   /** An owner has replied, so the client's usage at other isolates is known. */
   hasReply = false;
   /** The part of `#spent` that an answer has confirmed. */
@@ -157,6 +159,17 @@ export class Credit {
 
   set allowance(allowance: Allowance) {
     this.blocks.allowance = allowance;
+  }
+
+  /** A request with this allowance is being decided. */
+  select(allowance: Allowance, now: EpochMs): void {
+    this.blocks.allowance = allowance;
+    this.#selectedAt = now;
+  }
+
+  /** True if a recent request has stated `allowance`, and no reply has confirmed that the owner got it. */
+  hasNewLimit(now: EpochMs): boolean {
+    return between(this.#selectedAt, now) < ACTIVE;
   }
 
   /** The rule was changed, or its change is over. Credit and blocks from before hold no more: the owner has to say them anew. */
@@ -488,6 +501,7 @@ export class Credit {
     this.#creditUntil = after(sentAt, answer.creditMs);
     this.#lentAt = now;
     this.hasReply = true;
+    if (this.#selectedAt <= sentAt) this.#selectedAt = NEVER;
     const { limit, quota = limit === undefined ? this.#askedLimit : { limit, capacity: limit } } = answer;
     // The new credit includes what the Ask kept of the previous lease.
     this.#leaseLimit = maxLimit(this.#leaseLimit, quota);

@@ -157,7 +157,7 @@ export class Clients {
     part.used = part.slot < 0 || part.client !== undefined ? 0 : this.table.used(part.slot, now);
     const credit = part.client?.credit;
     part.allowance = part.allowance.forRequest(part.requestLimit, credit?.allowance.codeLimit, now);
-    if (credit !== undefined) credit.allowance = part.allowance;
+    credit?.select(part.allowance, now);
   }
 
   /** The client of a rule that was looked at later may have taken its place. */
@@ -199,7 +199,7 @@ export class Clients {
     if (part.client !== undefined || part.slot < 0) return part.client;
     const key = (this.hashers[part.index] as KeyHasher).hash(charged.keyOf(part.index));
     part.client = this.open(part.slot, key, labelOf?.(charged, part.index), now);
-    if (part.client !== undefined) part.client.credit.allowance = part.allowance;
+    part.client?.credit.select(part.allowance, now);
     return part.client;
   }
 

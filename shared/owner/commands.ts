@@ -59,7 +59,8 @@ export function carryOut(account: Account, command: Command, now: EpochMs): Comm
   if (error !== undefined) return { reply: { error }, step: NO_STEP };
   // A command that is no request does not know the client's plan, so it must not replace it.
   const isRequest = action.kind === "acquire" || (action.kind === "peek" && action.cost !== undefined);
-  const request = isRequest || command.rule.plan === account.policy.plan ? command : { rule: account.policy };
+  const request =
+    isRequest || command.rule.plan === account.policy.plan ? command : { ...command, keepsLimit: true };
   if (action.kind === "peek") {
     if (command.rule.plan === account.policy.plan) adopt(account, command.change, now);
     // Or a turn that nobody settled would be shown as held until the next Ask.

@@ -23,14 +23,16 @@ const NUMBER_LIFE_MAX: DurationMs = durationMs(62 * 24 * HOUR);
 const RENEW_BELOW = 3 / 4;
 
 /** The fields of an Ask or a command that state its limit. */
-export type StatedLimit = Pick<Ask, "rule" | "change" | "codeLimit">;
+export type StatedLimit = Pick<Ask, "rule" | "change" | "codeLimit" | "keepsLimit">;
 
 /** Applies a request's policy and limit. Returns true if the limit or a penalty changed, so that the row must be stored. */
 export function applyRequestLimit(account: Account, request: StatedLimit, now: EpochMs): boolean {
+  const isOtherPlan = request.rule.plan !== account.policy.plan;
   // A temporary change belongs to one plan. The request brings the change of its own plan.
-  if (request.rule.plan !== account.policy.plan) account.change = undefined;
-  const isAdopted = adopt(account, request.change, now);
+  if (isOtherPlan && request.keepsLimit !== true) account.change = undefined;
+  const isAdopted = !(isOtherPlan && request.keepsLimit === true) && adopt(account, request.change, now);
   endOverride(account, now);
+  if (request.keepsLimit === true) return isAdopted;
   const changes = findChanges(account, request, now);
   Object.assign(account, changes, { policy: request.rule });
   return isAdopted || changes !== undefined;
@@ -38,6 +40,7 @@ export function applyRequestLimit(account: Account, request: StatedLimit, now: E
 
 /** Returns the account as a request sees it, without changing the account. For the latest request this is the account itself. */
 export function viewAccount(account: Account, request: StatedLimit, now: EpochMs): Account {
+  if (request.keepsLimit === true) return account;
   // During a gradual deploy, policies with the same limit may still differ in their mode or their bans.
   if (request.rule === account.policy && findChanges(account, request, now) === undefined) return account;
   const view = { ...account };

@@ -34,6 +34,7 @@ export type RequestLimit = number | "rule" | "unknown";
 interface Limited {
   readonly limit: number;
   readonly burst?: number | undefined;
+  readonly burstRatio?: number | undefined;
 }
 
 /** The sources of a limit besides the rule, in order of precedence. */
@@ -66,7 +67,7 @@ export function withLimit<Rule extends Limited>(
   const limit = Math.max(1, wanted);
   const limited = { ...rule, limit, none: wanted === 0 };
   if (rule.burst === undefined) return limited;
-  const scaled = rule.burst === 0 ? limit : Math.round((rule.burst / rule.limit) * limit);
+  const scaled = rule.burst === 0 ? limit : Math.round((rule.burstRatio ?? rule.burst / rule.limit) * limit);
   const burstMax = Math.max(limit, Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs));
   return { ...limited, burst: Math.max(1, Math.min(scaled, burstMax)) };
 }

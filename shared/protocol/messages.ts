@@ -73,6 +73,11 @@ const askSchema = v.object({
    * missing, the client keeps the number that it had last.
    */
   codeLimit: v.optional(v.nullable(count)),
+  /**
+   * No recent request is behind this Ask, so the limit that it states may be outdated or a default. The owner keeps the limit of the
+   * client's latest request. Otherwise a mere report could lift a penalty, or replace the client's number.
+   */
+  keepsLimit: flag,
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),

@@ -36,6 +36,8 @@ const fields = v.object({
   grace: v.optional(positive),
   /** What a full token bucket holds; left out, the limit. */
   burst: v.optional(positive),
+  /** The rule's ratio of burst to limit, if both come from a number from code. They are rounded then, so an override cannot scale them. */
+  burstRatio: v.optional(v.pipe(v.number(), v.finite(), v.gtValue(0))),
   /**
    * Marks a strict rule in what the first release stored. Nothing else of it is read.
    */

@@ -50,5 +50,6 @@ export function describeLimit(
   const policy = policyOf(rule, grid);
   if (limit === "unknown") return { rule: policy };
   if (limit === "rule") return { rule: policy, codeLimit: null };
-  return { rule: resolveLimit(policy, rule.window, { fromCode: limit }), codeLimit: limit };
+  const ratio = policy.burst !== undefined && { burstRatio: policy.burst / policy.limit };
+  return { rule: resolveLimit({ ...policy, ...ratio }, rule.window, { fromCode: limit }), codeLimit: limit };
 }
