@@ -56,6 +56,15 @@ export class Chorus extends Witness {
   override commanded(...said: Parameters<Witness["commanded"]>): void {
     for (const one of this.#all) one.commanded(...said);
   }
+  override queued(...args: Parameters<Witness["queued"]>): void {
+    for (const one of this.#all) one.queued(...args);
+  }
+  override dequeued(...args: Parameters<Witness["dequeued"]>): void {
+    for (const one of this.#all) one.dequeued(...args);
+  }
+  override slotGranted(...args: Parameters<Witness["slotGranted"]>): void {
+    for (const one of this.#all) one.slotGranted(...args);
+  }
   override holds(...said: Parameters<Witness["holds"]>): void {
     for (const one of this.#all) one.holds(...said);
   }
