@@ -19,6 +19,8 @@ export const LONG_FILES = [
   "cluster/queue-disconnect",
   // Further views of the live page, and the pages of the chat and the replay.
   "browser/{attack,chat,cluster,replay,rule-change,switches}",
+  // Deploys of every edit, and of the latest release.
+  "package/{rule-edits,rule-ids}",
   // Further examples and recipes.
   "package/{nightly-job,testing}",
 ].map((names) => `test/${names}.test.ts`);

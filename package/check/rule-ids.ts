@@ -5,10 +5,10 @@ import { quote } from "../../shared/quote.ts";
 import { writtenRules } from "../../shared/rules/check/written.ts";
 import { type CounterIdentity, identifyCounters } from "../../shared/rules/counter-identity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { hashShape, parseRuleIds, type RuleIdEntry } from "../../shared/rules/rule-ids.ts";
+import { hashShape, parseRuleIds, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
 import type { VariableProblem } from "../../shared/rules/variables.ts";
 import { type EpochMs, formatDuration } from "../../shared/time.ts";
-import { formatEntryLine, formatTime, mixesPlans } from "../ids/entry.ts";
+import { formatEntryLine, formatTime } from "../ids/entry.ts";
 import type { Part } from "./parts.ts";
 import type { Source } from "./source.ts";
 import type { Warning } from "./warnings.ts";
@@ -28,25 +28,13 @@ export function findIdsSizeProblems(value: unknown): readonly VariableProblem[] 
 }
 
 /** Paths begin at the list of rules. A file of rules alone has no variables, and gets no warnings. */
-export function findIdWarnings({ scope, rules, tables }: Part): readonly Warning[] {
+export function findIdWarnings({ scope, rules }: Part): readonly Warning[] {
   if (scope === undefined) return [];
-  const identities = identifyCounters(tables, rules);
   return writtenRules(rules).flatMap(({ name, at, rules: [rule] }): readonly Warning[] => {
     const state = rule.stableId === true || scope.isPreview ? undefined : describeLastingState(rule);
-    if (state !== undefined) {
-      const text = `it has ${state} but no stable id, so almost any edit of the rule resets its counters, bans and overrides. Before you edit it, run: npx --no-install onecount ids`;
-      return [{ kind: "no-stable-id", rule: name, field: "", text, at: [at] }];
-    }
-    const identity = identities.find((one) => one.name === name);
-    if (
-      identity === undefined ||
-      !mixesPlans(identity) ||
-      !Object.values(identity.plans).includes(rule.version)
-    )
-      return [];
-    const by = quote(identity.plansBy);
-    const text = `plans share one counter, so a client's requests with one ${identity.plansBy} use up its limit for another. Add ${by} to key, or write one rule for each limit`;
-    return [{ kind: "plans-share-counter", rule: name, field: "limits.by", text, at: [at, "limits", "by"] }];
+    if (state === undefined) return [];
+    const text = `it has ${state} but no stable id, so almost any edit of the rule resets its counters, bans and overrides. Before you edit it, run: npx --no-install onecount ids`;
+    return [{ kind: "no-stable-id", rule: name, field: "", text, at: [at] }];
   });
 }
 
@@ -124,8 +112,8 @@ function explainPlans(rule: CounterIdentity, { mergeAt }: RuleIdEntry, now: Epoc
       calendar === undefined ? "a later time" : `"${formatTime(calendarWindow(calendar, now).end)}"`;
     return `merge_at (${formatTime(mergeAt)}) has passed. If the entry was deployed before then, you can delete "plans" and "merge_at". If not, a deploy resets the counters of its plans, so set merge_at to ${next}`;
   }
-  if (mixesPlans(rule))
-    return `its plans keep separate counters. Keep "plans" in the entry, because otherwise a client's requests with one ${rule.plansBy} use up its limit for another`;
+  if (variesPerRequest(rule.plansBy))
+    return `its plans keep their counters. Plans by ${rule.plansBy} never share one, so deleting "plans" from the entry would only reset them`;
   const lost = rule.hasBans ? "counters and automatic bans" : "counters";
   const harmless =
     calendar === undefined

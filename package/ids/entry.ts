@@ -1,7 +1,7 @@
 /** Writes the entries of RULE_IDS, which shared/rules/rule-ids.ts reads. */
 import { calendarWindow } from "../../shared/calendar.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
-import { hashShape, type RuleIdEntry } from "../../shared/rules/rule-ids.ts";
+import { hashShape, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Source } from "../check/source.ts";
 import { tomlKey, tomlText } from "../init/toml-text.ts";
@@ -26,19 +26,13 @@ export const formatEntryLine = (name: string, entry: RuleIdEntry, format: Source
     ? `${tomlKey(name)} = ${tomlText(formatEntry(entry))}`
     : `${JSON.stringify(name)}: ${JSON.stringify(formatEntry(entry))}`;
 
-/** These parts describe a request, not a client. One client then has several plans at the same time. */
-const REQUEST_PARTS = ["method", "path", "host"];
-
-/** True if one client's requests under one plan would use up its limit under another, once the plans share a counter. */
-export const mixesPlans = ({ plansBy, shape }: Pick<CounterIdentity, "plansBy" | "shape">): boolean =>
-  plansBy !== undefined && REQUEST_PARTS.includes(plansBy) && !shape.key.includes(plansBy);
-
 /** The entry under which a rule keeps the counters that it has. */
 export function buildEntry(rule: CounterIdentity, now: EpochMs): RuleIdEntry {
   const { version, shape, hasBans } = rule;
   const plans = new Map(Object.entries(rule.plans).filter(([, own]) => own !== version));
   const entry = { version, shape: hashShape(shape), plans };
   // At the start of a calendar window all counters are at 0. A ban from `block_for` outlasts it, and is stored under the plan.
-  if (plans.size === 0 || shape.calendar === undefined || hasBans || mixesPlans(rule)) return entry;
+  if (plans.size === 0 || shape.calendar === undefined || hasBans || variesPerRequest(rule.plansBy))
+    return entry;
   return { ...entry, mergeAt: calendarWindow(shape.calendar, now).end };
 }

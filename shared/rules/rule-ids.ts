@@ -8,7 +8,8 @@
  *    otherwise                                       a hash of the rule's name and its shape
  *
  * The shape is a hash of how the rule counts. It is part of the id because a stored row is misread under another window or
- * algorithm. All plans of a rule share one id, so a client keeps its counter when its plan changes.
+ * algorithm. All plans of a rule share one id, so a client keeps its counter when its plan changes. Only plans by
+ * method, path or host have an id each.
  *
  * Before a project opted in, each plan had its own counters. The entry lists their versions under `plans`, and they stay in use until
  * `merge_at` or until the list is deleted. Moving the counts instead would exceed the bound beside older Workers.
@@ -75,6 +76,21 @@ function parseTime(written: unknown): EpochMs | undefined {
 /** Identifies the content of a rule with its plans. Equal rules of one name share their counters, as they do without ids. */
 const getSignature = (variants: readonly Rule[]): string => variants.map(({ version }) => version).join();
 
+/**
+ * True if this part of a request, as `limits.by`, gives one client several plans at the same time. On a shared counter, the client's
+ * requests with one method, path or host would use up its limit for another.
+ */
+export const variesPerRequest = (plansBy: string | undefined): boolean =>
+  plansBy === "method" || plansBy === "path" || plansBy === "host";
+
+function assignId(rule: Rule, id: string): Rule {
+  const plan = getPlanKey(rule);
+  if (plan === undefined) return { ...rule, version: id, stableId: true };
+  if (variesPerRequest(rule.plan?.by))
+    return { ...rule, version: versionHash(`${id}.${plan}`), stableId: true };
+  return { ...rule, version: id, stableId: true, sharesId: true };
+}
+
 /** Assigns ids to the rules of one Worker. Pass one instance to `parseRules` for all of the Worker's lists, in order. */
 export class RuleIds {
   /** By rule name; `undefined` for an entry that cannot be read. */
@@ -115,22 +131,13 @@ export class RuleIds {
     if (holder.name !== name || holder.signature !== signature) {
       // On a shared counter, the traffic of one rule would use up the limit of the other.
       const version = versionHash(`${id}.${name}.${signature}`);
-      return {
-        rules: variants.map((rule) => ({
-          ...rule,
-          version,
-          stableId: true,
-          ...(rule !== first && { sharesId: true }),
-        })),
-        takenBy: holder.name,
-      };
+      return { rules: variants.map((rule) => assignId(rule, version)), takenBy: holder.name };
     }
     const isMerged = entry?.mergeAt !== undefined && entry.mergeAt <= this.#now;
     const rules = variants.map((rule): Rule => {
       const plan = getPlanKey(rule);
       const own = plan === undefined || isMerged ? undefined : entry?.plans.get(plan);
-      const sharesId = plan !== undefined && own === undefined;
-      return { ...rule, version: own ?? id, stableId: true, ...(sharesId && { sharesId }) };
+      return own === undefined ? assignId(rule, id) : { ...rule, version: own, stableId: true };
     });
     return { rules };
   }

@@ -294,16 +294,6 @@ describe("onecount check", () => {
       expect.stringMatching(/Deleting "plans" .* resets the counters .* harmless if .* 1d/),
     );
   });
-
-  it("warns about plans by method that share a counter", () => {
-    const rule = { ...api, limits: { by: "method", POST: 50 } };
-    expect(report(project({ RULES: [rule], RULE_IDS: {} })).warnings).toMatchObject([
-      { kind: "plans-share-counter" },
-    ]);
-    expect(report(project({ RULES: [{ ...rule, key: ["ip", "method"] }], RULE_IDS: {} })).warnings).toEqual(
-      [],
-    );
-  });
 });
 
 describe("onecount init", () => {
