@@ -2,9 +2,10 @@
  * Runs local Workers under production's rules (see `workerd/production/entry.ts`) if the environment variable PRODUCTION_RULES names a
  * file. Each violation is appended to that file as one line. Child processes inherit the variable, so their clusters report there too.
  */
-import { appendFileSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { Plugin } from "esbuild";
+import { CACHE as RELEASES } from "../tools/released.ts";
 import { type EmulationOptions, VIOLATION_PREFIX } from "./violations.ts";
 
 const EMULATION = fileURLToPath(new URL("workerd/production", import.meta.url));
@@ -22,12 +23,16 @@ export function recordViolation(line: string): void {
 export const addEmulationFlags = (flags: readonly string[]): readonly string[] =>
   hasProductionRules() && !flags.includes("nodejs_als") ? [...flags, "nodejs_als"] : flags;
 
+/** Releases up to `a346ff38` enter a busy loop under production's clock, so their code runs without the emulation. */
+const hasReleasedCode = (entry: string): boolean =>
+  entry.startsWith(RELEASES) || readFileSync(entry, "utf8").includes(RELEASES);
+
 /** Wraps each entry point in the emulation. */
 export const emulateProduction = (options: EmulationOptions): Plugin => ({
   name: "production-rules",
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /\.[jt]s$/ }, ({ kind, path }) =>
-      kind === "entry-point"
+      kind === "entry-point" && !hasReleasedCode(path)
         ? { path: `${path}?emulated`, namespace: "production", pluginData: path }
         : undefined,
     );

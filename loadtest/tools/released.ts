@@ -16,7 +16,7 @@ export const NO_HISTORY = `skipped: there is no history here to take the release
 
 const ROOT = path.resolve(import.meta.dirname, "../..");
 /** Ignored by git. Not below node_modules, where Node reads no types. */
-const CACHE = path.join(ROOT, ".wrangler", "released");
+export const CACHE = path.join(ROOT, ".wrangler", "released");
 
 /** Files of that release as modules, in order, which are no modules of today's. Their types are the caller's to say. */
 export async function releasedModules(

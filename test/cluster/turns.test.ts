@@ -13,6 +13,9 @@ const WINDOW_MS = 4_000;
 const CALLS = cases(300);
 /** A third of them get through in each window. */
 const LIMIT = CALLS / 3;
+// This file checks the limit in wall time. Production's clock lags while timers are late, and on a busy machine they are. The limit
+// then holds only by the owner's clock (docs/cloudflare.md, "The clock"). So these Workers run on the machine's clock.
+process.env.PRODUCTION_RULES = "";
 const cluster = await ownCluster({
   rules: [
     { name: "provider", match: { path: "/none" }, limit: LIMIT, window: `${WINDOW_MS}ms`, threshold: 1 },
