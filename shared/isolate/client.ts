@@ -123,8 +123,6 @@ export class Credit {
   #isOut = false;
   /** The last Ask said `once`: its owner counts the grant as spent without a report. */
   #isOnce = false;
-  /** The rule was changed after the last Ask had left, so a loan in its answer is of no use. */
-  #isOutdated = false;
   /** Ask for more when no more than this is left. */
   #low = 0;
   #usedAt: EpochMs = NEVER;
@@ -172,17 +170,16 @@ export class Credit {
     return between(this.#selectedAt, now) < ACTIVE;
   }
 
-  /** The rule was changed, or its change is over. Credit and blocks from before hold no more: the owner has to say them anew. */
+  /** The rule was changed, or its change is over. That may have lifted a penalty, so the owner has to confirm any block. */
   changed(now: EpochMs): void {
     this.blocks.doubt(now);
-    this.#isOutdated = true;
-    this.#dropLoan(now);
+    this.#returnUnusableLease(now);
   }
 
-  #dropLoan(now: EpochMs): void {
-    const most = this.#reservedAt(now) + this.#spent;
-    if (this.#credit <= most) return;
-    this.#credit = most;
+  /** Returns a lease that was granted under a higher limit than the one in force, so that other isolates need not wait for it. */
+  #returnUnusableLease(now: EpochMs): void {
+    if (this.lent(now) === this.#spendable(now)) return;
+    this.#credit = this.#reservedAt(now) + this.#spent;
     this.#giveBack(now);
   }
 
@@ -468,7 +465,6 @@ export class Credit {
     this.#moreAt = NEVER;
     this.#isOut = true;
     this.#isOnce = false;
-    this.#isOutdated = false;
     this.#isReservedTold = kept > 0;
     this.blocks.forgetOwner(now);
     return {
@@ -521,7 +517,6 @@ export class Credit {
 
   /** After the requests that waited took their part: from how much on the next refill is due. */
   refilled(now: EpochMs): void {
-    if (this.#isOutdated) this.#dropLoan(now);
     const share = isLongWindow(this.allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT;
     this.#low = Math.floor(this.lent(now) * share);
   }
@@ -545,8 +540,8 @@ export class Credit {
     if (news.sources !== undefined) this.allowance.observe(news.sources, now);
     const isReleased = news.released === true && !this.blocks.isKnown(news);
     this.blocks.learn(news, now, news.undenied !== true, now);
-    // An override was lowered or removed.
-    if (this.lent(now) > this.#spendable(now)) this.#dropLoan(now);
+    // An override may have been lowered or removed.
+    this.#returnUnusableLease(now);
     this.claimedUntil = later(this.claimedUntil, after(now, news.claimedMs));
     // If the count began anew, its owner counts no more what it had granted, and has to hear when that is spent.
     // Its last report may have been put off until then.

@@ -16,6 +16,8 @@ export interface Penalty {
   readonly forgottenAt: EpochMs;
   /** The limit of the request that earned it. A request with a higher limit ends the penalty. */
   readonly limit: number;
+  /** The limit that a temporary change had put in its place. */
+  readonly changedLimit?: number | undefined;
   /** It was earned under a rule that rejects nobody. */
   readonly shadow?: boolean | undefined;
 }
@@ -43,6 +45,7 @@ export function penaltyOf(
     until,
     forgottenAt: after(until, durationMs(Math.min(step + 1, blockAgainMs.length) * spellMs)),
     limit: getRequestLimit({ policy, override }),
+    ...(override === undefined && change?.limit !== undefined && { changedLimit: change.limit }),
     ...(policy.shadow === true && { shadow: true }),
   };
 }

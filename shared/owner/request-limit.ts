@@ -27,12 +27,13 @@ export type StatedLimit = Pick<Ask, "rule" | "change" | "codeLimit" | "keepsLimi
 
 /** Applies a request's policy and limit. Returns true if the limit or a penalty changed, so that the row must be stored. */
 export function applyRequestLimit(account: Account, request: StatedLimit, now: EpochMs): boolean {
-  const isOtherPlan = request.rule.plan !== account.policy.plan;
-  // A temporary change belongs to one plan. The request brings the change of its own plan.
-  if (isOtherPlan && request.keepsLimit !== true) account.change = undefined;
-  const isAdopted = !(isOtherPlan && request.keepsLimit === true) && adopt(account, request.change, now);
+  const isSamePlan = request.rule.plan === account.policy.plan;
+  const isAdopted = isSamePlan && adopt(account, request.change, now);
   endOverride(account, now);
   if (request.keepsLimit === true) return isAdopted;
+  // A temporary change belongs to one plan, so another plan comes with its own change.
+  if (!isSamePlan) account.change = request.change;
+  endOverride(account, now);
   const changes = findChanges(account, request, now);
   Object.assign(account, changes, { policy: request.rule });
   return isAdopted || changes !== undefined;
@@ -55,7 +56,11 @@ function findChanges(account: Account, request: StatedLimit, now: EpochMs): Part
   const isPardoned = pardons(account, policy, override);
   if (!isPardoned && override === account.override && hasSameLimit(account.policy, policy)) return undefined;
   if (!isPardoned) return { override };
-  return { override, penalty: undefined, ...(isPenalty(account) && { barredUntil: NEVER }) };
+  if (!isPenalty(account)) return { override, penalty: undefined };
+  // After a restart the account does not remember that it announced the ban, but isolates do, so its end has to be announced.
+  const { barredUntil } = account;
+  const announced = barredUntil > now ? { ...account.announced, barredUntil } : account.announced;
+  return { override, penalty: undefined, barredUntil: NEVER, announced };
 }
 
 const hasSameLimit = (a: RulePolicy, b: RulePolicy): boolean =>
@@ -86,9 +91,14 @@ function getNumberLife({ grid, blockForMs = durationMs(0), blockAgainMs = [] }: 
 }
 
 /** A penalty ends when the client's limit rises, and when it was earned under a rule that rejected nobody and now does. */
-function pardons({ penalty }: Account, policy: RulePolicy, override: Override | undefined): boolean {
+function pardons(account: Account, policy: RulePolicy, override: Override | undefined): boolean {
+  const { penalty, change } = account;
   if (penalty === undefined) return false;
   if (penalty.shadow === true && policy.shadow !== true) return true;
-  const isManual = override !== undefined && override.byCode !== true;
-  return !isManual && getRequestLimit({ policy, override }) > penalty.limit;
+  if (override !== undefined && override.byCode !== true) return false;
+  if (getRequestLimit({ policy, override }) > penalty.limit) return true;
+  // Within one plan, `adopt` decides whether a change lifts the penalty.
+  const changedLimit =
+    policy.plan === account.policy.plan || override !== undefined ? undefined : change?.limit;
+  return changedLimit !== undefined && changedLimit > (penalty.changedLimit ?? penalty.limit);
 }

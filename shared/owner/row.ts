@@ -45,7 +45,13 @@ const rowSchema = v.object({
   epoch: count,
   penaltyUntil: time,
   penalty: v.exactOptional(
-    v.object({ until: time, forgottenAt: time, limit: v.exactOptional(count), shadow: flag }),
+    v.object({
+      until: time,
+      forgottenAt: time,
+      limit: v.exactOptional(count),
+      changedLimit: v.exactOptional(count),
+      shadow: flag,
+    }),
   ),
   override: v.exactOptional(overrideSchema),
   change: v.exactOptional(termsSchema),

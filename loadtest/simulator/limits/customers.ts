@@ -30,6 +30,8 @@ export class Customers {
   readonly #periods: ReadonlyMap<string, readonly Period[]>;
   readonly #cacheMs = new Map<Isolate, number>();
   readonly #cacheMsMax: number;
+  /** True if each request reads from another replica, so that even the requests of one isolate disagree. */
+  readonly #hasReplicas: boolean;
   /** How often the code fails. */
   readonly #failureRate: number;
 
@@ -37,6 +39,7 @@ export class Customers {
     this.#world = world;
     this.#random = random;
     this.#cacheMsMax = random() < 0.6 ? CACHE_MS : 0;
+    this.#hasReplicas = random() < 0.4;
     this.#failureRate = plan.hasNumbers ? pick(random, [0, 0.05, 0.3]) : 0;
     const hasPlans = plan.versions.some(({ rules }) => rules.length > 1);
     const drawEntitlement = (): Entitlement => {
@@ -61,7 +64,7 @@ export class Customers {
     if (this.#random() < this.#failureRate) return { index: 0, limit: "unknown" };
     const { agenda, tally } = this.#world;
     const cacheMs = this.#cacheMs.get(isolate) ?? this.#random() * this.#cacheMsMax;
-    this.#cacheMs.set(isolate, cacheMs);
+    if (!this.#hasReplicas) this.#cacheMs.set(isolate, cacheMs);
     const entitlement = this.#getEntitlement(client, agenda.now - cacheMs);
     if (entitlement !== this.#getEntitlement(client, agenda.now)) tally.features.disagree += 1;
     if (typeof entitlement === "number") return { index: 0, limit: entitlement };

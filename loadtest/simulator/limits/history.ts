@@ -9,7 +9,6 @@ import { ownerName } from "../../../shared/rules/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { epochMs, NEVER, windowAt, windowStart } from "../../../shared/time.ts";
 import { silenceOf, TICKS_MS, Truth } from "../checks/truth.ts";
-import type { Clock } from "../clock.ts";
 import type { Isolate } from "../isolate.ts";
 import type { CarriedOut, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
@@ -39,6 +38,7 @@ export class History extends Witness {
   readonly #byKey = new Map<string, Ledger>();
   readonly #entries = new Map<Request, Entry>();
   readonly #byTicket = new Map<string, Entry>();
+  readonly #aliveAt = new Map<Isolate, number>();
   /** By source and sequence number. */
   readonly #asks = new Map<string, SentAsk>();
   /** By source: the sequence number of the lease request whose reply is awaited. */
@@ -92,8 +92,8 @@ export class History extends Witness {
 
   // ── Time ──────────────────────────────────────────────────────────────────────────────────────
 
-  #getOwnerClock({ key }: Ledger): Clock | undefined {
-    return this.world.owners.get(ownerName(this.shape, key))?.clock;
+  getOwner({ key }: Ledger): Owner | undefined {
+    return this.world.owners.get(ownerName(this.shape, key));
   }
 
   /** By how much the client's owner and isolates may have mismeasured durations since then. */
@@ -102,12 +102,12 @@ export class History extends Witness {
       ledger.entries.filter(({ until }) => until >= since).map(({ isolate }) => isolate.clock),
     );
     const isolates = Math.max(0, ...Array.from(clocks, (clock) => clock.strayedSince(since)));
-    return (this.#getOwnerClock(ledger)?.strayedSince(since) ?? 0) + isolates + TICKS_MS;
+    return (this.getOwner(ledger)?.clock.strayedSince(since) ?? 0) + isolates + TICKS_MS;
   }
 
   /** The time from `from` until now, with the error that the clocks of the isolate and the owner may have. */
   getSpan(ledger: Ledger, { clock }: Isolate, from: number): Span {
-    const errorMs = 2 * (clock.wrongMs + (this.#getOwnerClock(ledger)?.wrongMs ?? 0)) + TICKS_MS;
+    const errorMs = 2 * (clock.wrongMs + (this.getOwner(ledger)?.clock.wrongMs ?? 0)) + TICKS_MS;
     return { from, until: this.now, errorMs };
   }
 
@@ -117,13 +117,17 @@ export class History extends Witness {
     const drift = this.getDrift(ledger, now - 2 * shape.window);
     if (shape.algorithm !== "fixed-window") return now - shape.window + drift;
     const grid = gridOf(shape, ledger.tag.lo, epochMs(now));
-    const { aheadMs = 0, steps = [] } = this.#getOwnerClock(ledger) ?? {};
+    const { aheadMs = 0, steps = [] } = this.getOwner(ledger)?.clock ?? {};
     const getIndex = (at: number, ahead: number): number => windowAt(grid, epochMs(at + ahead));
     const jumps = steps.filter(({ at, before, since }) => getIndex(at, before) !== getIndex(at, since));
     return Math.max(
       windowStart(grid, getIndex(now, aheadMs)) - aheadMs + drift,
       ...jumps.map(({ at }) => at),
     );
+  }
+
+  isEvictedBefore(isolate: Isolate, time: number): boolean {
+    return !isolate.alive && (this.#aliveAt.get(isolate) ?? 0) < time;
   }
 
   /** True if the isolate must have received all that the owner announced before `at`. */
@@ -145,6 +149,7 @@ export class History extends Witness {
 
   override stepped(): void {
     this.network.stepped();
+    for (const isolate of this.world.isolates) this.#aliveAt.set(isolate, this.now);
   }
 
   override changes(change: RuleChange): void {

@@ -23,6 +23,7 @@ import { Transcript } from "../transcript.ts";
 import type { TrialOptions, TrialResult } from "../trial.ts";
 import type { Witness } from "../witness.ts";
 import { World } from "../world.ts";
+import { Announcements } from "./checks/announcements.ts";
 import { Bans } from "./checks/bans.ts";
 import { Escalation } from "./checks/escalation.ts";
 import { Fallback } from "./checks/fallback.ts";
@@ -42,7 +43,14 @@ const DRAIN_MS = 12_000;
 const HEARTBEAT_MS = 5_000;
 
 /** The checkers that only limit worlds have. */
-export const LIMIT_CHECKERS = ["own-limit", "own-room", "fallback", "bans", "escalation"] as const;
+export const LIMIT_CHECKERS = [
+  "own-limit",
+  "own-room",
+  "fallback",
+  "bans",
+  "escalation",
+  "announcements",
+] as const;
 
 export function runLimitTrial({ seed, print, ...options }: TrialOptions): TrialResult {
   const getStream = (name: string): Random => seededRandom(seedFor(seed, `limits ${name}`));
@@ -101,6 +109,7 @@ function createCheckers(history: History, report: Report): readonly Witness[] {
     new OwnLimit(history, report),
     new Fallback(history, report),
     bans,
+    new Announcements(history, report),
     new Durable(history.network, report),
     new Progress(history.network, report),
     ...(history.nothingFails ? [new OwnRoom(history, report), new Escalation(history, report, bans)] : []),

@@ -29,6 +29,8 @@ export interface Mutant {
   readonly calendar?: "drawn";
   /** Whether somebody changes rules for everybody; nobody does unless given. */
   readonly changes?: "all";
+  /** Set if the trials play their limit worlds instead of their main worlds. */
+  readonly limits?: "only";
 }
 
 /** In the core. */

@@ -3,6 +3,12 @@ import { edit, type Mutant } from "./mutant.ts";
 
 const CHANGED = { faults: [], changes: "all" } as const;
 
+const NO_DOUBT = edit(
+  "isolate/client.ts",
+  "this.blocks.doubt(now);\n    this.#returnUnusableLease(now);",
+  "this.#returnUnusableLease(now);",
+);
+
 export const CHANGE_MUTANTS: readonly Mutant[] = [
   {
     name: "a change is heard late: with an isolate's next connection",
@@ -19,15 +25,23 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
   {
     name: "a change is heard late: an isolate uses up its loan first",
     seed: 141,
-    edits: [edit("isolate/client.ts", "if (this.#credit <= most) return;", "if (now > 0) return;")],
+    edits: [edit("isolate/client.ts", "isWithin(this.#leaseLimit, this.blocks.getLimit(now))", "now > 0")],
     caughtBy: ["bound"],
     ...CHANGED,
   },
   {
     name: "a change is heard late: an isolate believes the blocks from before",
     seed: 8,
-    edits: [edit("isolate/client.ts", "this.blocks.doubt(now);\n    this.#isOutdated", "this.#isOutdated")],
+    // Either one makes an isolate ask under a raised limit.
+    edits: [NO_DOUBT, edit("isolate/blocks.ts", "isWithin(this.getLimit(now), this.#quota)", "now > 0")],
     caughtBy: ["room"],
+    ...CHANGED,
+  },
+  {
+    name: "a change is heard late: an isolate believes a penalty that the change has lifted",
+    edits: [NO_DOUBT],
+    caughtBy: ["own-room"],
+    limits: "only",
     ...CHANGED,
   },
   {

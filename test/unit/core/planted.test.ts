@@ -5,6 +5,7 @@ import { afterAll, describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { Checks } from "../../../loadtest/simulator/checks/all.ts";
 import { FAULT_NAMES } from "../../../loadtest/simulator/faults.ts";
+import { LIMIT_CHECKERS } from "../../../loadtest/simulator/limits/trial.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { isFull } from "../../length.ts";
@@ -12,6 +13,7 @@ import type { Mutant } from "./mutant.ts";
 import { MERGING_CONTROL, MUTANTS } from "./mutants.ts";
 import { CHANGE_MUTANTS } from "./mutants-change.ts";
 import { ISOLATE_MUTANTS } from "./mutants-isolate.ts";
+import { LIMIT_MUTANTS } from "./mutants-limit.ts";
 import { FOLDING_CONTROL, OWNER_MUTANTS } from "./mutants-owner.ts";
 import { SETTLE_MUTANTS } from "./mutants-settle.ts";
 import type { Cries, MutantTrials } from "./mutate-trials.ts";
@@ -22,7 +24,14 @@ const SEEDS = Array.from({ length: 200 }, (_, at) => at + 1);
 /** No trial of a control ends early. */
 const CONTROL_SEEDS = SEEDS.slice(0, isFull ? SEEDS.length : 2);
 
-const ALL = [...MUTANTS, ...ISOLATE_MUTANTS, ...OWNER_MUTANTS, ...SETTLE_MUTANTS, ...CHANGE_MUTANTS];
+const ALL = [
+  ...MUTANTS,
+  ...ISOLATE_MUTANTS,
+  ...OWNER_MUTANTS,
+  ...SETTLE_MUTANTS,
+  ...CHANGE_MUTANTS,
+  ...LIMIT_MUTANTS,
+];
 
 const found = new Set<string>();
 
@@ -31,7 +40,7 @@ afterAll(() => thread.terminate());
 
 /** The checkers that cried out over a mutant, up to the first that has to. */
 async function cries(
-  { edits, caughtBy, faults = FAULT_NAMES, strict, calendar, changes }: Mutant,
+  { edits, caughtBy, faults = FAULT_NAMES, strict, calendar, changes, limits }: Mutant,
   seeds: Iterable<number>,
 ): Promise<readonly string[]> {
   const plan = {
@@ -39,6 +48,7 @@ async function cries(
     ...(strict !== undefined && { strict }),
     ...(calendar !== undefined && { calendar }),
     ...(changes !== undefined && { changes }),
+    ...(limits !== undefined && { limits }),
   };
   thread.postMessage({ edits, caughtBy, seeds: [...seeds], plan } satisfies MutantTrials);
   const [said] = (await once(thread, "message")) as [Cries];
@@ -77,7 +87,8 @@ describe("a planted bug", () => {
     "there is one for every checker",
     async () => {
       const rules = readRules([{ limit: 10, window: "1m" }]);
-      const { names } = new Checks(new World({ rules, places: [], random: seededRandom(1) }), true);
+      const main = new Checks(new World({ rules, places: [], random: seededRandom(1) }), true);
+      const names = [...main.names, ...LIMIT_CHECKERS];
       // After the tests before this one all have cried out. Run by itself it has to let them.
       for (const name of names)
         for (const mutant of seenBy(name)) if (!found.has(name)) await criesOver(mutant);

@@ -100,6 +100,8 @@ export class Bans extends LimitChecker {
     const sent = this.history.findAsk(ask);
     if (sent === undefined || answer.kind !== "granted" || answer.seq !== ask.seq) return;
     const { barredMs, penalty, quota, changeId, retryMs } = answer;
+    // A lease request may wait at the owner, and is judged by its own limit again when it is answered.
+    if (ask.want.length > 0) this.#addMessage(sent.ledger, listRecentRequests(sent), undefined);
     if (changeId !== undefined) getList(this.#knownChanges, sent.ledger).push(changeId);
     if (barredMs === undefined || penalty === undefined || retryMs.length === 0) return;
     const capacity = answer.overrideMs === undefined ? (quota?.capacity ?? 0) : 0;

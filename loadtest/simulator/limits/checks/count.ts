@@ -6,11 +6,14 @@ import { gridOf } from "../../../../shared/rules/grid.ts";
 import { epochMs, windowAt, windowStart } from "../../../../shared/time.ts";
 import type { Isolate } from "../../isolate.ts";
 import { SURVEY_MS } from "../../owner.ts";
+import type { WorldPlace } from "../../world.ts";
 import type { History } from "../history.ts";
-import type { Entry, Ledger } from "../ledger.ts";
+import { type Entry, type Ledger, sumCharged } from "../ledger.ts";
 
 /** The longest that a reordered message falls behind, with a write. */
 const REORDER_MS = 70;
+/** What a survey takes besides its way: a hub gathers announcements, an isolate pauses, and two messages may be reordered. */
+const SURVEY_SLACK_MS = 100 + 2 * REORDER_MS;
 
 interface Spend {
   readonly at: number;
@@ -60,7 +63,7 @@ function listSpends(
     const endsAt = until + (charged > 0 ? 0 : 2 * lateMs);
     // The slot of an evicted isolate is charged when it expires.
     const slotEndsAt = entry.from + (entry.rule.waitMax ?? 0) + 2 * COMMAND_MAX;
-    if (queue !== undefined && !isolate.alive && (until > then || entry.paidBy === "slot"))
+    if (queue !== undefined && history.isEvictedBefore(isolate, until + COMMAND_MAX))
       spends.push({ at: Math.min(then, slotEndsAt), cost });
     else if (
       endsAt > then &&
@@ -80,27 +83,51 @@ const isUnreachable = ({ network }: History, isolate: Isolate, since: number): b
 
 /** Takes each refund off the oldest requests that counted then, which is the least that it can be worth later. */
 function subtractRefunds(history: History, ledger: Ledger, allowed: readonly Spend[], then: number): void {
-  const { shape, network } = history;
+  const { window, algorithm } = history.shape;
   const lateMs = getLateMs(history);
   // In a bucket, the refunded tokens may have flowed back already.
-  if (shape.algorithm === "token-bucket") return;
-  for (const refund of ledger.refunds) {
-    const surveyedAt = refund.at - SURVEY_MS - lateMs;
-    // An owner refunds only what it knows of, so all isolates must have been able to report in time.
-    const isSurveyed =
-      3 * network.slowestWayMs + 2 * REORDER_MS < SURVEY_MS &&
-      ledger.allowed.every(
-        ({ isolate, until }) => until > refund.at || !isUnreachable(history, isolate, surveyedAt),
-      );
-    if (refund.at > then || !isSurveyed) continue;
-    const since = Math.max(refund.at - shape.window - lateMs, ledger.getLastReset(refund.at) - lateMs);
-    let left = refund.cost;
+  if (algorithm === "token-bucket") return;
+  let refundedBefore = 0;
+  for (const { at, cost } of ledger.refunds.filter((refund) => refund.at <= then)) {
+    const resetAt = ledger.getLastReset(then);
+    const surveyedAt = at - SURVEY_MS - lateMs;
+    // An owner refunds only what it knows of: requests that still count, at isolates that can answer its survey in time.
+    const since = Math.max(getWindowStart(history, ledger, at), resetAt) + lateMs;
+    const known = ledger.allowed.filter(
+      ({ isolate, from, until, paidBy }) =>
+        from > since &&
+        until < surveyedAt &&
+        paidBy !== "slot" &&
+        answersSurvey(history, ledger, isolate, surveyedAt),
+    );
+    let left = Math.min(cost, sumCharged(known) - refundedBefore);
+    refundedBefore += cost;
     for (const spend of allowed) {
-      const refunded = spend.at > since && spend.at < surveyedAt ? Math.min(left, spend.cost) : 0;
+      const refunded = spend.at > at - window - lateMs && left > 0 ? Math.min(left, spend.cost) : 0;
       spend.cost -= refunded;
       left -= refunded;
     }
   }
+}
+
+function answersSurvey(history: History, ledger: Ledger, isolate: Isolate, surveyedAt: number): boolean {
+  const { world } = history;
+  const { place } = isolate;
+  const ownerPlace = history.getOwner(ledger)?.place ?? place;
+  const { region } = world.places[place] as WorldPlace;
+  const wayMs =
+    world.hubDistance(ownerPlace, region) +
+    world.hubDistance(place, region) +
+    world.oneWayMs(place, ownerPlace);
+  // A lease request that is out has to come back before the report can leave.
+  const busyMs = 2 * world.oneWayMs(place, ownerPlace);
+  return wayMs + busyMs + SURVEY_SLACK_MS < SURVEY_MS && !isUnreachable(history, isolate, surveyedAt);
+}
+
+function getWindowStart({ shape }: History, { tag }: Ledger, then: number): number {
+  if (shape.algorithm !== "fixed-window") return then - shape.window;
+  const grid = gridOf(shape, tag.lo, epochMs(then));
+  return windowStart(grid, windowAt(grid, epochMs(then)));
 }
 
 /** Counts by the algorithm's definition. The owner takes a request for as much younger as its report was under way. */
@@ -114,11 +141,7 @@ function countSpends(
   const { shape } = history;
   const lateMs = getLateMs(history);
   if (shape.algorithm === "token-bucket") return countMissingTokens(history, ledger, spends, limit, then);
-  const grid = gridOf(shape, ledger.tag.lo, epochMs(then));
-  const start =
-    shape.algorithm === "fixed-window"
-      ? windowStart(grid, windowAt(grid, epochMs(then)))
-      : then - shape.window;
+  const start = getWindowStart(history, ledger, then);
   return spends.reduce((sum, { at, cost }) => (at >= start - lateMs ? sum + cost : sum), 0);
 }
 

@@ -68,12 +68,29 @@ export class OwnRoom extends LimitChecker {
     const span = this.history.getSpan(ledger, entry.isolate, from - network.newsMs);
     // A manual override outranks the request's limit.
     if (oracle.getOverrides(ledger, span).length > 0) return false;
+    if (this.#isRaisedByChange(ledger, entry, from)) return true;
     // An isolate that has not seen the client's number goes by the rule.
     const limits = [
       ...oracle.getStatedLimits(ledger, entry),
       ...(entry.limit === "unknown" ? [entry.rule.limit] : []),
     ];
     return Math.min(...limits) > penalty.limit;
+  }
+
+  /** True if a temporary change since the ban gives the request a higher limit than the client has ever had. */
+  #isRaisedByChange(ledger: Ledger, entry: Entry, bannedAt: number): boolean {
+    const { oracle } = this.history;
+    const [last, ...earlier] = oracle.made.toReversed();
+    if (last?.change.limit === undefined || last.at < bannedAt || entry.limit !== "rule") return false;
+    const raised = last.change.limit;
+    const before = [
+      ...earlier.map(({ change }) => change.limit ?? 0),
+      ...ledger.statements.map(({ limit, rule }) =>
+        typeof limit === "number" ? Number.POSITIVE_INFINITY : rule.limit,
+      ),
+    ];
+    const limits = oracle.getRuleLimits(entry, this.history.getSpan(ledger, entry.isolate, entry.from));
+    return raised > Math.max(...before) && limits.every(({ limit }) => limit === raised);
   }
 
   override decided(request: Request, { admitted, how }: Decision): void {

@@ -1,0 +1,251 @@
+/** Mutants of the code that lets requests with different limits share one counter. The limit worlds have to catch them. */
+import { edit, type Mutant } from "./mutant.ts";
+
+const NO_FAULTS = { limits: "only", faults: [] } as const;
+const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
+const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
+
+const SPENDABLE = "isWithin(this.#leaseLimit, this.blocks.getLimit(now))";
+const APPLY = "  Object.assign(account, changes, { policy: request.rule });";
+
+export const LIMIT_MUTANTS: readonly Mutant[] = [
+  {
+    name: "a request spends a lease that was granted under a higher limit",
+    edits: [edit("isolate/client.ts", SPENDABLE, "now > 0")],
+    caughtBy: ["own-limit"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a lease outlasts a lower override",
+    edits: [
+      edit("isolate/client.ts", SPENDABLE, `this.blocks.getOverride(now) !== undefined || ${SPENDABLE}`),
+    ],
+    caughtBy: ["own-limit"],
+    ...WITH_COMMANDS,
+  },
+  {
+    name: "a block under a lower limit rejects a request with a higher one",
+    edits: [edit("isolate/blocks.ts", "isWithin(this.getLimit(now), this.#quota)", "now > 0")],
+    caughtBy: ["own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "one lease request carries requests with different limits",
+    edits: [
+      edit(
+        "isolate/allowance.ts",
+        "this.base === other.base && this.requestLimit === other.requestLimit",
+        "true",
+      ),
+    ],
+    caughtBy: ["own-limit", "own-room", "escalation"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "the local allowance ignores a number from code",
+    edits: [
+      edit(
+        "isolate/allowance.ts",
+        "const most = resolved === rule ?",
+        "const most = resolved === rule || codeLimit !== undefined ?",
+      ),
+    ],
+    caughtBy: ["own-limit"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "the local fallback goes by the rule's limit",
+    edits: [
+      edit(
+        "isolate/clients.ts",
+        "getOverride(now) ?? allowance).capacity",
+        "getOverride(now) ?? allowance.base).capacity",
+      ),
+    ],
+    caughtBy: ["fallback"],
+    limits: "only",
+    faults: ["cut", "overload"],
+  },
+  {
+    name: "a waiting lease request is judged by the latest request's limit",
+    edits: [edit("owner/account.ts", "const said = grant(view, ask,", "const said = grant(account, ask,")],
+    caughtBy: ["own-limit", "own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a queued request gets its slot under the latest request's limit",
+    edits: [edit("owner/turns.ts", "getRoom(turn.limit)", "getRoom(undefined)")],
+    caughtBy: ["own-limit"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a request with an unknown limit erases the client's number",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        "if (isManual || codeLimit === undefined) return current;",
+        "if (isManual) return current;\n  if (codeLimit === undefined) return undefined;",
+      ),
+    ],
+    caughtBy: ["own-limit", "own-room", "escalation"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a number from code replaces a manual override",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        "if (isManual || codeLimit === undefined)",
+        "if ((isManual && codeLimit === null) || codeLimit === undefined)",
+      ),
+    ],
+    caughtBy: ["own-limit", "own-room", "escalation"],
+    ...WITH_COMMANDS,
+  },
+  {
+    name: "a temporary change outranks a number from code",
+    edits: [edit("protocol/limit.ts", "override ?? fromCode ?? change", "override ?? change ?? fromCode")],
+    caughtBy: ["own-limit", "own-room", "escalation"],
+    ...WITH_CHANGES,
+  },
+  {
+    name: "a temporary change of one plan applies to another",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        "account.change = request.change;",
+        "account.change = request.change ?? account.change;",
+      ),
+    ],
+    caughtBy: ["own-limit", "own-room", "escalation"],
+    ...WITH_CHANGES,
+  },
+  {
+    name: "a number from code is announced",
+    edits: [edit("owner/request-limit.ts", "byCode: true, unannounced: true }", "byCode: true }")],
+    caughtBy: ["announcements"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a bucket's burst does not follow a number from code",
+    edits: [
+      edit("protocol/limit.ts", "rule.burst === 0 ? limit :", "rule.burstRatio !== undefined ? limit :"),
+    ],
+    caughtBy: ["own-room", "escalation", "fallback"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "an override scales the rounded burst of a number",
+    edits: [edit("protocol/limit.ts", "rule.burstRatio ?? ", "")],
+    caughtBy: ["own-limit", "own-room"],
+    ...WITH_COMMANDS,
+  },
+  {
+    name: "an edit of the threshold resets the counter",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        APPLY,
+        `  if (request.rule.threshold !== account.policy.threshold) account.slots = [];\n${APPLY}`,
+      ),
+    ],
+    caughtBy: ["own-limit"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "an edit of block_for ends a penalty",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        "  if (penalty === undefined) return false;",
+        "  if (penalty === undefined) return false;\n  if (policy.blockForMs !== account.policy.blockForMs) return true;",
+      ),
+    ],
+    caughtBy: ["bans", "escalation"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a lower limit resets the escalation",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        APPLY,
+        `  if (request.rule.limit < account.policy.limit && account.barredUntil <= now) account.penalty = undefined;\n${APPLY}`,
+      ),
+    ],
+    caughtBy: ["escalation"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "an owner keeps a penalty for a request with a higher limit",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        "override }) > penalty.limit) return true;",
+        "override }) > penalty.limit) return false;",
+      ),
+    ],
+    caughtBy: ["own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "an isolate keeps a penalty for a request with a higher limit",
+    edits: [edit("isolate/blocks.ts", "return codeLimit <= penalty.limit ||", "return codeLimit >= 0 ||")],
+    caughtBy: ["own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a penalty from shadow mode applies once the rule is enforced",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        "policy.shadow !== true) return true;",
+        "policy.shadow !== true) return false;",
+      ),
+    ],
+    caughtBy: ["own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a penalty records the mode of the latest request instead of the rejected one",
+    edits: [edit("owner/request-limit.ts", "request.rule === account.policy && findChanges", "findChanges")],
+    caughtBy: ["escalation"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "another limit lifts a manual ban",
+    edits: [
+      edit(
+        "owner/request-limit.ts",
+        "  if (!isPardoned) return { override };",
+        "  if (!isPardoned) return { override, ...(!isPenalty(account) && { barredUntil: NEVER }) };",
+      ),
+    ],
+    caughtBy: ["bans"],
+    ...WITH_COMMANDS,
+  },
+  {
+    name: "a mere report states the rule's limit, and lifts a penalty",
+    edits: [edit("isolate/sender.ts", "{ keepsLimit: true }", "{}")],
+    caughtBy: ["escalation", "bans"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a refund gives nothing back",
+    edits: [edit("owner/commands.ts", "takeBack(account.slots, action.cost,", "takeBack(account.slots, 0,")],
+    caughtBy: ["own-room", "escalation"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a refund gives back twice the cost",
+    edits: [
+      edit(
+        "owner/commands.ts",
+        "takeBack(account.slots, action.cost,",
+        "takeBack(account.slots, 2 * action.cost,",
+      ),
+    ],
+    caughtBy: ["own-limit"],
+    ...NO_FAULTS,
+  },
+];

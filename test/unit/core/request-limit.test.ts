@@ -1,0 +1,57 @@
+/** Requests with different limits at one owner: the cases that the simulator's limit worlds reach too rarely. */
+import { expect, it } from "vitest";
+import type { Ask } from "../../../shared/protocol/messages.ts";
+import { durationMs } from "../../../shared/time.ts";
+import { A, ago, at, B, MINUTE, OneOwner } from "./credit-owner.ts";
+
+/** An isolate reports this much and asks for one more request. */
+const exceed = (cost: number): Partial<Ask> => ({
+  spent: cost,
+  credit: cost,
+  recent: [ago(0, cost)],
+  want: [1],
+});
+
+it("announces that a higher limit lifted a penalty, even if the owner has just restarted", () => {
+  const owner = new OneOwner({ lease: 0.5, blockForMs: MINUTE });
+  expect(owner.answer(exceed(10)).barredMs).toBe(MINUTE);
+  const news = owner.restart().news({ source: B, rule: { ...owner.rule, limit: 1_000 }, want: [1] }, 1_000);
+  expect(news).toMatchObject({ quota: { limit: 1_000 } });
+  expect(news?.barredMs).toBeUndefined();
+});
+
+it("keeps a penalty when a client returns to the changed plan under which it earned that", () => {
+  const owner = new OneOwner({ plan: "pro", blockForMs: durationMs(10_000), blockAgainMs: [MINUTE] });
+  const change = { id: at(0) * 1_000, until: at(MINUTE), limit: 50 };
+  expect(owner.answer({ ...exceed(50), change }).barredMs).toBe(10_000);
+  const free = { ...owner.rule, plan: "free", limit: 5 };
+  expect(owner.answer({ source: B, rule: free, want: [1] }, 1_000).barredMs).toBe(9_000);
+  const again = { source: A, seq: 2, spent: 50, credit: 50, want: [1], change };
+  expect(owner.restart().answer(again, 2_000).barredMs).toBe(8_000);
+});
+
+it("lifts a penalty when a client moves to a plan that a change has raised above it", () => {
+  const owner = new OneOwner({ plan: "pro", blockForMs: MINUTE });
+  expect(owner.answer(exceed(10)).barredMs).toBe(MINUTE);
+  const free = { ...owner.rule, plan: "free", limit: 5 };
+  const ask = (seq: number, limit: number) =>
+    owner.answer(
+      { source: B, seq, rule: free, want: [1], change: { id: at(seq) * 1_000, until: at(MINUTE), limit } },
+      1_000,
+    );
+  expect(ask(1, 8).barredMs).toBe(MINUTE - 1_000);
+  owner.answer({ source: A, seq: 2, spent: 10, credit: 10, want: [1] }, 1_000);
+  expect(ask(2, 20)).toMatchObject({ credit: 1, retryMs: [] });
+});
+
+it("judges a queued request by its own limit after a restart", () => {
+  const owner = new OneOwner({ waits: true });
+  const acquire = {
+    ...{ kind: "acquire", ticket: "0".repeat(16), cost: 1 },
+    ...{ waitedMs: durationMs(0), waitMs: durationMs(3_000), holdMs: durationMs(5_000) },
+  } as const;
+  owner.answer(exceed(10));
+  expect(owner.result(acquire, 10).turn?.state).toBe("waits");
+  owner.restart().answer({ source: B, rule: { ...owner.rule, limit: 100 }, want: [1] }, 20);
+  expect(owner.result(acquire, 30).turn?.state).toBe("waits");
+});
