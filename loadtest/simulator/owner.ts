@@ -40,6 +40,8 @@ export interface CarriedOut {
   readonly at: number;
   /** What had been granted to requests by then, and not been told of. */
   readonly granted: number;
+  /** The leases that isolates could still spend then. */
+  readonly leased: number;
 }
 
 /** What is to be done about a command besides, once its effects are durable and when they leave. */
@@ -124,9 +126,10 @@ export class Owner {
     const name = accountName(command);
     for (const missing of incarnation.accounts.missing([command])) this.#load(incarnation, missing);
     const granted = grantedBy(accountIn(incarnation, name));
+    const leased = sumLeases(accountIn(incarnation, name), this.clock.now());
     const commanded = incarnation.accounts.command(command, this.clock.now());
     const account = accountIn(incarnation, name);
-    const done = { command, reply: commanded.reply, account, at: world.agenda.now, granted };
+    const done = { command, reply: commanded.reply, account, at: world.agenda.now, granted, leased };
     world.witness.commanded(this, done);
     this.#served(incarnation, name);
     if (death === "taken") {
@@ -324,6 +327,13 @@ export class Owner {
     if (nextAt !== undefined) this.#wakeBy(nextAt);
   }
 }
+
+/** The leases that an account counts and that have not expired. */
+export const sumLeases = (account: Account | undefined, now: EpochMs): number =>
+  [...(account?.shares.all.values() ?? [])].reduce(
+    (sum, { unused, until }) => (until > now ? sum + unused : sum),
+    0,
+  );
 
 const grantedBy = (account: Account | undefined): number =>
   [...(account?.shares.all.values() ?? [])].reduce((sum, { paid }) => sum + (paid?.cost ?? 0), 0);

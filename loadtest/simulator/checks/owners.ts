@@ -10,7 +10,7 @@ import type { Answer, Ask } from "../../../shared/protocol/messages.ts";
 import { ANSWER_MAX } from "../../../shared/rules/answers.ts";
 import { capacity } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER, windowAt } from "../../../shared/time.ts";
-import type { CarriedOut, Owner } from "../owner.ts";
+import { type CarriedOut, type Owner, sumLeases } from "../owner.ts";
 import { Checker } from "./checker.ts";
 import { barredBy } from "./orders.ts";
 
@@ -41,7 +41,13 @@ export class Lending extends Checker {
           this.#of(account).set(ask.source, ask.credit);
   }
 
-  override commanded(_owner: Owner, done: CarriedOut): void {
+  override commanded({ name, clock }: Owner, done: CarriedOut): void {
+    // Isolates go on spending their leases after any command, so the owner has to go on counting them.
+    const leased = sumLeases(done.account, clock.now());
+    if (leased < done.leased)
+      this.fail(
+        `${name} counts leases of ${leased} instead of ${done.leased} after a ${done.command.action.kind}`,
+      );
     const until = barredBy(done);
     if (done.account !== undefined && until !== undefined) this.#barredUntil.set(done.account, until);
   }

@@ -25,6 +25,10 @@ export interface SentAsk {
   readonly at: number;
 }
 
+/** The requests that waited at the isolate when a lease request left. It carried some of them. */
+export const listWaiting = ({ ledger, isolate, at }: SentAsk): readonly Entry[] =>
+  ledger.entries.filter((entry) => entry.isolate === isolate && entry.from <= at && entry.until >= at);
+
 export class History extends Witness {
   readonly world: World;
   /** The first version of the rule. The others count in the same way. */

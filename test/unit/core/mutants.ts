@@ -286,7 +286,6 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a reset by hand forgets what isolates may still spend",
-    seed: 368,
     edits: [
       edit(
         "owner/commands.ts",

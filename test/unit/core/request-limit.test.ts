@@ -47,7 +47,9 @@ it("lifts a penalty when a client moves to a plan that a change has raised above
 it("judges a queued request by its own limit after a restart", () => {
   const owner = new OneOwner({ waits: true });
   const acquire = {
-    ...{ kind: "acquire", ticket: "0".repeat(16), cost: 1 },
+    kind: "acquire",
+    ticket: "0".repeat(16),
+    cost: 1,
     ...{ waitedMs: durationMs(0), waitMs: durationMs(3_000), holdMs: durationMs(5_000) },
   } as const;
   owner.answer(exceed(10));

@@ -6,8 +6,8 @@ import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.
 import { denies, type Rule } from "../../../../shared/rules/rule.ts";
 import type { Report } from "../../checks/checker.ts";
 import type { Owner } from "../../owner.ts";
-import type { History } from "../history.ts";
-import type { Ledger } from "../ledger.ts";
+import { type History, listWaiting } from "../history.ts";
+import type { Entry, Ledger } from "../ledger.ts";
 import type { Bans } from "./bans.ts";
 import { LimitChecker } from "./checker.ts";
 import { wasFull } from "./count.ts";
@@ -15,13 +15,15 @@ import { wasFull } from "./count.ts";
 /** Two replies about one penalty name the same end, give or take a write and a tick. */
 const SAME_MS = 12;
 
+type Penalty = NonNullable<Granted["penalty"]>;
+
 interface Earned {
   readonly at: number;
   readonly until: number;
-  readonly penalty: Granted["penalty"];
+  readonly penalty: Penalty;
   readonly capacity: number;
-  /** When the client is back at the first step. */
-  readonly forgottenAt: number;
+  /** When the client is back at the first step, as far as the replies tell. */
+  readonly forgottenAt: readonly number[];
 }
 
 export class Escalation extends LimitChecker {
@@ -41,51 +43,61 @@ export class Escalation extends LimitChecker {
     const { penalty, barredMs = 0, retryMs, quota, overrideMs } = answer;
     if (penalty === undefined || !retryMs.some((ms) => ms > 0)) return;
     const { ledger, isolate } = sent;
-    const { now, oracle, network } = history;
-    const last = this.#last.get(ledger);
+    const { now } = history;
+    const waiting = listWaiting(sent);
+    const lengths = getLengths(waiting[0]?.rule);
+    const step = lengths.indexOf(barredMs);
     const until = now + barredMs;
-    if (last !== undefined && Math.abs(until - last.until) < SAME_MS) return;
+    const forgottenAt = until + Math.min(step + 1, lengths.length - 1) * Math.max(...lengths);
+    const capacity = overrideMs === undefined ? (quota?.capacity ?? 0) : 0;
+    const earned = { at: now, until, penalty, capacity, forgottenAt: [forgottenAt] };
+    const last = this.#last.get(ledger);
+    const mayBeFirst =
+      last === undefined || this.#bans.mayBeLifted(ledger, last.penalty, last.capacity, last.at - SAME_MS);
+    if (last !== undefined && Math.abs(until - last.until) < SAME_MS) {
+      // A new penalty may happen to end with one that was lifted. Then both are possible.
+      if (mayBeFirst && step >= 0)
+        this.#last.set(ledger, { ...last, forgottenAt: [...last.forgottenAt, forgottenAt] });
+      return;
+    }
+    this.#last.set(ledger, earned);
+    history.world.tally.features.penalty += 1;
+    if (step > 0) history.world.tally.features.escalation += 1;
 
-    const waiting = ledger.entries.filter(
-      (one) => one.isolate === isolate && one.from <= sent.at && one.until >= sent.at,
+    const possibleSteps = [...(last?.forgottenAt ?? []), ...(mayBeFirst ? [0] : [])].flatMap((time) =>
+      [now - SAME_MS, now + SAME_MS].map((at) => getStep(lengths, time - at)),
     );
-    const [{ rule } = { rule: history.shape }] = waiting;
-    const text = `${ledger.client} got the penalty ${JSON.stringify(penalty)} for ${barredMs} ms at ${isolate.name}`;
+    const problem =
+      this.#checkEarner(ledger, waiting, penalty) ??
+      (!mayBeFirst && last.until > now + SAME_MS ? "during another one" : undefined) ??
+      (possibleSteps.includes(step)
+        ? undefined
+        : `instead of step ${possibleSteps.join(" or ")} of [${lengths}]`);
+    if (problem !== undefined)
+      this.fail(
+        `${ledger.client} got the penalty ${JSON.stringify(penalty)} for ${barredMs} ms at ${isolate.name}, ${problem}`,
+      );
+  }
+
+  /** @param waiting the requests of which one earned the penalty */
+  #checkEarner(ledger: Ledger, waiting: readonly Entry[], penalty: Penalty): string | undefined {
+    const { history } = this;
+    const { oracle, now, network } = history;
     const since = now - network.newsMs;
     const limits = waiting.flatMap((one) =>
-      oracle.getLimits(ledger, one, history.getSpan(ledger, isolate, since)),
+      oracle.getLimits(ledger, one, history.getSpan(ledger, one.isolate, since)),
     );
-    if (!wasFull(history, ledger, limits, 1, since, waiting[0]))
-      this.fail(`${text}, but was under its limit`);
-    const isOwn = waiting.some((one) => oracle.getStatedLimits(ledger, one).includes(penalty.limit));
-    if (!isOwn || (penalty.shadow === true) === denies(rule))
-      this.fail(`${text}, which is not the request's limit or mode`);
-
-    const isPardoned =
-      last === undefined || this.#bans.mayBeLifted(ledger, last.penalty, last.capacity, last.at - SAME_MS);
-    if (last !== undefined && last.until > now + SAME_MS && !isPardoned)
-      this.fail(`${text}, during another one`);
-    const steps = [last?.forgottenAt ?? 0, ...(isPardoned ? [0] : [])].flatMap((forgottenAt) =>
-      [now - SAME_MS, now + SAME_MS].map((at) => getStep(rule, forgottenAt - at)),
-    );
-    const lengths = getLengths(rule);
-    const step = steps.find((one) => lengths[one] === barredMs);
-    if (step === undefined)
-      this.fail(`${text}, instead of ${[...new Set(steps.map((one) => lengths[one]))].join(" or ")} ms`);
-    const quietMs = Math.min((step ?? 0) + 1, lengths.length - 1) * Math.max(...lengths);
-    const capacity = overrideMs === undefined ? (quota?.capacity ?? 0) : 0;
-    this.#last.set(ledger, { at: now, until, penalty, capacity, forgottenAt: until + quietMs });
-    const { features } = history.world.tally;
-    features.penalty += 1;
-    if (step !== 0) features.escalation += 1;
+    if (!wasFull(history, ledger, limits, 1, since, waiting[0])) return "but was under its limit";
+    const isOwn = (one: Entry): boolean =>
+      oracle.getStatedLimits(ledger, one).includes(penalty.limit) &&
+      (penalty.shadow === true) !== denies(one.rule);
+    return waiting.some(isOwn) ? undefined : "which is not the request's limit or mode";
   }
 }
 
-const getLengths = ({ blockFor, blockAgain = [] }: Rule): readonly number[] =>
-  blockFor === undefined ? [] : [blockFor, ...blockAgain];
+const getLengths = (rule: Rule | undefined): readonly number[] =>
+  rule?.blockFor === undefined ? [] : [rule.blockFor, ...(rule.blockAgain ?? [])];
 
 /** The ban length drops by one step for each quiet period, which is as long as the longest entry. */
-function getStep(rule: Rule, leftMs: number): number {
-  const lengths = getLengths(rule);
-  return Math.min(lengths.length - 1, Math.ceil(Math.max(0, leftMs) / Math.max(...lengths)));
-}
+const getStep = (lengths: readonly number[], leftMs: number): number =>
+  Math.min(lengths.length - 1, Math.ceil(Math.max(0, leftMs) / Math.max(...lengths)));

@@ -11,8 +11,9 @@ export class Fallback extends LimitChecker {
   override decided(request: Request, { how, admitted, cause }: Decision): void {
     const { history } = this;
     const entry = history.getEntry(request);
-    if (how !== "degraded" || (entry.rule.onFailure !== "local" && entry.limit !== 0)) return;
     const ledger = history.getLedger(request.client);
+    const isRefused = entry.limit === 0 && ledger.overrides.length === 0;
+    if (how !== "degraded" || (entry.rule.onFailure !== "local" && !isRefused)) return;
     const { oracle, now, shape } = history;
     const span = history.getSpan(ledger, entry.isolate, entry.from);
     const limits = [

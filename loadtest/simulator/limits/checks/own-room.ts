@@ -8,6 +8,7 @@ import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.
 import { denies } from "../../../../shared/rules/rule.ts";
 import type { CarriedOut, Owner } from "../../owner.ts";
 import type { Request } from "../../request.ts";
+import { listWaiting } from "../history.ts";
 import type { Entry, Ledger } from "../ledger.ts";
 import { getList } from "./bans.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
@@ -48,10 +49,8 @@ export class OwnRoom extends LimitChecker {
     for (const ask of asks) {
       const sent = history.findAsk(ask);
       if (sent === undefined || ask.want.length === 0) continue;
-      const { ledger, isolate, at } = sent;
-      const waiting = ledger.entries.filter(
-        (one) => one.isolate === isolate && one.from <= at && one.until >= at,
-      );
+      const { ledger } = sent;
+      const waiting = listWaiting(sent);
       for (const ban of getList(this.#bans, ledger)) {
         if (ban.until <= history.now || !waiting.every((entry) => this.#mustLift(ledger, entry, ban)))
           continue;
