@@ -21,6 +21,18 @@ it.each([
   expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });
 
+it.each([
+  [132, "a queued request gets its slot under its own limit"],
+  [520, "an override scales a bucket's burst from the rule, not from the rounded burst of a number"],
+  [670, "a penalty records the mode of the request that earned it"],
+  [807, "an isolate that only reports does not lift a penalty"],
+  [1_337, "a new penalty may end at the same time as one that was lifted"],
+  [2_200, "a client with a number of 0 and a manual override fails open"],
+  [6_234, "a request earns a penalty behind another one that used up the limit"],
+])("in limit world %i %s", (seed) => {
+  expect(runTrial({ seed, ...DRAWN, limits: "only" }).violation).toBeUndefined();
+});
+
 // Earlier versions of the simulator failed with these seeds. It has drawn other worlds from them since.
 it.each([867, 1_054, 1_200, 1_268, 1_368, 1_631, 1_698, 6_612, 16_192, 700_120, 3_001_965])(
   "world %i has no violation",

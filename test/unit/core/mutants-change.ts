@@ -39,6 +39,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a change is heard late: an isolate believes a penalty that the change has lifted",
+    seed: 50,
     edits: [NO_DOUBT],
     caughtBy: ["own-room"],
     limits: "only",

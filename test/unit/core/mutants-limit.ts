@@ -17,6 +17,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lease outlasts a lower override",
+    seed: 20,
     edits: [
       edit("isolate/client.ts", SPENDABLE, `this.blocks.getOverride(now) !== undefined || ${SPENDABLE}`),
     ],
@@ -25,12 +26,14 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a block under a lower limit rejects a request with a higher one",
+    seed: 14,
     edits: [edit("isolate/blocks.ts", "isWithin(this.getLimit(now), this.#quota)", "now > 0")],
     caughtBy: ["own-room"],
     ...NO_FAULTS,
   },
   {
     name: "one lease request carries requests with different limits",
+    seed: 133,
     edits: [
       edit(
         "isolate/allowance.ts",
@@ -43,6 +46,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the local allowance ignores a number from code",
+    seed: 34,
     edits: [
       edit(
         "isolate/allowance.ts",
@@ -55,6 +59,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the local fallback goes by the rule's limit",
+    seed: 10,
     edits: [
       edit(
         "isolate/clients.ts",
@@ -68,18 +73,21 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a waiting lease request is judged by the latest request's limit",
+    seed: 56,
     edits: [edit("owner/account.ts", "const said = grant(view, ask,", "const said = grant(account, ask,")],
     caughtBy: ["own-limit", "own-room"],
     ...NO_FAULTS,
   },
   {
     name: "a queued request gets its slot under the latest request's limit",
+    seed: 4,
     edits: [edit("owner/turns.ts", "getRoom(turn.limit)", "getRoom(undefined)")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
   {
     name: "a request with an unknown limit erases the client's number",
+    seed: 9,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -92,6 +100,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a number from code replaces a manual override",
+    seed: 5,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -104,12 +113,14 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a temporary change outranks a number from code",
+    seed: 9,
     edits: [edit("protocol/limit.ts", "override ?? fromCode ?? change", "override ?? change ?? fromCode")],
     caughtBy: ["own-limit", "own-room", "escalation"],
     ...WITH_CHANGES,
   },
   {
     name: "a temporary change of one plan applies to another",
+    seed: 12,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -122,12 +133,14 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a number from code is announced",
+    seed: 3,
     edits: [edit("owner/request-limit.ts", "byCode: true, unannounced: true }", "byCode: true }")],
     caughtBy: ["announcements"],
     ...NO_FAULTS,
   },
   {
     name: "a bucket's burst does not follow a number from code",
+    seed: 3,
     edits: [
       edit("protocol/limit.ts", "rule.burst === 0 ? limit :", "rule.burstRatio !== undefined ? limit :"),
     ],
@@ -136,12 +149,14 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an override scales the rounded burst of a number",
+    seed: 1_531,
     edits: [edit("protocol/limit.ts", "rule.burstRatio ?? ", "")],
     caughtBy: ["own-limit", "own-room"],
     ...WITH_COMMANDS,
   },
   {
     name: "an edit of the threshold resets the counter",
+    seed: 14,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -154,6 +169,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an edit of block_for ends a penalty",
+    seed: 19,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -166,6 +182,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lower limit resets the escalation",
+    seed: 13,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -178,6 +195,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an owner keeps a penalty for a request with a higher limit",
+    seed: 8,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -190,12 +208,14 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an isolate keeps a penalty for a request with a higher limit",
+    seed: 8,
     edits: [edit("isolate/blocks.ts", "return codeLimit <= penalty.limit ||", "return codeLimit >= 0 ||")],
     caughtBy: ["own-room"],
     ...NO_FAULTS,
   },
   {
     name: "a penalty from shadow mode applies once the rule is enforced",
+    seed: 178,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -209,11 +229,12 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a penalty records the mode of the latest request instead of the rejected one",
     edits: [edit("owner/request-limit.ts", "request.rule === account.policy && findChanges", "findChanges")],
-    caughtBy: ["escalation"],
+    caughtBy: ["escalation", "own-room"],
     ...NO_FAULTS,
   },
   {
     name: "another limit lifts a manual ban",
+    seed: 14,
     edits: [
       edit(
         "owner/request-limit.ts",
@@ -226,18 +247,21 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a mere report states the rule's limit, and lifts a penalty",
+    seed: 33,
     edits: [edit("isolate/sender.ts", "{ keepsLimit: true }", "{}")],
     caughtBy: ["escalation", "bans"],
     ...NO_FAULTS,
   },
   {
     name: "a refund gives nothing back",
+    seed: 85,
     edits: [edit("owner/commands.ts", "takeBack(account.slots, action.cost,", "takeBack(account.slots, 0,")],
     caughtBy: ["own-room", "escalation"],
     ...NO_FAULTS,
   },
   {
     name: "a refund gives back twice the cost",
+    seed: 8,
     edits: [
       edit(
         "owner/commands.ts",

@@ -28,6 +28,7 @@ test.each([
   ["--clients 4", '--clients "4": a whole number from 5 to 1000000 is allowed'],
   ["--minutes 5 --pops 99", "--pops 99: a whole number from 1 to 73 is allowed, the list has 73 places"],
   ["--planet none.json", "cannot read none.json: there is no such file"],
+  ["--limits all", '--limits "all": only or none is allowed'],
   ["--core today", '--core "today": only credit is allowed, and means nothing: there is one core'],
 ])("simulate refuses %s", (line, message) => {
   expect(() => wishOf(line)).toThrow(message);
@@ -38,6 +39,10 @@ describe("simulate runs", () => {
     ["", { kind: "trials", from: 1, seeds: 100, more: "" }],
     ["--pops 3", { kind: "trials", seeds: 100, pops: 3, more: " --pops 3" }],
     ["--core credit", { kind: "trials", from: 1, seeds: 100, more: "" }],
+    ["--seeds 5", { kind: "trials", limits: "drawn", more: "" }],
+    ["--limits none", { kind: "trials", limits: "none", more: " --limits none" }],
+    ["--seed 7 --transcript", { kind: "transcript", limits: "none" }],
+    ["--seed 7 --transcript --limits only", { kind: "transcript", limits: "only" }],
     ["--faults old,loss", { kind: "trials", faults: ["loss", "old"] }],
     ["--seed 7", { kind: "trials", from: 7, seeds: 1 }],
     ["--seed 7 --transcript --faults none", { kind: "transcript", seed: 7, faults: [] }],

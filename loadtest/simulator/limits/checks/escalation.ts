@@ -87,7 +87,8 @@ export class Escalation extends LimitChecker {
     const limits = waiting.flatMap((one) =>
       oracle.getLimits(ledger, one, history.getSpan(ledger, one.isolate, since)),
     );
-    if (!wasFull(history, ledger, limits, 1, since, waiting[0])) return "but was under its limit";
+    // The rejected request is among the undecided ones, which count.
+    if (!wasFull(history, ledger, limits, 0, since)) return "but was under its limit";
     const isOwn = (one: Entry): boolean =>
       oracle.getStatedLimits(ledger, one).includes(penalty.limit) &&
       (penalty.shadow === true) !== denies(one.rule);
