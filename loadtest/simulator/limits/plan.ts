@@ -9,6 +9,7 @@ import { CITY_PLACES, type Plan, type PlanOptions, pick, popsAt } from "../plan.
 /** The plans that a customer can have. A deploy may not know all of them. */
 export const PLAN_NAMES = ["free", "pro", "team"] as const;
 
+const FAILURE_MODES = ["local", "local", "open", "closed"];
 const DEPLOYS_MAX = 3;
 const LENGTH_MS_MAX = 16_000;
 /** Any two of these differ by more than a message takes, so that the steps of a ban can be told apart. */
@@ -85,7 +86,6 @@ export const drawLimit = (random: Random): number => 1 + drawBelow(random, pick(
 
 const drawThreshold = (random: Random): number => pick(random, [1, 1, 2, 3, 6]);
 const drawLease = (random: Random): Draft["lease"] => pick(random, ["auto", "auto", 0.5, 0] as const);
-const drawFailureMode = (random: Random): string => pick(random, ["local", "local", "open", "closed"]);
 
 function addPlan({ limits }: Pick<Draft, "limits">, random: Random): Pick<Draft, "limits"> {
   const name = PLAN_NAMES.find((one) => !(one in limits));
@@ -108,7 +108,7 @@ function drawDraft(random: Random): Draft {
     threshold: drawThreshold(random),
     lease: drawLease(random),
     mode: random() < 0.15 ? "shadow" : "enforce",
-    on_failure: drawFailureMode(random),
+    on_failure: pick(random, FAILURE_MODES),
     block_for: over === "deny" && random() < 0.5 ? pick(random, BAN_LENGTHS) : undefined,
     over,
     ...plans,
@@ -132,7 +132,12 @@ const EDITS: readonly ((draft: Draft, random: Random) => Partial<Draft>)[] = [
   (_, random) => ({ threshold: drawThreshold(random) }),
   (_, random) => ({ lease: drawLease(random) }),
   ({ mode }) => ({ mode: mode === "shadow" ? "enforce" : "shadow" }),
-  (_, random) => ({ on_failure: drawFailureMode(random) }),
+  (draft, random) => ({
+    on_failure: pick(
+      random,
+      FAILURE_MODES.filter((mode) => mode !== draft.on_failure),
+    ),
+  }),
   (_, random) => ({ block_for: random() < 0.3 ? undefined : pick(random, BAN_LENGTHS), over: "deny" }),
   ({ over }) => (over === "wait" ? { over: "deny" } : { over: "wait", block_for: undefined }),
   addPlan,

@@ -228,6 +228,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a penalty records the mode of the latest request instead of the rejected one",
+    seed: 107,
     edits: [edit("owner/request-limit.ts", "request.rule === account.policy && findChanges", "findChanges")],
     caughtBy: ["escalation", "own-room"],
     ...NO_FAULTS,
