@@ -38,7 +38,7 @@ const readQuota = (rule: Rule, { limit, count, resetAt }: CommandResult): Quota 
 export class Queue {
   readonly #isolate: Isolate;
   /** Requests that have been turned away because the queue was full. */
-  readonly #turnedAway = new WeakSet<Request>();
+  readonly #turnedAway = new Set<Request>();
   #tickets = 0;
 
   constructor(isolate: Isolate) {

@@ -230,7 +230,10 @@ export class Requests {
 
   /** The owner was not reached: `on_failure` stands in for it. Returns the denial, if it is one. */
   #withoutOwner(request: Undecided, part: RulePart, cause: Cause, now: EpochMs): Decision | undefined {
-    const { rule } = part.allowance;
+    const { rule, mayBeHigher } = part.allowance;
+    // The owner was asked only in case it knows a higher limit. `on_failure` must not allow a cost that exceeds every known limit.
+    if (mayBeHigher && isTooLarge(part, now) && this.#isEnforced(part))
+      return this.#deny(request, part, "blocked", blockedUntil(part, now), now);
     // Its own thrift is no failure: the isolate counts the client alone until it may claim it.
     const onFailure = cause === "claim-budget" || isRefused(part, now) ? "local" : rule.onFailure;
     const { client } = part;

@@ -18,7 +18,7 @@ import { T0 } from "../core/credit-owner.ts";
 import { ruleWith } from "../rules/rule-with.ts";
 
 const rule = ruleWith({ name: 'lo"g\\in', mode: "enforce" });
-const shadow = ruleWith({ name: "quiet", mode: "shadow", limit: 3 });
+const shadow = ruleWith({ name: "quiet", mode: "shadow", limit: 3, version: "b".repeat(16) });
 
 /** A hub to which one isolate reported all kinds of things. */
 function hubWithReport() {

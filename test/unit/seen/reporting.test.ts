@@ -34,7 +34,7 @@ import { ruleWith } from "../rules/rule-with.ts";
 import { Hub, readReport, reportOf, SITUATION } from "./hub.ts";
 import { lettersOf } from "./letters.ts";
 
-const rules = [ruleWith({ name: "a" }), ruleWith({ name: "b", limit: 7 })];
+const rules = [ruleWith({ name: "a" }), ruleWith({ name: "b", limit: 7, version: "b".repeat(16) })];
 const decision = (index: number): Decision => refusal(rules[index] as (typeof rules)[number]);
 const at = (ms: number): EpochMs => epochMs(T0 + ms);
 
