@@ -151,8 +151,9 @@ export class Requests {
     }
     // A denial tells what is left under the other rules, too: others may have used some of it meanwhile.
     for (const each of waiting.parts) this.#clients.weigh(each, now);
-    // The owner may have denied it by a limit that holds no more.
-    if (waiter.state === "denied" && waiting.changeId !== part.allowance.heard?.id)
+    // The owner may have denied it by a limit that holds no more. That is not worth another round trip if the rule now rejects nobody.
+    const { heard, change } = part.allowance;
+    if (waiter.state === "denied" && waiting.changeId !== heard?.id && change?.mode === undefined)
       return this.#look(waiting, now);
     if (waiter.kept !== undefined) part.settled = { how: "owner", client, reservation: waiter.kept };
     else if (waiter.state !== "denied") {

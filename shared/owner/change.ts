@@ -3,7 +3,7 @@ import { madeAt, type Terms } from "../protocol/change.ts";
 import { capacity } from "../rules/capacity.ts";
 import { type EpochMs, earlier } from "../time.ts";
 import type { Account } from "./account.ts";
-import { pardon } from "./penalty.ts";
+import { exceedsPenalty, pardon } from "./penalty.ts";
 import { endOverride, keepFormer, quotaOf } from "./quota.ts";
 
 /**
@@ -20,8 +20,8 @@ export function adopt(account: Account, change: Terms | undefined, now: EpochMs)
   account.change = change;
   endOverride(account, now);
   // A penalty from a stricter rule holds no more.
-  const isMilder =
-    capacity(quotaOf(account)) > before.most || (account.change.blockForMs ?? 0) < before.blockForMs;
-  if (isMilder) pardon(account);
+  const isRaised =
+    capacity(quotaOf(account)) > before.most && exceedsPenalty(account, quotaOf(account).limit);
+  if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) pardon(account);
   return true;
 }

@@ -53,6 +53,10 @@ export function penaltyOf(
 /** True if the client's bar is a penalty, and was not set by hand. */
 export const isPenalty = ({ penalty, barredUntil }: Account): boolean => penalty?.until === barredUntil;
 
+/** True if a temporary change to this limit allows more than the limit under which the client earned its penalty. */
+export const exceedsPenalty = ({ penalty }: Account, limit: number): boolean =>
+  penalty !== undefined && limit > (penalty.changedLimit ?? penalty.limit);
+
 /** Ends a penalty, and forgets earlier ones. A block by hand stays. */
 export function pardon(account: Account): void {
   if (isPenalty(account)) account.barredUntil = NEVER;

@@ -13,7 +13,7 @@ import type { RulePolicy } from "../protocol/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { adopt } from "./change.ts";
-import { isPenalty } from "./penalty.ts";
+import { exceedsPenalty, isPenalty } from "./penalty.ts";
 import { endOverride, getRequestLimit } from "./quota.ts";
 
 const HOUR: DurationMs = durationMs(3_600_000);
@@ -100,5 +100,5 @@ function pardons(account: Account, policy: RulePolicy, override: Override | unde
   // Within one plan, `adopt` decides whether a change lifts the penalty.
   const changedLimit =
     policy.plan === account.policy.plan || override !== undefined ? undefined : change?.limit;
-  return changedLimit !== undefined && changedLimit > (penalty.changedLimit ?? penalty.limit);
+  return changedLimit !== undefined && exceedsPenalty(account, changedLimit);
 }

@@ -122,7 +122,12 @@ export function decodeRow(bytes: unknown): Account | undefined {
   const account: Account = Object.assign(new Account({ rule: policy, key, epochSeen: epoch }), same);
   account.barredUntil = penaltyUntil;
   // Older releases did not store the limit of a penalty.
-  account.penalty = penalty && { limit: getRequestLimit(account), ...penalty };
+  const changedLimit = penalty?.limit === undefined ? account.change?.limit : undefined;
+  account.penalty = penalty && {
+    limit: getRequestLimit(account),
+    ...(changedLimit !== undefined && { changedLimit }),
+    ...penalty,
+  };
   account.slots = slots === undefined ? slotsOf(meter, policy) : readSpendings(slots);
   account.shares.foldedUntil = slots === undefined ? toldUntil(meter, policy) : foldedUntil;
   for (const share of shares) account.shares.all.set(share[0], shareOf(share, policy));

@@ -59,8 +59,10 @@ export function settle(account: Account, { ticket, cost }: ActionOf<"settle">, n
   const given = shares.turns.take(ticket);
   const isHeld = given !== undefined && given.heldAt !== NEVER;
   const spent = isHeld && policy.atOnce !== true ? (cost ?? given.cost) : 0;
-  // Cost beyond what the turn held is owed.
-  if (spent > 0) charge(account, { at: now, cost: spent }, now, true);
+  // Only cost beyond what the turn held is owed. The rest fitted under the turn's own limit, which may be higher than the latest one.
+  const held = Math.min(spent, given?.cost ?? 0);
+  if (held > 0) charge(account, { at: now, cost: held }, now);
+  if (spent > held) charge(account, { at: now, cost: spent - held }, now, true);
   const step = serve(account, now);
   return {
     step: { ...step, store: step.store || given !== undefined },

@@ -17,6 +17,7 @@ it.each([
   [159_960_634, "a block that is over need not go on where a clock is put back"],
   [13_481_076, "a grant between an unblock and the next block counts, though that block's news overtakes it"],
   [700_008_957, "an override that has ended no longer limits how many requests may wait"],
+  [5_000_191, "a rejected request does not ask again under a change to shadow mode"],
 ])("in world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });
@@ -29,8 +30,22 @@ it.each([
   [1_337, "a new penalty may end at the same time as one that was lifted"],
   [2_200, "a client with a number of 0 and a manual override fails open"],
   [6_234, "a request earns a penalty behind another one that used up the limit"],
+  [5_000_545, "a penalty may be lifted and earned again within milliseconds"],
+  [5_002_948, "a stale duplicate may state a penalty that the real owner has lifted"],
 ])("in limit world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN, limits: "only" }).violation).toBeUndefined();
+});
+
+it.each([
+  [1_904, [], "all", "a change does not lift a penalty again after a request under another plan"],
+  [
+    20_886,
+    ["sleep", "command", "idle", "reorder", "hub"],
+    "drawn",
+    "a slot's cost is no debt under a lower limit",
+  ],
+] as const)("in limit world %i with the faults %j and changes %s, %s", (seed, faults, changes, _title) => {
+  expect(runTrial({ seed, faults, changes, limits: "only" }).violation).toBeUndefined();
 });
 
 // Earlier versions of the simulator failed with these seeds. It has drawn other worlds from them since.

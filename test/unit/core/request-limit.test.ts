@@ -44,6 +44,16 @@ it("lifts a penalty when a client moves to a plan that a change has raised above
   expect(ask(2, 20)).toMatchObject({ credit: 1, retryMs: [] });
 });
 
+it("does not turn a slot's cost into a debt if a lower limit applies when it is settled", () => {
+  const owner = new OneOwner({ algorithm: "sliding-window" });
+  const ticket = "0".repeat(16);
+  const times = { waitedMs: durationMs(0), waitMs: durationMs(0), holdMs: durationMs(5_000) };
+  owner.result({ kind: "acquire", ticket, cost: 6, ...times });
+  owner.result({ kind: "override", limit: 1, until: at(1_000) });
+  owner.result({ kind: "settle", ticket }, 10);
+  expect([owner.shown(2_000).count, owner.shown(MINUTE + 10).count]).toEqual([6, 0]);
+});
+
 it("judges a queued request by its own limit after a restart", () => {
   const owner = new OneOwner({ waits: true });
   const acquire = {

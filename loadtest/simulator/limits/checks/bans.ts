@@ -104,6 +104,8 @@ export class Bans extends LimitChecker {
     if (ask.want.length > 0) this.#addMessage(sent.ledger, listRecentRequests(sent), undefined);
     if (changeId !== undefined) getList(this.#knownChanges, sent.ledger).push(changeId);
     if (barredMs === undefined || penalty === undefined || retryMs.length === 0) return;
+    // A stale duplicate of the owner may still state a penalty that the real one has lifted.
+    if (this.history.world.tally.faults.stale > 0) return;
     const capacity = answer.overrideMs === undefined ? (quota?.capacity ?? 0) : 0;
     const ban = {
       statedAfter: sent.at,

@@ -2,6 +2,7 @@
  * Where nothing fails, a penalty is earned only by a request that is over its own limit. It records that request's limit and mode, and
  * has the length of the client's next step in that request's `block_for`, whatever was deployed in between.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.ts";
 import { denies, type Rule } from "../../../../shared/rules/rule.ts";
 import type { Report } from "../../checks/checker.ts";
@@ -54,10 +55,14 @@ export class Escalation extends LimitChecker {
     const last = this.#last.get(ledger);
     const mayBeFirst =
       last === undefined || this.#bans.mayBeLifted(ledger, last.penalty, last.capacity, last.at - SAME_MS);
-    if (last !== undefined && Math.abs(until - last.until) < SAME_MS) {
+    if (
+      last !== undefined &&
+      Math.abs(until - last.until) < SAME_MS &&
+      isDeepStrictEqual(penalty, last.penalty)
+    ) {
       // A new penalty may happen to end with one that was lifted. Then both are possible.
       if (mayBeFirst && step >= 0)
-        this.#last.set(ledger, { ...last, forgottenAt: [...last.forgottenAt, forgottenAt] });
+        this.#last.set(ledger, { ...last, until, forgottenAt: [...last.forgottenAt, forgottenAt] });
       return;
     }
     this.#last.set(ledger, earned);
