@@ -1,9 +1,9 @@
 /** Sends an owner's announcements to the hubs of all regions. */
 
 import { REGIONS } from "../shared/places/region.ts";
-import type { News } from "../shared/protocol/messages.ts";
-import { encodeNews } from "../shared/protocol/news.ts";
-import { CREDIT_SCHEMA } from "../shared/protocol/schema.ts";
+import { encodeAnnouncements } from "../shared/protocol/announcements.ts";
+import type { Announcement } from "../shared/protocol/messages.ts";
+import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import type { Env } from "./env.ts";
 
 export class Announcer {
@@ -14,16 +14,16 @@ export class Announcer {
   }
 
   /**
-   * Calls all hubs in parallel. Returns false if any of them missed the news, which reduces accuracy but
-   * never breaks the bound.
+   * Sends announcements to all hubs in parallel. Returns false if any hub missed them. A missed announcement
+   * reduces accuracy, but never increases the maximum overshoot.
    */
-  async announce(news: readonly News[]): Promise<boolean> {
-    const frame = encodeNews(news);
-    const told = await Promise.allSettled(
+  async announce(announcements: readonly Announcement[]): Promise<boolean> {
+    const frame = encodeAnnouncements(announcements);
+    const results = await Promise.allSettled(
       REGIONS.map((region) =>
         this.#env.REGION_HUB.getByName(region, { locationHint: region }).announce(frame),
       ),
     );
-    return told.every((one) => one.status === "fulfilled" && one.value >= CREDIT_SCHEMA);
+    return results.every((result) => result.status === "fulfilled" && result.value >= LEASE_SCHEMA);
   }
 }

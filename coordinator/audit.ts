@@ -1,120 +1,122 @@
 /**
- * Stores an auditor: its state, and the reports that came later. Each report is stored before it is confirmed. After
- * AUDIT_REPORTS_MAX reports a new state replaces them. See docs/storage.md.
+ * Persists an auditor as a snapshot of its state plus the reports that arrived since. Each report is stored
+ * before it is acknowledged. After AUDIT_REPORTS_MAX reports, a new snapshot replaces them. See
+ * docs/storage.md.
  */
 import { decodeAudit, encodeAudit } from "../shared/accuracy/audit-row.ts";
 import { Auditor } from "../shared/accuracy/auditor.ts";
 import { type AccuracyReport, decodeReport } from "../shared/accuracy/report.ts";
 
-import type { AccuracyFigures } from "../shared/telemetry/live.ts";
+import type { AccuracyStats } from "../shared/telemetry/live.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../shared/time.ts";
 
-/** A row holds 2 MB. A larger state is deleted, and counting begins anew. */
+/** A row holds at most 2 MB. A larger state is deleted, which resets the statistics. */
 export const AUDIT_STATE_BYTES_MAX = 1_900_000;
 
-/** The most reports that are stored beside the state. All of them are read when the object starts. */
+/** The maximum number of reports stored next to the snapshot. All of them are read when the object starts. */
 export const AUDIT_REPORTS_MAX = 32;
 
-/** How long figures are kept after the last report. */
-export const AUDIT_KEEP: DurationMs = durationMs(7 * 86_400_000);
+/** How long the statistics are retained after the last report. */
+export const AUDIT_RETENTION: DurationMs = durationMs(7 * 86_400_000);
 
-const STATE = "audit:state";
+const STATE_ROW = "audit:state";
 const REPORT_PREFIX = "audit:report:";
-/** Digits of a report's number in its row's name: storage lists names alphabetically. */
+/** Report numbers in row names are padded to this many digits, because storage lists names alphabetically. */
 const DIGITS = 3;
 
-/** A report and the time at which it came, from which its lateness is judged. */
+/** A report and its arrival time, which determines whether the report was late. */
 interface StoredObservations {
   readonly at: EpochMs;
   readonly report: Uint8Array;
 }
 
-export class Audit {
+export class AuditStore {
   readonly #storage: DurableObjectStorage;
   #auditor: Auditor | undefined;
   /** The number of reports in storage. */
-  #stored = 0;
+  #reportCount = 0;
 
   constructor(storage: DurableObjectStorage) {
     this.#storage = storage;
   }
 
-  /** Stores a report, unless it is a repeated one. Returns false if it is unreadable. */
+  /** Stores a report, unless it is a duplicate. Returns false if the report is unreadable. */
   observe(bytes: Uint8Array, now: EpochMs): boolean {
     const decoded = decodeReport(bytes);
     if (!decoded.ok) return false;
     const auditor = this.#load();
-    if (!auditor.knows(decoded.value)) this.#take(auditor, decoded.value, bytes, now);
+    if (!auditor.isDuplicate(decoded.value)) this.#addReport(auditor, decoded.value, bytes, now);
     return true;
   }
 
-  #take(auditor: Auditor, report: AccuracyReport, bytes: Uint8Array, now: EpochMs): void {
-    auditor.take(report, now);
-    if (this.#stored < AUDIT_REPORTS_MAX) {
-      const name = REPORT_PREFIX + String(this.#stored).padStart(DIGITS, "0");
+  #addReport(auditor: Auditor, report: AccuracyReport, bytes: Uint8Array, now: EpochMs): void {
+    auditor.addReport(report, now);
+    if (this.#reportCount < AUDIT_REPORTS_MAX) {
+      const name = REPORT_PREFIX + String(this.#reportCount).padStart(DIGITS, "0");
       this.#storage.kv.put(name, { at: now, report: bytes } satisfies StoredObservations);
-      this.#stored += 1;
+      this.#reportCount += 1;
       return;
     }
-    this.#store(auditor);
+    this.#saveState(auditor);
   }
 
   /** Deletes a client's observations. Returns the number of deleted entries. */
-  forgetClient(tag: string): number {
+  deleteClient(tag: string): number {
     const auditor = this.#load();
     const { keys, demands } = auditor.state ?? {};
-    const found = Number(keys?.delete(tag)) + Number(demands?.delete(tag));
-    if (!(found > 0)) return 0;
-    this.#store(auditor);
-    // The next access loads what is stored now, and counts its rows.
+    const deleted = Number(keys?.delete(tag)) + Number(demands?.delete(tag));
+    if (!(deleted > 0)) return 0;
+    this.#saveState(auditor);
+    // The next access reloads the auditor from storage and recounts its rows.
     this.#auditor = undefined;
-    return found;
+    return deleted;
   }
 
-  #store(auditor: Auditor): void {
+  #saveState(auditor: Auditor): void {
     const state = auditor.state && encodeAudit(auditor.state);
     const fits = state !== undefined && state.byteLength <= AUDIT_STATE_BYTES_MAX;
     this.#deleteReports();
-    if (fits) this.#storage.kv.put(STATE, state);
-    else this.forget();
+    if (fits) this.#storage.kv.put(STATE_ROW, state);
+    else this.clear();
   }
 
-  /** The figures; `undefined` before the first report. */
-  figures(now: EpochMs): AccuracyFigures | undefined {
+  /** Returns the accuracy statistics, or `undefined` before the first report. */
+  getStats(now: EpochMs): AccuracyStats | undefined {
     const auditor = this.#load();
-    const [figures, demand] = [auditor.figures(now), auditor.demand(now)];
-    return figures && { ...figures, ...(demand && { demand }) };
+    const [stats, demand] = [auditor.getAccuracy(now), auditor.getDemand(now)];
+    return stats && { ...stats, ...(demand && { demand }) };
   }
 
-  /** When the figures may be deleted; NEVER for an object that audits nothing. */
-  keptUntil(): EpochMs {
+  /** Returns the time at which the statistics may be deleted, or NEVER if this object audits no rule. */
+  getExpiry(): EpochMs {
     let seenAt = NEVER;
     for (const source of this.#load().state?.sources.values() ?? []) seenAt = later(seenAt, source.seenAt);
-    return seenAt === NEVER ? NEVER : after(seenAt, AUDIT_KEEP);
+    return seenAt === NEVER ? NEVER : after(seenAt, AUDIT_RETENTION);
   }
 
   /** Deletes everything. */
-  forget(): void {
+  clear(): void {
     this.#auditor = undefined;
-    this.#storage.kv.delete(STATE);
+    this.#storage.kv.delete(STATE_ROW);
     this.#deleteReports();
   }
 
   #deleteReports(): void {
     for (const [name] of this.#storage.kv.list({ prefix: REPORT_PREFIX })) this.#storage.kv.delete(name);
-    this.#stored = 0;
+    this.#reportCount = 0;
   }
 
   #load(): Auditor {
     if (this.#auditor !== undefined) return this.#auditor;
-    // After a rollback the state may be unreadable. Counting begins anew then, as no decision depends on these figures.
-    const auditor = new Auditor(decodeAudit(this.#storage.kv.get(STATE)));
-    this.#stored = 0;
+    // After a rollback the state may be unreadable. The statistics then reset, which is safe because no
+    // decision depends on them.
+    const auditor = new Auditor(decodeAudit(this.#storage.kv.get(STATE_ROW)));
+    this.#reportCount = 0;
     for (const [, stored] of this.#storage.kv.list({ prefix: REPORT_PREFIX })) {
       const { at, report } = stored as StoredObservations;
       const decoded = decodeReport(report);
-      if (decoded.ok) auditor.take(decoded.value, at);
-      this.#stored += 1;
+      if (decoded.ok) auditor.addReport(decoded.value, at);
+      this.#reportCount += 1;
     }
     this.#auditor = auditor;
     return auditor;

@@ -1,19 +1,29 @@
 /**
- * Where a hub stores who is blocked by hand. An owner announces that once, so an isolate that connects after the hub restarted
- * would hear nothing of it. Blocks by a rule are not stored: a flood would write a row for each client.
+ * Persists manual bans in a hub. An owner announces a manual ban only once, so without this store an isolate
+ * that connects after a hub restart would never learn of it. Automatic bans (`block_for`) are not stored,
+ * because a flood would write a row for each client.
  */
 import { type Feed, FRAME_MAX } from "../shared/hub/feed.ts";
-import { aged, decodeNews, encodeNews, type KeptNews, keep } from "../shared/protocol/news.ts";
+import {
+  decodeAnnouncements,
+  encodeAnnouncements,
+  type RetainedAnnouncement,
+  restoreAnnouncement,
+  retainAnnouncement,
+} from "../shared/protocol/announcements.ts";
 import { type EpochMs, epochMs, NEVER } from "../shared/time.ts";
 import type { Kv } from "./report-store.ts";
 
 const PREFIX = "blocked:";
 
-/** Past it the oldest is forgotten, 0.3 KB each. All fit in the first frame, so that a watcher gets all of them or none. */
+/**
+ * The maximum number of stored bans, about 0.3 KB each. Above it, the oldest ban is dropped. All bans fit in
+ * the first frame, so a connecting isolate receives either all of them or none.
+ */
 export const BLOCKS_STORED_MAX: number = FRAME_MAX;
 
-/** News as it came, and when. */
-interface Stored {
+/** An encoded announcement (`news`) and the time at which it arrived. */
+interface StoredBlock {
   readonly at: number;
   readonly news: Uint8Array;
 }
@@ -21,55 +31,58 @@ interface Stored {
 export class BlockStore {
   readonly #kv: Kv;
   readonly #feed: Feed;
-  /** When each block ends, by the name of its row, the oldest first. */
-  readonly #ends = new Map<string, EpochMs>();
+  /** The expiry time of each ban by row name, oldest ban first. */
+  readonly #expiries = new Map<string, EpochMs>();
 
-  /** Tells the feed who is blocked. */
+  /** Loads the stored bans and restores those that are still active to the feed. */
   constructor({ kv }: { readonly kv: Kv }, feed: Feed, now: EpochMs) {
     this.#kv = kv;
     this.#feed = feed;
-    const rows = Array.from(kv.list<Stored>({ prefix: PREFIX })).sort(([, a], [, b]) => a.at - b.at);
+    const rows = Array.from(kv.list<StoredBlock>({ prefix: PREFIX })).sort(([, a], [, b]) => a.at - b.at);
     for (const [name, { at, news }] of rows) {
-      const read = decodeNews(news);
-      const [said] = read.ok ? read.value : [];
-      const kept = said && keep(said, epochMs(at));
-      const end = kept?.barredUntil ?? NEVER;
-      this.#ends.set(name, end);
-      if (kept !== undefined && end > now) feed.restore(kept, now);
+      const decoded = decodeAnnouncements(news);
+      const [announcement] = decoded.ok ? decoded.value : [];
+      const cached = announcement && retainAnnouncement(announcement, epochMs(at));
+      const expiresAt = cached?.barredUntil ?? NEVER;
+      this.#expiries.set(name, expiresAt);
+      if (cached !== undefined && expiresAt > now) feed.restore(cached, now);
     }
-    this.forget(now);
+    this.deleteExpired(now);
   }
 
-  /** Takes what the feed has taken. True if there is something to forget one day. */
-  take(news: readonly KeptNews[], now: EpochMs): boolean {
-    let isNew = false;
-    for (const one of news) {
-      if (!this.#feed.isNewest(one)) continue;
-      const { ruleVersion, key, barredUntil } = one;
+  /**
+   * Updates the stored bans from announcements that the feed has already received. Returns true if a ban was
+   * stored, in which case the caller must schedule a cleanup.
+   */
+  record(announcements: readonly RetainedAnnouncement[], now: EpochMs): boolean {
+    let hasStored = false;
+    for (const announcement of announcements) {
+      if (!this.#feed.isNewest(announcement)) continue;
+      const { ruleVersion, key, barredUntil } = announcement;
       const name = `${PREFIX}${ruleVersion}.${key}`;
       if (barredUntil <= now) this.#delete(name);
-      else if (one.byHand === true) {
-        this.#ends.delete(name);
-        this.#ends.set(name, barredUntil);
-        this.#kv.put(name, { at: now, news: encodeNews([aged(one, now)]) });
-        isNew = true;
+      else if (announcement.byHand === true) {
+        this.#expiries.delete(name);
+        this.#expiries.set(name, barredUntil);
+        this.#kv.put(name, { at: now, news: encodeAnnouncements([restoreAnnouncement(announcement, now)]) });
+        hasStored = true;
       }
     }
-    if (this.#ends.size > BLOCKS_STORED_MAX) this.forget(now);
-    for (const name of this.#ends.keys()) {
-      if (this.#ends.size <= BLOCKS_STORED_MAX) break;
+    if (this.#expiries.size > BLOCKS_STORED_MAX) this.deleteExpired(now);
+    for (const name of this.#expiries.keys()) {
+      if (this.#expiries.size <= BLOCKS_STORED_MAX) break;
       this.#delete(name);
     }
-    return isNew;
+    return hasStored;
   }
 
-  /** Deletes the blocks that are over. True if there are others. */
-  forget(now: EpochMs): boolean {
-    for (const [name, end] of this.#ends) if (end <= now) this.#delete(name);
-    return this.#ends.size > 0;
+  /** Deletes expired bans. Returns true if any bans remain. */
+  deleteExpired(now: EpochMs): boolean {
+    for (const [name, expiresAt] of this.#expiries) if (expiresAt <= now) this.#delete(name);
+    return this.#expiries.size > 0;
   }
 
   #delete(name: string): void {
-    if (this.#ends.delete(name)) this.#kv.delete(name);
+    if (this.#expiries.delete(name)) this.#kv.delete(name);
   }
 }

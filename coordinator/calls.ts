@@ -1,30 +1,30 @@
 /**
- * Calls between objects that end after a deadline. A method call cannot be cancelled, and an object with a
- * pending call stays in memory and is billed. A `fetch` can be cancelled, so methods are called through one,
- * with the method's name as the path.
+ * Calls between Durable Objects, with a timeout. An RPC call cannot be cancelled, and an object with a
+ * pending call stays in memory and is billed. A `fetch` can be cancelled, so methods are called through
+ * `fetch`, with the method's name as the path.
  */
-import { openEnvelope, seal } from "../shared/protocol/codec.ts";
+import { decodeEnvelope, encodeEnvelope } from "../shared/protocol/codec.ts";
 import { SCHEMA } from "../shared/protocol/schema.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
 import { startTimer } from "./timer.ts";
 
-/** The longest time that an object waits for another. */
-export const CALL_MAX: DurationMs = durationMs(10_000);
+/** The maximum time that an object waits for another object. */
+export const CALL_TIMEOUT: DurationMs = durationMs(10_000);
 
 type Method = (...args: readonly unknown[]) => Promise<unknown>;
 type Callee = Readonly<Record<string, Method>> & Pick<Fetcher, "fetch">;
 
 /**
- * After meeting an object of the previous release, call methods directly for this long. A deployment reaches
- * all objects within about 5 minutes.
+ * After a call reaches an object of the previous release, methods are called directly over RPC for this long.
+ * A deployment reaches all objects within about 5 minutes.
  */
-const OLDER_FOR: DurationMs = durationMs(60_000);
+const DIRECT_CALL_PERIOD: DurationMs = durationMs(60_000);
 
-/** Until then, methods are called directly. */
-let olderUntil = 0;
+/** Until this time, methods are called directly over RPC. */
+let directCallsUntil = 0;
 
-/** Wraps a stub, so that its calls end after the deadline. */
-export const ending = <Stub extends object>(stub: Stub): Stub =>
+/** Wraps a stub so that its calls are aborted after CALL_TIMEOUT. */
+export const withCallTimeout = <Stub extends object>(stub: Stub): Stub =>
   new Proxy(stub, {
     get:
       (_, name) =>
@@ -33,41 +33,44 @@ export const ending = <Stub extends object>(stub: Stub): Stub =>
   });
 
 async function call(callee: Callee, name: string, args: readonly unknown[]): Promise<unknown> {
-  const end = new AbortController();
-  const { signal } = end;
-  const timer = startTimer(() => end.abort(), CALL_MAX);
+  const controller = new AbortController();
+  const { signal } = controller;
+  const timer = startTimer(() => controller.abort(), CALL_TIMEOUT);
   try {
-    if (Date.now() >= olderUntil) {
-      const sent = callee.fetch(`https://object/${name}`, {
+    if (Date.now() >= directCallsUntil) {
+      const pending = callee.fetch(`https://object/${name}`, {
         method: "POST",
-        body: seal(SCHEMA, args),
+        body: encodeEnvelope(SCHEMA, args),
         signal,
       });
-      const answer = await sent.catch(unlessOlder);
-      if (answer?.ok) return await read(answer);
-      olderUntil = Date.now() + OLDER_FOR;
+      const response = await pending.catch(ignoreMissingFetch);
+      if (response?.ok) return await readEnvelope(response);
+      directCallsUntil = Date.now() + DIRECT_CALL_PERIOD;
     }
-    const late = new Promise((_, reject) => {
+    const timeout = new Promise((_, reject) => {
       signal.onabort = () => reject(signal.reason);
     });
-    return await Promise.race([callee[name]?.(...args), late]);
+    return await Promise.race([callee[name]?.(...args), timeout]);
   } finally {
     // A running timer would also keep the object awake.
     clearTimeout(timer);
   }
 }
 
-/** Owners of the previous release have no `fetch`. Its hubs have one, but it accepts no calls. */
-function unlessOlder(error: unknown): undefined {
+/**
+ * Rethrows every error except the one from an owner of the previous release, which has no `fetch` handler.
+ * Hubs of that release have a handler, but it does not accept calls.
+ */
+function ignoreMissingFetch(error: unknown): undefined {
   if (!String(error).includes("not export a fetch")) throw error;
 }
 
 /** The receiving side: calls the requested method. */
-export async function answerCall(object: object, request: Request): Promise<Response> {
+export async function handleCall(object: object, request: Request): Promise<Response> {
   const method: Method = Reflect.get(object, new URL(request.url).pathname.slice(1));
-  const args = (await read(request)) as readonly unknown[];
-  return new Response(seal(SCHEMA, await Reflect.apply(method, object, args)));
+  const args = (await readEnvelope(request)) as readonly unknown[];
+  return new Response(encodeEnvelope(SCHEMA, await Reflect.apply(method, object, args)));
 }
 
-const read = async (said: Body): Promise<unknown> =>
-  openEnvelope(new Uint8Array(await said.arrayBuffer()))?.value;
+const readEnvelope = async (body: Body): Promise<unknown> =>
+  decodeEnvelope(new Uint8Array(await body.arrayBuffer()))?.value;

@@ -1,7 +1,9 @@
-/** Where a hub stores the changes of rules (`shared/protocol/change.ts`): the newest of each rule, in one row. */
-import type { KeptFrame } from "../shared/hub/feed.ts";
-import { newest } from "../shared/protocol/change.ts";
-import type { SignedChange } from "../shared/telemetry/live.ts";
+/**
+ * Persists rule changes (`shared/protocol/change.ts`) in a hub. One row holds the newest change of each rule.
+ */
+import type { HubFrame } from "../shared/hub/feed.ts";
+import { keepNewestChanges } from "../shared/protocol/change.ts";
+import type { AttributedRuleChange } from "../shared/telemetry/live.ts";
 import type { EpochMs } from "../shared/time.ts";
 import type { Kv } from "./report-store.ts";
 
@@ -9,29 +11,37 @@ const ROW = "rule-changes";
 
 export class ChangeStore {
   readonly #kv: Kv;
-  #all: readonly SignedChange[];
+  #changes: readonly AttributedRuleChange[];
 
   constructor({ kv }: { readonly kv: Kv }) {
     this.#kv = kv;
-    this.#all = (kv.get(ROW) as readonly SignedChange[] | undefined) ?? [];
+    this.#changes = (kv.get(ROW) as readonly AttributedRuleChange[] | undefined) ?? [];
   }
 
-  /** Stores changes that are newer than its own, and forgets those that nobody has to be told of any more. Returns all that it keeps: the same array as before if nothing changed. */
-  take(changes: readonly SignedChange[], now: EpochMs): readonly SignedChange[] {
-    const kept = newest([...this.#all, ...changes]).filter(({ keptUntil }) => keptUntil > now);
-    const isKnown = ({ id, ruleVersion, keptUntil }: SignedChange): boolean =>
-      this.#all.some(
-        (own) => own.id === id && own.ruleVersion === ruleVersion && own.keptUntil === keptUntil,
+  /**
+   * Stores changes that are newer than the stored ones, and drops expired changes, which no longer need to be
+   * distributed. Returns all stored changes. If nothing changed, the result is the same array as before.
+   */
+  merge(changes: readonly AttributedRuleChange[], now: EpochMs): readonly AttributedRuleChange[] {
+    const merged = keepNewestChanges([...this.#changes, ...changes]).filter(
+      ({ keptUntil }) => keptUntil > now,
+    );
+    const isKnown = ({ id, ruleVersion, keptUntil }: AttributedRuleChange): boolean =>
+      this.#changes.some(
+        (stored) => stored.id === id && stored.ruleVersion === ruleVersion && stored.keptUntil === keptUntil,
       );
-    if (kept.length === this.#all.length && kept.every(isKnown)) return this.#all;
-    this.#kv.put(ROW, kept);
-    this.#all = kept;
-    return kept;
+    if (merged.length === this.#changes.length && merged.every(isKnown)) return this.#changes;
+    this.#kv.put(ROW, merged);
+    this.#changes = merged;
+    return merged;
   }
 
-  /** The first frames of a connection, with the changes in the very first: the news in them may be by a limit that holds no more. */
-  before(frames: readonly KeptFrame[], now: EpochMs): readonly KeptFrame[] {
-    const changes = this.take([], now);
-    return frames.map((frame, place) => (place === 0 && changes.length > 0 ? { ...frame, changes } : frame));
+  /**
+   * Adds the rule changes to the first of a new connection's initial frames. The changes must arrive first,
+   * because the announcements in these frames may refer to a limit that no longer applies.
+   */
+  attachToFirstFrame(frames: readonly HubFrame[], now: EpochMs): readonly HubFrame[] {
+    const changes = this.merge([], now);
+    return frames.map((frame, index) => (index === 0 && changes.length > 0 ? { ...frame, changes } : frame));
   }
 }

@@ -1,61 +1,64 @@
 /**
- * One of the two objects that collect the usage of a rule's clients. Parts from hubs are stored before they
- * are confirmed. Once an hour it adds them to a table. Missing parts come from the other collector.
+ * One of the two Durable Objects that collect the usage of a rule's clients. Parts from hubs are stored in a
+ * journal before they are acknowledged. Once an hour, the collector adds them to the `usage` table. It
+ * fetches missing parts from the other collector.
  *
- *    parts ─▶ journal (a row for each delivery) ─▶ once an hour: `usage` (a row for each client and day, with its hours)
- *               └──▶ kept until the other collector has them, too
+ *     parts ─▶ journal (a row for each delivery) ─▶ once an hour: `usage` (a row for each client and day, with its hours)
+ *                └──▶ retained until the other collector has them, too
  */
-import { isOver, Ledger, type Sources } from "../shared/usage/ledger.ts";
-import { folded } from "../shared/usage/others.ts";
+import { isHourExpired, Ledger, type SourcePositions } from "../shared/usage/ledger.ts";
+import { foldIntoOthers } from "../shared/usage/others.ts";
 import {
-  readParts,
-  type Through,
-  type UsageAnswer,
+  type AckedSeqs,
+  parseUsageParts,
   type UsagePart,
   type UsageQuery,
+  type UsageResultRow,
 } from "../shared/usage/parts.ts";
 import type { Database } from "./database.ts";
 import { UsageDays } from "./usage-days.ts";
 
 /**
- * Above this number of deliveries the journal is written to the table early, because all of them are read at
- * the next start.
+ * At this number of unflushed journal rows, the journal is flushed to the table early, because all of them
+ * are read at the next start.
  */
 const JOURNAL_MAX = 1_000;
-/** The same for combinations of client and hour in memory, about 240 bytes each. */
+/**
+ * The journal is also flushed early at this number of (client, hour) pairs in memory, about 240 bytes each.
+ */
 const LEDGER_MAX = 100_000;
 /**
- * Above this number of clients in a day, new ones are counted together. Otherwise invented keys could fill
- * the storage.
+ * Above this number of clients in a day, new clients share one counter. Otherwise made-up keys could fill the
+ * storage.
  */
 const NEW_CLIENTS_MAX = 60_000;
-/** The longest row, in characters. The platform's limit is 2 MB. */
-const ROW_MAX = 500_000;
-/** Sources in one row. */
-const SOURCES_MAX = 10_000;
-/** The longest answer to the other collector, in characters. */
-const MISSED_MAX = 8_000_000;
+/** The maximum length of a row, in characters. The platform's limit is 2 MB. */
+const ROW_LENGTH_MAX = 500_000;
+/** The maximum number of sources in one row of `usage_state`. */
+const SOURCES_PER_ROW = 10_000;
+/** The maximum length of a reply to the other collector, in characters. */
+const SYNC_REPLY_LENGTH_MAX = 8_000_000;
 
-interface Opened {
+interface CollectorState {
   readonly ledger: Ledger;
   readonly days: UsageDays;
 }
 
 export class Collector {
   readonly #database: Database;
-  #opened: Opened | undefined;
-  /** The last delivery in the table, and the last one received. */
-  #writtenThrough = 0;
-  #last = 0;
+  #state: CollectorState | undefined;
+  /** The numbers of the last journal row that was flushed to the table, and of the last one received. */
+  #lastFlushed = 0;
+  #lastReceived = 0;
   /** The latest hour with usage that is not in the table. */
-  #hour = 0;
+  #latestHour = 0;
 
   constructor(database: Database) {
     this.#database = database;
   }
 
-  #open(): Opened {
-    if (this.#opened !== undefined) return this.#opened;
+  #open(): CollectorState {
+    if (this.#state !== undefined) return this.#state;
     for (const table of [
       "usage_journal (number INTEGER PRIMARY KEY, parts TEXT)",
       "usage_state (name TEXT PRIMARY KEY, value TEXT) WITHOUT ROWID",
@@ -69,168 +72,172 @@ export class Collector {
     );
     const sources = [...state].filter(([name]) => String(name).startsWith("sources"));
     const ledger = new Ledger(Object.assign({}, ...sources.map(([, value]) => JSON.parse(String(value)))));
-    this.#writtenThrough = Number(state.get("written") ?? 0);
-    this.#last = this.#writtenThrough;
+    this.#lastFlushed = Number(state.get("written") ?? 0);
+    this.#lastReceived = this.#lastFlushed;
     const journal = "SELECT number, parts FROM usage_journal WHERE number > ? ORDER BY number";
-    for (const { number, parts } of this.#database.exec(journal, this.#writtenThrough)) {
-      const taken = readParts(String(parts));
-      this.#took(taken);
+    for (const { number, parts } of this.#database.exec(journal, this.#lastFlushed)) {
+      const replayed = parseUsageParts(String(parts));
+      this.#trackLatestHour(replayed);
       // These parts were accepted before the restart, so their age does not matter.
-      for (const part of ledger.news(taken, 0)) ledger.count(part);
-      this.#last = Number(number);
+      for (const part of ledger.acceptNewParts(replayed, 0)) ledger.count(part);
+      this.#lastReceived = Number(number);
     }
-    this.#opened = { ledger, days: new UsageDays(this.#database, Number(state.get("summed") ?? 0)) };
-    return this.#opened;
+    this.#state = { ledger, days: new UsageDays(this.#database, Number(state.get("summed") ?? 0)) };
+    return this.#state;
   }
 
-  #took(parts: readonly UsagePart[]): void {
-    for (const { hour } of parts) this.#hour = Math.max(this.#hour, hour);
+  #trackLatestHour(parts: readonly UsagePart[]): void {
+    for (const { hour } of parts) this.#latestHour = Math.max(this.#latestHour, hour);
   }
 
   /**
-   * Takes parts, and stores them before it returns.
+   * Stores new parts before it returns.
    * @param hour the current hour
-   * @returns the last stored part of each source
+   * @returns the last stored sequence number of each source
    */
-  take(parts: readonly UsagePart[], hour: number): Through {
-    const opened = this.#open();
-    const { ledger } = opened;
-    if (hour > this.#hour && ledger.size > 0) this.#writeDown(opened, hour);
-    const news = ledger.news(parts, hour).map((part) => {
-      const named = nameIn(part, opened);
-      ledger.count(named);
-      return named;
+  ingest(parts: readonly UsagePart[], hour: number): AckedSeqs {
+    const state = this.#open();
+    const { ledger } = state;
+    if (hour > this.#latestHour && ledger.size > 0) this.#flush(state, hour);
+    const newParts = ledger.acceptNewParts(parts, hour).map((part) => {
+      const capped = capNewClients(part, state);
+      ledger.count(capped);
+      return capped;
     });
-    if (news.length > 0) {
-      for (const parts of inRows(news)) {
-        this.#last += 1;
-        this.#database.exec("INSERT INTO usage_journal VALUES (?, ?)", this.#last, parts);
+    if (newParts.length > 0) {
+      for (const parts of splitIntoRows(newParts)) {
+        this.#lastReceived += 1;
+        this.#database.exec("INSERT INTO usage_journal VALUES (?, ?)", this.#lastReceived, parts);
       }
-      this.#took(news);
-      if (this.#last - this.#writtenThrough >= JOURNAL_MAX || ledger.size >= LEDGER_MAX)
-        this.#writeDown(opened, hour);
+      this.#trackLatestHour(newParts);
+      if (this.#lastReceived - this.#lastFlushed >= JOURNAL_MAX || ledger.size >= LEDGER_MAX)
+        this.#flush(state, hour);
     }
-    return Object.fromEntries(parts.map(({ source }) => [source, ledger.throughOf(source)]));
+    return Object.fromEntries(parts.map(({ source }) => [source, ledger.getAckedSeq(source)]));
   }
 
-  /** Writes all usage to the table, also if no more parts arrive. Returns false if no data is left. */
-  writeDown(hour: number): boolean {
-    const opened = this.#open();
-    this.#writeDown(opened, hour);
-    const { isEmpty } = opened.days;
+  /** Flushes all usage to the table without waiting for more parts. Returns false if no data is left. */
+  flush(hour: number): boolean {
+    const state = this.#open();
+    this.#flush(state, hour);
+    const { isEmpty } = state.days;
     // The caller may now delete the tables. They are created again when needed.
-    if (isEmpty) this.#opened = undefined;
+    if (isEmpty) this.#state = undefined;
     return !isEmpty;
   }
 
-  #writeDown({ ledger, days }: Opened, hour: number): void {
-    days.add(ledger.used);
-    this.#writtenThrough = this.#last;
-    this.#keep("written", String(this.#last));
+  #flush({ ledger, days }: CollectorState, hour: number): void {
+    days.add(ledger.pending);
+    this.#lastFlushed = this.#lastReceived;
+    this.#saveState("written", String(this.#lastReceived));
     this.#database.exec("DELETE FROM usage_state WHERE name LIKE 'sources%'");
     const sources = Object.entries(ledger.sources);
-    for (let from = 0; from < sources.length; from += SOURCES_MAX) {
-      const some: Sources = Object.fromEntries(sources.slice(from, from + SOURCES_MAX));
-      this.#keep(`sources ${from}`, JSON.stringify(some));
+    for (let from = 0; from < sources.length; from += SOURCES_PER_ROW) {
+      const chunk: SourcePositions = Object.fromEntries(sources.slice(from, from + SOURCES_PER_ROW));
+      this.#saveState(`sources ${from}`, JSON.stringify(chunk));
     }
-    this.#keep("summed", String(days.tidy(hour)));
-    ledger.writtenDown();
-    this.#tidy();
+    this.#saveState("summed", String(days.compact(hour)));
+    ledger.clearPending();
+    this.#trimJournal();
   }
 
-  #keep(name: string, value: string): void {
+  #saveState(name: string, value: string): void {
     this.#database.exec("INSERT OR REPLACE INTO usage_state VALUES (?, ?)", name, value);
   }
 
-  /** The last stored part of each source. */
-  get through(): Through {
-    return this.#open().ledger.through;
+  /** The last stored sequence number of each source. */
+  get through(): AckedSeqs {
+    return this.#open().ledger.ackedSeqs;
   }
 
   /**
    * The parts that the other collector is missing, in order of arrival.
    * @param hour the current hour
    */
-  missedBy(through: Through, hour: number): readonly UsagePart[] {
+  getMissingParts(through: AckedSeqs, hour: number): readonly UsagePart[] {
     this.#open();
-    const missed: UsagePart[] = [];
+    const missing: UsagePart[] = [];
     let length = 0;
     for (const { parts } of this.#database.exec("SELECT parts FROM usage_journal ORDER BY number")) {
       const text = String(parts);
-      const more = readParts(text).filter((part) => isLacking(part, through, hour));
-      if (more.length > 0) length += text.length;
-      if (length > MISSED_MAX && missed.length > 0) break;
-      missed.push(...more);
+      const rowParts = parseUsageParts(text).filter((part) => isMissing(part, through, hour));
+      if (rowParts.length > 0) length += text.length;
+      if (length > SYNC_REPLY_LENGTH_MAX && missing.length > 0) break;
+      missing.push(...rowParts);
     }
-    return missed;
+    return missing;
   }
 
   /**
-   * Deletes deliveries that both collectors have.
+   * Records which parts the other collector has. Deletes the journal rows that both collectors have and that
+   * are flushed.
    * @param hour the current hour
    */
-  otherHas(through: Through, hour: number): void {
+  recordPeerProgress(through: AckedSeqs, hour: number): void {
     this.#open();
-    let all = 0;
+    let lastReplicated = 0;
     for (const { number, parts } of this.#database.exec(
       "SELECT number, parts FROM usage_journal ORDER BY number",
     )) {
-      if (readParts(String(parts)).some((part) => isLacking(part, through, hour))) break;
-      all = Number(number);
+      if (parseUsageParts(String(parts)).some((part) => isMissing(part, through, hour))) break;
+      lastReplicated = Number(number);
     }
-    this.#keep("other", String(all));
-    this.#tidy();
+    this.#saveState("other", String(lastReplicated));
+    this.#trimJournal();
   }
 
-  #tidy(): void {
+  #trimJournal(): void {
     const [row] = this.#database.exec("SELECT value FROM usage_state WHERE name = 'other'");
-    const done = Math.min(Number(row?.value ?? 0), this.#writtenThrough);
+    const done = Math.min(Number(row?.value ?? 0), this.#lastFlushed);
     if (done > 0) this.#database.exec("DELETE FROM usage_journal WHERE number <= ?", done);
   }
 
   /** Deletes a client's usage everywhere. Returns the number of days deleted. */
-  forget(key: string, hour: number): number {
-    const opened = this.#open();
-    this.#writeDown(opened, hour);
+  deleteClient(key: string, hour: number): number {
+    const state = this.#open();
+    this.#flush(state, hour);
     this.#database.exec(
       "UPDATE usage_journal SET parts = (SELECT json_group_array(json_set(part.value, '$.rows', (SELECT json_group_array(json(value)) FROM json_each(part.value, '$.rows') WHERE value ->> 0 <> ?1))) FROM json_each(parts) AS part) WHERE INSTR(parts, ?1)",
       key,
     );
-    return opened.days.forget(key, hour);
+    return state.days.deleteClient(key, hour);
   }
 
-  /** Usage by key and time. Throws `TooMuch` if an answer cannot hold it. */
-  read(query: UsageQuery): readonly UsageAnswer[] {
+  /** Returns usage by key and time. Throws `ResultTooLargeError` if the result is too large. */
+  read(query: UsageQuery): readonly UsageResultRow[] {
     const { ledger, days } = this.#open();
-    return days.read(query, ledger.used);
+    return days.read(query, ledger.pending);
   }
 }
 
-/** Counts clients above the limit together, before anything is stored. */
-function nameIn(part: UsagePart, { ledger, days }: Opened): UsagePart {
+/** Merges the clients above NEW_CLIENTS_MAX into one shared row, before anything is stored. */
+function capNewClients(part: UsagePart, { ledger, days }: CollectorState): UsagePart {
   const day = Math.floor(part.hour / 24);
-  let room = NEW_CLIENTS_MAX - days.sizeOf(day) - ledger.size;
-  if (part.rows.length <= room) return part;
-  const isHere = (key: string): boolean => ledger.has(part.hour, key);
-  const known = days.known(
+  let capacity = NEW_CLIENTS_MAX - days.countClients(day) - ledger.size;
+  if (part.rows.length <= capacity) return part;
+  const isInLedger = (key: string): boolean => ledger.has(part.hour, key);
+  const known = days.findKnownClients(
     day,
-    part.rows.flatMap(([key]) => (isHere(key) ? [] : [key])),
+    part.rows.flatMap(([key]) => (isInLedger(key) ? [] : [key])),
   );
-  return { ...part, rows: folded(part.rows, (key) => isHere(key) || known.has(key) || room-- > 0) };
+  return {
+    ...part,
+    rows: foldIntoOthers(part.rows, (key) => isInLedger(key) || known.has(key) || capacity-- > 0),
+  };
 }
 
 /**
- * True if a collector still needs a part. Expired parts are never needed, because a collector refuses them.
+ * True if a collector still needs a part. Expired parts are never needed, because a collector rejects them.
  */
-const isLacking = ({ source, seq, hour: usedAt }: UsagePart, through: Through, hour: number): boolean =>
-  seq > (through[source] ?? 0) && !isOver(usedAt, hour);
+const isMissing = ({ source, seq, hour: usedAt }: UsagePart, through: AckedSeqs, hour: number): boolean =>
+  seq > (through[source] ?? 0) && !isHourExpired(usedAt, hour);
 
 /** Splits parts into JSON texts that fit into a row each. */
-function* inRows(parts: readonly UsagePart[]): Iterable<string> {
+function* splitIntoRows(parts: readonly UsagePart[]): Iterable<string> {
   let [texts, length]: [string[], number] = [[], 0];
   for (const part of parts) {
     const text = JSON.stringify(part);
-    if (texts.length > 0 && length + text.length > ROW_MAX) {
+    if (texts.length > 0 && length + text.length > ROW_LENGTH_MAX) {
       yield `[${texts.join()}]`;
       [texts, length] = [[], 0];
     }

@@ -9,8 +9,8 @@ import {
   type VariableKind,
 } from "../shared/rules/variable-kinds.ts";
 import { VARIABLE_TABLE } from "../shared/rules/variable-table.ts";
-import { formatVariable, readSwitch } from "../shared/rules/variables.ts";
-import { within } from "./timer.ts";
+import { formatVariableProblem, parseBoolean } from "../shared/rules/variables.ts";
+import { withTimeout } from "./timer.ts";
 
 /**
  * Projects without bindings for objects use `Partial<RateLimitEnv>`. Both bindings stay required here,
@@ -19,46 +19,56 @@ import { within } from "./timer.ts";
  * `Secret` is the type of the secrets. With Secrets Store bindings, use `RateLimitEnv<string | SecretsStoreSecret>`.
  */
 export interface Env<Secret extends string | SecretBinding = string> {
-  /** One object for each busy key. */
+  /** The owners: one Durable Object for each key that has reached the threshold. */
   readonly KEY_OWNER: DurableObjectNamespace<KeyOwner>;
-  /** One object for each region, named by its location hint. */
+  /** The hubs: one Durable Object for each region, named by its location hint. */
   readonly REGION_HUB: DurableObjectNamespace<RegionHub>;
   /** `[[vars.RULES]]`: a list of rules, or the same as JSON text. */
   readonly RULES?: unknown;
-  /** Keeps a rule's counters across edits: `{}` in a new project, and otherwise what `onecount ids` writes. A table, or JSON text. */
+  /**
+   * Preserves a rule's counters when the rule is edited. Use `{}` in a new project, and otherwise the output
+   * of `onecount ids`. A table, or JSON text.
+   */
   readonly RULE_IDS?: unknown;
-  /** Receives admitted requests. Without it they go to their own URL. */
+  /**
+   * The origin that receives allowed requests. Without this binding, requests are forwarded to their own URL.
+   */
   readonly ORIGIN?: Fetcher;
-  /** The files of the live page. Without it there is no page. */
+  /** The static assets of the dashboard. Without this binding there is no dashboard. */
   readonly ASSETS?: Fetcher;
   /** Receives a data point for each denial and each claim. */
   readonly ANALYTICS?: AnalyticsEngineDataset;
   /** Receives a message when a client reaches a rule's `warn_at`. */
   readonly WARN_QUEUE?: Queue;
-  /** The webhook that receives the same, and the secret, in base64, that it is signed under. */
+  /** The webhook that receives the same `warn_at` messages, and the base64 secret that signs them. */
   readonly WARN_URL?: Secret;
   readonly WARN_SECRET?: Secret;
   /** The secret for hashing keys. Without it a public default is used, and anybody can compute the hashes. */
   readonly KEY_SECRET?: Secret;
-  /** How people see keys: `hash` (default) hides them, `masked` shortens them, `plain` shows them. */
+  /** How keys are displayed: `hash` (default) hides them, `masked` shortens them, `plain` shows them. */
   readonly KEY_DISPLAY?: string;
   /** The jurisdiction of all objects: `eu`, `us`, `fedramp` or `fedramp-high`. */
   readonly JURISDICTION?: string;
-  /** `true` stores and shows a denied client's path, country and user agent. */
+  /** `true` stores and shows a rejected client's path, country and user agent. */
   readonly DENIED_DETAILS?: string | boolean;
-  /** `false` makes every rule act as shadow. */
+  /** `false` puts every rule in shadow mode. */
   readonly ENFORCE?: string | boolean;
   /**
    * The quota headers: `draft-10` (default), `draft-12`, `draft-7`, `draft-6`, `legacy`, `both`, `near` or `none`.
    */
   readonly HEADERS?: string;
-  /** The pages that may read a denial in a browser: `*` (default), `none`, or a list of origins. */
+  /**
+   * The origins that may read a rejection in a browser (CORS): `*` (default), `none`, or a list of origins.
+   */
   readonly CORS_ORIGINS?: string | readonly string[];
-  /** The proxies that may name the client: networks, `worker:ZONE` or `header:NAME=SECRET`, and `client:HEADER`. */
+  /**
+   * The proxies that are trusted to report the client's IP address: networks, `worker:ZONE` or
+   * `header:NAME=SECRET`, and `client:HEADER`.
+   */
   readonly TRUSTED_PROXIES?: Secret | readonly string[];
-  /** The bearer token of the admin API. Without it the API answers 404. */
+  /** The bearer token of the admin API. Without it the API responds with 404. */
   readonly ADMIN_TOKEN?: Secret;
-  /** A token for reading the admin API without changing anything. */
+  /** A read-only token for the admin API. */
   readonly VIEW_TOKEN?: Secret;
   /** The path of the HTTP API; `/_onecount` by default. */
   readonly API_PREFIX?: string;
@@ -66,50 +76,60 @@ export interface Env<Secret extends string | SecretBinding = string> {
   readonly DEBUG_HEADERS?: string | boolean;
   /** `true` adds a `Server-Timing` entry with the kind of decision and its duration. */
   readonly SERVER_TIMING?: string | boolean;
-  /** `true` refuses all requests while the rules are wrong. By default they pass without a limit. */
+  /**
+   * `true` rejects all requests while the rules are invalid (fail closed). By default, requests pass without
+   * a limit.
+   */
   readonly FAIL_CLOSED_ON_BAD_CONFIG?: string | boolean;
 }
 
-/** Reads a switch, which a variable may contain as text; see variables.ts. */
-export const isOn = (value: string | boolean | undefined, fallback: boolean): boolean =>
-  value === undefined ? fallback : (readSwitch(value) ?? fallback);
+/** Reads a boolean variable, which may also be given as text; see variables.ts. */
+export const isEnabled = (value: string | boolean | undefined, fallback: boolean): boolean =>
+  value === undefined ? fallback : (parseBoolean(value) ?? fallback);
 
 /** The type of value that each variable accepts. A new variable needs a line in that table, which also adds it to the tests. */
 export const VARIABLE_KINDS: Readonly<Record<keyof Env, VariableKind>> = VARIABLE_TABLE;
 
 /** Lists the variables that have a value of the wrong type. */
-export const findUnusable = (env: Env): readonly (keyof Env)[] =>
+export const findInvalidVariables = (env: Env): readonly (keyof Env)[] =>
   (Object.keys(VARIABLE_KINDS) as (keyof Env)[]).filter(
     (name) => env[name] !== undefined && !VARIABLE_KINDS[name].accepts(env[name]),
   );
 
-export const describeUnusable = (name: keyof Env, value: unknown): string =>
-  formatVariable({ name, found: describeType(value), allowed: VARIABLE_KINDS[name].allowed });
+export const describeInvalidVariable = (name: keyof Env, value: unknown): string =>
+  formatVariableProblem({ name, found: describeType(value), allowed: VARIABLE_KINDS[name].allowed });
 
-/** Returns a copy of `env` without these variables, by default the unusable ones. Returns `env` itself if there are none. */
-export function omitVariables(env: Env, names: readonly (keyof Env)[] = findUnusable(env)): Env {
+/**
+ * Returns a copy of `env` without the named variables, by default the invalid ones. Returns `env` itself if
+ * there are none.
+ */
+export function omitVariables(env: Env, names: readonly (keyof Env)[] = findInvalidVariables(env)): Env {
   return names.length === 0 ? env : { ...env, ...Object.fromEntries(names.map((name) => [name, undefined])) };
 }
 
-/** The first requests of an isolate wait for the Secrets Store, so a store that hangs must not hold them for longer. */
+/**
+ * The first requests of an isolate wait for the Secrets Store. This timeout limits their latency if the store
+ * hangs.
+ */
 const SECRET_TIMEOUT_MS = 2_000;
 
 /**
- * Returns a secret from a variable or from the Secrets Store; `undefined` if it is not set. Throws an error that can be logged if
- * the value has the wrong type, or if the store fails, is too slow or has no text. A failure must never pass for "not set".
+ * Returns a secret from a variable or from the Secrets Store, or `undefined` if it is not set. Throws if the
+ * value has the wrong type, or if the store fails, times out or returns no text. The error is safe to log. A
+ * failure must never be mistaken for "not set".
  */
 export async function readSecret(env: Env, name: keyof Env): Promise<string | undefined> {
   const value: unknown = env[name] ?? undefined;
   if (value === undefined) return undefined;
-  if (!SECRET.accepts(value)) throw new Error(describeUnusable(name, value));
+  if (!SECRET.accepts(value)) throw new Error(describeInvalidVariable(name, value));
   if (!isSecretBinding(value)) return String(value);
   let cause: string;
   try {
-    // The array tells a result of `undefined` from a timeout.
-    const read = await within(Promise.all([value.get()]), SECRET_TIMEOUT_MS);
-    const secret: unknown = read?.[0];
+    // The array distinguishes a result of `undefined` from a timeout.
+    const result = await withTimeout(Promise.all([value.get()]), SECRET_TIMEOUT_MS);
+    const secret: unknown = result?.[0];
     if (typeof secret === "string" && secret.trim() !== "") return secret;
-    cause = read === undefined ? `no reply within ${SECRET_TIMEOUT_MS} ms` : "it is empty or not a string";
+    cause = result === undefined ? `no reply within ${SECRET_TIMEOUT_MS} ms` : "it is empty or not a string";
   } catch (error) {
     cause = String(error);
   }

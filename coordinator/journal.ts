@@ -2,16 +2,16 @@
  * Reports an owner's events to operators: log lines for claims, blocks and releases, and a data point for
  * each claim. Only the deciding owner writes them, so each event appears once worldwide.
  */
-import type { AccountEvent } from "../shared/owner/news.ts";
+import type { AccountEvent } from "../shared/owner/announcements.ts";
 import { EventLog, type OwnerEvent } from "../shared/telemetry/log.ts";
-import { type PointEvent, Points } from "../shared/telemetry/points.ts";
+import { DataPointSampler, type PointEvent } from "../shared/telemetry/points.ts";
 import { type EpochMs, NEVER } from "../shared/time.ts";
 import type { Env } from "./env.ts";
 
-/** Limits the log lines and data points of one object. */
+/** Rate-limits the log lines and data points of one object. */
 export class Journal {
   readonly #log = new EventLog((time) => new Date(time).toISOString());
-  readonly #points = new Points();
+  readonly #points = new DataPointSampler();
   readonly #analytics: AnalyticsEngineDataset | undefined;
 
   constructor(env: Pick<Env, "ANALYTICS">) {
@@ -21,18 +21,18 @@ export class Journal {
   /** Never throws. */
   write(change: AccountEvent, now: EpochMs): void {
     try {
-      const line = this.#log.line(() => eventOf(change), now);
+      const line = this.#log.formatLine(() => toOwnerEvent(change), now);
       if (line !== undefined) console.info(line);
       if (change.event !== "claim" || this.#analytics === undefined) return;
-      const point = this.#points.of(pointOf(change), now);
+      const point = this.#points.sample(toPointEvent(change), now);
       if (point !== undefined) this.#analytics.writeDataPoint(point);
     } catch {
-      // A failed report must not change the answer.
+      // A failure to log must not change the reply.
     }
   }
 }
 
-const eventOf = ({ event, rule, key, pop, until }: AccountEvent): OwnerEvent => ({
+const toOwnerEvent = ({ event, rule, key, pop, until }: AccountEvent): OwnerEvent => ({
   event,
   rule,
   ...(pop !== undefined && { pop }),
@@ -40,7 +40,7 @@ const eventOf = ({ event, rule, key, pop, until }: AccountEvent): OwnerEvent => 
   ...(until !== NEVER && { until }),
 });
 
-const pointOf = ({ rule, key, pop, counted }: AccountEvent): PointEvent => ({
+const toPointEvent = ({ rule, key, pop, counted }: AccountEvent): PointEvent => ({
   event: "claim",
   rule,
   pop: pop ?? "",

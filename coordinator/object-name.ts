@@ -1,4 +1,4 @@
-/** The name of an object, which determines its task. */
+/** The name of a Durable Object, which determines its role. */
 
 const NAME_ROW = "name";
 
@@ -6,12 +6,15 @@ const NAME_ROW = "name";
  * Objects that are woken by an alarm or called by their id may not know their name. Those that need it store
  * it.
  */
-export const nameOf = ({ id, storage }: DurableObjectState): string | undefined =>
+export const getObjectName = ({ id, storage }: DurableObjectState): string | undefined =>
   id.name ?? storage.kv.get<string>(NAME_ROW);
 
-/** The name of a hub or collector. Without one, the object could not tell its region or rule, so it stops. */
+/**
+ * Returns and stores the name of a hub or collector. Aborts an object that has no name, because it cannot
+ * determine its region or rule.
+ */
 export function requireName(ctx: DurableObjectState): string {
-  const name = nameOf(ctx);
+  const name = getObjectName(ctx);
   if (name === undefined) {
     const error = "this object was reached by its id: reach hubs and collectors by their names";
     console.error(JSON.stringify({ event: "nameless-object", error }));

@@ -1,44 +1,54 @@
-/** Finds the Durable Objects: owners, which count, and hubs, which inform isolates. */
+/**
+ * Resolves the Durable Object namespaces: owners, which hold the counters, and hubs, which relay
+ * announcements to isolates.
+ */
 import { JURISDICTIONS, type Jurisdiction } from "../shared/rules/variables.ts";
 import type { Env } from "./env.ts";
 
 /** The Worker's exported classes by name. Each class in its configuration has a namespace of objects. */
-export type Exported = Readonly<Record<string, unknown>>;
+export type WorkerExports = Readonly<Record<string, unknown>>;
 
 /** Wraps the stubs of objects. */
-type Reach = <Stub extends object>(stub: Stub) => Stub;
+type StubWrapper = <Stub extends object>(stub: Stub) => Stub;
 
-export type Objects = Pick<Env, "KEY_OWNER" | "REGION_HUB">;
+export type ObjectNamespaces = Pick<Env, "KEY_OWNER" | "REGION_HUB">;
 
 /**
- * Returns the bound namespaces, or else those of the Worker's own classes, restricted to JURISDICTION. For an
- * unknown jurisdiction there are no objects, because data could be stored in the wrong place.
+ * Returns the bound namespaces, or else those of the Worker's own classes, restricted to JURISDICTION.
+ * Returns no namespaces for an unknown jurisdiction, because data could be stored in the wrong place.
  *
  * Without a class for hubs, objects of `KeyOwner` serve as hubs. They are named by region, so they never
  * collide with owners.
  */
-export function objectsOf(
-  env: Partial<Objects> & Pick<Env, "JURISDICTION">,
-  exported: Exported | undefined,
-  reach?: Reach,
-): Partial<Objects> {
-  const where = JURISDICTIONS.find((known) => known === env.JURISDICTION);
-  if (where === undefined && env.JURISDICTION !== undefined) return NOWHERE;
-  const KEY_OWNER = env.KEY_OWNER ?? namespace<Objects["KEY_OWNER"]>(exported?.KeyOwner);
-  const hubs = env.REGION_HUB ?? namespace<Objects["REGION_HUB"]>(exported?.RegionHub);
-  const REGION_HUB = hubs ?? (KEY_OWNER as unknown as Objects["REGION_HUB"] | undefined);
+export function resolveNamespaces(
+  env: Partial<ObjectNamespaces> & Pick<Env, "JURISDICTION">,
+  exported: WorkerExports | undefined,
+  wrapStub?: StubWrapper,
+): Partial<ObjectNamespaces> {
+  const jurisdiction = JURISDICTIONS.find((known) => known === env.JURISDICTION);
+  if (jurisdiction === undefined && env.JURISDICTION !== undefined) return NO_NAMESPACES;
+  const KEY_OWNER = env.KEY_OWNER ?? asNamespace<ObjectNamespaces["KEY_OWNER"]>(exported?.KeyOwner);
+  const hubs = env.REGION_HUB ?? asNamespace<ObjectNamespaces["REGION_HUB"]>(exported?.RegionHub);
+  const REGION_HUB = hubs ?? (KEY_OWNER as unknown as ObjectNamespaces["REGION_HUB"] | undefined);
   return {
-    ...(KEY_OWNER && { KEY_OWNER: calledOnce(heldTo(KEY_OWNER, where), where, reach) }),
-    ...(REGION_HUB && { REGION_HUB: calledOnce(heldTo(REGION_HUB, where), where, reach) }),
+    ...(KEY_OWNER && {
+      KEY_OWNER: withoutRetries(restrictToJurisdiction(KEY_OWNER, jurisdiction), jurisdiction, wrapStub),
+    }),
+    ...(REGION_HUB && {
+      REGION_HUB: withoutRetries(restrictToJurisdiction(REGION_HUB, jurisdiction), jurisdiction, wrapStub),
+    }),
   };
 }
 
-/** Replaces all bindings. */
-const NOWHERE = { KEY_OWNER: undefined, REGION_HUB: undefined } as unknown as Partial<Objects>;
+/** Overrides both bindings with `undefined` when it is spread over an `env`. */
+const NO_NAMESPACES = { KEY_OWNER: undefined, REGION_HUB: undefined } as unknown as Partial<ObjectNamespaces>;
 
-function heldTo<T extends Objects[keyof Objects]>(objects: T, where: Jurisdiction | undefined): T {
+function restrictToJurisdiction<T extends ObjectNamespaces[keyof ObjectNamespaces]>(
+  objects: T,
+  jurisdiction: Jurisdiction | undefined,
+): T {
   try {
-    return where === undefined ? objects : (objects.jurisdiction(where) as T);
+    return jurisdiction === undefined ? objects : (objects.jurisdiction(jurisdiction) as T);
   } catch (error) {
     // A local runtime has no jurisdictions and throws this error.
     if (String(error).includes("not implemented in workerd")) return objects;
@@ -47,17 +57,18 @@ function heldTo<T extends Objects[keyof Objects]>(objects: T, where: Jurisdictio
 }
 
 /** True if a region lies in the jurisdiction, the European Union or the United States. */
-const isIn = (region: string, where: Jurisdiction): boolean =>
-  region.endsWith(where === "eu" ? "eur" : "nam");
+const isInJurisdiction = (region: string, jurisdiction: Jurisdiction): boolean =>
+  region.endsWith(jurisdiction === "eu" ? "eur" : "nam");
 
 /**
- * Turns off the runtime's own retries. They go on for seconds and send outdated messages, while the callers
- * here retry with current ones. Older runtimes ignore the option.
+ * Turns off the runtime's own retries. They go on for seconds and resend outdated messages, whereas the
+ * callers here retry with current ones. Older runtimes ignore the option. The proxy also drops location hints
+ * outside the jurisdiction.
  */
-const calledOnce = <T extends object>(
+const withoutRetries = <T extends object>(
   objects: T,
-  where: Jurisdiction | undefined,
-  reach: Reach = (stub) => stub,
+  jurisdiction: Jurisdiction | undefined,
+  wrapStub: StubWrapper = (stub) => stub,
 ): T =>
   new Proxy(objects, {
     get(target, name) {
@@ -66,9 +77,11 @@ const calledOnce = <T extends object>(
       return name !== "getByName"
         ? value.bind(target)
         : (id: string, { locationHint, ...options }: DurableObjectNamespaceGetDurableObjectOptions = {}) => {
-            const isHinted = locationHint !== undefined && (where === undefined || isIn(locationHint, where));
+            const isHinted =
+              locationHint !== undefined &&
+              (jurisdiction === undefined || isInJurisdiction(locationHint, jurisdiction));
             const hint = isHinted && { locationHint };
-            return reach(
+            return wrapStub(
               Reflect.apply(value, target, [id, { ...options, ...hint, retry: { maxRetries: 0 } }]),
             );
           };
@@ -76,7 +89,7 @@ const calledOnce = <T extends object>(
   });
 
 /** An exported class without an entry in the configuration has no objects. */
-const namespace = <T extends object>(exported: unknown): T | undefined =>
+const asNamespace = <T extends object>(exported: unknown): T | undefined =>
   typeof (exported as DurableObjectNamespace | undefined)?.getByName === "function"
     ? (exported as T)
     : undefined;

@@ -1,62 +1,76 @@
 /**
- * RegionHub: the Durable Object of a region. It passes announcements on to the region's isolates, and collects what these tell.
+ * RegionHub is the Durable Object of a region. It relays announcements to the region's isolates and collects
+ * their reports.
  *
- *    owners ──announce──▶ feed ──────────────▶ isolates, each by a hibernatable WebSocket
- *    isolates ──report──▶ metrics, live pages
- *             ──usage───▶ collectors
- *             ──sighted─▶ owners of clients that are spread thinly
+ *     owners ──announce──▶ feed ──────────────▶ isolates, each over a hibernatable WebSocket
+ *     isolates ──report──▶ metrics, dashboards
+ *              ──usage───▶ collectors
+ *              ──sighted─▶ owners of clients whose traffic is spread over many isolates
  *
- * Isolates send reports and usage over their connections too, and `shared/hub/letters.ts` says when.
+ * Isolates also send reports and usage over their WebSockets. `shared/hub/flush-scheduler.ts` schedules those
+ * messages.
  *
- * Reports, changes of rules and blocks by hand are stored. The rest of the feed is lost in a restart: it expires by itself, and until then owners deny
- * those clients.
+ * Reports, rule changes and manual bans are stored. The rest of the feed is lost in a restart. Those
+ * announcements would expire anyway, and until then the owners reject the affected clients.
  */
 import * as platform from "cloudflare:workers";
 import { ChangeSync } from "../shared/hub/change-sync.ts";
-import type { ClaimTold } from "../shared/hub/claim-told.ts";
-import type { KeptFrame } from "../shared/hub/feed.ts";
-import { LOOK_PAUSE } from "../shared/hub/letters.ts";
+import type { ClaimView } from "../shared/hub/claim-view.ts";
+import type { HubFrame } from "../shared/hub/feed.ts";
+import { POLL_INTERVAL } from "../shared/hub/flush-scheduler.ts";
 import type { RegionMetrics } from "../shared/hub/region-metrics.ts";
-import { tagDigits } from "../shared/keys/key.ts";
-import { aged, decodeNews, encodeFeed, type KeptNews, keep } from "../shared/protocol/news.ts";
-import { CREDIT_SCHEMA, SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
-import type { SpreadClaim } from "../shared/spread/hub.ts";
-import { decodeSightings, encodeSightings } from "../shared/spread/sightings.ts";
-import type { Cell, ChangeTold, HistoryTold, SignedChange, StoryEvent } from "../shared/telemetry/live.ts";
+import { getTagDigits } from "../shared/keys/key.ts";
 import {
+  decodeAnnouncements,
+  encodeFeed,
+  type RetainedAnnouncement,
+  restoreAnnouncement,
+  retainAnnouncement,
+} from "../shared/protocol/announcements.ts";
+import { LEASE_SCHEMA, SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
+import type { SpreadClaim } from "../shared/spread/hub.ts";
+import { decodeSpreadSamples, encodeSpreadSamples } from "../shared/spread/samples.ts";
+import type {
+  AttributedRuleChange,
+  Cell,
+  HistoryView,
+  ManualChangeView,
+  TimelineEvent,
+} from "../shared/telemetry/live.ts";
+import {
+  ACCEPTS_REPORTS_HEADER,
   decodeReport,
   encodeReceipt,
   type ReceiptReply,
   type Report,
-  TAKES_REPORTS,
-  writeReceipt,
+  stringifyReceipt,
 } from "../shared/telemetry/report.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../shared/time.ts";
-import { readTold, TAKES_USAGE, writeCut } from "../shared/usage/parts.ts";
-import { answerCall, ending } from "./calls.ts";
+import { ACCEPTS_USAGE_HEADER, parseRuleParts, stringifyUsageCut } from "../shared/usage/parts.ts";
+import { handleCall, withCallTimeout } from "./calls.ts";
 import { type Env, omitVariables } from "./env.ts";
+import { getNextCleanupTime } from "./hub-history.ts";
 import { FOUND_ROW, HubParts } from "./hub-parts.ts";
-import { forgetAt } from "./memory.ts";
 import { requireName } from "./object-name.ts";
-import { objectsOf } from "./objects.ts";
+import { resolveNamespaces } from "./objects.ts";
 import { sleep, startTimer } from "./timer.ts";
 
-/** Marks isolates' connections, in contrast to those of live pages. */
+/** The WebSocket tag that distinguishes isolates' connections from those of dashboards. */
 const WATCH_TAG = "watch";
 
-/** Isolates that are asked for their clients have reported after so long: at their next look, and the way there and back. */
-const REPORTED: DurationMs = durationMs(LOOK_PAUSE + 300);
+/** How long isolates need to report their clients on request: one polling interval plus a round trip. */
+const REPORT_WAIT: DurationMs = durationMs(POLL_INTERVAL + 300);
 
 export class RegionHub extends platform.DurableObject<Env> {
-  #opened: HubParts | undefined;
+  #loadedParts: HubParts | undefined;
   #name: string | undefined;
   readonly #changeSync = new ChangeSync();
-  #alarmStands = false;
+  #isAlarmSet = false;
   #unreadableReported = false;
 
   constructor(ctx: DurableObjectState, env: Env) {
-    const usable = omitVariables(env);
-    super(ctx, { ...usable, ...objectsOf(usable, platform.exports, ending) });
+    const validEnv = omitVariables(env);
+    super(ctx, { ...validEnv, ...resolveNamespaces(validEnv, platform.exports, withCallTimeout) });
   }
 
   get #hub(): HubParts {
@@ -64,227 +78,270 @@ export class RegionHub extends platform.DurableObject<Env> {
     return this.#parts;
   }
 
-  /** Opened with the first use, as most objects of `KeyOwner` are no hubs. */
+  /** Created on first use, because most `KeyOwner` objects are not hubs. */
   get #parts(): HubParts {
-    this.#opened ??= new HubParts(this.ctx, this.env, (frame) => deliver(this.#watchers(), [frame]));
-    return this.#opened;
+    this.#loadedParts ??= new HubParts(this.ctx, this.env, (frame) =>
+      deliver(this.#getIsolateSockets(), [frame]),
+    );
+    return this.#loadedParts;
   }
 
-  /** Takes an owner's announcements. Returns the newest schema that it reads: an owner that hears another number takes the hub for deaf. */
+  /**
+   * Receives an owner's announcements. Returns the newest schema that this hub can read. An owner that
+   * receives an older schema number treats the announcements as not delivered.
+   */
   announce(frame: Uint8Array): number {
     const now = epochMs(Date.now());
-    const read = decodeNews(frame);
-    if (!read.ok) {
-      const { error, schema } = read;
+    const decoded = decodeAnnouncements(frame);
+    if (!decoded.ok) {
+      const { error, schema } = decoded;
       if (!this.#unreadableReported)
         console.error(JSON.stringify({ event: "unreadable-announcement", error, schema }));
       this.#unreadableReported = true;
-      return CREDIT_SCHEMA;
+      return LEASE_SCHEMA;
     }
-    const news = read.value.map((one) => keep(one, now));
-    for (const item of news) this.#hub.stories.heard(item, now);
+    const announcements = decoded.value.map((announcement) => retainAnnouncement(announcement, now));
+    for (const announcement of announcements) this.#hub.stories.recordAnnouncement(announcement, now);
     const { feed, memory } = this.#hub;
-    const pause = feed.take(news, now);
+    const delayMs = feed.enqueue(announcements, now);
     // A repeated announcement may be older than the latest denial.
-    for (const item of news) if (feed.isNewest(item)) memory.heard(item, now);
-    if (pause !== undefined) startTimer(() => this.#flush(), pause);
-    if (this.#hub.blocks.take(news, now)) this.#inBackground(this.#forgetLater(now));
-    return CREDIT_SCHEMA;
+    for (const announcement of announcements)
+      if (feed.isNewest(announcement)) memory.recordAnnouncement(announcement, now);
+    if (delayMs !== undefined) startTimer(() => this.#flush(), delayMs);
+    if (this.#hub.blocks.record(announcements, now)) this.#runInBackground(this.#scheduleCleanup(now));
+    return LEASE_SCHEMA;
   }
 
   #flush(): void {
     const frames = this.#hub.feed.flush();
-    deliver(this.#watchers(), frames);
-    this.#hub.viewers.announced(frames.flatMap((frame) => frame.news));
+    deliver(this.#getIsolateSockets(), frames);
+    this.#hub.viewers.pushAnnouncements(frames.flatMap((frame) => frame.news));
   }
 
-  #watchers(): readonly WebSocket[] {
+  #getIsolateSockets(): readonly WebSocket[] {
     return this.ctx.getWebSockets(WATCH_TAG);
   }
 
-  /** Takes an isolate's report by a call. Returns the receipt once the report is stored. */
+  /** Receives an isolate's report over RPC. Returns the receipt once the report is stored. */
   report(frame: Uint8Array): Uint8Array {
-    const read = decodeReport(frame);
-    if (!read.ok) return encodeReceipt({ error: read.error, speaks: SCHEMA }, SCHEMA_MIN);
-    const receipt = this.#hub.store.store(this.#remember(read.value), epochMs(Date.now()));
-    this.#reported(read.value);
+    const decoded = decodeReport(frame);
+    if (!decoded.ok) return encodeReceipt({ error: decoded.error, speaks: SCHEMA }, SCHEMA_MIN);
+    const receipt = this.#hub.store.store(this.#recordHistory(decoded.value), epochMs(Date.now()));
+    this.#onReport(decoded.value);
     return encodeReceipt(receipt);
   }
 
-  /** Keeps denied clients apart, and returns the report without them: it is stored anew with every report of the region. */
-  #remember(said: Report): Report {
+  /**
+   * Records a report in the region's history. Returns the report without its rejected and limited clients,
+   * because the result is rewritten to storage with every report of the region.
+   */
+  #recordHistory(received: Report): Report {
     const now = epochMs(Date.now());
-    const { denied: all, roster, ...rest } = said;
+    const { denied: allDenied, roster, ...rest } = received;
     const { forgotten, memory } = this.#hub;
-    const denied = all?.filter(({ hash, since }) => forgotten.allows(hash, since));
-    if (roster !== undefined) memory.roster.take(roster, now, (...client) => forgotten.allows(...client));
+    const denied = allDenied?.filter(({ hash, since }) => forgotten.allows(hash, since));
+    if (roster !== undefined) memory.roster.merge(roster, now, (...client) => forgotten.allows(...client));
     const report = { ...rest, ...(denied && { denied }) };
-    const before = this.#hub.reports.lastOf(report.source);
-    if (this.#hub.reports.isNews(report)) memory.take(before, report, now);
-    if (report.denied !== undefined) this.#inBackground(this.#forgetLater(now));
+    const previous = this.#hub.reports.getLastReport(report.source);
+    if (this.#hub.reports.isNewReport(report)) memory.addReport(previous, report, now);
+    if (report.denied !== undefined) this.#runInBackground(this.#scheduleCleanup(now));
     return rest;
   }
 
-  async #forgetLater(now: EpochMs): Promise<void> {
-    if (this.#alarmStands) return;
-    this.#alarmStands = true;
-    if ((await this.ctx.storage.getAlarm()) === null) await this.ctx.storage.setAlarm(forgetAt(now));
+  async #scheduleCleanup(now: EpochMs): Promise<void> {
+    if (this.#isAlarmSet) return;
+    this.#isAlarmSet = true;
+    if ((await this.ctx.storage.getAlarm()) === null)
+      await this.ctx.storage.setAlarm(getNextCleanupTime(now));
   }
 
   /** Deletes expired personal data. The alarm does so even if the hub is never called again. */
   override async alarm(): Promise<void> {
-    this.#alarmStands = false;
+    this.#isAlarmSet = false;
     const now = epochMs(Date.now());
-    const isBlocked = this.#parts.blocks.forget(now);
-    const isLeft = this.#parts.memory.forget(now) || isBlocked;
+    const hasBans = this.#parts.blocks.deleteExpired(now);
+    const hasData = this.#parts.memory.deleteExpired(now) || hasBans;
     this.#parts.store.storeNow(now);
-    const isForgotten = this.#parts.forgotten.add([], now);
-    const isChanged = this.#parts.changes.take([], now).length > 0;
-    if (isLeft || isForgotten || isChanged) await this.#forgetLater(now);
+    const hasTombstones = this.#parts.forgotten.add([], now);
+    const hasRuleChanges = this.#parts.changes.merge([], now).length > 0;
+    if (hasData || hasTombstones || hasRuleChanges) await this.#scheduleCleanup(now);
   }
 
-  /** Deletes a client's data. @param hashes the client's under all rules @returns the number of deleted entries */
+  /**
+   * Deletes a client's data.
+   * @param hashes the client's key hashes under all rules
+   * @returns the number of deleted entries
+   */
   async forget(hashes: readonly string[]): Promise<number> {
     const now = epochMs(Date.now());
     const { memory, stories, store, viewers, forgotten } = this.#hub;
     forgotten.add(hashes, now);
-    for (const socket of this.#watchers()) send(socket, writeCut(now));
-    for (const hash of hashes) stories.delete(tagDigits(hash));
-    const found = memory.forgetClients(new Set(hashes));
+    for (const socket of this.#getIsolateSockets()) send(socket, stringifyUsageCut(now));
+    for (const hash of hashes) stories.delete(getTagDigits(hash));
+    const deleted = memory.deleteClients(new Set(hashes));
     store.storeNow(now);
-    viewers.reported();
-    await this.#forgetLater(now);
-    return found;
+    viewers.schedulePush();
+    await this.#scheduleCleanup(now);
+    return deleted;
   }
 
-  /** Records a change by hand. */
-  async changed(change: ChangeTold): Promise<void> {
-    this.#hub.memory.changed(change);
-    this.#hub.viewers.reported();
-    await this.#forgetLater(epochMs(Date.now()));
+  /** Records a manual change. */
+  async changed(change: ManualChangeView): Promise<void> {
+    this.#hub.memory.recordChange(change);
+    this.#hub.viewers.schedulePush();
+    await this.#scheduleCleanup(epochMs(Date.now()));
   }
 
-  /** Records a change by hand that was made in another region. */
-  replaced(change: ChangeTold): void {
-    this.#hub.memory.changed(change, false);
-    this.#hub.viewers.reported();
+  /**
+   * Records a manual change that was made in another region. It only supersedes this region's earlier
+   * changes.
+   */
+  replaced(change: ManualChangeView): void {
+    this.#hub.memory.recordChange(change, false);
+    this.#hub.viewers.schedulePush();
   }
 
-  /** Stores changes of rules, and tells the region's isolates. Returns all that it keeps. */
-  ruleChanges(changes: readonly SignedChange[]): readonly SignedChange[] {
+  /** Stores rule changes and sends them to the region's isolates. Returns all stored changes. */
+  ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[] {
     const now = epochMs(Date.now());
-    const before = this.#hub.changes.take([], now);
-    const kept = this.#hub.changes.take(changes, now);
-    if (kept === before) return kept;
-    deliver(this.#watchers(), [{ ...this.#hub.feed.here, changes: kept }]);
-    this.#hub.viewers.reported();
-    this.#inBackground(this.#forgetLater(now));
-    return kept;
+    const previous = this.#hub.changes.merge([], now);
+    const merged = this.#hub.changes.merge(changes, now);
+    if (merged === previous) return merged;
+    deliver(this.#getIsolateSockets(), [{ ...this.#hub.feed.emptyFrame, changes: merged }]);
+    this.#hub.viewers.schedulePush();
+    this.#runInBackground(this.#scheduleCleanup(now));
+    return merged;
   }
 
   /** Exchanges rule changes with another hub if that is due, in case one of the two missed a call. */
   #syncChanges(now: EpochMs): void {
-    const own = this.#hub.changes.take([], now);
+    const own = this.#hub.changes.merge([], now);
     const peer = this.#changeSync.choosePeer(requireName(this.ctx), own, now);
     if (peer === undefined) return;
     const exchange = async (): Promise<void> => {
       this.ruleChanges(await this.env.REGION_HUB.getByName(peer, { locationHint: peer }).ruleChanges(own));
     };
-    this.#inBackground(exchange());
+    this.#runInBackground(exchange());
   }
 
-  /** Returns the busiest clients of each isolate. Isolates report them only while somebody looks, so they may have to be asked. */
+  /**
+   * Returns the busiest clients of each isolate. Isolates report them only while a dashboard is open, so this
+   * may have to request them and wait.
+   */
   async busiest(): Promise<
     readonly { readonly rule: string; readonly tag: string; readonly used: number }[]
   > {
     const { feed, viewers, reports } = this.#hub;
-    if (viewers.notice === undefined) {
-      deliver(this.#watchers(), [{ ...feed.here, watched: { forMs: REPORTED, keys: [] } }]);
-      await sleep(REPORTED);
+    if (viewers.watchNotice === undefined) {
+      deliver(this.#getIsolateSockets(), [{ ...feed.emptyFrame, watched: { forMs: REPORT_WAIT, keys: [] } }]);
+      await sleep(REPORT_WAIT);
     }
-    return reports.keys(epochMs(Date.now()));
+    return reports.listKeys(epochMs(Date.now()));
   }
 
-  /** Returns the region's history. @param from ms since 1970 @param rule limits it to one rule */
-  history(from: number, rule?: string): HistoryTold {
-    return this.#hub.memory.history(from, epochMs(Date.now()), rule);
+  /**
+   * Returns the region's history.
+   * @param from Unix time in milliseconds
+   * @param rule restricts the result to this rule
+   */
+  history(from: number, rule?: string): HistoryView {
+    return this.#hub.memory.getHistory(from, epochMs(Date.now()), rule);
   }
 
-  /** Returns decisions by POP and rule. @param at the start of a minute or an hour */
+  /**
+   * Returns decisions by POP and rule.
+   * @param at the start of a minute or an hour
+   */
   moment(at: number): readonly Cell[] {
-    return this.#hub.memory.moment(at);
+    return this.#hub.memory.getDecisionsAt(at);
   }
 
-  #reported({ keys, pop }: Report): void {
+  #onReport({ keys, pop }: Report): void {
     const now = epochMs(Date.now());
-    for (const key of keys) this.#hub.stories.seen(key, pop, now);
-    this.#hub.viewers.reported();
+    for (const key of keys) this.#hub.stories.recordSeen(key, pop, now);
+    this.#hub.viewers.schedulePush();
   }
 
-  /** Takes sightings of thinly spread clients, claims those with enough of them, and passes on what other hubs count. */
-  sighted(frame: Uint8Array, isPassedOn = false): void {
-    const read = decodeSightings(frame);
-    if (!read.ok) return;
-    const { claims, forward } = this.#hub.spread.take(read.value, epochMs(Date.now()), isPassedOn);
+  /**
+   * Receives spread samples, which reveal clients whose traffic is spread over many isolates. Claims the
+   * clients that have enough samples, and forwards the samples that other hubs count.
+   */
+  sighted(frame: Uint8Array, isForwarded = false): void {
+    const decoded = decodeSpreadSamples(frame);
+    if (!decoded.ok) return;
+    const { claims, forward } = this.#hub.spread.addSamples(decoded.value, epochMs(Date.now()), isForwarded);
     for (const claim of claims) {
-      const told = this.#hub.asking.ask(claim.owner, [claim.ask]).then(() => this.#found(claim));
-      this.#inBackground(told, () => this.#hub.spread.failed(claim));
+      const claiming = this.#hub.asking
+        .requestLeases(claim.owner, [claim.ask])
+        .then(() => this.#onSpreadClaimed(claim));
+      this.#runInBackground(claiming, () => this.#hub.spread.onClaimFailed(claim));
     }
-    for (const [region, sightings] of forward) {
+    for (const [region, samples] of forward) {
       const hub = this.env.REGION_HUB.getByName(region, { locationHint: region });
-      this.#inBackground(hub.sighted(encodeSightings(sightings), true));
+      this.#runInBackground(hub.sighted(encodeSpreadSamples(samples), true));
     }
   }
 
-  #found(claim: SpreadClaim): void {
-    this.#hub.spread.claimed(claim);
+  #onSpreadClaimed(claim: SpreadClaim): void {
+    this.#hub.spread.onClaimDelivered(claim);
     this.ctx.storage.kv.put(FOUND_ROW, this.#hub.spread.found);
   }
 
-  /** A call that fails costs accuracy, never the bound. */
-  #inBackground(call: Promise<unknown>, failed = (): void => undefined): void {
-    this.ctx.waitUntil(call.catch(failed));
+  /** A failed call reduces accuracy, but never increases the maximum overshoot. */
+  #runInBackground(call: Promise<unknown>, onError = (): void => undefined): void {
+    this.ctx.waitUntil(call.catch(onError));
   }
 
-  /** Takes usage by a call. Answers once a collector has stored it, or with an empty text if none has. */
+  /**
+   * Receives usage over RPC. Resolves once a collector has stored it, or with an empty string if no collector
+   * has.
+   */
   async usage(text: string): Promise<string> {
-    const told = readTold(text);
-    if (told === undefined) return "";
+    const ruleParts = parseRuleParts(text);
+    if (ruleParts === undefined) return "";
     return new Promise((resolve) => {
-      const passed = this.#hub.usage.take(told, resolve);
-      if (passed !== undefined) this.ctx.waitUntil(passed);
+      const relaying = this.#hub.usage.enqueue(ruleParts, resolve);
+      if (relaying !== undefined) this.ctx.waitUntil(relaying);
     });
   }
 
-  /** Returns the sums of all that this region's isolates counted. */
+  /** Returns the totals of this region's isolates. */
   metrics(): RegionMetrics {
-    return { ...this.#hub.reports.metrics(epochMs(Date.now())), found: this.#hub.spread.found };
-  }
-
-  /** Returns a client's events, oldest first. @param tag the first 16 digits of its key's hash */
-  story(ruleVersion: string, tag: string): readonly StoryEvent[] {
-    return this.#hub.stories.of(ruleVersion, tag);
+    return { ...this.#hub.reports.getMetrics(epochMs(Date.now())), found: this.#hub.spread.found };
   }
 
   /**
-   * Returns clients that are claimed, full or barred now, newest first. After a restart the hub knows only of later announcements and of
-   * blocks by hand.
+   * Returns a client's timeline, oldest event first.
+   * @param tag the first 16 digits of the key's hash
+   */
+  story(ruleVersion: string, tag: string): readonly TimelineEvent[] {
+    return this.#hub.stories.getEvents(ruleVersion, tag);
+  }
+
+  /**
+   * Returns the clients that are currently claimed, over the limit or banned, newest first. After a restart,
+   * the hub knows only manual bans and later announcements.
    * @param ruleVersions 16 hex digits each
    * @param limit at most CLAIMS_LISTED_MAX
    */
-  claims(ruleVersions: readonly string[], limit: number): readonly ClaimTold[] {
+  claims(ruleVersions: readonly string[], limit: number): readonly ClaimView[] {
     const now = epochMs(Date.now());
-    return this.#hub.feed.claims(ruleVersions, limit, now).map((news) => claimTold(news, now));
+    return this.#hub.feed
+      .listClaims(ruleVersions, limit, now)
+      .map((announcement) => toClaimView(announcement, now));
   }
 
   /**
-   * `POST` is a call of another object (`calls.ts`).
-   * `GET /live` is for live pages (`viewers.ts`).
-   * `GET /watch?feed=ID&number=N&schema=S&source=ID` with an upgrade: the frames missed since then, and all that follow,
-   * and what is stored of the watcher's reports. One that reads no frames of today is turned away.
+   * Handles three kinds of request:
+   *
+   * - `POST` is a call from another object (`calls.ts`).
+   * - `GET /live` is a WebSocket for the dashboard (`dashboard-sockets.ts`).
+   * - `GET /watch?feed=ID&number=N&schema=S&source=ID` is a WebSocket for an isolate. The isolate receives
+   *   the frames that it missed since frame N, all later frames, and the receipt for its last stored report.
+   *   An isolate that cannot read the current schema is refused.
    */
   override fetch(request: Request): Response | Promise<Response> {
-    if (request.method === "POST") return answerCall(this, request);
+    if (request.method === "POST") return handleCall(this, request);
     if (request.headers.get("Upgrade") !== "websocket") {
       return new Response("a WebSocket upgrade is expected\n", {
         status: 426,
@@ -293,41 +350,48 @@ export class RegionHub extends platform.DurableObject<Env> {
     }
     const { pathname, searchParams: query } = new URL(request.url);
     if (pathname === "/live") return this.#hub.viewers.accept(query);
-    // Isolates of commit 314bc4d would log each frame as unreadable. They try again now and then, and ask owners meanwhile.
-    if (!(Number(query.get("schema")) >= CREDIT_SCHEMA))
-      return new Response(`a watcher has to read schema ${CREDIT_SCHEMA}\n`, { status: 400 });
+    // Isolates with an older schema would log each frame as unreadable. They retry periodically, and rely on
+    // the owners in the meantime.
+    if (!(Number(query.get("schema")) >= LEASE_SCHEMA))
+      return new Response(`a watcher has to read schema ${LEASE_SCHEMA}\n`, { status: 400 });
     const number = Number(query.get("number") ?? "0");
     const { 0: client, 1: server } = new WebSocketPair();
     this.ctx.acceptWebSocket(server, [WATCH_TAG]);
-    const place = Number.isSafeInteger(number) && number >= 0 ? number : 0;
+    const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
-    const missed = this.#hub.changes.before(this.#hub.feed.catchUp(query.get("feed") ?? "", place, now), now);
+    const missed = this.#hub.changes.attachToFirstFrame(
+      this.#hub.feed.catchUp(query.get("feed") ?? "", cursor, now),
+      now,
+    );
     this.#syncChanges(now);
-    const { notice } = this.#hub.viewers;
+    const { watchNotice: notice } = this.#hub.viewers;
     deliver([server], notice === undefined ? missed : [...missed, notice]);
-    this.#hub.store.recall(query.get("source") ?? "", (receipt) => tell(server, receipt), now);
+    this.#hub.store.resendReceipt(query.get("source") ?? "", (receipt) => sendReceipt(server, receipt), now);
     return new Response(null, {
       status: 101,
       webSocket: client,
-      headers: { [TAKES_REPORTS]: "1", [TAKES_USAGE]: "1" },
+      headers: { [ACCEPTS_REPORTS_HEADER]: "1", [ACCEPTS_USAGE_HEADER]: "1" },
     });
   }
 
-  /** Takes a report as bytes, or usage as text. The confirmation is text, as isolates take bytes for news. */
+  /**
+   * Receives a report as a binary message, or usage as a text message. Acknowledgements are text, because
+   * isolates parse binary messages as announcements.
+   */
   override webSocketMessage(socket: WebSocket, message: ArrayBuffer | string): void {
-    const told = typeof message === "string" ? readTold(message) : undefined;
-    if (told !== undefined) {
-      const passed = this.#hub.usage.take(told, (text) => send(socket, text));
-      if (passed !== undefined) this.ctx.waitUntil(passed);
+    const ruleParts = typeof message === "string" ? parseRuleParts(message) : undefined;
+    if (ruleParts !== undefined) {
+      const relaying = this.#hub.usage.enqueue(ruleParts, (text) => send(socket, text));
+      if (relaying !== undefined) this.ctx.waitUntil(relaying);
       return;
     }
-    const read = typeof message === "string" ? undefined : decodeReport(new Uint8Array(message));
-    if (read === undefined) socket.close(1008, "a watcher only listens, and reports");
-    else if (!read.ok) tell(socket, { error: read.error, speaks: SCHEMA });
+    const decoded = typeof message === "string" ? undefined : decodeReport(new Uint8Array(message));
+    if (decoded === undefined) socket.close(1008, "a watcher only listens, and reports");
+    else if (!decoded.ok) sendReceipt(socket, { error: decoded.error, speaks: SCHEMA });
     else {
-      const report = this.#remember(read.value);
-      this.#hub.store.take(report, (receipt) => tell(socket, receipt), epochMs(Date.now()));
-      this.#reported(read.value);
+      const report = this.#recordHistory(decoded.value);
+      this.#hub.store.enqueue(report, (receipt) => sendReceipt(socket, receipt), epochMs(Date.now()));
+      this.#onReport(decoded.value);
     }
   }
 
@@ -337,37 +401,43 @@ export class RegionHub extends platform.DurableObject<Env> {
   }
 }
 
-const tell = (socket: WebSocket, reply: ReceiptReply): void => send(socket, writeReceipt(reply));
+const sendReceipt = (socket: WebSocket, reply: ReceiptReply): void => send(socket, stringifyReceipt(reply));
 
 function send(socket: WebSocket, text: string): void {
   try {
     socket.send(text);
   } catch {
-    // The isolate repeats what was not confirmed over its next connection.
+    // The isolate resends unacknowledged messages over its next connection.
   }
 }
 
-function deliver(sockets: readonly WebSocket[], frames: readonly KeptFrame[]): void {
+function deliver(sockets: readonly WebSocket[], frames: readonly HubFrame[]): void {
   if (sockets.length === 0) return;
   const now = epochMs(Date.now());
   for (const frame of frames) {
-    const bytes = encodeFeed({ ...frame, news: frame.news.map((one) => aged(one, now)) });
+    const bytes = encodeFeed({
+      ...frame,
+      news: frame.news.map((announcement) => restoreAnnouncement(announcement, now)),
+    });
     for (const socket of sockets)
       try {
         socket.send(bytes);
       } catch {
-        // The isolate is gone. Its next connection begins with what it missed.
+        // The isolate has disconnected. Its next connection begins with the frames that it missed.
       }
   }
 }
 
-/** An announcement holds as long as any of its times: those that are over are left out. */
-function claimTold({ key, ruleVersion, label, ...until }: KeptNews, now: EpochMs): ClaimTold {
-  const held = (time: EpochMs): EpochMs | undefined => (time > now ? time : undefined);
+/**
+ * Converts an announcement for display. An announcement stays valid until its last deadline, so earlier
+ * deadlines may have passed. Those are omitted.
+ */
+function toClaimView({ key, ruleVersion, label, ...until }: RetainedAnnouncement, now: EpochMs): ClaimView {
+  const unlessExpired = (time: EpochMs): EpochMs | undefined => (time > now ? time : undefined);
   return {
     ...{ key, ruleVersion, label },
-    claimedUntil: held(later(until.claimedUntil, until.askFirstUntil)),
-    fullUntil: held(until.fullUntil),
-    penaltyUntil: held(until.barredUntil),
+    claimedUntil: unlessExpired(later(until.claimedUntil, until.askFirstUntil)),
+    fullUntil: unlessExpired(until.fullUntil),
+    penaltyUntil: unlessExpired(until.barredUntil),
   };
 }

@@ -1,6 +1,7 @@
 /**
- * Stores the last report of each isolate, and confirms it to the isolate afterwards. Under load many reports share one write. If the
- * hub dies before that, nothing is lost: reports are cumulative, and isolates repeat what has no receipt.
+ * Stores the last report of each isolate, and then sends the isolate a receipt. Under load, many reports
+ * share one write. If the hub crashes before the write, nothing is lost: reports are cumulative, and isolates
+ * resend any report that has no receipt.
  */
 import { Budget } from "../shared/budget.ts";
 import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "../shared/hub/reports.ts";
@@ -8,30 +9,36 @@ import { decodeReport, encodeReport, type Receipt, type Report } from "../shared
 import { type EpochMs, epochMs } from "../shared/time.ts";
 
 /**
- * Writes that a quiet hub may spend at once. A busy hub has REPORT_ROWS_PER_SECOND and stores all reports together, as a row costs as
- * much as 130 reports over a connection.
+ * The number of writes that an idle hub may make in a burst. A busy hub is limited to REPORT_ROWS_PER_SECOND
+ * and stores all reports together, because writing one row costs as much as 130 reports over a WebSocket.
  */
 export const REPORT_ROWS_BURST = 20;
 
-/** The most bytes of reports in one row, which holds 2 MB. */
+/** The maximum bytes of reports in one row. The platform's limit is 2 MB. */
 export const REPORT_ROW_BYTES = 1_000_000;
 
-/** Last reports, several in a row. */
+/** These rows hold the last report of each isolate, several per row. */
 const ROWS_PREFIX = "reporters:";
-/** The sum of all isolates that were silent for long. */
+/** This row holds the totals of all isolates that have not reported for a long time. */
 const BASE_ROW = "reports";
 /** An older release had a row for each report. */
-const OLDER_PREFIX = "report:";
+const LEGACY_PREFIX = "report:";
 
 interface StoredReport {
   readonly at: number;
-  /** Empty if `beside` is there: every release skips an empty report. */
+  /**
+   * Empty if the entry holds derived state (`beside`) instead of a report. Every release skips an empty
+   * report.
+   */
   readonly report: Uint8Array;
   readonly beside?: Uint8Array;
 }
 
-/** Data that is derived from reports. It is stored in the same row, so that both are always of the same age. */
-export interface Beside {
+/**
+ * State that is derived from reports. It is stored in the same row as the reports, so that the two are always
+ * consistent.
+ */
+export interface DerivedState {
   /** Called when a row is written. Its own writes succeed or fail together with that row. */
   store(now: EpochMs): Uint8Array;
   restore(stored: unknown, now: EpochMs): void;
@@ -45,119 +52,133 @@ export interface Kv {
   list<T>(options: { readonly prefix: string }): Iterable<readonly [name: string, value: T]>;
 }
 
-/** Whether an object is a hub that has heard of isolates. */
+/** True if the object is a hub that has stored reports from isolates. */
 export const hasReports = ({ kv }: { readonly kv: Kv }): boolean => kv.get(`${ROWS_PREFIX}0`) !== undefined;
 
 /** Called once the report is stored. */
-type Confirm = (receipt: Receipt) => void;
+type ReceiptCallback = (receipt: Receipt) => void;
 
 export class ReportStore {
   readonly #storage: Kv;
   readonly #reports: Reports;
-  readonly #beside: Beside | undefined;
+  readonly #derived: DerivedState | undefined;
   readonly #budget = new Budget(REPORT_ROWS_BURST, REPORT_ROWS_PER_SECOND);
   /** Encoded reports, so that each is encoded once. */
-  readonly #written = new WeakMap<Report, Uint8Array>();
+  readonly #encodedReports = new WeakMap<Report, Uint8Array>();
   /** Receipts that wait for the next write, by the source of the report. */
-  readonly #waiting = new Map<string, { readonly receipt: Receipt; readonly told: Confirm }>();
-  #isUnsaved = false;
-  #rows = 0;
-  #hasOlder = false;
+  readonly #pendingReceipts = new Map<
+    string,
+    { readonly receipt: Receipt; readonly told: ReceiptCallback }
+  >();
+  #isDirty = false;
+  #rowCount = 0;
+  #hasLegacyRows = false;
 
-  constructor({ kv }: { readonly kv: Kv }, reports: Reports, now: EpochMs, beside?: Beside) {
+  constructor({ kv }: { readonly kv: Kv }, reports: Reports, now: EpochMs, derived?: DerivedState) {
     this.#storage = kv;
-    this.#beside = beside;
+    this.#derived = derived;
     this.#reports = reports;
-    reports.restore(this.#stored(now), kv.get(BASE_ROW), now);
+    reports.restore(this.#readStored(now), kv.get(BASE_ROW), now);
   }
 
-  *#stored(now: EpochMs): Iterable<LastReport> {
-    for (const [, row] of this.#storage.list<StoredReport>({ prefix: OLDER_PREFIX })) {
-      this.#hasOlder = true;
-      yield* reporterOf(row);
+  *#readStored(now: EpochMs): Iterable<LastReport> {
+    for (const [, row] of this.#storage.list<StoredReport>({ prefix: LEGACY_PREFIX })) {
+      this.#hasLegacyRows = true;
+      yield* decodeStoredReport(row);
     }
     for (const [, row] of this.#storage.list<readonly StoredReport[]>({ prefix: ROWS_PREFIX })) {
-      this.#rows += 1;
-      for (const one of row)
-        if (one.beside === undefined) yield* reporterOf(one);
-        else this.#beside?.restore(one.beside, now);
+      this.#rowCount += 1;
+      for (const entry of row)
+        if (entry.beside === undefined) yield* decodeStoredReport(entry);
+        else this.#derived?.restore(entry.beside, now);
     }
   }
 
-  /** Takes a report of a call, and stores it at once, as the answer is the receipt. */
+  /**
+   * Stores a report that arrived over RPC. It is written immediately, because the call's result is the
+   * receipt.
+   */
   store(report: Report, now: EpochMs): Receipt {
-    this.#isUnsaved = this.#reports.take(report, now) || this.#isUnsaved;
+    this.#isDirty = this.#reports.addReport(report, now) || this.#isDirty;
     this.#save(now);
-    return this.#reports.receiptOf(report);
+    return this.#reports.buildReceipt(report);
   }
 
-  /** Takes a report of a connection, and stores it when the budget has a write left. */
-  take(report: Report, told: Confirm, now: EpochMs): void {
-    this.#isUnsaved = this.#reports.take(report, now) || this.#isUnsaved;
-    this.#waiting.set(report.source, { receipt: this.#reports.receiptOf(report), told });
-    if (!this.#isUnsaved || this.#budget.take(now)) this.#save(now);
+  /**
+   * Accepts a report that arrived over a WebSocket. The write and the receipt are deferred if the write
+   * budget is exhausted.
+   */
+  enqueue(report: Report, onStored: ReceiptCallback, now: EpochMs): void {
+    this.#isDirty = this.#reports.addReport(report, now) || this.#isDirty;
+    this.#pendingReceipts.set(report.source, { receipt: this.#reports.buildReceipt(report), told: onStored });
+    if (!this.#isDirty || this.#budget.take(now)) this.#save(now);
   }
 
   /** Stores everything, regardless of the budget. */
   storeNow(now: EpochMs): void {
-    this.#isUnsaved = true;
+    this.#isDirty = true;
     this.#save(now);
   }
 
-  /** Repeats the last receipt to an isolate that has just connected: its last connection may have ended too early. */
-  recall(source: string, told: Confirm, now: EpochMs): void {
-    const receipt = this.#reports.receiptFor(source);
+  /**
+   * Resends the last receipt to an isolate that has just connected, because its previous connection may have
+   * closed before the receipt arrived.
+   */
+  resendReceipt(source: string, onStored: ReceiptCallback, now: EpochMs): void {
+    const receipt = this.#reports.findReceipt(source);
     if (receipt === undefined) return;
-    this.#waiting.set(source, { receipt, told });
-    if (!this.#isUnsaved) this.#save(now);
+    this.#pendingReceipts.set(source, { receipt, told: onStored });
+    if (!this.#isDirty) this.#save(now);
   }
 
   #save(now: EpochMs): void {
-    if (this.#isUnsaved) this.#write(now);
-    this.#isUnsaved = false;
+    if (this.#isDirty) this.#write(now);
+    this.#isDirty = false;
     // The platform holds these messages back until the row is durable.
-    for (const { receipt, told } of this.#waiting.values()) told(receipt);
-    this.#waiting.clear();
+    for (const { receipt, told: onStored } of this.#pendingReceipts.values()) onStored(receipt);
+    this.#pendingReceipts.clear();
   }
 
   #write(now: EpochMs): void {
-    if (this.#reports.tidy(now).base) this.#storage.put(BASE_ROW, this.#reports.encodeBase());
-    const before = this.#rows;
-    this.#rows = 0;
-    const beside = this.#beside?.store(now);
-    let row: StoredReport[] = beside === undefined ? [] : [{ at: 0, report: new Uint8Array(), beside }];
-    let bytes = beside?.length ?? 0;
-    for (const { report, seenAt } of this.#reports.reporters()) {
-      const written = this.#bytesOf(report);
-      if (bytes > 0 && bytes + written.length > REPORT_ROW_BYTES) {
+    if (this.#reports.compact(now).base) this.#storage.put(BASE_ROW, this.#reports.encodeBase());
+    const previousRowCount = this.#rowCount;
+    this.#rowCount = 0;
+    const derived = this.#derived?.store(now);
+    let row: StoredReport[] =
+      derived === undefined ? [] : [{ at: 0, report: new Uint8Array(), beside: derived }];
+    let bytes = derived?.length ?? 0;
+    for (const { report, seenAt } of this.#reports.listReporters()) {
+      const encoded = this.#encode(report);
+      if (bytes > 0 && bytes + encoded.length > REPORT_ROW_BYTES) {
         this.#put(row);
         [row, bytes] = [[], 0];
       }
-      row.push({ at: seenAt, report: written });
-      bytes += written.length;
+      row.push({ at: seenAt, report: encoded });
+      bytes += encoded.length;
     }
     this.#put(row);
-    for (let extra = this.#rows; extra < before; extra += 1) this.#storage.delete(ROWS_PREFIX + extra);
-    if (this.#hasOlder)
-      for (const [name] of [...this.#storage.list({ prefix: OLDER_PREFIX })]) this.#storage.delete(name);
-    this.#hasOlder = false;
+    for (let extra = this.#rowCount; extra < previousRowCount; extra += 1)
+      this.#storage.delete(ROWS_PREFIX + extra);
+    if (this.#hasLegacyRows)
+      for (const [name] of [...this.#storage.list({ prefix: LEGACY_PREFIX })]) this.#storage.delete(name);
+    this.#hasLegacyRows = false;
   }
 
   #put(row: readonly StoredReport[]): void {
-    this.#storage.put(ROWS_PREFIX + this.#rows, row);
-    this.#rows += 1;
+    this.#storage.put(ROWS_PREFIX + this.#rowCount, row);
+    this.#rowCount += 1;
   }
 
-  #bytesOf(report: Report): Uint8Array {
-    const known = this.#written.get(report);
-    if (known !== undefined) return known;
+  #encode(report: Report): Uint8Array {
+    const cached = this.#encodedReports.get(report);
+    if (cached !== undefined) return cached;
     const bytes = encodeReport({ ...report, keys: [] });
-    this.#written.set(report, bytes);
+    this.#encodedReports.set(report, bytes);
     return bytes;
   }
 }
 
-function* reporterOf({ at, report }: StoredReport): Iterable<LastReport> {
-  const read = decodeReport(report);
-  if (read.ok) yield { report: read.value, seenAt: epochMs(at) };
+function* decodeStoredReport({ at, report }: StoredReport): Iterable<LastReport> {
+  const decoded = decodeReport(report);
+  if (decoded.ok) yield { report: decoded.value, seenAt: epochMs(at) };
 }

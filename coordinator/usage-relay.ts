@@ -1,78 +1,101 @@
-/** Collects what a region's isolates say of usage, and sends it to both collectors of each rule every ten seconds. */
+/**
+ * Buffers the usage that a region's isolates report, and sends it to both collectors of each rule every ten
+ * seconds.
+ */
 
 import { type DurationMs, durationMs } from "../shared/time.ts";
-import { COLLECTOR_REGIONS, COLLECTORS, collectorName, type Which } from "../shared/usage/collectors.ts";
 import {
+  COLLECTOR_REGIONS,
+  COLLECTORS,
+  type CollectorId,
+  getCollectorName,
+} from "../shared/usage/collectors.ts";
+import {
+  type AckedSeqs,
+  parseUsageAck,
   type RuleParts,
-  readThrough,
-  type Through,
-  USAGE_PAUSE,
+  stringifyUsageAck,
+  USAGE_INTERVAL,
   type UsagePart,
-  writeThrough,
 } from "../shared/usage/parts.ts";
 import type { Env } from "./env.ts";
-import { sleep, within } from "./timer.ts";
+import { sleep, withTimeout } from "./timer.ts";
 
-/** How long a collector may take. If it takes longer, it fetches the parts from the other collector. */
-const CALL_MAX: DurationMs = durationMs(5_000);
+/**
+ * How long to wait for a collector. A collector that misses a delivery fetches the parts from the other
+ * collector.
+ */
+const COLLECTOR_TIMEOUT: DurationMs = durationMs(5_000);
 
-/** The most rows that wait here, about 200 bytes each. Isolates send the rest again. */
+/** The maximum number of buffered rows, about 200 bytes each. Isolates resend the parts that do not fit. */
 const ROWS_MAX = 200_000;
 
-type Heard = (text: string) => void;
+type AckCallback = (text: string) => void;
 
 export class UsageRelay {
   readonly #env: Pick<Env, "KEY_OWNER">;
-  /** By rule and source: parts that no collector has confirmed, and the callback for the confirmation. */
-  #told = new Map<string, Map<string, { readonly parts: readonly UsagePart[]; readonly heard: Heard }>>();
-  #isWaiting = false;
-  #rows = 0;
+  /** The unacknowledged parts by rule and source, with the callback that sends the acknowledgement. */
+  #pending = new Map<
+    string,
+    Map<string, { readonly parts: readonly UsagePart[]; readonly heard: AckCallback }>
+  >();
+  #isFlushScheduled = false;
+  #rowCount = 0;
 
   constructor(env: Pick<Env, "KEY_OWNER">) {
     this.#env = env;
   }
 
   /**
-   * Takes all parts of an isolate that no collector has confirmed.
-   * @returns the work that sends them, if this call began it; the caller has to keep the object awake for it
+   * Buffers all of an isolate's parts that no collector has acknowledged.
+   * @returns the flush, if this call scheduled one. The caller must keep the object awake until it completes.
    */
-  take({ rule, parts }: RuleParts, heard: Heard, pause: DurationMs = USAGE_PAUSE): Promise<void> | undefined {
+  enqueue(
+    { rule, parts }: RuleParts,
+    onAck: AckCallback,
+    delay: DurationMs = USAGE_INTERVAL,
+  ): Promise<void> | undefined {
     const [first] = parts;
     if (first === undefined) return undefined;
-    if (this.#rows > ROWS_MAX) {
-      heard("");
+    if (this.#rowCount > ROWS_MAX) {
+      onAck("");
       return undefined;
     }
-    for (const { rows } of parts) this.#rows += rows.length;
-    const ofRule = this.#told.get(rule) ?? new Map();
-    this.#told.set(rule, ofRule.set(first.source, { parts, heard }));
-    if (this.#isWaiting) return undefined;
-    this.#isWaiting = true;
-    return sleep(pause).then(() => this.#passOn());
+    for (const { rows } of parts) this.#rowCount += rows.length;
+    const bySource = this.#pending.get(rule) ?? new Map();
+    this.#pending.set(rule, bySource.set(first.source, { parts, heard: onAck }));
+    if (this.#isFlushScheduled) return undefined;
+    this.#isFlushScheduled = true;
+    return sleep(delay).then(() => this.#flush());
   }
 
-  async #passOn(): Promise<void> {
-    this.#isWaiting = false;
-    const told = this.#told;
-    this.#told = new Map();
-    this.#rows = 0;
+  async #flush(): Promise<void> {
+    this.#isFlushScheduled = false;
+    const pending = this.#pending;
+    this.#pending = new Map();
+    this.#rowCount = 0;
     await Promise.all(
-      Array.from(told, async ([rule, sources]) => {
-        const parts = JSON.stringify([...sources.values()].flatMap((one) => one.parts));
-        const answers = await Promise.all(COLLECTORS.map((which) => this.#say(rule, which, parts)));
-        for (const [source, { heard }] of sources) {
-          const stored = Math.max(...answers.map((through) => through[source] ?? 0));
-          heard(stored > 0 ? writeThrough({ [`${rule} ${source}`]: stored }) : "");
+      Array.from(pending, async ([rule, sources]) => {
+        const parts = JSON.stringify([...sources.values()].flatMap((entry) => entry.parts));
+        const replies = await Promise.all(
+          COLLECTORS.map((which) => this.#sendToCollector(rule, which, parts)),
+        );
+        for (const [source, { heard: onAck }] of sources) {
+          const stored = Math.max(...replies.map((through) => through[source] ?? 0));
+          onAck(stored > 0 ? stringifyUsageAck({ [`${rule} ${source}`]: stored }) : "");
         }
       }),
     );
   }
 
-  /** Sends parts to a collector. Returns how far it has stored each source; nothing if it does not answer. */
-  async #say(rule: string, which: Which, parts: string): Promise<Through> {
-    const name = collectorName(rule, which);
+  /**
+   * Sends parts to a collector. Returns the last stored sequence number of each source, or an empty object if
+   * the collector does not reply.
+   */
+  async #sendToCollector(rule: string, which: CollectorId, parts: string): Promise<AckedSeqs> {
+    const name = getCollectorName(rule, which);
     const collector = this.#env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[which] });
-    const answer = await within(collector.used(parts), CALL_MAX).catch(() => undefined);
-    return (answer !== undefined && readThrough(answer)) || {};
+    const reply = await withTimeout(collector.used(parts), COLLECTOR_TIMEOUT).catch(() => undefined);
+    return (reply !== undefined && parseUsageAck(reply)) || {};
   }
 }

@@ -1,32 +1,34 @@
 /**
- * Delivers an owner's warnings, at least once, to the queue `WARN_QUEUE` and the webhook `WARN_URL`.
+ * Delivers an owner's quota warnings, at least once, to the queue `WARN_QUEUE` and the webhook `WARN_URL`.
  *
- *    stored with the account's row ──▶ sent ──taken──▶ deleted
- *                                       ▲  └─failed, or the object died─▶ the alarm, after a pause ─┐
- *                                       └───────────────────────────────────────────────────────────┘
+ *     stored with the account's row ──▶ sent ──accepted──▶ deleted
+ *                                        ▲  └─failed, or the object crashed─▶ alarm, after a delay ─┐
+ *                                        └──────────────────────────────────────────────────────────┘
  *
- * The platform lets nothing leave before the rows are durable, so every repeat has the id of the first. A client has one stored warning:
- * its next one replaces one that was never taken.
+ * The platform sends nothing before the rows are durable, so every retry has the same id as the first
+ * attempt. Each client has at most one stored warning: a new warning replaces an undelivered one.
  */
 
-import { WARNING_PAUSE } from "../shared/owner/warning.ts";
+import { WARNING_RETRY_MIN } from "../shared/owner/warning.ts";
 import type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
-import { CALL_MAX } from "./calls.ts";
-import { type Env, isOn, readSecret } from "./env.ts";
+import { CALL_TIMEOUT } from "./calls.ts";
+import { type Env, isEnabled, readSecret } from "./env.ts";
 import type { Kv } from "./report-store.ts";
 
-/** Before the account's name. */
+/** A warning's row name is this prefix followed by the account's name. */
 export const WARNING_PREFIX = "warning:";
 
-/** A warning that nobody has taken for so long is given up after one more try. */
-const WARNING_LIFE: DurationMs = durationMs(86_400_000);
-/** An object with many clients repeats so many at a time: more would wait for a connection until their time is over. */
-const REPEATS_MAX = 100;
+/** A warning that is still undelivered after this time gets one last attempt. */
+const WARNING_TTL: DurationMs = durationMs(86_400_000);
+/**
+ * The maximum number of warnings retried at a time. Any more would time out while they wait for a connection.
+ */
+const RETRY_BATCH_MAX = 100;
 
 type StoredWarning = readonly [warning: QuotaWarning, repeatAt: number];
 
-export class Warnings {
+export class WarningSender {
   readonly #ctx: { readonly storage: { readonly kv: Kv }; waitUntil(work: Promise<unknown>): void };
   readonly #env: Env;
 
@@ -35,29 +37,35 @@ export class Warnings {
     this.#env = env;
   }
 
-  /** Stores a warning and sends it. Returns when the alarm has to call `repeat`; `undefined` if nobody gets warnings. */
+  /**
+   * Stores a warning and sends it. Returns the time at which the alarm must call `retryDue`, or `undefined`
+   * if no receiver is configured or ENFORCE is off.
+   */
   add(account: string, warning: QuotaWarning, now: EpochMs): EpochMs | undefined {
     const { WARN_QUEUE, WARN_URL, ENFORCE } = this.#env;
-    const isWanted = (WARN_QUEUE || WARN_URL) && isOn(ENFORCE, true);
-    return isWanted ? this.#try(WARNING_PREFIX + account, warning, now) : undefined;
+    const hasReceiver = (WARN_QUEUE || WARN_URL) && isEnabled(ENFORCE, true);
+    return hasReceiver ? this.#attempt(WARNING_PREFIX + account, warning, now) : undefined;
   }
 
-  /** Sends the warnings again that are due. Returns when to call this again; `undefined` if none is stored. */
-  repeat(now: EpochMs): EpochMs | undefined {
+  /**
+   * Resends the warnings that are due. Returns the time of the next retry, or `undefined` if no warning is
+   * stored.
+   */
+  retryDue(now: EpochMs): EpochMs | undefined {
     let next = Number.POSITIVE_INFINITY;
     let tries = 0;
     for (const [row, [warning, at]] of [
       ...this.#ctx.storage.kv.list<StoredWarning>({ prefix: WARNING_PREFIX }),
     ])
-      next = Math.min(next, at <= now && tries++ < REPEATS_MAX ? this.#try(row, warning, now) : at);
-    return Number.isFinite(next) ? epochMs(Math.max(next, now + WARNING_PAUSE)) : undefined;
+      next = Math.min(next, at <= now && tries++ < RETRY_BATCH_MAX ? this.#attempt(row, warning, now) : at);
+    return Number.isFinite(next) ? epochMs(Math.max(next, now + WARNING_RETRY_MIN)) : undefined;
   }
 
-  #try(row: string, warning: QuotaWarning, now: EpochMs): EpochMs {
+  #attempt(row: string, warning: QuotaWarning, now: EpochMs): EpochMs {
     const { kv } = this.#ctx.storage;
     const ageMs = now - warning.at;
-    const repeatAt = epochMs(now + Math.max(WARNING_PAUSE, ageMs));
-    if (ageMs < WARNING_LIFE) kv.put(row, [warning, repeatAt] satisfies StoredWarning);
+    const retryAt = epochMs(now + Math.max(WARNING_RETRY_MIN, ageMs));
+    if (ageMs < WARNING_TTL) kv.put(row, [warning, retryAt] satisfies StoredWarning);
     else kv.delete(row);
     const { id, rule } = warning;
     const sent = send(warning, this.#env, now).then(
@@ -65,11 +73,14 @@ export class Warnings {
       (error) => console.error(JSON.stringify({ event: "warning-failed", rule, error: String(error) })),
     );
     this.#ctx.waitUntil(sent);
-    return repeatAt;
+    return retryAt;
   }
 }
 
-/** Webhooks are signed as Standard Webhooks (standardwebhooks.com) has it, so its libraries verify them. */
+/**
+ * Webhooks are signed according to Standard Webhooks (standardwebhooks.com), so its libraries can verify
+ * them.
+ */
 async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void> {
   await env.WARN_QUEUE?.send(warning);
   if (!env.WARN_URL) return;
@@ -84,22 +95,27 @@ async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void
   const { id } = warning;
   const body = JSON.stringify(warning);
   const seconds = `${Math.floor(now / 1000)}`;
-  const secret = Uint8Array.from(atob(WARN_SECRET.replace(/^whsec_/, "")), (one) => one.charCodeAt(0));
+  const secret = Uint8Array.from(atob(WARN_SECRET.replace(/^whsec_/, "")), (char) => char.charCodeAt(0));
   const key = await crypto.subtle.importKey("raw", secret, { name: "HMAC", hash: "SHA-256" }, false, [
     "sign",
   ]);
-  const signed = await crypto.subtle.sign("HMAC", key, new TextEncoder().encode(`${id}.${seconds}.${body}`));
+  const signature = await crypto.subtle.sign(
+    "HMAC",
+    key,
+    new TextEncoder().encode(`${id}.${seconds}.${body}`),
+  );
   const response = await fetch(WARN_URL, {
     method: "POST",
     body,
-    // A redirection would turn the POST into a GET, and its answer would pass for a receipt.
+    // Following a redirect would turn the POST into a GET, whose response would be mistaken for an
+    // acknowledgement.
     redirect: "manual",
-    signal: AbortSignal.timeout(CALL_MAX),
+    signal: AbortSignal.timeout(CALL_TIMEOUT),
     headers: {
       "Content-Type": "application/json",
       "webhook-id": id,
       "webhook-timestamp": seconds,
-      "webhook-signature": `v1,${btoa(String.fromCharCode(...new Uint8Array(signed)))}`,
+      "webhook-signature": `v1,${btoa(String.fromCharCode(...new Uint8Array(signature)))}`,
     },
   });
   await response.body?.cancel();

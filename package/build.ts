@@ -1,11 +1,11 @@
-/** `npm run build`: the package as it is published, into dist/. */
+/** `npm run build`: builds the package for publishing, into dist/. */
 import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build, type Metafile } from "esbuild";
-import { options, runCli } from "./cli/cli.ts";
-import { declareInto } from "./declarations.ts";
+import { parseOptions, runCli } from "./cli/cli.ts";
+import { writeDeclarations } from "./declarations.ts";
 import { CLI, DIST, ENTRIES, ROOT } from "./entries.ts";
-import { buildPage, PAGE_DATA, pageFiles } from "./page.ts";
+import { buildPage, createPageFilesPlugin, MAP_DATA_PACKAGES } from "./page.ts";
 
 const HELP = `npm run build
 
@@ -15,10 +15,13 @@ files of the live page.
 
 const PAGE = join(DIST, "page");
 
-/** Node 18's, which the client and the command run on. */
+/** The syntax level of Node 18, which the client and the CLI must run on. */
 const TARGET = "es2022";
 
-/** Writes the modules. Entries share chunks, so that a Worker that imports two of them has one copy of everything. */
+/**
+ * Writes the modules. Entries share chunks, so a Worker that imports two entries gets only one copy of the
+ * shared code.
+ */
 async function bundle(
   entries: Readonly<Record<string, string>>,
   platform: "neutral" | "node",
@@ -32,14 +35,15 @@ async function bundle(
     format: "esm",
     target: TARGET,
     platform,
-    // A package's own module before what it has for older loaders, which can keep calls of `require`.
+    // Prefer a dependency's ES module build. Its CommonJS build can leave `require` calls in the bundle.
     mainFields: ["module", "main"],
     ...(platform === "neutral" && { conditions: ["workerd", "worker", "browser"] }),
     external: ["cloudflare:workers"],
-    plugins: [pageFiles(PAGE)],
+    plugins: [createPageFilesPlugin(PAGE)],
     chunkNames: platform === "node" ? "cli-[hash]" : "chunk-[hash]",
     sourcemap: true,
-    // Names and lines are enough for a report of what went wrong in a command, and the text is half of the package.
+    // Names and line numbers are enough for the CLI's stack traces. Its source text would be half of the
+    // package.
     sourcesContent: platform === "neutral",
     metafile: true,
     logLevel: "warning",
@@ -47,8 +51,11 @@ async function bundle(
   return metafile;
 }
 
-/** The licences of the packages that are in the bundles ask to be passed on with them. */
-function licences(metafiles: readonly Metafile[]): string {
+/**
+ * Collects the licence texts of the bundled packages. Those licences require that the text is distributed
+ * with the code.
+ */
+function collectLicences(metafiles: readonly Metafile[]): string {
   const inputs = metafiles.flatMap(({ outputs }) =>
     Object.values(outputs).flatMap(({ inputs }) =>
       Object.entries(inputs).flatMap(([path, { bytesInOutput }]) => (bytesInOutput > 0 ? [path] : [])),
@@ -57,28 +64,28 @@ function licences(metafiles: readonly Metafile[]): string {
   const names = new Set(
     inputs.flatMap((path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []),
   );
-  return [...names, ...PAGE_DATA]
+  return [...names, ...MAP_DATA_PACKAGES]
     .sort()
-    .map((name) => `${name}\n\n${licence(join(ROOT, "node_modules", name))}`)
+    .map((name) => `${name}\n\n${readLicence(join(ROOT, "node_modules", name))}`)
     .join("\n----\n\n");
 }
 
-function licence(folder: string): string {
+function readLicence(folder: string): string {
   const file = readdirSync(folder).find((name) => /^licen[cs]e/i.test(name));
   if (file === undefined) throw new Error(`${folder} has no licence to pass on`);
   return readFileSync(join(folder, file), "utf8");
 }
 
 await runCli(async () => {
-  options({}, HELP);
+  parseOptions({}, HELP);
   if (existsSync(DIST)) rmSync(DIST, { recursive: true });
-  // One entry has the files of the page in it.
+  // Build the dashboard first, because one entry embeds its files.
   const metafiles = [await buildPage(PAGE), await bundle(ENTRIES, "neutral"), await bundle(CLI, "node")];
   chmodSync(join(DIST, "cli.js"), 0o755);
-  declareInto(DIST);
+  writeDeclarations(DIST);
   writeFileSync(
     join(DIST, "LICENSES.txt"),
-    `What the bundles contain of other packages.\n\n${licences(metafiles)}`,
+    `What the bundles contain of other packages.\n\n${collectLicences(metafiles)}`,
   );
   console.log(
     `dist: ${readdirSync(DIST)

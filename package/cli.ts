@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 import { quote } from "../shared/quote.ts";
-/** `npx --no-install onecount COMMAND`: the commands that are of use outside of this repository. */
+/** `npx --no-install onecount COMMAND`: the CLI for projects that use the package. */
 import { fail, runCli } from "./cli/cli.ts";
 
 const HELP = `Usage: npx --no-install onecount COMMAND [options]
@@ -18,7 +18,7 @@ Each command has --help.
 
 const [command, ...rest] = process.argv.slice(2);
 
-// Commands are read when they are asked for.
+// Each command is imported only when it runs.
 if (command === "init") {
   const { init } = await import("./init/command.ts");
   await runCli(() => init(rest, "npx --no-install onecount init"));
@@ -29,7 +29,8 @@ if (command === "init") {
   const { addRuleIds } = await import("./ids/command.ts");
   await runCli(() => addRuleIds(rest, "npx --no-install onecount ids"));
 } else if (command === "replay") {
-  // A replay keeps little and drops much. By itself V8 would let the heap grow to four times what is kept.
+  // A replay retains little memory but creates much garbage. By default, V8 would let the heap grow to four
+  // times the retained size.
   (await import("node:v8")).setFlagsFromString("--heap-growing-percent=80");
   const { replayLogs } = await import("./replay/command.ts");
   await runCli(async () => {

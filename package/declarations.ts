@@ -1,6 +1,6 @@
 /**
- * The declarations of the package: as the compiler writes them, but only those that an entry leads to. What nobody can
- * name should not be in the package, and could need types that a project does not have.
+ * Writes the package's type declarations, but only for files that an entry imports directly or indirectly.
+ * Users cannot refer to the other files, and those could need types that a user's project does not have.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -8,10 +8,16 @@ import ts from "typescript-api";
 import { fail } from "./cli/cli.ts";
 import { ENTRIES, PEERS, ROOT } from "./entries.ts";
 
-/** What declarations may import: the platform's own module, and what only its users import. */
-const ALLOWED: readonly string[] = ["cloudflare:workers", ...PEERS];
+/**
+ * The modules that declarations may import: the platform's module, and the peer packages, which only their
+ * users' entries import.
+ */
+const ALLOWED_IMPORTS: readonly string[] = ["cloudflare:workers", ...PEERS];
 
-/** Of a source alone: what it exports says its types, so that the compiler has to read nothing else. */
+/**
+ * Each file is compiled in isolation. Its exports have explicit types, so the compiler needs to read no other
+ * file.
+ */
 const OPTIONS: ts.CompilerOptions = {
   target: ts.ScriptTarget.ES2023,
   module: ts.ModuleKind.ESNext,
@@ -22,23 +28,23 @@ const OPTIONS: ts.CompilerOptions = {
 };
 
 /** Writes the declarations into `folder`. */
-export function declareInto(folder: string): void {
+export function writeDeclarations(folder: string): void {
   const sources = new Set<string>(Object.values(ENTRIES));
-  // A set goes on to what is added meanwhile.
+  // Iterating over a Set also visits the items that are added during the loop.
   for (const source of sources) {
-    const { text, imports } = read(declare(source), source);
+    const { text, imports } = rewriteImports(emitDeclaration(source), source);
     for (const imported of imports) sources.add(imported);
-    const file = join(folder, "types", declarationOf(source));
+    const file = join(folder, "types", toDeclarationPath(source));
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(file, text);
   }
-  // An entry's declarations stand beside it, and lead to the others.
+  // Each entry gets a .d.ts file next to its bundle, which re-exports from types/.
   for (const [name, source] of Object.entries(ENTRIES))
-    writeFileSync(join(folder, `${name}.d.ts`), entry(source));
+    writeFileSync(join(folder, `${name}.d.ts`), buildEntryDeclaration(source));
 }
 
-/** What the compiler declares of a source. */
-function declare(source: string): string {
+/** Returns the compiler's declaration output for one source file. */
+function emitDeclaration(source: string): string {
   const { outputText, diagnostics = [] } = ts.transpileDeclaration(readFileSync(join(ROOT, source), "utf8"), {
     fileName: join(ROOT, source),
     compilerOptions: OPTIONS,
@@ -51,26 +57,30 @@ function declare(source: string): string {
   return outputText;
 }
 
-const declarationOf = (source: string): string => source.replace(/\.ts$/, ".d.ts");
+const toDeclarationPath = (source: string): string => source.replace(/\.ts$/, ".d.ts");
 
-function entry(source: string): string {
+function buildEntryDeclaration(source: string): string {
   const from = JSON.stringify(`./types/${source.replace(/\.ts$/, ".js")}`);
   const hasDefault = readFileSync(join(ROOT, source), "utf8").includes("export default");
   return `export * from ${from};\n${hasDefault ? `export { default } from ${from};\n` : ""}`;
 }
 
-/** A source's declarations with the sources that they import, by whose names the compiler leaves them. */
-function read(declared: string, source: string): { text: string; imports: string[] } {
+/**
+ * Changes the relative imports of a declaration from `.ts` to `.js`, which the compiler does not do. Also
+ * returns the imported source files.
+ */
+function rewriteImports(declaration: string, source: string): { text: string; imports: string[] } {
   const imports: string[] = [];
-  let text = declared;
-  // From the end, for positions before a change stay as they are.
+  let text = declaration;
+  // Go backwards, so that an edit does not shift the positions of the remaining imports.
   for (const { fileName, pos, end } of ts.preProcessFile(text).importedFiles.toReversed()) {
     if (!fileName.startsWith(".")) {
-      if (!ALLOWED.includes(fileName)) fail(`${source}: declarations must not need the types of ${fileName}`);
+      if (!ALLOWED_IMPORTS.includes(fileName))
+        fail(`${source}: declarations must not need the types of ${fileName}`);
       continue;
     }
     imports.push(join(dirname(source), fileName));
-    // The quotes are part of neither position nor name.
+    // The offset of 1 skips the opening quote, so that only the name is replaced.
     text = `${text.slice(0, pos + 1)}${fileName.replace(/\.ts$/, ".js")}${text.slice(end + 1)}`;
   }
   return { text, imports };

@@ -1,11 +1,11 @@
-/** What the package exports, by the names of package.json's `exports`. */
+/** The package's entry points, named as in `exports` of package.json. */
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 export const ROOT = fileURLToPath(new URL("..", import.meta.url));
 export const DIST = join(ROOT, "dist");
 
-/** Each file of dist and its source. */
+/** Maps each bundle in dist/ to its source file. */
 export const ENTRIES = {
   index: "package/index.ts",
   itty: "worker/middleware/itty.ts",
@@ -15,8 +15,11 @@ export const ENTRIES = {
   worker: "worker/index.ts",
 } as const;
 
-/** The command is no entry to import, and has no declarations. */
+/** The CLI cannot be imported, so it has no declarations. */
 export const CLI = { cli: "package/cli.ts" } as const;
 
-/** Packages whose types an entry needs: a project that imports it has them anyway. Of their code it needs none. */
+/**
+ * Packages from which an entry imports types, but no code. A project that uses such an entry already has the
+ * package.
+ */
 export const PEERS = ["hono", "itty-router"] as const;

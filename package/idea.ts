@@ -1,11 +1,11 @@
-/** `node package/idea.ts`: the README's picture of the idea, as docs/idea.svg and docs/idea-dark.svg. */
+/** `node package/idea.ts`: draws the README's overview diagram as docs/idea.svg and docs/idea-dark.svg. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { geoNaturalEarth1, geoPath } from "d3-geo";
 import { feature } from "topojson-client";
 import type { GeometryCollection, Topology } from "topojson-specification";
-import { cityOf } from "../shared/places/cities.ts";
+import { findCity } from "../shared/places/cities.ts";
 import { ROOT } from "./entries.ts";
 
 const HELP = `node package/idea.ts
@@ -13,13 +13,15 @@ const HELP = `node package/idea.ts
 Draws the picture of the idea into docs/idea.svg, and for dark pages into docs/idea-dark.svg.
 `;
 
-/** The part of the world with the four cities, in units of the drawing, and room for words below it. */
+/**
+ * Sizes in SVG units. The map shows the part of the world with the four cities, and the captions go below it.
+ */
 const WIDTH = 960;
 const MAP_HEIGHT = 330;
 const HEIGHT = 430;
-/** What the client of the slide may. */
+/** The limit of the client in the diagram. */
 const LIMIT = 10;
-/** A loop of the three steps. Each fades in and out for a thirtieth of it. */
+/** The length of one loop through the three steps. Each fade takes 1/30 of the loop. */
 const LOOP_SECONDS = 15;
 const FADE = 100 / 30;
 
@@ -35,15 +37,17 @@ const COLOURS = {
 } as const;
 type Colours = (typeof COLOURS)[keyof typeof COLOURS];
 
-interface Place {
+interface MapMarker {
   readonly x: number;
   readonly y: number;
   readonly name: string;
-  /** What this place counted before anybody was asked. */
+  /** The requests that this POP counted locally, before it contacted the owner. */
   readonly count: number;
 }
 
-/** London and Paris are too near each other for two signs: each stands a little beside its place. */
+/**
+ * The markers for London and Paris would overlap, so `aside` moves each a little away from its true position.
+ */
 const CITIES = [
   { code: "CHI", count: 1, aside: [0, 0] },
   { code: "LHR", count: 3, aside: [-26, -22] },
@@ -57,7 +61,7 @@ const STEPS = [
   ["One count, one block", "Ten are admitted, and no more."],
 ] as const;
 
-function world(): { readonly land: string; readonly places: readonly Place[] } {
+function buildMap(): { readonly land: string; readonly places: readonly MapMarker[] } {
   const file = createRequire(import.meta.url).resolve("world-atlas/land-110m.json");
   const topology = JSON.parse(readFileSync(file, "utf8")) as Topology<{ land: GeometryCollection }>;
   const projection = geoNaturalEarth1()
@@ -68,60 +72,65 @@ function world(): { readonly land: string; readonly places: readonly Place[] } {
       [WIDTH, MAP_HEIGHT],
     ]);
   const land = geoPath(projection).digits(0)(feature(topology, topology.objects.land)) ?? "";
-  const places = CITIES.flatMap(({ code, count, aside }) => {
-    const city = cityOf(code);
+  const places = CITIES.flatMap(({ code, count, aside: offset }) => {
+    const city = findCity(code);
     const point = city && projection([city.longitude, city.latitude]);
     if (!city || !point) return [];
     return [
-      { x: Math.round(point[0] + aside[0]), y: Math.round(point[1] + aside[1]), name: city.name, count },
+      { x: Math.round(point[0] + offset[0]), y: Math.round(point[1] + offset[1]), name: city.name, count },
     ];
   });
   return { land, places };
 }
 
-const circle = ({ x, y }: Place, fill: string, stroke: string): string =>
+const drawCircle = ({ x, y }: MapMarker, fill: string, stroke: string): string =>
   `<circle cx="${x}" cy="${y}" r="21" fill="${fill}" stroke="${stroke}" stroke-width="3"/>`;
-const octagon = ({ x, y }: Place, fill: string): string =>
+const drawOctagon = ({ x, y }: MapMarker, fill: string): string =>
   `<path d="M${x - 9} ${y - 22}h18l13 13v18l-13 13h-18l-13 -13v-18z" fill="${fill}"/>`;
-const number = ({ x, y }: Place, text: string | number, fill: string): string =>
+const drawLabel = ({ x, y }: MapMarker, text: string | number, fill: string): string =>
   `<text x="${x}" y="${y + 6}" fill="${fill}" class="number">${text}</text>`;
-const arc = (from: Place, to: Place): string =>
+const drawArc = (from: MapMarker, to: MapMarker): string =>
   `<path d="M${from.x} ${from.y}Q${(from.x + to.x) / 2} ${Math.min(from.y, to.y) - 0.2 * Math.abs(from.x - to.x)} ${to.x} ${to.y}" class="arc"/>`;
 
-function picture(colours: Colours): string {
-  const { land, places } = world();
+function drawDiagram(colours: Colours): string {
+  const { land, places } = buildMap();
   const owner = places.find(({ name }) => name === "London");
   if (owner === undefined) throw new Error("the slide's owner is in London");
   const others = places.filter((place) => place !== owner);
-  const arcs = others.map((place) => arc(place, owner)).join("");
+  const arcs = others.map((place) => drawArc(place, owner)).join("");
   const admitted = places.reduce((sum, { count }) => sum + count, 0);
   const scenes = [
-    places.map((one) => circle(one, colours.surface, colours.local) + number(one, one.count, colours.ink)),
+    places.map(
+      (marker) =>
+        drawCircle(marker, colours.surface, colours.local) + drawLabel(marker, marker.count, colours.ink),
+    ),
     [
       arcs,
       ...others.map(
-        (one) =>
-          circle(one, colours.surface, colours.owner) +
-          number(one, one.x < owner.x ? "→" : "←", colours.owner),
+        (marker) =>
+          drawCircle(marker, colours.surface, colours.owner) +
+          drawLabel(marker, marker.x < owner.x ? "→" : "←", colours.owner),
       ),
-      circle(owner, colours.owner, colours.owner) + number(owner, admitted, colours.on),
+      drawCircle(owner, colours.owner, colours.owner) + drawLabel(owner, admitted, colours.on),
     ],
     [
       arcs,
       ...places.map(
-        (one) => octagon(one, colours.blocked) + number(one, one === owner ? LIMIT : "✕", colours.on),
+        (marker) =>
+          drawOctagon(marker, colours.blocked) +
+          drawLabel(marker, marker === owner ? LIMIT : "✕", colours.on),
       ),
     ],
   ];
   const names = places.map(({ x, y, name }) => `<text x="${x}" y="${y + 40}" class="name">${name}</text>`);
   const third = WIDTH / 3;
-  const captions = STEPS.map(([title, more], index) => {
+  const captions = STEPS.map(([title, subtitle], index) => {
     const left = Math.round(index * third + 22);
-    return `<g class="step step${index + 1}"><circle cx="${left + 14}" cy="${MAP_HEIGHT + 42}" r="14"/><text x="${left + 14}" y="${MAP_HEIGHT + 48}" class="place">${index + 1}</text><text x="${left + 38}" y="${MAP_HEIGHT + 39}" class="title">${title}</text><text x="${left + 38}" y="${MAP_HEIGHT + 60}" class="more">${more}</text></g>`;
+    return `<g class="step step${index + 1}"><circle cx="${left + 14}" cy="${MAP_HEIGHT + 42}" r="14"/><text x="${left + 14}" y="${MAP_HEIGHT + 48}" class="place">${index + 1}</text><text x="${left + 38}" y="${MAP_HEIGHT + 39}" class="title">${title}</text><text x="${left + 38}" y="${MAP_HEIGHT + 60}" class="more">${subtitle}</text></g>`;
   });
   const title = `${STEPS.map(([step]) => step).join(". ")}.`;
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" role="img"><title>${title}</title>
-<style>${styleOf(colours)}</style>
+<style>${buildStyle(colours)}</style>
 <rect width="${WIDTH}" height="${HEIGHT}" rx="14" fill="${colours.sea}"/>
 <path d="${land}" fill="${colours.land}"/>
 ${scenes.map((parts, index) => `<g class="scene scene${index + 1}">${parts.join("")}</g>`).join("\n")}
@@ -131,9 +140,9 @@ ${captions.join("\n")}
 `;
 }
 
-/** Without motion the last scene stays, with all three steps in words. */
-function styleOf({ ink, muted, owner, on, sea }: Colours): string {
-  const thirdOf = (index: number): string => {
+/** With reduced motion, the diagram shows only the last scene, with the captions of all three steps. */
+function buildStyle({ ink, muted, owner, on, sea }: Colours): string {
+  const buildKeyframes = (index: number): string => {
     const [from, to] = [(100 * index) / 3, (100 * (index + 1)) / 3].map((at) => Number(at.toFixed(2)));
     const [begin = 0, end = 100] = [from, to];
     const isLast = index === STEPS.length - 1;
@@ -154,7 +163,7 @@ function styleOf({ ink, muted, owner, on, sea }: Colours): string {
     `.title{font-size:17px;font-weight:650;fill:${ink}}.more{font-size:14.5px;fill:${muted}}`,
     ".scene1,.scene2{opacity:0}",
     "@media (prefers-reduced-motion:no-preference){",
-    ...STEPS.map((_, index) => thirdOf(index)),
+    ...STEPS.map((_, index) => buildKeyframes(index)),
     ...STEPS.map(
       (_, index) =>
         `.scene${index + 1}{animation:scene${index + 1} ${LOOP_SECONDS}s infinite}.step${index + 1}{animation:step${index + 1} ${LOOP_SECONDS}s infinite}`,
@@ -169,4 +178,4 @@ else
     ["light", "idea.svg"],
     ["dark", "idea-dark.svg"],
   ] as const)
-    writeFileSync(join(ROOT, "docs", file), picture(COLOURS[scheme]));
+    writeFileSync(join(ROOT, "docs", file), drawDiagram(COLOURS[scheme]));

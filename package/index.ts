@@ -1,6 +1,11 @@
-/** What `import … from "onecount"` gives: the middleware of a plain Worker, and the classes that every Worker exports. */
+/**
+ * The main entry, `onecount`: the middleware for a plain Worker, and the classes that every Worker must
+ * export.
+ */
 
-/** The bindings and variables that are read: `interface Env extends RateLimitEnv { … }`. */
+/**
+ * The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`.
+ */
 export type { Env as RateLimitEnv } from "../coordinator/env.ts";
 export { KeyOwner } from "../coordinator/key-owner.ts";
 export { RegionHub } from "../coordinator/region-hub.ts";

@@ -1,4 +1,4 @@
-/** `node package/page.ts [FOLDER]`: the live page as it is served, into dist/page unless another folder is named. */
+/** `node package/page.ts [FOLDER]`: builds the dashboard into FOLDER, by default dist/page. */
 import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -7,12 +7,15 @@ import { geoNaturalEarth1, geoPath } from "d3-geo";
 import { build, type Metafile, type Plugin } from "esbuild";
 import { feature } from "topojson-client";
 import type { GeometryCollection, Topology } from "topojson-specification";
-import { CITIES, CITY_ALIASES, cityOf } from "../shared/places/cities.ts";
-import { options, runCli } from "./cli/cli.ts";
+import { CITIES, CITY_ALIASES, findCity } from "../shared/places/cities.ts";
+import { parseOptions, runCli } from "./cli/cli.ts";
 import { DIST, ROOT } from "./entries.ts";
 
-/** Packages that the map is made of: no bundler sees them. */
-export const PAGE_DATA: readonly string[] = ["world-atlas"];
+/**
+ * The packages that supply the map data. They are read directly, so they do not appear in the bundler's
+ * metafile.
+ */
+export const MAP_DATA_PACKAGES: readonly string[] = ["world-atlas"];
 
 export const PAGE_DIST = join(DIST, "page");
 const SOURCE = join(ROOT, "worker/page");
@@ -25,19 +28,22 @@ Builds the live page into FOLDER (default: dist/page): one document, one style s
 /** Browsers of the last three years. */
 const TARGET = ["es2022", "chrome123", "firefox120", "safari17.5"];
 
-/** The map's width in its own units; a tenth of one is less than a pixel on any screen. */
+/**
+ * The map's width in SVG units. One decimal place is enough, because 0.1 units is less than a pixel on any
+ * screen.
+ */
 const MAP_WIDTH = 1000;
 const MAP_DIGITS = 1;
-/** South of it is Antarctica, north of it nothing but ice: no data centre is there. */
+/** The map is cropped to these latitudes. Antarctica and the Arctic ice have no data centres. */
 const SOUTH = -57;
 const NORTH = 80;
 
-/** Writes the page into `folder`, which is emptied first. */
+/** Builds the dashboard into `folder`, which is emptied first. */
 export async function buildPage(folder: string): Promise<Metafile> {
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
   for (const file of ["index.html", "icon.svg"]) copyFileSync(join(SOURCE, file), join(folder, file));
-  // A page in the local cluster gets another answer in this file's place.
+  // The local cluster serves its own response in place of this file.
   writeFileSync(join(folder, "cluster.json"), "null\n");
   const { metafile } = await build({
     absWorkingDir: ROOT,
@@ -47,24 +53,28 @@ export async function buildPage(folder: string): Promise<Metafile> {
     minify: true,
     format: "esm",
     target: TARGET,
-    // Made at build time out of 8,000 points and a hundred cities: the browser gets one path and some pixels.
-    plugins: [world],
+    // The map is projected at build time from 8,000 points and a hundred cities. The browser gets only one
+    // path and the cities' coordinates.
+    plugins: [worldMapPlugin],
     metafile: true,
     logLevel: "warning",
   });
   return metafile;
 }
 
-const world: Plugin = {
+const worldMapPlugin: Plugin = {
   name: "world",
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^onecount:world$/ }, ({ path }) => ({ path, namespace: "world" }));
-    onLoad({ filter: /.*/, namespace: "world" }, () => ({ contents: worldModule(), loader: "js" }));
+    onLoad({ filter: /.*/, namespace: "world" }, () => ({ contents: buildWorldModule(), loader: "js" }));
   },
 };
 
-/** The files of the page as a module, for a Worker that has other files to serve. @param folder where they are built */
-export const pageFiles = (folder: string): Plugin => ({
+/**
+ * Provides the dashboard's files as a module, for a Worker whose static assets are other files.
+ * @param folder the folder that contains the built dashboard
+ */
+export const createPageFilesPlugin = (folder: string): Plugin => ({
   name: "page-files",
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^onecount:page$/ }, ({ path }) => ({ path, namespace: "page-files" }));
@@ -78,7 +88,7 @@ export const pageFiles = (folder: string): Plugin => ({
   },
 });
 
-function worldModule(): string {
+function buildWorldModule(): string {
   const file = createRequire(import.meta.url).resolve("world-atlas/land-110m.json");
   const topology = JSON.parse(readFileSync(file, "utf8")) as Topology<{ land: GeometryCollection }>;
   const land = feature(topology, topology.objects.land);
@@ -86,18 +96,18 @@ function worldModule(): string {
   const y = (latitude: number): number => projection([0, latitude])?.[1] ?? 0;
   const top = y(NORTH);
   const height = Math.round(y(SOUTH) - top);
-  const [left, down] = projection.translate();
-  projection.translate([left, down - top]).clipExtent([
+  const [offsetX, offsetY] = projection.translate();
+  projection.translate([offsetX, offsetY - top]).clipExtent([
     [0, 0],
     [MAP_WIDTH, height],
   ]);
   const path = geoPath(projection).digits(MAP_DIGITS)(land);
-  const rounded = (value: number): number => Number(value.toFixed(MAP_DIGITS));
+  const round = (value: number): number => Number(value.toFixed(MAP_DIGITS));
   const codes = [...CITIES.keys(), ...Object.keys(CITY_ALIASES)];
   const places = codes.flatMap((code) => {
-    const city = cityOf(code);
+    const city = findCity(code);
     const point = city && projection([city.longitude, city.latitude]);
-    return city && point ? [[code, [city.name, ...point.map(rounded)]]] : [];
+    return city && point ? [[code, [city.name, ...point.map(round)]]] : [];
   });
   return [
     `export const LAND = ${JSON.stringify(path)};`,
@@ -109,7 +119,7 @@ function worldModule(): string {
 
 if (import.meta.main) {
   await runCli(async () => {
-    const [folder = PAGE_DIST] = options({}, HELP, 1).positionals;
+    const [folder = PAGE_DIST] = parseOptions({}, HELP, 1).positionals;
     await buildPage(folder);
   });
 }

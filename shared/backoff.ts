@@ -1,11 +1,11 @@
-/** Pauses between repeated attempts. */
+/** Exponential backoff for retries. */
 import { type DurationMs, durationMs } from "./time.ts";
 
 /**
- * Doubles the pause with each attempt. A random part of up to one half keeps isolates from retrying at the
+ * Doubles the delay with each attempt. Jitter shortens it by up to half, so that isolates do not retry at the
  * same time.
  */
-export function backoff(min: DurationMs, max: DurationMs, tries: number, jitter: number): DurationMs {
-  const full = Math.min(max, min * 2 ** Math.min(tries, 30));
-  return durationMs(Math.ceil(full * (0.5 + jitter / 2)));
+export function backoff(min: DurationMs, max: DurationMs, attempts: number, jitter: number): DurationMs {
+  const delay = Math.min(max, min * 2 ** Math.min(attempts, 30));
+  return durationMs(Math.ceil(delay * (0.5 + jitter / 2)));
 }

@@ -1,31 +1,34 @@
-/** A token bucket for whole units: `burst` at once, then `perSecond`. */
+/** A token bucket for whole units. It holds up to `burst` tokens and refills at `perSecond`. */
 import { type EpochMs, NEVER } from "./time.ts";
 
 export class Budget {
   readonly #burst: number;
   readonly #perSecond: number;
-  #left: number;
-  #at: EpochMs = NEVER;
+  #tokens: number;
+  #refilledAt: EpochMs = NEVER;
 
   constructor(burst: number, perSecond: number) {
     this.#burst = burst;
     this.#perSecond = perSecond;
-    this.#left = burst;
+    this.#tokens = burst;
   }
 
-  /** The number that is left. If the clock steps back, nothing is added. */
-  left(now: EpochMs): number {
-    if (now > this.#at) {
-      this.#left = Math.min(this.#burst, this.#left + ((now - this.#at) / 1_000) * this.#perSecond);
-      this.#at = now;
+  /** Returns the number of available tokens. If the clock steps back, no tokens are added. */
+  available(now: EpochMs): number {
+    if (now > this.#refilledAt) {
+      this.#tokens = Math.min(
+        this.#burst,
+        this.#tokens + ((now - this.#refilledAt) / 1_000) * this.#perSecond,
+      );
+      this.#refilledAt = now;
     }
-    return this.#left;
+    return this.#tokens;
   }
 
-  /** Takes one unit. Returns false if none is left. */
+  /** Takes one token. Returns false if none is available. */
   take(now: EpochMs): boolean {
-    if (this.left(now) < 1) return false;
-    this.#left -= 1;
+    if (this.available(now) < 1) return false;
+    this.#tokens -= 1;
     return true;
   }
 }

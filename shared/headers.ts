@@ -1,11 +1,11 @@
 /**
- * Texts of the rate limit response: the headers of draft-ietf-httpapi-ratelimit-headers-10 and -12,
- * Retry-After (RFC 9110), and problem details (RFC 9457). The caller chooses the status and sends them.
+ * Formats rate limit responses: the headers of draft-ietf-httpapi-ratelimit-headers-10 and -12, Retry-After
+ * (RFC 9110), and problem details (RFC 9457). The caller chooses the status and sends the response.
  *
- * Rule names are tokens, which rule.ts ensures, so they need no escapes in quotes.
+ * Rule names are validated as tokens, so they need no escaping inside quotes.
  */
-import { calendarGrid } from "./calendar.ts";
-import { capacity } from "./rules/capacity.ts";
+import { getCalendarAlignment } from "./calendar.ts";
+import { getCapacity } from "./rules/capacity.ts";
 import type { Rule } from "./rules/rule.ts";
 import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
 
@@ -15,143 +15,155 @@ export const PROBLEM_TYPE = "application/problem+json";
 
 type Policy = Pick<Rule, "name" | "toldAs" | "limit" | "window" | "atOnce" | "calendar">;
 
-/** The name shown to clients. Names are unique in a deployment, regardless of case. */
-export const toldName = ({ name, toldAs = name }: Pick<Rule, "name" | "toldAs">): string => toldAs;
+/** Returns the policy name that clients see. Names are unique in a deployment, regardless of case. */
+export const getPolicyName = ({ name, toldAs = name }: Pick<Rule, "name" | "toldAs">): string => toldAs;
 
-/** The limit of one client under a rule, which a person may have changed. */
+/**
+ * One client's limit under a rule. It can differ from the rule's limit, for example after a manual override.
+ */
 export interface ClientLimit {
   readonly rule: Policy;
   readonly limit: number;
 }
 
-/** The policy text of each rule, reused for all clients with the rule's own limit. */
+/** Caches each rule's policy item, which is the same for all clients with the rule's own limit. */
 const policies = new WeakMap<Policy, string>();
 
-function policyOf({ rule, limit }: ClientLimit, now: EpochMs): string {
-  if (rule.calendar !== undefined || limit !== rule.limit) return policyText(rule, limit, now);
-  const known = policies.get(rule);
-  if (known !== undefined) return known;
-  const policy = policyText(rule, limit, now);
+function getPolicyItem({ rule, limit }: ClientLimit, now: EpochMs): string {
+  if (rule.calendar !== undefined || limit !== rule.limit) return formatPolicyItem(rule, limit, now);
+  const cached = policies.get(rule);
+  if (cached !== undefined) return cached;
+  const policy = formatPolicyItem(rule, limit, now);
   policies.set(rule, policy);
   return policy;
 }
 
-const policyText = (rule: Policy, limit: number, now: EpochMs): string =>
-  `"${toldName(rule)}";q=${limit};${
-    rule.atOnce === true ? 'qu="concurrent-requests"' : `w=${windowSeconds(rule, now)}`
+const formatPolicyItem = (rule: Policy, limit: number, now: EpochMs): string =>
+  `"${getPolicyName(rule)}";q=${limit};${
+    rule.atOnce === true ? 'qu="concurrent-requests"' : `w=${getWindowSeconds(rule, now)}`
   }`;
 
 /** In whole seconds, rounded up. */
-const windowSeconds = ({ window, calendar }: Policy, now: EpochMs): number =>
-  Math.ceil((calendar === undefined ? window : calendarGrid(calendar, now).lengthMs) / 1000);
+const getWindowSeconds = ({ window, calendar }: Policy, now: EpochMs): number =>
+  Math.ceil((calendar === undefined ? window : getCalendarAlignment(calendar, now).lengthMs) / 1000);
 
 /**
- * The `RateLimit-Policy` header, `"login";q=20;w=60`, with one item for each rule. Windows are in whole
- * seconds, rounded up. For calendar windows, it is the length of the current one.
+ * Formats the `RateLimit-Policy` header, `"login";q=20;w=60`, with one item per rule. Windows are in whole
+ * seconds, rounded up. For a calendar rule, `w` is the length of the current window.
  */
-export const rateLimitPolicy = (quotas: readonly ClientLimit[], now: EpochMs = NEVER): string =>
-  list(quotas, policyOf, now);
+export const formatPolicyHeader = (quotas: readonly ClientLimit[], now: EpochMs = NEVER): string =>
+  joinList(quotas, getPolicyItem, now);
 
-/** Joins list members as in RFC 9651. `write` must not be a closure, because this runs for every request. */
-function list<T>(items: readonly T[], write: (item: T, now: EpochMs) => string, now: EpochMs): string {
+/** Joins list members as in RFC 9651. `format` must not be a closure, because this runs for every request. */
+function joinList<T>(items: readonly T[], format: (item: T, now: EpochMs) => string, now: EpochMs): string {
   let text = "";
-  for (const item of items) text += text === "" ? write(item, now) : `, ${write(item, now)}`;
+  for (const item of items) text += text === "" ? format(item, now) : `, ${format(item, now)}`;
   return text;
 }
 
 /** The remaining quota under one rule. */
-export interface Remaining {
+export interface RemainingQuota {
   readonly rule: Pick<Rule, "name" | "toldAs" | "atOnce">;
   /** Remaining cost. Negative numbers are shown as 0. */
   readonly remaining: number;
-  /** When quota comes back. Sent in seconds, rounded up, so that clients do not return too early. */
+  /** When the quota resets. It is sent in seconds, rounded up, so that clients do not retry too early. */
   readonly resetAt: EpochMs;
 }
 
 /** The `RateLimit` header, `"login";r=0;t=37`, with one item for each rule. */
-export const rateLimit = (left: readonly Remaining[], now: EpochMs): string => list(left, remainingText, now);
+export const formatRateLimitHeader = (quotas: readonly RemainingQuota[], now: EpochMs): string =>
+  joinList(quotas, formatDraft10Item, now);
 
-const remainingText = ({ rule, remaining, resetAt }: Remaining, now: EpochMs): string =>
-  `"${toldName(rule)}";r=${Math.max(0, Math.floor(remaining))}${untilText("t", rule, resetAt, now)}`;
+const formatDraft10Item = ({ rule, remaining, resetAt }: RemainingQuota, now: EpochMs): string =>
+  `"${getPolicyName(rule)}";r=${Math.max(0, Math.floor(remaining))}${formatResetParam("t", rule, resetAt, now)}`;
 
-/** Rules for concurrent requests have no time: a place is free as soon as a request ends. */
-const untilText = (name: "t" | "w", { atOnce }: Remaining["rule"], at: EpochMs, now: EpochMs): string =>
-  atOnce === true ? "" : `;${name}=${secondsUntil(at, now)}`;
-
-/** The same in the form of draft-12: `"login";a=0;w=37`. */
-export const rateLimit12 = (left: readonly Remaining[], now: EpochMs): string =>
-  list(left, availableText, now);
-
-const availableText = ({ rule, remaining, resetAt }: Remaining, now: EpochMs): string =>
-  `"${toldName(rule)}";a=${Math.max(0, Math.floor(remaining))}${untilText("w", rule, resetAt, now)}`;
-
-/**
- * The headers in use before the draft, as express-rate-limit and GitHub send them: `X-RateLimit-Limit`,
- * `-Remaining` and `-Reset` (in seconds since 1970), for the quota with the least left.
- */
-export function legacyHeaders(quotas: readonly ToldQuota[]): Record<string, string> {
-  const scarcest = scarcestOf(quotas);
-  if (scarcest === undefined) return {};
-  return {
-    "X-RateLimit-Limit": `${scarcest.limit}`,
-    "X-RateLimit-Remaining": leftOf(scarcest),
-    "X-RateLimit-Reset": `${Math.ceil(scarcest.resetAt / 1000)}`,
-  };
-}
-
-/** Everything that a client is told about one rule. */
-export type ToldQuota = ClientLimit & Remaining;
-
-/** The quota with the least left. */
-export function scarcestOf<T extends Pick<ToldQuota, "remaining">>(quotas: readonly T[]): T | undefined {
-  let [scarcest] = quotas;
-  for (const quota of quotas) if (quota.remaining < (scarcest as T).remaining) scarcest = quota;
-  return scarcest;
-}
-
-/** True once half of a quota is used: of the limit, of a bucket's burst, or of a limit that the client has for itself. */
-export const isNear = ({ rule, limit, remaining }: ToldQuota & { readonly rule: Rule }): boolean =>
-  2 * remaining <= (limit === rule.limit ? capacity(rule) : limit);
-
-const leftOf = ({ remaining }: ToldQuota): string => `${Math.max(0, Math.floor(remaining))}`;
-
-/**
- * The headers of draft-ietf-httpapi-ratelimit-headers-06 and -07, for the quota with the least left:
- * `RateLimit-Limit: 20` and two more, or `RateLimit: limit=20, remaining=0, reset=37`. They cannot express
- * rules for concurrent requests.
- */
-export function olderHeaders(
-  quotas: readonly ToldQuota[],
+/** Concurrency limits have no reset time: a slot is free as soon as a request ends. */
+const formatResetParam = (
+  name: "t" | "w",
+  { atOnce }: RemainingQuota["rule"],
+  at: EpochMs,
   now: EpochMs,
-  isSixth: boolean,
-): Record<string, string> {
-  const scarcest = scarcestOf(quotas.filter(({ rule }) => rule.atOnce !== true));
-  if (scarcest === undefined) return {};
-  const { rule, limit, resetAt } = scarcest;
-  const [left, reset] = [leftOf(scarcest), `${secondsUntil(resetAt, now)}`];
+): string => (atOnce === true ? "" : `;${name}=${secondsUntil(at, now)}`);
+
+/** The `RateLimit` header in the format of draft-12: `"login";a=0;w=37`. */
+export const formatDraft12Header = (quotas: readonly RemainingQuota[], now: EpochMs): string =>
+  joinList(quotas, formatDraft12Item, now);
+
+const formatDraft12Item = ({ rule, remaining, resetAt }: RemainingQuota, now: EpochMs): string =>
+  `"${getPolicyName(rule)}";a=${Math.max(0, Math.floor(remaining))}${formatResetParam("w", rule, resetAt, now)}`;
+
+/**
+ * Builds the pre-draft headers that express-rate-limit and GitHub send: `X-RateLimit-Limit`, `-Remaining` and
+ * `-Reset` (Unix time in seconds). They describe the rule with the lowest remaining quota.
+ */
+export function buildLegacyHeaders(quotas: readonly HeaderQuota[]): Record<string, string> {
+  const lowest = findLowestQuota(quotas);
+  if (lowest === undefined) return {};
   return {
-    "RateLimit-Policy": `${limit};w=${windowSeconds(rule, now)}`,
-    ...(isSixth
-      ? { "RateLimit-Limit": `${limit}`, "RateLimit-Remaining": left, "RateLimit-Reset": reset }
-      : { RateLimit: `limit=${limit}, remaining=${left}, reset=${reset}` }),
+    "X-RateLimit-Limit": `${lowest.limit}`,
+    "X-RateLimit-Remaining": formatRemaining(lowest),
+    "X-RateLimit-Reset": `${Math.ceil(lowest.resetAt / 1000)}`,
+  };
+}
+
+/** Everything that the headers report about one rule. */
+export type HeaderQuota = ClientLimit & RemainingQuota;
+
+/** Returns the quota with the lowest `remaining`. */
+export function findLowestQuota<T extends Pick<HeaderQuota, "remaining">>(
+  quotas: readonly T[],
+): T | undefined {
+  let [lowest] = quotas;
+  for (const quota of quotas) if (quota.remaining < (lowest as T).remaining) lowest = quota;
+  return lowest;
+}
+
+/**
+ * Returns true once half of the quota is used. The quota is the rule's limit, a token bucket's burst, or the
+ * client's own limit.
+ */
+export const isNearLimit = ({ rule, limit, remaining }: HeaderQuota & { readonly rule: Rule }): boolean =>
+  2 * remaining <= (limit === rule.limit ? getCapacity(rule) : limit);
+
+const formatRemaining = ({ remaining }: HeaderQuota): string => `${Math.max(0, Math.floor(remaining))}`;
+
+/**
+ * Builds the headers of draft-ietf-httpapi-ratelimit-headers-06 and -07 for the rule with the lowest
+ * remaining quota: `RateLimit-Limit: 20` and two more, or `RateLimit: limit=20, remaining=0, reset=37`. These
+ * drafts cannot express concurrency limits.
+ */
+export function buildOlderDraftHeaders(
+  quotas: readonly HeaderQuota[],
+  now: EpochMs,
+  isDraft6: boolean,
+): Record<string, string> {
+  const lowest = findLowestQuota(quotas.filter(({ rule }) => rule.atOnce !== true));
+  if (lowest === undefined) return {};
+  const { rule, limit, resetAt } = lowest;
+  const [remaining, reset] = [formatRemaining(lowest), `${secondsUntil(resetAt, now)}`];
+  return {
+    "RateLimit-Policy": `${limit};w=${getWindowSeconds(rule, now)}`,
+    ...(isDraft6
+      ? { "RateLimit-Limit": `${limit}`, "RateLimit-Remaining": remaining, "RateLimit-Reset": reset }
+      : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),
   };
 }
 
 /**
- * The `Retry-After` header, in whole seconds. The latest time counts, so it is never before any rule's `t`.
- * At least 1, because 0 would invite an immediate retry.
+ * Formats the `Retry-After` header, in whole seconds. The longest delay wins, so it is never less than any
+ * rule's `t`. It is at least 1, because 0 would invite an immediate retry.
  */
-export function retryAfter(...seconds: readonly number[]): string {
-  let last = 1;
-  for (const one of seconds) last = Math.max(last, Math.ceil(one));
-  return `${last}`;
+export function formatRetryAfter(...seconds: readonly number[]): string {
+  let max = 1;
+  for (const delay of seconds) max = Math.max(max, Math.ceil(delay));
+  return `${max}`;
 }
 
 /**
- * The body of a denial.
- * @param problem its `violated` has the names of the rules that denied
+ * Builds the body of a rejection.
+ * @param problem `violated` lists the names of the rules that rejected the request
  */
-export const problemBody = (problem: {
+export const buildProblemBody = (problem: {
   title: string;
   status: number;
   detail: string;
@@ -166,17 +178,17 @@ export const problemBody = (problem: {
   });
 
 /** The body of a 503: the owner could not be reached, and the rule has `on_failure = "closed"`. */
-export const unavailableBody = (detail: string): string =>
+export const buildUnavailableBody = (detail: string): string =>
   // With `about:blank`, the title has to be the status's standard phrase (RFC 9457 §4.2.1).
   JSON.stringify({ type: "about:blank", title: "Service Unavailable", status: 503, detail });
 
 /** The body of a 403: the client is on the rule's `deny` list. */
-export const refusedBody = (detail: string): string =>
+export const buildForbiddenBody = (detail: string): string =>
   JSON.stringify({ type: "about:blank", title: "Forbidden", status: 403, detail });
 
 /**
- * The quota headers to send: one of the IETF drafts, the older headers (`legacy`), those together with
- * draft-10 (`both`), draft-10 for clients that are near a limit or denied (`near`), or none.
+ * The quota headers to send: one of the IETF drafts, the `X-RateLimit-*` headers (`legacy`), those together
+ * with draft-10 (`both`), draft-10 only for clients that are near a limit or rejected (`near`), or none.
  */
 export const HEADER_STYLES = [
   "draft-10",
@@ -190,10 +202,13 @@ export const HEADER_STYLES = [
 ] as const;
 export type HeaderStyle = (typeof HEADER_STYLES)[number];
 
-/** The `x-onecount` header, which says how the request was decided. Without a matching rule it names none. */
-export const debugHeader = (debug: { decision: string; pop: string; rule?: string }): string =>
+/**
+ * Formats the `x-onecount` header, which reports how the request was decided. `rule` is omitted if no rule
+ * matched.
+ */
+export const formatDebugHeader = (debug: { decision: string; pop: string; rule?: string }): string =>
   `decision=${debug.decision}; pop=${debug.pop}${debug.rule === undefined ? "" : `; rule=${debug.rule}`}`;
 
 /** An entry of the `Server-Timing` header (W3C): how the request was decided, and how many ms that took. */
-export const serverTiming = (decision: string, ms: number): string =>
+export const formatServerTiming = (decision: string, ms: number): string =>
   `onecount;desc="${decision}";dur=${Math.round(ms * 10) / 10}`;

@@ -1,18 +1,21 @@
 /**
- * Joins the limiter's quota headers with those of the site's own response. `RateLimit` and `RateLimit-Policy`
- * are lists (RFC 9651) and can hold both. If two quotas have the same name, the stricter one wins. So it does
- * in headers with room for only one quota: `X-RateLimit-*` and those of draft-6.
+ * Merges the limiter's quota headers with those of the origin's response. `RateLimit` and `RateLimit-Policy`
+ * are lists (RFC 9651) and can hold both. If two quotas have the same name, the stricter one wins. The
+ * stricter one also wins in headers that hold only one quota: `X-RateLimit-*` and those of draft-6.
  */
 import type { EpochMs } from "./time.ts";
 
-type AnswerHeaders = Record<string, string>;
-/** The headers of the site's response. */
-type Theirs = { get(name: string): string | null };
+type QuotaHeaderFields = Record<string, string>;
+/** The headers of the origin's response. */
+type OriginHeaders = { get(name: string): string | null };
 
 const LIMIT = "RateLimit";
 const POLICY = "RateLimit-Policy";
-/** Prefixes of header groups with room for one quota: those in use before the draft, and draft-6. */
-const ALONE = ["X-RateLimit-", "RateLimit-"].map((start) => ({ start, limit: `${start}Limit` }));
+/** The prefixes (`start`) of header groups that hold only one quota: the pre-draft headers, and draft-6. */
+const SINGLE_QUOTA_HEADERS = ["X-RateLimit-", "RateLimit-"].map((start) => ({
+  start,
+  limit: `${start}Limit`,
+}));
 
 const STRING = '"(?:[ !#-[\\]-~]|\\\\["\\\\])*"';
 const TOKEN = "[A-Za-z*][\\w!#$%&'*+.^`|~:/-]*";
@@ -33,7 +36,7 @@ interface ListMember {
 }
 
 /** The members of a list; `undefined` for other formats, such as `limit=5, remaining=2` in older drafts. */
-export function membersOf(field: string): readonly ListMember[] | undefined {
+export function parseListMembers(field: string): readonly ListMember[] | undefined {
   const members: ListMember[] = [];
   MEMBER.lastIndex = 0;
   while (MEMBER.lastIndex < field.length) {
@@ -48,50 +51,52 @@ export function membersOf(field: string): readonly ListMember[] | undefined {
   return members;
 }
 
-/** The headers to set in the response. If the site's own value cannot be extended, it stays unchanged. */
-export function joinHeaders(ours: AnswerHeaders, theirs: Theirs, now: EpochMs): AnswerHeaders {
+/**
+ * Returns the headers to set in the response. If the origin's value cannot be extended, it stays unchanged.
+ */
+export function joinHeaders(ours: QuotaHeaderFields, theirs: OriginHeaders, now: EpochMs): QuotaHeaderFields {
   const fields = { ...ours };
   if (LIMIT in ours || POLICY in ours) joinLists(fields, theirs);
-  for (const { start, limit } of ALONE)
+  for (const { start, limit } of SINGLE_QUOTA_HEADERS)
     if (limit in ours && isStricter(start, theirs, ours, now))
-      for (const end of ["Limit", "Remaining", "Reset"]) delete fields[start + end];
+      for (const suffix of ["Limit", "Remaining", "Reset"]) delete fields[start + suffix];
   return fields;
 }
 
-function joinLists(fields: AnswerHeaders, theirs: Theirs): void {
+function joinLists(fields: QuotaHeaderFields, theirs: OriginHeaders): void {
   const [limits, policies] = [theirs.get(LIMIT), theirs.get(POLICY)];
   if (limits === null && policies === null) return;
-  const left = new Map(membersOf(limits ?? "")?.map((member) => [member.name, member.left]));
-  const yielding = new Set(
-    membersOf(fields[LIMIT] ?? "")
-      ?.filter((member) => (left.get(member.name) ?? Number.POSITIVE_INFINITY) < member.left)
+  const theirRemaining = new Map(parseListMembers(limits ?? "")?.map((member) => [member.name, member.left]));
+  const superseded = new Set(
+    parseListMembers(fields[LIMIT] ?? "")
+      ?.filter((member) => (theirRemaining.get(member.name) ?? Number.POSITIVE_INFINITY) < member.left)
       .map(({ name }) => name),
   );
   for (const [name, value] of [
     [LIMIT, limits],
     [POLICY, policies],
   ] as const) {
-    const own = fields[name];
-    if (value === null || own === undefined) continue;
-    const others = membersOf(value);
+    const ourField = fields[name];
+    if (value === null || ourField === undefined) continue;
+    const theirMembers = parseListMembers(value);
     delete fields[name];
-    if (others === undefined) continue;
-    const mine = (membersOf(own) ?? []).filter((member) => !yielding.has(member.name));
-    const names = new Set(mine.map((member) => member.name));
-    fields[name] = [...others.filter((member) => !names.has(member.name)), ...mine]
+    if (theirMembers === undefined) continue;
+    const ourMembers = (parseListMembers(ourField) ?? []).filter((member) => !superseded.has(member.name));
+    const names = new Set(ourMembers.map((member) => member.name));
+    fields[name] = [...theirMembers.filter((member) => !names.has(member.name)), ...ourMembers]
       .map(({ text }) => text)
       .join(", ");
   }
 }
 
-/** True if the site's quota has less left, or equally little for a longer time. */
-function isStricter(start: string, theirs: Theirs, ours: AnswerHeaders, now: EpochMs): boolean {
-  const numberOf = (end: string): number => Number.parseFloat(theirs.get(start + end) ?? "");
-  const said = numberOf("Remaining");
-  const left = Number.isNaN(said) ? numberOf("Limit") : said;
-  const mine = Number(ours[`${start}Remaining`]);
-  if (left !== mine) return left < mine;
-  // The reset is either a time or a number of seconds.
-  const momentOf = (reset: number): number => (reset < 1e9 ? now / 1000 + reset : reset);
-  return momentOf(numberOf("Reset")) > momentOf(Number(ours[`${start}Reset`]));
+/** Returns true if the origin's remaining quota is lower, or is equal and resets later. */
+function isStricter(prefix: string, theirs: OriginHeaders, ours: QuotaHeaderFields, now: EpochMs): boolean {
+  const readNumber = (suffix: string): number => Number.parseFloat(theirs.get(prefix + suffix) ?? "");
+  const remaining = readNumber("Remaining");
+  const theirRemaining = Number.isNaN(remaining) ? readNumber("Limit") : remaining;
+  const ourRemaining = Number(ours[`${prefix}Remaining`]);
+  if (theirRemaining !== ourRemaining) return theirRemaining < ourRemaining;
+  // The reset is either a Unix time or a number of seconds from now.
+  const toUnixSeconds = (reset: number): number => (reset < 1e9 ? now / 1000 + reset : reset);
+  return toUnixSeconds(readNumber("Reset")) > toUnixSeconds(Number(ours[`${prefix}Reset`]));
 }

@@ -1,4 +1,4 @@
-/** The longest text shown by `quote`. A line of a terminal then has room for an explanation. */
+/** The longest string that `quote` shows. It leaves space for an explanation on the same terminal line. */
 const QUOTED_MAX = 60;
 
 /**
@@ -15,23 +15,24 @@ const UNSAFE = new RegExp(
   "gu",
 );
 
-const escaped = (char: string): string =>
+const escapeChar = (char: string): string =>
   Array.from(
     { length: char.length },
     (_, i) => `\\u${char.charCodeAt(i).toString(16).padStart(4, "0")}`,
   ).join("");
 
-/** Escapes these characters, as in `\u202e`. JSON stays valid and keeps its meaning. */
-export const visible = (text: string): string => text.replace(UNSAFE, escaped);
+/** Escapes unsafe characters, as in `\u202e`. JSON stays valid and keeps its meaning. */
+export const escapeUnsafe = (text: string): string => text.replace(UNSAFE, escapeChar);
 
-/** Formats a value from outside as short JSON on one line, safe for terminals and logs. Never throws. */
+/** Formats an untrusted value as short JSON on one line, safe for terminals and logs. Never throws. */
 export function quote(value: unknown): string {
-  // Nested values are only named. So messages stay short, and cycles and toJSON methods do no harm.
+  // Nested values are described, not printed. That keeps messages short, and makes cycles and toJSON methods
+  // harmless.
   if (Array.isArray(value)) return value.length === 0 ? "an empty list" : `a list of ${value.length}`;
   if (value === undefined) return "nothing";
   if (typeof value === "function") return "a function";
   if (typeof value === "object" && value !== null) return value instanceof Date ? "a date" : "a table";
   if (typeof value !== "string") return String(value);
-  const cut = value.length > QUOTED_MAX ? `${value.slice(0, QUOTED_MAX)}…` : value;
-  return visible(JSON.stringify(cut));
+  const truncated = value.length > QUOTED_MAX ? `${value.slice(0, QUOTED_MAX)}…` : value;
+  return escapeUnsafe(JSON.stringify(truncated));
 }

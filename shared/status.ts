@@ -2,10 +2,10 @@
 import type { Decision } from "./isolate/decision.ts";
 
 /**
- * The status of a request that was not admitted. 503 means that the owner was out of reach and the rule is
- * closed then.
+ * Returns the status for a rejected request. 503 means that the owner was unreachable and the rule fails
+ * closed.
  */
-export function denialStatus({ unavailable, refused, rule }: Decision): number {
+export function getDenialStatus({ unavailable, refused, rule }: Decision): number {
   if (unavailable) return 503;
   const status = rule.action.kind === "deny" ? rule.action.status : 429;
   // A client on a `deny` list should not try again, as a 429 would suggest.
@@ -13,10 +13,10 @@ export function denialStatus({ unavailable, refused, rule }: Decision): number {
 }
 
 /**
- * The status while the rules cannot be read. Normally `undefined`: requests pass, because a mistake in the
- * rules must not take the site down. Operators can choose to refuse them instead.
+ * Returns the status to send while the rules are invalid. By default it is `undefined` and the limiter fails
+ * open, because a mistake in the rules must not cause an outage. Operators can choose to fail closed instead.
  */
-export const statusWithoutRules = (failClosed: boolean): 503 | undefined => (failClosed ? 503 : undefined);
+export const getBadConfigStatus = (failClosed: boolean): 503 | undefined => (failClosed ? 503 : undefined);
 
 /** The API's message for unknown paths, and for all paths without a valid token. */
-export const NOTHING = "there is nothing here";
+export const NOT_FOUND_MESSAGE = "there is nothing here";

@@ -1,12 +1,12 @@
 /**
  * Time in the core is always an argument, never read from a clock.
  *
- * `EpochMs` is a point in time (milliseconds since 1970, UTC) and `DurationMs` a length. They are different
+ * `EpochMs` is a point in time (Unix time in milliseconds) and `DurationMs` a duration. They are different
  * types, so that one cannot be passed for the other. Only this file converts between them.
  */
 
 declare const unit: unique symbol;
-/** A point in time, milliseconds since 1970-01-01T00:00:00Z. */
+/** A point in time, as Unix time in milliseconds. */
 export type EpochMs = number & { readonly [unit]: "EpochMs" };
 /** A length of time in milliseconds. */
 export type DurationMs = number & { readonly [unit]: "DurationMs" };
@@ -38,22 +38,24 @@ export const secondsUntil = (until: EpochMs, now: EpochMs): number =>
   until > now ? Math.ceil((until - now) / 1000) : 0;
 
 /**
- * A key's windows. Window `n` covers `[n × lengthMs + offsetMs, (n + 1) × lengthMs + offsetMs)`. The offset
- * differs by key, so that not all clients reset at :00.
+ * The length and offset of a key's windows. Window `n` covers
+ * `[n × lengthMs + offsetMs, (n + 1) × lengthMs + offsetMs)`. The offset differs by key, so that not all
+ * clients reset at :00.
  */
-export interface WindowGrid {
+export interface WindowAlignment {
   readonly lengthMs: DurationMs;
   readonly offsetMs: DurationMs;
 }
 
 /** The index of the window that holds `now`. */
-export const windowAt = (grid: WindowGrid, now: EpochMs): number =>
-  Math.floor((now - grid.offsetMs) / grid.lengthMs);
+export const windowAt = (alignment: WindowAlignment, now: EpochMs): number =>
+  Math.floor((now - alignment.offsetMs) / alignment.lengthMs);
 /** The first millisecond of window `index`. */
-export const windowStart = (grid: WindowGrid, index: number): EpochMs =>
-  (index * grid.lengthMs + grid.offsetMs) as EpochMs;
+export const windowStart = (alignment: WindowAlignment, index: number): EpochMs =>
+  (index * alignment.lengthMs + alignment.offsetMs) as EpochMs;
 /** The first millisecond after window `index`. */
-export const windowEnd = (grid: WindowGrid, index: number): EpochMs => windowStart(grid, index + 1);
+export const windowEnd = (alignment: WindowAlignment, index: number): EpochMs =>
+  windowStart(alignment, index + 1);
 
 const UNIT_MS: Readonly<Record<string, number>> = {
   ms: 1,
@@ -65,12 +67,12 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 
 /** Reads `"500ms"`, `"10s"`, `"1m"`, `"1.5h"`, `"30d"`; `undefined` for anything else. */
 export function parseDuration(text: string): DurationMs | undefined {
-  const found = /^(\d{1,9})(?:\.(\d{1,6}))?(ms|s|m|h|d)$/.exec(text);
-  const unitMs = UNIT_MS[found?.[3] ?? ""];
-  if (found === null || unitMs === undefined) return undefined;
+  const match = /^(\d{1,9})(?:\.(\d{1,6}))?(ms|s|m|h|d)$/.exec(text);
+  const unitMs = UNIT_MS[match?.[3] ?? ""];
+  if (match === null || unitMs === undefined) return undefined;
   // Uses whole digits and a single division, because 1.001 × 1000 is not exactly 1001 in binary fractions.
-  const fraction = found[2] ?? "";
-  const value = (Number(`${found[1]}${fraction}`) * unitMs) / 10 ** fraction.length;
+  const fraction = match[2] ?? "";
+  const value = (Number(`${match[1]}${fraction}`) * unitMs) / 10 ** fraction.length;
   return Number.isInteger(value) ? durationMs(value) : undefined;
 }
 

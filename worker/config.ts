@@ -1,202 +1,240 @@
-/** From bindings, variables and options to a limiter, or to a list of everything that is wrong with them. */
+/** Builds a limiter from bindings, variables and options, or lists everything that is wrong with them. */
 
-import { describeUnusable, type Env, findUnusable, isOn, omitVariables } from "../coordinator/env.ts";
-import { type Objects, objectsOf } from "../coordinator/objects.ts";
+import {
+  describeInvalidVariable,
+  type Env,
+  findInvalidVariables,
+  isEnabled,
+  omitVariables,
+} from "../coordinator/env.ts";
+import { type ObjectNamespaces, resolveNamespaces } from "../coordinator/objects.ts";
 import bundled from "../rules.json";
 import { HEADER_STYLES, type HeaderStyle } from "../shared/headers.ts";
-import { NO_KEY_SECRET, shortToken } from "../shared/keys/weak-secrets.ts";
-import { readProxies, type TrustedProxies } from "../shared/request/proxies.ts";
-import { byCode } from "../shared/rules/answers.ts";
+import { describeShortToken, NO_KEY_SECRET } from "../shared/keys/weak-secrets.ts";
+import { parseTrustedProxies, type TrustedProxies } from "../shared/request/proxies.ts";
 import { identifyCounters, type LimiterIdentity } from "../shared/rules/counter-identity.ts";
+import { withCostFromCode } from "../shared/rules/response-cost.ts";
 import { formatProblem, type ParsedRules, parseRules, type Rule } from "../shared/rules/rule.ts";
 import { type ParsedRuleIds, parseRuleIds, type RuleIds } from "../shared/rules/rule-ids.ts";
-import { versionsApart } from "../shared/rules/rule-versions.ts";
+import { createVersionResolver } from "../shared/rules/rule-versions.ts";
 import { isSecretBinding } from "../shared/rules/variable-kinds.ts";
-import { formatVariable, variableProblems } from "../shared/rules/variables.ts";
+import { findVariableProblems, formatVariableProblem } from "../shared/rules/variables.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
-import { Guesses } from "./api/guesses.ts";
+import { TokenGuessThrottle } from "./api/guesses.ts";
 import { Tokens } from "./api/tokens.ts";
-import { ANYONE, type Readers, readersOf, readersProblems } from "./cors.ts";
+import { ALLOW_ANY_ORIGIN, type CorsPolicy, findCorsProblems, parseCorsOrigins } from "./cors.ts";
 import { type KeySecrets, loadKeySecrets } from "./key-secrets.ts";
 import { Limiter } from "./limiter.ts";
 import { writeLog } from "./log.ts";
-import { markOf } from "./origin.ts";
-import type { Background } from "./owners/courier.ts";
-import { findPlatform, type Platform } from "./platform.ts";
-import { secretWords } from "./secret.ts";
+import { getDeploymentMark } from "./origin.ts";
+import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import { loadPlatform, type Platform } from "./platform.ts";
+import { deriveSecret } from "./secret.ts";
 import type { Settings } from "./settings.ts";
 import { findSharedNames } from "./shared-names.ts";
-import { undeclared } from "./undeclared.ts";
+import { describeMissingObjects } from "./undeclared.ts";
 
-export type Configured = {
+export type ResolvedConfig = {
   /** Marks requests that this deployment sends to its origin. */
   readonly mark: string;
-  readonly guesses: Guesses;
+  readonly guesses: TokenGuessThrottle;
   readonly tokens: Tokens;
-  /** Variables with a value of the wrong type. Remove them from a request's `env` with `omitVariables`. */
+  /**
+   * The variables whose value has the wrong type. Remove them from a request's `env` with `omitVariables`.
+   */
   readonly unusable: readonly (keyof Env)[];
   readonly backgroundOf: Platform["backgroundOf"];
   /** The Durable Objects: those that are bound, or else the Worker's own exports. */
-  readonly objects: Partial<Objects>;
+  readonly objects: Partial<ObjectNamespaces>;
   readonly headers: HeaderStyle;
-  /** The pages that may read a denial. */
-  readonly readers: Readers;
+  /** The origins that may read a rejection (CORS). */
+  readonly readers: CorsPolicy;
   readonly proxies: TrustedProxies | undefined;
   /** Lists the rules of all limiters that this isolate knows, for `check --url`. */
   readonly listLimiters: () => readonly LimiterIdentity[];
-  /** All that is wrong, in words. */
+  /** A readable message for each configuration problem. */
   readonly problems: readonly string[];
 } & (
   | {
       readonly ok: true;
       readonly limiter: Limiter;
-      /** Rules that cannot be read: the others hold. */
+      /** The invalid rules that were skipped. The other rules still apply. */
       readonly leftOut: readonly string[];
     }
   | { readonly ok: false }
 );
 
-/** The rules of a limiter as somebody wrote them: in code, or else in the variable, or else in the bundled file. */
-const writtenRules = (env: Env, settings: Settings): unknown =>
+/**
+ * Returns a limiter's unparsed rules: from code, or else from the RULES variable, or else from the bundled
+ * file.
+ */
+const selectRawRules = (env: Env, settings: Settings): unknown =>
   settings.rules ?? env.RULES ?? settings.bundled;
 
 const readIds = (env: Env): ParsedRuleIds => parseRuleIds(env.RULE_IDS, epochMs(Date.now()));
 
 /**
- * Builds the limiter. Call it within a request: hashing and random numbers are not to be had before. A rule that
- * can be read holds, whatever is wrong with the others.
+ * Builds the limiter. Call it within a request, because hashing and random numbers are not available in the
+ * global scope. Each valid rule applies, even if other rules are invalid.
  *
- * If KEY_SECRET or a stored TRUSTED_PROXIES cannot be read, there is no limiter. The default key is public and leads to other
- * counters, and without the proxies all of their clients would share one counter.
+ * If KEY_SECRET or a stored TRUSTED_PROXIES cannot be read, no limiter is built. The default key is public
+ * and maps to different counters. Without the list of proxies, all clients behind a proxy would share one
+ * counter.
  */
-export async function configure(
+export async function buildConfig(
   bindings: Env,
   settings: Settings = {},
-  parsed = parseRules(writtenRules(bindings, settings), undefined, readIds(bindings).ids),
+  parsed = parseRules(selectRawRules(bindings, settings), undefined, readIds(bindings).ids),
   loaded?: KeySecrets,
-): Promise<Configured> {
+): Promise<ResolvedConfig> {
   const keySecrets = loaded ?? (await loadKeySecrets(bindings));
-  const unusable = findUnusable(bindings).filter((name) => !settings.unread?.includes(name));
+  const invalidNames = findInvalidVariables(bindings).filter((name) => !settings.unread?.includes(name));
   // A variable that is null counts as not set. `loadKeySecrets` reports KEY_SECRET.
-  const problems = unusable
+  const problems = invalidNames
     .filter((name) => bindings[name] !== null && name !== "KEY_SECRET")
-    .map((name) => describeUnusable(name, bindings[name]));
+    .map((name) => describeInvalidVariable(name, bindings[name]));
   if (!keySecrets.ok)
     problems.push(...keySecrets.problems.map((problem) => `${problem}; no rule applies until this is fixed`));
-  const usable = omitVariables(bindings, unusable);
-  const { exported, backgroundOf } = await findPlatform();
-  const objects = objectsOf(usable, exported);
-  const env = { ...usable, ...objects };
-  // An unknown jurisdiction leaves no objects either, and is reported by itself.
-  if (objects.KEY_OWNER === undefined && !("KEY_OWNER" in objects)) problems.push(undeclared());
+  const validEnv = omitVariables(bindings, invalidNames);
+  const { exported, backgroundOf } = await loadPlatform();
+  const objects = resolveNamespaces(validEnv, exported);
+  const env = { ...validEnv, ...objects };
+  // An unknown jurisdiction also leaves no namespaces, but it is reported separately.
+  if (objects.KEY_OWNER === undefined && !("KEY_OWNER" in objects)) problems.push(describeMissingObjects());
   if (!parsed.ok) problems.push(...parsed.problems.map(formatProblem));
-  problems.push(...readIds(bindings).problems.map(formatVariable));
+  problems.push(...readIds(bindings).problems.map(formatVariableProblem));
   const style = settings.headers ?? env.HEADERS;
-  const pages = settings.corsOrigins ?? env.CORS_ORIGINS;
-  const { proxies, problems: untrusted } = readProxies(keySecrets.ok ? keySecrets.trustedProxies : undefined);
-  const wrong = [...variableProblems({ ...env, HEADERS: style }), ...readersProblems(pages), ...untrusted];
-  problems.push(...wrong.map(formatVariable), ...(settings.problems ?? []));
-  // Wrong tokens are counted even without a limiter, and never under the public key in place of a configured one.
+  const corsOrigins = settings.corsOrigins ?? env.CORS_ORIGINS;
+  const { proxies, problems: proxyProblems } = parseTrustedProxies(
+    keySecrets.ok ? keySecrets.trustedProxies : undefined,
+  );
+  const invalidValues = [
+    ...findVariableProblems({ ...env, HEADERS: style }),
+    ...findCorsProblems(corsOrigins),
+    ...proxyProblems,
+  ];
+  problems.push(...invalidValues.map(formatVariableProblem), ...(settings.problems ?? []));
+  // Failed token attempts are counted even without a limiter. If the configured key cannot be read, they are
+  // hashed with a random key, never with the public default.
   const keySecret = keySecrets.ok ? keySecrets.keySecret : crypto.randomUUID();
   const secrets = {
-    keys: await secretWords("keys", keySecret),
-    sample: await secretWords("sample", keySecret),
+    keys: await deriveSecret("keys", keySecret),
+    sample: await deriveSecret("sample", keySecret),
   };
   const common = {
-    mark: markOf(env),
-    guesses: new Guesses(env, secrets),
+    mark: getDeploymentMark(env),
+    guesses: new TokenGuessThrottle(env, secrets),
     tokens: new Tokens(),
-    unusable,
+    unusable: invalidNames,
     backgroundOf,
     objects,
     headers: HEADER_STYLES.find((known) => known === style) ?? "draft-10",
-    readers: readersOf(pages) ?? ANYONE,
+    readers: parseCorsOrigins(corsOrigins) ?? ALLOW_ANY_ORIGIN,
     proxies,
-    listLimiters: () => Configuration.listLimiters(bindings, settings),
+    listLimiters: () => ConfigLoader.listLimiters(bindings, settings),
     problems,
   } as const;
-  const rules = settings.costAfter === undefined ? parsed.rules : parsed.rules.map(byCode);
+  const rules = settings.costAfter === undefined ? parsed.rules : parsed.rules.map(withCostFromCode);
   const leftOut = parsed.ok ? [] : parsed.leftOut;
-  // Nobody knows which requests an unreadable rule was for: an operator who wants them refused has all requests refused.
-  const isRefused = leftOut.length > 0 && isOn(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
-  if (!keySecrets.ok || objects.KEY_OWNER === undefined || rules.length === 0 || isRefused)
+  // It is unknown which requests an invalid rule was meant to match, so failing closed rejects all requests.
+  const failsClosed = leftOut.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
+  if (!keySecrets.ok || objects.KEY_OWNER === undefined || rules.length === 0 || failsClosed)
     return { ok: false, ...common };
   return { ok: true, limiter: new Limiter(env, rules, secrets, settings.table), leftOut, ...common };
 }
 
 /**
- * The limiters that modules made, in the order of the modules, which is the same in every isolate. The deployed one is the last, as a
- * Worker that makes others may not use it. Limiters that requests made are not here: each isolate may make them in another order.
+ * The limiters that were created at module scope, in module order, which is the same in every isolate. The
+ * deployable Worker's limiter is last, because a Worker that creates other limiters may not use it. Limiters
+ * created during requests are not listed, because each isolate may create them in a different order.
  */
-const inOrder: Configuration[] = [];
-/** The name of the rule that has each version; see rule-versions.ts. */
+const moduleConfigs: ConfigLoader[] = [];
+/** Maps each rule version to the name of its rule; see rule-versions.ts. */
 const versionNames = new Map<string, string>();
 
 /** How often secrets are read from the Secrets Store again. Isolates that disagree on KEY_SECRET have separate counters. */
 const RELOAD_MS = 60_000;
-/** The same while they have never been read, and no rule applies. */
+/**
+ * The reload interval while the secrets have never been read successfully. No rule applies during that time.
+ */
 const RETRY_MS = 5_000;
 
-/** For callers without a context. The platform's own `waitUntil` takes its place where there is one. */
-const NO_CONTEXT: Background = { waitUntil: () => {} };
+/**
+ * A stand-in for callers without an execution context. The platform's own `waitUntil` replaces it where
+ * available.
+ */
+const NO_CONTEXT: WaitUntilContext = { waitUntil: () => {} };
 
-/** The configuration of one isolate, made by its first request, and again when a secret in the Secrets Store has changed. */
-export class Configuration {
+/**
+ * Loads and caches a limiter's configuration in one isolate. The first request builds it. It is rebuilt when
+ * a secret in the Secrets Store has changed.
+ */
+export class ConfigLoader {
   readonly #settings: Settings;
-  #configured: Configured | undefined;
-  /** The secrets that `#configured` was built with. */
+  #config: ResolvedConfig | undefined;
+  /** The secrets that `#config` was built with. */
   #secrets: KeySecrets | undefined;
-  /** When to read the Secrets Store again; `undefined` if it is not used. A time survives a cancelled request, unlike a flag. */
+  /**
+   * When to read the Secrets Store again, or `undefined` if it is not used. This is a time and not a flag,
+   * because a cancelled request would leave a flag set forever.
+   */
   #reloadAt: number | undefined;
-  /** When plans merge, so that the rules have to be read again; see rule-ids.ts. */
+  /** The time at which plans merge (`merge_at`) and the rules must be parsed again; see rule-ids.ts. */
   #expiresAt: EpochMs | undefined;
 
   constructor(settings: Settings = {}) {
     this.#settings = settings;
-    // While modules are read the clock stands at 0. The deployed one is made before all others.
-    if (inOrder.length === 0 || Date.now() === 0) inOrder.splice(-1, 0, this);
+    // `Date.now()` is 0 while modules are evaluated. The deployable Worker's loader is created before all
+    // others.
+    if (moduleConfigs.length === 0 || Date.now() === 0) moduleConfigs.splice(-1, 0, this);
   }
 
-  /** Reads the rules of the limiters before this one first, as the versions of rules depend on their order. */
-  #read(env: Env, ids: RuleIds | undefined): ParsedRules {
-    const read = (one: Configuration, isOrdered: boolean): ParsedRules =>
-      parseRules(writtenRules(env, one.#settings), versionsApart(versionNames, isOrdered), ids);
-    for (const one of inOrder) {
-      const parsed = read(one, true);
-      if (one === this) return parsed;
+  /** Parses the rules of all earlier limiters first, because rule versions depend on that order. */
+  #parseRules(env: Env, ids: RuleIds | undefined): ParsedRules {
+    const parse = (loader: ConfigLoader, isOrdered: boolean): ParsedRules =>
+      parseRules(selectRawRules(env, loader.#settings), createVersionResolver(versionNames, isOrdered), ids);
+    for (const loader of moduleConfigs) {
+      const parsed = parse(loader, true);
+      if (loader === this) return parsed;
     }
-    return findSharedNames(read(this, false));
+    return findSharedNames(parse(this, false));
   }
 
-  /** Lists the limiters that modules created, and the one with these settings. */
-  static listLimiters(env: Env, own: Settings): readonly LimiterIdentity[] {
+  /** Lists the limiters that were created at module scope, and the one with these settings. */
+  static listLimiters(env: Env, ownSettings: Settings): readonly LimiterIdentity[] {
     const { ids } = readIds(env);
-    const ordered = inOrder.map((one) => one.#settings);
-    return [...new Set([...ordered, own])].map((settings) => {
+    const ordered = moduleConfigs.map((loader) => loader.#settings);
+    return [...new Set([...ordered, ownSettings])].map((settings) => {
       const isOrdered = ordered.includes(settings);
-      const written = writtenRules(env, settings);
-      const { rules } = parseRules(written, versionsApart(versionNames, isOrdered), ids);
+      const rawRules = selectRawRules(env, settings);
+      const { rules } = parseRules(rawRules, createVersionResolver(versionNames, isOrdered), ids);
       const hasOwnRules = settings.rules !== undefined;
-      return { hasOwnRules, isCreatedInRequest: !isOrdered, rules: identifyCounters(written, rules) };
+      return { hasOwnRules, isCreatedInRequest: !isOrdered, rules: identifyCounters(rawRules, rules) };
     });
   }
 
   /**
-   * Concurrent first requests may each build one; all use the first that is done. A request must not await another request's promise.
-   * @param ctx of an HTTP request, which never waits for a reload. Other callers wait for it if they would otherwise fail.
+   * Returns the configuration, and builds it if necessary. Concurrent first requests may each build one,
+   * because a request must not await another request's promise. All of them use the first that finishes.
+   * @param ctx the context of an HTTP request, which never waits for a reload. Callers without a context wait
+   *   for a reload if they would otherwise fail.
    */
-  for(env: Env, ctx?: Background): Configured | Promise<Configured> {
+  for(env: Env, ctx?: WaitUntilContext): ResolvedConfig | Promise<ResolvedConfig> {
     if (this.#expiresAt !== undefined && Date.now() >= this.#expiresAt) {
-      this.#configured = undefined;
+      this.#config = undefined;
       this.#expiresAt = undefined;
     }
-    const configured = this.#configured;
-    if (configured === undefined) return this.#build(env);
-    if (this.#reloadAt === undefined || Date.now() < this.#reloadAt) return configured;
-    return this.#reload(env, configured, ctx);
+    const config = this.#config;
+    if (config === undefined) return this.#build(env);
+    if (this.#reloadAt === undefined || Date.now() < this.#reloadAt) return config;
+    return this.#reload(env, config, ctx);
   }
 
-  #reload(env: Env, current: Configured, ctx: Background | undefined): Configured | Promise<Configured> {
+  #reload(
+    env: Env,
+    current: ResolvedConfig,
+    ctx: WaitUntilContext | undefined,
+  ): ResolvedConfig | Promise<ResolvedConfig> {
     this.#scheduleReload();
     const reloaded = this.#build(env, true).catch((error: unknown) => {
       writeLog("error", () => ({ event: "limiter-fault", error: String(error) }));
@@ -211,8 +249,11 @@ export class Configuration {
     this.#reloadAt = Date.now() + (this.#secrets?.ok ? RELOAD_MS : RETRY_MS);
   }
 
-  /** Returns the current configuration, unless these secrets call for a new one. A failed read never replaces working secrets. */
-  #keep(secrets: KeySecrets): Configured | undefined {
+  /**
+   * Returns the current configuration, unless these secrets require a new one. A failed read never replaces
+   * working secrets.
+   */
+  #getReusableConfig(secrets: KeySecrets): ResolvedConfig | undefined {
     const old = this.#secrets;
     const isSame =
       !secrets.ok ||
@@ -220,20 +261,22 @@ export class Configuration {
         old.keySecret === secrets.keySecret &&
         // A list is a plain variable, and cannot change.
         (typeof secrets.trustedProxies !== "string" || old.trustedProxies === secrets.trustedProxies));
-    return isSame ? this.#configured : undefined;
+    return isSame ? this.#config : undefined;
   }
 
-  async #build(env: Env, isReload = false): Promise<Configured> {
-    // When plans merge, a Secrets Store that happens to fail must not take the working secrets away.
+  async #build(env: Env, isReload = false): Promise<ResolvedConfig> {
+    // A rebuild for merged plans reuses the working secrets, so that a Secrets Store failure at that moment
+    // cannot remove them.
     const secrets = !isReload && this.#secrets?.ok ? this.#secrets : await loadKeySecrets(env);
     if (isReload && !secrets.ok)
       writeLog("error", () => ({ event: "bad-config", problems: secrets.problems }));
     const { ids } = readIds(env);
     const built =
-      this.#keep(secrets) ?? (await configure(env, this.#settings, this.#read(env, ids), secrets));
+      this.#getReusableConfig(secrets) ??
+      (await buildConfig(env, this.#settings, this.#parseRules(env, ids), secrets));
     // Another request may have finished in the meantime.
-    const kept = this.#keep(secrets);
-    if (kept !== undefined) return kept;
+    const existing = this.#getReusableConfig(secrets);
+    if (existing !== undefined) return existing;
     const { problems } = built;
     if (problems.length > 0)
       writeLog("error", () => ({
@@ -241,25 +284,27 @@ export class Configuration {
         problems,
         ...(built.ok && { leftOut: built.leftOut }),
       }));
-    if (built.ok) this.#warn(env, built.limiter.rules);
-    this.#configured = built;
+    if (built.ok) this.#logWarnings(env, built.limiter.rules);
+    this.#config = built;
     this.#secrets = secrets;
     this.#expiresAt = ids?.expiresAt;
     if (isSecretBinding(env.KEY_SECRET) || isSecretBinding(env.TRUSTED_PROXIES)) this.#scheduleReload();
     return built;
   }
 
-  #warn({ KEY_SECRET, ADMIN_TOKEN, VIEW_TOKEN }: Env, all: readonly Rule[]): void {
-    // Other limiters take 0 for no limit at all, and somebody may have meant that.
-    const rules = all.flatMap(({ limit, name }) => (limit === 0 ? name : []));
+  #logWarnings({ KEY_SECRET, ADMIN_TOKEN, VIEW_TOKEN }: Env, allRules: readonly Rule[]): void {
+    // Other rate limiters treat a limit of 0 as unlimited, and the author may have meant that.
+    const rules = allRules.flatMap(({ limit, name }) => (limit === 0 ? name : []));
     if (rules.length > 0) writeLog("warn", () => ({ event: "denies-all", rules }));
     const tokens = this.#settings.hasApi
-      ? [shortToken(ADMIN_TOKEN, "ADMIN_TOKEN"), shortToken(VIEW_TOKEN, "VIEW_TOKEN")]
+      ? [describeShortToken(ADMIN_TOKEN, "ADMIN_TOKEN"), describeShortToken(VIEW_TOKEN, "VIEW_TOKEN")]
       : [];
-    const problems = [KEY_SECRET ? undefined : NO_KEY_SECRET, ...tokens].filter((one) => one !== undefined);
+    const problems = [KEY_SECRET ? undefined : NO_KEY_SECRET, ...tokens].filter(
+      (problem) => problem !== undefined,
+    );
     if (problems.length > 0) writeLog("warn", () => ({ event: "weak-secret", problems }));
   }
 }
 
-/** The deployable Worker's: by its variables, or else by the file of rules beside them. */
-export const deployed = new Configuration({ bundled, hasApi: true });
+/** The configuration of the deployable Worker: from its variables, or else from the bundled rules file. */
+export const deployedConfig = new ConfigLoader({ bundled, hasApi: true });

@@ -1,59 +1,66 @@
-/** The pages whose scripts may read the limiter's own answers: `CORS_ORIGINS`. */
+/** CORS for the limiter's own responses, configured by `CORS_ORIGINS`. */
 import { quote } from "../shared/quote.ts";
 import type { VariableProblem } from "../shared/rules/variables.ts";
 
-/** The pages that may read a denial, by their origins. */
-export interface Readers {
+/** The origins that may read a rejection. */
+export interface CorsPolicy {
   readonly anyone: boolean;
-  /** Pages that may also read the answers to requests with credentials. */
+  /** Explicitly listed origins, which may also read the responses to requests with credentials. */
   readonly origins: ReadonlySet<string>;
 }
 
-export const ANYONE: Readers = { anyone: true, origins: new Set() };
+export const ALLOW_ANY_ORIGIN: CorsPolicy = { anyone: true, origins: new Set() };
 
 const ALLOWED = "*, none, or origins such as https://app.example.com, with a comma between two";
 
-/** An `Origin` header as browsers and apps send it, perhaps with a slash at the end. Apps have schemes of their own. */
+/**
+ * Matches an `Origin` header as browsers and apps send it, with an optional trailing slash. Apps use custom
+ * schemes.
+ */
 const ORIGIN = /^[a-z][a-z\d+.-]*:\/\/[^\s/?#@*]+\/?$/i;
 
-/** Reads `CORS_ORIGINS`; `undefined` when it cannot be one. */
-export function readersOf(said: unknown): Readers | undefined {
-  if (said === undefined) return ANYONE;
-  const list: unknown = typeof said === "string" ? said.split(/[\s,]+/).filter((one) => one !== "") : said;
+/** Parses `CORS_ORIGINS`. Returns `undefined` if the value is invalid. */
+export function parseCorsOrigins(value: unknown): CorsPolicy | undefined {
+  if (value === undefined) return ALLOW_ANY_ORIGIN;
+  const list: unknown =
+    typeof value === "string" ? value.split(/[\s,]+/).filter((entry) => entry !== "") : value;
   if (!Array.isArray(list)) return undefined;
-  const wanted = list.length === 1 && list[0] === "none" ? [] : list;
-  const origins = wanted.filter((one) => one !== "*").map(originOf);
+  const entries = list.length === 1 && list[0] === "none" ? [] : list;
+  const origins = entries.filter((entry) => entry !== "*").map(normalizeOrigin);
   if (origins.includes(undefined)) return undefined;
-  return { anyone: wanted.includes("*"), origins: new Set(origins as string[]) };
+  return { anyone: entries.includes("*"), origins: new Set(origins as string[]) };
 }
 
-export const readersProblems = (said: unknown): readonly VariableProblem[] =>
-  readersOf(said) === undefined ? [{ name: "CORS_ORIGINS", found: quote(said), allowed: ALLOWED }] : [];
+export const findCorsProblems = (value: unknown): readonly VariableProblem[] =>
+  parseCorsOrigins(value) === undefined
+    ? [{ name: "CORS_ORIGINS", found: quote(value), allowed: ALLOWED }]
+    : [];
 
-/** An origin as browsers write it: in lower case, without the scheme's usual port. */
-function originOf(written: unknown): string | undefined {
-  if (typeof written !== "string" || !ORIGIN.test(written) || !URL.canParse(written)) return undefined;
-  const { origin } = new URL(written);
-  return origin === "null" ? written.toLowerCase().replace(/\/$/, "") : origin;
+/** Returns an origin as browsers send it: in lower case, without the scheme's default port. */
+function normalizeOrigin(value: unknown): string | undefined {
+  if (typeof value !== "string" || !ORIGIN.test(value) || !URL.canParse(value)) return undefined;
+  const { origin } = new URL(value);
+  return origin === "null" ? value.toLowerCase().replace(/\/$/, "") : origin;
 }
 
 /**
- * The headers that let the page which sent a request read the answer; `undefined` for a request that names none. With
- * credentials any page could find out what a visitor has left on this site: so only pages of the same site may, and named ones.
+ * Returns the CORS headers for a request, or `undefined` if it has no `Origin` header. Credentials are
+ * allowed only for same-site and explicitly listed origins. Otherwise any page could find out a visitor's
+ * remaining quota.
  */
-export function corsHeaders(
+export function buildCorsHeaders(
   { headers }: Request,
-  { anyone, origins }: Readers,
+  { anyone, origins }: CorsPolicy,
 ): Record<string, string> | undefined {
   const origin = headers.get("Origin");
   if (origin === null) return undefined;
-  const isNamed = origins.has(origin);
-  if (!isNamed && !anyone) return { Vary: "Origin" };
+  const isListed = origins.has(origin);
+  if (!isListed && !anyone) return { Vary: "Origin" };
   // Browsers do not let scripts set this header.
   const isSameSite = headers.get("Sec-Fetch-Site")?.startsWith("same-") === true;
   return {
     "Access-Control-Allow-Origin": origin,
-    ...((isNamed || isSameSite) && { "Access-Control-Allow-Credentials": "true" }),
+    ...((isListed || isSameSite) && { "Access-Control-Allow-Credentials": "true" }),
     Vary: "Origin",
   };
 }

@@ -1,63 +1,72 @@
-/** The deployable Worker in front of a site: its API and its page are answered here, and every other request is limited. */
+/**
+ * The request handler of the deployable Worker, which runs in front of an origin. It serves the API and the
+ * dashboard, and rate-limits every other request.
+ */
 import type { Env } from "../coordinator/env.ts";
 import type { HostAndPath } from "../shared/request/url.ts";
 import { epochMs } from "../shared/time.ts";
-import { hasToTell, told, unreadable } from "./answer.ts";
-import { isApi } from "./api/api.ts";
-import { pageOrApi } from "./api/page.ts";
-import type { Configured } from "./config.ts";
-import { headWith } from "./heads.ts";
-import { isAlone, isLoop, toOrigin } from "./origin.ts";
-import type { Background } from "./owners/courier.ts";
-import { popHere } from "./place.ts";
-import { Visit } from "./request.ts";
-import { destinationOf } from "./request-traits.ts";
-import { settle } from "./settle.ts";
+import { isApiPath } from "./api/api.ts";
+import { handleDashboardOrApi } from "./api/page.ts";
+import type { ResolvedConfig } from "./config.ts";
+import { getCurrentPop } from "./location.ts";
+import { forwardToOrigin, isLoop, isStandalone } from "./origin.ts";
+import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import { parseForwardableTarget } from "./request-attributes.ts";
+import { RequestContext } from "./request-context.ts";
+import { addRateLimitHeaders, buildBadUrlResponse, needsRateLimitHeaders } from "./response.ts";
+import { getResponseInit } from "./response-init.ts";
+import { settleResponse } from "./settle.ts";
 
-/** Tells requests of the site from calls of the API and the live page. A promise only where it has to wait. */
-export function handle(
+/** Routes a request to the API, the dashboard or the limiter. Returns a promise only if it has to wait. */
+export function handleRequest(
   request: Request,
   env: Env,
-  background: Background,
-  config: Configured,
+  ctx: WaitUntilContext,
+  config: ResolvedConfig,
 ): Response | Promise<Response> {
-  const where = destinationOf(request);
-  if (where === undefined) return unreadable();
-  if (isApi(where, env)) return pageOrApi(request, where, env, config, background);
-  const alone = isAlone(where, env) ? where : undefined;
-  // A Worker that is alone sends nothing that could come back.
-  if (alone === undefined && isLoop(request, config))
+  const target = parseForwardableTarget(request);
+  if (target === undefined) return buildBadUrlResponse();
+  if (isApiPath(target, env)) return handleDashboardOrApi(request, target, env, config, ctx);
+  const standaloneTarget = isStandalone(target, env) ? target : undefined;
+  // A Worker without an origin forwards nothing, so no request can loop.
+  if (standaloneTarget === undefined && isLoop(request, config))
     return new Response("this request came back to the Worker that sent it\n", { status: 508 });
-  const visit = new Visit(request, env, config, background);
-  const refused = visit.enter(where);
-  return refused instanceof Promise ? answerLater(visit, refused, alone) : answer(visit, refused, alone);
+  const requestContext = new RequestContext(request, env, config, ctx);
+  const rejection = requestContext.enter(target);
+  return rejection instanceof Promise
+    ? respondAsync(requestContext, rejection, standaloneTarget)
+    : respond(requestContext, rejection, standaloneTarget);
 }
 
-// Functions of their own: a closure in `handle` would cost each request the scope that it closes over.
+// These are separate functions because a closure in `handleRequest` would allocate its scope for every
+// request.
 
-async function answerLater(
-  visit: Visit,
-  refused: Promise<Response | undefined>,
-  alone: HostAndPath | undefined,
+async function respondAsync(
+  requestContext: RequestContext,
+  rejection: Promise<Response | undefined>,
+  standaloneTarget: HostAndPath | undefined,
 ): Promise<Response> {
-  return answer(visit, await refused, alone);
+  return respond(requestContext, await rejection, standaloneTarget);
 }
 
-/** @param alone where the request went, if there is no origin to hand it to */
-const answer = (
-  visit: Visit,
-  refused: Response | undefined,
-  alone: HostAndPath | undefined,
+/** @param standaloneTarget the request's host and path, if there is no origin to forward it to */
+const respond = (
+  requestContext: RequestContext,
+  rejection: Response | undefined,
+  standaloneTarget: HostAndPath | undefined,
 ): Response | Promise<Response> =>
-  refused ?? (alone === undefined ? answerOfOrigin(visit) : ownAnswer(visit, alone));
+  rejection ??
+  (standaloneTarget === undefined
+    ? fetchFromOrigin(requestContext)
+    : buildStandaloneResponse(requestContext, standaloneTarget));
 
-const answerOfOrigin = (visit: Visit): Promise<Response> =>
-  visit.through((request) => toOrigin(request, visit.env, visit.config));
+const fetchFromOrigin = (requestContext: RequestContext): Promise<Response> =>
+  requestContext.runHandler((request) => forwardToOrigin(request, requestContext.env, requestContext.config));
 
-/** The built-in answer, where the Worker is alone. */
-function ownAnswer(visit: Visit, { pathname }: HostAndPath): Response {
-  if (visit.siteEnded !== undefined) settle(visit, new Response(null));
-  const body = { pop: popHere(visit.request), path: pathname };
-  if (!hasToTell(visit)) return Response.json(body);
-  return Response.json(body, headWith(200, told(visit, epochMs(Date.now()))));
+/** The built-in response of a Worker that has no origin. */
+function buildStandaloneResponse(requestContext: RequestContext, { pathname }: HostAndPath): Response {
+  if (requestContext.onHandlerEnd !== undefined) settleResponse(requestContext, new Response(null));
+  const body = { pop: getCurrentPop(requestContext.request), path: pathname };
+  if (!needsRateLimitHeaders(requestContext)) return Response.json(body);
+  return Response.json(body, getResponseInit(200, addRateLimitHeaders(requestContext, epochMs(Date.now()))));
 }

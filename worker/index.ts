@@ -1,8 +1,8 @@
 /** The deployable Worker: a limiter in front of an origin, and the two Durable Object classes it needs. */
 
 import { type Env, omitVariables } from "../coordinator/env.ts";
-import { type Configured, deployed } from "./config.ts";
-import { handle } from "./front.ts";
+import { deployedConfig, type ResolvedConfig } from "./config.ts";
+import { handleRequest } from "./front.ts";
 
 export { KeyOwner } from "../coordinator/key-owner.ts";
 export { RegionHub } from "../coordinator/region-hub.ts";
@@ -10,10 +10,10 @@ export { RateLimiter } from "./api/service-binding.ts";
 
 const worker: { fetch(request: Request, env: Env, ctx: ExecutionContext): Response | Promise<Response> } = {
   fetch(request, env, ctx) {
-    const config = deployed.for(env, ctx);
+    const config = deployedConfig.for(env, ctx);
     return config instanceof Promise
       ? handleFirst(request, env, ctx, config)
-      : handle(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
+      : handleRequest(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
   },
 };
 export default worker;
@@ -23,8 +23,8 @@ async function handleFirst(
   request: Request,
   env: Env,
   ctx: ExecutionContext,
-  configured: Promise<Configured>,
+  pendingConfig: Promise<ResolvedConfig>,
 ): Promise<Response> {
-  const config = await configured;
-  return handle(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
+  const config = await pendingConfig;
+  return handleRequest(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
 }

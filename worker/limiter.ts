@@ -1,60 +1,65 @@
 /**
- * The limiter of one isolate: the compiled rules, the clients that the isolate knows, and its ways to owners and hub.
+ * The limiter of one isolate. It holds the compiled rules, the clients that the isolate knows, and its
+ * connections to owners and to the hub.
  *
- *   a client's request ─▶ decide: which rules? ─┐                ┌─▶ denied
- *                                               ├─▶ decideUnder ─┤
- *   a caller's keys (api/named-keys.ts) ────────┘                └─▶ admitted ─▶ charge, by the answer (settle.ts)
+ *    an HTTP request ─▶ decide: match rules ─┐                    ┌─▶ rejected
+ *                                            ├─▶ decideWithRules ─┤
+ *    a caller's keys (api/named-keys.ts) ────┘                    └─▶ allowed ─▶ charge, by the response (settle.ts)
  *
- * A decision needs no I/O where the isolate has credit or knows of a block. Else the request waits for the client's owner
- * (owners/owner-client.ts), which other requests may have asked already.
+ * A decision needs no I/O if the isolate has a lease or local allowance left, or knows that the client is
+ * blocked. Otherwise the request waits for the client's owner (owners/owner-client.ts). Another request may
+ * already have sent the lease request.
  */
 
-import { type Env, isOn } from "../coordinator/env.ts";
+import { type Env, isEnabled } from "../coordinator/env.ts";
 import { sleep } from "../coordinator/timer.ts";
 import { KeySample } from "../shared/accuracy/key-sample.ts";
-import { Clients } from "../shared/isolate/clients.ts";
-import { type Decision, refusal } from "../shared/isolate/decision.ts";
-import type { TableSize } from "../shared/isolate/quiet-table.ts";
-import { Requests, type WaitingRequest } from "../shared/isolate/request.ts";
-import type { Picked } from "../shared/isolate/sampler.ts";
-import { isSpent } from "../shared/isolate/view.ts";
+import type { TableSize } from "../shared/isolate/client-table.ts";
+import { ClientStore } from "../shared/isolate/clients.ts";
+import { createRefusal, type Decision } from "../shared/isolate/decision.ts";
+import { RequestDecider, type WaitingRequest } from "../shared/isolate/request-decider.ts";
+import type { SampledRequest } from "../shared/isolate/sampler.ts";
+import { isQuotaExhausted } from "../shared/isolate/view.ts";
 import { hex64 } from "../shared/keys/hash.ts";
 import { KeyHasher, type KeyMessage } from "../shared/keys/key.ts";
-import { type Region, regionOf } from "../shared/places/region.ts";
+import { getRegion, type Region } from "../shared/places/region.ts";
 import type { RuleChange } from "../shared/protocol/change.ts";
 import type { RequestLimit } from "../shared/protocol/limit.ts";
 import type { KeyHash } from "../shared/protocol/policy.ts";
-import type { Traits } from "../shared/request/traits.ts";
+import type { RequestAttributes } from "../shared/request/attributes.ts";
 import { compileMatcher, type Matcher } from "../shared/rules/match.ts";
-import { type Countable, Counting, Requested } from "../shared/rules/requested.ts";
+import { type CountedRequest, KeyExtractor, ParsedRequest } from "../shared/rules/request-key.ts";
 import type { Rule } from "../shared/rules/rule.ts";
 import { RuleSet } from "../shared/rules/rule-set.ts";
-import { sightingOf } from "../shared/spread/picked.ts";
-import { busiest } from "../shared/telemetry/busiest.ts";
+import { buildSpreadSample } from "../shared/spread/build-sample.ts";
+import { findBusiestClients } from "../shared/telemetry/busiest.ts";
 import { Tally } from "../shared/telemetry/tally.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
-import { Watch } from "./hub/connection.ts";
+import { HubConnection } from "./hub/connection.ts";
 import { Outbox } from "./hub/outbox.ts";
-import { Lines, type WaitEnd } from "./lines.ts";
-import { Disguises } from "./observe/disguises.ts";
+import { KeyLabels } from "./key-labels.ts";
+import { getCurrentPop, readLocation, UNKNOWN_POP } from "./location.ts";
+import { HiddenIpWarnings } from "./observe/hidden-ip-warnings.ts";
 import { Observer } from "./observe/observer.ts";
-import { UnreadCosts } from "./observe/unread-costs.ts";
-import { Usage } from "./observe/usage.ts";
-import type { Background } from "./owners/courier.ts";
+import { UnreadCostWarnings } from "./observe/unread-costs.ts";
+import { UsageMeter } from "./observe/usage.ts";
 import { OwnerClient } from "./owners/owner-client.ts";
-import { placeOf, popHere, UNKNOWN_POP } from "./place.ts";
-import { ShownKeys } from "./shown-keys.ts";
+import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import { WaitQueue, type WaitQueueResult } from "./wait-queue.ts";
 
-/** How a request is counted, where the code of a site has a say in that. */
-export interface CountedAs {
-  /** How many requests it counts as; 1 unless given. */
+/** Overrides from application code for how a request is counted. */
+export interface CountingOverrides {
+  /** The number of requests that this one counts as. The default is 1. */
   readonly cost?: number | undefined;
-  /** A key to count by under a rule, instead of what the rule's `key` says; `undefined` for that. */
+  /** Returns a key that replaces the rule's `key`, or `undefined` to use the rule's. */
   readonly keyOf?: ((ruleIndex: number) => string | undefined) | undefined;
   /** The request's own limits by rule index. `rulesFor` fills them in. */
   readonly limits?: ReadonlyMap<number, RequestLimit> | undefined;
-  /** Asks the site's code, and gives the rules that decide the request then. A promise if `keyOf` cannot say the keys yet. */
-  readonly rulesFor?: ((set: RuleSet, requested: Countable) => RuleSet | Promise<RuleSet>) | undefined;
+  /**
+   * Calls the application's callbacks and returns the rules that then decide the request. Returns a promise
+   * if a callback is asynchronous. The keys are available from `keyOf` once it resolves.
+   */
+  readonly rulesFor?: ((set: RuleSet, requested: CountedRequest) => RuleSet | Promise<RuleSet>) | undefined;
 }
 
 /** The client's connection, usually the request itself. Only a queued request reads `signal`, which is created on first use. */
@@ -62,17 +67,17 @@ export interface ClientConnection {
   readonly signal: AbortSignal;
 }
 
-/** Tells the site of the rules under which a request's client has reached `warn_at`. */
-export const NEAR_LIMIT = "x-near-limit";
+/** The request header that tells the handler or origin under which rules the client has reached `warn_at`. */
+export const NEAR_LIMIT_HEADER = "x-near-limit";
 
-/** The pause between two looks at whether the hub has spoken, in ms. */
-const CATCH_UP_PAUSE = 10;
+/** How often a waiting request checks whether the hub's first frame has arrived. */
+const CATCH_UP_POLL_MS = 10;
 
-const AS_RULES_SAY: CountedAs = {};
+const NO_OVERRIDES: CountingOverrides = {};
 
-/** Two secrets made of KEY_SECRET, each 256 bits as eight words. */
-export interface Secrets {
-  /** Keys are hashed under it. */
+/** Two secrets derived from KEY_SECRET. Each has 256 bits, as eight 32-bit integers. */
+export interface DerivedSecrets {
+  /** The secret for hashing keys. */
   readonly keys: Uint32Array;
   /** Chooses the keys that are also counted exactly, to measure accuracy. */
   readonly sample: Uint32Array;
@@ -80,51 +85,51 @@ export interface Secrets {
 
 export class Limiter {
   readonly rules: readonly Rule[];
-  /** The headers that tell an origin of a limit. */
+  /** The request headers that the limiter sets for the origin: those of `tag` actions, and `x-near-limit`. */
   readonly tagHeaders: readonly string[];
   /** The region whose hub this isolate listens to. */
-  region: Region = regionOf(undefined, undefined);
-  /** Its id: 64 random bits as hex. */
+  region: Region = getRegion(undefined, undefined);
+  /** The isolate's id: 64 random bits as hex. */
   readonly isolate: string;
-  /** This isolate's clients, quiet ones and busy ones. */
-  readonly clients: Clients;
-  readonly shown: ShownKeys;
-  readonly #requests: Requests;
+  /** This isolate's clients, both below and above the threshold. */
+  readonly clients: ClientStore;
+  readonly shown: KeyLabels;
+  readonly #requests: RequestDecider;
   #match: Matcher;
   readonly #enforce: boolean;
   readonly #owners: OwnerClient;
-  readonly #lines: Lines;
-  readonly #watch: Watch;
+  readonly #waitQueue: WaitQueue;
+  readonly #hubConnection: HubConnection;
   readonly #observer: Observer;
   readonly #tally: Tally;
   readonly #outbox: Outbox;
-  /** How each rule reads keys and costs. */
-  readonly countings: readonly Counting[];
-  /** The set of no rules, from which requests by name have theirs made. */
+  /** The key and cost extractor of each rule. */
+  readonly countings: readonly KeyExtractor[];
+  /** The empty rule set. Calls that name their rules build their sets from it. */
   noRules: RuleSet;
-  /** The request that is being decided. */
-  readonly #requested: Requested;
-  /** Counts what clients use, for rules with `usage`; `undefined` if there is none. */
-  readonly usage: Usage | undefined;
-  readonly #disguises = new Disguises();
-  readonly unreadCosts: UnreadCosts = new UnreadCosts();
+  /** The request that is being decided. The object is reused for every request. */
+  readonly #currentRequest: ParsedRequest;
+  /** Meters usage for rules with `usage`. It is `undefined` if no rule has that option. */
+  readonly usage: UsageMeter | undefined;
+  readonly #hiddenIpWarnings = new HiddenIpWarnings();
+  readonly unreadCosts: UnreadCostWarnings = new UnreadCostWarnings();
   /**
-   * Call it within a request: it draws random numbers.
-   * @param table how many clients it has room for, if that is less than a site needs
+   * Construct it within a request, because it generates random numbers.
+   * @param table the size of the client table, if it should be smaller than the default
    */
-  constructor(env: Env, rules: readonly Rule[], secrets: Secrets, table?: TableSize) {
+  constructor(env: Env, rules: readonly Rule[], secrets: DerivedSecrets, table?: TableSize) {
     const random = crypto.getRandomValues(new Uint32Array(3));
-    const enforce = isOn(env.ENFORCE, true);
+    const enforce = isEnabled(env.ENFORCE, true);
     this.rules = rules;
     this.#enforce = enforce;
     this.tagHeaders = [
       ...new Set(rules.flatMap(({ action }) => (action.kind === "tag" ? [action.header] : []))),
-      ...(rules.some(({ warnAt }) => warnAt !== undefined) ? [NEAR_LIMIT] : []),
+      ...(rules.some(({ warnAt }) => warnAt !== undefined) ? [NEAR_LIMIT_HEADER] : []),
     ];
     this.#match = compileMatcher(rules, enforce);
-    this.noRules = RuleSet.none(rules, enforce);
+    this.noRules = RuleSet.empty(rules, enforce);
     this.isolate = hex64(random[0] ?? 0, random[1] ?? 0);
-    this.clients = new Clients({
+    this.clients = new ClientStore({
       isolate: this.isolate,
       seed: random[2] ?? 0,
       pop: UNKNOWN_POP,
@@ -132,15 +137,15 @@ export class Limiter {
       hashers: rules.map((rule) => new KeyHasher(secrets.keys, rule.version)),
       ...(table !== undefined && { table }),
     });
-    this.countings = rules.map((rule) => new Counting(rule));
-    this.#requested = new Requested(this.countings, this.#isSpent);
-    this.shown = new ShownKeys(this.clients, env.KEY_DISPLAY);
+    this.countings = rules.map((rule) => new KeyExtractor(rule));
+    this.#currentRequest = new ParsedRequest(this.countings, this.#isSpent);
+    this.shown = new KeyLabels(this.clients, env.KEY_DISPLAY);
     const { labelOf } = this.shown;
     const sample = new KeySample(secrets.sample);
     this.usage = rules.some(({ usage }) => usage === true)
-      ? new Usage(rules, this.isolate, secrets.keys, labelOf)
+      ? new UsageMeter(rules, this.isolate, secrets.keys, labelOf)
       : undefined;
-    this.#requests = new Requests(this.clients, {
+    this.#requests = new RequestDecider(this.clients, {
       enforce,
       ...(this.usage !== undefined && { meter: this.usage }),
       sampled: (hi, lo) => sample.has(hi, lo),
@@ -149,200 +154,208 @@ export class Limiter {
     this.#observer = new Observer(
       this.clients,
       env,
-      (charged, ruleIndex) => labelOf?.(charged, ruleIndex) ?? null,
+      (keyAndCost, ruleIndex) => labelOf?.(keyAndCost, ruleIndex) ?? null,
     );
     this.#tally = new Tally(rules);
     this.#owners = new OwnerClient(env, this.#tally);
-    this.#lines = new Lines(env);
+    this.#waitQueue = new WaitQueue(env);
     this.#outbox = new Outbox(env, this.#tally, this.usage, {
       isolate: this.isolate,
       clients: this.clients,
-      watchAgeMs: (now) => this.#watch.ageMs(now),
-      told: (since, now) => this.#observer.told(since, now),
-      busiest: (wanted, now) => busiest(this.clients, wanted, (slot) => this.shown.at(slot), now),
+      getDisconnectedMs: (now) => this.#hubConnection.getDisconnectedMs(now),
+      getDenialStatus: (since, now) => this.#observer.getDenialStatus(since, now),
+      findBusiest: (selected, now) =>
+        findBusiestClients(this.clients, selected, (slot) => this.shown.getBySlot(slot), now),
     });
-    this.#watch = new Watch(this.clients, this.#owners, env, this.#outbox, {
-      letIn: (hash, now) => this.#observer.letIn(hash, now),
-      heard: (news) => this.#tally.heard(news),
-      changes: (...heard) => this.#change(...heard),
+    this.#hubConnection = new HubConnection(this.clients, this.#owners, env, this.#outbox, {
+      onUnblock: (hash, now) => this.#observer.onUnblock(hash, now),
+      onAnnouncements: (news) => this.#tally.countAnnouncements(news),
+      onRuleChanges: (...args) => this.#applyRuleChanges(...args),
     });
   }
 
   /**
-   * Reads whose request it is and what it costs, and finds the rules that cover it; `undefined` when none does. Admitted by credit alone, or denied by a block that is
-   * known here, it is decided at once and does no I/O.
-   * @param now when the request came
+   * Reads a request's keys and cost, matches it against the rules, and decides it. Returns `undefined` if no
+   * rule matches. The decision is synchronous and needs no I/O if a lease or the local allowance covers the
+   * request, or if the client is known to be blocked.
+   * @param now the request's arrival time
    */
   decide(
-    traits: Traits,
+    attributes: RequestAttributes,
     now: EpochMs,
-    background: Background,
-    { cost = 1, keyOf, limits, rulesFor }: CountedAs = AS_RULES_SAY,
+    ctx: WaitUntilContext,
+    { cost = 1, keyOf, limits, rulesFor }: CountingOverrides = NO_OVERRIDES,
     connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision | undefined> {
-    const requested = this.#requested.read(traits, cost, keyOf, limits);
-    if (requested.disguise !== undefined) this.#disguises.seen(requested.disguise);
-    const set = this.#match(traits, requested.client);
-    const own = rulesFor?.(set, requested) ?? set;
-    if (own instanceof RuleSet) return this.decideUnder(own, requested, now, background, connection);
-    // Other requests are read into `requested` meanwhile.
+    const requested = this.#currentRequest.read(attributes, cost, keyOf, limits);
+    if (requested.disguise !== undefined) this.#hiddenIpWarnings.warnOnce(requested.disguise);
+    const set = this.#match(attributes, requested.client);
+    const effectiveRules = rulesFor?.(set, requested) ?? set;
+    if (effectiveRules instanceof RuleSet)
+      return this.decideWithRules(effectiveRules, requested, now, ctx, connection);
+    // `requested` is reused for other requests in the meantime.
     const copy = requested.copy();
-    return own.then((rules) => this.decideUnder(rules, copy, epochMs(Date.now()), background, connection));
+    return effectiveRules.then((rules) =>
+      this.decideWithRules(rules, copy, epochMs(Date.now()), ctx, connection),
+    );
   }
 
-  /** Decides a request under the rules that cover it; `undefined` when there are none. */
-  decideUnder(
+  /** Decides a request under the rules that match it. Returns `undefined` if there are none. */
+  decideWithRules(
     set: RuleSet,
-    requested: Countable,
+    requested: CountedRequest,
     now: EpochMs,
-    background: Background,
+    ctx: WaitUntilContext,
     connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision> {
     if (set.isEmpty) {
-      this.#tally.passed();
+      this.#tally.countUnlimited();
       return undefined;
     }
     if (set.refusedBy !== undefined)
-      return this.#told(refusal(set.refusedBy), set, requested, now, background);
+      return this.#afterDecision(createRefusal(set.refusedBy), set, requested, now, ctx);
     const outcome = this.#requests.decide(set, requested, now);
     this.shown.remember(set, requested);
     if (outcome.kind === "decided" && outcome.over === undefined)
-      return this.#told(outcome, set, requested, now, background);
+      return this.#afterDecision(outcome, set, requested, now, ctx);
     // The request waits, and `requested` is reused for the next one: copy it.
-    const decided = this.#wait(outcome, set, requested.copy(), now, background, connection);
-    // A request whose client hangs up must still be decided: others may stand behind it.
-    background.waitUntil(decided);
+    const decided = this.#waitForDecision(outcome, set, requested.copy(), now, ctx, connection);
+    // A request must be decided even if its client disconnects, because other requests may be queued behind
+    // it.
+    ctx.waitUntil(decided);
     return decided;
   }
 
-  /** Waits for owners' answers, and in line where a rule has `over = "wait"`. */
-  async #wait(
+  /** Waits for the owners' replies, and in the queue if a rule has `over = "wait"`. */
+  async #waitForDecision(
     first: Decision | WaitingRequest,
     set: RuleSet,
-    requested: Countable,
+    requested: CountedRequest,
     since: EpochMs,
-    background: Background,
+    ctx: WaitUntilContext,
     connection: ClientConnection | undefined,
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
       first.kind === "waiting" ? { ...first, charged: requested } : first;
-    let waited: WaitEnd | undefined;
+    let queueResult: WaitQueueResult | undefined;
     for (;;) {
       while (outcome.kind === "waiting") {
-        this.#owners.drive(outcome.client, background);
-        await this.#owners.pause(outcome, background);
-        // The rule may have been changed before this isolate began. Only a denial waits to hear that.
-        while (outcome.waiter.state === "denied" && Date.now() < this.#watch.catchesUpBy)
-          await sleep(CATCH_UP_PAUSE);
+        this.#owners.flush(outcome.client, ctx);
+        await this.#owners.waitForReply(outcome, ctx);
+        // The rule may have been changed before this isolate started. Only a rejection waits for the hub to
+        // report such changes.
+        while (outcome.waiter.state === "denied" && Date.now() < this.#hubConnection.catchesUpBy)
+          await sleep(CATCH_UP_POLL_MS);
         outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
       }
-      waited?.settle(outcome);
+      queueResult?.settle(outcome);
       if (outcome.over === undefined) break;
-      // Credit that other rules had reserved goes back before the request waits.
-      for (const client of outcome.due) this.#owners.drive(client, background);
-      waited = await this.#lines.wait(outcome, since, background, connection?.signal);
-      if (waited === undefined) break;
-      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), waited.turn);
+      // Return what other rules had reserved before the request joins the queue.
+      for (const client of outcome.due) this.#owners.flush(client, ctx);
+      queueResult = await this.#waitQueue.wait(outcome, since, ctx, connection?.signal);
+      if (queueResult === undefined) break;
+      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), queueResult.turn);
     }
     const now = epochMs(Date.now());
     if (outcome.over !== undefined && outcome.rule.usage)
       this.usage?.count(requested, outcome.over, false, now);
-    return this.#told(outcome, set, requested, now, background);
+    return this.#afterDecision(outcome, set, requested, now, ctx);
   }
 
-  /** After each decision: sends the Asks that are due, and tells what observes. */
-  #told(
+  /** Runs after each decision. Sends the lease requests that are due, and records telemetry. */
+  #afterDecision(
     decision: Decision,
     set: RuleSet,
-    requested: Countable,
+    requested: CountedRequest,
     now: EpochMs,
-    background: Background,
+    ctx: WaitUntilContext,
   ): Decision {
-    for (const client of decision.due) this.#owners.drive(client, background);
-    // Where all rules had credit, the first one stands for all.
-    this.#tally.decided(decision, decision.how === "credit" ? set.indexes[0] : undefined);
-    this.#observer.decided(decision, requested, now);
+    for (const client of decision.due) this.#owners.flush(client, ctx);
+    // If all rules allowed the request locally, the decision is counted under the first rule.
+    this.#tally.countDecision(decision, decision.how === "credit" ? set.indexes[0] : undefined);
+    this.#observer.recordDecision(decision, requested, now);
     const { judged, picked } = this.#requests;
     if (judged.length > 0) this.#outbox.judged(judged.splice(0));
-    if (picked.length > 0) this.#saw(picked.splice(0), requested, now);
-    this.tellLeft(now, background);
+    if (picked.length > 0) this.#recordSpreadSamples(picked.splice(0), requested, now);
+    this.flushOutbox(now, ctx);
     return decision;
   }
 
-  /** Tells the hub of clients that were picked from silently admitted requests. */
-  #saw(picked: readonly Picked[], requested: Countable, now: EpochMs): void {
-    for (const one of picked) {
-      const { ruleIndex } = one;
-      const hash = this.clients.hashers[ruleIndex]?.hash(requested.keyOf(ruleIndex)) ?? "";
+  /** Queues spread samples for the hub. They are drawn from requests that the local allowance covered. */
+  #recordSpreadSamples(samples: readonly SampledRequest[], requested: CountedRequest, now: EpochMs): void {
+    for (const sample of samples) {
+      const { ruleIndex } = sample;
+      const hash = this.clients.hashers[ruleIndex]?.hash(requested.getKey(ruleIndex)) ?? "";
       const label = this.shown.labelOf?.(requested, ruleIndex);
-      this.#sawOne(one, hash, label, now);
+      this.#recordSpreadSample(sample, hash, label, now);
     }
   }
 
-  #sawOne(one: Picked, key: KeyHash, label: string | undefined, now: EpochMs): void {
-    this.#outbox.saw(sightingOf(this.clients, one, key, label, now));
+  #recordSpreadSample(sample: SampledRequest, key: KeyHash, label: string | undefined, now: EpochMs): void {
+    this.#outbox.addSpreadSample(buildSpreadSample(this.clients, sample, key, label, now));
   }
 
   /**
-   * Charges what an admitted request holds. Returns what was decided, with the quotas as they are now.
-   * @param chargeOf the cost under a rule that has held so much; `undefined` if the rule goes on holding that
+   * Settles the reservations of an allowed request. Returns the decision with updated quotas.
+   * @param getCharge returns the final cost under a rule, given the reserved cost, or `undefined` to keep the
+   *   reservation
    */
   charge(
     decision: Decision,
-    chargeOf: (rule: Rule, held: number) => number | undefined,
-    background: Background,
+    getCharge: (rule: Rule, reserved: number) => number | undefined,
+    ctx: WaitUntilContext,
   ): Decision {
     const now = epochMs(Date.now());
-    const told = this.#requests.answered(decision, chargeOf, now);
-    for (const client of told.due) this.#owners.drive(client, background);
+    const updated = this.#requests.onResponse(decision, getCharge, now);
+    for (const client of updated.due) this.#owners.flush(client, ctx);
     const { judged, picked } = this.#requests;
     if (judged.length > 0) this.#outbox.judged(judged.splice(0));
-    for (const one of picked.splice(0)) {
-      const client = decision.held?.find(({ part }) => part.index === one.ruleIndex)?.client;
-      if (client !== undefined) this.#sawOne(one, client.key, client.label, now);
+    for (const sample of picked.splice(0)) {
+      const client = decision.held?.find(({ part }) => part.index === sample.ruleIndex)?.client;
+      if (client !== undefined) this.#recordSpreadSample(sample, client.key, client.label, now);
     }
-    this.tellLeft(now, background);
-    return told;
+    this.flushOutbox(now, ctx);
+    return updated;
   }
 
-  /** A request passed because deciding it failed. */
-  faulted(): void {
-    this.#tally.faulted();
+  /** Records that a request was allowed because of an internal error. */
+  recordFault(): void {
+    this.#tally.countFault();
   }
 
   /**
-   * Keeps the hub connection open. Called on every request, also on those that no rule matches.
-   * @param request `undefined` for a call of the service binding, which does not say where it came in
+   * Keeps the hub connection open. Called on every request, even if no rule matches it.
+   * @param request `undefined` for a call of the service binding, which has no location
    */
-  listen(request: Request | undefined, now: EpochMs, background: Background): void {
-    if (now >= this.clients.changeEndsAt) this.#change([], now);
-    if (!this.#watch.isDue(now)) return;
-    // The place is dear to read, and an isolate stays where it is: reading it now and then is enough.
+  keepHubConnected(request: Request | undefined, now: EpochMs, ctx: WaitUntilContext): void {
+    if (now >= this.clients.changeEndsAt) this.#applyRuleChanges([], now);
+    if (!this.#hubConnection.isDue(now)) return;
+    // Reading `request.cf` is expensive, and an isolate never moves, so reading it occasionally is enough.
     if (request !== undefined) {
-      const { continent, longitude } = placeOf(request);
-      this.clients.pop = popHere(request);
-      this.region = regionOf(continent, longitude);
+      const { continent, longitude } = readLocation(request);
+      this.clients.pop = getCurrentPop(request);
+      this.region = getRegion(continent, longitude);
     }
-    this.#watch.keep(this.region, now, background);
+    this.#hubConnection.ensureConnected(this.region, now, ctx);
   }
 
-  /** Takes changes of rules, and ends those whose time is over. */
-  #change(changes: readonly RuleChange[], now: EpochMs): void {
-    if (!this.clients.change(changes, now)) return;
+  /** Applies rule changes, and ends those that have expired. */
+  #applyRuleChanges(changes: readonly RuleChange[], now: EpochMs): void {
+    if (!this.clients.applyChanges(changes, now)) return;
     const { modes } = this.clients;
     this.#match = compileMatcher(this.rules, this.#enforce, modes);
-    this.noRules = RuleSet.none(this.rules, this.#enforce, modes);
+    this.noRules = RuleSet.empty(this.rules, this.#enforce, modes);
   }
 
-  /** A request has left something for hubs to know: its context tells them, if no other one does. */
-  tellLeft(now: EpochMs, background: Background): void {
-    this.#outbox.keep(this.region, now, background);
+  /** Sends pending data to the hubs from this request's context, unless another request already does. */
+  flushOutbox(now: EpochMs, ctx: WaitUntilContext): void {
+    this.#outbox.ensureFlushing(this.region, now, ctx);
   }
 
   readonly #isSpent = (ruleIndex: number, key: KeyMessage): boolean => {
     const hasher = this.clients.hashers[ruleIndex] as KeyHasher;
     hasher.tag(key);
     const slot = this.clients.table.lookup(hasher.hi, hasher.lo);
-    return slot >= 0 && isSpent(this.clients, slot, epochMs(Date.now()));
+    return slot >= 0 && isQuotaExhausted(this.clients, slot, epochMs(Date.now()));
   };
 }

@@ -1,19 +1,19 @@
-/** The isolate's lines in the log: `shared/telemetry/log.ts` says which, and how many. */
+/** The isolate's log. `shared/telemetry/log.ts` defines the events and limits their rate. */
 import { EventLog, type LogEvent } from "../shared/telemetry/log.ts";
 import { epochMs } from "../shared/time.ts";
 
-/** One for all limiters of the isolate, as they share the log and its bound. */
+/** Shared by all limiters of the isolate, because they share the log and its rate limit. */
 const log = new EventLog((time) => new Date(time).toISOString());
 
 /**
- * Writes a line, unless too many were written lately. Never throws.
- * @param how `error` where somebody has to do something about it
+ * Writes a log line, unless the log's rate limit is exceeded. Never throws.
+ * @param level `error` if an operator needs to act
  */
-export function writeLog(how: "info" | "warn" | "error", event: () => LogEvent): void {
+export function writeLog(level: "info" | "warn" | "error", event: () => LogEvent): void {
   try {
-    const line = log.line(event, epochMs(Date.now()));
-    if (line !== undefined) console[how](line);
+    const line = log.formatLine(event, epochMs(Date.now()));
+    if (line !== undefined) console[level](line);
   } catch {
-    // A line that cannot be written is no reason to decide otherwise.
+    // A failure to log must not change the decision.
   }
 }

@@ -1,28 +1,33 @@
-/** Two things that only the platform's own module, `cloudflare:workers`, can give. */
-import type { Exported } from "../coordinator/objects.ts";
-import type { Background } from "./owners/courier.ts";
+/**
+ * The two things that only the platform's own module, `cloudflare:workers`, provides: the Worker's exports
+ * and `waitUntil`.
+ */
+import type { WorkerExports } from "../coordinator/objects.ts";
+import type { WaitUntilContext } from "./owners/owner-transport.ts";
 
 export interface Platform {
-  /** The Worker's exports; `undefined` where the platform does not say them. */
-  readonly exported?: Exported;
+  /** The Worker's exports, or `undefined` if the platform does not provide them. */
+  readonly exported?: WorkerExports;
   /**
-   * Finds the holder of a request's background work, given the context that came with the request. Deployed, the two are the
-   * same. In a test the context is the test's own, and `waitOnExecutionContext` would wait for the connection to the hub
-   * until it closes after 26 s.
+   * Returns the context that runs a request's background work, given the request's own execution context. In
+   * production the two are equivalent. In a test the execution context belongs to the test, and
+   * `waitOnExecutionContext` would wait for the hub connection until it closes after 26 s.
    */
-  readonly backgroundOf: (ctx: Background) => Background;
+  readonly backgroundOf: (ctx: WaitUntilContext) => WaitUntilContext;
 }
 
 /**
- * Loaded by the first request, not imported: routers with a limiter are tested in Node too, which has no such module. There,
- * and in runtimes from before the module had the function, the context holds the work.
+ * The first request imports the module dynamically, because routers with a limiter are also tested in Node,
+ * which has no such module. In Node, and in older runtimes whose module has no `waitUntil`, the execution
+ * context runs the background work.
  */
-export async function findPlatform(): Promise<Platform> {
+export async function loadPlatform(): Promise<Platform> {
   try {
     const { exports, waitUntil } = await import("cloudflare:workers");
     return {
-      exported: exports as Exported,
-      // One object for each request: wake-ups are found by it.
+      exported: exports as WorkerExports,
+      // Each request gets its own object, because the object is the key under which its wake-up callback is
+      // stored.
       backgroundOf: typeof waitUntil === "function" ? () => ({ waitUntil }) : (ctx) => ctx,
     };
   } catch {

@@ -1,11 +1,12 @@
 /**
- * Rules as code writes them. Only what a compiler can tell without refusing an imported `rules.json`, of which it knows each
- * text as `string`: the Worker reads them anew, and `docs/rules.md` says what each field may be.
+ * The types of rules in code. They are loose enough to accept an imported `rules.json`, in which the compiler
+ * types every text as `string`. The Worker validates the rules at runtime, and `docs/rules.md` lists the
+ * valid values of each field.
  */
 type List<T> = readonly T[] | undefined;
 type Value = string | readonly string[] | undefined;
 type Values = Readonly<Record<string, Value>> | undefined;
-type WantedValues =
+type MatchValues =
   | Readonly<Record<string, Value | { readonly like: string | readonly string[] }>>
   | undefined;
 
@@ -13,13 +14,13 @@ export interface MatchOption {
   readonly path?: string | List<string>;
   readonly methods?: List<string>;
   readonly hosts?: List<string>;
-  readonly headers?: WantedValues;
-  readonly query?: WantedValues;
+  readonly headers?: MatchValues;
+  readonly query?: MatchValues;
   readonly country?: List<string>;
   readonly asn?: List<number>;
 }
 
-/** One rule; `name`, `limit` and `window` have to be there. */
+/** One rule. `name`, `limit` and `window` are required. */
 export interface RuleOption {
   readonly name?: string;
   readonly match?: false | (MatchOption & { readonly not?: MatchOption | undefined }) | undefined;
@@ -75,7 +76,7 @@ export interface RuleOption {
     | undefined;
 }
 
-/** A list, the same as a file has it, or either as JSON text. */
+/** A list of rules, an object as in a rules file, or either as JSON text. */
 export type RulesOption =
   | string
   | readonly RuleOption[]

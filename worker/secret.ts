@@ -1,10 +1,13 @@
-/** From KEY_SECRET to the words that keys are hashed under. */
+/** Derives the hash keys from KEY_SECRET. */
 
-/** Used when no KEY_SECRET is set, so that a first try needs no setup. The rules check warns of it. */
+/** Used when no KEY_SECRET is set, so that a first try needs no setup. The rules check warns about it. */
 const DEVELOPMENT_SECRET = "onecount: no KEY_SECRET is set";
 
-/** 256 bits of the secret as eight words, different for every purpose: one use of it tells nothing of another. */
-export async function secretWords(
+/**
+ * Derives 256 bits from the secret, as eight 32-bit integers. Each purpose gets a different value, so one
+ * reveals nothing about another.
+ */
+export async function deriveSecret(
   purpose: "keys" | "sample",
   secret: string | undefined,
 ): Promise<Uint32Array> {

@@ -1,31 +1,36 @@
 import type { HeaderStyle } from "../shared/headers.ts";
-import type { TableSize } from "../shared/isolate/quiet-table.ts";
+import type { TableSize } from "../shared/isolate/client-table.ts";
 import type { RulesOption } from "./rules-option.ts";
 
-/** Settings that a Worker's code may make instead of variables. */
+/** Settings that a Worker can pass in code instead of in variables. */
 export interface Settings {
   /**
-   * As `[[vars.RULES]]`: a list of rules, `{ rules: […] }` as a file has it, or either as JSON text. Without it,
-   * the variable RULES.
+   * The rules, as in `[[vars.RULES]]`: a list of rules, `{ rules: […] }` as in a rules file, or either as
+   * JSON text. The default is the variable RULES.
    */
   readonly rules?: RulesOption | undefined;
-  /** The rules of a file that is bundled with the Worker; they count where neither of the others says any. */
+  /**
+   * The rules from a file that is bundled with the Worker. They apply if neither `rules` nor RULES is set.
+   */
   readonly bundled?: unknown;
-  /** Whether the Worker answers the HTTP API, which ADMIN_TOKEN is for. */
+  /** Whether the Worker serves the HTTP API, which ADMIN_TOKEN protects. */
   readonly hasApi?: boolean;
   /** Variables that this limiter never reads. A host Worker may use these names for its own purposes. */
   readonly unread?: readonly string[];
-  /** Problems that were found in the options of a site. */
+  /** Problems that were found in the middleware's options. */
   readonly problems?: readonly string[];
-  /** The size of a limiter's table, if it is to be smaller than a site's. */
+  /** The size of the limiter's client table, if it should be smaller than the default. */
   readonly table?: TableSize;
-  /** The site's function that says what a request has cost. Rules wait for answers where there is one. */
+  /**
+   * The application's `costAfter` callback. If it is set, rules wait for the response before they charge a
+   * request.
+   */
   readonly costAfter?: unknown;
-  /** Which fields tell clients of their quota. Without it, the variable HEADERS, or `draft-10`. */
+  /** The style of the quota headers. The default is the variable HEADERS, or else `draft-10`. */
   readonly headers?: HeaderStyle | undefined;
   /**
-   * Which pages may read a denial: `*`, `none`, or origins such as `https://app.example.com`. Without it, the variable
-   * CORS_ORIGINS, or `*`.
+   * The origins that may read a rejection (CORS): `*`, `none`, or origins such as `https://app.example.com`.
+   * The default is the variable CORS_ORIGINS, or else `*`.
    */
   readonly corsOrigins?: string | readonly string[] | undefined;
 }

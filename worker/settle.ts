@@ -1,42 +1,46 @@
 /**
- * Charges requests by their answers. A rule may look at the answer's status, headers or body, or count the request until its answer has
- * ended: until then the request holds its cost.
+ * Charges requests by their responses. A rule may read the response's status, headers or body, or count the
+ * request until its response has ended. Until then, the request's cost is reserved.
  *
- *    begin ─┬─▶ the site answers ───▶ charged by the head, if that says enough ─▶ else by the body, when all of that has passed
- *           ├─▶ the site fails ─────▶ charged as a 502 would be
- *           └─▶ the client hangs up ▶ charged as a failure would be
+ *     allowed ─┬─▶ the handler responds ───▶ charged by status and headers if possible, else by the body once it has streamed
+ *              ├─▶ the handler fails ──────▶ charged as a 502 would be
+ *              └─▶ the client disconnects ─▶ charged as a failure would be
  *
- * The body goes to the client as it comes: code that reads a part of it sees each piece on its way, and keeps nothing back.
+ * The body streams to the client as it arrives. Code that reads a part of it sees each chunk in passing and
+ * holds nothing back.
  */
 
-import { within } from "../coordinator/timer.ts";
-import { fieldReader } from "../shared/rules/answer-field.ts";
+import { withTimeout } from "../coordinator/timer.ts";
 import {
-  ANSWER_MAX,
-  type AnswerCost,
-  type AnswerTraits,
-  chargeAtEnd,
-  chargeFor,
-  chargeIfLeft,
-} from "../shared/rules/answers.ts";
+  getCostAtEnd,
+  getCostAtHeaders,
+  getCostOnDisconnect,
+  RESPONSE_TIME_MAX,
+  type ResponseAttributes,
+  type ResponseCost,
+} from "../shared/rules/response-cost.ts";
+import { createFieldReader } from "../shared/rules/response-field.ts";
 import type { Rule } from "../shared/rules/rule.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
 import { getBodyLength } from "./body-length.ts";
-import { type Onlooker, passing } from "./passing.ts";
-import type { Visit } from "./request.ts";
+import { type BodyObserver, observeBody } from "./observe-body.ts";
+import type { RequestContext } from "./request-context.ts";
 
-/** The cost of a request as the code of a site says it, once the request is answered; as text, as answers say it. */
-export interface OwnCost {
+/**
+ * The result of the application's `costAfter` callback. `said` is the cost as text, the form in which
+ * responses report costs.
+ */
+export interface CallbackCost {
   readonly said: string | undefined | Promise<string | undefined>;
-  /** The code may read the answer's body as it passes. */
-  readonly body: Onlooker;
+  /** Receives the response body as it streams, so that the callback can read it. */
+  readonly body: BodyObserver;
 }
 
-/** @param response without its body: code that reads that would take it from the client */
-export type CostFunction = (response: Response) => OwnCost;
+/** @param response a copy without the body, because reading the body would take it from the client */
+export type CostFunction = (response: Response) => CallbackCost;
 
-/** A request without an answer counts as this one: the site failed. */
-const FAILED: AnswerTraits = { status: 502, header: () => null, isEmpty: true };
+/** A request whose handler produced no response is charged as if it had this one. */
+const FAILED_RESPONSE: ResponseAttributes = { status: 502, header: () => null, isEmpty: true };
 
 /**
  * Code around the limiter may drop a response without reading or cancelling its body. If no reader has appeared after this time,
@@ -51,19 +55,21 @@ const UNREAD_BODY_MAX: DurationMs = durationMs(1_000);
 const ROUND_TRIP_MAX: DurationMs = durationMs(1_000);
 
 /**
- * The site begins to work on an admitted request. With the flag `enable_request_signal` a client that hangs up is heard of at once;
- * without, when there is an answer.
+ * Call this when the handler starts on an allowed request. It makes sure that the reservations are settled if
+ * the client disconnects. With the flag `enable_request_signal`, a disconnect is noticed immediately. Without
+ * it, a disconnect is noticed when there is a response.
  */
-export function begin(visit: Visit): void {
-  if (visit.decision?.held === undefined) return;
+export function trackReservations(requestContext: RequestContext): void {
+  if (requestContext.decision?.held === undefined) return;
   const ended = new Promise<void>((resolve) => {
-    visit.siteEnded = resolve;
+    requestContext.onHandlerEnd = resolve;
   });
-  // Without this a request whose client hangs up ends at once, and nobody hears what it cost.
-  visit.background.waitUntil(within(ended, ANSWER_MAX));
-  const { signal } = visit.request;
+  // Without this, a request whose client disconnects would be cancelled immediately, and its cost would never
+  // be reported.
+  requestContext.background.waitUntil(withTimeout(ended, RESPONSE_TIME_MAX));
+  const { signal } = requestContext.request;
   const onDisconnect = (): void => {
-    if (isFirst(visit)) charge(visit, chargeIfLeft);
+    if (markHandlerEnded(requestContext)) charge(requestContext, getCostOnDisconnect);
   };
   // The client may have disconnected while the request waited for its owner.
   if (signal.aborted) onDisconnect();
@@ -75,97 +81,120 @@ export function begin(visit: Visit): void {
  * what it has reserved.
  * @returns true if the request was dropped
  */
-export function dropIfAbandoned(visit: Visit, waitedMs: number): boolean {
-  const { decision, request } = visit;
+export function dropIfAbandoned(requestContext: RequestContext, waitedMs: number): boolean {
+  const { decision, request } = requestContext;
   if (decision?.held === undefined || waitedMs <= ROUND_TRIP_MAX || !request.signal.aborted) return false;
-  charge(visit, () => 0);
-  visit.decision = undefined;
+  charge(requestContext, () => 0);
+  requestContext.decision = undefined;
   return true;
 }
 
 /** Releases the request's concurrency slots. Rules that charge by the response keep their reservations. */
-export function releaseSlots(visit: Visit): void {
-  charge(visit, ({ atOnce }) => (atOnce === true ? 0 : undefined));
+export function releaseSlots(requestContext: RequestContext): void {
+  charge(requestContext, ({ atOnce }) => (atOnce === true ? 0 : undefined));
 }
 
-/** Whether this is the first that is heard of the site's work: an answer, a failure, or that the client hung up. */
-function isFirst(visit: Visit): boolean {
-  const { siteEnded } = visit;
-  visit.siteEnded = undefined;
+/**
+ * Marks the handler's work as ended, by a response, a failure or a disconnect. Returns true only for the
+ * first of these events, and only if the request has reservations.
+ */
+function markHandlerEnded(requestContext: RequestContext): boolean {
+  const { onHandlerEnd: siteEnded } = requestContext;
+  requestContext.onHandlerEnd = undefined;
   siteEnded?.();
   return siteEnded !== undefined;
 }
 
-/** The site gave no answer to an admitted request. */
-export function failed(visit: Visit): void {
-  if (!isFirst(visit)) return;
-  charge(visit, (rule, held, isUnread) => chargeFor(rule, FAILED, held, isUnread));
-  // No answer has an end to wait for.
-  charge(visit, (rule, held, isUnread) =>
-    chargeAtEnd(rule, { isWhole: true, said: () => undefined }, held, isUnread),
+/** Settles an allowed request whose handler produced no response. */
+export function settleFailure(requestContext: RequestContext): void {
+  if (!markHandlerEnded(requestContext)) return;
+  charge(requestContext, (rule, reserved, onMissingCost) =>
+    getCostAtHeaders(rule, FAILED_RESPONSE, reserved, onMissingCost),
+  );
+  // There is no body whose end could be awaited.
+  charge(requestContext, (rule, reserved, onMissingCost) =>
+    getCostAtEnd(rule, { isWhole: true, getField: () => undefined }, reserved, onMissingCost),
   );
 }
 
-/** The site has answered an admitted request. Returns the answer for the client. */
-export function settle(visit: Visit, response: Response): Response {
-  if (!isFirst(visit)) return response;
-  const { request } = visit;
-  const own = costsAfter(visit).some((cost) => "code" in cost)
-    ? visit.siteCode?.costAfter(request)?.(headOf(response))
+/** Settles an allowed request by the handler's response. Returns the response for the client. */
+export function settleResponse(requestContext: RequestContext, response: Response): Response {
+  if (!markHandlerEnded(requestContext)) return response;
+  const { request } = requestContext;
+  const callbackCost = getCostSources(requestContext).some((cost) => "code" in cost)
+    ? requestContext.siteCode?.costAfter(request)?.(copyWithoutBody(response))
     : undefined;
-  const asked = own?.said;
-  const isLater = asked instanceof Promise;
+  const costResult = callbackCost?.said;
+  const isAsync = costResult instanceof Promise;
   const hasBody = response.body !== null && request.method !== "HEAD";
-  const answer: AnswerTraits = {
+  const attributes: ResponseAttributes = {
     status: response.status,
     header: (name) => response.headers.get(name),
     isEmpty: !hasBody || request.method === "OPTIONS",
     sentBytes: hasBody ? getBodyLength(response) : 0,
-    ...(!isLater && { ownCost: asked }),
+    ...(!isAsync && { ownCost: costResult }),
   };
-  charge(visit, (rule, held, isUnread) => chargeFor(rule, answer, held, isUnread));
-  // A WebSocket cannot be looked into: it holds its place for as long as it may.
-  const isSettled = isWebSocket(response) || (visit.decision?.held === undefined && !isLater);
-  return isSettled ? response : settleAtEnd(visit, response, own);
+  charge(requestContext, (rule, reserved, onMissingCost) =>
+    getCostAtHeaders(rule, attributes, reserved, onMissingCost),
+  );
+  // A WebSocket cannot be observed, so it keeps its reservation for the maximum time.
+  const isSettled = isWebSocket(response) || (requestContext.decision?.held === undefined && !isAsync);
+  return isSettled ? response : settleAtEnd(requestContext, response, callbackCost);
 }
 
-/** Settles the rules that wait for the end of an answer. Returns the same answer, whose body is looked at as it passes. */
-function settleAtEnd(visit: Visit, response: Response, own: OwnCost | undefined): Response {
-  const { request, background } = visit;
+/**
+ * Settles the rules that wait for the end of the response. Returns an equivalent response whose body is
+ * observed as it streams.
+ */
+function settleAtEnd(
+  requestContext: RequestContext,
+  response: Response,
+  callbackCost: CallbackCost | undefined,
+): Response {
+  const { request, background } = requestContext;
   const type = response.headers.get("Content-Type");
   const readers = new Map(
-    costsAfter(visit).flatMap((cost) =>
-      "field" in cost ? [[cost.field, fieldReader(cost.field, type)] as const] : [],
+    getCostSources(requestContext).flatMap((cost) =>
+      "field" in cost ? [[cost.field, createFieldReader(cost.field, type)] as const] : [],
     ),
   );
   const end = async (isWhole: boolean): Promise<void> => {
-    const ending = { isWhole, said: (field: string) => readers.get(field)?.said, ownCost: await own?.said };
-    charge(visit, (rule, held, isUnread) => chargeAtEnd(rule, ending, held, isUnread));
+    const ending = {
+      isWhole,
+      getField: (field: string) => readers.get(field)?.said,
+      ownCost: await callbackCost?.said,
+    };
+    charge(requestContext, (rule, reserved, onMissingCost) =>
+      getCostAtEnd(rule, ending, reserved, onMissingCost),
+    );
   };
   // The body of a response to HEAD is never sent. Hono drops it without reading it.
   if (response.body === null || request.method === "HEAD") {
-    own?.body.end(true);
+    callbackCost?.body.end(true);
     background.waitUntil(end(true));
     return response;
   }
-  let hasPassed: (isWhole: boolean) => void = () => {};
-  const passed = new Promise<boolean>((resolve) => {
-    hasPassed = resolve;
+  let onBodyEnd: (isComplete: boolean) => void = () => {};
+  const bodyEnded = new Promise<boolean>((resolve) => {
+    onBodyEnd = resolve;
   });
-  background.waitUntil(passed.then(end));
-  const onlookers: Onlooker[] = [...readers.values(), ...(own === undefined ? [] : [own.body])];
-  const observed = passing(response, response.body, onlookers, request.signal, hasPassed);
-  const releaseIfUnread = (isWhole: boolean | undefined): void => {
-    if (isWhole === undefined && observed.body?.locked === false) releaseSlots(visit);
+  background.waitUntil(bodyEnded.then(end));
+  const observers: BodyObserver[] = [
+    ...readers.values(),
+    ...(callbackCost === undefined ? [] : [callbackCost.body]),
+  ];
+  const observed = observeBody(response, response.body, observers, request.signal, onBodyEnd);
+  const releaseIfUnread = (isComplete: boolean | undefined): void => {
+    if (isComplete === undefined && observed.body?.locked === false) releaseSlots(requestContext);
   };
-  background.waitUntil(within(passed, UNREAD_BODY_MAX).then(releaseIfUnread));
+  background.waitUntil(withTimeout(bodyEnded, UNREAD_BODY_MAX).then(releaseIfUnread));
   return observed;
 }
 
 const isWebSocket = ({ webSocket }: Response): boolean => (webSocket ?? null) !== null;
 
-/** A WebSocket cannot be built anew, and has no body. */
-function headOf(response: Response): Response {
+/** A WebSocket response cannot be rebuilt and has no body, so it is returned unchanged. */
+function copyWithoutBody(response: Response): Response {
   if (isWebSocket(response)) return response;
   try {
     return new Response(null, response);
@@ -176,30 +205,33 @@ function headOf(response: Response): Response {
   }
 }
 
-/** Where the rules that wait find the cost of an answer. */
-const costsAfter = ({ config, decision }: Visit): readonly AnswerCost[] =>
+/** Lists where the rules with a reservation read the cost of a response. */
+const getCostSources = ({ config, decision }: RequestContext): readonly ResponseCost[] =>
   (decision?.held ?? []).flatMap(({ part }) =>
     config.ok ? (config.limiter.rules[part.index]?.costAfter ?? []) : [],
   );
 
-/** The charge of a rule that waits, and has held so much; `undefined` if the rule goes on waiting. */
-type ChargeOf = (
+/** Returns a rule's final charge, given its reserved cost, or `undefined` to keep the reservation. */
+type ChargeFunction = (
   rule: Rule,
-  held: number,
-  /** Told if the answer should say a cost and does not. */
-  isUnread: (said: string | undefined) => void,
+  reserved: number,
+  /** Called if the response should report a cost but has no valid one. */
+  onMissingCost: (value: string | undefined) => void,
 ) => number | undefined;
 
-/** Charges what the request holds, so that its decision has the quotas as they are now. A fault takes no answer from the client. */
-function charge(visit: Visit, chargeOf: ChargeOf): void {
-  const { config, decision, background } = visit;
+/**
+ * Settles the request's reservations and updates the quotas in its decision. An internal error never prevents
+ * the response from reaching the client.
+ */
+function charge(requestContext: RequestContext, getCharge: ChargeFunction): void {
+  const { config, decision, background } = requestContext;
   if (!config.ok || decision?.held === undefined) return;
   const { limiter } = config;
-  const costOf = (rule: Rule, held: number): number | undefined =>
-    chargeOf(rule, held, (said) => limiter.unreadCosts.report(rule, said));
+  const getCost = (rule: Rule, reserved: number): number | undefined =>
+    getCharge(rule, reserved, (value) => limiter.unreadCosts.warnOnce(rule, value));
   try {
-    visit.decision = limiter.charge(decision, costOf, background);
+    requestContext.decision = limiter.charge(decision, getCost, background);
   } catch (error) {
-    visit.faulted(error);
+    requestContext.reportFault(error);
   }
 }

@@ -1,120 +1,126 @@
-/** A way to look into a small body without using it up, for the functions of a site. */
+/** Lets the application's callbacks read a small body without consuming it. */
 
 /**
- * `keyOf` returns this where it cannot say whose a request is, such as a log-in whose form is too long to be read. The request gets 403:
- * to count it by something else would be a way around the rule.
+ * Return this from `keyOf` if the client cannot be identified, for example because a login form is too large
+ * to read. The request is rejected with 403, because counting it by another key would bypass the rule.
  */
 export const REFUSE: unique symbol = Symbol.for("onecount.refuse");
 
-/** The key that the code of a site counts a request by; `undefined` leaves that to the rule. */
-export type OwnKey = string | typeof REFUSE | undefined;
+/** The key that the application counts a request by. `undefined` selects the rule's own key. */
+export type CustomKey = string | typeof REFUSE | undefined;
 
-/** Longer bodies are not kept: a log-in, or the answer to a question, is far below. */
+/** Larger bodies are not buffered. A login form or a typical query response is far smaller. */
 export const SMALL_BODY_MAX: number = 64 * 1024;
 
 /**
- * Has the same functions as a request, so that the limiter and the site find the same account in a form. Each gives `undefined` for a body
- * that is longer than 64 KiB, or was read before.
+ * Has the same read methods as a `Request`, so that the limiter and your handler find the same account in a
+ * form. Each method returns `undefined` if the body is larger than 64 KiB or was already read.
  */
 export interface SmallBody {
   text(): Promise<string | undefined>;
-  /** `undefined` also for what is no JSON. */
+  /** Also returns `undefined` if the body is not valid JSON. */
   json(): Promise<unknown>;
-  /** `undefined` also for what is no form. */
+  /** Also returns `undefined` if the body is not a form. */
   formData(): Promise<FormData | undefined>;
 }
 
-type Whole = Promise<Uint8Array<ArrayBuffer> | undefined>;
+type BodyBytes = Promise<Uint8Array<ArrayBuffer> | undefined>;
 
-const NOTHING: Whole = Promise.resolve(undefined);
+const NO_BYTES: BodyBytes = Promise.resolve(undefined);
 
-/** @param type the body's `Content-Type`, by which forms are read */
-function bodyOf(wholeOf: () => Whole, type: string | null = null): SmallBody {
-  // The platform's compatibility date decides whether `text()` keeps a byte-order mark: so all bodies are read in one way.
-  const read = async <T>(how: (body: Response) => Promise<T>): Promise<T | undefined> => {
-    const bytes = await wholeOf();
-    return bytes && how(new Response(bytes, type === null ? {} : { headers: { "Content-Type": type } }));
+/** @param type the body's `Content-Type`, which is needed to parse forms */
+function createSmallBody(getBytes: () => BodyBytes, type: string | null = null): SmallBody {
+  // The compatibility date decides whether `text()` keeps a byte-order mark, so all bodies are read through a
+  // `Response`.
+  const read = async <T>(parse: (body: Response) => Promise<T>): Promise<T | undefined> => {
+    const bytes = await getBytes();
+    return bytes && parse(new Response(bytes, type === null ? {} : { headers: { "Content-Type": type } }));
   };
-  const orNothing = (): undefined => undefined;
+  const ignoreError = (): undefined => undefined;
   return {
     text: () => read((body) => body.text()),
-    json: () => read((body) => body.json()).catch(orNothing),
-    formData: () => read((body) => body.formData()).catch(orNothing),
+    json: () => read((body) => body.json()).catch(ignoreError),
+    formData: () => read((body) => body.formData()).catch(ignoreError),
   };
 }
 
-/** The body of a request, which the site's handler can still read. It is read at the first call, and only once. */
-export function bodyOfRequest(request: Request): SmallBody {
-  let whole: Whole | undefined;
-  return bodyOf(() => {
-    whole ??= wholeOf(request);
-    return whole;
+/**
+ * Gives access to a request's body while the handler can still read it. The body is read once, on first use.
+ */
+export function peekRequestBody(request: Request): SmallBody {
+  let bytes: BodyBytes | undefined;
+  return createSmallBody(() => {
+    bytes ??= readRequestBytes(request);
+    return bytes;
   }, request.headers.get("Content-Type"));
 }
 
-function wholeOf(request: Request): Whole {
+function readRequestBytes(request: Request): BodyBytes {
   const length = Number(request.headers.get("Content-Length") ?? 0);
-  if (request.bodyUsed || length > SMALL_BODY_MAX) return NOTHING;
+  if (request.bodyUsed || length > SMALL_BODY_MAX) return NO_BYTES;
   if (request.body === null) return Promise.resolve(new Uint8Array());
-  return readWhole(request.clone().body as ReadableStream<Uint8Array>).catch(() => undefined);
+  return readStream(request.clone().body as ReadableStream<Uint8Array>).catch(() => undefined);
 }
 
-async function readWhole(body: ReadableStream<Uint8Array>): Whole {
-  const kept = new KeptBytes();
+async function readStream(body: ReadableStream<Uint8Array>): BodyBytes {
+  const buffer = new BoundedByteBuffer();
   // Leaving the loop early cancels this copy, so that the runtime does not keep the rest in memory for it.
   for await (const chunk of body) {
-    kept.read(chunk);
-    if (kept.whole === undefined) return undefined;
+    buffer.read(chunk);
+    if (buffer.whole === undefined) return undefined;
   }
-  return kept.whole;
+  return buffer.whole;
 }
 
-/** Bytes, as long as they are few. */
-class KeptBytes {
-  #room: Uint8Array<ArrayBuffer> = new Uint8Array();
+/** A growing buffer that holds at most SMALL_BODY_MAX bytes. */
+class BoundedByteBuffer {
+  #buffer: Uint8Array<ArrayBuffer> = new Uint8Array();
   #length = 0;
 
-  /** `undefined` if they are too many. */
+  /** The buffered bytes, or `undefined` if the limit was exceeded. */
   get whole(): Uint8Array<ArrayBuffer> | undefined {
-    return this.#length > SMALL_BODY_MAX ? undefined : this.#room.subarray(0, this.#length);
+    return this.#length > SMALL_BODY_MAX ? undefined : this.#buffer.subarray(0, this.#length);
   }
 
   read(chunk: Uint8Array): void {
-    const before = this.#length;
+    const offset = this.#length;
     this.#length += chunk.byteLength;
     if (this.#length > SMALL_BODY_MAX) {
-      this.#room = new Uint8Array();
+      this.#buffer = new Uint8Array();
       return;
     }
-    if (this.#length > this.#room.length) {
+    if (this.#length > this.#buffer.length) {
       const larger = new Uint8Array(2 * this.#length);
-      larger.set(this.#room);
-      this.#room = larger;
+      larger.set(this.#buffer);
+      this.#buffer = larger;
     }
-    this.#room.set(chunk, before);
+    this.#buffer.set(chunk, offset);
   }
 }
 
-/** The body of an answer on its way to the client. The site's code gets it when all of it has passed. */
-export class PassingBody {
-  readonly #kept = new KeptBytes();
-  #pass: (whole: Uint8Array<ArrayBuffer> | undefined) => void = () => {};
-  readonly #passed: Whole = new Promise((resolve) => {
-    this.#pass = resolve;
+/**
+ * Captures a response body as it streams to the client. The application's callback gets it once the stream
+ * has ended.
+ */
+export class ResponseBodyCapture {
+  readonly #buffer = new BoundedByteBuffer();
+  #resolve: (bytes: Uint8Array<ArrayBuffer> | undefined) => void = () => {};
+  readonly #bytes: BodyBytes = new Promise((resolve) => {
+    this.#resolve = resolve;
   });
-  /** Whether the site's code has asked for the body, or may yet do so. Else nothing of it is kept. */
+  /** True if the callback has requested the body or may still do so. Otherwise nothing is buffered. */
   isWanted = false;
-  readonly body: SmallBody = bodyOf(() => {
+  readonly body: SmallBody = createSmallBody(() => {
     this.isWanted = true;
-    return this.#passed;
+    return this.#bytes;
   });
 
   read(chunk: Uint8Array): void {
-    if (this.isWanted) this.#kept.read(chunk);
+    if (this.isWanted) this.#buffer.read(chunk);
   }
 
-  /** @param isWhole false if it broke off */
-  end(isWhole: boolean): void {
-    this.#pass(isWhole ? this.#kept.whole : undefined);
+  /** @param isComplete false if the body was cut short */
+  end(isComplete: boolean): void {
+    this.#resolve(isComplete ? this.#buffer.whole : undefined);
   }
 }

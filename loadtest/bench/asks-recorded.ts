@@ -1,9 +1,9 @@
 /**
  * What isolates ask the owner of busy clients, recorded in virtual time: today's, and those of the release before. An owner can then be asked the same as fast as it answers.
  */
-import { regionOf } from "../../shared/places/region.ts";
-import { decodeReply, encodeAsks } from "../../shared/protocol/asks.ts";
-import type { Ask } from "../../shared/protocol/messages.ts";
+import { getRegion } from "../../shared/places/region.ts";
+import { decodeReply, encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
+import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { resolvePops } from "../cluster/pops.ts";
 import { World } from "../simulator/world.ts";
@@ -32,7 +32,7 @@ export interface Recording {
 }
 
 interface AnyOwner {
-  ask(asks: readonly Ask[], reply: unknown): void;
+  ask(asks: readonly LeaseRequest[], reply: unknown): void;
 }
 
 /** The simulator's world in either release. */
@@ -50,11 +50,11 @@ interface AnyIsolate {
 interface Release {
   readonly World: new (options: object) => AnyWorld;
   readonly parseRules: typeof parseRules;
-  readonly regionOf: typeof regionOf;
+  readonly regionOf: typeof getRegion;
 }
 
 export const recordToday = (load: RecordedLoad): Recording =>
-  record({ World: World as unknown as Release["World"], parseRules, regionOf }, load);
+  record({ World: World as unknown as Release["World"], parseRules, regionOf: getRegion }, load);
 
 /** Undefined without a history. */
 export async function recordReleased(load: RecordedLoad): Promise<Recording | undefined> {
@@ -66,7 +66,7 @@ export async function recordReleased(load: RecordedLoad): Promise<Recording | un
   return modules && record(Object.assign({}, ...modules) as Release, load);
 }
 
-function isGranted(asks: readonly Ask[], bytes: Uint8Array): boolean {
+function isGranted(asks: readonly LeaseRequest[], bytes: Uint8Array): boolean {
   const reply = decodeReply(bytes, asks);
   return (
     reply.ok && reply.answers.every((answer) => answer.kind === "granted" && answer.retryMs.length === 0)
@@ -83,7 +83,7 @@ function record(release: Release, load: RecordedLoad): Recording {
   const random = seededRandom(1);
   const world = new release.World({ rules, places, random, wire: "values", start: Date.now() });
   /** The calls of each isolate, in order. */
-  const calls = new Map<string, (readonly Ask[])[]>();
+  const calls = new Map<string, (readonly LeaseRequest[])[]>();
   let count = 0;
   world.dress = (owner) => {
     const ask = owner.ask.bind(owner);
@@ -106,7 +106,7 @@ function record(release: Release, load: RecordedLoad): Recording {
   }
   const all = [...calls.values()];
   return {
-    frames: all.map((own) => own.map((asks) => Buffer.from(encodeAsks(asks)).toString("base64"))),
+    frames: all.map((own) => own.map((asks) => Buffer.from(encodeLeaseRequests(asks)).toString("base64"))),
     asks: count,
     isGranted: (isolate, reply) => isGranted(all[isolate]?.at(-1) ?? [], reply),
   };

@@ -3,7 +3,7 @@
  * far apart as their cities are, one isolate each, no faults. Rates that no machine of ours could send.
  */
 import type { Decision } from "../../shared/isolate/decision.ts";
-import { regionOf } from "../../shared/places/region.ts";
+import { getRegion } from "../../shared/places/region.ts";
 import { resolvePops } from "../cluster/pops.ts";
 import type { Isolate } from "../simulator/isolate.ts";
 import type { Request } from "../simulator/request.ts";
@@ -97,7 +97,7 @@ function worldOf({ pops, rule }: VirtualLoad, witness: Witness) {
   const rules = readRules([rule]);
   const places = resolvePops(pops).map(({ city }) => ({
     ...city,
-    region: regionOf(city.continent, city.longitude),
+    region: getRegion(city.continent, city.longitude),
   }));
   const world = new World({ rules, places, random: seededRandom(SEED), witness });
   return { world, isolates: pops.map((pop, place) => world.bear(place, { pop })) };

@@ -3,9 +3,9 @@
  * machine goes, and in virtual time up to a million requests a second. What is promised is set by distance alone. And what
  * one object can bear, beside that of the release before.
  */
-import { ms, number, rate } from "../../package/cli/columns.ts";
+import { formatMs, formatNumber, formatRate } from "../../package/cli/columns.ts";
 import { WAITERS_MAX } from "../../shared/isolate/sender.ts";
-import { WAITERS_MAX_ALL } from "../../shared/isolate/waiting-room.ts";
+import { WAITERS_MAX_ALL } from "../../shared/isolate/waiter-limit.ts";
 import { NO_HISTORY } from "../tools/released.ts";
 import { asksMax, asksPerSecondMax, roundTripsMs } from "./asks-bound.ts";
 import { type ClusterFigures, measureCluster } from "./asks-cluster.ts";
@@ -25,27 +25,27 @@ export interface AsksFigures {
 }
 
 const CLUSTER: Columns<ClusterFigures> = {
-  cluster: (one) => `${one.kind}, ${one.rate === undefined ? "flat out" : `${number(one.rate)}/s`}`,
-  "requests/s": ({ requests, seconds }) => rate(requests / seconds),
-  "Asks/s": ({ asks, seconds }) => rate(asks / seconds),
-  "requests per Ask": ({ requests, asks }) => (asks === 0 ? "-" : rate(requests / asks)),
+  cluster: (one) => `${one.kind}, ${one.rate === undefined ? "flat out" : `${formatNumber(one.rate)}/s`}`,
+  "requests/s": ({ requests, seconds }) => formatRate(requests / seconds),
+  "Asks/s": ({ asks, seconds }) => formatRate(asks / seconds),
+  "requests per Ask": ({ requests, asks }) => (asks === 0 ? "-" : formatRate(requests / asks)),
   "no I/O": ({ decisions, requests }) => percent((decisions.blocked ?? 0) / requests),
   owner: ({ decisions, requests }) => percent((decisions.owner ?? 0) / requests),
   degraded: ({ decisions, requests }) => percent((decisions.degraded ?? 0) / requests),
-  "sent twice": ({ repeated }) => number(repeated),
+  "sent twice": ({ repeated }) => formatNumber(repeated),
 };
 
 const VIRTUAL: Columns<NamedFigures> = {
-  "virtual time": (one) => `${one.kind}, ${number(one.rate)}/s`,
-  "Asks/s": ({ asks, seconds }) => rate(asks / seconds),
-  "calls/s": ({ calls, seconds }) => rate(calls / seconds),
+  "virtual time": (one) => `${one.kind}, ${formatNumber(one.rate)}/s`,
+  "Asks/s": ({ asks, seconds }) => formatRate(asks / seconds),
+  "calls/s": ({ calls, seconds }) => formatRate(calls / seconds),
   "rows per 1,000": ({ rowsWritten, requests }) => fixed((1000 * rowsWritten) / requests),
-  "announced/s": ({ announcements, seconds }) => rate(announcements / seconds),
+  "announced/s": ({ announcements, seconds }) => formatRate(announcements / seconds),
   "no I/O": ({ blocked, credit, requests }) => percent((blocked + credit) / requests),
   owner: ({ owner, requests }) => percent(owner / requests),
   "at once": ({ degradedAtOnce, requests }) => percent(degradedAtOnce / requests),
   "timed out": ({ timedOut, requests }) => percent(timedOut / requests),
-  waiting: ({ waitingMost }) => number(waitingMost),
+  waiting: ({ waitingMost }) => formatNumber(waitingMost),
   "longest, ms": ({ waitedMostMs }) => waitedMostMs.toFixed(0),
 };
 
@@ -69,10 +69,10 @@ export async function bench({ rounds, progress }: Context): Promise<Outcome> {
     { name: `${text}, today`, ...today, ratio: before?.ratio ?? 1 },
     ...(before ? [{ name: `${text}, release before`, ...before, ratio: 1 }] : []),
   ]);
-  const trips = POPS.map((pop, at) => `${pop} ${ms(TRIPS[at] as number)}`).join(", ");
+  const trips = POPS.map((pop, at) => `${pop} ${formatMs(TRIPS[at] as number)}`).join(", ");
   const text = [
     "The load on an owner, whatever the rate",
-    `Round trips to it, ms: ${trips}. The sum of 1/RTT: ${rate(asksPerSecondMax(TRIPS))} a second.`,
+    `Round trips to it, ms: ${trips}. The sum of 1/RTT: ${formatRate(asksPerSecondMax(TRIPS))} a second.`,
     tabulate(figures.cluster, CLUSTER),
     tabulate(figures.virtual, VIRTUAL),
     WORDS,
@@ -80,7 +80,7 @@ export async function bench({ rounds, progress }: Context): Promise<Outcome> {
       "one object in workerd": ({ name }) => name,
       "CPU µs per Ask": ({ cpuUs }) => cpuUs.toFixed(0),
       ...AGAINST_ITSELF,
-      "Asks/s": ({ asksPerSecond }) => number(Math.round(asksPerSecond)),
+      "Asks/s": ({ asksPerSecond }) => formatNumber(Math.round(asksPerSecond)),
       "Asks for the same CPU": ({ ratio }) => times(ratio),
     }),
     OBJECT_WORDS,
@@ -109,7 +109,7 @@ function rateGoals(
   const perSecond = (kind: string): number => most(all, kind, ({ asks, seconds }) => asks / seconds);
   return [
     {
-      text: `${where}, a client under its limit: at most ${rate(asksPerSecondMax(trips))} Asks a second, the sum of 1/RTT, at any rate`,
+      text: `${where}, a client under its limit: at most ${formatRate(asksPerSecondMax(trips))} Asks a second, the sum of 1/RTT, at any rate`,
       actual: perSecond("busy"),
       met: most(all, "busy", ({ asks, seconds }) => asks - asksMax(trips, seconds)) <= 0,
     },
@@ -119,7 +119,7 @@ function rateGoals(
 
 export function asksGoals({ cluster, virtual, objects, leasedBefore }: AsksFigures): readonly Goal[] {
   const goal = (kind: string, text: string, bound: number, value: (one: NamedFigures) => number): Goal =>
-    atMost(`virtual, ${kind}: ${text.replace("#", number(bound))}`, most(virtual, kind, value), bound);
+    atMost(`virtual, ${kind}: ${text.replace("#", formatNumber(bound))}`, most(virtual, kind, value), bound);
   const waited = most(cluster, "blocked", (one) => one.requests - (one.decisions.blocked ?? 0) + one.failed);
   return [
     // The cluster's timers take whole milliseconds, so that each way may be half of one too short.

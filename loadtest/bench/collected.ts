@@ -30,9 +30,9 @@ function collectorOf(clients: number): Collector {
   for (let day = 0; day < DAYS; day += 1) {
     const hour = FIRST + day * HOURS + 12;
     const rows = Array.from({ length: clients }, (_, at) => [`client-${at}`, 1 + at, at % 3] as const);
-    collector.take([{ source: "bench", seq: day + 1, hour, rows }], hour);
+    collector.ingest([{ source: "bench", seq: day + 1, hour, rows }], hour);
   }
-  collector.writeDown(FIRST + DAYS * HOURS);
+  collector.flush(FIRST + DAYS * HOURS);
   return collector;
 }
 

@@ -1,6 +1,6 @@
 /** The processor time that a process has taken. Others who use the machine take their own time, not this. */
 import { readdirSync, readFileSync } from "node:fs";
-import { fail, messageOf } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage } from "../../package/cli/cli.ts";
 import { sum } from "./part.ts";
 
 /** Of this process, ns. */
@@ -25,7 +25,7 @@ export function cpuNanoseconds(pid: number): number {
     const exact = sum([...nanosecondsByThread(pid).values()]);
     return exact > 0 ? exact : statNanoseconds(readFileSync(`/proc/${pid}/stat`, "utf8"));
   } catch (error) {
-    return fail(`the processor time of a process cannot be read: ${messageOf(error)}`);
+    return fail(`the processor time of a process cannot be read: ${getErrorMessage(error)}`);
   }
 }
 

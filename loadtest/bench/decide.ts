@@ -7,7 +7,7 @@
  */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { number } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../package/cli/columns.ts";
 import type { KeyHasher } from "../../shared/keys/key.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { epochMs } from "../../shared/time.ts";
@@ -50,7 +50,7 @@ function least({ clients: { hashers, table } }: Ours, clock: () => number): Coun
   const client = new ClientAddress();
   return (address) => {
     hasher.tag(client.read(address));
-    return table.find(0, hasher.hi, hasher.lo, epochMs(clock()));
+    return table.findOrCreate(0, hasher.hi, hasher.lo, epochMs(clock()));
   };
 }
 
@@ -125,7 +125,7 @@ export async function bench({ rounds, progress }: Context): Promise<Outcome> {
       const text = `${faster}: at least ${goal} times as fast as ${slower}`;
       return { text, actual: ratio, met: ratio >= goal && beyondNoise };
     });
-  const title = `Decisions in process, ${number(CLIENTS)} clients, 1 of ${IPV6_EVERY} with IPv6: ns each, medians of ${rounds} rounds`;
+  const title = `Decisions in process, ${formatNumber(CLIENTS)} clients, 1 of ${IPV6_EVERY} with IPv6: ns each, medians of ${rounds} rounds`;
   const alone = figureOf(again, "ours, decide").median;
   return outcome(
     [title, tabulate(figures, figureColumns("ns")), claimLines(claims)],

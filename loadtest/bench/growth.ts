@@ -4,10 +4,10 @@
  * any machine.
  */
 import { ClientAddress } from "../../shared/request/address.ts";
-import { hostAndPath } from "../../shared/request/url.ts";
+import { parseHostAndPath } from "../../shared/request/url.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { RequestTraits } from "../../worker/request-traits.ts";
+import { WorkerRequestAttributes } from "../../worker/request-attributes.ts";
 import { interleave, type Variant } from "./interleave.ts";
 import { readRules } from "./ours.ts";
 import { atMost, type Context, figureColumns, type Outcome, outcome, tabulate } from "./part.ts";
@@ -43,9 +43,9 @@ function variant(name: string, rules: readonly Rule[], characters = CHARACTERS, 
   const url = `https://example.com/t;a=b/p7/${"x".repeat(characters)}`;
   const cookie = Array.from({ length: cookies }, (_, at) => `c${at}=${at}`).join("; ");
   const request = new Request(url, { headers: { Cookie: cookie } });
-  const where = hostAndPath(url) ?? new URL(url);
+  const where = parseHostAndPath(url) ?? new URL(url);
   const run = (): void => {
-    for (let count = 0; count < REQUESTS; count++) match(new RequestTraits(request, where), client);
+    for (let count = 0; count < REQUESTS; count++) match(new WorkerRequestAttributes(request, where), client);
   };
   return { name, operations: REQUESTS, run };
 }

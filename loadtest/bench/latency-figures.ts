@@ -1,5 +1,5 @@
 /** What the runs of a way say, and what a request may wait for the limiter. Pure. */
-import { ms } from "../../package/cli/columns.ts";
+import { formatMs } from "../../package/cli/columns.ts";
 import { percentile } from "../replay/measure.ts";
 import { median, type Spread, type Summary, summary } from "./interleave.ts";
 import type { Run, Shape } from "./latency-load.ts";
@@ -72,7 +72,7 @@ const waitGoals = (figures: readonly LatencyFigure[], before = ""): readonly Goa
   figures.flatMap((figure) =>
     WAITS.filter(([shape]) => shape === figure.shape).map(([, when, share, trips, slackMs]) => {
       const most = trips * figure.roundTripMs + slackMs;
-      const bound = `${trips} RTT${slackMs === 0 ? "" : ` + ${slackMs} ms`}, ${ms(most)} ms`;
+      const bound = `${trips} RTT${slackMs === 0 ? "" : ` + ${slackMs} ms`}, ${formatMs(most)} ms`;
       return atMost(`${before}${when}, ${figure.pop}: ${share} at most ${bound}`, figure[`${share}Ms`], most);
     }),
   );

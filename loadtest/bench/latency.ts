@@ -3,7 +3,7 @@
  * leases, one object call per request, and `rate-limiter-flexible` with Redis. All count in the same place, next to the first
  * POP, and are measured in turn, A B C D A B C D in each round.
  */
-import { ms, number } from "../../package/cli/columns.ts";
+import { formatMs, formatNumber } from "../../package/cli/columns.ts";
 import { DEFAULT_POPS } from "../cluster/pops.ts";
 import { seededRandom } from "../tools/random.ts";
 import { roundTripsMs } from "./asks-bound.ts";
@@ -23,13 +23,13 @@ const POPS = DEFAULT_POPS.map((name, at) => ({ name, roundTripMs: TRIPS[at] as n
 const COLUMNS: Columns<LatencyFigure> = {
   "": ({ pop }) => pop,
   way: ({ way }) => way,
-  RTT: ({ roundTripMs }) => ms(roundTripMs),
-  p50: ({ p50Ms }) => ms(p50Ms),
+  RTT: ({ roundTripMs }) => formatMs(roundTripMs),
+  p50: ({ p50Ms }) => formatMs(p50Ms),
   "in RTT": ({ p50Ms, roundTripMs }) => fixed(p50Ms / roundTripMs),
-  rounds: ({ spread }) => range(spread, ms),
-  p99: ({ p99Ms }) => ms(p99Ms),
-  requests: ({ requests }) => number(requests),
-  zero: ({ zeroMs }) => ms(zeroMs),
+  rounds: ({ spread }) => range(spread, formatMs),
+  p99: ({ p99Ms }) => formatMs(p99Ms),
+  requests: ({ requests }) => formatNumber(requests),
+  zero: ({ zeroMs }) => formatMs(zeroMs),
   ...AGAINST_ITSELF,
   "decided by": ({ decisions }) => Object.entries(decisions).flat().join(" "),
 };

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { cpus } from "node:os";
 import { runCli } from "../../package/cli/cli.ts";
-import { jsonOf } from "../../package/cli/json.ts";
+import { formatJson } from "../../package/cli/json.ts";
 import { withProgress } from "../../package/cli/progress.ts";
 import { readOptions } from "./options.ts";
 import type { Context, Outcome } from "./part.ts";
@@ -49,7 +49,7 @@ void runCli(async () => {
     all[name] = figures;
     if (!json) console.log(`\n${text}`);
   }
-  if (json) process.stdout.write(jsonOf({ machine, ...all }));
+  if (json) process.stdout.write(formatJson({ machine, ...all }));
 });
 
 /** The commit that is measured; with `+` where files differ from it. */

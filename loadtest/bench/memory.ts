@@ -6,9 +6,9 @@
  */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { duration, number } from "../../package/cli/columns.ts";
+import { formatNumber, formatShortDuration } from "../../package/cli/columns.ts";
+import { SETS } from "../../shared/isolate/client-table.ts";
 import { ENTRY_BYTES, SET_SIZE } from "../../shared/isolate/entry.ts";
-import { SETS } from "../../shared/isolate/quiet-table.ts";
 import { addressOf } from "./addresses.ts";
 import { OTHERS } from "./others.ts";
 import { type Count, ours } from "./ours.ts";
@@ -37,11 +37,11 @@ const megabytes = (bytes: number): string => `${fixed(bytes / 1e6)} MB`;
 
 const COLUMNS: Columns<Measured> = {
   "": ({ name }) => name,
-  clients: ({ clients }) => number(clients),
+  clients: ({ clients }) => formatNumber(clients),
   "bytes a key": ({ bytes, clients }) => (bytes / clients).toFixed(1),
   "in all": ({ bytes }) => megabytes(bytes),
-  entries: ({ entries }) => (entries === undefined ? "" : number(entries)),
-  "filled in": ({ seconds }) => duration(1000 * seconds),
+  entries: ({ entries }) => (entries === undefined ? "" : formatNumber(entries)),
+  "filled in": ({ seconds }) => formatShortDuration(1000 * seconds),
 };
 
 export async function bench({ progress }: Context): Promise<Outcome> {
@@ -58,7 +58,7 @@ export async function bench({ progress }: Context): Promise<Outcome> {
   const text = [
     "Memory of one isolate",
     tabulate([...filled, few, many], COLUMNS),
-    `Ours is a table that has grown to its full size: ${number(entries)} entries of ${table.bytesPerEntry.toFixed(1)} bytes, ${megabytes(bytes)}.`,
+    `Ours is a table that has grown to its full size: ${formatNumber(entries)} entries of ${table.bytesPerEntry.toFixed(1)} bytes, ${megabytes(bytes)}.`,
   ];
   const perKey = filled.map((one) => ({ ...one, bytesPerKey: one.bytes / KEYS }));
   // What the table has besides, such as a few words for each rule, is next to nothing.

@@ -2,7 +2,7 @@
  * What it costs a request to be counted for the metrics: decisions in this process, with and without what
  * `worker/limiter.ts` does for the metrics besides. Sending is in the background, and not in it.
  */
-import { Watching } from "../../shared/hub/watching.ts";
+import { WatchSchedule } from "../../shared/hub/watch-schedule.ts";
 import { Tally } from "../../shared/telemetry/tally.ts";
 import { epochMs } from "../../shared/time.ts";
 import { addressOf, CLIENTS } from "./addresses.ts";
@@ -15,12 +15,12 @@ const COST_NS_MAX = 100;
 
 function counted(): Count {
   const { decide, clients } = ours();
-  const [tally, watching] = [new Tally(clients.rules), new Watching()];
+  const [tally, watching] = [new Tally(clients.rules), new WatchSchedule()];
   return (address) => {
-    // As `Limiter.listen` asks at every request; somebody reports nearly always.
+    // As `Limiter.keepHubConnected` asks at every request; somebody reports nearly always.
     if (watching.isDue(epochMs(Date.now()))) watching.open(epochMs(Date.now()), 0);
     const decision = decide(address);
-    if (decision !== undefined) tally.decided(decision, 0);
+    if (decision !== undefined) tally.countDecision(decision, 0);
   };
 }
 

@@ -1,7 +1,7 @@
 /** The command line of the benchmark, checked before anything is measured. */
 
-import { fail, options } from "../../package/cli/cli.ts";
-import { wholeOf } from "../../package/cli/values.ts";
+import { fail, parseOptions } from "../../package/cli/cli.ts";
+import { parseIntegerOption } from "../../package/cli/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { RELEASE, releasedSource } from "../tools/released.ts";
 import type { Context } from "./part.ts";
@@ -45,7 +45,7 @@ export interface BenchOptions extends Omit<Context, "progress"> {
  * @param parts the names of all parts
  */
 export function readOptions(parts: readonly string[], args?: string[]): BenchOptions {
-  const { values } = options(
+  const { values } = parseOptions(
     {
       only: { type: "string" },
       rounds: { type: "string" },
@@ -60,7 +60,7 @@ export function readOptions(parts: readonly string[], args?: string[]): BenchOpt
   const { only = parts.join(), rounds = `${ROUNDS_DEFAULT}`, json = false } = values;
   return {
     only: someOf("--only", only, parts),
-    rounds: wholeOf("--rounds", rounds, ROUNDS_MIN, ROUNDS_MAX),
+    rounds: parseIntegerOption("--rounds", rounds, ROUNDS_MIN, ROUNDS_MAX),
     cases: values.cases === undefined ? undefined : someOf("--cases", values.cases, CASES),
     beside: values.beside === "none" ? undefined : besideOf(values.beside),
     json,

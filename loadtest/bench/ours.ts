@@ -1,13 +1,13 @@
 /** One isolate's core in this process, and the loop in which it and other limiters are called. */
-import { Clients } from "../../shared/isolate/clients.ts";
+import { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
-import { Requests } from "../../shared/isolate/request.ts";
+import { RequestDecider } from "../../shared/isolate/request-decider.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
-import type { News } from "../../shared/protocol/messages.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
-import type { Traits } from "../../shared/request/traits.ts";
+import type { RequestAttributes } from "../../shared/request/attributes.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
-import { Counting, Requested } from "../../shared/rules/requested.ts";
+import { KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";
 import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
@@ -25,13 +25,13 @@ export function readRules(written: readonly object[], parse = parseRules): reado
 }
 
 /** An owner's news that a client is full for a minute. */
-export function fullNews(key: KeyHash, { version }: Rule): News {
+export function fullNews(key: KeyHash, { version }: Rule): Announcement {
   const minute = durationMs(60_000);
   return { key, ruleVersion: version, epoch: 1, version: 1, claimedMs: minute, fullMs: minute, recall: [] };
 }
 
 /** What a request's head is to the limiter; its address is set for each. */
-class Head implements Traits {
+class Head implements RequestAttributes {
   readonly method = "GET";
   readonly hostname = "example.com";
   readonly pathname = "/";
@@ -47,7 +47,7 @@ class Head implements Traits {
 export type Decide = (address: string) => Decision | undefined;
 
 export interface Ours {
-  readonly clients: Clients;
+  readonly clients: ClientStore;
   /** What `Limiter.decide` does, by and large, between a request's header and its decision. */
   readonly decide: Decide;
   /** The same without matching rules and reading the clock. */
@@ -58,12 +58,12 @@ export interface Ours {
 export function ours(): Ours {
   const rules = readRules([{ name: "bench", limit: LIMIT, threshold: LIMIT, window: `${WINDOW_S}s` }]);
   const hasher = new KeyHasher(SECRET, (rules[0] as Rule).version);
-  const clients = new Clients({ ...WHERE, rules, hashers: [hasher] });
-  const requests = new Requests(clients, { enforce: true });
-  const requested = new Requested(rules.map((rule) => new Counting(rule)));
-  const [match, set, head] = [compileMatcher(rules), RuleSet.none(rules).and(0), new Head()];
+  const clients = new ClientStore({ ...WHERE, rules, hashers: [hasher] });
+  const requests = new RequestDecider(clients, { enforce: true });
+  const requested = new ParsedRequest(rules.map((rule) => new KeyExtractor(rule)));
+  const [match, set, head] = [compileMatcher(rules), RuleSet.empty(rules).withRule(0), new Head()];
   const start = epochMs(Date.now());
-  const read = (address: string): Requested => {
+  const read = (address: string): ParsedRequest => {
     head.client = address;
     return requested.read(head, 1);
   };
@@ -78,7 +78,7 @@ export function ours(): Ours {
       return outcome.kind === "decided" ? outcome : undefined;
     },
     block(address) {
-      clients.hear(fullNews(hasher.hash(read(address).keyOf(0)), rules[0] as Rule), start, 0);
+      clients.onAnnouncement(fullNews(hasher.hash(read(address).getKey(0)), rules[0] as Rule), start, 0);
     },
   };
 }

@@ -3,17 +3,17 @@
 import type { Region } from "../../shared/places/region.ts";
 import {
   type Counts,
-  type EpisodeTold,
-  type HistoryTold,
+  type DenialPeriodView,
+  type HistoryView,
   type KeyCount,
   type Keys,
   type LimitedClients,
+  type LiveAnnouncement,
   type LiveClient,
   type LiveMessage,
-  type LiveNews,
   type LiveRule,
   OUTCOMES,
-  type StoryEvent,
+  type TimelineEvent,
 } from "../../shared/telemetry/live.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 
@@ -68,7 +68,7 @@ export class Feed {
   readonly #options: FeedOptions;
   readonly #counts = new Map<string, number[][]>();
   readonly #startedAt: number;
-  readonly #story: StoryEvent[] = [];
+  readonly #story: TimelineEvent[] = [];
   #versions = 0;
   #toldAt: number;
 
@@ -191,28 +191,29 @@ export class Feed {
   /** Every third client is denied, at each POP where it is. */
   #limitedOf(region: Region, at: number): LimitedClients {
     const seconds = Math.floor((at - this.#startedAt) / 1_000) + 1;
-    const clients = this.#keysOf(region, at).keys.flatMap(({ rule, key, hash, pop }, index): EpisodeTold[] =>
-      isBlocked(Number.parseInt(hash?.slice(0, 16) ?? "", 16))
-        ? [
-            {
-              ...{
-                rule,
-                name: RULES.find(({ version }) => version === rule)?.name ?? "",
-                key,
-                hash: hash ?? "",
+    const clients = this.#keysOf(region, at).keys.flatMap(
+      ({ rule, key, hash, pop }, index): DenialPeriodView[] =>
+        isBlocked(Number.parseInt(hash?.slice(0, 16) ?? "", 16))
+          ? [
+              {
+                ...{
+                  rule,
+                  name: RULES.find(({ version }) => version === rule)?.name ?? "",
+                  key,
+                  hash: hash ?? "",
+                },
+                ...{ others: [], since: this.#startedAt, last: at, denied: seconds * (index + 1) },
+                ...{ perSecond: index + 1, pops: { [pop]: seconds * (index + 1) } },
+                about: { path: "GET /", country: "GB", agent: "curl/8" },
               },
-              ...{ others: [], since: this.#startedAt, last: at, denied: seconds * (index + 1) },
-              ...{ perSecond: index + 1, pops: { [pop]: seconds * (index + 1) } },
-              about: { path: "GET /", country: "GB", agent: "curl/8" },
-            },
-          ]
-        : [],
+            ]
+          : [],
     );
     return { kind: "limited", at, region, clients, adrift: [], changes: [] };
   }
 
   /** What the hub of the first region would remember. */
-  history(now: number): HistoryTold {
+  history(now: number): HistoryView {
     const spans = (length: number, ms: number) =>
       Array.from({ length }, (_, index): [number, number, number] => {
         const at = (Math.floor(now / ms) - index) * ms;
@@ -221,7 +222,7 @@ export class Feed {
     return { minutes: spans(1_440, 60_000), hours: spans(168, 3_600_000), episodes: [] };
   }
 
-  #newsOf(client: number, now: number): LiveNews {
+  #newsOf(client: number, now: number): LiveAnnouncement {
     this.#versions += 1;
     const index = client % Math.max(1, this.#options.claims);
     return {

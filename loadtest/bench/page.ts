@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import type { Page } from "playwright-core";
-import { ms, number } from "../../package/cli/columns.ts";
+import { formatMs, formatNumber } from "../../package/cli/columns.ts";
 import { buildPage } from "../../package/page.ts";
 import { PAGE_HEADERS } from "../../worker/api/page-headers.ts";
 import { findChromium, NO_CHROMIUM, startChromium } from "../tools/chromium.ts";
@@ -34,7 +34,7 @@ export const bench = ({ progress }: Context): Promise<Outcome> =>
     const seconds = WATCHED_MS / 1_000;
     const text = [
       `The live page with ${LOAD.claims} claims and ${LOAD.requestsPerSecond} requests a second, a story open, for ${seconds} s`,
-      `${number(frames.length)} frames, p99 ${ms(p99FrameMs)} ms`,
+      `${formatNumber(frames.length)} frames, p99 ${formatMs(p99FrameMs)} ms`,
     ];
     const figures = {
       ...LOAD,

@@ -1,5 +1,5 @@
 /** What all parts of the benchmark share: their input, their goals, and the one printer of their tables. */
-import { table } from "../../package/cli/columns.ts";
+import { formatTable } from "../../package/cli/columns.ts";
 import type { ClaimResult, Figure, Spread } from "./interleave.ts";
 
 /** Takes the share of the work that is done, from 0 to 1. */
@@ -64,7 +64,7 @@ export type Columns<T> = Readonly<Record<string, (item: T) => string>>;
 /** A row for each item. The first `left` columns start at the left. */
 export function tabulate<T>(items: readonly T[], columns: Columns<T>, left = 1): string {
   const rows = items.map((item) => Object.values(columns).map((cell) => cell(item)));
-  return table([Object.keys(columns), ...rows], left);
+  return formatTable([Object.keys(columns), ...rows], left);
 }
 
 export const fixed = (value: number): string => value.toFixed(2);

@@ -4,7 +4,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { number } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../package/cli/columns.ts";
 import { Session } from "../cluster/heap.ts";
 import { AT_ONE_POP, serveSite, siteScenario } from "./middleware.ts";
 import {
@@ -98,7 +98,7 @@ const profileOf = (name: string, progress: Progress): Promise<Outcome> =>
     const figures = sharesOf(profile, REQUESTS, await readFile(join(server.folder, "core.js"), "utf8"));
     const { samples, idle, functions, folders } = figures;
     const text = [
-      `Where the Worker's time goes, ${scenario.text}, ${number(REQUESTS)} requests, ${number(samples)} samples, ${percent(idle)} of the time idle`,
+      `Where the Worker's time goes, ${scenario.text}, ${formatNumber(REQUESTS)} requests, ${formatNumber(samples)} samples, ${percent(idle)} of the time idle`,
       tabulate(
         functions,
         { function: ({ name }) => name, file: ({ file }) => file ?? NATIVE, ...COLUMNS },

@@ -1,6 +1,6 @@
 /** What the limiter costs where nobody is near a limit: a simulated day of many isolates, beside the release before. */
 
-import { dollars, number } from "../../package/cli/columns.ts";
+import { formatDollars, formatNumber } from "../../package/cli/columns.ts";
 import { billFor, playRelease, playToday, type Resting } from "../replay/at-rest.ts";
 import { NO_HISTORY } from "../tools/released.ts";
 import { atMost, type Context, type Outcome, outcome, tabulate } from "./part.ts";
@@ -18,16 +18,20 @@ export async function bench({ progress }: Context): Promise<Outcome> {
   const days = [{ name: "today", ...today }, ...(before ? [{ name: "the release before", ...before }] : [])];
   const table = tabulate(days, {
     "a day": ({ name }) => name,
-    connections: ({ connections }) => number(connections),
-    calls: ({ calls }) => number(calls),
-    messages: ({ socketMessages }) => number(socketMessages),
-    rows: ({ rowsWritten }) => number(rowsWritten),
-    "a month": (day) => dollars(billFor(day, RESTING).total),
+    connections: ({ connections }) => formatNumber(connections),
+    calls: ({ calls }) => formatNumber(calls),
+    messages: ({ socketMessages }) => formatNumber(socketMessages),
+    rows: ({ rowsWritten }) => formatNumber(rowsWritten),
+    "a month": (day) => formatDollars(billFor(day, RESTING).total),
   });
   const many = `${RESTING.isolates} isolates with a request a second each`;
   const hour = billFor(playToday(WATCHED), WATCHED, HOUR).total;
   return outcome([`${many}, and their hubs`, table, before ? "" : NO_HISTORY], { today, before }, [
     atMost(`${many}: under $${MONTH_USD_MAX} a month`, billFor(today, RESTING).total, MONTH_USD_MAX),
-    atMost(`the same while a live page is open: under ${dollars(HOUR_USD_MAX)} an hour`, hour, HOUR_USD_MAX),
+    atMost(
+      `the same while a live page is open: under ${formatDollars(HOUR_USD_MAX)} an hour`,
+      hour,
+      HOUR_USD_MAX,
+    ),
   ]);
 }

@@ -9,7 +9,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
-import { ms } from "../../package/cli/columns.ts";
+import { formatMs } from "../../package/cli/columns.ts";
 import { bundle } from "../cluster/bundle.ts";
 import { median, summary } from "./interleave.ts";
 import { atMost, type Context, fixed, type Goal, type Outcome, outcome, range, tabulate } from "./part.ts";
@@ -72,9 +72,9 @@ export const bench = ({ rounds, progress, beside }: Context): Promise<Outcome> =
     });
     const table = tabulate(all, {
       "": ({ name }) => name,
-      ms: (one) => ms(one.ms),
-      starts: ({ spread }) => range(spread, ms),
-      "of which compiling": ({ compilingMs }) => ms(compilingMs),
+      ms: (one) => formatMs(one.ms),
+      starts: ({ spread }) => range(spread, formatMs),
+      "of which compiling": ({ compilingMs }) => formatMs(compilingMs),
       "KiB compressed": ({ gzipKib }) => fixed(gzipKib),
     });
     const [today, before] = all as [(typeof all)[number], (typeof all)[number]?];

@@ -1,6 +1,6 @@
 /** Servers that are compared by their processor time: the requests that each gets, and what is known of its answers. */
 import { fail } from "../../package/cli/cli.ts";
-import { number } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../package/cli/columns.ts";
 import { type Answer, answerOf, type HttpAnswer } from "./http-answer.ts";
 import { type HttpClient, inFlight } from "./http-client.ts";
 import { type ClaimResult, interleave, type Spread, type Summary } from "./interleave.ts";
@@ -40,7 +40,7 @@ export const SIDE_COLUMNS: Columns<SideFigures> = {
   "CPU s": ({ cpuSeconds }) => fixed(cpuSeconds),
   rounds: ({ spread }) => range(spread, fixed),
   ...AGAINST_ITSELF,
-  "requests/s": ({ requestsPerSecond }) => number(Math.round(requestsPerSecond)),
+  "requests/s": ({ requestsPerSecond }) => formatNumber(Math.round(requestsPerSecond)),
 };
 
 /**

@@ -5,7 +5,7 @@
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { fail } from "../../package/cli/cli.ts";
-import { number } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../package/cli/columns.ts";
 import type { Spread } from "./interleave.ts";
 import { compareSites } from "./middleware.ts";
 import {
@@ -61,7 +61,7 @@ export async function bench(context: Context): Promise<Outcome> {
   }
   const requestsPerTurn = SLICES * REQUESTS;
   const title = `Workers in workerd without a limiter and with one, over ${CONNECTIONS} connections: processor seconds of the server
-for ${number(PER_REQUESTS)} requests, means of ${rounds} rounds of 2 × ${number(requestsPerTurn)} requests`;
+for ${formatNumber(PER_REQUESTS)} requests, means of ${rounds} rounds of 2 × ${formatNumber(requestsPerTurn)} requests`;
   const all = [...workers, ...sites];
   return {
     figures: {

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import { messageOf } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../package/cli/cli.ts";
 import { HOST } from "../cluster/ports.ts";
 import { connectRedis, startRedis } from "./redis-server.ts";
 import type { Scope } from "./scope.ts";
@@ -22,7 +22,7 @@ export async function startUpstash(scope: Scope, program: string): Promise<strin
       const args = [hashes.get(first) ?? script, ...rest];
       response.end(JSON.stringify({ result: await redis.call(command, ...args) }));
     } catch (error) {
-      response.writeHead(400).end(JSON.stringify({ error: messageOf(error) }));
+      response.writeHead(400).end(JSON.stringify({ error: getErrorMessage(error) }));
     }
   });
   // A Worker must not find a connection closed that it has kept.

@@ -1,5 +1,5 @@
 /** `npm run chat`: the chat of the examples on a local cluster, until it is told to stop. */
-import { fail, options, runCli } from "../../package/cli/cli.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
 import { ClusterError } from "../cluster/error.ts";
 import { PORT_MAX } from "../cluster/ports.ts";
 import { type Chat, startChat } from "./chat.ts";
@@ -13,7 +13,7 @@ Starts the chat of examples/chat at four POPs, which are as far apart as their c
 `;
 
 void runCli(async () => {
-  const { port = String(DEFAULT_PORT) } = options({ port: { type: "string" } }, HELP).values;
+  const { port = String(DEFAULT_PORT) } = parseOptions({ port: { type: "string" } }, HELP).values;
   if (!/^[1-9]\d*$/.test(port) || Number(port) > PORT_MAX)
     fail(`--port is ${JSON.stringify(port)}; allowed: a whole number from 1 to ${PORT_MAX}`);
   const stopped = new AbortController();

@@ -1,5 +1,5 @@
 /** The guarantee, checked on what a client was admitted: by how much the most that was let in is above the bound. */
-import { capacity, type Rule } from "../../shared/rules/rule.ts";
+import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
 import type { Admitted } from "./client.ts";
 import { silentCredit } from "./rules.ts";
 
@@ -83,5 +83,5 @@ function aboveBucket(rule: Rule, isolates: number, admitted: readonly Admitted[]
     sum += cost;
     highest = Math.max(highest, start + sum - allowed(letIn));
   }
-  return highest - silent - capacity(rule);
+  return highest - silent - getCapacity(rule);
 }

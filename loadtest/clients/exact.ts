@@ -2,7 +2,7 @@
  * What an exact limiter would know: everything that was admitted, and when. It says how much surely fits. News takes a
  * moment, so what a far isolate denies may be right by what was true then; beyond that nothing is forgiven.
  */
-import { capacity, type Rule } from "../../shared/rules/rule.ts";
+import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
 
 /** A message from the farthest isolate to the owner and back takes no longer, ms. */
 export const NEWS_MS = 150;
@@ -109,7 +109,7 @@ class Bucket implements ExactCount {
   #at = 0;
 
   constructor(rule: Rule) {
-    this.#capacity = capacity(rule);
+    this.#capacity = getCapacity(rule);
     this.#level = this.#capacity;
     this.#perMs = rule.limit / rule.window;
   }

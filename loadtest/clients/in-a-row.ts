@@ -2,7 +2,7 @@
  * Requests in a row at one POP: exactly the first L of them pass. Nobody else is there, so no news is late and nothing
  * excuses a wrong answer.
  */
-import { capacity, type Rule } from "../../shared/rules/rule.ts";
+import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { begin, type Client, type Wish } from "./client.ts";
 import { AHEAD, NOTHING_AHEAD, type RuleCase } from "./rules.ts";
@@ -34,11 +34,11 @@ export function inARow(open: OpenClientWorld, options: InARowOptions): InARowFig
   waitForRoom(client, rules, paceMs);
   const spent = rules.map(() => 0);
   let wrong = 0;
-  const requests = Math.max(...rules.map(capacity)) + MORE;
+  const requests = Math.max(...rules.map(getCapacity)) + MORE;
   for (let sent = 0; sent < requests; sent += 1) {
     const wish = draw(random);
     const { cost = 1, rules: matching = rules.map((_, index) => index) } = wish;
-    const fits = matching.every((index) => (spent[index] ?? 0) + cost <= capacity(rules[index] as Rule));
+    const fits = matching.every((index) => (spent[index] ?? 0) + cost <= getCapacity(rules[index] as Rule));
     const { admitted } = client.ask(0, wish);
     if (admitted !== fits) wrong += 1;
     if (admitted) for (const index of matching) spent[index] = (spent[index] ?? 0) + cost;

@@ -1,8 +1,8 @@
 /** `npm run clients`: what clients get from the limiter, judged without a look at the core. */
 
-import { fail, options, runCli } from "../../package/cli/cli.ts";
-import { number, table } from "../../package/cli/columns.ts";
-import { wholeOf } from "../../package/cli/values.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { formatNumber, formatTable } from "../../package/cli/columns.ts";
+import { parseIntegerOption } from "../../package/cli/values.ts";
 import { readLogs } from "../../package/logs/read.ts";
 import { quote } from "../../shared/quote.ts";
 import { seededRandom } from "../tools/random.ts";
@@ -30,14 +30,15 @@ ${Object.entries(SCENARIOS)
 `;
 
 void runCli(async () => {
-  const { values, positionals } = options(
+  const { values, positionals } = parseOptions(
     { release: { type: "boolean" }, seeds: { type: "string" }, log: { type: "string" } },
     HELP,
     Object.keys(SCENARIOS).length,
   );
   const before = await releaseBefore();
   const open = values.release ? (before ?? fail(NO_HISTORY)) : TODAY;
-  const seeds = values.seeds === undefined ? undefined : wholeOf("--seeds", values.seeds, 1, SEEDS_MAX);
+  const seeds =
+    values.seeds === undefined ? undefined : parseIntegerOption("--seeds", values.seeds, 1, SEEDS_MAX);
   const names = positionals.length > 0 ? positionals : Object.keys(SCENARIOS);
   const scenarios = names.map((name) => ({ name, ...pick(name) }));
   const needs = positionals.find((name) => SCENARIOS[name]?.needsLog);
@@ -82,8 +83,8 @@ function format(rows: readonly Row[]): string {
   const cells = rows.map((row) =>
     columns.map((column) => {
       const cell = row[column] ?? "";
-      return typeof cell === "number" ? number(cell) : cell;
+      return typeof cell === "number" ? formatNumber(cell) : cell;
     }),
   );
-  return table([columns, ...cells], 1);
+  return formatTable([columns, ...cells], 1);
 }

@@ -2,7 +2,7 @@
  * Clients that take Retry-After at its word: they come again just when they were told to, and are admitted. What is
  * admitted silently elsewhere cannot be known to who says it.
  */
-import { capacity, type Rule } from "../../shared/rules/rule.ts";
+import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
 import { drawBelow } from "../tools/random.ts";
 import { begin } from "./client.ts";
 import { ALGORITHMS, ruleFor } from "./ends-of-windows.ts";
@@ -31,7 +31,7 @@ export function retryAfter(open: OpenClientWorld, options: RetryOptions): RetryF
   const rule = rules[0] as Rule;
   for (;;) {
     const came = world.now;
-    const cost = 1 + drawBelow(random, Math.min(costMost, capacity(rule)));
+    const cost = 1 + drawBelow(random, Math.min(costMost, getCapacity(rule)));
     const { admitted, retryAt } = client.ask(any(), { cost });
     if (!admitted) {
       const fitsFrom = Math.max(world.now, client.fitsFrom(cost));

@@ -1,8 +1,8 @@
 /** A core behind the clients' view: isolates, owners and hubs of the simulator, without faults. */
 
-import type { Agenda } from "../../package/replay/agenda.ts";
-import { cityOf } from "../../shared/places/cities.ts";
-import { regionOf } from "../../shared/places/region.ts";
+import type { VirtualScheduler } from "../../package/replay/scheduler.ts";
+import { findCity } from "../../shared/places/cities.ts";
+import { getRegion } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { WorldPlace } from "../simulator/world.ts";
 import { type Random, seededRandom, seedFor } from "../tools/random.ts";
@@ -37,7 +37,7 @@ export interface SimulatedIsolate {
 
 /** What it needs of the world that a core is simulated in. */
 interface SimulatedWorld<I extends SimulatedIsolate> {
-  readonly agenda: Agenda;
+  readonly agenda: VirtualScheduler;
   readonly tally: { readonly calls: number };
   readonly random: Random;
   bear(place: number, options: { readonly table: typeof TABLE }): I;
@@ -144,8 +144,8 @@ class SimulatedCore<I extends SimulatedIsolate> implements ClientWorld {
 }
 
 export function placeOf(code: string): WorldPlace {
-  const city = cityOf(code);
+  const city = findCity(code);
   if (city === undefined) throw new RangeError(`there is no place ${code}`);
   const { latitude, longitude, continent } = city;
-  return { code, latitude, longitude, region: regionOf(continent, longitude) };
+  return { code, latitude, longitude, region: getRegion(continent, longitude) };
 }

@@ -3,8 +3,8 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Plugin } from "esbuild";
-import { messageOf } from "../../package/cli/cli.ts";
-import { CREDIT_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { getErrorMessage } from "../../package/cli/cli.ts";
+import { LEASE_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { ClusterError } from "./error.ts";
 import { emulateProduction, hasProductionRules } from "./production-rules.ts";
 import type { EmulationOptions } from "./violations.ts";
@@ -100,7 +100,7 @@ export async function bundle(
     plugins: hasProductionRules() ? [emulateProduction(emulation), ...plugins] : plugins,
     ...more,
   }).catch((error: unknown) => {
-    throw new ClusterError(`the Worker does not build: ${messageOf(error)}`);
+    throw new ClusterError(`the Worker does not build: ${getErrorMessage(error)}`);
   });
 }
 
@@ -112,7 +112,7 @@ const speaking = (schema: number): Plugin => ({
   setup: ({ onLoad }) =>
     onLoad({ filter: /[/\\]shared[/\\]protocol[/\\]schema\.ts$/ }, () => {
       // The conversation is the same: a release writes a new schema of that only when the one before reads it.
-      const numbers = { SCHEMA: schema, SCHEMA_MIN, CREDIT_SCHEMA };
+      const numbers = { SCHEMA: schema, SCHEMA_MIN, CREDIT_SCHEMA: LEASE_SCHEMA };
       const contents = Object.entries(numbers).map(([name, number]) => `export const ${name} = ${number};`);
       return { contents: contents.join("\n") };
     }),

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildPage } from "../../package/page.ts";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
-import type { AccuracyFigures } from "../../shared/telemetry/live.ts";
+import type { AccuracyStats } from "../../shared/telemetry/live.ts";
 import { bundleInto, type Limits, popModule, type Schemas, type Sources } from "./bundle.ts";
 import { call, heartbeat, openWatches } from "./calls.ts";
 import { CORE_SOCKET, clusterConfig, popService } from "./config.ts";
@@ -77,7 +77,7 @@ export interface Cluster {
   /** `GET /api/waiting`. */
   waiting(): Promise<ClusterWaiting>;
   /** `GET /api/accuracy`: the figures of each rule of which some are known. */
-  accuracy(): Promise<readonly AccuracyFigures[]>;
+  accuracy(): Promise<readonly AccuracyStats[]>;
   /** `POST /api/fault`; rejects when the cluster refuses it. */
   fault(fault: object): Promise<void>;
   /** Ends the cluster, within 2 s. May be called again. */
@@ -249,7 +249,7 @@ async function whenReady(
     state: async () => (await call(`${url}/api/state`)) as ClusterState,
     traffic: async () => (await call(`${url}/api/traffic`)) as Traffic,
     waiting: async () => (await call(`${url}/api/waiting`)) as ClusterWaiting,
-    accuracy: async () => (await call(`${url}/api/accuracy`)) as readonly AccuracyFigures[],
+    accuracy: async () => (await call(`${url}/api/accuracy`)) as readonly AccuracyStats[],
     fault: async (fault) => {
       await call(`${url}/api/fault`, fault);
     },

@@ -1,5 +1,5 @@
 /** `npm start`: a cluster of POPs on this machine, until it is told to stop. */
-import { fail, options, runCli } from "../../package/cli/cli.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
 import { type Cluster, type ClusterOptions, startCluster } from "./cluster.ts";
 import { ClusterError } from "./error.ts";
 import { DEFAULT_POPS } from "./pops.ts";
@@ -32,7 +32,7 @@ The admin API is below /v1 on the same port; its token is "local", or what the e
 `;
 
 void runCli(async () => {
-  const { values } = options(
+  const { values } = parseOptions(
     {
       rules: { type: "string" },
       pops: { type: "string" },

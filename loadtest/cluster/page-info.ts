@@ -1,6 +1,6 @@
 /** What the page is told of the cluster that it is in. Pure. */
 import type { Rule } from "../../shared/rules/rule.ts";
-import type { ClusterInfo, SlideRule, Target } from "../../worker/page/cluster-info.ts";
+import type { ClusterInfo, DemoRule, ExampleRequest } from "../../worker/page/cluster-info.ts";
 import type { Pop } from "./shapes.ts";
 
 /** A slide is played one request after the other, within one window. */
@@ -16,7 +16,7 @@ export const pageInfo = (pops: readonly Pop[], rules: readonly Rule[], token: st
 });
 
 /** A request that the rule covers; undefined where it takes more than a path and a method to make one. */
-function targetOf({ name, match, key, plan, isCandidate }: Rule): Target | undefined {
+function targetOf({ name, match, key, plan, isCandidate }: Rule): ExampleRequest | undefined {
   const { paths, methods, ...conditions } = match;
   if (Object.keys(conditions).length > 0 || isCandidate || plan?.name !== undefined) return undefined;
   const path = paths.map(pathOf).find((found) => found !== undefined);
@@ -31,7 +31,7 @@ function pathOf(pattern: string): string | undefined {
   return /^\/[\w\-.~%/]*$/.test(path) ? path : undefined;
 }
 
-function slideOf(pops: readonly Pop[], rules: readonly Rule[]): SlideRule | string {
+function slideOf(pops: readonly Pop[], rules: readonly Rule[]): DemoRule | string {
   if (pops.length < 2) return "The slide takes two POPs at least.";
   // The lower the limit, the sooner it is reached.
   for (const rule of rules.toSorted((a, b) => a.limit - b.limit)) {

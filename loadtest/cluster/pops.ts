@@ -1,5 +1,5 @@
 /** Which POPs a cluster has. */
-import { CITIES, CITY_ALIASES, type City, cityOf } from "../../shared/places/cities.ts";
+import { CITIES, CITY_ALIASES, type City, findCity } from "../../shared/places/cities.ts";
 import { ClusterError } from "./error.ts";
 
 /** The four POPs of the slide that the idea comes from. */
@@ -10,7 +10,7 @@ export function resolvePops(codes: readonly string[]): readonly { name: string; 
   const seen = new Map<string, string>();
   const pops = codes.map((code) => {
     const name = code.trim().toUpperCase();
-    const city = cityOf(name);
+    const city = findCity(name);
     if (city === undefined) throw new ClusterError(unknownCity(code.trim()));
     const twin = seen.get(city.code);
     if (twin === name) throw new ClusterError(`POP ${name} is named twice`);

@@ -3,15 +3,15 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type ParseError, parse as parseJsonc, printParseErrorCode } from "jsonc-parser";
 import { parse, TomlError } from "smol-toml";
-import { rulesIn } from "../../package/check/source.ts";
-import { fileProblem } from "../../package/cli/cli.ts";
-import { wranglerFileFor } from "../../package/cli/wrangler-place.ts";
+import { findRulesField } from "../../package/check/source.ts";
+import { formatFileError } from "../../package/cli/cli.ts";
+import { findWranglerConfig } from "../../package/cli/wrangler-files.ts";
 import { ClusterError } from "./error.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The repository's own, which a deploy reads. */
-export const DEFAULT_WRANGLER_FILE = wranglerFileFor(ROOT) ?? `${ROOT}wrangler.toml`;
+export const DEFAULT_WRANGLER_FILE = findWranglerConfig(ROOT) ?? `${ROOT}wrangler.toml`;
 
 export interface WranglerFile {
   /** `[vars]` as written; `RULES` is one of them. */
@@ -35,7 +35,7 @@ export function readWranglerFile(path: string): WranglerFile {
     minify,
     keep_names: keepNames,
   } = config;
-  const rules = rulesIn(path, config);
+  const rules = findRulesField(path, config);
   return {
     vars: isTable(vars) ? vars : rules === undefined ? {} : { RULES: config[rules] },
     ...(typeof date === "string" ? { compatibilityDate: date } : {}),
@@ -49,7 +49,7 @@ function readText(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch (error) {
-    throw new ClusterError(fileProblem(path, error));
+    throw new ClusterError(formatFileError(path, error));
   }
 }
 

@@ -1,6 +1,6 @@
 /** `npm run loadtest`: a k6 script against a cluster of its own, and what the limiter made of it. */
 
-import { fail, messageOf, runCli } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage, runCli } from "../../package/cli/cli.ts";
 import { isRoutine } from "../../shared/telemetry/log.ts";
 import { type Cluster, startCluster } from "../cluster/cluster.ts";
 import type { ClusterState } from "../cluster/shapes.ts";
@@ -81,7 +81,7 @@ async function stateOf(cluster: Cluster): Promise<ClusterState> {
   try {
     return await cluster.state();
   } catch (error) {
-    return fail(`the cluster does not answer any more: ${messageOf(error)}`);
+    return fail(`the cluster does not answer any more: ${getErrorMessage(error)}`);
   }
 }
 

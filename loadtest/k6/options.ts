@@ -1,8 +1,8 @@
 /** The command line of the load test, checked before anything is started. */
 
-import { fail, options } from "../../package/cli/cli.ts";
-import { table } from "../../package/cli/columns.ts";
-import { numberOf, wholeOf } from "../../package/cli/values.ts";
+import { fail, parseOptions } from "../../package/cli/cli.ts";
+import { formatTable } from "../../package/cli/columns.ts";
+import { parseIntegerOption, parseNumberOption } from "../../package/cli/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { DEFAULT_POPS } from "../cluster/pops.ts";
 import { PLANS, type Plan, type ScriptName } from "./plans.ts";
@@ -22,7 +22,7 @@ The soak first raises its rate until the machine, or the one thread of the clust
 rate. It exits with 99 also when an isolate's memory is more than 5 % higher in the last minute than in the first, when a
 request still waits after the end, or when a Worker has printed anything.
 
-${table(
+${formatTable(
   Object.entries(PLANS).map(([name, { about }]) => [name, about]),
   2,
 )}
@@ -57,7 +57,7 @@ export interface LoadOptions {
 
 /** Reads the command line; ends the command with one line when it is wrong. */
 export function readOptions(args?: string[]): LoadOptions {
-  const { values, positionals } = options(
+  const { values, positionals } = parseOptions(
     {
       rate: { type: "string" },
       seconds: { type: "string" },
@@ -80,12 +80,13 @@ export function readOptions(args?: string[]): LoadOptions {
     script,
     plan: {
       ...plan,
-      rate: values.rate === undefined ? plan.rate : wholeOf("--rate", values.rate, 1, RATE_MAX),
+      rate: values.rate === undefined ? plan.rate : parseIntegerOption("--rate", values.rate, 1, RATE_MAX),
       seconds: secondsOf(values) ?? plan.seconds,
     },
     rateGiven: values.rate !== undefined,
     pops,
-    distance: values.distance === undefined ? 1 : numberOf("--distance", values.distance, 0, DISTANCE_MAX),
+    distance:
+      values.distance === undefined ? 1 : parseNumberOption("--distance", values.distance, 0, DISTANCE_MAX),
     env: Object.fromEntries((values.env ?? []).map(settingOf)),
     runner: runnerOf(values.runner ?? "auto"),
     json: values.json ?? false,
@@ -105,8 +106,11 @@ function secondsOf(given: { seconds?: string; minutes?: string }): number | unde
   if (given.seconds !== undefined && given.minutes !== undefined) {
     fail("--seconds and --minutes are two lengths of one run: leave out one of them");
   }
-  if (given.minutes !== undefined) return 60 * numberOf("--minutes", given.minutes, 0.1, SECONDS_MAX / 60);
-  return given.seconds === undefined ? undefined : numberOf("--seconds", given.seconds, 1, SECONDS_MAX);
+  if (given.minutes !== undefined)
+    return 60 * parseNumberOption("--minutes", given.minutes, 0.1, SECONDS_MAX / 60);
+  return given.seconds === undefined
+    ? undefined
+    : parseNumberOption("--seconds", given.seconds, 1, SECONDS_MAX);
 }
 
 function settingOf(text: string): readonly [string, string] {

@@ -1,6 +1,6 @@
 /** What the limiter did in a run: claims, requests that waited, and what it admitted beyond the limit. */
 
-import { count, duration, number, table } from "../../package/cli/columns.ts";
+import { formatCount, formatNumber, formatShortDuration, formatTable } from "../../package/cli/columns.ts";
 import type { ClusterState } from "../cluster/shapes.ts";
 import type { Plan } from "./plans.ts";
 import { boundOf } from "./rules.ts";
@@ -87,16 +87,16 @@ export function formatReport(report: LimiterReport): string {
   const rows = [
     [
       "limiter",
-      `${limit} per ${duration(1_000 * windowSeconds)}, threshold ${threshold}, at ${pops.join(" ")}`,
+      `${limit} per ${formatShortDuration(1_000 * windowSeconds)}, threshold ${threshold}, at ${pops.join(" ")}`,
     ],
-    ["requests", `${number(admitted)} admitted, ${number(denied)} denied`],
-    ["claims", `${count(report.claims, "client")} with an owner`],
-    ["waited", `${(100 * report.waitedShare).toFixed(1)} % (${number(report.waited)}) for an owner`],
+    ["requests", `${formatNumber(admitted)} admitted, ${formatNumber(denied)} denied`],
+    ["claims", `${formatCount(report.claims, "client")} with an owner`],
+    ["waited", `${(100 * report.waitedShare).toFixed(1)} % (${formatNumber(report.waited)}) for an owner`],
     [
       "excess",
-      `${number(report.excess)} beyond the limit; at most ${bound} for one client in a window, of which the run touched ${number(windows)}`,
+      `${formatNumber(report.excess)} beyond the limit; at most ${bound} for one client in a window, of which the run touched ${formatNumber(windows)}`,
     ],
     ...(report.soak === undefined ? [] : soakRows(report.soak)),
   ];
-  return `${table(rows, 2)}\n`;
+  return `${formatTable(rows, 2)}\n`;
 }

@@ -1,5 +1,5 @@
 /** The rule that the cluster has for a script, and what it guarantees. */
-import { bound } from "../../shared/rules/bound.ts";
+import { getWindowBound } from "../../shared/rules/bound.ts";
 import { type Plan, type RuledBy, type ScriptName, SOAK_LOGIN } from "./plans.ts";
 
 /** How long after its last second a run may still send: k6 takes a while to start, and an iteration may be long. */
@@ -38,4 +38,4 @@ export const sourcesOf = (plan: Plan, pops: number): number => Math.min(pops, pl
 
 /** What is admitted for one client in one window at most. */
 export const boundOf = (plan: Plan, pops: number): number =>
-  bound({ ...plan, sources: sourcesOf(plan, pops) });
+  getWindowBound({ ...plan, sources: sourcesOf(plan, pops) });

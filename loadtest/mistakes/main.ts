@@ -1,8 +1,8 @@
 /** `npm run mistakes`: whether the tests notice all that the tests of an earlier commit did. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { fail, options, runCli } from "../../package/cli/cli.ts";
-import { wholeOf } from "../../package/cli/values.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { parseIntegerOption } from "../../package/cli/values.ts";
 import { ROOT } from "../../package/entries.ts";
 import { quote } from "../../shared/quote.ts";
 import { scoped } from "../bench/scope.ts";
@@ -42,9 +42,9 @@ const warn = (tests: readonly string[]): void =>
 
 await runCli(async () => {
   const text = { type: "string" } as const;
-  const { values, positionals } = options({ before: text, count: text, seed: text }, HELP, COUNT_MAX);
-  const count = wholeOf("--count", values.count ?? "60", 1, COUNT_MAX);
-  const seed = wholeOf("--seed", values.seed ?? "1", 0, 2 ** 32 - 1);
+  const { values, positionals } = parseOptions({ before: text, count: text, seed: text }, HELP, COUNT_MAX);
+  const count = parseIntegerOption("--count", values.count ?? "60", 1, COUNT_MAX);
+  const seed = parseIntegerOption("--seed", values.seed ?? "1", 0, 2 ** 32 - 1);
   const [last, earlier] = [commitOf("HEAD"), commitOf(values.before ?? RELEASE)];
   return await scoped(async ({ folder, signal }) => {
     const now = new Clone(join(await folder(), "now"), last, signal);

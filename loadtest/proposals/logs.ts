@@ -2,8 +2,8 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
-import { fail, fileProblem } from "../../package/cli/cli.ts";
-import { pathOf } from "../../package/logs/entry.ts";
+import { fail, formatFileError } from "../../package/cli/cli.ts";
+import { getEntryPath } from "../../package/logs/entry.ts";
 import { LineReader } from "../../package/logs/line-reader.ts";
 import { dayOf, type Label, type Site } from "./days.ts";
 import type { Labelled } from "./terms.ts";
@@ -25,7 +25,7 @@ function requestIn(reader: LineReader, text: string): Labelled | undefined {
   const entry = reader.read(text);
   if (typeof entry !== "object" || !("client" in entry)) return undefined;
   const { at, client, request, status = 0 } = entry;
-  return { at: at / 1_000, client, method: request.method, path: pathOf(entry), status };
+  return { at: at / 1_000, client, method: request.method, path: getEntryPath(entry), status };
 }
 
 export function madeUpLog(site: Site, days: readonly number[]): LabelledLog {
@@ -73,6 +73,6 @@ function unpacked(path: string): Buffer {
   try {
     return path.endsWith(".gz") ? gunzipSync(readFileSync(path)) : readFileSync(path);
   } catch (error) {
-    return fail(fileProblem(path, error));
+    return fail(formatFileError(path, error));
   }
 }

@@ -1,6 +1,6 @@
 /** `npm run proposals -- [LOG...]`: how proposed rules treat clients that were labelled beforehand. */
-import { options, runCli } from "../../package/cli/cli.ts";
-import { table } from "../../package/cli/columns.ts";
+import { parseOptions, runCli } from "../../package/cli/cli.ts";
+import { formatTable } from "../../package/cli/columns.ts";
 import { SITES } from "./days.ts";
 import { type Line, madeUpLog, realLog } from "./logs.ts";
 import { type Outcome, score } from "./score.ts";
@@ -26,7 +26,7 @@ function listed(names: readonly string[]): string {
 }
 
 void runCli(async () => {
-  const { values, positionals } = options({ tuning: { type: "boolean" } }, HELP, 2);
+  const { values, positionals } = parseOptions({ tuning: { type: "boolean" } }, HELP, 2);
   const days = Array.from({ length: MADE_UP_DAYS }, (_, day) => day);
   const logs = [...positionals.map(realLog), ...SITES.map((site) => madeUpLog(site, days))];
   const rows = [["log", "rules", "shadow", "honest denied", "told apart, denied", "all others", "unclear"]];
@@ -53,6 +53,6 @@ void runCli(async () => {
       misses.push(`${name}: told apart, but never denied: ${listed(toldApart.passed)}`);
     isMet &&= honest.denied.length === 0 && toldApart.denied.length >= 9 * toldApart.passed.length;
   }
-  console.log([table(rows, 1), "", ...misses].join("\n").trimEnd());
+  console.log([formatTable(rows, 1), "", ...misses].join("\n").trimEnd());
   return isMet ? 0 : 1;
 });

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NEW_HOME } from "../../package/propose/home.ts";
-import { proposalFor } from "../../package/propose/logs.ts";
+import { DEFAULT_DESTINATION } from "../../package/propose/destination.ts";
+import { proposeFromLogs } from "../../package/propose/logs.ts";
 import type { Proposal } from "../../package/propose/proposal.ts";
-import { run } from "../../package/replay/run.ts";
+import { runReplay } from "../../package/replay/run.ts";
 import type { Line } from "./logs.ts";
 import { toldApart } from "./terms.ts";
 
@@ -39,10 +39,10 @@ export async function score(
     return [join(folder, name)];
   };
   try {
-    const proposal = await proposalFor(logOf("learnt", learnt), {}, NEW_HOME);
+    const proposal = await proposeFromLogs(logOf("learnt", learnt), {}, DEFAULT_DESTINATION);
     const tables = proposal.rules.map(({ rule }) => ({ ...rule, mode: "enforce" }));
-    const { tallies, requests } = await run(
-      { from: "", tables, enforce: true, secret: undefined, home: NEW_HOME },
+    const { tallies, requests } = await runReplay(
+      { from: "", tables, enforce: true, secret: undefined, home: DEFAULT_DESTINATION },
       {
         logs: logOf("tried", tried),
         fields: {},

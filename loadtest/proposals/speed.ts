@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
-import { fail, options, runCli } from "../../package/cli/cli.ts";
-import { table } from "../../package/cli/columns.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { formatTable } from "../../package/cli/columns.ts";
 import { NO_HISTORY, RELEASE, releasedSource } from "../tools/released.ts";
 
 const HELP = `node loadtest/proposals/speed.ts LOG
@@ -28,7 +28,7 @@ async function usageOf(
 }
 
 void runCli(async () => {
-  const [log = fail("which log? (see --help)")] = options({}, HELP, 1).positionals;
+  const [log = fail("which log? (see --help)")] = parseOptions({}, HELP, 1).positionals;
   const sources = [releasedSource() ?? fail(NO_HISTORY), resolve(import.meta.dirname, "../..")];
   // Without a configuration both count each client by its address.
   const empty = mkdtempSync(join(tmpdir(), "onecount-speed-"));
@@ -39,7 +39,7 @@ void runCli(async () => {
       seconds.toFixed(1),
       megabytes.toFixed(0),
     ]);
-    console.log(table([["code", "processor seconds", "peak MB"], ...rows], 1));
+    console.log(formatTable([["code", "processor seconds", "peak MB"], ...rows], 1));
   } finally {
     rmSync(empty, { recursive: true });
   }

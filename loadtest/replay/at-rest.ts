@@ -2,21 +2,21 @@
  * What isolates cost whose clients are all quiet: each holds a connection to its hub, and tells it now and then what it
  * counted. Played second by second with the modules of the product, and with those of the release before.
  */
-import { RegionMemory } from "../../coordinator/memory.ts";
+import { HubHistory } from "../../coordinator/hub-history.ts";
 import { ReportStore } from "../../coordinator/report-store.ts";
 import { type Bill, estimateBill } from "../../package/check/prices.ts";
 import { HUB_SECONDS } from "../../package/check/usage.ts";
 import { Observations } from "../../shared/accuracy/observations.ts";
-import { Letters } from "../../shared/hub/letters.ts";
+import { FlushScheduler } from "../../shared/hub/flush-scheduler.ts";
 import { Reports } from "../../shared/hub/reports.ts";
-import { LAST_LOOK, Watching } from "../../shared/hub/watching.ts";
+import { FINAL_POLL_DELAY, WatchSchedule } from "../../shared/hub/watch-schedule.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { SightingBox } from "../../shared/spread/sightings.ts";
+import { SpreadSampleBuffer } from "../../shared/spread/samples.ts";
 import { WATCHED_FOR } from "../../shared/telemetry/live.ts";
 import { decodeReport, type Receipt } from "../../shared/telemetry/report.ts";
-import { Reporting } from "../../shared/telemetry/reporting.ts";
+import { Reporter as Reporting } from "../../shared/telemetry/reporter.ts";
 import { Tally } from "../../shared/telemetry/tally.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { START } from "../simulator/world.ts";
@@ -89,27 +89,32 @@ const SITUATION = { pop: "LHR", watchAgeMs: 0, entries: 0, capacity: 8, replacem
 const reporterOfToday: MakeReporter = (tally, name) => {
   const counts = new Reporting(tally, name, () => SITUATION);
   const observations = new Observations(name, []);
-  const letters = new Letters({ counts, usage: undefined, sightings: new SightingBox(), observations });
+  const letters = new FlushScheduler({
+    counts,
+    usage: undefined,
+    sightings: new SpreadSampleBuffer(),
+    observations,
+  });
   let endsAt: EpochMs = NEVER;
   return {
     get source() {
       return counts.source;
     },
     connected: (now, until) => {
-      endsAt = after(until, LAST_LOOK);
+      endsAt = after(until, FINAL_POLL_DELAY);
       letters.begin(now, endsAt);
     },
     look: (now) => {
       if (endsAt === NEVER) return [];
       if (now >= endsAt) endsAt = NEVER;
-      return letters.take(now).map(({ body }) => body as Uint8Array);
+      return letters.takeDue(now).map(({ body }) => body as Uint8Array);
     },
-    receipt: (receipt) => void counts.answered(receipt),
-    watched: (until, now) => counts.watched(until, now),
+    receipt: (receipt) => void counts.onReply(receipt),
+    watched: (until, now) => counts.markWatched(until, now),
   };
 };
 
-/** What the release before had in the place of `Letters`. */
+/** What the release before had in the place of `FlushScheduler`. */
 interface ReleasedReporting {
   readonly source: string;
   begin(now: EpochMs, jitter: number, connectedUntil: EpochMs): number;
@@ -120,12 +125,22 @@ interface ReleasedReporting {
   acknowledged(receipt: Receipt, now: EpochMs): boolean;
   watched(until: EpochMs, now: EpochMs): boolean;
 }
-type Released = new (tally: Tally, name: string, situation: () => typeof SITUATION) => ReleasedReporting;
+type Released = new (tally: object, name: string, situation: () => typeof SITUATION) => ReleasedReporting;
+
+/** Today's tally with the method names of the release before. */
+const toReleasedTally = (tally: Tally): object => ({
+  snapshot: tally.snapshot.bind(tally),
+  read: tally.toReading.bind(tally),
+  since: tally.diffSince.bind(tally),
+  takeOff: tally.subtract.bind(tally),
+  replaced: tally.updateEvictions.bind(tally),
+  takePaidByLoan: tally.drainPaidByLease.bind(tally),
+});
 
 const reporterOf =
   (Reporting: Released): MakeReporter =>
   (tally, name) => {
-    const reporting = new Reporting(tally, name, () => SITUATION);
+    const reporting = new Reporting(toReleasedTally(tally), name, () => SITUATION);
     let run = 0;
     return {
       get source() {
@@ -160,13 +175,14 @@ function hubsOfToday(written: () => void) {
     };
     const kv = { get: () => undefined, list: () => [], put: written, delete: remove };
     const reports = new Reports();
-    const memory = new RegionMemory({ kv });
+    const memory = new HubHistory({ kv });
     const store = new ReportStore({ kv }, reports, epochMs(START), memory);
     const take = (frame: Uint8Array, told: (receipt: Receipt) => void, now: EpochMs): void => {
       const read = decodeReport(frame);
       if (!read.ok) return;
-      if (reports.isNews(read.value)) memory.take(reports.lastOf(read.value.source), read.value, now);
-      store.take(read.value, told, now);
+      if (reports.isNewReport(read.value))
+        memory.addReport(reports.getLastReport(read.value.source), read.value, now);
+      store.enqueue(read.value, told, now);
     };
     return { store, take };
   });
@@ -213,7 +229,7 @@ function restingIsolate(
 ) {
   const tally = new Tally([RULE]);
   const reporter = reporterOf(tally, number.toString(16).padStart(16, "0"));
-  const watching = new Watching();
+  const watching = new WatchSchedule();
   let endsAt: EpochMs = NEVER;
   const told =
     (now: EpochMs) =>
@@ -223,12 +239,12 @@ function restingIsolate(
     watched: (now: EpochMs): void => reporter.watched(after(now, WATCHED_FOR), now),
     request(now: EpochMs): void {
       counted.requests += 1;
-      tally.decided(ADMITTED, 0);
+      tally.countDecision(ADMITTED, 0);
       const until = watching.open(now, random());
       if (until === undefined) return;
       endsAt = until;
       counted.connections += 1;
-      hub.store.recall(reporter.source, told(now), now);
+      hub.store.resendReceipt(reporter.source, told(now), now);
       reporter.connected(now, until);
     },
     /** Time has passed until then. */
@@ -238,7 +254,7 @@ function restingIsolate(
         hub.take(frame, told(now), now);
       }
       if (endsAt === NEVER || endsAt > now) return;
-      watching.ended("expired", endsAt, endsAt, 0);
+      watching.onEnded("expired", endsAt, endsAt, 0);
       endsAt = NEVER;
     },
   };

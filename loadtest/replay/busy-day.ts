@@ -1,10 +1,10 @@
 /** What a day of a site takes of the platform: its requests come as those of an access log do, and one rule covers them all. */
 import { SOCKET_MESSAGES_PER_REQUEST, type Usage } from "../../package/check/prices.ts";
-import { usageOf } from "../../package/check/usage.ts";
+import { estimateUsage } from "../../package/check/usage.ts";
 import type { LogEntry } from "../../package/logs/entry.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
-import { secretWords } from "../../worker/secret.ts";
+import { deriveSecret } from "../../worker/secret.ts";
 import { addressOf } from "../tools/access-lines.ts";
 import { playToday, type RestMessages } from "./at-rest.ts";
 import { messagesOf } from "./comparisons.ts";
@@ -47,11 +47,11 @@ export async function playDay(
   { isolates, spread }: Site,
 ): Promise<Pick<Usage, "objectRequests" | "rowsWritten">> {
   const pops = virtualPops([`${isolates}`]);
-  const live = { rules: [rule], secret: await secretWords("keys", undefined) };
+  const live = { rules: [rule], secret: await deriveSecret("keys", undefined) };
   const plan = schedule(day, { speed: 1, spread, seed: SEED, pops: pops.names.length });
   const requests = chargeAll(plan, DAY_MS, live);
   const run = await sendVirtual(requests, { ...live, pops, seed: SEED, start: DAY_MS });
-  const { objectRequests, rowsWritten } = usageOf(messagesOf(run), requests.length, run.farthestHubMs);
+  const { objectRequests, rowsWritten } = estimateUsage(messagesOf(run), requests.length, run.farthestHubMs);
   const reports = reportsOf(plan, isolates);
   return {
     objectRequests: objectRequests + Math.ceil(reports.socketMessages / SOCKET_MESSAGES_PER_REQUEST),

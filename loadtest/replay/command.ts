@@ -1,6 +1,6 @@
 /** `npm run replay`: access logs against a cluster, real or simulated, and what the limiter made of them. */
-import { jsonOf } from "../../package/cli/json.ts";
-import { told } from "../../package/replay/command.ts";
+import { formatJson } from "../../package/cli/json.ts";
+import { emitReport } from "../../package/replay/command.ts";
 import { formatReport } from "./format.ts";
 import { readOptions } from "./options.ts";
 import { replay } from "./replay.ts";
@@ -10,7 +10,7 @@ import { formatSweep } from "./table.ts";
 /** A report, or the table of a sweep, as text or as one document. `signal` stops it. */
 export async function command(signal: AbortSignal, args?: string[]): Promise<string> {
   const wish = readOptions(args);
-  if (wish.sweep === undefined) return told(wish, formatReport, () => replay(wish, signal));
+  if (wish.sweep === undefined) return emitReport(wish, formatReport, () => replay(wish, signal));
   const found = await sweepVirtual(wish, wish.sweep, signal);
-  return wish.json ? jsonOf(found) : formatSweep(found);
+  return wish.json ? formatJson(found) : formatSweep(found);
 }

@@ -3,7 +3,7 @@
  * object of its key, and one that counts in each POP alone.
  */
 import type { Bill } from "../../package/check/prices.ts";
-import { billPerMillion, type Messages, NO_MESSAGES } from "../../package/check/usage.ts";
+import { estimateBillPerMillion, type MessageCounts, NO_MESSAGES } from "../../package/check/usage.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { ExactCounter, windowIndex } from "./exact-counter.ts";
 import { type Accuracy, measure } from "./measure.ts";
@@ -18,7 +18,7 @@ export interface Counting {
   /** The rule that came nearest to what its way of counting can admit in one window, or furthest beyond it. */
   readonly peak: Peak;
   /** Of the whole run. */
-  readonly messages: Messages;
+  readonly messages: MessageCounts;
   /** For a million such requests. */
   readonly bill: Bill;
 }
@@ -30,7 +30,7 @@ export interface Peak {
   readonly bound: number;
 }
 
-export function messagesOf({ tally, opened }: VirtualRun): Messages {
+export function messagesOf({ tally, opened }: VirtualRun): MessageCounts {
   const { calls, asks, rowsWritten, announcements, frames, connections } = tally;
   return { calls, asks, rowsWritten, announcements, frames, connections, opened };
 }
@@ -42,7 +42,7 @@ export const onecount = (
   boundOf: (rule: Rule) => number,
 ): Counting => ({
   ...{ name: "onecount", messages: messagesOf(run), ...outcomeOf(accuracy, boundOf) },
-  bill: billPerMillion(messagesOf(run), run.sent.length, run.farthestHubMs),
+  bill: estimateBillPerMillion(messagesOf(run), run.sent.length, run.farthestHubMs),
 });
 
 /** Every request goes to the object of each of its keys, which counts exactly and writes what it admits. */
@@ -58,7 +58,7 @@ export function forwardEverything(requests: readonly ChargedRequest[], rules: re
   const messages = { ...NO_MESSAGES, calls, asks: calls, rowsWritten, opened: accountsOpened(requests) };
   return {
     ...{ name: "forward everything", messages, ...outcomeOf(accuracy, perWindow) },
-    bill: billPerMillion(messages, requests.length, 0),
+    bill: estimateBillPerMillion(messages, requests.length, 0),
   };
 }
 
@@ -77,7 +77,7 @@ export function perPopOnly(
   return {
     ...{ name: "per-POP only", messages: NO_MESSAGES },
     ...outcomeOf(accuracy, (rule) => spread * perWindow(rule)),
-    bill: billPerMillion(NO_MESSAGES, requests.length, 0),
+    bill: estimateBillPerMillion(NO_MESSAGES, requests.length, 0),
   };
 }
 

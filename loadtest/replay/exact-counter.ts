@@ -3,7 +3,7 @@
  * the order in which they were sent and applies each rule's own algorithm: a sliding window holds in any interval of that
  * length, a fixed one in the key's own windows. It is deliberately naive and shares no code with the limiter.
  */
-import type { DurationMs, EpochMs, WindowGrid } from "../../shared/time.ts";
+import type { DurationMs, EpochMs, WindowAlignment } from "../../shared/time.ts";
 
 /** What the counter must know of a rule. */
 export interface CountedRule {
@@ -24,7 +24,7 @@ export interface CountedRule {
 export interface Charge {
   readonly rule: CountedRule;
   readonly key: string;
-  readonly grid: WindowGrid;
+  readonly grid: WindowAlignment;
 }
 
 /** What is known of one key under one rule. */
@@ -110,7 +110,7 @@ export class ExactCounter {
 }
 
 /** The number of the key's window that holds `at`. */
-export const windowIndex = (grid: WindowGrid, at: number): number =>
+export const windowIndex = (grid: WindowAlignment, at: number): number =>
   Math.floor((at - grid.offsetMs) / grid.lengthMs);
 
 /** When a request no longer counts. */

@@ -1,13 +1,20 @@
 /** The report as plain text: that of the published replay, and what was measured besides, fit to be pasted. */
 import { PRICES } from "../../package/check/prices.ts";
-import { dollars, duration, ms, number, rate, table } from "../../package/cli/columns.ts";
-import { formatAnswer } from "../../package/replay/text.ts";
+import {
+  formatDollars,
+  formatMs,
+  formatNumber,
+  formatRate,
+  formatShortDuration,
+  formatTable,
+} from "../../package/cli/columns.ts";
+import { formatReport as formatSections } from "../../package/replay/text.ts";
 import type { Peak } from "./comparisons.ts";
 import type { Report } from "./report.ts";
 
 /** The report for people. */
 export const formatReport = (report: Report): string =>
-  formatAnswer(report, [
+  formatSections(report, [
     facts(report),
     rulesTable(report),
     decisionsTable(report),
@@ -20,16 +27,20 @@ function facts({ run, late, compared, ...report }: Report): string {
   const where = run.cluster === undefined ? "" : ` at ${run.cluster}`;
   const pace = compared === undefined ? `speed ${run.speed}` : "in virtual time";
   const failed = Object.entries(report.failures).map(
-    ([cause, times]) => `${number(times)} failed (${cause})`,
+    ([cause, times]) => `${formatNumber(times)} failed (${cause})`,
   );
-  const statuses = Object.entries(report.statuses).map(([status, times]) => `${status} × ${number(times)}`);
+  const statuses = Object.entries(report.statuses).map(
+    ([status, times]) => `${status} × ${formatNumber(times)}`,
+  );
   const answers = [
-    `${number(report.admitted)} admitted`,
-    `${number(report.denied)} denied`,
-    ...(report.undecided > 0 ? [`${number(report.undecided)} refused by the server before any Worker`] : []),
+    `${formatNumber(report.admitted)} admitted`,
+    `${formatNumber(report.denied)} denied`,
+    ...(report.undecided > 0
+      ? [`${formatNumber(report.undecided)} refused by the server before any Worker`]
+      : []),
     ...failed,
   ];
-  const sent = `within ${duration(run.tookMs)}, at most ${ms(late.maxMs)} ms late (p99 ${ms(late.p99Ms)} ms)`;
+  const sent = `within ${formatShortDuration(run.tookMs)}, at most ${formatMs(late.maxMs)} ms late (p99 ${formatMs(late.p99Ms)} ms)`;
   return [
     `cluster  ${run.pops.join(" ")}${where}, ${pace}, spread ${run.spread}, seed ${run.seed}`,
     ...(compared === undefined ? [`sent     ${sent}`] : []),
@@ -40,18 +51,18 @@ function facts({ run, late, compared, ...report }: Report): string {
 function rulesTable({ rules, run }: Report): string {
   const rows = rules.map((rule) => [
     rule.mode === "shadow" ? `${rule.name} (shadow)` : rule.name,
-    `${rule.limit} per ${rule.window}${run.speed === 1 ? "" : ` (run as ${duration(rule.windowRunMs)})`}`,
-    number(rule.requests),
-    number(rule.admitted),
-    number(rule.denied + rule.deniedByOthers),
+    `${rule.limit} per ${rule.window}${run.speed === 1 ? "" : ` (run as ${formatShortDuration(rule.windowRunMs)})`}`,
+    formatNumber(rule.requests),
+    formatNumber(rule.admitted),
+    formatNumber(rule.denied + rule.deniedByOthers),
     rule.requests === 0 ? "-" : `${((100 * rule.waited) / rule.requests).toFixed(1)} %`,
-    number(rule.claims),
-    orNone(rule.excess, number),
-    orNone(rule.falseDenials, number),
-    `${number(rule.admittedPerWindowMax)} of ${number(rule.bound)}`,
+    formatNumber(rule.claims),
+    orNone(rule.excess, formatNumber),
+    orNone(rule.falseDenials, formatNumber),
+    `${formatNumber(rule.admittedPerWindowMax)} of ${formatNumber(rule.bound)}`,
   ]);
   const head = ["rule", "quota", "requests", "admitted", "denied", "waited", "claims", "excess", "missing"];
-  return table([[...head, "peak of bound"], ...rows], 2);
+  return formatTable([[...head, "peak of bound"], ...rows], 2);
 }
 
 const orNone = (value: number | undefined, words: (value: number) => string): string =>
@@ -59,21 +70,33 @@ const orNone = (value: number | undefined, words: (value: number) => string): st
 
 function decisionsTable({ decisions }: Report): string {
   const rows = decisions.map(({ decision, requests, p50Ms, p99Ms, addedP50Ms, addedP99Ms }) => [
-    ...[decision, number(requests), ms(p50Ms), ms(p99Ms), orNone(addedP50Ms, ms), orNone(addedP99Ms, ms)],
+    ...[
+      decision,
+      formatNumber(requests),
+      formatMs(p50Ms),
+      formatMs(p99Ms),
+      orNone(addedP50Ms, formatMs),
+      orNone(addedP99Ms, formatMs),
+    ],
   ]);
-  return table([["decision", "requests", "p50 ms", "p99 ms", "added p50", "added p99"], ...rows], 1);
+  return formatTable([["decision", "requests", "p50 ms", "p99 ms", "added p50", "added p99"], ...rows], 1);
 }
 
 /** Ways of counting: what each did, and what it needs. Empty for a run over HTTP, which does not count messages. */
 function comparedTable({ compared = [], requests, rules }: Report): string {
   if (compared.length === 0) return "";
-  const per = (total: number): string => rate((1_000 * total) / requests);
+  const per = (total: number): string => formatRate((1_000 * total) / requests);
   const rows = compared.map(({ name, excess, missing, peak, messages, bill }) => {
     const { calls, asks, rowsWritten, announcements, frames, connections } = messages;
     return [
-      ...[name, orNone(excess, number), orNone(missing, number), peakText(peak, rules.length > 1)],
+      ...[
+        name,
+        orNone(excess, formatNumber),
+        orNone(missing, formatNumber),
+        peakText(peak, rules.length > 1),
+      ],
       ...[calls, asks, rowsWritten, announcements, frames, connections].map(per),
-      dollars(bill.perMillion),
+      formatDollars(bill.perMillion),
     ];
   });
   const head = [
@@ -87,18 +110,18 @@ function comparedTable({ compared = [], requests, rules }: Report): string {
     "announced",
     "frames",
   ];
-  return table([[...head, "watches", "$ per million"], ...rows], 1);
+  return formatTable([[...head, "watches", "$ per million"], ...rows], 1);
 }
 
 /** The most that was admitted for one client in one window, and the most that can be. */
 export const peakText = ({ rule, admitted, bound }: Peak, named: boolean): string =>
-  `${named ? `${rule} ` : ""}${number(admitted)} of ${number(bound)}`;
+  `${named ? `${rule} ` : ""}${formatNumber(admitted)} of ${formatNumber(bound)}`;
 
 function clientsTable({ clients }: Report): string {
   const rows = clients.map(({ client, requests, admitted, denied, pops }) => [
-    ...[client, number(requests), number(admitted), number(denied), pops.join(" ")],
+    ...[client, formatNumber(requests), formatNumber(admitted), formatNumber(denied), pops.join(" ")],
   ]);
-  return table([["client", "requests", "admitted", "denied", "POPs"], ...rows], 1, [4]);
+  return formatTable([["client", "requests", "admitted", "denied", "POPs"], ...rows], 1, [4]);
 }
 
 function notes({ decisions, keptPace, compared }: Report): string {

@@ -1,5 +1,5 @@
 /** Holds what a limiter decided against the exact counter. Pure. */
-import type { Answer } from "../../package/replay/report.ts";
+import type { ReplayReport } from "../../package/replay/report.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { mostInAlignedWindow, mostInAnyInterval } from "../clients/bound.ts";
@@ -111,7 +111,7 @@ export function measure(rules: readonly Rule[], judged: readonly Judged[]): read
 }
 
 /** How long answers took, by decision. */
-export function decisionTimes(sent: readonly Sent[]): Answer["decisions"] {
+export function decisionTimes(sent: readonly Sent[]): ReplayReport["decisions"] {
   const times = (wanted: readonly Decision[]): number[] =>
     sent.flatMap(({ answer, tookMs }) =>
       "status" in answer && answer.decision !== undefined && wanted.includes(answer.decision) ? [tookMs] : [],

@@ -1,7 +1,13 @@
 /** The command line of the replay, checked before anything is read or started: that of the published one, and more. */
-import { fail, options } from "../../package/cli/cli.ts";
-import { asWhole, numberOf, wholeOf } from "../../package/cli/values.ts";
-import { helpOf, LOGS_MAX, type ReplayWish, SPEC, wishOf } from "../../package/replay/options.ts";
+import { fail, parseOptions } from "../../package/cli/cli.ts";
+import { parseDigits, parseIntegerOption, parseNumberOption } from "../../package/cli/values.ts";
+import {
+  formatReplayHelp,
+  LOGS_MAX,
+  OPTION_SPEC,
+  type ReplayCliOptions,
+  toReplayOptions,
+} from "../../package/replay/options.ts";
 import { quote } from "../../shared/quote.ts";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { durationMs } from "../../shared/time.ts";
@@ -46,7 +52,7 @@ export interface SweepWish {
   readonly spreads: readonly number[];
 }
 
-export interface ReplayOptions extends ReplayWish {
+export interface ReplayOptions extends ReplayCliOptions {
   readonly speed: number;
   readonly spread: number;
   readonly seed: number;
@@ -97,24 +103,25 @@ export function readOptions(args?: string[]): ReplayOptions {
     thresholds: text,
     spreads: text,
   };
-  const spec = { ...SPEC, ...own, virtual: { type: "boolean" } } as const;
-  const { values, positionals } = options(spec, helpOf(USAGE, DOES, MORE), LOGS_MAX, args);
-  const wish = wishOf(values, positionals, USAGE);
+  const spec = { ...OPTION_SPEC, ...own, virtual: { type: "boolean" } } as const;
+  const { values, positionals } = parseOptions(spec, formatReplayHelp(USAGE, DOES, MORE), LOGS_MAX, args);
+  const wish = toReplayOptions(values, positionals, USAGE);
   const has = (name: string): boolean => Object.hasOwn(values, name);
   for (const [given, lacks, says] of CONTRADICTIONS) if (given.every(has) && !has(lacks)) fail(says);
   const { virtual = false, thresholds, spreads, pops } = values;
-  const speed = values.speed === undefined ? 1 : numberOf("--speed", values.speed, 1, 1_000);
+  const speed = values.speed === undefined ? 1 : parseNumberOption("--speed", values.speed, 1, 1_000);
   const cluster = values.cluster === undefined ? undefined : clusterUrl(values.cluster);
   if (cluster !== undefined && speed !== 1)
     fail(
       "--speed needs a cluster of its own, whose windows and distances it can divide: leave out --cluster",
     );
-  const spread = values.spread === undefined ? 1 : wholeOf("--spread", values.spread, 1, SPREAD_MAX);
+  const spread =
+    values.spread === undefined ? 1 : parseIntegerOption("--spread", values.spread, 1, SPREAD_MAX);
   return {
     ...wish,
     length: wish.length ?? (virtual ? undefined : durationMs(SLICE_DEFAULT_MS)),
     ...{ speed, spread, cluster, virtual, pops: pops?.split(",") },
-    seed: values.seed === undefined ? 1 : wholeOf("--seed", values.seed, 0, 0xffff_ffff),
+    seed: values.seed === undefined ? 1 : parseIntegerOption("--seed", values.seed, 0, 0xffff_ffff),
     sweep:
       thresholds === undefined
         ? undefined
@@ -132,7 +139,7 @@ function listOf<Word extends string>(
   most: number,
   word?: Word,
 ): readonly (number | Word)[] {
-  const values = text.split(",").map((part) => (part === word ? word : asWhole(part)));
+  const values = text.split(",").map((part) => (part === word ? word : parseDigits(part)));
   const isGood = values.every((value) => value === word || (Number(value) >= 1 && Number(value) <= most));
   if (values.length <= LIST_MAX && isGood) return values as readonly (number | Word)[];
   const allowed = `up to ${LIST_MAX} whole numbers from 1 to ${most}${word === undefined ? "" : `, or ${word},`}`;

@@ -1,6 +1,6 @@
 /** Where the requests go: a cluster started for this run, or one that runs already. */
 
-import { fail, messageOf } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage } from "../../package/cli/cli.ts";
 import { type ClusterOptions, startCluster } from "../cluster/cluster.ts";
 import { ClusterError } from "../cluster/error.ts";
 import { DEFAULT_POPS } from "../cluster/pops.ts";
@@ -67,7 +67,7 @@ async function running(url: string): Promise<Pops> {
     state = await response.json();
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    fail(`there is no cluster at ${url}: ${messageOf(cause)}`);
+    fail(`there is no cluster at ${url}: ${getErrorMessage(cause)}`);
   }
   const pops = popsIn(state);
   if (pops.length === 0) fail(`there is no cluster at ${url}: /api/state names no POPs`);

@@ -2,9 +2,9 @@
 import { fail } from "../../package/cli/cli.ts";
 import { withProgress } from "../../package/cli/progress.ts";
 import type { LogEntry } from "../../package/logs/entry.ts";
-import { requestsAtMost } from "../../package/replay/at-most.ts";
-import { type LiveRules, run } from "../../package/replay/run.ts";
-import type { Fields } from "../../package/replay/seen.ts";
+import type { AvailableFields } from "../../package/replay/log-profile.ts";
+import { getMaxAllowedRequests } from "../../package/replay/max-requests.ts";
+import { type LiveRules, runReplay } from "../../package/replay/run.ts";
 import type { TrialTally } from "../../package/replay/tally.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { REQUESTS_MAX } from "./bounds.ts";
@@ -37,7 +37,7 @@ export async function replay(wish: ReplayOptions, signal: AbortSignal): Promise<
   const rules = loadRules(wish);
   const play = wish.virtual ? virtually(wish, signal) : overHttp(wish, rules, signal);
   let played: Played | undefined;
-  const outcome = await run(rules, wish, {
+  const outcome = await runReplay(rules, wish, {
     ...(!wish.virtual && { fields: AS_WRITTEN }),
     async decide(entries, live, tally) {
       played = await play(listed(entries), live);
@@ -90,7 +90,7 @@ function virtually(wish: ReplayOptions, signal: AbortSignal): Play {
       ...{ sent, accuracy },
       run: { startedAt: new Date(start).toISOString(), tookMs, pops: pops.names },
       compared: [
-        onecount(virtual, accuracy, (rule) => requestsAtMost(rule, spread)),
+        onecount(virtual, accuracy, (rule) => getMaxAllowedRequests(rule, spread)),
         forwardEverything(requests, live.rules),
         perPopOnly(requests, live.rules, spread),
       ],
@@ -99,7 +99,7 @@ function virtually(wish: ReplayOptions, signal: AbortSignal): Play {
 }
 
 /** A POP gets what it is sent: method, target and client. Its rules look for nothing that only the log has. */
-const AS_WRITTEN: Fields = { host: true, status: true, country: true, hasHeader: () => true };
+const AS_WRITTEN: AvailableFields = { host: true, status: true, country: true, hasHeader: () => true };
 const bare = ({ at, wholeSecond, client, request }: LogEntry): LogEntry => ({
   ...{ at, wholeSecond, client, request },
 });

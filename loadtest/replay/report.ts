@@ -1,15 +1,15 @@
 /** The report: that of the published replay, with what was measured of a cluster. */
-import { answerOf } from "../../package/replay/answer.ts";
-import { requestsAtMost } from "../../package/replay/at-most.ts";
-import type { Answer } from "../../package/replay/report.ts";
-import type { Outcome } from "../../package/replay/run.ts";
+import { buildReport } from "../../package/replay/build-report.ts";
+import { getMaxAllowedRequests } from "../../package/replay/max-requests.ts";
+import type { ReplayReport } from "../../package/replay/report.ts";
+import type { ReplayResult } from "../../package/replay/run.ts";
 import type { Counting } from "./comparisons.ts";
 import { type Accuracy, decisionTimes, percentile } from "./measure.ts";
 import type { ReplayOptions } from "./options.ts";
 import type { Played } from "./replay.ts";
 import type { ReplayRules } from "./rules.ts";
 
-export interface Report extends Answer {
+export interface Report extends ReplayReport {
   /** Only of a run in virtual time: the same requests under this and two other ways of counting. */
   readonly compared?: readonly Counting[];
 }
@@ -17,10 +17,10 @@ export interface Report extends Answer {
 export function reportOf(
   rules: ReplayRules,
   wish: ReplayOptions,
-  outcome: Outcome,
+  outcome: ReplayResult,
   { sent, accuracy, run, compared }: Played,
 ): Report {
-  const answer = answerOf(rules, wish, outcome, 0);
+  const answer = buildReport(rules, wish, outcome, 0);
   const { speed, spread, seed, cluster } = wish;
   const statuses = sent.flatMap(({ answer }) => ("status" in answer ? [answer] : []));
   const decided = statuses.filter(({ decision }) => decision !== undefined);
@@ -36,7 +36,7 @@ export function reportOf(
     rules: answer.rules.map((one) => {
       const { rule, ...measured } = accuracy.find(({ rule }) => rule.name === one.name) as Accuracy;
       const window = rules.windows.get(one.name) ?? one.window;
-      return { ...one, ...measured, window, bound: requestsAtMost(rule, spread) };
+      return { ...one, ...measured, window, bound: getMaxAllowedRequests(rule, spread) };
     }),
     decisions,
     late: { p50Ms: percentile(late, 0.5), p99Ms: percentile(late, 0.99), maxMs: percentile(late, 1) },
@@ -64,7 +64,10 @@ const BLUR_MAX = 0.01;
 
 /** Whether the sender's lateness and the answers that need no I/O together stay small against the windows. */
 export function keptPace(
-  { late, decisions }: { readonly late: Pick<Answer["late"], "p99Ms"> } & Pick<Answer, "decisions">,
+  {
+    late,
+    decisions,
+  }: { readonly late: Pick<ReplayReport["late"], "p99Ms"> } & Pick<ReplayReport, "decisions">,
   windowsMs: readonly number[],
 ): boolean {
   const local = decisions.find(({ decision }) => decision === "credit" || decision === "blocked");

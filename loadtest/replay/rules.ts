@@ -1,8 +1,8 @@
 /** The rules of a replay: as written, and as they are run at its speed. */
 import { basename } from "node:path";
 import { fail } from "../../package/cli/cli.ts";
-import { type Deployment, findRules, type Table } from "../../package/replay/rules.ts";
-import { windowName } from "../../shared/calendar.ts";
+import { type Deployment, findRules, type RuleTable } from "../../package/replay/rules.ts";
+import { formatWindow } from "../../shared/calendar.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { WINDOW_MIN } from "../../shared/rules/rule-schema.ts";
 import { type DurationMs, formatDuration } from "../../shared/time.ts";
@@ -26,7 +26,7 @@ export function loadRules({
     ...found,
     ...(rules === undefined && { from: basename(DEFAULT_WRANGLER_FILE) }),
     ...(speed !== 1 && { tables: scaledRules(found.tables, written, speed) }),
-    windows: new Map(written.map((rule) => [rule.name, windowName(rule)])),
+    windows: new Map(written.map((rule) => [rule.name, formatWindow(rule)])),
   };
 }
 
@@ -35,14 +35,14 @@ export function loadRules({
  * the command when a window would fall below the shortest one allowed.
  */
 export function scaledRules(
-  tables: readonly Table[],
+  tables: readonly RuleTable[],
   written: readonly Rule[],
   speed: number,
-): readonly Table[] {
+): readonly RuleTable[] {
   const onCalendar = written.find(({ calendar }) => calendar !== undefined);
   if (onCalendar !== undefined)
     fail(
-      `--speed ${speed} cannot shorten the ${windowName(onCalendar)} of rule ${onCalendar.name}: --virtual plays it as it is`,
+      `--speed ${speed} cannot shorten the ${formatWindow(onCalendar)} of rule ${onCalendar.name}: --virtual plays it as it is`,
     );
   const shortest = written.reduce((least, rule) => (rule.window < least.window ? rule : least));
   if (shortest.window / speed < WINDOW_MIN) {

@@ -4,7 +4,7 @@
  * pace is seen.
  */
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
-import { messageOf } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../package/cli/cli.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { until } from "../tools/until.ts";
 import { ANSWER_MS_MAX, CONNECTIONS_MAX, IDLE_CONNECTION_MS } from "./bounds.ts";
@@ -77,7 +77,7 @@ async function sendOne(planned: Planned, popUrl: string, lateMs: number, agent: 
   const sentAt = epochMs(Date.now());
   const started = performance.now();
   const answer = await exchange(planned, popUrl, agent).catch((error: unknown) => ({
-    failure: messageOf(error),
+    failure: getErrorMessage(error),
   }));
   return { planned, sentAt, lateMs, tookMs: performance.now() - started, answer };
 }

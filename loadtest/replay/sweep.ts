@@ -1,12 +1,12 @@
 /** Runs of one log in virtual time, one for every threshold under every spread. */
 import { withProgress } from "../../package/cli/progress.ts";
 import type { LogEntry } from "../../package/logs/entry.ts";
-import { answerOf } from "../../package/replay/answer.ts";
-import { requestsAtMost } from "../../package/replay/at-most.ts";
-import { type LiveRules, run } from "../../package/replay/run.ts";
+import { buildReport } from "../../package/replay/build-report.ts";
+import { getMaxAllowedRequests } from "../../package/replay/max-requests.ts";
+import { type LiveRules, runReplay } from "../../package/replay/run.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { EXCESS_DEFAULT } from "../../shared/rules/rule-schema.ts";
-import { automaticSilence, graceAuto } from "../../shared/rules/threshold.ts";
+import { getAutoThresholdAndGrace, getDefaultGrace } from "../../shared/rules/threshold.ts";
 import { type Counting, forwardEverything, onecount, perPopOnly } from "./comparisons.ts";
 import { measure } from "./measure.ts";
 import type { ReplayOptions, SweepWish, SweptThreshold } from "./options.ts";
@@ -76,7 +76,7 @@ export async function sweepVirtual(
         );
         const accuracy = measure(live.rules, virtual.sent.flatMap(judged));
         const boundOf = ({ name }: Rule): number =>
-          requestsAtMost(changed.find((rule) => rule.name === name) as Rule, spread);
+          getMaxAllowedRequests(changed.find((rule) => rule.name === name) as Rule, spread);
         const counting = onecount(virtual, accuracy, boundOf);
         rows.push({ threshold, spread, waited: waiting.length / entries.length, counting });
       }
@@ -89,7 +89,7 @@ export async function sweepVirtual(
     clipped = clippedBy(live.rules, thresholds);
   };
 
-  const outcome = await run(rules, wish, {
+  const outcome = await runReplay(rules, wish, {
     async decide(entries, live) {
       const all = listed(entries);
       const runs = thresholds.length * spreads.length;
@@ -97,7 +97,7 @@ export async function sweepVirtual(
       return all;
     },
   });
-  const { log, slice, requests, clientCount } = answerOf(rules, wish, outcome, 0);
+  const { log, slice, requests, clientCount } = buildReport(rules, wish, outcome, 0);
   return {
     ...{ log, slice, requests, clientCount, rows, clipped },
     run: { rules: rules.from, seed, pops: pops.names },
@@ -117,10 +117,14 @@ function withThreshold({ tables }: ReplayRules, rule: Rule, threshold: SweptThre
   );
   const grace = isAutomatic ? "auto" : rule.grace;
   if (threshold === "auto")
-    return { ...fixed, ...automaticSilence({ algorithm, limit, excessMax }, limit, grace), excessMax };
+    return {
+      ...fixed,
+      ...getAutoThresholdAndGrace({ algorithm, limit, excessMax }, limit, grace),
+      excessMax,
+    };
   const own = Math.min(threshold, limit);
   const most = limit - own + 1;
-  return { ...fixed, threshold: own, grace: Math.min(most, grace === "auto" ? graceAuto(own) : grace) };
+  return { ...fixed, threshold: own, grace: Math.min(most, grace === "auto" ? getDefaultGrace(own) : grace) };
 }
 
 const clippedBy = (rules: readonly Rule[], thresholds: SweepWish["thresholds"]): Sweep["clipped"] =>

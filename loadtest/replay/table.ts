@@ -1,7 +1,7 @@
 /** The sweep as a table in Markdown, fit to be pasted into a document. */
 
 import { PRICES } from "../../package/check/prices.ts";
-import { count, dollars, number, rate } from "../../package/cli/columns.ts";
+import { formatCount, formatDollars, formatNumber, formatRate } from "../../package/cli/columns.ts";
 import { peakText } from "./format.ts";
 import type { Sweep, SweepRow } from "./sweep.ts";
 
@@ -20,7 +20,7 @@ export function formatSweep(sweep: Sweep): string {
   const { log, slice, run, requests } = sweep;
   const rows = sweep.rows.map((row) => cells(row, requests, several(sweep)));
   const parts = [
-    `${log.path} from ${slice.from} on, ${count(requests, "request")} of ${count(sweep.clientCount, "client")} ` +
+    `${log.path} from ${slice.from} on, ${formatCount(requests, "request")} of ${formatCount(sweep.clientCount, "client")} ` +
       `over ${run.pops.join(" ")} in virtual time, rules of ${run.rules}, seed ${run.seed}`,
     markdown([HEAD, ...rows]),
     notes(sweep).join("\n"),
@@ -39,18 +39,20 @@ function cells(
 ): string[] {
   const { name, excess, missing, peak, messages, bill } = counting;
   return [
-    threshold === undefined ? name : threshold === "auto" ? threshold : number(threshold),
-    spread === undefined ? "any" : number(spread),
+    threshold === undefined ? name : threshold === "auto" ? threshold : formatNumber(threshold),
+    spread === undefined ? "any" : formatNumber(spread),
     excess === undefined || missing === undefined ? "-" : wrong(excess, missing),
     peakText(peak, named),
-    `${rate(100 * waited)} %`,
-    rate((1_000 * messages.calls) / requests),
-    dollars(bill.perMillion),
+    `${formatRate(100 * waited)} %`,
+    formatRate((1_000 * messages.calls) / requests),
+    formatDollars(bill.perMillion),
   ];
 }
 
 const wrong = (excess: number, missing: number): string =>
-  excess + missing === 0 ? "0" : `${number(excess + missing)} (+${number(excess)} −${number(missing)})`;
+  excess + missing === 0
+    ? "0"
+    : `${formatNumber(excess + missing)} (+${formatNumber(excess)} −${formatNumber(missing)})`;
 
 function markdown(rows: readonly (readonly string[])[]): string {
   const widths = HEAD.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
@@ -65,7 +67,7 @@ function notes({ clipped }: Sweep): string[] {
   return [
     ...clipped.map(
       ({ rule, limit, below }) =>
-        `Thresholds above the limit of rule ${rule} (${below.map(number).join(", ")}) were run as its limit, ${number(limit)}.`,
+        `Thresholds above the limit of rule ${rule} (${below.map(formatNumber).join(", ")}) were run as its limit, ${formatNumber(limit)}.`,
     ),
     "Wrong decisions: admitted beyond (+) and short of (−) an exact count of the same requests in the order sent.",
     `Bill: what objects cost, by the prices of ${PRICES.asOf.durableObjects}, monthly allowances left out.`,

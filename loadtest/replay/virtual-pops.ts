@@ -1,7 +1,7 @@
 /** The POPs of a run in virtual time, and where the objects they ask for come to live. */
 
 import { fail } from "../../package/cli/cli.ts";
-import { regionOf } from "../../shared/places/region.ts";
+import { getRegion } from "../../shared/places/region.ts";
 import { ClusterError } from "../cluster/error.ts";
 import { DEFAULT_POPS, resolvePops } from "../cluster/pops.ts";
 import { builtInPlaces, ownerPlaces, type Place, withHosts } from "../simulator/places.ts";
@@ -46,7 +46,7 @@ function namedByCode(codes: readonly string[]): readonly NamedPlace[] {
   try {
     return resolvePops(codes).map(({ name, city }) => ({
       name,
-      place: { ...city, region: regionOf(city.continent, city.longitude) },
+      place: { ...city, region: getRegion(city.continent, city.longitude) },
     }));
   } catch (error) {
     if (error instanceof ClusterError) return fail(error.message);

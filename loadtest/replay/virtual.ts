@@ -8,7 +8,7 @@ import type { Decision } from "../../shared/isolate/decision.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import type { Accounts } from "../../shared/owner/accounts.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import type { Ask } from "../../shared/protocol/messages.ts";
+import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Tally } from "../simulator/faults.ts";
 import { Witness } from "../simulator/witness.ts";
@@ -86,8 +86,8 @@ export async function sendVirtual(
       end(uncountedBy(refusedBy?.name));
     } else {
       const arrival = {
-        client: keys.textOf(indexes[0] as number),
-        keyOf: keys.keyOf.bind(keys),
+        client: keys.getKeyText(indexes[0] as number),
+        keyOf: keys.getKey.bind(keys),
         rules: indexes,
       };
       isolate.request({ ...arrival, cost: 1 }, ({ decision }) => end(answerOf(decision)));
@@ -114,9 +114,9 @@ function answerOf(decision: Decision | undefined): Answer {
 class OpenedAccounts extends Witness {
   opened = 0;
 
-  override taking(accounts: Accounts, asks: readonly Ask[]): void {
+  override taking(accounts: Accounts, asks: readonly LeaseRequest[]): void {
     // Rows were loaded just before: what is still missing has none.
-    this.opened += new Set(accounts.missing(asks)).size;
+    this.opened += new Set(accounts.findUnloaded(asks)).size;
   }
 }
 

@@ -1,5 +1,5 @@
 /** The messages that are under way. A message takes no time unless it is late, and then it arrives at any later moment. */
-import { MESSAGE_LIFE_MAX } from "../../shared/owner/shares.ts";
+import { MESSAGE_AGE_MAX } from "../../shared/owner/leases.ts";
 import { type Action, OWNER_DEATHS } from "./events.ts";
 
 /** More than a world has. */
@@ -82,7 +82,7 @@ export class Mail {
   /** Until when time may pass without any of them arriving. */
   waitsUntil(now: number): number {
     if (this.#onTime > this.#lateLeft) return now;
-    return Math.min(...this.#messages.map(({ lateSince = now }) => lateSince + MESSAGE_LIFE_MAX));
+    return Math.min(...this.#messages.map(({ lateSince = now }) => lateSince + MESSAGE_AGE_MAX));
   }
 
   /** Time passes, so all of them are late. */

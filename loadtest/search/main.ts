@@ -1,7 +1,7 @@
 /** `npm run search`: every order of events in small worlds of the production core, judged by the simulator's checkers. */
-import { fail, options, runCli } from "../../package/cli/cli.ts";
-import { count, duration, number, table } from "../../package/cli/columns.ts";
-import { wholeOf } from "../../package/cli/values.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { formatCount, formatNumber, formatShortDuration, formatTable } from "../../package/cli/columns.ts";
+import { parseIntegerOption } from "../../package/cli/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { type Finding, formatFinding } from "./finding.ts";
 import { runJobs, type ScriptJob, type ScriptResult } from "./jobs.ts";
@@ -22,7 +22,7 @@ docs/search.md says what that covers.
 --bug TEXT     plants the bugs whose names have this text, and prints their transcripts
 --help         this text
 
-${table(
+${formatTable(
   [
     ["world", "rules", "faults", "isolates", "requests", "pauses"],
     ...WORLDS.map((one) => [
@@ -59,7 +59,7 @@ const worldNamed = (name: string): WorldSpec =>
 
 void runCli(async () => {
   const startedAt = Date.now();
-  const given = options(SPEC, HELP).values;
+  const given = parseOptions(SPEC, HELP).values;
   const names = Object.keys(given);
   const alone = names.find((name) => ["planted", "bug"].includes(name));
   if (alone !== undefined && names.length > 1) fail(`--${alone} goes with no other option`);
@@ -67,7 +67,7 @@ void runCli(async () => {
     return (await import("./planted.ts")).findPlanted(given.bug, print);
   const chosen = given.world === undefined ? WORLDS : [...new Set(given.world)].map(worldNamed);
   const seconds =
-    given.seconds === undefined ? undefined : wholeOf("--seconds", given.seconds, 1, SECONDS_MAX);
+    given.seconds === undefined ? undefined : parseIntegerOption("--seconds", given.seconds, 1, SECONDS_MAX);
   const worlds = seconds === undefined ? chosen : await changedFirst(chosen);
   const { orders, findings, processor } = await search(
     worlds,
@@ -75,8 +75,8 @@ void runCli(async () => {
   );
   const left = worlds.filter((world) => !orders.has(world));
   if (left.length > 0) print(`Not searched to the end: ${left.map(({ name }) => name).join(", ")}`);
-  const time = `${duration(Date.now() - startedAt)} (${duration(1_000 * processor)} of the processor)`;
-  print(`${orders.size} of ${count(worlds.length, "world")} searched to the end in ${time}.`);
+  const time = `${formatShortDuration(Date.now() - startedAt)} (${formatShortDuration(1_000 * processor)} of the processor)`;
+  print(`${orders.size} of ${formatCount(worlds.length, "world")} searched to the end in ${time}.`);
   print(findings[0] === undefined ? "No violation." : `\n${formatFinding(findings[0])}`);
   if (given.record) await record(orders);
   return findings.length === 0 ? 0 : 1;
@@ -120,8 +120,8 @@ async function search(worlds: readonly WorldSpec[], until: number): Promise<Outc
     orders.set(world, all);
     const figures = [
       `${all.toLocaleString("en-US").padStart(21)} orders`,
-      `${number(total("steps")).padStart(9)} steps played`,
-      duration(1_000 * total("seconds")).padStart(7),
+      `${formatNumber(total("steps")).padStart(9)} steps played`,
+      formatShortDuration(1_000 * total("seconds")).padStart(7),
     ];
     print(`${world.name.padEnd(NAME_WIDTH)} ${figures.join("  ")}`);
   });

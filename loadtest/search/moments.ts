@@ -2,7 +2,7 @@
  * How time passes in a small world: from one moment to the next. A moment is when a timer is due. While a request is to come or a
  * message is late, so is any time that a party has noted, and one or two windows after a decision.
  */
-import { SWEEP_PAUSE } from "../../shared/owner/accounts.ts";
+import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
 import { decodeRow } from "../../shared/owner/row.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { START, type World } from "../simulator/world.ts";
@@ -57,7 +57,7 @@ export class Moments {
   /** By then everybody must have been forgotten, as in a trial of the simulator. */
   get quietAt(): number {
     const longest = Math.max(...this.#rules.map(({ window, blockFor = 0 }) => 5 * window + blockFor));
-    return this.#stirredAt + longest + 2 * SWEEP_PAUSE;
+    return this.#stirredAt + longest + 2 * SWEEP_INTERVAL;
   }
 
   get #areRequestsToCome(): boolean {

@@ -4,11 +4,11 @@
  *
  * Hubs are left out: news goes to each isolate as a message of its own. Clocks are right, and all jitter is 0.
  */
-import { messageOf } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../package/cli/cli.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import type { Region } from "../../shared/places/region.ts";
-import type { Ask, News } from "../../shared/protocol/messages.ts";
-import { ownerName } from "../../shared/rules/owner-name.ts";
+import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
 import { readRules } from "../clients/rules.ts";
 import { Checks, Chorus } from "../simulator/checks/all.ts";
@@ -92,7 +92,7 @@ export class SmallWorld extends World {
       return new ListeningIsolate(this, { ...own, ...ways, rules, hashers, idle: false, unlimited: false });
     });
     rules.forEach((rule, index) => {
-      const name = ownerName(rule, (hashers[index] as KeyHasher).hash(CLIENT));
+      const name = getOwnerName(rule, (hashers[index] as KeyHasher).hash(CLIENT));
       this.owners.set(name, new Owner(this, name, 0, new Clock(agenda)));
     });
     this.#parties = [...this.isolates, ...this.owners.values()];
@@ -134,7 +134,7 @@ export class SmallWorld extends World {
   override call(
     isolate: Isolate,
     name: string,
-    asks: readonly Ask[],
+    asks: readonly LeaseRequest[],
     end: (result: CallResult) => void,
   ): void {
     this.#called = this.#parties.indexOf(this.owners.get(name) as Owner);
@@ -154,7 +154,7 @@ export class SmallWorld extends World {
     else arrive();
   }
 
-  #spread(news: readonly News[]): void {
+  #spread(news: readonly Announcement[]): void {
     this.#parties.forEach((party, to) => {
       if (!(party instanceof Isolate)) return;
       const arrive = (): void => {
@@ -217,7 +217,7 @@ export class SmallWorld extends World {
       // What the core asserts is an invariant, too.
       this.checks.violations.push({
         checker: "assertion",
-        text: messageOf(error),
+        text: getErrorMessage(error),
         atMs: agenda.now - START,
       });
     }

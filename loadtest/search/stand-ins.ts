@@ -1,7 +1,7 @@
 /** The parts of the simulator that would act by themselves, replaced by ones that hand each timer and message to a small world. */
-import { Agenda, once } from "../../package/replay/agenda.ts";
+import { once, VirtualScheduler } from "../../package/replay/scheduler.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
-import type { News } from "../../shared/protocol/messages.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
 import { Clock } from "../simulator/clock.ts";
 import { Hub } from "../simulator/hub.ts";
 import { Isolate } from "../simulator/isolate.ts";
@@ -36,7 +36,7 @@ function isSpent(run: (() => void) & Partial<Opened>): boolean {
 }
 
 /** Keeps the timers of each party apart, until the script is over. */
-export class Timers extends Agenda {
+export class Timers extends VirtualScheduler {
   /** Whose event is played. Without one this is the simulator's agenda. */
   party: number | undefined;
   /** By party, then by time. */
@@ -78,7 +78,7 @@ export class HeldNetwork extends Network {
 export class PassingHub extends Hub {
   override readonly announce: Hub["announce"];
 
-  constructor(world: World, announce: (news: readonly News[]) => void) {
+  constructor(world: World, announce: (news: readonly Announcement[]) => void) {
     super(world, REGION, new Clock(world.agenda));
     this.announce = announce as Hub["announce"];
   }

@@ -1,7 +1,7 @@
 /** An order of events as text: one line for each event, with all that it led to. */
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Account } from "../../shared/owner/account.ts";
-import type { Answer, Ask, News } from "../../shared/protocol/messages.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { NEVER } from "../../shared/time.ts";
 import type { Isolate } from "../simulator/isolate.ts";
 import type { Owner } from "../simulator/owner.ts";
@@ -74,7 +74,11 @@ export class Story extends Witness {
     this.say(() => `${admitted ? "ADMITS" : "DENIES"} request ${number()}${until} (${how})`);
   }
 
-  override sent(_isolate: Isolate, { seq, spent, kept, credit, want, rule }: Ask, again: boolean): void {
+  override sent(
+    _isolate: Isolate,
+    { seq, spent, kept, credit, want, rule }: LeaseRequest,
+    again: boolean,
+  ): void {
     this.say(() => {
       const whom = this.#world.rules.length > 1 ? ` ${rule.name}` : "";
       const said = [
@@ -90,7 +94,7 @@ export class Story extends Witness {
     if (barredUntil !== NEVER) this.isObserved = true;
   }
 
-  override answers(_owner: Owner, { pop }: Ask, answer: Answer): void {
+  override answers(_owner: Owner, { pop }: LeaseRequest, answer: LeaseReply): void {
     this.say(() => {
       if (answer.kind !== "granted") return `answers ${pop} #${answer.seq} (${answer.kind})`;
       const others = answer.retryMs.map((ms) => (ms === 0 ? "ask again" : `denied for ${ms} ms`));
@@ -98,11 +102,11 @@ export class Story extends Witness {
     });
   }
 
-  override hears(_isolate: Isolate, _ask: Ask, { seq }: Answer): void {
+  override hears(_isolate: Isolate, _ask: LeaseRequest, { seq }: LeaseReply): void {
     this.say(() => `hears #${seq}`);
   }
 
-  override hearsNews({ clients }: Isolate, { claimedMs, fullMs, barredMs, recall }: News): void {
+  override hearsNews({ clients }: Isolate, { claimedMs, fullMs, barredMs, recall }: Announcement): void {
     this.say(() => {
       const isRecalled = [...clients.records()].some(({ source }) => recall.includes(source));
       const blocks = [fullMs !== undefined && "full", barredMs !== undefined && "barred"];

@@ -1,11 +1,17 @@
 /**
- * Calls of an isolate to owners as bytes, as `coordinator/asking.ts` makes them in production. What either end cannot read is a
+ * Calls of an isolate to owners as bytes, as `coordinator/lease-client.ts` makes them in production. What either end cannot read is a
  * fault of the code, so it ends the run, unless one of them is of a release that says it otherwise.
  */
 
-import { decodeAsks, decodeReply, encodeAsks, encodeReply, refusal } from "../../shared/protocol/asks.ts";
 import { encode } from "../../shared/protocol/codec.ts";
-import type { Ask } from "../../shared/protocol/messages.ts";
+import {
+  decodeLeaseRequests,
+  decodeReply,
+  encodeLeaseRequests,
+  encodeRefusal,
+  encodeReply,
+} from "../../shared/protocol/lease-codec.ts";
+import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { CallResult, Owner } from "./owner.ts";
 
 /** How a call ends for its caller. */
@@ -14,12 +20,12 @@ type Call = (frame: Uint8Array, end: (result: FrameResult) => void) => void;
 
 /** @param call carries a frame to the owner, and its reply back */
 export function askInBytes(
-  asks: readonly Ask[],
+  asks: readonly LeaseRequest[],
   isOlder: boolean,
   call: Call,
   end: (result: CallResult) => void,
 ): void {
-  call(isOlder ? encode(asks) : encodeAsks(asks), (result) => {
+  call(isOlder ? encode(asks) : encodeLeaseRequests(asks), (result) => {
     if (typeof result === "string") {
       end(result);
       return;
@@ -33,8 +39,8 @@ export function askInBytes(
 
 /** An owner gets such a frame. */
 export function hearAsks(owner: Owner, frame: Uint8Array, reply: (result: FrameResult) => void): void {
-  const read = decodeAsks(frame);
+  const read = decodeLeaseRequests(frame);
   if (!read.ok && read.error === "malformed") throw new Error("an owner cannot read what it is asked");
-  if (!read.ok || owner.isOlder) reply(refusal("unknown-schema"));
+  if (!read.ok || owner.isOlder) reply(encodeRefusal("unknown-schema"));
   else owner.ask(read.value, (result) => reply(typeof result === "string" ? result : encodeReply(result)));
 }

@@ -6,7 +6,7 @@
  * without I/O. Counted are the isolates that got a request of the client in that window, before or after. The skew is that
  * of the last of them. While a block goes on there is no new one.
  */
-import type { Answer, Ask, News, Notice } from "../../shared/protocol/messages.ts";
+import type { Announcement, LeaseReply, LeaseRequest, LimitStatus } from "../../shared/protocol/messages.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { Isolate } from "./isolate.ts";
 import type { Owner } from "./owner.ts";
@@ -26,7 +26,7 @@ export interface Watched {
 interface Block {
   readonly since: number;
   readonly window: number;
-  readonly said: Pick<Notice, "epoch" | "version">;
+  readonly said: Pick<LimitStatus, "epoch" | "version">;
   /** As its owner said last. */
   endsAt: number;
   readonly ownerPlace: number;
@@ -71,7 +71,11 @@ export class BlockSkew extends Witness {
     this.#find = find;
   }
 
-  override answers({ place }: Pick<Owner, "place">, { key }: Pick<Ask, "key">, answer: Answer): void {
+  override answers(
+    { place }: Pick<Owner, "place">,
+    { key }: Pick<LeaseRequest, "key">,
+    answer: LeaseReply,
+  ): void {
     const client = this.#find(key);
     if (client === undefined || answer.kind !== "granted") return;
     if (!isBlock(answer) || !answer.retryMs.some((ms) => ms > 0)) return;
@@ -92,15 +96,15 @@ export class BlockSkew extends Witness {
     this.#open.add(block);
   }
 
-  override hears(isolate: Isolate, { key }: Pick<Ask, "key">, answer: Answer): void {
+  override hears(isolate: Isolate, { key }: Pick<LeaseRequest, "key">, answer: LeaseReply): void {
     if (answer.kind === "granted") this.#hears(isolate, key, answer, false);
   }
 
-  override hearsNews(isolate: Isolate, news: News): void {
+  override hearsNews(isolate: Isolate, news: Announcement): void {
     this.#hears(isolate, news.key, news, true);
   }
 
-  #hears(isolate: Isolate, key: KeyHash, notice: Notice, isAnnounced: boolean): void {
+  #hears(isolate: Isolate, key: KeyHash, notice: LimitStatus, isAnnounced: boolean): void {
     const client = isBlock(notice) ? this.#find(key) : undefined;
     const block = client && this.#blocks.get(client);
     const { now: at } = this.#world.agenda;
@@ -147,4 +151,5 @@ export class BlockSkew extends Witness {
   }
 }
 
-const isBlock = ({ fullMs, barredMs }: Notice): boolean => fullMs !== undefined || barredMs !== undefined;
+const isBlock = ({ fullMs, barredMs }: LimitStatus): boolean =>
+  fullMs !== undefined || barredMs !== undefined;

@@ -1,5 +1,5 @@
 /** Somebody who changes rules for everybody, at moments drawn from the seed. Every hub gets each change twice, the second time late. */
-import { following, type RuleChange } from "../../shared/protocol/change.ts";
+import { type RuleChange, stampNextChange } from "../../shared/protocol/change.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import type { Plan } from "./plan.ts";
@@ -25,7 +25,7 @@ export function changeRules(world: World, plan: Plan, from: number, random: Rand
       const lastsMs = durationMs(kind === "end" ? 0 : Math.ceil(random() * LASTS_MS));
       const known = made.filter(({ ruleVersion }) => ruleVersion === rule.version);
       const change: RuleChange = {
-        ...following(known, lastsMs, epochMs(Math.floor(world.agenda.now)), random()),
+        ...stampNextChange(known, lastsMs, epochMs(Math.floor(world.agenda.now)), random()),
         ruleVersion: rule.version,
         ...(kind === "lower" && { limit: drawBelow(random, rule.limit) }),
         ...(kind === "higher" && { limit: rule.limit + 1 + drawBelow(random, 3 * rule.limit) }),

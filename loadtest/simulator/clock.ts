@@ -1,6 +1,6 @@
 /** A machine's own clock in virtual time: off by an offset, running fast or slow, and now and then put right or wrong. */
 
-import type { Agenda } from "../../package/replay/agenda.ts";
+import type { VirtualScheduler } from "../../package/replay/scheduler.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 
 export class Clock {
@@ -10,14 +10,14 @@ export class Clock {
   drift = 0;
   /** How far it was put back so far, all in all, ms: who waits for a time waits so much longer. */
   putBackMs = 0;
-  readonly #agenda: Agenda;
+  readonly #agenda: VirtualScheduler;
   readonly #since: number;
   /** How far it was put back or forward, and when. What a drift came to is one such step, when that ends. */
   readonly #strays: { readonly from: number; readonly until: number; readonly ms: number }[] = [];
   /** When it was put back or forward, and how far it was ahead before and then. */
   readonly steps: { readonly at: number; readonly before: number; readonly since: number }[] = [];
 
-  constructor(agenda: Agenda) {
+  constructor(agenda: VirtualScheduler) {
     this.#agenda = agenda;
     this.#since = agenda.now;
   }

@@ -1,49 +1,53 @@
 /** The way of Asks to owners in virtual time. Those of clients that share their owner go together. */
-import { Route } from "../../shared/isolate/route.ts";
-import { askAt, type Call, type Outcome } from "../../shared/isolate/sender.ts";
-import type { Ask } from "../../shared/protocol/messages.ts";
+import { LeaseBatcher } from "../../shared/isolate/lease-batcher.ts";
+import {
+  type AttemptOutcome,
+  getLeaseRequestAt,
+  type SentLeaseRequest,
+} from "../../shared/isolate/sender.ts";
+import type { LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { between, type EpochMs } from "../../shared/time.ts";
 import type { Isolate } from "./isolate.ts";
 
 export class Courier {
   readonly #isolate: Isolate;
-  readonly #routes = new Map<string, Route>();
+  readonly #routes = new Map<string, LeaseBatcher>();
 
   constructor(isolate: Isolate) {
     this.#isolate = isolate;
   }
 
-  send(rule: Rule, name: string, call: Call, deliver: (outcome: Outcome) => void): void {
+  send(rule: Rule, name: string, call: SentLeaseRequest, deliver: (outcome: AttemptOutcome) => void): void {
     const { world } = this.#isolate;
     const isAgain = call.attempts > 1;
     if (isAgain) world.tally.rows.retry += 1;
     const now = this.#isolate.now();
-    world.witness.sent(this.#isolate, askAt(call, now), isAgain);
+    world.witness.sent(this.#isolate, getLeaseRequestAt(call, now), isAgain);
     // One whose answer may take its time goes alone: nobody else should wait for it.
     if (rule.owners === 0 || call.ask.patienceMs > 0) {
-      this.#call(name, [askAt(call, now)], ([outcome]) => deliver(outcome ?? { kind: "failed" }));
+      this.#call(name, [getLeaseRequestAt(call, now)], ([outcome]) => deliver(outcome ?? { kind: "failed" }));
       return;
     }
-    const route = this.#routes.get(name) ?? new Route();
+    const route = this.#routes.get(name) ?? new LeaseBatcher();
     this.#routes.set(name, route);
     const parcel = { call, deliver };
     // As with a promise, the call leaves when the current event is done.
-    world.agenda.after(between(now, route.put(parcel, now)), () => {
+    world.agenda.after(between(now, route.enqueue(parcel, now)), () => {
       if (this.#isolate.alive && route.has(parcel)) this.#carry(name, route, this.#isolate.now(), undefined);
     });
   }
 
-  #carry(name: string, route: Route, since: EpochMs, done: number | undefined): void {
+  #carry(name: string, route: LeaseBatcher, since: EpochMs, done: number | undefined): void {
     const now = this.#isolate.now();
-    const load = route.load(since, now, done);
+    const load = route.takeBatch(since, now, done);
     if (load === undefined) {
       if (route.isEmpty) this.#routes.delete(name);
       return;
     }
     this.#call(
       name,
-      load.parcels.map(({ call }) => askAt(call, now)),
+      load.parcels.map(({ call }) => getLeaseRequestAt(call, now)),
       (outcomes) => {
         load.parcels.forEach(({ deliver }, index) => {
           deliver(outcomes[index] ?? { kind: "failed" });
@@ -54,7 +58,11 @@ export class Courier {
   }
 
   /** One call, and how it ended for each Ask; `end` may never be called. */
-  #call(name: string, asks: readonly Ask[], end: (outcomes: readonly Outcome[]) => void): void {
+  #call(
+    name: string,
+    asks: readonly LeaseRequest[],
+    end: (outcomes: readonly AttemptOutcome[]) => void,
+  ): void {
     this.#isolate.world.call(this.#isolate, name, asks, (result) => {
       if (!this.#isolate.alive) return;
       if (typeof result === "string") end(asks.map(() => ({ kind: result })));

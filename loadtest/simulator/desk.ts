@@ -1,6 +1,6 @@
 /** The owner of one client, to whom callers come for their turns: the core, its row, and a clock that a run moves. */
-import { Accounts, accountName } from "../../shared/owner/accounts.ts";
-import type { CommandResult, TurnResult } from "../../shared/protocol/command-result.ts";
+import { Accounts, getAccountName } from "../../shared/owner/accounts.ts";
+import type { CommandResult, QueueSlotResult } from "../../shared/protocol/command-result.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type { RulePolicy } from "../../shared/protocol/policy.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
@@ -33,8 +33,8 @@ export class Desk {
 
   say(action: CommandAction): CommandResult {
     const command = { rule: this.#rule, key: KEY, action };
-    if (this.#row !== undefined) this.#accounts.load(accountName(command), this.#row);
-    const { reply, rows, turns } = this.#accounts.command(command, this.now);
+    if (this.#row !== undefined) this.#accounts.load(getAccountName(command), this.#row);
+    const { reply, rows, turns } = this.#accounts.executeCommand(command, this.now);
     this.#done(rows, turns);
     if (!("result" in reply)) throw new Error(reply.error);
     return reply.result;
@@ -45,14 +45,17 @@ export class Desk {
     this.called.push(...turns);
   }
 
-  acquire(ticket: number, { cost = 1, waitMs = 3_000, waitedMs = 0 }: Asking = {}): TurnResult | undefined {
+  acquire(
+    ticket: number,
+    { cost = 1, waitMs = 3_000, waitedMs = 0 }: Asking = {},
+  ): QueueSlotResult | undefined {
     return this.say({
       ...{ kind: "acquire", ticket: ticketOf(ticket), cost, holdMs: this.#holdMs },
       ...{ waitMs: durationMs(waitMs), waitedMs: durationMs(waitedMs) },
     }).turn;
   }
 
-  settle(ticket: number, cost?: number): TurnResult | undefined {
+  settle(ticket: number, cost?: number): QueueSlotResult | undefined {
     return this.say({ kind: "settle", ticket: ticketOf(ticket), ...(cost !== undefined && { cost }) }).turn;
   }
 
@@ -62,7 +65,7 @@ export class Desk {
 
   /** When it looks again by itself; infinity for never. */
   get nextAt(): number {
-    const { nextAt } = this.#accounts;
+    const { nextWakeAt: nextAt } = this.#accounts;
     return nextAt === NEVER ? Number.POSITIVE_INFINITY : Math.max(nextAt, this.now);
   }
 
@@ -71,7 +74,7 @@ export class Desk {
     const until = this.now + ms;
     while (this.nextAt <= until) {
       this.now = epochMs(this.nextAt);
-      const { rows, turns } = this.#accounts.serve(this.now);
+      const { rows, turns } = this.#accounts.servePending(this.now);
       this.#done(rows, turns);
     }
     this.now = epochMs(until);

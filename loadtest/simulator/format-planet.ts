@@ -1,5 +1,11 @@
 /** What a planet run came to, for people. */
-import { count, duration, number, rate, table } from "../../package/cli/columns.ts";
+import {
+  formatCount,
+  formatNumber,
+  formatRate,
+  formatShortDuration,
+  formatTable,
+} from "../../package/cli/columns.ts";
 import type { PlanetReport } from "./planet.ts";
 import type { BoundViolation } from "./planet-clients.ts";
 
@@ -10,21 +16,21 @@ export const planetHolds = ({ bound, skew }: PlanetReport): boolean =>
 export function formatPlanet(report: PlanetReport): string {
   const { places, isolates, clients, requests, durationMs, seed, shapes, bound, skew } = report;
   const traffic = Object.entries(shapes).map(([shape, { peakShare, ...counts }]) => [
-    ...[shape, ...Object.values(counts).map(number)],
+    ...[shape, ...Object.values(counts).map(formatNumber)],
     `${(100 * peakShare).toFixed(1)} %`,
   ]);
   const spreads = Object.entries({ "to the last isolate": skew.skew, "the way over the hub": skew.overHub });
   return `${[
-    `${count(places, "place")}, ${count(isolates, "isolate")}, ${count(clients, "client")}, ` +
-      `${count(requests, "request")} in ${duration(durationMs)} of simulated time, seed ${seed}`,
-    table([["traffic", "clients", "requests", "admitted", "denied", "beyond"], ...traffic], 1),
+    `${formatCount(places, "place")}, ${formatCount(isolates, "isolate")}, ${formatCount(clients, "client")}, ` +
+      `${formatCount(requests, "request")} in ${formatShortDuration(durationMs)} of simulated time, seed ${seed}`,
+    formatTable([["traffic", "clients", "requests", "admitted", "denied", "beyond"], ...traffic], 1),
     "beyond: the most that one got over its limit, as a share of what is allowed there, (k−1)(T−1+N).",
-    `${count(skew.blocks, "block")}, from the owner's first denial until the last isolate knows that sees the client ` +
-      `(${number(skew.unheard)} never heard)`,
-    table(
+    `${formatCount(skew.blocks, "block")}, from the owner's first denial until the last isolate knows that sees the client ` +
+      `(${formatNumber(skew.unheard)} never heard)`,
+    formatTable(
       [
         ["ms", "p50", "p99", "max"],
-        ...spreads.map(([name, spread]) => [name, ...Object.values(spread).map(rate)]),
+        ...spreads.map(([name, spread]) => [name, ...Object.values(spread).map(formatRate)]),
       ],
       1,
     ),
@@ -33,16 +39,18 @@ export function formatPlanet(report: PlanetReport): string {
 }
 
 const violationLine = ({ rule, client, admitted, isolates, bound }: BoundViolation): string =>
-  `rule ${rule}, client ${client}: ${number(admitted)} admitted by ${count(isolates, "isolate")}, ` +
-  `at most ${number(bound)} are allowed`;
+  `rule ${rule}, client ${client}: ${formatNumber(admitted)} admitted by ${formatCount(isolates, "isolate")}, ` +
+  `at most ${formatNumber(bound)} are allowed`;
 
 function verdict(report: PlanetReport): readonly string[] {
   if (planetHolds(report)) return ["No violation."];
   const { bound, skew } = report;
   return [
     bound.violated > 0
-      ? `VIOLATED: more was admitted than is guaranteed to ${count(bound.violated, "client")}.`
+      ? `VIOLATED: more was admitted than is guaranteed to ${formatCount(bound.violated, "client")}.`
       : "",
-    skew.tooSoon > 0 ? `VIOLATED: ${count(skew.tooSoon, "block")} held sooner than distance allows.` : "",
+    skew.tooSoon > 0
+      ? `VIOLATED: ${formatCount(skew.tooSoon, "block")} held sooner than distance allows.`
+      : "",
   ].filter((line) => line !== "");
 }

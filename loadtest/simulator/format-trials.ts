@@ -1,17 +1,17 @@
 /** What many trials came to, for people and for programs. */
-import { number } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../package/cli/columns.ts";
 import { FAULTS, type Fault, FEATURES, type Feature, ROWS, type Row } from "./faults.ts";
 import type { Found, TrialsReport } from "./trials.ts";
 
 export function formatTrials(report: TrialsReport, more: string): string {
   const { runs, from, tally, violations, threads, seconds, faults } = report;
   const line = (count: number, name: string, text: string): string =>
-    `${number(count).padStart(14)}  ${name.padEnd(10)} ${text}`;
+    `${formatNumber(count).padStart(14)}  ${name.padEnd(10)} ${text}`;
   const on = threads === 1 ? "one thread" : `${threads} threads`;
   return [
-    `${number(runs)} trials, seeds ${from} to ${from + runs - 1}, in ${seconds.toFixed(1)} s on ${on}`,
-    `${number(tally.steps)} steps, ${number(tally.requests)} requests, ${number(tally.admitted)} of them admitted, ` +
-      `${number(tally.asks)} Asks, ${number(tally.announcements)} announcements, ${number(tally.changes)} changes of rules`,
+    `${formatNumber(runs)} trials, seeds ${from} to ${from + runs - 1}, in ${seconds.toFixed(1)} s on ${on}`,
+    `${formatNumber(tally.steps)} steps, ${formatNumber(tally.requests)} requests, ${formatNumber(tally.admitted)} of them admitted, ` +
+      `${formatNumber(tally.asks)} Asks, ${formatNumber(tally.announcements)} announcements, ${formatNumber(tally.changes)} changes of rules`,
     "",
     "Faults injected",
     ...faults.map((name) => line(tally.faults[name], name, FAULTS[name])),

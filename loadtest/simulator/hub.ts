@@ -2,13 +2,18 @@
 
 import { BlockStore } from "../../coordinator/block-store.ts";
 import { ChangeStore } from "../../coordinator/change-store.ts";
-import { Feed, type FeedPlace, type KeptFrame } from "../../shared/hub/feed.ts";
+import { Feed, type FeedCursor, type HubFrame } from "../../shared/hub/feed.ts";
 import type { Region } from "../../shared/places/region.ts";
+import {
+  decodeAnnouncements,
+  encodeFeed,
+  restoreAnnouncement,
+  retainAnnouncement,
+} from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
-import type { News } from "../../shared/protocol/messages.ts";
-import { aged, decodeNews, encodeFeed, keep } from "../../shared/protocol/news.ts";
-import { Spread } from "../../shared/spread/hub.ts";
-import type { Sighting } from "../../shared/spread/sightings.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
+import { SpreadDetector } from "../../shared/spread/hub.ts";
+import type { SpreadSample } from "../../shared/spread/samples.ts";
 import type { Clock } from "./clock.ts";
 import { MemoryRows } from "./rows.ts";
 import type { Connection } from "./watch.ts";
@@ -26,51 +31,51 @@ export class Hub {
   #feed: Feed;
   #blocks: BlockStore;
   #changes = new ChangeStore(this.#storage);
-  #spread: Spread;
+  #spread: SpreadDetector;
   readonly #connections = new Set<Connection>();
 
   constructor(world: World, region: Region, clock: Clock) {
     this.#world = world;
     this.#region = region;
     this.clock = clock;
-    this.#spread = new Spread(region);
+    this.#spread = new SpreadDetector(region);
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
   }
 
   /** Takes what an owner says, as bytes or as it is. */
-  announce(frame: Uint8Array | readonly News[]): void {
+  announce(frame: Uint8Array | readonly Announcement[]): void {
     if (this.isOlder) return;
     const now = this.clock.now();
-    const read = frame instanceof Uint8Array ? decodeNews(frame) : { value: frame };
+    const read = frame instanceof Uint8Array ? decodeAnnouncements(frame) : { value: frame };
     if (!("value" in read)) throw new Error("a hub cannot read what an owner says");
     const feed = this.#feed;
-    const news = read.value.map((one) => keep(one, now));
-    const pause = feed.take(news, now);
-    this.#blocks.take(news, now);
+    const news = read.value.map((one) => retainAnnouncement(one, now));
+    const pause = feed.enqueue(news, now);
+    this.#blocks.record(news, now);
     if (pause !== undefined)
       this.#world.agenda.after(pause, () => {
         if (feed === this.#feed) this.#deliver(this.#connections, feed.flush());
       });
   }
 
-  connect(connection: Connection, { feed, number }: FeedPlace): void {
+  connect(connection: Connection, { feed, number }: FeedCursor): void {
     this.#connections.add(connection);
     const now = this.clock.now();
-    this.#deliver([connection], this.#changes.before(this.#feed.catchUp(feed, number, now), now));
+    this.#deliver([connection], this.#changes.attachToFirstFrame(this.#feed.catchUp(feed, number, now), now));
   }
 
   /** Stores a change of a rule, and tells its isolates. */
   change(change: RuleChange): void {
     if (this.isOlder) return;
-    const changes = this.#changes.take([{ ...change, by: "", rule: "" }], this.clock.now());
-    this.#deliver(this.#connections, [{ ...this.#feed.here, changes }]);
+    const changes = this.#changes.merge([{ ...change, by: "", rule: "" }], this.clock.now());
+    this.#deliver(this.#connections, [{ ...this.#feed.emptyFrame, changes }]);
   }
 
-  #deliver(connections: Iterable<Connection>, frames: readonly KeptFrame[]): void {
+  #deliver(connections: Iterable<Connection>, frames: readonly HubFrame[]): void {
     const now = this.clock.now();
     for (const frame of frames) {
-      const value = { ...frame, news: frame.news.map((one) => aged(one, now)) };
+      const value = { ...frame, news: frame.news.map((one) => restoreAnnouncement(one, now)) };
       const said = this.#world.wire === "values" ? value : encodeFeed(value);
       for (const connection of connections)
         if (connection.open) connection.send(said);
@@ -79,13 +84,13 @@ export class Hub {
   }
 
   /** Takes sightings of thinly spread clients, from an isolate or passed on by another hub, and does what they lead to. */
-  sighted(sightings: readonly Sighting[], isPassedOn = false): void {
+  sighted(sightings: readonly SpreadSample[], isPassedOn = false): void {
     const spread = this.#spread;
-    const { claims, forward } = spread.take(sightings, this.clock.now(), isPassedOn);
+    const { claims, forward } = spread.addSamples(sightings, this.clock.now(), isPassedOn);
     for (const claim of claims)
       this.#world.claim(this.#region, claim.owner, claim.ask, (isTold) => {
-        if (isTold) spread.claimed(claim);
-        else spread.failed(claim);
+        if (isTold) spread.onClaimDelivered(claim);
+        else spread.onClaimFailed(claim);
       });
     for (const [region, others] of forward)
       this.#world.agenda.after(this.#world.betweenHubs(this.#region, region), () =>
@@ -98,7 +103,7 @@ export class Hub {
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
     this.#changes = new ChangeStore(this.#storage);
-    this.#spread = new Spread(this.#region);
+    this.#spread = new SpreadDetector(this.#region);
   }
 
   /** It forgets its feed, and its sockets break. */

@@ -1,8 +1,8 @@
 /** One life of an owner object's memory, and the calls that wait for an answer in it. */
 
-import type { Account, AnsweredAsk } from "../../shared/owner/account.ts";
-import { Accounts, accountName } from "../../shared/owner/accounts.ts";
-import type { Answer } from "../../shared/protocol/messages.ts";
+import type { Account, AddressedReply } from "../../shared/owner/account.ts";
+import { Accounts, getAccountName } from "../../shared/owner/accounts.ts";
+import type { LeaseReply } from "../../shared/protocol/messages.ts";
 
 export class Incarnation {
   readonly accounts = new Accounts();
@@ -10,14 +10,14 @@ export class Incarnation {
   /** When everything it wrote so far is durable. */
   writtenAt = 0;
   /** Calls that wait for an answer, by the names that the core knows them by. */
-  readonly calls = new Map<number, (answer: Answer) => void>();
+  readonly calls = new Map<number, (answer: LeaseReply) => void>();
   /** Commands that are in progress. They keep the object awake. */
   openCalls = 0;
   /** Calls that wait for a slot in a queue, by ticket. */
   readonly queued = new Map<string, () => void>();
 }
 
-export function answerAll(calls: Incarnation["calls"], answers: readonly AnsweredAsk[]): void {
+export function answerAll(calls: Incarnation["calls"], answers: readonly AddressedReply[]): void {
   for (const { calls: waiting, answer } of answers)
     for (const call of waiting) {
       calls.get(call)?.(answer);
@@ -28,7 +28,7 @@ export function answerAll(calls: Incarnation["calls"], answers: readonly Answere
 export function accountIn({ accounts }: Incarnation, name: string): Account | undefined {
   // Most are told apart by their keys, without a name for each.
   for (const account of accounts.values())
-    if (name.endsWith(account.key) && accountName({ rule: account.policy, key: account.key }) === name)
+    if (name.endsWith(account.key) && getAccountName({ rule: account.policy, key: account.key }) === name)
       return account;
   return undefined;
 }

@@ -1,21 +1,21 @@
 /** An isolate of a simulated world: what witnesses are told, and how it ends. */
 
-import { Shell } from "../../package/replay/shell.ts";
-import { LOOK_PAUSE } from "../../shared/hub/letters.ts";
+import { VirtualRuntime } from "../../package/replay/virtual-runtime.ts";
+import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
 import type { Client } from "../../shared/isolate/client.ts";
-import type { ClientsOptions } from "../../shared/isolate/clients.ts";
+import type { ClientStoreOptions } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
-import type { WaitingRequest } from "../../shared/isolate/request.ts";
-import type { Picked } from "../../shared/isolate/sampler.ts";
-import type { Call, Outcome } from "../../shared/isolate/sender.ts";
+import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
+import type { SampledRequest } from "../../shared/isolate/sampler.ts";
+import type { AttemptOutcome, SentLeaseRequest } from "../../shared/isolate/sender.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
-import type { News } from "../../shared/protocol/messages.ts";
-import { ownerName } from "../../shared/rules/owner-name.ts";
-import type { Charged } from "../../shared/rules/requested.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
+import type { KeyAndCost } from "../../shared/rules/request-key.ts";
 import { RuleSet } from "../../shared/rules/rule-set.ts";
-import { sightingOf } from "../../shared/spread/picked.ts";
-import { SightingBox } from "../../shared/spread/sightings.ts";
+import { buildSpreadSample } from "../../shared/spread/build-sample.ts";
+import { SpreadSampleBuffer } from "../../shared/spread/samples.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Clock } from "./clock.ts";
 import { Courier } from "./courier.ts";
@@ -25,7 +25,7 @@ import type { Arrival, Request } from "./request.ts";
 import { Watch } from "./watch.ts";
 import type { World } from "./world.ts";
 
-export interface IsolateOptions extends ClientsOptions {
+export interface IsolateOptions extends ClientStoreOptions {
   /** Index of its place. */
   readonly place: number;
   readonly region: Region;
@@ -39,7 +39,7 @@ export interface IsolateOptions extends ClientsOptions {
   readonly unlimited: boolean;
 }
 
-export class Isolate extends Shell {
+export class Isolate extends VirtualRuntime {
   readonly world: World;
   /** How many were born with it; the first has 1. */
   readonly number: number;
@@ -55,7 +55,7 @@ export class Isolate extends Shell {
   readonly #watch: Watch;
   #noRules: RuleSet;
   readonly #region: Region;
-  readonly #sightings = new SightingBox();
+  readonly #sightings = new SpreadSampleBuffer();
   #handsOver = false;
   /** Calls to its hub with sightings. */
   handOvers = 0;
@@ -74,7 +74,7 @@ export class Isolate extends Shell {
     this.isOlder = options.isOlder ?? false;
     this.#region = options.region;
     this.unlimited = options.unlimited;
-    this.#noRules = RuleSet.none(options.rules);
+    this.#noRules = RuleSet.empty(options.rules);
     this.#courier = new Courier(this);
     this.#queue = new Queue(this);
     this.#watch = new Watch(this, options.region);
@@ -90,7 +90,7 @@ export class Isolate extends Shell {
     const { world } = this;
     world.tally.requests += 1;
     const at = world.agenda.now;
-    const set = arrival.rules.reduce((smaller, index) => smaller.and(index), this.#noRules);
+    const set = arrival.rules.reduce((smaller, index) => smaller.withRule(index), this.#noRules);
     const rules = set.indexes;
     const request: Request = {
       ...arrival,
@@ -116,15 +116,15 @@ export class Isolate extends Shell {
     const { client, keyOf = () => client, cost, network, limit = "rule" } = arrival;
     const costOf = (index: number): number => (this.clients.rules[index]?.cost ?? 1) * cost;
     const charged = {
-      ...{ keyOf, costOf, getLimit: () => limit },
-      ...(network !== undefined && { network: () => network }),
+      ...{ getKey: keyOf, getCost: costOf, getLimit: () => limit },
+      ...(network !== undefined && { getNetwork: () => network }),
     };
     this.#decide(request, set, charged);
     return request;
   }
 
   /** Decides a request, and lets it wait for its owner or in a queue, as `Limiter` does. */
-  #decide(request: Request, set: RuleSet, charged: Charged, waited?: QueueExit): void {
+  #decide(request: Request, set: RuleSet, charged: KeyAndCost, waited?: QueueExit): void {
     const proceed = (outcome: Decision | WaitingRequest): void => {
       if (outcome.kind === "waiting") {
         request.waited = true;
@@ -140,7 +140,7 @@ export class Isolate extends Shell {
       }
       request.waited = true;
       this.waiting.add(request);
-      for (const client of outcome.due) this.drive(client);
+      for (const client of outcome.due) this.flush(client);
     };
     proceed(this.requests.decide(set, charged, this.now(), waited?.turn));
   }
@@ -151,14 +151,14 @@ export class Isolate extends Shell {
     const decided =
       outcome.held === undefined || site !== undefined
         ? outcome
-        : this.requests.answered(outcome, (_, held) => held, this.now());
+        : this.requests.onResponse(outcome, (_, held) => held, this.now());
     request.decision = decided;
     if (this.waiting.delete(request)) this.world.tally.waited += 1;
     if (outcome.admitted) this.world.tally.admitted += 1;
     const { picked } = this.requests;
     if (picked.length > 0) for (const one of picked.splice(0)) this.#saw(one, request);
     this.world.witness.decided(request, decided);
-    for (const client of [...outcome.due, ...decided.due]) this.drive(client);
+    for (const client of [...outcome.due, ...decided.due]) this.flush(client);
     request.done(request);
     for (const { reservation } of decided.held ?? [])
       site?.(request, reservation.cost, (cost) => this.#answered(decided, cost));
@@ -166,29 +166,29 @@ export class Isolate extends Shell {
 
   #answered(decision: Decision, cost: number): void {
     if (!this.alive) return;
-    for (const client of this.requests.answered(decision, () => cost, this.now()).due) this.drive(client);
+    for (const client of this.requests.onResponse(decision, () => cost, this.now()).due) this.flush(client);
   }
 
   /** Tells of a request that was admitted silently and picked, as `Outbox` does. */
-  #saw(picked: Picked, { client, keyOf = () => client }: Request): void {
+  #saw(picked: SampledRequest, { client, keyOf = () => client }: Request): void {
     const hash = this.clients.hashers[picked.ruleIndex]?.hash(keyOf(picked.ruleIndex)) ?? "";
-    this.#sightings.put(sightingOf(this.clients, picked, hash, undefined, this.now()));
+    this.#sightings.add(buildSpreadSample(this.clients, picked, hash, undefined, this.now()));
     if (this.#handsOver) return;
     this.#handsOver = true;
-    this.world.agenda.after(LOOK_PAUSE, () => this.#handOver());
+    this.world.agenda.after(POLL_INTERVAL, () => this.#handOver());
   }
 
   #handOver(): void {
     if (!this.alive) return;
     this.#handsOver = false;
-    const sightings = this.#sightings.empty();
+    const sightings = this.#sightings.drain();
     this.handOvers += 1;
     this.world.network.carry(this.links.toHub, this.world.hubDistance(this.place, this.#region), () =>
       this.world.hub(this.#region).sighted(sightings),
     );
   }
 
-  override hear(news: News): void {
+  override hear(news: Announcement): void {
     this.world.witness.hearsNews(this, news);
     super.hear(news);
   }
@@ -196,8 +196,8 @@ export class Isolate extends Shell {
   /** Takes changes of rules, and ends those whose time is over, as `Limiter` does. */
   change(changes: readonly RuleChange[]): void {
     for (const change of changes) this.world.witness.hearsChange(this, change);
-    if (!this.clients.change(changes, this.now())) return;
-    this.#noRules = RuleSet.none(this.clients.rules, true, this.clients.modes);
+    if (!this.clients.applyChanges(changes, this.now())) return;
+    this.#noRules = RuleSet.empty(this.clients.rules, true, this.clients.modes);
   }
 
   protected jitter(): number {
@@ -221,8 +221,8 @@ export class Isolate extends Shell {
     this.waiting.clear();
   }
 
-  protected deliver(client: Client, call: Call, end: (outcome: Outcome) => void): void {
-    this.#courier.send(client.rule, ownerName(client.rule, client.key), call, (outcome) => {
+  protected deliver(client: Client, call: SentLeaseRequest, end: (outcome: AttemptOutcome) => void): void {
+    this.#courier.send(client.rule, getOwnerName(client.rule, client.key), call, (outcome) => {
       if (!this.alive) return;
       if (outcome.kind === "answered") this.world.witness.hears(this, call.ask, outcome.answer);
       end(outcome);

@@ -1,6 +1,6 @@
 /** `npm run simulate`: the production core in simulated time, and everything that tries to break it. */
 import { runCli } from "../../package/cli/cli.ts";
-import { number } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../package/cli/columns.ts";
 import { withProgress } from "../../package/cli/progress.ts";
 import { formatPlanet, planetHolds } from "./format-planet.ts";
 import { formatTrials, trialsJson } from "./format-trials.ts";
@@ -45,7 +45,7 @@ async function trials({ json, more, ...wish }: TrialsWish): Promise<number> {
 async function planet({ kind: _, json, ...size }: PlanetWish): Promise<number> {
   const reports: PlanetReport[] = [];
   await withProgress(
-    (share) => `${Math.floor(100 * share)} % of ${number(size.requests)} requests`,
+    (share) => `${Math.floor(100 * share)} % of ${formatNumber(size.requests)} requests`,
     (progress) => onThreads("planet", [size], 1, (report) => reports.push(report), progress),
   );
   const [report] = reports as [PlanetReport];
@@ -55,7 +55,7 @@ async function planet({ kind: _, json, ...size }: PlanetWish): Promise<number> {
 async function thin({ json, clients, places, isolatesPerPlace }: ThinWish): Promise<number> {
   const reports: ThinReport[] = [];
   await withProgress(
-    (done) => `${number(done)} clients`,
+    (done) => `${formatNumber(done)} clients`,
     (progress) =>
       onThreads(
         "thin",

@@ -3,7 +3,7 @@
  * of the local cluster: each POP to all owners, and to its hub. A way is one direction of a link.
  */
 
-import type { Agenda } from "../../package/replay/agenda.ts";
+import type { VirtualScheduler } from "../../package/replay/scheduler.ts";
 import type { Random } from "../tools/random.ts";
 import type { Tally } from "./faults.ts";
 
@@ -49,11 +49,11 @@ const SPIKE_MS = 3_000;
 
 export class Network {
   weather: Weather = FAIR;
-  readonly #agenda: Agenda;
+  readonly #agenda: VirtualScheduler;
   readonly #random: Random;
   readonly #tally: Tally;
 
-  constructor(agenda: Agenda, random: Random, tally: Tally) {
+  constructor(agenda: VirtualScheduler, random: Random, tally: Tally) {
     this.#agenda = agenda;
     this.#random = random;
     this.#tally = tally;

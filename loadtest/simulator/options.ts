@@ -1,7 +1,7 @@
 /** The command line of the simulator, checked before anything runs. */
 
-import { fail, options, readText } from "../../package/cli/cli.ts";
-import { wholeOf } from "../../package/cli/values.ts";
+import { fail, parseOptions, readText } from "../../package/cli/cli.ts";
+import { parseIntegerOption } from "../../package/cli/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { commitHere, seedOfCommit } from "./commit-seed.ts";
 import { FAULT_NAMES, FAULTS, type Fault } from "./faults.ts";
@@ -123,7 +123,7 @@ type Given = Readonly<{
 
 /** Reads the command line; ends the command with one line when it is wrong. */
 export function readOptions(args?: string[]): Wish {
-  const given: Given = options(SPEC, HELP, 0, args).values;
+  const given: Given = parseOptions(SPEC, HELP, 0, args).values;
   // There were two cores for a while.
   oneOf(given, "core", ["credit"], "only credit is allowed, and means nothing: there is one core");
   refuseContradictions(given);
@@ -144,7 +144,7 @@ function trialsOf(given: Given): TrialsWish | TranscriptWish {
     faults: faultsOf(given.faults ?? "all"),
     ...(ahead && { ahead }),
     ...(auto && { auto }),
-    ...(given.pops !== undefined && { pops: wholeOf("--pops", given.pops, 1, POPS_MAX) }),
+    ...(given.pops !== undefined && { pops: parseIntegerOption("--pops", given.pops, 1, POPS_MAX) }),
     ...(given.planet !== undefined && { places: placesIn(given.planet) }),
   };
   if (given.seed !== undefined && given.transcript)
@@ -161,7 +161,9 @@ function trialsOf(given: Given): TrialsWish | TranscriptWish {
 
 const whole = (given: Given, name: keyof typeof MOST): number => {
   const text = given[name];
-  return text === undefined ? DEFAULTS[name] : wholeOf(`--${name}`, text, LEAST[name] ?? 1, MOST[name]);
+  return text === undefined
+    ? DEFAULTS[name]
+    : parseIntegerOption(`--${name}`, text, LEAST[name] ?? 1, MOST[name]);
 };
 
 /** The value of an option that takes few. */
@@ -196,7 +198,7 @@ function planetOf(given: Given): PlanetWish {
 
 function popsOf({ planet, pops }: Given, isolatesPerPlace: number): readonly Place[] {
   const all = planet === undefined ? builtInPlaces() : placesIn(planet);
-  const places = pops === undefined ? all : choosePops(all, wholeOf("--pops", pops, 1, POPS_MAX));
+  const places = pops === undefined ? all : choosePops(all, parseIntegerOption("--pops", pops, 1, POPS_MAX));
   const isolates = places.length * isolatesPerPlace;
   if (isolates <= ALL_ISOLATES_MAX) return places;
   const most = Math.floor(ALL_ISOLATES_MAX / isolatesPerPlace);
@@ -210,7 +212,8 @@ function thinOf(given: Given): ThinWish {
     if (given[name] !== undefined)
       fail(`--thin and --${name}: --seeds, --isolates, --pops and --planet go with --thin`);
   const isolatesPerPlace = whole(given, "isolates");
-  const clients = given.seeds === undefined ? THIN.seeds : wholeOf("--seeds", given.seeds, 1, THIN.seedsMax);
+  const clients =
+    given.seeds === undefined ? THIN.seeds : parseIntegerOption("--seeds", given.seeds, 1, THIN.seedsMax);
   return {
     kind: "thin",
     json: given.json ?? false,
@@ -246,7 +249,7 @@ function refuseContradictions(given: Given): void {
 }
 
 function fromOf(text = "1"): number {
-  if (text !== "commit") return wholeOf("--from", text, 0, MOST.seed);
+  if (text !== "commit") return parseIntegerOption("--from", text, 0, MOST.seed);
   const hash = commitHere();
   return hash === undefined ? 1 : seedOfCommit(hash);
 }

@@ -3,13 +3,18 @@
  * to be durable, and nothing leaves it before.
  */
 
-import { once } from "../../package/replay/agenda.ts";
+import { once } from "../../package/replay/scheduler.ts";
 import type { Account } from "../../shared/owner/account.ts";
-import { accountName, type Effects } from "../../shared/owner/accounts.ts";
+import { getAccountName, type OwnerEffects } from "../../shared/owner/accounts.ts";
 import { REGIONS } from "../../shared/places/region.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import type { Command, CommandReply } from "../../shared/protocol/commands.ts";
-import { type Answer, type Ask, type News, RECALL_MAX } from "../../shared/protocol/messages.ts";
-import { encodeNews } from "../../shared/protocol/news.ts";
+import {
+  type Announcement,
+  type LeaseReply,
+  type LeaseRequest,
+  REVOKE_TIMEOUT,
+} from "../../shared/protocol/messages.ts";
 import { between, durationMs, type EpochMs, NEVER } from "../../shared/time.ts";
 import type { Clock } from "./clock.ts";
 import { accountIn, answerAll, Incarnation } from "./incarnation.ts";
@@ -24,11 +29,11 @@ const WRITE_MS = 4;
 /** The answers of an owner that dies take up to so long to leave, ms. */
 const LAST_WORDS_MS = 400;
 
-/** How long an owner gives isolates to report before a refund, as SURVEY_MAX does in production. */
+/** How long an owner gives isolates to report before a refund, as SURVEY_TIMEOUT does in production. */
 export const SURVEY_MS = 400;
 
 /** How a call ends for its caller. */
-export type CallResult = readonly Answer[] | "failed" | "overloaded";
+export type CallResult = readonly LeaseReply[] | "failed" | "overloaded";
 
 /** A command that an owner has carried out. */
 export interface CarriedOut {
@@ -78,7 +83,7 @@ export class Owner {
   }
 
   /** A call with Asks arrives. `reply` happens at most once, and never before what it says is durable. */
-  ask(asks: readonly Ask[], reply: (result: CallResult) => void): void {
+  ask(asks: readonly LeaseRequest[], reply: (result: CallResult) => void): void {
     const { world } = this;
     const death = world.deathOf(this);
     if (death === "before") {
@@ -86,8 +91,8 @@ export class Owner {
       return;
     }
     const incarnation = this.#reached();
-    for (const name of incarnation.accounts.missing(asks)) this.#load(incarnation, name);
-    const answers: (Answer | undefined)[] = asks.map(() => undefined);
+    for (const name of incarnation.accounts.findUnloaded(asks)) this.#load(incarnation, name);
+    const answers: (LeaseReply | undefined)[] = asks.map(() => undefined);
     let left = asks.length;
     const calls = asks.map((ask, at) => {
       this.#called += 1;
@@ -96,19 +101,19 @@ export class Owner {
         world.witness.answers(this, ask, answer);
         answers[at] = answer;
         left -= 1;
-        if (left === 0) reply(answers as Answer[]);
+        if (left === 0) reply(answers as LeaseReply[]);
       });
       return { ask, call };
     });
     world.witness.taking(incarnation.accounts, asks);
-    const taken = incarnation.accounts.take(calls, this.clock.now());
+    const taken = incarnation.accounts.handleLeaseRequests(calls, this.clock.now());
     if (taken === "stale") {
       world.tally.rows.stale += 1;
       this.#fail(incarnation, reply);
       return;
     }
     world.tally.asks += asks.length;
-    for (const ask of asks) this.#served(incarnation, accountName(ask));
+    for (const ask of asks) this.#served(incarnation, getAccountName(ask));
     if (death === "taken") this.#fail(incarnation, reply);
     else this.#carryOut(incarnation, taken, death, () => this.#fail(incarnation, reply));
     this.#serveAt(incarnation);
@@ -123,11 +128,11 @@ export class Owner {
       return;
     }
     const incarnation = reached ?? this.#reached();
-    const name = accountName(command);
-    for (const missing of incarnation.accounts.missing([command])) this.#load(incarnation, missing);
+    const name = getAccountName(command);
+    for (const missing of incarnation.accounts.findUnloaded([command])) this.#load(incarnation, missing);
     const granted = grantedBy(accountIn(incarnation, name));
     const leased = sumLeases(accountIn(incarnation, name), this.clock.now());
-    const commanded = incarnation.accounts.command(command, this.clock.now());
+    const commanded = incarnation.accounts.executeCommand(command, this.clock.now());
     const account = accountIn(incarnation, name);
     const done = { command, reply: commanded.reply, account, at: world.agenda.now, granted, leased };
     world.witness.commanded(this, done);
@@ -150,9 +155,9 @@ export class Owner {
     const incarnation = this.#reached();
     const resume = (next: Command): void =>
       incarnation.alive ? this.command(next, reply, incarnation) : reply("failed");
-    for (const missing of incarnation.accounts.missing([command])) this.#load(incarnation, missing);
+    for (const missing of incarnation.accounts.findUnloaded([command])) this.#load(incarnation, missing);
     if (action.kind === "refund" && incarnation.accounts.needsSurvey(command, this.clock.now())) {
-      this.#announce([incarnation.accounts.survey(command, this.clock.now())]);
+      this.#announce([incarnation.accounts.buildSurvey(command, this.clock.now())]);
       incarnation.openCalls += 1;
       agenda.after(SURVEY_MS, () => {
         incarnation.openCalls -= 1;
@@ -175,19 +180,19 @@ export class Owner {
       });
       incarnation.openCalls += 1;
       incarnation.queued.set(action.ticket, wake);
-      agenda.after(Math.max(action.waitMs, RECALL_MAX), wake);
+      agenda.after(Math.max(action.waitMs, REVOKE_TIMEOUT), wake);
     };
     this.command(command, wait, incarnation);
   }
 
   /** Looks again at Asks that wait for what other isolates hold. */
   #serveAt(incarnation: Incarnation): void {
-    const at = incarnation.accounts.nextAt;
+    const at = incarnation.accounts.nextWakeAt;
     if (at === NEVER || !incarnation.alive) return;
     this.world.agenda.after(Math.max(1, between(this.clock.now(), at)), () => {
-      const next = incarnation.accounts.nextAt;
+      const next = incarnation.accounts.nextWakeAt;
       if (!incarnation.alive || next === NEVER || next > this.clock.now()) return;
-      this.#carryOut(incarnation, incarnation.accounts.serve(this.clock.now()), undefined, () => {});
+      this.#carryOut(incarnation, incarnation.accounts.servePending(this.clock.now()), undefined, () => {});
       for (const account of incarnation.accounts.values()) this.world.witness.served(this, account);
       this.#serveAt(incarnation);
     });
@@ -201,7 +206,7 @@ export class Owner {
   /** Writes; the answers leave when that is durable, and then the news. */
   #carryOut(
     incarnation: Incarnation,
-    effects: Effects,
+    effects: OwnerEffects,
     death: Death | undefined,
     fail: () => void,
     { stored, reply }: Commanding = ASKED,
@@ -285,7 +290,7 @@ export class Owner {
   sleep(): boolean {
     const { current } = this;
     if (current === undefined || current.writtenAt > this.world.agenda.now) return false;
-    if (current.accounts.nextAt !== NEVER || current.openCalls > 0) return false;
+    if (current.accounts.nextWakeAt !== NEVER || current.openCalls > 0) return false;
     this.current = undefined;
     return true;
   }
@@ -299,9 +304,9 @@ export class Owner {
   }
 
   /** Tells all hubs in parallel. */
-  #announce(news: readonly News[]): void {
+  #announce(news: readonly Announcement[]): void {
     const { world } = this;
-    const frame = world.wire === "bytes" ? encodeNews(news) : news;
+    const frame = world.wire === "bytes" ? encodeAnnouncements(news) : news;
     for (const region of REGIONS) {
       world.tally.announcements += 1;
       world.network.carry(this.toHubs, world.hubDistance(this.place, region), () =>

@@ -4,9 +4,9 @@
  * The shape is that of https://github.com/Netrvin/cloudflare-colo-list.
  */
 
-import { fail, messageOf } from "../../package/cli/cli.ts";
-import { type Continent, cityOf, HUB_CITIES } from "../../shared/places/cities.ts";
-import { regionOf } from "../../shared/places/region.ts";
+import { fail, getErrorMessage } from "../../package/cli/cli.ts";
+import { type Continent, findCity, HUB_CITIES } from "../../shared/places/cities.ts";
+import { getRegion } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";
 import { UNLISTED_POINTS } from "./place-data.ts";
 import { type Place, withHosts } from "./places.ts";
@@ -53,7 +53,7 @@ export function parsePlanet(text: string, path: string): readonly Place[] {
   return withHosts(
     entries.map((entry) => {
       const point = pointOf(entry, entries);
-      return { code: entry.code, ...point, region: regionOf(entry.continent, point.longitude) };
+      return { code: entry.code, ...point, region: getRegion(entry.continent, point.longitude) };
     }),
   );
 }
@@ -66,8 +66,8 @@ function pointOf({ code, country, continent, point }: Entry, entries: readonly E
   const [latitude, longitude] = UNLISTED_POINTS.get(code) ?? [];
   const unlisted = latitude === undefined || longitude === undefined ? undefined : { latitude, longitude };
   const compatriot = entries.find((other) => other.country === country && other.point !== undefined);
-  const hub = cityOf(HUB_CITIES[regionOf(continent, undefined)]) as Point;
-  const found = point ?? unlisted ?? cityOf(code) ?? compatriot?.point ?? hub;
+  const hub = findCity(HUB_CITIES[getRegion(continent, undefined)]) as Point;
+  const found = point ?? unlisted ?? findCity(code) ?? compatriot?.point ?? hub;
   return { latitude: found.latitude, longitude: found.longitude };
 }
 
@@ -77,7 +77,7 @@ function tableIn(text: string, path: string): object {
     value = JSON.parse(text);
   } catch (error) {
     // The parser's message quotes the text, line breaks included; the position is enough.
-    const [where] = /line \d+ column \d+/.exec(messageOf(error)) ?? [];
+    const [where] = /line \d+ column \d+/.exec(getErrorMessage(error)) ?? [];
     fail(`${path}: no JSON${where === undefined ? "" : ` (${where})`}; an object by IATA code is allowed`);
   }
   return isTable(value) ? value : fail(`${path}: ${quote(value)}; an object by IATA code is allowed`);

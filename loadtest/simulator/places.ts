@@ -2,8 +2,8 @@
 
 import { fail } from "../../package/cli/cli.ts";
 import { CITIES } from "../../shared/places/cities.ts";
-import { roundTripMs } from "../../shared/places/distance.ts";
-import { regionOf } from "../../shared/places/region.ts";
+import { estimateRoundTripMs } from "../../shared/places/distance.ts";
+import { getRegion } from "../../shared/places/region.ts";
 import { HOSTING_CODES } from "./place-data.ts";
 import type { WorldPlace } from "./world.ts";
 
@@ -33,7 +33,7 @@ export function builtInPlaces(count?: number): readonly Place[] {
   const places = withHosts(
     Array.from(CITIES.values(), ({ code, latitude, longitude, continent }) => ({
       ...{ code, latitude, longitude },
-      region: regionOf(continent, longitude),
+      region: getRegion(continent, longitude),
     })),
   );
   return count === undefined ? places : choosePops(places, count);
@@ -72,7 +72,7 @@ export function ownerPlaces(places: readonly Place[]): readonly number[] {
   return places.map((place) => {
     let [nearest, nearestMs] = [first, Number.POSITIVE_INFINITY];
     for (const [index, host] of hosts) {
-      const ms = roundTripMs(place, host);
+      const ms = estimateRoundTripMs(place, host);
       if (ms < nearestMs) [nearest, nearestMs] = [index, ms];
     }
     return nearest;

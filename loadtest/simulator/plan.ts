@@ -1,9 +1,9 @@
 /** What a trial is made of, drawn from its seed: rules, places, clients, and which faults it may suffer. */
 
-import { CALENDAR_UNITS, LONGEST } from "../../shared/calendar.ts";
+import { CALENDAR_UNITS, MAX_WINDOW_LENGTH } from "../../shared/calendar.ts";
 import type { Algorithm } from "../../shared/protocol/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
-import { automaticSilence } from "../../shared/rules/threshold.ts";
+import { getAutoThresholdAndGrace } from "../../shared/rules/threshold.ts";
 import { durationMs } from "../../shared/time.ts";
 import { drawBelow, type Random, shuffled } from "../tools/random.ts";
 import type { Fault } from "./faults.ts";
@@ -130,7 +130,7 @@ function onCalendar(plan: Plan, random: Random): Plan {
   const rules = plan.rules.map(
     (rule): Rule =>
       rule.algorithm === "fixed-window"
-        ? { ...rule, window: LONGEST[unit], align: "clock", calendar: { unit, timeZone } }
+        ? { ...rule, window: MAX_WINDOW_LENGTH[unit], align: "clock", calendar: { unit, timeZone } }
         : rule,
   );
   return { ...plan, rules, start: at - random() * plan.lengthMs };
@@ -226,7 +226,7 @@ function drawAuto(
 ): object {
   if (random === undefined || random() >= 1 / 6) return {};
   const excess = pick(random, [0.25, 0.5, 1, 1]);
-  const most = automaticSilence({ algorithm, limit, excessMax: excess }, limit, 0).threshold - 1;
+  const most = getAutoThresholdAndGrace({ algorithm, limit, excessMax: excess }, limit, 0).threshold - 1;
   return {
     threshold: "auto",
     excess_max: excess,

@@ -2,10 +2,10 @@
 
 import type { KeyHasher } from "../../shared/keys/key.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
-import { bound } from "../../shared/rules/bound.ts";
-import { gridOf } from "../../shared/rules/grid.ts";
+import { getWindowBound } from "../../shared/rules/bound.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { type EpochMs, epochMs, type WindowGrid, windowAt, windowEnd } from "../../shared/time.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
+import { type EpochMs, epochMs, type WindowAlignment, windowAt, windowEnd } from "../../shared/time.ts";
 import { type Admission, Recent } from "../tools/recent.ts";
 import type { Watched } from "./block-skew.ts";
 import type { Isolate } from "./isolate.ts";
@@ -25,7 +25,7 @@ export interface BoundViolation {
 export type BoundOf = (rule: Rule, isolates: number) => number;
 
 const guaranteed: BoundOf = ({ limit, threshold, grace }, sources) =>
-  bound({ limit, threshold, grace, sources });
+  getWindowBound({ limit, threshold, grace, sources });
 
 /** Clocks tell whole milliseconds, so a length may be wrong by one at either end. */
 const TICKS_MS = 2;
@@ -38,13 +38,13 @@ export class PlanetClient implements Watched {
   readonly #number: number;
   readonly #rule: Rule;
   readonly #boundOf: BoundOf;
-  readonly #grid: WindowGrid;
+  readonly #grid: WindowAlignment;
   readonly #recent = new Recent<Admission & { readonly by: Isolate }>();
   /** How much of it each isolate admitted. */
   readonly #isolates = new Map<Isolate, number>();
   #seen = { window: -1, by: new Set<Isolate>() };
 
-  constructor(number: number, rule: Rule, arrival: Arrival, grid: WindowGrid, boundOf: BoundOf) {
+  constructor(number: number, rule: Rule, arrival: Arrival, grid: WindowAlignment, boundOf: BoundOf) {
     this.#number = number;
     this.#rule = rule;
     this.arrival = arrival;
@@ -109,7 +109,7 @@ export class PlanetClients {
     // An address of a private network.
     const client = `ip=10.${[16, 8, 0].map((bits) => (number >>> bits) & 0xff).join(".")}`;
     const hash = hasher.hash(client);
-    const grid = gridOf(rule, hasher.lo, epochMs(agenda.now));
+    const grid = getWindowAlignment(rule, hasher.lo, epochMs(agenda.now));
     const arrival = { client, rules: [ruleIndex], cost: 1 };
     const made = new PlanetClient(number, rule, arrival, grid, this.#boundOf);
     this.#all.set(at, made);

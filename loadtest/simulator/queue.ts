@@ -1,18 +1,18 @@
-/** The queue of a rule with `over = "wait"` in virtual time. It follows `worker/lines.ts` and `worker/api/turns.ts`. */
-import { once } from "../../package/replay/agenda.ts";
+/** The queue of a rule with `over = "wait"` in virtual time. It follows `worker/wait-queue.ts` and `worker/api/acquire.ts`. */
+import { once } from "../../package/replay/scheduler.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import type { RulePart } from "../../shared/isolate/part.ts";
-import { COMMAND_MAX, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";
-import { gridOf } from "../../shared/rules/grid.ts";
-import { describeLimit } from "../../shared/rules/policy.ts";
+import { COMMAND_TIMEOUT, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";
+import { buildLimitFields } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { after, between, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { Isolate } from "./isolate.ts";
 import type { Request } from "./request.ts";
 
 /** The longest wait within one call to an owner. */
-const CALL_WAIT_MS = COMMAND_MAX - 2_000;
+const CALL_WAIT_MS = COMMAND_TIMEOUT - 2_000;
 /** The pause after a failed call. */
 const RETRY_MS = 200;
 /** A queued request checks this often whether its rule was changed. */
@@ -113,7 +113,7 @@ export class Queue {
     const waitedMs = durationMs(Math.max(0, between(asked.cameAt, isolate.now())));
     const waitMs = durationMs(Math.min(leftMs, CALL_WAIT_MS));
     const again = (): void => this.#acquire(send, asked, getDeadline, end);
-    send({ kind: "acquire", ...asked, waitedMs, waitMs, holdMs: COMMAND_MAX }, (result) => {
+    send({ kind: "acquire", ...asked, waitedMs, waitMs, holdMs: COMMAND_TIMEOUT }, (result) => {
       if (result === undefined && leftMs > RETRY_MS) isolate.world.agenda.after(RETRY_MS, again);
       else if (result?.turn?.state === "waits" && isolate.now() < getDeadline()) again();
       else end(result);
@@ -129,12 +129,12 @@ export class Queue {
       if (!isolate.alive) return;
       let result: CommandResult | undefined;
       const finish = once(() => isolate.alive && end(result));
-      const stated = describeLimit(rule, gridOf(rule, lo, isolate.now()), requestLimit);
+      const stated = buildLimitFields(rule, getWindowAlignment(rule, lo, isolate.now()), requestLimit);
       isolate.world.send(isolate, rule, { ...stated, change, key, action }, (reply) => {
         if (typeof reply !== "string" && "result" in reply) result = reply.result;
         finish();
       });
-      isolate.world.agenda.after(COMMAND_MAX, finish);
+      isolate.world.agenda.after(COMMAND_TIMEOUT, finish);
     };
   }
 }

@@ -2,10 +2,10 @@
  * Requests that hold their cost until somebody says what it was: sometimes nobody does, or twice, or long after the time was over. In the
  * end the owner has to count exactly what was said, and what was held where nobody spoke in time.
  */
-import { inspect } from "../../shared/owner/commands.ts";
-import { gridOf } from "../../shared/rules/grid.ts";
-import { policyOf } from "../../shared/rules/policy.ts";
+import { inspectAccount } from "../../shared/owner/commands.ts";
+import { buildPolicy } from "../../shared/rules/policy.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs, NEVER } from "../../shared/time.ts";
 import { drawBelow, type Random, seededRandom, seedFor } from "../tools/random.ts";
 import type { Violation } from "./checks/checker.ts";
@@ -73,12 +73,15 @@ function ofAnswers(random: Random): Counted {
   world.runUntil(now + 3 * HOLD_MS);
   const [owner] = world.owners.values();
   const [account] = owner?.current?.accounts.values() ?? [];
-  return { counted: account === undefined ? 0 : inspect(account, epochMs(world.agenda.now)).count, wanted };
+  return {
+    counted: account === undefined ? 0 : inspectAccount(account, epochMs(world.agenda.now)).count,
+    wanted,
+  };
 }
 
 /** Callers by name settle themselves. */
 function ofTurns(random: Random): Counted {
-  const desk = new Desk(policyOf(RULE, gridOf(RULE, 0, NEVER)), durationMs(HOLD_MS));
+  const desk = new Desk(buildPolicy(RULE, getWindowAlignment(RULE, 0, NEVER)), durationMs(HOLD_MS));
   const said: { readonly atMs: number; readonly caller: number; readonly cost: number }[] = [];
   let wanted = 0;
   for (let caller = 1; caller <= REQUESTS; caller += 1) {

@@ -1,6 +1,6 @@
 /** Thinly spread clients at several rates, with and without being looked for: what there is to run, and what it came to. */
-import { duration, number, table } from "../../package/cli/columns.ts";
-import { missProbability, spreadPlan } from "../../shared/rules/spread-plan.ts";
+import { formatNumber, formatShortDuration, formatTable } from "../../package/cli/columns.ts";
+import { getMissProbability, getSpreadPlan } from "../../shared/rules/spread-plan.ts";
 import { type Spread, spreadOf } from "./spread.ts";
 import { type ThinOptions, type ThinReport, type ThinRun, thinRule } from "./thin.ts";
 
@@ -14,8 +14,8 @@ const UNSOUGHT = 5;
 /** How likely one is not found yet at its limit, as stated. */
 export const missAtLimit = (): number => {
   const rule = thinRule("auto");
-  const plan = spreadPlan(rule);
-  return plan === undefined ? 1 : missProbability(plan, rule.limit);
+  const plan = getSpreadPlan(rule);
+  return plan === undefined ? 1 : getMissProbability(plan, rule.limit);
 };
 
 /** What became of all clients of a rate. */
@@ -78,17 +78,21 @@ export function formatThin(figures: readonly ThinFigures[]): string {
     const spread = ({ p50, max }: Spread, format: (value: number) => string): string =>
       one.found === 0 ? "" : `${format(p50)} (${format(max)})`;
     return [
-      ...[one.spread, `${one.rate}/s`, `${number(one.found)} of ${number(one.clients)}`],
-      ...[spread(one.sentBeforeFound, number), spread(one.foundMs, duration), spread(one.knownMs, duration)],
-      `${number(one.admitted.p50)} (${number(one.admitted.max)})`,
-      ...[number(one.beyond), String(one.callsMax)],
+      ...[one.spread, `${one.rate}/s`, `${formatNumber(one.found)} of ${formatNumber(one.clients)}`],
+      ...[
+        spread(one.sentBeforeFound, formatNumber),
+        spread(one.foundMs, formatShortDuration),
+        spread(one.knownMs, formatShortDuration),
+      ],
+      `${formatNumber(one.admitted.p50)} (${formatNumber(one.admitted.max)})`,
+      ...[formatNumber(one.beyond), String(one.callsMax)],
     ];
   });
   const head = ["spread", "rate", "found", "sent before", "found after", "known after", "admitted", "beyond"];
   return `${[
-    `One client, ${number(figures[0]?.isolates ?? 0)} isolates, each request to another one; ${limit} in ${duration(window)}, threshold ${threshold}`,
+    `One client, ${formatNumber(figures[0]?.isolates ?? 0)} isolates, each request to another one; ${limit} in ${formatShortDuration(window)}, threshold ${threshold}`,
     "",
-    table([[...head, "calls"], ...rows], 1),
+    formatTable([[...head, "calls"], ...rows], 1),
     "",
     "In brackets the most. known: to the last isolate. beyond: clients that got more than the limit and what they sent",
     "until then. calls: the most that one isolate made to its hub within a second.",

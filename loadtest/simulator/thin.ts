@@ -5,9 +5,9 @@
  */
 import type { KeyHasher } from "../../shared/keys/key.ts";
 import type { Accounts } from "../../shared/owner/accounts.ts";
-import type { Ask, News } from "../../shared/protocol/messages.ts";
-import { endOfWindow } from "../../shared/rules/grid.ts";
+import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { getKeyWindowEnd } from "../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../shared/time.ts";
 import { type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
 import type { Isolate } from "./isolate.ts";
@@ -70,11 +70,11 @@ class Finder extends Witness {
     this.#key = key;
   }
 
-  override taking(_accounts: Accounts, asks: readonly Ask[]): void {
+  override taking(_accounts: Accounts, asks: readonly LeaseRequest[]): void {
     if (asks[0]?.key === this.#key) this.foundAt = Math.min(this.foundAt, this.#world.agenda.now);
   }
 
-  override hearsNews(isolate: Isolate, { key }: News): void {
+  override hearsNews(isolate: Isolate, { key }: Announcement): void {
     if (key !== this.#key || this.#heardBy.has(isolate)) return;
     this.#heardBy.add(isolate);
     this.knownAt = this.#world.agenda.now;
@@ -108,7 +108,7 @@ function runClient(
   // From the beginning of a window of the client's own, with everybody awake.
   const [rule, hasher] = [world.rules[0] as Rule, world.hashers[0] as KeyHasher];
   const key = hasher.hash(client);
-  const begin = endOfWindow(rule, hasher.lo, epochMs(world.agenda.now));
+  const begin = getKeyWindowEnd(rule, hasher.lo, epochMs(world.agenda.now));
   const { isolates } = world;
   const listen = (): void => {
     for (const isolate of isolates) isolate.listen();

@@ -3,7 +3,7 @@ import type { Decision } from "../../shared/isolate/decision.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
-import type { Answer, Ask, News, Notice } from "../../shared/protocol/messages.ts";
+import type { Announcement, LeaseReply, LeaseRequest, LimitStatus } from "../../shared/protocol/messages.ts";
 import type { Isolate } from "./isolate.ts";
 import type { CarriedOut, Owner } from "./owner.ts";
 import type { Request } from "./request.ts";
@@ -73,7 +73,7 @@ export class Transcript extends Witness {
     );
   }
 
-  override sent({ name }: Isolate, ask: Ask, again: boolean): void {
+  override sent({ name }: Isolate, ask: LeaseRequest, again: boolean): void {
     const { source, rule, key, seq, spent, confirmed, kept, credit, want, refill, patienceMs, epochSeen } =
       ask;
     const recent = ask.recent.map(({ agoMs, cost }) => `${cost} ${agoMs} ms ago`).join(", ");
@@ -89,12 +89,12 @@ export class Transcript extends Witness {
     return this.#world.rules[0]?.stableId === true;
   }
 
-  #describeLimit({ rule, codeLimit }: Ask): string {
+  #describeLimit({ rule, codeLimit }: LeaseRequest): string {
     if (!this.#showsLimits) return "";
     return `, limit ${rule.limit} (plan ${rule.plan ?? "none"}, number ${codeLimit === undefined ? "unknown" : (codeLimit ?? "none")})`;
   }
 
-  #describeQuota({ quota, penalty }: Notice): string {
+  #describeQuota({ quota, penalty }: LimitStatus): string {
     if (!this.#showsLimits) return "";
     return `, under ${quota?.limit}${penalty === undefined ? "" : `, penalty ${JSON.stringify(penalty)}`}`;
   }
@@ -145,22 +145,22 @@ export class Transcript extends Witness {
 
   #time = (at: number): string => `${((at - this.#start) / 1000).toFixed(3)}s`;
 
-  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+  override answers(_owner: Owner, ask: LeaseRequest, answer: LeaseReply): void {
     this.#line("owner", `${this.#name(ask.rule, ask.key)} answers ${ask.source} ${this.#answer(answer)}`);
   }
 
-  override hears({ name }: Isolate, ask: Ask, answer: Answer): void {
+  override hears({ name }: Isolate, ask: LeaseRequest, answer: LeaseReply): void {
     this.#line(name, `hears ${ask.source} ${this.#answer(answer)}`);
   }
 
-  #answer(answer: Answer): string {
+  #answer(answer: LeaseReply): string {
     if (answer.kind !== "granted") return `#${answer.seq}: ${answer.kind}`;
     const { seq, credit, creditMs, retryMs, moreMs } = answer;
     const more = moreMs === undefined ? "" : `, more in ${moreMs}`;
     return `#${seq}: credit ${credit} for ${creditMs} ms, retry [${retryMs}]${more}, ${notice(answer)}${this.#describeQuota(answer)}`;
   }
 
-  override hearsNews({ name }: Isolate, news: News): void {
+  override hearsNews({ name }: Isolate, news: Announcement): void {
     const recall = news.recall.length === 0 ? "" : `, recalls ${news.recall.join(", ")}`;
     this.#line(
       name,
@@ -177,7 +177,7 @@ export class Transcript extends Witness {
   }
 }
 
-function notice({ epoch, version, fullMs, barredMs, askFirstMs }: Notice): string {
+function notice({ epoch, version, fullMs, barredMs, askFirstMs }: LimitStatus): string {
   const parts = [
     `epoch ${epoch}.${version}`,
     ...(fullMs === undefined ? [] : [`full ${fullMs}`]),

@@ -3,8 +3,8 @@
  * is mended and comes to rest. Checkers look at every step.
  */
 
-import { messageOf } from "../../package/cli/cli.ts";
-import { SWEEP_PAUSE } from "../../shared/owner/accounts.ts";
+import { getErrorMessage } from "../../package/cli/cli.ts";
+import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
 import { changeRules } from "./changer.ts";
@@ -106,7 +106,11 @@ function runMainTrial(options: TrialOptions): TrialResult {
     });
   } catch (error) {
     // A broken assertion of the core: what it asserts is an invariant, too.
-    judges.violations.push({ checker: "assertion", text: messageOf(error), atMs: world.agenda.now - start });
+    judges.violations.push({
+      checker: "assertion",
+      text: getErrorMessage(error),
+      atMs: world.agenda.now - start,
+    });
   }
   const settling = seed % SETTLING_EVERY === 0 ? settlingViolation(seed) : undefined;
   return { seed, plan, tally: world.tally, violation: judges.violations[0] ?? settling };
@@ -190,11 +194,11 @@ function probe(world: World, plan: Plan, random: Random): void {
 
 /**
  * After so long nobody is remembered: a bucket in debt fills for two windows, is claimed for one more, an idle
- * one follows; owners look through their rows every SWEEP_PAUSE.
+ * one follows; owners look through their rows every SWEEP_INTERVAL.
  */
 function quietMs(rules: readonly Rule[]): number {
   const longest = Math.max(...rules.map(({ window, blockFor = 0 }) => 5 * window + blockFor));
-  return longest + 2 * SWEEP_PAUSE;
+  return longest + 2 * SWEEP_INTERVAL;
 }
 
 /** Each client comes back, once to each of as many isolates as its limits allow. */

@@ -1,9 +1,9 @@
 /** Callers at several places call a provider that counts by arrival. Messages go astray, and the owner of their turns dies. */
 
-import { Agenda } from "../../package/replay/agenda.ts";
-import { gridOf } from "../../shared/rules/grid.ts";
-import { policyOf } from "../../shared/rules/policy.ts";
+import { VirtualScheduler } from "../../package/replay/scheduler.ts";
+import { buildPolicy } from "../../shared/rules/policy.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { durationMs, NEVER } from "../../shared/time.ts";
 import type { Random } from "../tools/random.ts";
 import { Desk, ticketOf } from "./desk.ts";
@@ -29,8 +29,8 @@ export function playTurns(random: Random, isFaulty: boolean): Calls {
   const written = { name: "provider", limit: LIMIT, window: `${WINDOW_MS}ms`, threshold: 1 };
   const { rules } = parseRules([written]);
   const [rule] = rules as [Rule];
-  const desk = new Desk(policyOf(rule, gridOf(rule, 0, NEVER)), HOLD);
-  const agenda = new Agenda(desk.now);
+  const desk = new Desk(buildPolicy(rule, getWindowAlignment(rule, 0, NEVER)), HOLD);
+  const agenda = new VirtualScheduler(desk.now);
   const arrivals: number[] = [];
   const order: number[] = [];
   const standing = new Map<string, () => void>();

@@ -4,8 +4,14 @@
  */
 import { Collector } from "../../coordinator/collector.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
-import { UsageBook } from "../../shared/usage/book.ts";
-import { HOUR_MS, hourAt, type Through, type UsageAnswer, type UsagePart } from "../../shared/usage/parts.ts";
+import {
+  type AckedSeqs,
+  HOUR_MS,
+  toEpochHour,
+  type UsagePart,
+  type UsageResultRow,
+} from "../../shared/usage/parts.ts";
+import { UsageBuffer } from "../../shared/usage/usage-buffer.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { MemoryDatabase } from "./database.ts";
 
@@ -47,7 +53,7 @@ export function playUsage(random: Random, crowd: Crowd = { clients: 6, requests:
 }
 
 function play(random: Random, sites: readonly [Site, Site], crowd: Crowd): string | undefined {
-  const books = Array.from({ length: ISOLATES }, (_, index) => new UsageBook(`isolate-${index}`));
+  const books = Array.from({ length: ISOLATES }, (_, index) => new UsageBuffer(`isolate-${index}`));
   const exact = new Map<string, [admitted: number, denied: number]>();
   const late: (readonly UsagePart[])[] = [];
   let now: EpochMs = epochMs(475_000 * HOUR_MS);
@@ -56,37 +62,38 @@ function play(random: Random, sites: readonly [Site, Site], crowd: Crowd): strin
     const client = drawBelow(random, crowd.clients);
     const isAdmitted = random() < 0.8;
     const cost = 1 + drawBelow(random, 9);
-    const book = books[drawBelow(random, ISOLATES)] as UsageBook;
+    const book = books[drawBelow(random, ISOLATES)] as UsageBuffer;
     const found = book.find(1, client, now);
-    book.add(found < 0 ? book.enter(1, client, { key: `client-${client}` }) : found, cost, isAdmitted);
-    const name = `${hourAt(now)} client-${client}`;
+    book.add(found < 0 ? book.insert(1, client, { key: `client-${client}` }) : found, cost, isAdmitted);
+    const name = `${toEpochHour(now)} client-${client}`;
     const [admitted, denied] = exact.get(name) ?? [0, 0];
     exact.set(name, isAdmitted ? [admitted + cost, denied] : [admitted, denied + cost]);
   };
 
   /** @param isWell nothing goes astray */
   const deliver = (parts: readonly UsagePart[], isWell: boolean): void => {
-    const answers = sites.map(({ collector, cutOff }): Through => {
+    const answers = sites.map(({ collector, cutOff }): AckedSeqs => {
       if (!isWell && (cutOff > 0 || random() < ASTRAY)) return {};
-      const through = collector.take(parts, hourAt(now));
+      const through = collector.ingest(parts, toEpochHour(now));
       return !isWell && random() < ASTRAY ? {} : through;
     });
-    for (const book of books) book.heard(Math.max(...answers.map((through) => through[book.source] ?? 0)));
+    for (const book of books)
+      book.acknowledge(Math.max(...answers.map((through) => through[book.source] ?? 0)));
   };
 
   const fetchMissed = (isWell: boolean): void => {
     for (const [one, other] of [sites, [sites[1], sites[0]]] as const) {
       if (!isWell && (one.cutOff + other.cutOff > 0 || random() < ASTRAY)) continue;
-      const parts = other.collector.missedBy(one.collector.through, hourAt(now));
+      const parts = other.collector.getMissingParts(one.collector.through, toEpochHour(now));
       const { through } = other.collector;
-      one.collector.take(parts, hourAt(now));
-      one.collector.otherHas(through, hourAt(now));
+      one.collector.ingest(parts, toEpochHour(now));
+      one.collector.recordPeerProgress(through, toEpochHour(now));
     }
   };
 
   for (let round = 0; round < ROUNDS; round += 1) {
     for (let request = drawBelow(random, crowd.requests); request > 0; request -= 1) use();
-    const parts = books.filter(() => random() > ASTRAY).flatMap((book) => book.tell());
+    const parts = books.filter(() => random() > ASTRAY).flatMap((book) => book.takePartsToSend());
     deliver(parts, false);
     if (random() < ASTRAY) late.push(parts);
     if (random() < ASTRAY) deliver(late.shift() ?? parts, false);
@@ -100,7 +107,7 @@ function play(random: Random, sites: readonly [Site, Site], crowd: Crowd): strin
   }
   for (let times = 0; times < 2; times += 1) {
     deliver(
-      books.flatMap((book) => book.tell()),
+      books.flatMap((book) => book.takePartsToSend()),
       true,
     );
     fetchMissed(true);
@@ -108,7 +115,7 @@ function play(random: Random, sites: readonly [Site, Site], crowd: Crowd): strin
   const wanted = textOf(Array.from(exact, ([name, counts]) => `${name} ${counts.join(" ")}`));
   const from = 475_000;
   for (const [index, { collector }] of sites.entries()) {
-    if (random() < 0.5) collector.writeDown(hourAt(now));
+    if (random() < 0.5) collector.flush(toEpochHour(now));
     const found = collector.read({ from, to: from + 24, by: "hour" });
     const text = textOf(found.map(([key, at, admitted, denied]) => `${at} ${key} ${admitted} ${denied}`));
     // Longer periods are the sum of their hours, also where they begin in the midst of a day.
@@ -121,7 +128,7 @@ function play(random: Random, sites: readonly [Site, Site], crowd: Crowd): strin
   return undefined;
 }
 
-function sumOf(used: readonly UsageAnswer[]): string {
+function sumOf(used: readonly UsageResultRow[]): string {
   const sums = new Map<string, number>();
   for (const [key, , admitted, denied] of used)
     sums.set(key, (sums.get(key) ?? 0) + 1_000_000 * admitted + denied);

@@ -1,12 +1,17 @@
 /** The connection of an isolate to its hub in virtual time, as `worker/hub/connection.ts` is in workerd. */
 
-import { type Agenda, once } from "../../package/replay/agenda.ts";
-import { type FeedPlace, follow } from "../../shared/hub/feed.ts";
-import { WATCH_CONNECT_MAX, WATCH_OVERLAP, type WatchEnd, Watching } from "../../shared/hub/watching.ts";
+import { once, type VirtualScheduler } from "../../package/replay/scheduler.ts";
+import { advanceCursor, type FeedCursor } from "../../shared/hub/feed.ts";
+import {
+  WATCH_CONNECT_MAX,
+  WATCH_OVERLAP,
+  type WatchEnd,
+  WatchSchedule,
+} from "../../shared/hub/watch-schedule.ts";
 import type { Region } from "../../shared/places/region.ts";
+import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
-import type { FeedFrame, News } from "../../shared/protocol/messages.ts";
-import { decodeFeed } from "../../shared/protocol/news.ts";
+import type { Announcement, FeedFrame } from "../../shared/protocol/messages.ts";
 import { after, between, type EpochMs } from "../../shared/time.ts";
 import type { Tally } from "./faults.ts";
 import type { Links, Network } from "./network.ts";
@@ -20,18 +25,18 @@ export type Frame = Uint8Array | FeedFrame;
 /** Whoever listens to a hub. */
 export interface Listener {
   readonly world: {
-    readonly agenda: Agenda;
+    readonly agenda: VirtualScheduler;
     readonly network: Network;
     readonly tally: Tally;
     readonly random: () => number;
     hubDistance(place: number, region: Region): number;
-    hub(region: Region): { connect(connection: Connection, place: FeedPlace): void };
+    hub(region: Region): { connect(connection: Connection, place: FeedCursor): void };
   };
   readonly links: Links;
   readonly place: number;
   readonly alive: boolean;
   now(): EpochMs;
-  hear(news: News): void;
+  hear(news: Announcement): void;
   change(changes: readonly RuleChange[]): void;
 }
 
@@ -101,7 +106,7 @@ export class Connection {
 export class Watch {
   readonly #isolate: Listener;
   readonly #region: Region;
-  readonly #watching = new Watching();
+  readonly #watching = new WatchSchedule();
   /** One, and for a moment its successor. */
   readonly #connections = new Set<Connection>();
 
@@ -154,7 +159,7 @@ export class Watch {
         if (!connection.open) return;
         connection.connected = !links.fromHub.cut;
         if (!connection.connected) return;
-        this.#watching.connected();
+        this.#watching.onConnected();
         world.hub(this.#region).connect(connection, this.#watching.place);
         world.agenda.after(Math.max(0, between(isolate.now(), after(until, WATCH_OVERLAP))), () => {
           if (connection.open) ended("expired");
@@ -169,7 +174,7 @@ export class Watch {
     const isolate = this.#isolate;
     if (!this.#connections.delete(connection) || !isolate.alive) return;
     const now = isolate.now();
-    const again = this.#watching.ended(how, until, now, isolate.world.random());
+    const again = this.#watching.onEnded(how, until, now, isolate.world.random());
     if (again !== undefined) isolate.world.agenda.after(between(now, again), () => this.#connect(until));
   }
 
@@ -180,6 +185,6 @@ export class Watch {
     const { value } = read;
     if (value.changes !== undefined) isolate.change(value.changes);
     for (const news of value.news) isolate.hear(news);
-    if (follow(this.#watching.place, value) === "gap") ended("gap");
+    if (advanceCursor(this.#watching.place, value) === "gap") ended("gap");
   }
 }

@@ -4,7 +4,7 @@ import type { Account } from "../../shared/owner/account.ts";
 import type { Accounts } from "../../shared/owner/accounts.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
-import type { Answer, Ask, News } from "../../shared/protocol/messages.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { Isolate } from "./isolate.ts";
 import type { CarriedOut, Owner } from "./owner.ts";
 import type { Request } from "./request.ts";
@@ -15,13 +15,13 @@ export class Witness {
   /** A request was decided; its isolate has counted it. */
   decided(_request: Request, _decision: Decision): void {}
   /** An attempt to reach an owner left. `again` for the second one with the same content. */
-  sent(_isolate: Isolate, _ask: Ask, _again: boolean): void {}
+  sent(_isolate: Isolate, _ask: LeaseRequest, _again: boolean): void {}
   /** A life of an owner's memory is about to take Asks. */
-  taking(_accounts: Accounts, _asks: readonly Ask[]): void {}
+  taking(_accounts: Accounts, _asks: readonly LeaseRequest[]): void {}
   /** An owner has taken Asks, or looked again at those that waited; nothing of it has left yet. */
   served(_owner: Owner, _account: Account): void {}
   /** An answer leaves its owner: what it says must be durable. */
-  answers(_owner: Owner, _ask: Ask, _answer: Answer): void {}
+  answers(_owner: Owner, _ask: LeaseRequest, _answer: LeaseReply): void {}
   /** Somebody gives a command by hand. */
   commands(_rule: number, _client: string, _action: CommandAction): void {}
   /** Somebody changes a rule for everybody. */
@@ -43,9 +43,9 @@ export class Witness {
   /** A row is durable from now on. */
   stored(_owner: Owner, _name: string, _row: Uint8Array): void {}
   /** An answer is about to reach its isolate. */
-  hears(_isolate: Isolate, _ask: Ask, _answer: Answer): void {}
+  hears(_isolate: Isolate, _ask: LeaseRequest, _answer: LeaseReply): void {}
   /** News is about to reach an isolate. */
-  hearsNews(_isolate: Isolate, _news: News): void {}
+  hearsNews(_isolate: Isolate, _news: Announcement): void {}
   /** Something else worth a line in a transcript. */
   note(_text: () => string): void {}
   /** Everything that one event led to is done. */

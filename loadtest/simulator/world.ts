@@ -3,11 +3,11 @@
  * source of randomness. The same seed gives the same world to the last message.
  */
 
-import { Agenda, once } from "../../package/replay/agenda.ts";
-import type { TableSize } from "../../shared/isolate/quiet-table.ts";
+import { once, VirtualScheduler } from "../../package/replay/scheduler.ts";
+import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
-import { cityOf, HUB_CITIES } from "../../shared/places/cities.ts";
-import { roundTripMs } from "../../shared/places/distance.ts";
+import { findCity, HUB_CITIES } from "../../shared/places/cities.ts";
+import { estimateRoundTripMs } from "../../shared/places/distance.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import {
@@ -17,11 +17,11 @@ import {
   decodeCommand,
   encodeCommand,
 } from "../../shared/protocol/commands.ts";
-import type { Ask } from "../../shared/protocol/messages.ts";
-import { gridOf } from "../../shared/rules/grid.ts";
-import { ownerName } from "../../shared/rules/owner-name.ts";
-import { policyOf } from "../../shared/rules/policy.ts";
+import type { LeaseRequest } from "../../shared/protocol/messages.ts";
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
+import { buildPolicy } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../shared/time.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { askInBytes, hearAsks } from "./asking.ts";
@@ -57,7 +57,7 @@ export interface WorldOptions {
   readonly hostFor?: (place: number) => number;
 }
 
-type Point = Parameters<typeof roundTripMs>[0];
+type Point = Parameters<typeof estimateRoundTripMs>[0];
 
 /** The first millisecond of a minute in November 2023: any time does, as long as it is always the same. */
 export const START = 1_700_000_040_000;
@@ -69,7 +69,7 @@ export class World {
   readonly rules: readonly Rule[];
   readonly places: readonly WorldPlace[];
   readonly random: Random;
-  readonly agenda: Agenda;
+  readonly agenda: VirtualScheduler;
   readonly tally = new Tally();
   readonly network: Network;
   readonly hashers: readonly KeyHasher[];
@@ -105,7 +105,7 @@ export class World {
     this.random = options.random;
     this.witness = options.witness ?? new Witness();
     this.wire = options.wire ?? "values";
-    this.agenda = new Agenda(options.start ?? START);
+    this.agenda = new VirtualScheduler(options.start ?? START);
     this.network = new Network(this.agenda, this.random, this.tally);
     this.hashers = options.rules.map((rule) => new KeyHasher(SECRET, rule.version));
     this.links = options.places.map(openLinks);
@@ -155,7 +155,12 @@ export class World {
   }
 
   /** A call from an isolate to an owner. `end` happens at most once; never, if the call is lost and nobody says so. */
-  call(isolate: Isolate, name: string, asks: readonly Ask[], end: (result: CallResult) => void): void {
+  call(
+    isolate: Isolate,
+    name: string,
+    asks: readonly LeaseRequest[],
+    end: (result: CallResult) => void,
+  ): void {
     if (this.wire === "values") this.#call(isolate, name, (owner, reply) => owner.ask(asks, reply), end);
     else
       askInBytes(
@@ -204,9 +209,9 @@ export class World {
       throw new RangeError(`there is no rule ${rule} or no place ${place}`);
     this.witness.commands(rule, client, action);
     hasher.tag(client);
-    const policy = policyOf(said, gridOf(said, hasher.lo, epochMs(this.agenda.now)));
+    const policy = buildPolicy(said, getWindowAlignment(said, hasher.lo, epochMs(this.agenda.now)));
     const key = hasher.hash(client);
-    const owner = this.#owner(ownerName(said, key), place);
+    const owner = this.#owner(getOwnerName(said, key), place);
     const oneWayMs = this.oneWayMs(place, owner.place);
     this.network.carry(links.toOwner, oneWayMs, () =>
       owner.command({ rule: policy, key, action }, (result) => {
@@ -222,7 +227,7 @@ export class World {
     command: Command,
     end: (reply: CommandReply | "failed" | "overloaded") => void,
   ): void {
-    const name = ownerName(rule, command.key);
+    const name = getOwnerName(rule, command.key);
     const read = decodeCommand(encodeCommand(command));
     if (!read.ok) throw new Error(`an owner cannot read a command: ${read.error}`);
     this.#call<CommandReply>(isolate, name, (owner, reply) => owner.receive(read.value, reply), end);
@@ -237,7 +242,7 @@ export class World {
   }
 
   /** A region's hub claims a client that was seen in many places. `end` says whether its owner was told. */
-  claim(region: Region, name: string, ask: Ask, end: (isTold: boolean) => void): void {
+  claim(region: Region, name: string, ask: LeaseRequest, end: (isTold: boolean) => void): void {
     this.tally.calls += 1;
     const place = this.places.findIndex(({ code }) => code === ask.pop);
     const owner = this.#owner(name, Math.max(0, place));
@@ -248,8 +253,8 @@ export class World {
 
   /** Half the round trip between two regions' hubs, ms. */
   betweenHubs(a: Region, b: Region): number {
-    const [from, to] = [cityOf(HUB_CITIES[a]), cityOf(HUB_CITIES[b])];
-    return from === undefined || to === undefined ? 0 : roundTripMs(from, to, this.#distance) / 2;
+    const [from, to] = [findCity(HUB_CITIES[a]), findCity(HUB_CITIES[b])];
+    return from === undefined || to === undefined ? 0 : estimateRoundTripMs(from, to, this.#distance) / 2;
   }
 
   #owner(name: string, place: number): Owner {
@@ -269,7 +274,7 @@ export class World {
   /** Half the round trip between a place and a region's hub, ms. */
   hubDistance(place: number, region: Region): number {
     const at = place * REGIONS.length + REGIONS.indexOf(region);
-    return this.#way(this.#waysToHubs, at, place, cityOf(HUB_CITIES[region]));
+    return this.#way(this.#waysToHubs, at, place, findCity(HUB_CITIES[region]));
   }
 
   #way(known: Float64Array, at: number, place: number, to: Point | undefined): number {
@@ -277,7 +282,7 @@ export class World {
     if (ms !== undefined && !Number.isNaN(ms)) return ms;
     const from = this.places[place];
     if (from === undefined || to === undefined) throw new RangeError("there is no such place");
-    known[at] = roundTripMs(from, to, this.#distance) / 2;
+    known[at] = estimateRoundTripMs(from, to, this.#distance) / 2;
     return known[at];
   }
 

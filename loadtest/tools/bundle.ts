@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fail, options, runCli } from "../../package/cli/cli.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
 
 /**
  * Kilobytes, compressed: what an isolate has to fetch and parse before its first request. A third of it is what people
@@ -18,7 +18,7 @@ Builds the Worker with \`wrangler deploy --dry-run\` and fails if it is over ${G
 `;
 
 await runCli(() => {
-  options({}, HELP);
+  parseOptions({}, HELP);
   const folder = mkdtempSync(join(tmpdir(), "onecount-bundle-"));
   try {
     const printed = execFileSync("wrangler", ["deploy", "--dry-run", "--outdir", folder], {

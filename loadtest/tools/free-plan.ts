@@ -1,8 +1,8 @@
 /** `node loadtest/tools/free-plan.ts LOG`: what a site takes of the Free plan that has as many requests as that allows. */
 
 import { FREE_PLAN } from "../../package/check/prices.ts";
-import { fail, options, runCli } from "../../package/cli/cli.ts";
-import { number, table } from "../../package/cli/columns.ts";
+import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { formatNumber, formatTable } from "../../package/cli/columns.ts";
 import { withProgress } from "../../package/cli/progress.ts";
 import type { LogEntry } from "../../package/logs/entry.ts";
 import { readLogs } from "../../package/logs/read.ts";
@@ -18,12 +18,12 @@ const RULES = [
 
 const HELP = `node loadtest/tools/free-plan.ts LOG
 
-Lays the days of an access log over each other until there are ${number(SITE.requests)} requests a day, and says what the limiter
+Lays the days of an access log over each other until there are ${formatNumber(SITE.requests)} requests a day, and says what the limiter
 takes of the Free plan with one rule for all of them. There are ${SITE.isolates} isolates, and each client comes to ${SITE.spread}.
 `;
 
 void runCli(async () => {
-  const { positionals } = options({}, HELP, 1);
+  const { positionals } = parseOptions({}, HELP, 1);
   const log = positionals[0] ?? fail("which log? node loadtest/tools/free-plan.ts LOG (see --help)");
   const entries: LogEntry[] = [];
   await readLogs([log], {}, (entry) => void entries.push(entry));
@@ -35,12 +35,18 @@ void runCli(async () => {
     async (progress) => {
       for (const [index, rule] of rules.entries()) {
         const { objectRequests, rowsWritten } = await playDay(day, rule, SITE);
-        rows.push([RULES[index]?.name ?? "", number(objectRequests), number(rowsWritten)]);
+        rows.push([RULES[index]?.name ?? "", formatNumber(objectRequests), formatNumber(rowsWritten)]);
         progress(index + 1);
       }
     },
   );
   console.log(
-    table([...rows, ["the plan has", number(FREE_PLAN.objectRequests), number(FREE_PLAN.rowsWritten)]], 1),
+    formatTable(
+      [
+        ...rows,
+        ["the plan has", formatNumber(FREE_PLAN.objectRequests), formatNumber(FREE_PLAN.rowsWritten)],
+      ],
+      1,
+    ),
   );
 });

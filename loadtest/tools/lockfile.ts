@@ -6,7 +6,7 @@
  * `node` package brings; left out for the sake of an older Node outside, they are missed when tests start.
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { options, runCli } from "../../package/cli/cli.ts";
+import { parseOptions, runCli } from "../../package/cli/cli.ts";
 
 const LOCKFILE = new URL("../../package-lock.json", import.meta.url);
 
@@ -17,7 +17,7 @@ interface Entry {
 }
 
 await runCli(() => {
-  options({}, "npm run lockfile\n\nTakes `engines` out of the lockfile's optional platform packages.\n");
+  parseOptions({}, "npm run lockfile\n\nTakes `engines` out of the lockfile's optional platform packages.\n");
   const lockfile = JSON.parse(readFileSync(LOCKFILE, "utf8")) as { packages: Record<string, Entry> };
   let changed = 0;
   for (const entry of Object.values(lockfile.packages)) {

@@ -1,7 +1,7 @@
 /** `node loadtest/tools/make-log.ts LINES > access.log`: an access log of any length, to measure with. */
 import { once } from "node:events";
-import { options, runCli } from "../../package/cli/cli.ts";
-import { wholeOf } from "../../package/cli/values.ts";
+import { parseOptions, runCli } from "../../package/cli/cli.ts";
+import { parseIntegerOption } from "../../package/cli/values.ts";
 import { accessLines } from "./access-lines.ts";
 
 const LINES_MAX = 1_000_000_000;
@@ -20,7 +20,7 @@ Writes an access log of so many lines: Zipf clients, paths and agents, the same 
 `;
 
 void runCli(async () => {
-  const { values, positionals } = options(
+  const { values, positionals } = parseOptions(
     {
       "per-second": { type: "string", default: "200" },
       clients: { type: "string" },
@@ -30,13 +30,14 @@ void runCli(async () => {
     HELP,
     1,
   );
-  const lines = wholeOf("LINES", positionals[0] ?? "", 1, LINES_MAX);
+  const lines = parseIntegerOption("LINES", positionals[0] ?? "", 1, LINES_MAX);
   const tenth = Math.min(1_000_000, Math.ceil(lines / 10));
   const plan = {
     lines,
-    clients: values.clients === undefined ? tenth : wholeOf("--clients", values.clients, 1, CLIENTS_MAX),
-    perSecond: wholeOf("--per-second", values["per-second"], 1, 1_000_000),
-    seed: wholeOf("--seed", values.seed, 0, 2 ** 32 - 1),
+    clients:
+      values.clients === undefined ? tenth : parseIntegerOption("--clients", values.clients, 1, CLIENTS_MAX),
+    perSecond: parseIntegerOption("--per-second", values["per-second"], 1, 1_000_000),
+    seed: parseIntegerOption("--seed", values.seed, 0, 2 ** 32 - 1),
     json: values.json,
   };
   let text = "";

@@ -6,6 +6,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
+import { addCurrentNames } from "./released-names.ts";
 
 export const RELEASE = "3700643";
 /** The one before that. Nothing of it runs beside today's, but programs that were written against it go on, and its rows open. */
@@ -25,7 +26,9 @@ export async function releasedModules(
   const place = releasedSource();
   if (place === undefined) return undefined;
   return Promise.all(
-    files.map((file) => import(/* @vite-ignore */ pathToFileURL(path.join(place, file)).href)),
+    files.map((file) =>
+      import(/* @vite-ignore */ pathToFileURL(path.join(place, file)).href).then(addCurrentNames),
+    ),
   );
 }
 

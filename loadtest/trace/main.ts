@@ -1,5 +1,5 @@
 /** `npm run trace`: which functions decide a request, in order, as the running code tells. */
-import { options, runCli } from "../../package/cli/cli.ts";
+import { parseOptions, runCli } from "../../package/cli/cli.ts";
 import { trace } from "./trace.ts";
 
 const HELP = `npm run trace [-- --all]
@@ -13,6 +13,6 @@ sentence of its comment, and the messages in between.
 `;
 
 void runCli(async () => {
-  const { values } = options({ all: { type: "boolean" } }, HELP);
+  const { values } = parseOptions({ all: { type: "boolean" } }, HELP);
   process.stdout.write(await trace(values.all));
 });

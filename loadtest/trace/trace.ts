@@ -13,39 +13,44 @@ export const RULE = {
 const TOLD: readonly number[] = [4, 21, 22];
 
 /** Isolates hear news while the answer is on its way: what comes first is chance. */
-const HEARD = "Clients.hear";
+const HEARD = "ClientStore.onAnnouncement";
 
 /**
  * The functions at which somebody decides something, by file. All others help them: `--all` tells of those as well. A function that is gone, or that
  * none of them comes by, is an error.
  */
 const STEPS: Readonly<Record<string, readonly string[]>> = {
-  "worker/front.ts": ["handle"],
+  "worker/front.ts": ["handleRequest"],
   "worker/limiter.ts": ["Limiter.decide"],
-  "shared/isolate/request.ts": [
-    "Requests.decide",
-    "Requests.#admit",
-    "Requests.#ask",
-    "Requests.resume",
-    "Requests.#deny",
+  "shared/isolate/request-decider.ts": [
+    "RequestDecider.decide",
+    "RequestDecider.#admit",
+    "RequestDecider.#waitForOwner",
+    "RequestDecider.resume",
+    "RequestDecider.#deny",
   ],
-  "shared/isolate/clients.ts": ["Clients.weigh", "Clients.recordOf", HEARD],
-  "shared/isolate/blocks.ts": ["Blocks.until"],
-  "shared/isolate/client.ts": ["Credit.spend", "Credit.weigh", "Credit.ask", "Credit.answered"],
-  "shared/isolate/sender.ts": ["Sender.enqueue", "Sender.next", "Sender.ended"],
-  "worker/owners/owner-client.ts": ["OwnerClient.drive"],
-  "worker/owners/courier.ts": ["Courier.send"],
+  "shared/isolate/clients.ts": ["ClientStore.check", "ClientStore.getOrCreateRecord", HEARD],
+  "shared/isolate/blocks.ts": ["BlockState.getBlockedUntil"],
+  "shared/isolate/client.ts": [
+    "LeaseState.spend",
+    "LeaseState.check",
+    "LeaseState.startLeaseRequest",
+    "LeaseState.onReply",
+  ],
+  "shared/isolate/sender.ts": ["LeaseSender.enqueue", "LeaseSender.next", "LeaseSender.onAttemptEnd"],
+  "worker/owners/owner-client.ts": ["OwnerClient.flush"],
+  "worker/owners/owner-transport.ts": ["OwnerTransport.send"],
   "coordinator/key-owner.ts": ["KeyOwner.ask"],
-  "shared/owner/account.ts": ["take", "serve"],
-  "shared/owner/grant.ts": ["grant"],
-  "shared/owner/news.ts": ["newsOf"],
+  "shared/owner/account.ts": ["handleLeaseRequest", "servePending"],
+  "shared/owner/grant.ts": ["computeGrant"],
+  "shared/owner/announcements.ts": ["announceIfNeeded"],
   "shared/owner/row.ts": ["encodeRow"],
   "coordinator/announcer.ts": ["Announcer.announce"],
-  "worker/answer.ts": ["told", "denial"],
+  "worker/response.ts": ["addRateLimitHeaders", "buildDenialResponse"],
 };
 
 /** Characters up to a function's name. */
-const FILE_WIDTH = 32;
+const FILE_WIDTH = 36;
 
 const isStep = ({ file, name }: Called): boolean => STEPS[file]?.includes(name) === true;
 
@@ -64,7 +69,7 @@ async function send(worker: TracedWorker, number: number): Promise<TracedRequest
     events.filter((event) => typeof event !== "string" && event.name === name).length;
   do events.push(...(await worker.events()));
   while (
-    times("Courier.send") > times("Sender.ended") ||
+    times("OwnerTransport.send") > times("LeaseSender.onAttemptEnd") ||
     (times("Announcer.announce") > 0 && times(HEARD) === 0)
   );
   const isHeard = (event: Called | string): boolean => typeof event !== "string" && event.name === HEARD;
@@ -108,7 +113,7 @@ function formatted({ number, status, events }: TracedRequest, known: Set<string>
     const { file, name, comment } = event;
     const full = `${file} ${name}`;
     // Under an admitted request an answer only compares the block before with the one after.
-    if (status === 200 && name === "Blocks.until" && !isWhole) continue;
+    if (status === 200 && name === "BlockState.getBlockedUntil" && !isWhole) continue;
     if (!(isStep(event) || (isWhole && comment !== "")) || told.has(full)) continue;
     told.add(full);
     lines.push(`  ${(file === last ? "" : file).padEnd(FILE_WIDTH)}${name}`);

@@ -1,4 +1,7 @@
-/** What has to be added to a configuration, as text in its own language that can be pasted as it is. */
+/**
+ * Builds the snippets that a user must add to a Wrangler configuration. They are in the file's own format,
+ * ready to paste.
+ */
 import { parse, stringify } from "smol-toml";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
@@ -6,79 +9,90 @@ import type { Source } from "./source.ts";
 import type { Config } from "./worker-config.ts";
 
 export interface Addition {
-  /** The table that it belongs to: the whole file or an environment. */
+  /** The path of the table to add to: the top level of the file, or an environment. */
   readonly into: ProblemPath;
-  /** Keys from there on. */
+  /** The key path of the value, relative to `into`. */
   readonly at: readonly string[];
-  /** `undefined` for a field that has to go. */
+  /** `undefined` means that the field must be removed. */
   readonly value: unknown;
-  /** Whether the value is one more item of the list that may stand there. */
+  /** Whether to append the value to the list at that path. The list may not exist yet. */
   readonly isItem?: boolean;
 }
 
-export interface Block {
-  /** In JSON the table at whose beginning it is pasted; in TOML that is always the end of the file. */
+export interface Snippet {
+  /**
+   * In JSON, the table at whose start the snippet is pasted. In TOML, a snippet always goes at the end of the
+   * file.
+   */
   readonly into: ProblemPath;
   readonly text: string;
-  /** Fields that have to be taken out. The text has those anew that are still needed. */
+  /** Existing fields that must be removed. The snippet repeats those that are still needed. */
   readonly replaces: readonly string[];
 }
 
-/** One block, but where JSON has variables already: they may be secrets, so that they are never repeated. */
-export function blocksOf(source: Source, additions: readonly Addition[]): readonly Block[] {
-  const distinct = [...new Map(additions.map((one) => [JSON.stringify(one), one])).values()];
+/**
+ * Returns one snippet per target table. If a JSON file already has `vars`, new variables get a separate
+ * snippet. Existing variables may be secrets, so a snippet never repeats them.
+ */
+export function buildSnippets(source: Source, additions: readonly Addition[]): readonly Snippet[] {
+  const distinct = [...new Map(additions.map((addition) => [JSON.stringify(addition), addition])).values()];
   if (distinct.length === 0) return [];
-  if (source.format === "toml") return tomlBlocks(source, distinct);
+  if (source.format === "toml") return buildTomlSnippets(source, distinct);
   const groups = new Map<string, Addition[]>();
-  for (const addition of distinct.map((one) => besideVariables(source.config, one))) {
+  for (const addition of distinct.map((addition) => nestInExistingVars(source.config, addition))) {
     const key = JSON.stringify(addition.into);
     groups.set(key, [...(groups.get(key) ?? []), addition]);
   }
-  return [...groups.values()].flatMap((group) => jsonBlock(source.config, group));
+  return [...groups.values()].flatMap((group) => buildJsonSnippet(source.config, group));
 }
 
-const valueAt = (config: unknown, place: ProblemPath): unknown =>
-  place.reduce<unknown>((value, key) => (isTable(value) ? value[key] : undefined), config);
+const getValueAt = (config: unknown, path: ProblemPath): unknown =>
+  path.reduce<unknown>((value, key) => (isTable(value) ? value[key] : undefined), config);
 
-function besideVariables(config: Config, { into, at, ...rest }: Addition): Addition {
+function nestInExistingVars(config: Config, { into, at, ...rest }: Addition): Addition {
   const [first = "", ...inner] = at;
-  const isHeld = first === "vars" && isTable(valueAt(config, [...into, first]));
-  return isHeld ? { into: [...into, first], at: inner, ...rest } : { into, at, ...rest };
+  const hasVars = first === "vars" && isTable(getValueAt(config, [...into, first]));
+  return hasVars ? { into: [...into, first], at: inner, ...rest } : { into, at, ...rest };
 }
 
-function jsonBlock(config: Config, group: readonly Addition[]): readonly Block[] {
+function buildJsonSnippet(config: Config, group: readonly Addition[]): readonly Snippet[] {
   const into = group[0]?.into ?? [];
-  const held = valueAt(config, into);
-  const { fields, replaces } = fieldsWith(isTable(held) ? held : {}, group);
+  const existing = getValueAt(config, into);
+  const { fields, replaces } = applyAdditions(isTable(existing) ? existing : {}, group);
   const lines = Object.entries(fields).map(
     ([key, value]) => `${JSON.stringify(key)}: ${JSON.stringify(value, undefined, 2)},`,
   );
-  return blockOf(into, lines.join("\n"), replaces);
+  return toSnippets(into, lines.join("\n"), replaces);
 }
 
-/** Tables and lists of tables grow at the end of a file, unless they are written between brackets. */
-function tomlBlocks({ config, text = "" }: Source, additions: readonly Addition[]): readonly Block[] {
+/**
+ * TOML tables and arrays of tables can be extended at the end of the file, unless they are written inline.
+ */
+function buildTomlSnippets(
+  { config, text = "" }: Source,
+  additions: readonly Addition[],
+): readonly Snippet[] {
   const inFile = additions.map(({ into, at, ...rest }) => ({
     ...rest,
     into: [],
     at: [...into.map(String), ...at],
   }));
-  const added = fieldsWith({}, inFile).fields;
-  const whole = fieldsWith(config, inFile);
-  const isOpen = (name: string): boolean => isToml(`${text}\n${stringify({ [name]: added[name] })}`);
-  // Written anew, variables would be repeated.
-  const names = Object.keys(added).filter((name) => isOpen(name) || !hasVariables(name));
-  const fields = names.map((name) => [name, (isOpen(name) ? added : whole.fields)[name]]);
-  const replaces = whole.replaces.filter(
-    (name) => !(name in added) || (names.includes(name) && !isOpen(name)),
+  const added = applyAdditions({}, inFile).fields;
+  const merged = applyAdditions(config, inFile);
+  const isAppendable = (name: string): boolean => isToml(`${text}\n${stringify({ [name]: added[name] })}`);
+  // Rewriting `vars` or `env` in full would print the existing variables.
+  const names = Object.keys(added).filter((name) => isAppendable(name) || !hasVariables(name));
+  const fields = names.map((name) => [name, (isAppendable(name) ? added : merged.fields)[name]]);
+  const replaces = merged.replaces.filter(
+    (name) => !(name in added) || (names.includes(name) && !isAppendable(name)),
   );
-  return blockOf([], stringify(Object.fromEntries(fields)).trim(), replaces);
+  return toSnippets([], stringify(Object.fromEntries(fields)).trim(), replaces);
 }
 
 const hasVariables = (name: string): boolean => name === "vars" || name === "env";
 
-/** Nothing where something has only to be taken out: the problem says so. */
-const blockOf = (into: ProblemPath, text: string, replaces: readonly string[]): readonly Block[] =>
+/** Returns no snippet if fields only have to be removed. The problem's message already says so. */
+const toSnippets = (into: ProblemPath, text: string, replaces: readonly string[]): readonly Snippet[] =>
   text === "" ? [] : [{ into, text, replaces }];
 
 function isToml(text: string): boolean {
@@ -89,8 +103,8 @@ function isToml(text: string): boolean {
   }
 }
 
-/** The fields of a table that change, with all that they hold then. */
-function fieldsWith(
+/** Returns the fields of `table` that the additions change, each with its complete new value. */
+function applyAdditions(
   table: Config,
   additions: readonly Addition[],
 ): { readonly fields: Config; readonly replaces: readonly string[] } {

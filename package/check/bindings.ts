@@ -1,60 +1,66 @@
-/** How the limiter reaches the objects that count: the classes that a configuration declares, and bindings to them. */
+/**
+ * Checks that the limiter can reach its Durable Objects: the classes that a configuration declares, and the
+ * bindings to them.
+ */
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import type { Addition } from "./additions.ts";
-import type { Code } from "./bundled.ts";
+import type { CodeAnalysis } from "./bundled.ts";
 import type { ObjectBinding, Scope } from "./worker-config.ts";
 
-/** The class that is always needed. It does the work of `RegionHub`, too, where that is not declared. */
+/** This class is always required. It also acts as the hub if `RegionHub` is not declared. */
 const OWNER = "KeyOwner";
 
-/** The names that the limiter looks for, and their classes. */
+/** The binding names that the limiter looks for, and the class that each must refer to. */
 const BINDINGS = { KEY_OWNER: OWNER, REGION_HUB: "RegionHub" } as const;
 
-/** Why the limiter would not find its objects, or Wrangler refuses the classes. */
+/**
+ * A reason why the limiter would not find its Durable Objects, or why Wrangler would reject the class
+ * declarations.
+ */
 export interface BindingProblem {
   /** The binding's name, or the field that declares classes: `exports` or `migrations`. */
   readonly binding: string;
   readonly message: string;
-  /** Where in the file the wrong one stands, or what it is missing from. */
+  /** The path of the wrong value in the file, or the path at which a value is missing. */
   readonly at: ProblemPath;
-  /** What puts it right, if something has to be added. */
+  /** The additions that fix the problem. Empty if nothing has to be added. */
   readonly additions: readonly Addition[];
 }
 
-/** Whether the code finds the objects that count: by a binding, or by itself. */
-export const findsOwner = ({ hasExports, objects }: Scope): boolean =>
+/** Whether the Worker can reach the owners, through either `ctx.exports` or the `KEY_OWNER` binding. */
+export const canReachOwner = ({ hasExports, objects }: Scope): boolean =>
   hasExports || objects.some(({ name }) => name === "KEY_OWNER");
 
 const SQLITE = { type: "durable-object", storage: "sqlite" };
 
-export function bindingProblems(
+export function findBindingProblems(
   scope: Scope,
-  { unexported, wrangler }: Pick<Code, "unexported"> & { readonly wrangler?: string | undefined },
+  { unexported, wrangler }: Pick<CodeAnalysis, "unexported"> & { readonly wrangler?: string | undefined },
 ): readonly BindingProblem[] {
   const bound = Object.entries(BINDINGS).flatMap(([name, wanted]) => {
-    const binding = scope.objects.find((one) => one.name === name);
+    const binding = scope.objects.find((object) => object.name === name);
     return binding === undefined ? [] : [{ binding, name, wanted }];
   });
-  // Another Worker may have the objects. Its own file declares their classes.
+  // A binding with `script_name` refers to another Worker, whose own configuration declares the class.
   const own = bound.filter(({ binding }) => binding.scriptName === undefined);
-  const isElsewhere = bound.some(
+  const isInOtherWorker = bound.some(
     ({ name, binding }) => name === "KEY_OWNER" && binding.scriptName !== undefined,
   );
-  const needed = new Set([...(isElsewhere ? [] : [OWNER]), ...own.map(({ wanted }) => wanted)]);
-  const isOld = wrangler !== undefined && !readsExports(wrangler);
-  if (isOld && needed.size > 0 && scope.declared.by.join() === "exports")
-    return [unreadProblem(scope, wrangler)];
+  const needed = new Set([...(isInOtherWorker ? [] : [OWNER]), ...own.map(({ wanted }) => wanted)]);
+  const isOldWrangler = wrangler !== undefined && !supportsExports(wrangler);
+  if (isOldWrangler && needed.size > 0 && scope.declared.by.join() === "exports")
+    return [buildOldWranglerProblem(scope, wrangler)];
   return [
-    ...refusedProblems(scope),
-    ...own.flatMap(({ binding, name, wanted }) => classProblems(binding, name, wanted)),
-    ...declarationProblems(scope, [...needed], isOld),
-    ...(unexported === undefined || isElsewhere ? [] : [unexportedProblem(unexported)]),
-    ...(findsOwner(scope) ? [] : [unreachable(scope)]),
+    ...findMigrationProblems(scope),
+    ...own.flatMap(({ binding, name, wanted }) => findClassProblems(binding, name, wanted)),
+    ...findDeclarationProblems(scope, [...needed], isOldWrangler),
+    ...(unexported === undefined || isInOtherWorker ? [] : [buildUnexportedProblem(unexported)]),
+    ...(canReachOwner(scope) ? [] : [buildMissingBindingProblem(scope)]),
   ];
 }
 
-/** What Wrangler refuses, whatever the limiter needs. */
-function refusedProblems({ declared, exportsAt, migrationsAt }: Scope): readonly BindingProblem[] {
+/** Finds migrations that Wrangler rejects, regardless of what the limiter needs. */
+function findMigrationProblems({ declared, exportsAt, migrationsAt }: Scope): readonly BindingProblem[] {
   const problem = { binding: "migrations", at: migrationsAt };
   const mistakes = declared.mistakes.map((mistake) => ({
     ...problem,
@@ -72,31 +78,32 @@ function refusedProblems({ declared, exportsAt, migrationsAt }: Scope): readonly
   return [{ ...problem, message, additions: [...additions, removal] }, ...mistakes];
 }
 
-function classProblems(
+function findClassProblems(
   { className, at }: ObjectBinding,
   name: string,
-  wanted: string,
+  expectedClass: string,
 ): readonly BindingProblem[] {
-  if (className === wanted) return [];
-  const message = `the Durable Object binding ${name} must name the class ${wanted}`;
+  if (className === expectedClass) return [];
+  const message = `the Durable Object binding ${name} must name the class ${expectedClass}`;
   return [{ binding: name, message, at: [...at, "class_name"], additions: [] }];
 }
 
-function declarationProblems(
+function findDeclarationProblems(
   scope: Scope,
   needed: readonly string[],
-  isOld: boolean,
+  isOldWrangler: boolean,
 ): readonly BindingProblem[] {
   const { declared, exportsAt, migrationsAt } = scope;
-  const byMigrations = isOld || (declared.by.length === 1 && declared.by[0] === "migrations");
+  const byMigrations = isOldWrangler || (declared.by.length === 1 && declared.by[0] === "migrations");
   const [binding, at] = byMigrations ? ["migrations", migrationsAt] : ["exports", exportsAt];
-  const isWith = (storage: string | undefined) => (name: string) => declared.classes.get(name) === storage;
-  const old = needed.filter(isWith("legacy-kv"));
-  const missing = needed.filter(isWith(undefined));
+  const hasStorage = (storage: string | undefined) => (name: string) =>
+    declared.classes.get(name) === storage;
+  const legacy = needed.filter(hasStorage("legacy-kv"));
+  const missing = needed.filter(hasStorage(undefined));
   const problems: BindingProblem[] = [];
-  if (old.length > 0) {
-    const better = byMigrations ? "list it under new_sqlite_classes" : 'give it the storage "sqlite"';
-    const message = `${old.join(" and ")} needs SQLite storage; ${better}`;
+  if (legacy.length > 0) {
+    const advice = byMigrations ? "list it under new_sqlite_classes" : 'give it the storage "sqlite"';
+    const message = `${legacy.join(" and ")} needs SQLite storage; ${advice}`;
     problems.push({ binding, message, at, additions: [] });
   }
   if (missing.length > 0) {
@@ -117,36 +124,36 @@ function declarationProblems(
   return problems;
 }
 
-/** A tag that no migration has. Most are called v1, v2 and so on. */
+/** Returns an unused migration tag, following the common pattern v1, v2 and so on. */
 function nextTag(tags: readonly unknown[]): string {
   let number = tags.length + 1;
   while (tags.includes(`v${number}`)) number += 1;
   return `v${number}`;
 }
 
-/** The first version of Wrangler that reads `exports`. Node 20 gets an older one. */
+/** The first Wrangler version that supports `exports`. On Node 20, only older versions run. */
 const EXPORTS_SINCE = [4, 107] as const;
 
-function readsExports(version: string): boolean {
+function supportsExports(version: string): boolean {
   const [major = 0, minor = 0] = version.split(".").map(Number);
   return major > EXPORTS_SINCE[0] || (major === EXPORTS_SINCE[0] && minor >= EXPORTS_SINCE[1]);
 }
 
-const unreadProblem = ({ exportsAt }: Scope, wrangler: string): BindingProblem => ({
+const buildOldWranglerProblem = ({ exportsAt }: Scope, wrangler: string): BindingProblem => ({
   binding: "exports",
   message: `Wrangler ${wrangler} passes over "exports", so that nothing declares the class ${OWNER}; install ${EXPORTS_SINCE.join(".")} or later, which needs Node 22`,
   at: exportsAt,
   additions: [],
 });
 
-const unexportedProblem = (main: string): BindingProblem => ({
+const buildUnexportedProblem = (main: string): BindingProblem => ({
   binding: "exports",
   message: `${main} does not export the class ${OWNER}; write export { ${OWNER} } from "onecount" there`,
   at: ["main"],
   additions: [],
 });
 
-const unreachable = ({ at }: Scope): BindingProblem => ({
+const buildMissingBindingProblem = ({ at }: Scope): BindingProblem => ({
   binding: "KEY_OWNER",
   message:
     "the Durable Object binding KEY_OWNER is missing, which is needed with a compatibility date before 2025-11-17",

@@ -1,31 +1,40 @@
-/** What a Worker's code says of its limits: the files of rules among the modules that a deploy bundles, and what cannot be read. */
+/**
+ * Scans a Worker's source for its rate limit setup. Finds the rules files that a deploy would bundle, and
+ * rules that cannot be read statically.
+ */
 import { readFileSync, statSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { readSource, type Source } from "./source.ts";
 
-export interface Bundled {
+export interface BundledRules {
   readonly source: Source;
   /**
-   * Whether it counts before the variable RULES. Code that has the package passes it as the option `rules`, which does; the
-   * Worker of this repository falls back on it.
+   * Whether the file takes precedence over the RULES variable. Code that imports the package passes the file
+   * as the `rules` option, which does take precedence. The Worker in this repository uses the file only as a
+   * fallback.
    */
   readonly isOption: boolean;
 }
 
-export interface Code {
-  readonly files: readonly Bundled[];
-  /** A module that has rules in its code, which only the Worker can read. */
+export interface CodeAnalysis {
+  readonly files: readonly BundledRules[];
+  /** A module that defines rules in code. Only the running Worker can read them. */
   readonly ownRules?: string | undefined;
-  /** The module that has the package's classes, where none calls a limiter. */
+  /** The first module that imports the package. Set only if no such module uses a limiter. */
   readonly uncalled?: string | undefined;
-  /** The main module, where it does not export the class that counts. */
+  /** The main module. Set only if it does not export `KeyOwner`. */
   readonly unexported?: string | undefined;
-  /** Whether it passes requests on to an origin of their own, as the whole Worker does; `undefined` where nobody can tell. */
+  /**
+   * Whether the code forwards requests to an origin, as the standalone Worker does. `undefined` if unknown.
+   */
   readonly forwards?: boolean | undefined;
-  /** Whether it serves the admin API; `undefined` where nobody can tell. */
+  /** Whether the code serves the admin API. `undefined` if unknown. */
   readonly hasApi?: boolean | undefined;
-  /** Whether a site with a middleware has `customerOf`, and whether that takes the rule's name; `undefined` where nobody can tell. */
+  /**
+   * How a project with a middleware uses the `customerOf` option. `none`: it has no such option.
+   * `under-every-rule`: the callback does not take the rule name. `undefined`: unknown, or neither.
+   */
   readonly customers?: "none" | "under-every-rule" | undefined;
   /** The paths of the project's own source modules that the main module imports, directly or not. */
   readonly modules?: readonly string[];
@@ -35,25 +44,30 @@ export interface Code {
   readonly entrypoints?: { readonly limited: readonly string[]; readonly internal: readonly string[] };
 }
 
-/** The client alone is for calls to a Worker that limits. */
+/** Matches imports of the package, except `onecount/client`, which only calls another Worker's limiter. */
 const PACKAGE = /^onecount(?:$|\/(?!client$))/;
-/** Rules as an option, in a module that has the package. */
-const WRITTEN_OUT = /\brules["']?\s*:\s*["'[{]/;
-const PASSED_ON = /[{,]\s*rules\s*[:,}]/;
-/** What limits: each middleware, the service by name, and the whole Worker. */
-const LIMITS =
+/** Matches a `rules` option with a literal value. It is tested only in modules that import the package. */
+const INLINE_RULES = /\brules["']?\s*:\s*["'[{]/;
+const RULES_PROPERTY = /[{,]\s*rules\s*[:,}]/;
+/**
+ * Matches anything that applies limits: a middleware, the `RateLimiter` service, or the standalone Worker.
+ */
+const USES_LIMITER =
   /\b(?:withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)\b|["']onecount\/worker["']/;
 
-/** A function that is written in place, with one parameter at most. */
+/** Matches an inline `customerOf` function with at most one parameter. */
 const CUSTOMER_OF_ANY_RULE = /\bcustomerOf\s*(?::\s*(?:async\s*)?(?:\w+\s*=>|\([^,()]*\))|\([^,()]*\)\s*\{)/;
-/** The ways in which code, or a caller of the API, can name a plan. */
-const NAMES_PLANS = /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["']onecount\/worker["']/;
+/** Matches the features through which code, or a caller of the API, can select a plan. */
+const SELECTS_PLANS = /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["']onecount\/worker["']/;
 
-/** Its own entry, in whose place it takes the project's `src/server.ts` if there is one. */
+/**
+ * Matches TanStack's default entry. The framework uses the project's `src/server.ts` instead if that file
+ * exists.
+ */
 const FRAMEWORK = /^@tanstack\/[\w-]+\/server-entry$/;
-const WHOLE_WORKER = /["']onecount\/worker["']/;
+const STANDALONE_WORKER = /["']onecount\/worker["']/;
 const SERVES_API = /["']onecount\/(?:worker|live-page)["']/;
-/** The class itself, or all that another module exports. */
+/** Matches an export of `KeyOwner`, or any `export *`. */
 const EXPORTS_OWNER = /\bexport\s*\*|\bexport\b[^;]*\bKeyOwner\b/;
 
 const LIMITED_ENTRYPOINT = /\bexport\s+(?:const|class)\s+([\w$]+)\s*(?:=|extends)\s*withRateLimit\b/g;
@@ -62,103 +76,125 @@ const INTERNAL_ENTRYPOINT = /\bexports\s*\.\s*([\w$]+)\s*[.(]/g;
 const findNames = (codes: readonly string[], pattern: RegExp): readonly string[] =>
   codes.flatMap((code) => Array.from(code.matchAll(pattern), ([, name = ""]) => name));
 
-/** Follows the imports of a Worker's main file. A file that only lies beside the configuration is not read by anybody. */
-export function readCode({ file, config }: Source): Code {
+/**
+ * Follows the imports of the Worker's main module. A rules file that is next to the configuration but is not
+ * imported has no effect.
+ */
+export function analyzeCode({ file, config }: Source): CodeAnalysis {
   if (typeof config.main !== "string") return { files: [] };
   const folder = dirname(file);
-  const named = (module: string): string => join(folder, relative(folder, module));
+  const toDisplayPath = (module: string): string => join(folder, relative(folder, module));
   const isFramework = FRAMEWORK.test(config.main);
   const main = resolve(folder, isFramework ? "src/server.ts" : config.main);
   const modules = new Set([main]);
   const rules = new Set<string>();
   const withPackage: { module: string; code: string }[] = [];
   const codes: string[] = [];
-  // A set gives what is added to it while it is gone through, too.
+  // Iterating over a Set also visits the entries that are added during the loop.
   for (const module of modules) {
-    const code = codeOf(module);
+    const code = readModuleCode(module);
     codes.push(code);
     const imports = Array.from(code.matchAll(IMPORT), ([, , name = ""]) => name);
     if (imports.some((name) => PACKAGE.test(name))) withPackage.push({ module, code });
     for (const name of imports) {
-      const target = placesOf(name, dirname(module), folder).map(fileOf).find(isThere);
+      const target = getImportCandidates(name, dirname(module), folder).map(resolveFile).find(isDefined);
       if (target === undefined) continue;
-      if (hasRules(target)) rules.add(target);
+      if (isRulesFile(target)) rules.add(target);
       else modules.add(target);
     }
   }
   const files = Array.from(rules, (target) => ({
-    source: readSource(named(target)),
+    source: readSource(toDisplayPath(target)),
     isOption: withPackage.length > 0,
   }));
-  const own = withPackage.find(
-    ({ code }) => WRITTEN_OUT.test(code) || (files.length === 0 && PASSED_ON.test(code)),
+  const withOwnRules = withPackage.find(
+    ({ code }) => INLINE_RULES.test(code) || (files.length === 0 && RULES_PROPERTY.test(code)),
   );
-  const [first] = withPackage.some(({ code }) => LIMITS.test(code)) ? [] : withPackage;
-  const code = codeOf(main);
+  const [first] = withPackage.some(({ code }) => USES_LIMITER.test(code)) ? [] : withPackage;
+  const code = readModuleCode(main);
   const hasOwner = EXPORTS_OWNER.test(code);
-  // Classes that are not the package's are those of the Worker that the package is made of.
-  const isWhole =
-    withPackage.length === 0 ? hasOwner : withPackage.some((one) => WHOLE_WORKER.test(one.code));
+  // If the code exports `KeyOwner` without importing the package, it is this repository's own standalone
+  // Worker.
+  const isStandalone =
+    withPackage.length === 0
+      ? hasOwner
+      : withPackage.some((importer) => STANDALONE_WORKER.test(importer.code));
   return {
     files,
-    ownRules: own && named(own.module),
-    uncalled: first && named(first.module),
-    hasApi: withPackage.length === 0 ? undefined : withPackage.some((one) => SERVES_API.test(one.code)),
-    customers: withPackage.length === 0 ? undefined : customersIn(codes),
+    ownRules: withOwnRules && toDisplayPath(withOwnRules.module),
+    uncalled: first && toDisplayPath(first.module),
+    hasApi:
+      withPackage.length === 0 ? undefined : withPackage.some((importer) => SERVES_API.test(importer.code)),
+    customers: withPackage.length === 0 ? undefined : detectCustomerOption(codes),
     modules: [...modules].filter((_, index) => codes[index] !== ""),
     usesPackage: withPackage.length > 0,
     entrypoints: {
       limited: findNames(codes, LIMITED_ENTRYPOINT),
       internal: findNames(codes, INTERNAL_ENTRYPOINT),
     },
-    ...((code !== "" || isFramework) && { forwards: isWhole, ...(!hasOwner && { unexported: named(main) }) }),
+    ...((code !== "" || isFramework) && {
+      forwards: isStandalone,
+      ...(!hasOwner && { unexported: toDisplayPath(main) }),
+    }),
   };
 }
 
-function customersIn(codes: readonly string[]): Code["customers"] {
+function detectCustomerOption(codes: readonly string[]): CodeAnalysis["customers"] {
   if (codes.some((code) => CUSTOMER_OF_ANY_RULE.test(code))) return "under-every-rule";
-  return codes.some((code) => NAMES_PLANS.test(code)) ? undefined : "none";
+  return codes.some((code) => SELECTS_PLANS.test(code)) ? undefined : "none";
 }
 
-const isThere = <T>(value: T | undefined): value is T => value !== undefined;
+const isDefined = <T>(value: T | undefined): value is T => value !== undefined;
 
-/** Where an import may lead: `@/x` and the like are, in most projects, below the folder of the configuration or its `src`. */
-function placesOf(name: string, from: string, folder: string): readonly string[] {
+/**
+ * Lists the paths that an import may refer to. In most projects, aliases such as `@/x` point into the
+ * configuration's directory or its `src`.
+ */
+function getImportCandidates(name: string, from: string, folder: string): readonly string[] {
   if (name.startsWith(".")) return [resolve(from, name)];
   const [, path] = /^(?:[@~$#]\/|#)(.+)/.exec(name) ?? [];
   return path === undefined ? [] : [resolve(folder, path), resolve(folder, "src", path)];
 }
 
-/** Whether a module is a file of rules: by its name, or by what stands there. */
-function hasRules(module: string): boolean {
+/** Whether a module is a rules file, judging by its name or its contents. */
+function isRulesFile(module: string): boolean {
   if (basename(module) === "rules.json") return true;
   if (!module.endsWith(".json")) return false;
   try {
-    const read: unknown = JSON.parse(readFileSync(module, "utf8"));
-    const list = isTable(read) ? (read.rules ?? read.RULES) : read;
+    const parsed: unknown = JSON.parse(readFileSync(module, "utf8"));
+    const list = isTable(parsed) ? (parsed.rules ?? parsed.RULES) : parsed;
     return Array.isArray(list) && list.some((rule) => isTable(rule) && "limit" in rule && "window" in rule);
   } catch {
-    // The bundler says what is wrong with it.
+    // The bundler will report the invalid file.
     return false;
   }
 }
 
-/** Strings are kept, for they may hold what looks like a comment; templates go, as they may hold what looks like code. */
+/**
+ * Matches comments and template literals, which are stripped because they may contain text that looks like
+ * code. Strings are captured and kept, because they may contain text that looks like a comment.
+ */
 const COMMENTS = /("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*')|`(?:\\.|[^`\\])*`|\/\/.*|\/\*[\s\S]*?\*\//g;
 const IMPORT = /\b(?:from|import|require)\s*\(?\s*(["'])([^"'\n]+)\1/g;
 
-/** A module's text without comments and templates; empty for what is no code. */
-const codeOf = (module: string): string =>
+/**
+ * Reads a module's source without comments and template literals. Returns an empty string if it is not a
+ * source file.
+ */
+const readModuleCode = (module: string): string =>
   /\.[cm]?[jt]sx?$/.test(module) && isFile(module)
     ? readFileSync(module, "utf8").replace(COMMENTS, "$1")
     : "";
 
-const ENDINGS = ["", ".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs", "/index.ts", "/index.tsx", "/index.js"];
+const EXTENSIONS = ["", ".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs", "/index.ts", "/index.tsx", "/index.js"];
 
-/** The file that an import means: TypeScript's may be named as the JavaScript that it becomes, or without an ending. */
-function fileOf(path: string): string | undefined {
-  const written = ENDINGS.map((ending) => path + ending);
-  return [...written, path.replace(/js(x?)$/, "ts$1")].find(isFile);
+/**
+ * Resolves an import path to a file. A TypeScript file may be imported with a JavaScript extension or with
+ * none.
+ */
+function resolveFile(path: string): string | undefined {
+  const candidates = EXTENSIONS.map((ending) => path + ending);
+  return [...candidates, path.replace(/js(x?)$/, "ts$1")].find(isFile);
 }
 
 const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;

@@ -1,18 +1,23 @@
 /** Warns when Workers Cache stands in front of the limiter. */
 import { quote } from "../../shared/quote.ts";
-import type { Code } from "./bundled.ts";
+import type { CodeAnalysis } from "./bundled.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
 export const CACHED = "cached";
 
-/** Paths begin at the configuration file. A setting that several environments inherit is reported once. */
-export function findCacheWarnings(scopes: readonly Scope[], code: Code): readonly Warning[] {
+/**
+ * The paths of the warnings are relative to the top level of the configuration. A setting that several
+ * environments inherit is reported once.
+ */
+export function findCacheWarnings(scopes: readonly Scope[], code: CodeAnalysis): readonly Warning[] {
   const warnings = scopes.flatMap((scope) => findInScope(scope, code));
-  return [...new Map(warnings.map((one) => [JSON.stringify([one.at, one.text]), one])).values()];
+  return [
+    ...new Map(warnings.map((warning) => [JSON.stringify([warning.at, warning.text]), warning])).values(),
+  ];
 }
 
-function findInScope({ cache }: Scope, { entrypoints }: Code): readonly Warning[] {
+function findInScope({ cache }: Scope, { entrypoints }: CodeAnalysis): readonly Warning[] {
   const { limited = [], internal = [] } = entrypoints ?? {};
   // Caching an entrypoint that the Worker itself calls after the limiter is the recommended setup.
   const declared = [...cache.entrypoints.keys()].filter((name) => !internal.includes(name));

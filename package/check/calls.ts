@@ -1,47 +1,54 @@
 /**
- * How often a claimed client's requests lead to a call of its owner in one window, and how many of them wait for it. The
- * client is taken to go on evenly. `check-rules-cost.test.ts` holds the figures against the simulator.
+ * Estimates how many owner calls a claimed client causes in one window, and how many of its requests wait for
+ * the owner. The model assumes a steady request rate. `check-rules-cost.test.ts` compares the estimates with
+ * the simulator.
  *
- *   nothing lent   each request asks and waits; and the owner hears when it was let in, in a call of its own unless the next
- *                  request comes soon
- *   lent           an owner gives one isolate all that is left, several share half of it; no more than half of what it may lend, or
- *                  than the rule's share. An isolate asks for more when half of it is used
- *   waiting        requests wait once what is left is hardly more than one unit for each isolate: then it has to be
- *                  taken back from others. And the first one at each isolate does, unless there is grace for it
+ * - Without leases, every request waits for a call to the owner. The isolate then reports when it allowed the
+ *   request. That report is a separate call, unless the next request comes soon.
+ * - With leases, a single isolate gets all remaining quota, and several isolates share half of it. One lease
+ *   is capped at a fixed fraction of what the owner may lease in total, and at the rule's `lease` share. An
+ *   isolate requests more once it has used a fixed fraction of its lease.
+ * - Requests wait once the remaining quota is little more than one unit per isolate, because leases must then
+ *   be revoked from other isolates. The first request at each isolate also waits, unless `grace` covers it.
  */
-import { ACTIVE, REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/client.ts";
-import { LOAN_SHARE, LOAN_SHARE_LONG } from "../../shared/owner/grant.ts";
-import { isLongWindow, loansMax } from "../../shared/rules/loans.ts";
+import { ACTIVE_TIMEOUT, REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/client.ts";
+import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/grant.ts";
+import { getMaxLeased, isLongWindow } from "../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 
-export type Calling = Pick<Rule, "limit" | "cost" | "window" | "lease" | "grace">;
+export type CallModelRule = Pick<Rule, "limit" | "cost" | "window" | "lease" | "grace">;
 
-/** Of one client in one window. */
-export interface Calls {
+/** Totals for one client in one window. */
+export interface CallEstimate {
   readonly calls: number;
   readonly waiting: number;
 }
 
-/** @param requests that it makes in a window, at so many isolates together */
-export function callsOf(rule: Calling, requests: number, isolates: number): Calls {
+/** @param requests the client's requests in one window, summed over all `isolates` */
+export function estimateCalls(rule: CallModelRule, requests: number, isolates: number): CallEstimate {
   const { limit, cost, window, lease, grace } = rule;
-  const places = Math.min(isolates, requests);
-  const loans = loansMax(limit, window);
-  if (lease === 0 || loans === 0) {
-    // Requests come at random: so likely is it that the next one does not come in time to say it as well.
-    const isLast = Math.exp((-Math.min(ACTIVE, window / 8) * requests) / (places * window));
-    return { calls: requests * (1 + isLast), waiting: requests };
+  const activeIsolates = Math.min(isolates, requests);
+  const maxLeased = getMaxLeased(limit, window);
+  if (lease === 0 || maxLeased === 0) {
+    // Arrivals are random. This is the probability that the next request comes too late to carry the report.
+    const reportProbability = Math.exp(
+      (-Math.min(ACTIVE_TIMEOUT, window / 8) * requests) / (activeIsolates * window),
+    );
+    return { calls: requests * (1 + reportProbability), waiting: requests };
   }
-  const left = Math.max(1, limit - requests * cost);
-  const part = places <= 1 ? 1 : 1 / (2 * places);
-  const lent = Math.ceil(left * (lease === "auto" ? part : Math.min(part, lease)));
+  const remaining = Math.max(1, limit - requests * cost);
+  const fraction = activeIsolates <= 1 ? 1 : 1 / (2 * activeIsolates);
+  const leaseSize = Math.ceil(remaining * (lease === "auto" ? fraction : Math.min(fraction, lease)));
   const [share, refillAt] = isLongWindow(window)
-    ? [LOAN_SHARE_LONG, REFILL_AT_LONG]
-    : [LOAN_SHARE, REFILL_AT];
-  const brought = Math.max(cost, Math.ceil(Math.min(lent, Math.ceil(loans * share)) * (1 - refillAt)));
-  const short = requests * Math.min(1, ((places * cost) / left) ** 2 / 3);
+    ? [LEASE_FRACTION_LONG, REFILL_AT_LONG]
+    : [LEASE_FRACTION, REFILL_AT];
+  const unitsPerRefill = Math.max(
+    cost,
+    Math.ceil(Math.min(leaseSize, Math.ceil(maxLeased * share)) * (1 - refillAt)),
+  );
+  const nearLimitRequests = requests * Math.min(1, ((activeIsolates * cost) / remaining) ** 2 / 3);
   return {
-    calls: (requests * cost) / brought + short,
-    waiting: Math.min(requests, short + (grace < cost ? places : 0)),
+    calls: (requests * cost) / unitsPerRefill + nearLimitRequests,
+    waiting: Math.min(requests, nearLimitRequests + (grace < cost ? activeIsolates : 0)),
   };
 }

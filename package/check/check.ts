@@ -1,145 +1,171 @@
-/** What the rules check finds in a file that was read already, as data. */
+/** Checks the rules of a parsed file and returns the findings as data. */
 import { explainBound } from "../../shared/rules/bound.ts";
-import { formatNotes } from "../../shared/rules/check/formats.ts";
-import { explainSwitches } from "../../shared/rules/check/switches.ts";
-import { writtenRules } from "../../shared/rules/check/written.ts";
+import { explainRuleOptions } from "../../shared/rules/check/explain-options.ts";
+import { buildFormatSuffixNotes } from "../../shared/rules/check/formats.ts";
+import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { epochMs } from "../../shared/time.ts";
 import { findRuleOptions } from "../ids/rule-options.ts";
-import { type Block, blocksOf } from "./additions.ts";
-import { filesNote } from "./assets.ts";
-import { type BindingProblem, findsOwner } from "./bindings.ts";
+import { buildSnippets, type Snippet } from "./additions.ts";
+import { getAssetNotes } from "./assets.ts";
+import { type BindingProblem, canReachOwner } from "./bindings.ts";
 import { findCacheWarnings } from "./cache.ts";
-import { type CostReport, costReport, MIX_DEFAULT, type Mix } from "./cost.ts";
-import { freePlanNotes, notesOf, warningNotes } from "./notes.ts";
-import { contentsOf, type Part, type PartOptions } from "./parts.ts";
-import type { Position } from "./places.ts";
-import { proxyWarnings } from "./proxies.ts";
+import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "./cost.ts";
+import { getDeployNotes, getFreePlanNotes, getWebhookNotes } from "./notes.ts";
+import type { Position } from "./positions.ts";
+import { findProxyWarnings } from "./proxies.ts";
 import { findSignalWarnings } from "./request-signal.ts";
 import { checkEntries, findIdWarnings } from "./rule-ids.ts";
+import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rule-sets.ts";
 import type { Source } from "./source.ts";
-import { codeWarnings, domainWarnings, filesAloneWarnings, unlimitedWarnings } from "./unlimited.ts";
-import { type Warning, warningsOf } from "./warnings.ts";
+import {
+  findAssetsOnlyWarnings,
+  findCodeWarnings,
+  findCustomDomainWarnings,
+  findUnlimitedWarnings,
+} from "./unlimited.ts";
+import { findRuleWarnings, type Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
-/** What tells where something was found: in another file than the one checked, and in an environment, if in one. */
-interface Whereabouts extends Partial<Position> {
+/**
+ * The location of a finding. `file` is set only if it differs from the checked file, and `env` only inside an
+ * environment.
+ */
+interface FindingLocation extends Partial<Position> {
   readonly file?: string;
   readonly env?: string;
-  /** Only of previews: those of the environment, or of the top level. */
+  /** Set only for the preview settings of the environment or of the top level. */
   readonly previews?: true;
 }
 
-/** A finding, its path turned into a line and a column where it has a place. */
-export type Found<T extends { readonly at: ProblemPath }> = Omit<T, "at"> & Whereabouts;
+/** A finding whose path has been replaced by a line and a column, where the position is known. */
+export type Located<T extends { readonly at: ProblemPath }> = Omit<T, "at"> & FindingLocation;
 
 export type CheckedRule = Rule & {
   readonly guarantee: string;
-  /** What the guarantee does not say of the switches that are on, a sentence each. */
+  /** One sentence for each enabled option whose effect `guarantee` does not describe. */
   readonly switches: readonly string[];
-  /** Only where the variable ENFORCE is off, and nothing is denied. */
+  /** Set only if the ENFORCE variable is off, so that no request is rejected. */
   readonly enforced?: false;
-} & Pick<Whereabouts, "env" | "previews">;
+} & Pick<FindingLocation, "env" | "previews">;
 
-/** Of a binding or a class. */
-export type FoundBinding = Found<Omit<BindingProblem, "additions">> & {
-  /** The lines that put it right; empty where something has to be changed instead. */
+/** A problem with a binding or a class. */
+export type LocatedBindingProblem = Located<Omit<BindingProblem, "additions">> & {
+  /** The lines to add as a fix. Empty if an existing value has to be changed instead. */
   readonly snippet: string;
 };
 
 export interface CheckReport {
   readonly ok: boolean;
-  /** As the Worker holds them: a rule with plans is several, a candidate one more. None of a list with problems. */
+  /**
+   * The rules as the Worker runs them: each plan and each candidate is a separate rule. A list that has
+   * problems contributes no rules.
+   */
   readonly rules: readonly CheckedRule[];
-  readonly problems: readonly Found<RuleProblem>[];
-  readonly bindings: readonly FoundBinding[];
-  /** All that has to be added to the file, ready to be pasted. */
-  readonly add: readonly Found<Block & { readonly at: ProblemPath }>[];
-  /** Nothing wrong, but perhaps not what was meant. */
-  readonly warnings: readonly Found<Warning>[];
-  /** Worth knowing before a deploy. */
+  readonly problems: readonly Located<RuleProblem>[];
+  readonly bindings: readonly LocatedBindingProblem[];
+  /** Everything that must be added to the file, ready to paste. */
+  readonly add: readonly Located<Snippet & { readonly at: ProblemPath }>[];
+  /** Settings that are valid but may be unintended. */
+  readonly warnings: readonly Located<Warning>[];
+  /** Information that is useful before a deploy. */
   readonly notes: readonly string[];
   readonly cost: CostReport;
 }
 
-export interface CheckOptions extends PartOptions {
-  /** The traffic that costs are told for. */
-  readonly mix?: Mix;
+export interface CheckOptions extends RuleSetOptions {
+  /** The traffic mix to estimate costs for. */
+  readonly mix?: TrafficMix;
 }
 
-/** A list of rules as it stands there. */
+/** A list of rules as configured in the file. */
 export interface RuleList {
   readonly env: string | undefined;
-  /** One for each written rule. */
+  /** The raw configuration of each rule. */
   readonly tables: readonly unknown[];
-  /** Of the Worker that has it; none in a file of rules alone. */
+  /** The variables of the Worker that uses the list. Empty for a standalone rules file. */
   readonly vars: Scope["vars"];
-  /** The file that it is in. */
+  /** The file that contains the list. */
   readonly source: Source;
-  readonly served: Part["served"];
+  readonly served: ConfiguredRuleSet["served"];
 }
 
-export function ruleLists(source: Source, options: CheckOptions): readonly RuleList[] {
-  const { scopes, parts } = contentsOf(source, options);
-  const varsOf = (env: string | undefined) => scopes?.checked.find((scope) => scope.env === env)?.vars ?? {};
-  return parts.map(({ env, tables, source, served }) => ({ env, tables, source, served, vars: varsOf(env) }));
+export function getRuleLists(source: Source, options: CheckOptions): readonly RuleList[] {
+  const { scopes, parts } = readRuleSets(source, options);
+  const getVars = (env: string | undefined) => scopes?.checked.find((scope) => scope.env === env)?.vars ?? {};
+  return parts.map(({ env, tables, source, served }) => ({
+    env,
+    tables,
+    source,
+    served,
+    vars: getVars(env),
+  }));
 }
 
-/** Checks what stands in a file. */
+/** Checks the contents of a Wrangler configuration or a rules file. */
 export function checkSource(source: Source, options: CheckOptions = {}): CheckReport {
-  const { mix = MIX_DEFAULT, code = { files: [] } } = options;
-  const { scopes, parts } = contentsOf(source, options);
-  /** Puts a line and a column to a finding, whose path begins at the file or at a list of rules in it. */
-  const found = <T extends { readonly at: ProblemPath }>(
-    part: Pick<Part, "env" | "isPreview">,
+  const { mix = DEFAULT_TRAFFIC_MIX, code = { files: [] } } = options;
+  const { scopes, parts } = readRuleSets(source, options);
+  /**
+   * Adds a line and a column to a finding. The finding's path must be relative to the top level of `from`.
+   */
+  const locate = <T extends { readonly at: ProblemPath }>(
+    ruleSet: Pick<ConfiguredRuleSet, "env" | "isPreview">,
     from: Source,
     { at, ...rest }: T,
-  ): Found<T> => ({
+  ): Located<T> => ({
     ...rest,
     ...(from !== source && { file: from.file }),
-    ...from.placeOf(at),
-    ...whereOf(part),
+    ...from.findPosition(at),
+    ...getScopeFields(ruleSet),
   });
-  const inList = <T extends { readonly at: ProblemPath }>(part: Part, finding: T): Found<T> =>
-    found(part, part.source, { ...finding, at: [...part.at, ...finding.at] });
-  const problems = parts.flatMap((part) => [
-    ...part.problems.map((problem) => inList(part, problem)),
-    ...part.variables.map((problem) => found(part, source, problem)),
+  const locateInList = <T extends { readonly at: ProblemPath }>(
+    ruleSet: ConfiguredRuleSet,
+    finding: T,
+  ): Located<T> => locate(ruleSet, ruleSet.source, { ...finding, at: [...ruleSet.at, ...finding.at] });
+  const problems = parts.flatMap((ruleSet) => [
+    ...ruleSet.problems.map((problem) => locateInList(ruleSet, problem)),
+    ...ruleSet.variables.map((problem) => locate(ruleSet, source, problem)),
   ]);
   const missing = parts.flatMap((part) => part.bindings.map((problem) => ({ part, problem })));
-  // What environments inherit is told of once.
+  // A problem that several environments inherit is reported once.
   const distinct = new Map(
-    missing.map((one) => [JSON.stringify([one.problem.at, one.problem.message]), one]),
+    missing.map((entry) => [JSON.stringify([entry.problem.at, entry.problem.message]), entry]),
   );
   const bindings = Array.from(distinct.values(), ({ part, problem: { additions, ...problem } }) => ({
-    ...found(part, source, problem),
-    snippet: textOf(blocksOf(source, additions)),
+    ...locate(part, source, problem),
+    snippet: joinSnippets(buildSnippets(source, additions)),
   }));
-  const additions = parts.flatMap((part) => [
-    ...part.bindings.flatMap((one) => one.additions),
-    ...part.additions,
+  const additions = parts.flatMap((ruleSet) => [
+    ...ruleSet.bindings.flatMap((entry) => entry.additions),
+    ...ruleSet.additions,
   ]);
-  const rules = parts.flatMap((part) =>
-    part.rules.map((rule) => ({
+  const rules = parts.flatMap((ruleSet) =>
+    ruleSet.rules.map((rule) => ({
       ...rule,
       guarantee: explainBound(rule),
-      switches: explainSwitches(rule),
-      ...(part.isOff === true && { enforced: false as const }),
-      ...whereOf(part),
+      switches: explainRuleOptions(rule),
+      ...(ruleSet.isOff === true && { enforced: false as const }),
+      ...getScopeFields(ruleSet),
     })),
   );
-  const idle = scopes?.checked.filter((scope) => scope.isPreview && !findsOwner(scope)) ?? [];
+  const unboundPreviews = scopes?.checked.filter((scope) => scope.isPreview && !canReachOwner(scope)) ?? [];
   const entries = (scopes?.checked ?? [])
     .filter(({ vars }) => vars.RULE_IDS !== undefined)
     .map((scope) => {
-      const own = parts.filter((part) => part.scope === scope);
-      // The variable RULES is not among the parts if the code imports a file of rules.
-      const isHidden = scope.vars.RULES !== undefined && own.some((part) => part.source !== source);
+      const scopeRuleSets = parts.filter((ruleSet) => ruleSet.scope === scope);
+      // The RULES variable is not among the rule sets if the code imports a rules file.
+      const isHidden =
+        scope.vars.RULES !== undefined && scopeRuleSets.some((ruleSet) => ruleSet.source !== source);
       const isComplete = !isHidden && findRuleOptions(code).every(({ isFile }) => isFile);
       return {
         scope,
-        ...checkEntries(scope, own, { isComplete, format: source.format, now: epochMs(Date.now()) }),
+        ...checkEntries(scope, scopeRuleSets, {
+          isComplete,
+          format: source.format,
+          now: epochMs(Date.now()),
+        }),
       };
     });
   return {
@@ -147,46 +173,46 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
     rules,
     problems,
     bindings,
-    add: blocksOf(source, additions).map((block) =>
-      found({ env: undefined }, source, { ...block, at: block.into }),
+    add: buildSnippets(source, additions).map((block) =>
+      locate({ env: undefined }, source, { ...block, at: block.into }),
     ),
     warnings: [
-      ...parts.flatMap((part) => {
-        const written = writtenRules(part.rules);
+      ...parts.flatMap((ruleSet) => {
+        const baseRules = groupRuleVariants(ruleSet.rules);
         return [
-          ...warningsOf(written, part.tables, part.served, code.customers),
-          ...findSignalWarnings(written, part.scope?.compatibilityFlags),
-          ...findIdWarnings(part),
-        ].map((warning) => inList(part, warning));
+          ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code.customers),
+          ...findSignalWarnings(baseRules, ruleSet.scope?.compatibilityFlags),
+          ...findIdWarnings(ruleSet),
+        ].map((warning) => locateInList(ruleSet, warning));
       }),
       ...[
-        ...unlimitedWarnings([...(scopes?.withoutRules ?? []), ...idle]),
-        ...filesAloneWarnings(scopes?.checked ?? []),
-        ...proxyWarnings(scopes?.checked ?? []),
-        ...domainWarnings(code, scopes?.checked ?? []),
+        ...findUnlimitedWarnings([...(scopes?.withoutRules ?? []), ...unboundPreviews]),
+        ...findAssetsOnlyWarnings(scopes?.checked ?? []),
+        ...findProxyWarnings(scopes?.checked ?? []),
+        ...findCustomDomainWarnings(code, scopes?.checked ?? []),
         ...findCacheWarnings(scopes?.checked ?? [], code),
-      ].map((warning) => found({ env: undefined }, source, warning)),
-      ...entries.flatMap(({ scope, warnings }) => warnings.map((warning) => found(scope, source, warning))),
-      ...(scopes === undefined ? [] : codeWarnings(code)),
+      ].map((warning) => locate({ env: undefined }, source, warning)),
+      ...entries.flatMap(({ scope, warnings }) => warnings.map((warning) => locate(scope, source, warning))),
+      ...(scopes === undefined ? [] : findCodeWarnings(code)),
     ],
     notes: [
-      ...(scopes === undefined ? [] : notesOf(scopes, code)),
-      ...new Set(parts.flatMap(({ served }) => filesNote(served))),
-      ...(scopes === undefined ? [] : warningNotes(rules, scopes)),
+      ...(scopes === undefined ? [] : getDeployNotes(scopes, code)),
+      ...new Set(parts.flatMap(({ served }) => getAssetNotes(served))),
+      ...(scopes === undefined ? [] : getWebhookNotes(rules, scopes)),
       ...new Set(entries.flatMap(({ notes }) => notes)),
-      ...freePlanNotes(rules),
-      ...formatNotes(rules),
+      ...getFreePlanNotes(rules),
+      ...buildFormatSuffixNotes(rules),
     ],
-    cost: costReport(rules, mix),
+    cost: buildCostReport(rules, mix),
   };
 }
 
-const textOf = (blocks: readonly Block[]): string => blocks.map(({ text }) => text).join("\n\n");
+const joinSnippets = (blocks: readonly Snippet[]): string => blocks.map(({ text }) => text).join("\n\n");
 
-const whereOf = ({
+const getScopeFields = ({
   env,
   isPreview,
-}: Pick<Part, "env" | "isPreview">): Pick<Whereabouts, "env" | "previews"> => ({
+}: Pick<ConfiguredRuleSet, "env" | "isPreview">): Pick<FindingLocation, "env" | "previews"> => ({
   ...(env !== undefined && { env }),
   ...(isPreview === true && { previews: true }),
 });

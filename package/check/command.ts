@@ -1,39 +1,39 @@
-/** The command, whatever it is called by. */
+/** Implements the check command, independently of the program name that invokes it. */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { fail } from "../cli/cli.ts";
-import { count } from "../cli/columns.ts";
-import { programFor, wranglerVersion } from "../cli/wrangler-place.ts";
-import { readCode } from "./bundled.ts";
+import { formatCount } from "../cli/columns.ts";
+import { findCfConfig, readWranglerVersion } from "../cli/wrangler-files.ts";
+import { analyzeCode } from "./bundled.ts";
 import { checkSource } from "./check.ts";
-import { remarksElsewhere } from "./elsewhere.ts";
 import {
-  BOUND,
   formatAdditions,
-  formatMix,
+  formatCostAssumptions,
+  formatGuarantees,
   formatProblems,
-  formatPromises,
-  formatRemarks,
   formatRules,
   formatVerdict,
+  formatWarningsAndNotes,
+  GUARANTEE_FORMULA,
 } from "./format.ts";
-import { readWish } from "./options.ts";
-import { checkRunning } from "./running.ts";
-import { readSource, rulesBeside } from "./source.ts";
+import { parseCheckArgs } from "./options.ts";
+import { checkOtherConfigs } from "./other-configs.ts";
+import { checkRunningWorker } from "./running.ts";
+import { findAdjacentRulesFile, readSource } from "./source.ts";
 
 /**
- * Runs it and returns the exit code. Only within `runCli`.
- * @param usage how it was called, for its help
+ * Runs the command and returns the exit code. Call it only inside `runCli`.
+ * @param usage the command line to show in the help text
  */
 export function check(args: string[], usage: string): number | Promise<number> {
-  const wish = readWish(args, usage);
-  return wish.url === undefined ? checkRules(args, usage) : checkRunning(wish.url, wish);
+  const options = parseCheckArgs(args, usage);
+  return options.url === undefined ? checkRules(args, usage) : checkRunningWorker(options.url, options);
 }
 
-/** The same for a file. */
+/** Runs the command for a local file and returns the exit code. */
 export function checkRules(args: string[], usage: string): number {
-  const { file, env, strict, verbose, json, mix } = readWish(args, usage);
-  const program = existsSync(file) ? undefined : programFor(dirname(file));
+  const { file, env, strict, verbose, json, mix } = parseCheckArgs(args, usage);
+  const program = existsSync(file) ? undefined : findCfConfig(dirname(file));
   if (program !== undefined)
     fail(
       `${program} is a program, which the check cannot read; have the code import its rules from a rules.json, and check that`,
@@ -41,21 +41,21 @@ export function checkRules(args: string[], usage: string): number {
   const source = readSource(file);
   if (source.rulesIn !== undefined && env !== undefined)
     fail(`--env ${env}: a file of rules has no environments`);
-  const code = source.rulesIn === undefined ? readCode(source) : undefined;
-  const unread = code?.files.length === 0 ? rulesBeside(file) : undefined;
+  const code = source.rulesIn === undefined ? analyzeCode(source) : undefined;
+  const unimportedRules = code?.files.length === 0 ? findAdjacentRulesFile(file) : undefined;
   const checked = checkSource(source, {
     env,
     previews: true,
     mix,
     code,
-    unread,
-    wrangler: wranglerVersion(dirname(file)),
+    unread: unimportedRules,
+    wrangler: readWranglerVersion(dirname(file)),
   });
-  const elsewhere = source.rulesIn === undefined ? remarksElsewhere(file) : { warnings: [], notes: [] };
+  const otherFiles = source.rulesIn === undefined ? checkOtherConfigs(file) : { warnings: [], notes: [] };
   const report = {
     ...checked,
-    warnings: [...checked.warnings, ...elsewhere.warnings],
-    notes: [...checked.notes, ...elsewhere.notes],
+    warnings: [...checked.warnings, ...otherFiles.warnings],
+    notes: [...checked.notes, ...otherFiles.notes],
   };
   const { ok, problems, bindings, warnings } = report;
   const exitCode = ok && !(strict && warnings.length > 0) ? 0 : 1;
@@ -64,16 +64,18 @@ export function checkRules(args: string[], usage: string): number {
     return exitCode;
   }
   if (!ok) {
-    console.error(`onecount: ${file}: ${count(problems.length + bindings.length, "problem")}`);
+    console.error(`onecount: ${file}: ${formatCount(problems.length + bindings.length, "problem")}`);
     console.error(`${formatProblems(file, report)}\n${formatAdditions(file, report)}`.trimEnd());
     return exitCode;
   }
   console.log(formatVerdict(file, report));
   console.log(
-    verbose ? `\n${formatRules(report)}\n\n${BOUND}\n\n${formatMix(report.cost)}` : formatPromises(report),
+    verbose
+      ? `\n${formatRules(report)}\n\n${GUARANTEE_FORMULA}\n\n${formatCostAssumptions(report.cost)}`
+      : formatGuarantees(report),
   );
-  const remarks = formatRemarks(file, report);
+  const remarks = formatWarningsAndNotes(file, report);
   if (remarks !== "") console.log(`\n${remarks}`);
-  if (exitCode !== 0) fail(`${file}: ${count(warnings.length, "warning")} (--strict)`);
+  if (exitCode !== 0) fail(`${file}: ${formatCount(warnings.length, "warning")} (--strict)`);
   return exitCode;
 }

@@ -1,139 +1,181 @@
 /**
- * What a rule costs for a million requests that it covers, under an assumed mix of traffic. Every formula is here;
- * `replay/usage.ts` and `replay/prices.ts` turn messages into a bill. In doubt it is too much:
+ * Estimates what a rule costs per million matching requests, for an assumed traffic mix. All formulas are in
+ * this file. `usage.ts` and `prices.ts` convert the message counts into a bill. When in doubt, the model
+ * overestimates.
  *
- *   claims     client windows that have an owner: claimed requests ÷ requests of such a client in a window,
- *              which are `pace` of the limit, but no fewer than claim it. With threshold = 1 every request asks, and
- *              each of the other requests counts as a client of its own.
- *   asks       requests that wait, and calls: of claimed clients but for what is blocked (`calls.ts`)
- *   reports    every further isolate tells once what it had admitted silently: claims × (isolates − 1)
- *   hub        every claim that is announced, and every block (as if each stopped one request only), told to every region's hub; with
- *              spread = auto, each request of the others that is picked, to the isolate's hub and by that to another
- *   rows       one for every ask and report, two for the alarm of every claim (as if no client stayed claimed)
+ * - Claims: client windows that have an owner. This is the number of claimed requests divided by a claimed
+ *   client's requests per window. Such a client uses `pace` of the limit, but at least the threshold. With
+ *   threshold = 1, every request needs the owner, and each of the remaining requests counts as a separate
+ *   client.
+ * - Lease requests: the waiting requests and owner calls of claimed clients, excluding blocked requests. See
+ *   `calls.ts`.
+ * - Reports: each additional isolate reports once what it had allowed locally, which makes claims × (isolates
+ *   − 1).
+ * - Hub messages: each announced claim and each block is sent to the hub of every region. The model assumes
+ *   that a block stops only one request. With spread = auto, each sampled request of an unclaimed client goes
+ *   to the isolate's hub, which forwards it to another hub.
+ * - Rows: one per lease request or report, and two for the alarm of each claim. The model assumes that no
+ *   client stays claimed.
  */
 import { REPORT_ROWS_PER_SECOND } from "../../shared/hub/reports.ts";
-import { WATCH_JITTER, WATCH_MIN } from "../../shared/hub/watching.ts";
-import { CLAIM_SHARE } from "../../shared/owner/news.ts";
+import { WATCH_JITTER, WATCH_MIN } from "../../shared/hub/watch-schedule.ts";
+import { CLAIM_FRACTION } from "../../shared/owner/announcements.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { spreadPlan } from "../../shared/rules/spread-plan.ts";
+import { getSpreadPlan } from "../../shared/rules/spread-plan.ts";
 import { COLLECTORS } from "../../shared/usage/collectors.ts";
-import { USAGE_PAUSE } from "../../shared/usage/parts.ts";
-import { type Calling, callsOf } from "./calls.ts";
+import { USAGE_INTERVAL } from "../../shared/usage/parts.ts";
+import { type CallModelRule, estimateCalls } from "./calls.ts";
 import { estimateBill, PRICES, type Usage } from "./prices.ts";
-import { HUB_SECONDS, NO_MESSAGES, usageOf } from "./usage.ts";
+import { estimateUsage, HUB_SECONDS, NO_MESSAGES } from "./usage.ts";
 
-/** The traffic that is assumed. */
-export interface Mix {
-  /** Share of the requests that come from clients that are claimed. */
+/** The traffic that the estimate assumes. */
+export interface TrafficMix {
+  /** The fraction of requests that come from claimed clients. */
   readonly busy: number;
-  /** Share of all requests that are denied without asking; they are from claimed clients. */
+  /**
+   * The fraction of all requests that are rejected without calling the owner. They come from claimed clients.
+   */
   readonly blocked: number;
   /** Isolates that see a claimed client in a window. */
   readonly isolates: number;
-  /** How much of its limit a claimed client uses in a window. */
+  /** The fraction of its limit that a claimed client uses in a window. */
   readonly pace: number;
 }
 
-/** A site on which one request in five is from somebody busy. Guesses, to be replaced by what is known. */
-export const MIX_DEFAULT: Mix = { busy: 0.2, blocked: 0.01, isolates: 3, pace: 0.5 };
+/**
+ * One request in five comes from a claimed client. These values are guesses; replace them with measurements
+ * where available.
+ */
+export const DEFAULT_TRAFFIC_MIX: TrafficMix = { busy: 0.2, blocked: 0.01, isolates: 3, pace: 0.5 };
 
-/** Round trip of an owner to the farthest hub, ms: half-way round the world. */
+/** The round-trip time from an owner to the farthest hub, halfway around the world. */
 const FARTHEST_HUB_MS = 300;
 const REQUESTS = 1_000_000;
 const MONTH_MS = 30 * 86_400_000;
 
-/** For a million requests. */
+/** The cost per million requests. */
 export interface RuleCost {
   /** Requests that wait for an owner. */
   readonly asks: number;
-  /** Calls of owners: asks and reports. */
+  /** Calls to owners: lease requests and reports. */
   readonly ownerRequests: number;
-  /** Calls of hubs: by owners that announce, and with what is seen of thinly spread clients. */
+  /** Calls to hubs: announcements from owners, and spread samples. */
   readonly hubMessages: number;
   readonly rowsWritten: number;
-  /** US dollars for all that, without the Workers' own requests. */
+  /** The total in US dollars, excluding the Worker's own requests. */
   readonly usd: number;
 }
 
-type Costly = Calling & Pick<Rule, "threshold" | "spread">;
+type CostModelRule = CallModelRule & Pick<Rule, "threshold" | "spread">;
 
-export function costOf(rule: Costly, { busy, blocked, isolates, pace }: Mix): RuleCost {
+export function estimateRuleCost(
+  rule: CostModelRule,
+  { busy, blocked, isolates, pace }: TrafficMix,
+): RuleCost {
   const { limit, threshold, cost, lease } = rule;
-  // What is denied whatever the count is nobody's to count.
+  // A limit of 0 rejects every request, so no owner has to count.
   if (limit === 0) return { asks: 0, ownerRequests: 0, hubMessages: 0, rowsWritten: 0, usd: 0 };
-  const asksAlways = threshold === 1;
-  const quiet = asksAlways ? REQUESTS * (1 - busy) : 0;
-  const inWindow = Math.max(1, Math.max(threshold, pace * limit) / cost);
-  const claims = (REQUESTS * busy) / inWindow + quiet;
-  const asking = REQUESTS * (busy - blocked);
-  const ofBusy = callsOf(rule, inWindow, isolates);
-  const asks = (asking * ofBusy.waiting) / inWindow + quiet;
-  const reports = asksAlways ? 0 : claims * (isolates - 1);
-  // What was lent with an answer needs no call of its own to say that it was used.
-  const calls = (asking * ofBusy.calls) / inWindow + quiet * (lease === 0 ? 2 : 1) + reports;
-  // An owner that lends tells nobody of a client that uses little.
-  const untold = lease === 0 || cost >= CLAIM_SHARE * limit ? 0 : quiet;
-  const announcements = (claims - untold + REQUESTS * blocked) * REGIONS.length;
-  const sightings = 2 * REQUESTS * (1 - busy) * Math.min(1, cost * (spreadPlan(rule)?.probability ?? 0));
-  const told = { calls, asks: calls, rowsWritten: calls, announcements, sightings, opened: claims };
-  const messages = { ...NO_MESSAGES, ...told };
-  const usage = usageOf(messages, REQUESTS, FARTHEST_HUB_MS);
+  const alwaysCallsOwner = threshold === 1;
+  const coldOwnerRequests = alwaysCallsOwner ? REQUESTS * (1 - busy) : 0;
+  const requestsPerWindow = Math.max(1, Math.max(threshold, pace * limit) / cost);
+  const claims = (REQUESTS * busy) / requestsPerWindow + coldOwnerRequests;
+  const hotRequests = REQUESTS * (busy - blocked);
+  const perHotClient = estimateCalls(rule, requestsPerWindow, isolates);
+  const asks = (hotRequests * perHotClient.waiting) / requestsPerWindow + coldOwnerRequests;
+  const reports = alwaysCallsOwner ? 0 : claims * (isolates - 1);
+  // If the reply grants a lease, no separate call is needed to report that the lease was used.
+  const calls =
+    (hotRequests * perHotClient.calls) / requestsPerWindow +
+    coldOwnerRequests * (lease === 0 ? 2 : 1) +
+    reports;
+  // An owner that grants leases does not announce a client that uses only a small part of its limit.
+  const unannounced = lease === 0 || cost >= CLAIM_FRACTION * limit ? 0 : coldOwnerRequests;
+  const announcements = (claims - unannounced + REQUESTS * blocked) * REGIONS.length;
+  const spreadSamples =
+    2 * REQUESTS * (1 - busy) * Math.min(1, cost * (getSpreadPlan(rule)?.probability ?? 0));
+  const counts = {
+    calls,
+    asks: calls,
+    rowsWritten: calls,
+    announcements,
+    sightings: spreadSamples,
+    opened: claims,
+  };
+  const messages = { ...NO_MESSAGES, ...counts };
+  const usage = estimateUsage(messages, REQUESTS, FARTHEST_HUB_MS);
   return {
     asks: Math.round(asks),
     ownerRequests: Math.round(calls),
-    hubMessages: Math.round(announcements + sightings),
+    hubMessages: Math.round(announcements + spreadSamples),
     rowsWritten: Math.round(usage.rowsWritten),
-    usd: rounded(estimateBill(usage).total),
+    usd: roundUsd(estimateBill(usage).total),
   };
 }
 
-/** To a hundredth of a cent: nothing finer is meant. */
-const rounded = (usd: number): number => Math.round(usd * 10_000) / 10_000;
+/** Rounds to 0.01 cents. The estimate is no more precise than that. */
+const roundUsd = (usd: number): number => Math.round(usd * 10_000) / 10_000;
 
-/** An isolate that gets requests opens a connection to its hub every 26 to 28 s, and reports over it, whatever the rules. */
-export function isolateMonthUsd(): number {
+/**
+ * The monthly cost of one isolate, regardless of the rules. An isolate that receives requests connects to its
+ * hub every 26 to 28 s and reports over that connection.
+ */
+export function estimateIsolateMonthUsd(): number {
   const connections = MONTH_MS / (WATCH_MIN + WATCH_JITTER / 2);
-  return billOf({
+  return estimateUsd({
     objectRequests: connections,
     socketMessages: connections,
     objectSeconds: connections * (HUB_SECONDS.connection + HUB_SECONDS.message),
   });
 }
 
-/** What a hub writes when a minute is over, for who looks back: how requests were decided, and who was denied. */
-const MEMORY_ROWS_PER_SECOND = 2 / 60;
+/**
+ * At the end of each minute, a hub writes two history rows: how requests were decided, and which clients were
+ * rejected.
+ */
+const HISTORY_ROWS_PER_SECOND = 2 / 60;
 
-/** What all hubs together store of reports in a month, at most. */
-export function hubsMonthUsd(): number {
-  const rowsWritten = REGIONS.length * (REPORT_ROWS_PER_SECOND + MEMORY_ROWS_PER_SECOND) * (MONTH_MS / 1_000);
-  return billOf({ rowsWritten, objectSeconds: rowsWritten * HUB_SECONDS.row });
+/** The maximum monthly cost of storing reports, for all hubs together. */
+export function estimateHubsMonthUsd(): number {
+  const rowsWritten =
+    REGIONS.length * (REPORT_ROWS_PER_SECOND + HISTORY_ROWS_PER_SECOND) * (MONTH_MS / 1_000);
+  return estimateUsd({ rowsWritten, objectSeconds: rowsWritten * HUB_SECONDS.row });
 }
 
-/** Of one rule that keeps what clients use, in a month at most: hubs bring it every ten seconds, each time a row that is deleted later. */
-export function usageMonthUsd(): number {
-  const deliveries = (MONTH_MS / USAGE_PAUSE) * REGIONS.length * COLLECTORS.length;
-  return billOf({
+/**
+ * The maximum monthly cost of one rule that records usage. Hubs deliver usage every ten seconds. Each
+ * delivery writes a row that is deleted later.
+ */
+export function estimateUsageMonthUsd(): number {
+  const deliveries = (MONTH_MS / USAGE_INTERVAL) * REGIONS.length * COLLECTORS.length;
+  return estimateUsd({
     objectRequests: deliveries,
     rowsWritten: 2 * deliveries,
     objectSeconds: deliveries * HUB_SECONDS.row,
   });
 }
 
-/** And of a million clients in an hour each, a row at each collector. */
-export const clientHoursUsd = (): number => billOf({ rowsWritten: COLLECTORS.length * REQUESTS });
+/**
+ * The additional cost of recording usage for a million client-hours. Each takes one row at each collector.
+ */
+export const estimateClientHoursUsd = (): number =>
+  estimateUsd({ rowsWritten: COLLECTORS.length * REQUESTS });
 
 const NO_USAGE: Usage = { requests: 0, objectRequests: 0, rowsWritten: 0, rowsRead: 0, objectSeconds: 0 };
-const billOf = (usage: Partial<Usage>): number => rounded(estimateBill({ ...NO_USAGE, ...usage }).total);
+const estimateUsd = (usage: Partial<Usage>): number =>
+  roundUsd(estimateBill({ ...NO_USAGE, ...usage }).total);
 
 export interface CostReport {
   readonly requests: number;
-  readonly mix: Mix;
-  /** The day of the price lists. */
+  readonly mix: TrafficMix;
+  /** The date of the price lists. */
   readonly pricesAsOf: string;
   readonly isolateMonthUsd: number;
   readonly hubsMonthUsd: number;
-  /** Only where a rule keeps usage: of each such rule, and of a million hours of clients. */
+  /**
+   * Set only if a rule records usage: the monthly cost of each such rule, and the cost per million
+   * client-hours.
+   */
   readonly usageUsd?: { readonly month: number; readonly clientHours: number };
   /** In the order of `rules`. */
   readonly rules: readonly (RuleCost & {
@@ -143,19 +185,22 @@ export interface CostReport {
   })[];
 }
 
-export const costReport = (rules: readonly (Rule & { readonly env?: string })[], mix: Mix): CostReport => ({
+export const buildCostReport = (
+  rules: readonly (Rule & { readonly env?: string })[],
+  mix: TrafficMix,
+): CostReport => ({
   requests: REQUESTS,
   mix,
   pricesAsOf: PRICES.asOf.durableObjects,
-  isolateMonthUsd: isolateMonthUsd(),
-  hubsMonthUsd: hubsMonthUsd(),
+  isolateMonthUsd: estimateIsolateMonthUsd(),
+  hubsMonthUsd: estimateHubsMonthUsd(),
   ...(rules.some(({ usage }) => usage === true) && {
-    usageUsd: { month: usageMonthUsd(), clientHours: clientHoursUsd() },
+    usageUsd: { month: estimateUsageMonthUsd(), clientHours: estimateClientHoursUsd() },
   }),
   rules: rules.map((rule) => ({
     rule: rule.name,
     ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
     ...(rule.env !== undefined && { env: rule.env }),
-    ...costOf(rule, mix),
+    ...estimateRuleCost(rule, mix),
   })),
 });

@@ -1,27 +1,31 @@
-/** Countries as Cloudflare tells them: ISO 3166-1 in two letters, and a few of its own. */
+/** Country codes as Cloudflare reports them: ISO 3166-1 alpha-2, plus a few codes of its own. */
 
-/** What the platform says of who comes through Tor, and of who cannot be placed. */
-const OWN = ["T1", "XX"];
-/** Regions that the Unicode data names and ISO does not: unions, islands reserved, and codes for tests. */
-const NO_COUNTRIES = "AC CP CQ DG EA EU EZ IC QO TA UN XA XB ZZ".split(" ");
+/** Cloudflare's codes for Tor clients and for clients whose location is unknown. */
+const CLOUDFLARE_CODES = ["T1", "XX"];
+/**
+ * Regions that are in the Unicode data but are not ISO countries: unions, reserved codes for islands, and
+ * test codes.
+ */
+const NON_COUNTRY_REGIONS = "AC CP CQ DG EA EU EZ IC QO TA UN XA XB ZZ".split(" ");
 
 const names = new Intl.DisplayNames("en", { type: "region", fallback: "none" });
-/** A Node that was built without these data knows no country, and cannot say that one is none. */
+/** A Node build without region data knows no countries, so it cannot tell that a code is invalid. */
 const hasNames = names.of("DE") !== undefined;
 
-/** The code that stands for a country today, such as GB for UK. */
-const currentCode = (code: string): string => new Intl.Locale(`und-${code}`).region ?? code;
+/** Returns the current code for a country, such as GB for UK. */
+const toCurrentCode = (code: string): string => new Intl.Locale(`und-${code}`).region ?? code;
 
-const isListed = (code: string): boolean => names.of(code) !== undefined && !NO_COUNTRIES.includes(code);
+const isListed = (code: string): boolean =>
+  names.of(code) !== undefined && !NON_COUNTRY_REGIONS.includes(code);
 
-/** Whether clients can be of that country, as far as is known. */
+/** Whether a request can have this country code, as far as the available data shows. */
 export const isCountry = (code: string): boolean =>
   !hasNames ||
-  OWN.includes(code) ||
-  (/^[A-Z]{2}$/.test(code) && currentCode(code) === code && isListed(code));
+  CLOUDFLARE_CODES.includes(code) ||
+  (/^[A-Z]{2}$/.test(code) && toCurrentCode(code) === code && isListed(code));
 
-/** The code that was probably meant. */
-export function countryMeant(code: string): string | undefined {
-  const current = /^[A-Z]{2}$/.test(code) ? currentCode(code) : code;
+/** Returns the code that the user probably intended. */
+export function suggestCountry(code: string): string | undefined {
+  const current = /^[A-Z]{2}$/.test(code) ? toCurrentCode(code) : code;
   return current !== code && isCountry(current) ? current : undefined;
 }

@@ -3,24 +3,24 @@ import { existsSync } from "node:fs";
 import { quote } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
 import { fail } from "../cli/cli.ts";
-import { type Deployed, fetchUnreachableHubs } from "../ids/deployed.ts";
+import { type DeployedRules, fetchUnreachableHubs } from "../ids/deployed.ts";
 import { chooseProject, describeScope } from "../ids/project.ts";
-import { type Finding, type Findings, ResetFinder } from "../ids/resets.ts";
+import { ResetFinder, type ResetFinding, type ResetFindings } from "../ids/resets.ts";
 import { listStoredRules } from "../ids/stored.ts";
-import type { Wish } from "./options.ts";
+import type { CheckArgs } from "./options.ts";
 import { readSource } from "./source.ts";
 
-export interface DeploymentReport extends Findings {
+export interface DeploymentReport extends ResetFindings {
   /** The file and environment that were compared with the Worker; `undefined` if there is no project here. */
   readonly compared: string | undefined;
 }
 
 export async function checkDeployment(
   url: string,
-  deployed: Deployed,
-  wish: Wish,
+  deployed: DeployedRules,
+  options: CheckArgs,
 ): Promise<DeploymentReport> {
-  const { compared, warnings, notes } = compareProject(deployed, wish);
+  const { compared, warnings, notes } = compareProject(deployed, options);
   const hubs = await fetchUnreachableHubs(url);
   const { details } = deployed;
   return {
@@ -28,7 +28,7 @@ export async function checkDeployment(
     warnings: [
       ...warnings,
       ...(details?.problems ?? []).map((text) => ({ kind: "bad-config", text })),
-      ...(details?.missingSecrets ?? []).map(warnOfSecret),
+      ...(details?.missingSecrets ?? []).map(buildSecretWarning),
       ...hubs.map((region) => ({
         kind: "hub-unreachable",
         text: `the hub of the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
@@ -46,16 +46,16 @@ const CONSEQUENCES: Readonly<Record<string, string>> = {
   WARN_SECRET: "Nothing is sent to WARN_URL",
 };
 
-const warnOfSecret = (name: string): Finding => ({
+const buildSecretWarning = (name: string): ResetFinding => ({
   kind: "missing-secret",
   text: `the deployed Worker has no ${name}. ${CONSEQUENCES[name] ?? "It needs one"}. Run: npx wrangler secret put ${name}`,
 });
 
-function compareProject(deployed: Deployed, { file, isFileNamed, env }: Wish): DeploymentReport {
-  const skip = (why: string): DeploymentReport => ({
+function compareProject(deployed: DeployedRules, { file, isFileNamed, env }: CheckArgs): DeploymentReport {
+  const skip = (reason: string): DeploymentReport => ({
     compared: undefined,
     warnings: [],
-    notes: [`${why}, so it was not checked whether a deploy would reset counters`],
+    notes: [`${reason}, so it was not checked whether a deploy would reset counters`],
   });
   if (!isFileNamed && env === undefined && !existsSync(file))
     return skip("there is no Wrangler configuration here");
@@ -84,7 +84,7 @@ function compareProject(deployed: Deployed, { file, isFileNamed, env }: Wish): D
     text: `a deploy would reset the state of all rules, because JURISDICTION changes from ${quote(before)} to ${quote(after)}`,
   };
   const unreported = project.rules.filter(
-    (own) => !own.isCandidate && !stored.some(({ name }) => name === own.name),
+    (rule) => !rule.isCandidate && !stored.some(({ name }) => name === rule.name),
   );
   const isPartial = deployed.details === undefined && project.optionCount > 0 && unreported.length > 0;
   return {

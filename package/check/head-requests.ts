@@ -1,7 +1,7 @@
 /** Warns about rules that a client avoids by sending HEAD instead of GET. */
 import type { Finding } from "../../shared/rules/check/finding.ts";
-import { coversAllOf } from "../../shared/rules/check/overlaps.ts";
-import type { RuleWithPlans } from "../../shared/rules/check/written.ts";
+import { coversRule } from "../../shared/rules/check/overlaps.ts";
+import type { RuleWithPlans } from "../../shared/rules/check/rule-groups.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 
 export function findHeadWarnings(rule: Rule, all: readonly RuleWithPlans[]): readonly Finding[] {
@@ -10,7 +10,7 @@ export function findHeadWarnings(rule: Rule, all: readonly RuleWithPlans[]): rea
   const asHead: Rule = { ...rule, match: { ...rule.match, methods: ["HEAD"] } };
   // Only a rule that names HEAD is a deliberate choice. A rule for all methods usually has a far higher limit.
   const hasOwnRule = all.some(({ rules: [{ plan: _, ...other }] }) => {
-    return other.match.methods !== undefined && other.mode === rule.mode && coversAllOf(other, asHead);
+    return other.match.methods !== undefined && other.mode === rule.mode && coversRule(other, asHead);
   });
   if (hasOwnRule) return [];
   const text =

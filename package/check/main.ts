@@ -1,4 +1,4 @@
-/** `npm run check-rules`: are the rules of a file good, what do they guarantee, and what do they cost? */
+/** `npm run check-rules`: validates the rules in a file, and prints their guarantees and costs. */
 import { runCli } from "../cli/cli.ts";
 import { check } from "./command.ts";
 

@@ -1,13 +1,13 @@
-/** What the command takes. */
-import { fail, options } from "../cli/cli.ts";
-import { numberOf, wholeOf } from "../cli/values.ts";
-import { defaultFile } from "../cli/wrangler-place.ts";
-import { MIX_DEFAULT, type Mix } from "./cost.ts";
+/** The command-line options of the check command. */
+import { fail, parseOptions } from "../cli/cli.ts";
+import { parseIntegerOption, parseNumberOption } from "../cli/values.ts";
+import { getDefaultConfigFile } from "../cli/wrangler-files.ts";
+import { DEFAULT_TRAFFIC_MIX, type TrafficMix } from "./cost.ts";
 
-/** More isolates than see any one client: there are some 340 places, each with a few. */
+/** More isolates than any one client can reach: there are about 340 POPs, each with a few isolates. */
 const ISOLATES_MAX = 10_000;
 
-const help = (
+const buildHelp = (
   usage: string,
 ): string => `Usage: ${usage} [FILE] [--env NAME] [--strict] [--verbose] [--json] [--busy S] [--blocked S] [--isolates N] [--pace S]
        ${usage} [FILE] --url URL [--env NAME] [--strict] [--json]
@@ -30,16 +30,16 @@ Options:
   --help        this text
 
 The traffic that the cost of a million requests is told for. Each option turns on --verbose, and S is a share from 0 to 1:
-  --busy S      requests from clients that are claimed (${MIX_DEFAULT.busy})
-  --blocked S   requests that are denied without asking, at most --busy (${MIX_DEFAULT.blocked})
-  --isolates N  isolates that see a claimed client in a window (${MIX_DEFAULT.isolates})
-  --pace S      how much of its limit a claimed client uses in a window (${MIX_DEFAULT.pace})
+  --busy S      requests from clients that are claimed (${DEFAULT_TRAFFIC_MIX.busy})
+  --blocked S   requests that are denied without asking, at most --busy (${DEFAULT_TRAFFIC_MIX.blocked})
+  --isolates N  isolates that see a claimed client in a window (${DEFAULT_TRAFFIC_MIX.isolates})
+  --pace S      how much of its limit a claimed client uses in a window (${DEFAULT_TRAFFIC_MIX.pace})
 
 Exit code: 0 if all is well, else 1.`;
 
-const TRAFFIC = ["busy", "blocked", "isolates", "pace"] as const;
+const TRAFFIC_OPTIONS = ["busy", "blocked", "isolates", "pace"] as const;
 
-export interface Wish {
+export interface CheckArgs {
   readonly file: string;
   /** False if `file` is the default, which may not exist. */
   readonly isFileNamed: boolean;
@@ -48,11 +48,11 @@ export interface Wish {
   readonly strict: boolean;
   readonly verbose: boolean;
   readonly json: boolean;
-  readonly mix: Mix;
+  readonly mix: TrafficMix;
 }
 
-/** Reads the command line; ends the command when it is wrong. */
-export function readWish(args: string[], usage: string): Wish {
+/** Parses the command line. Exits with an error if it is invalid. */
+export function parseCheckArgs(args: string[], usage: string): CheckArgs {
   const spec = {
     env: { type: "string" },
     url: { type: "string" },
@@ -64,32 +64,33 @@ export function readWish(args: string[], usage: string): Wish {
     isolates: { type: "string" },
     pace: { type: "string" },
   } as const;
-  const { values, positionals } = options(spec, help(usage), 1, args);
-  const isOfFile = [values.verbose, ...TRAFFIC.map((name) => values[name])];
-  if (values.url !== undefined && isOfFile.some((one) => one !== undefined))
+  const { values, positionals } = parseOptions(spec, buildHelp(usage), 1, args);
+  const fileOnlyValues = [values.verbose, ...TRAFFIC_OPTIONS.map((name) => values[name])];
+  if (values.url !== undefined && fileOnlyValues.some((value) => value !== undefined))
     fail("--url asks a running Worker: only a file, --env, --strict and --json go with it");
-  const share = (name: "busy" | "blocked" | "pace"): number => {
+  const readShare = (name: "busy" | "blocked" | "pace"): number => {
     const text = values[name];
-    return text === undefined ? MIX_DEFAULT[name] : numberOf(`--${name}`, text, 0, 1);
+    return text === undefined ? DEFAULT_TRAFFIC_MIX[name] : parseNumberOption(`--${name}`, text, 0, 1);
   };
-  const busy = share("busy");
-  // Who says how few are busy need not say as well that still fewer are blocked.
-  const blocked = values.blocked === undefined ? Math.min(MIX_DEFAULT.blocked, busy) : share("blocked");
+  const busy = readShare("busy");
+  // The default for --blocked is capped at --busy, so that a low --busy works on its own.
+  const blocked =
+    values.blocked === undefined ? Math.min(DEFAULT_TRAFFIC_MIX.blocked, busy) : readShare("blocked");
   if (blocked > busy)
     fail(`--blocked ${blocked}: at most --busy is allowed, ${busy}, for who is blocked was claimed`);
   const isolates =
     values.isolates === undefined
-      ? MIX_DEFAULT.isolates
-      : wholeOf("--isolates", values.isolates, 1, ISOLATES_MAX);
+      ? DEFAULT_TRAFFIC_MIX.isolates
+      : parseIntegerOption("--isolates", values.isolates, 1, ISOLATES_MAX);
   return {
-    file: positionals[0] ?? defaultFile(),
+    file: positionals[0] ?? getDefaultConfigFile(),
     isFileNamed: positionals[0] !== undefined,
     url: values.url,
     env: values.env,
     strict: values.strict === true,
-    // Whoever says what traffic there is wants to know what it costs.
-    verbose: values.verbose ?? TRAFFIC.some((option) => values[option] !== undefined),
+    // The traffic options only affect the cost estimate, so they imply --verbose.
+    verbose: values.verbose ?? TRAFFIC_OPTIONS.some((option) => values[option] !== undefined),
     json: values.json === true,
-    mix: { busy, blocked, isolates, pace: share("pace") },
+    mix: { busy, blocked, isolates, pace: readShare("pace") },
   };
 }

@@ -1,21 +1,21 @@
 /**
- * What the platform charges, and what a run would cost by that. The only file that knows a price.
+ * Cloudflare's prices, and the cost of a run at those prices. No other file contains a price.
  *
- * Left out: the monthly allowances and the base fee of the paid plan (so a small site pays less than said
- * here, often nothing), stored bytes, and the CPU time of Workers.
+ * Estimates exclude stored bytes, the CPU time of Workers, and the paid plan's base fee and included monthly
+ * usage. A small site therefore pays less than estimated, and often nothing.
  */
 
-/** A price list, in US dollars for a million of each thing. */
+/** A price list, in US dollars per million units. */
 export interface Prices {
-  /** The day on which each page was last changed by its authors, as read. */
+  /** The "last updated" date that each pricing page showed when it was read. */
   readonly asOf: { readonly durableObjects: string; readonly workers: string };
   readonly sources: { readonly durableObjects: string; readonly workers: string };
   readonly workerRequests: number;
-  /** Calls of a method, HTTP requests, opened WebSockets, alarms that ring. */
+  /** RPC calls, HTTP requests, opened WebSockets and alarm invocations. */
   readonly objectRequests: number;
-  /** Gigabytes of memory times seconds awake. */
+  /** Gigabytes of memory multiplied by seconds of active time. */
   readonly gigabyteSeconds: number;
-  /** Deleted rows and alarms that are set count as written. */
+  /** Deleting a row and setting an alarm each count as a write. */
   readonly rowsWritten: number;
   readonly rowsRead: number;
 }
@@ -33,30 +33,33 @@ export const PRICES: Prices = {
   rowsRead: 0.001,
 };
 
-/** What the Free plan has in a day, of each kind. Beyond it calls fail until midnight UTC. */
+/** The Free plan's daily limits. Beyond them, calls fail until midnight UTC. */
 export const FREE_PLAN = { requests: 100_000, objectRequests: 100_000, rowsWritten: 100_000 } as const;
 
-/** An object is billed for 128 MB whatever it uses; the price list counts 1,000 MB to the gigabyte. */
+/**
+ * A Durable Object is billed for 128 MB regardless of what it uses. The price list counts 1,000 MB per
+ * gigabyte.
+ */
 const OBJECT_GIGABYTES = 0.128;
-/** This many messages that come in over WebSockets are billed as one request. Outgoing ones are free. */
+/** This many incoming WebSocket messages are billed as one request. Outgoing messages are free. */
 export const SOCKET_MESSAGES_PER_REQUEST = 20;
 
 const MILLION = 1_000_000;
 
-/** What a run used. */
+/** The resources that a run used. */
 export interface Usage {
-  /** Requests that the Workers answered. */
+  /** Requests that the Workers handled. */
   readonly requests: number;
-  /** Requests that Durable Objects got, WebSockets opened and alarms rung included. */
+  /** Requests to Durable Objects, including opened WebSockets and alarm invocations. */
   readonly objectRequests: number;
   readonly rowsWritten: number;
   readonly rowsRead: number;
   /**
-   * Seconds that objects were awake, all together. Time that an object is idle and could hibernate is free,
-   * even before it does.
+   * The total active time of all Durable Objects, in seconds. Idle time during which an object could
+   * hibernate is free, even before it hibernates.
    */
   readonly objectSeconds: number;
-  /** Messages that objects got over WebSockets; none unless given. */
+  /** WebSocket messages that Durable Objects received. Defaults to 0. */
   readonly socketMessages?: number;
 }
 
@@ -66,28 +69,31 @@ export interface Bill {
   readonly objectDuration: number;
   readonly rowsWritten: number;
   readonly rowsRead: number;
-  /** The four above: what the limiter adds. */
+  /** The sum of the four fields above, which is the cost that the limiter adds. */
   readonly total: number;
-  /** `total` for a million of the requests that the Workers answered; 0 without any. */
+  /** `total` per million Worker requests, or 0 if there were none. */
   readonly perMillion: number;
-  /** The Workers' own requests. Not in `total`: they cost the same without a limiter. */
+  /**
+   * The cost of the Workers' own requests. It is not part of `total`, because it is the same without a
+   * limiter.
+   */
   readonly workerRequests: number;
 }
 
 export function estimateBill(usage: Usage, prices: Prices = PRICES): Bill {
-  const dollars = (amount: number, price: number): number => (amount / MILLION) * price;
+  const toDollars = (amount: number, price: number): number => (amount / MILLION) * price;
   const calls = usage.objectRequests + (usage.socketMessages ?? 0) / SOCKET_MESSAGES_PER_REQUEST;
   const parts = {
-    objectRequests: dollars(calls, prices.objectRequests),
-    objectDuration: dollars(usage.objectSeconds * OBJECT_GIGABYTES, prices.gigabyteSeconds),
-    rowsWritten: dollars(usage.rowsWritten, prices.rowsWritten),
-    rowsRead: dollars(usage.rowsRead, prices.rowsRead),
+    objectRequests: toDollars(calls, prices.objectRequests),
+    objectDuration: toDollars(usage.objectSeconds * OBJECT_GIGABYTES, prices.gigabyteSeconds),
+    rowsWritten: toDollars(usage.rowsWritten, prices.rowsWritten),
+    rowsRead: toDollars(usage.rowsRead, prices.rowsRead),
   };
   const total = parts.objectRequests + parts.objectDuration + parts.rowsWritten + parts.rowsRead;
   return {
     ...parts,
     total,
     perMillion: usage.requests === 0 ? 0 : (total / usage.requests) * MILLION,
-    workerRequests: dollars(usage.requests, prices.workerRequests),
+    workerRequests: toDollars(usage.requests, prices.workerRequests),
   };
 }

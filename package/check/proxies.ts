@@ -1,25 +1,26 @@
-/** Warns of a `TRUSTED_PROXIES` that trusts everybody, or that has another name and so trusts nobody. */
-import { readProxies } from "../../shared/request/proxies.ts";
+/** Warns if `TRUSTED_PROXIES` trusts every IP address, or is misspelled and therefore has no effect. */
+import { parseTrustedProxies } from "../../shared/request/proxies.ts";
 import { VARS } from "./variables.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
 const NAME = "TRUSTED_PROXIES";
-/** Also as Express and Fastify call it. */
-const ALIKE = /^trust(?:ed)?_?prox(?:y|ys|ies)$/i;
+/** Also matches the names that Express and Fastify use. */
+const SIMILAR_NAME = /^trust(?:ed)?_?prox(?:y|ys|ies)$/i;
 
-export const proxyWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+export const findProxyWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
   scopes.flatMap(({ vars, at }) => {
-    const one = (kind: string, field: string, text: string): readonly Warning[] => [
+    const warn = (kind: string, field: string, text: string): readonly Warning[] => [
       { kind, rule: VARS, field, text, at: [...at, VARS, field] },
     ];
-    const said = vars[NAME];
-    const alike = said === undefined ? Object.keys(vars).find((name) => ALIKE.test(name)) : undefined;
-    if (alike !== undefined)
-      return one("without-effect", alike, `the limiter does not read it; did you mean ${NAME}?`);
-    const entries = readProxies(said).proxies === undefined ? [] : String(said).split(/[\s,]+/);
-    const everybody = entries.find((entry) => /^[\da-f.:]+\/0$/i.test(entry));
-    if (everybody === undefined) return [];
-    const text = `${everybody} trusts everybody, so a client gets a new count with each address that it makes up; name the proxy's networks, or a secret that it sends`;
-    return one("key-chosen", NAME, text);
+    const value = vars[NAME];
+    const similarName =
+      value === undefined ? Object.keys(vars).find((name) => SIMILAR_NAME.test(name)) : undefined;
+    if (similarName !== undefined)
+      return warn("without-effect", similarName, `the limiter does not read it; did you mean ${NAME}?`);
+    const entries = parseTrustedProxies(value).proxies === undefined ? [] : String(value).split(/[\s,]+/);
+    const matchAll = entries.find((entry) => /^[\da-f.:]+\/0$/i.test(entry));
+    if (matchAll === undefined) return [];
+    const text = `${matchAll} trusts everybody, so a client gets a new count with each address that it makes up; name the proxy's networks, or a secret that it sends`;
+    return warn("key-chosen", NAME, text);
   });

@@ -1,23 +1,23 @@
 /** Warns about queues that cannot notice that a client has disconnected. */
-import type { RuleWithPlans } from "../../shared/rules/check/written.ts";
-import { denies } from "../../shared/rules/rule.ts";
+import type { RuleWithPlans } from "../../shared/rules/check/rule-groups.ts";
+import { isEnforced } from "../../shared/rules/rule.ts";
 import type { Warning } from "./warnings.ts";
 
 /** No compatibility date turns this flag on. */
 const FLAG = "enable_request_signal";
 
 /**
- * Paths begin at the list of rules.
- * @param flags the Worker's compatibility flags; `undefined` for a file of rules alone
+ * The paths of the warnings are relative to the list of rules.
+ * @param flags the Worker's compatibility flags; `undefined` for a standalone rules file
  */
 export function findSignalWarnings(
-  written: readonly RuleWithPlans[],
+  rules: readonly RuleWithPlans[],
   flags: readonly string[] | undefined,
 ): readonly Warning[] {
   if (flags === undefined || flags.includes(FLAG)) return [];
   const text = `without the compatibility flag ${FLAG}, a queued request is still served after its client has disconnected, and delays the clients behind it. Add "${FLAG}" to compatibility_flags`;
-  return written
-    .filter(({ rules: [rule] }) => rule.waitMax !== undefined && denies(rule))
+  return rules
+    .filter(({ rules: [rule] }) => rule.waitMax !== undefined && isEnforced(rule))
     .map(({ name, at }) => ({
       kind: "wait-without-signal",
       rule: name,

@@ -1,23 +1,23 @@
 /** Checks the variable RULE_IDS, and warns about rules whose state an edit would reset. */
 
-import { calendarWindow } from "../../shared/calendar.ts";
+import { getCalendarWindow } from "../../shared/calendar.ts";
 import { quote } from "../../shared/quote.ts";
-import { writtenRules } from "../../shared/rules/check/written.ts";
+import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
 import { type CounterIdentity, identifyCounters } from "../../shared/rules/counter-identity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { hashShape, parseRuleIds, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
 import type { VariableProblem } from "../../shared/rules/variables.ts";
 import { type EpochMs, formatDuration } from "../../shared/time.ts";
 import { formatEntryLine, formatTime } from "../ids/entry.ts";
-import type { Part } from "./parts.ts";
+import type { ConfiguredRuleSet } from "./rule-sets.ts";
 import type { Source } from "./source.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
-/** The size of one variable of a Worker. The platform refuses a deploy with more. */
+/** The maximum size of one Worker variable. The platform rejects a deploy that exceeds it. */
 export const VARIABLE_BYTES_MAX = 5 * 1024;
 
-/** After the reset of a shorter window, counters are right again within the hour. */
+/** If a rule with a window up to this length is reset, its counters are correct again within an hour. */
 const SHORT_WINDOW_MAX_MS = 3_600_000;
 
 export function findIdsSizeProblems(value: unknown): readonly VariableProblem[] {
@@ -27,10 +27,13 @@ export function findIdsSizeProblems(value: unknown): readonly VariableProblem[] 
   return [{ name: "RULE_IDS", found: `${bytes} bytes as JSON`, allowed }];
 }
 
-/** Paths begin at the list of rules. A file of rules alone has no variables, and gets no warnings. */
-export function findIdWarnings({ scope, rules }: Part): readonly Warning[] {
+/**
+ * The paths of the warnings are relative to the list of rules. A standalone rules file has no variables, so
+ * it gets no warnings.
+ */
+export function findIdWarnings({ scope, rules }: ConfiguredRuleSet): readonly Warning[] {
   if (scope === undefined) return [];
-  return writtenRules(rules).flatMap(({ name, at, rules: [rule] }): readonly Warning[] => {
+  return groupRuleVariants(rules).flatMap(({ name, at, rules: [rule] }): readonly Warning[] => {
     const state = rule.stableId === true || scope.isPreview ? undefined : describeLastingState(rule);
     if (state === undefined) return [];
     const text = `it has ${state} but no stable id, so almost any edit of the rule resets its counters, bans and overrides. Before you edit it, run: npx --no-install onecount ids`;
@@ -45,8 +48,8 @@ function describeLastingState({ window, calendar, blockFor, usage, atOnce }: Rul
   return usage === true ? "usage records" : undefined;
 }
 
-export interface EntryRemarks {
-  /** Paths begin at the configuration file. */
+export interface EntryFindings {
+  /** Their paths are relative to the top level of the configuration. */
   readonly warnings: readonly Warning[];
   readonly notes: readonly string[];
 }
@@ -57,15 +60,15 @@ export interface EntryRemarks {
  */
 export function checkEntries(
   scope: Scope,
-  parts: readonly Part[],
+  ruleSets: readonly ConfiguredRuleSet[],
   { isComplete, format, now }: { isComplete: boolean; format: Source["format"]; now: EpochMs },
-): EntryRemarks {
+): EntryFindings {
   const { ids } = parseRuleIds(scope.vars.RULE_IDS, now);
-  if (ids === undefined || parts.some(({ problems }) => problems.length > 0))
+  if (ids === undefined || ruleSets.some(({ problems }) => problems.length > 0))
     return { warnings: [], notes: [] };
-  const rules = parts.flatMap(({ tables, rules }) => identifyCounters(tables, rules));
+  const rules = ruleSets.flatMap(({ tables, rules }) => identifyCounters(tables, rules));
   const warnings: Warning[] = [];
-  const notes = scope.objects.some(({ scriptName }) => scriptName !== undefined) ? [SHARED_OBJECTS] : [];
+  const notes = scope.objects.some(({ scriptName }) => scriptName !== undefined) ? [SHARED_OBJECTS_NOTE] : [];
   for (const [name, entry] of ids.entries) {
     if (entry === undefined) continue;
     const warn = (kind: string, text: string) =>
@@ -76,13 +79,13 @@ export function checkEntries(
         text,
         at: [...scope.at, "vars", "RULE_IDS", name],
       });
-    const rule = rules.find((one) => one.name === name);
+    const rule = rules.find((other) => other.name === name);
     if (rule === undefined) {
       const renamed = rules
-        .filter((one) => !ids.entries.has(one.name) && hashShape(one.shape) === entry.shape)
+        .filter((other) => !ids.entries.has(other.name) && hashShape(other.shape) === entry.shape)
         .map(
-          (one) =>
-            `If it was renamed to ${quote(one.name)}, this entry keeps its counters: ${formatEntryLine(one.name, entry, format)}. `,
+          (other) =>
+            `If it was renamed to ${quote(other.name)}, this entry keeps its counters: ${formatEntryLine(other.name, entry, format)}. `,
         );
       if (isComplete)
         warn(
@@ -100,7 +103,7 @@ export function checkEntries(
   return { warnings, notes };
 }
 
-const SHARED_OBJECTS =
+const SHARED_OBJECTS_NOTE =
   "this Worker uses another Worker's objects. Rules of both share counters if their names, their way of counting and their entries in RULE_IDS are equal";
 
 function explainPlans(rule: CounterIdentity, { mergeAt }: RuleIdEntry, now: EpochMs): string {
@@ -109,7 +112,7 @@ function explainPlans(rule: CounterIdentity, { mergeAt }: RuleIdEntry, now: Epoc
     return `its plans share one counter from ${formatTime(mergeAt)} on. Deploy before then`;
   if (mergeAt !== undefined) {
     const next =
-      calendar === undefined ? "a later time" : `"${formatTime(calendarWindow(calendar, now).end)}"`;
+      calendar === undefined ? "a later time" : `"${formatTime(getCalendarWindow(calendar, now).end)}"`;
     return `merge_at (${formatTime(mergeAt)}) has passed. If the entry was deployed before then, you can delete "plans" and "merge_at". If not, a deploy resets the counters of its plans, so set merge_at to ${next}`;
   }
   if (variesPerRequest(rule.plansBy))

@@ -1,10 +1,13 @@
-/** `npm run rules`: rules that outgrow a variable, from the TOML that people write to the JSON that is bundled. */
+/**
+ * `npm run rules`: converts a TOML rules file to the JSON file that the Worker bundles. It is for rules that
+ * no longer fit in a variable.
+ */
 import { writeFileSync } from "node:fs";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { rulesOf } from "../../shared/rules/rules-text.ts";
-import { fail, fileProblem, options, runCli } from "../cli/cli.ts";
-import { count } from "../cli/columns.ts";
+import { extractRuleList } from "../../shared/rules/rules-text.ts";
+import { fail, formatFileError, parseOptions, runCli } from "../cli/cli.ts";
+import { formatCount } from "../cli/columns.ts";
 import { readSource, type Source } from "./source.ts";
 
 const HELP = `Usage: npm run rules -- [FILE.toml] [FILE.json]
@@ -20,27 +23,27 @@ Options:
 
 Exit code: 0 if the file was written, else 1.`;
 
-/** `FILE:LINE:COLUMN: ` of a problem. */
-function placeIn(source: Source, at: ProblemPath): string {
-  const place = source.placeOf([source.rulesIn ?? "rules", ...at]);
-  return place === undefined ? `${source.file}: ` : `${source.file}:${place.line}:${place.column}: `;
+/** Formats the `FILE:LINE:COLUMN: ` prefix of a problem. */
+function formatLocationPrefix(source: Source, at: ProblemPath): string {
+  const position = source.findPosition([source.rulesIn ?? "rules", ...at]);
+  return position === undefined ? `${source.file}: ` : `${source.file}:${position.line}:${position.column}: `;
 }
 
 await runCli(() => {
-  const { positionals } = options({}, HELP, 2);
+  const { positionals } = parseOptions({}, HELP, 2);
   const [from = "rules.toml", to = "rules.json"] = positionals;
   const source = readSource(from);
-  const rules = rulesOf(source.config);
+  const rules = extractRuleList(source.config);
   const parsed = parseRules(rules);
   if (!parsed.ok) {
     for (const problem of parsed.problems)
-      console.error(placeIn(source, problem.at) + formatProblem(problem));
-    fail(`${from}: ${count(parsed.problems.length, "problem")}`);
+      console.error(formatLocationPrefix(source, problem.at) + formatProblem(problem));
+    fail(`${from}: ${formatCount(parsed.problems.length, "problem")}`);
   }
   try {
     writeFileSync(to, `${JSON.stringify({ rules }, undefined, 2)}\n`);
   } catch (error) {
-    fail(fileProblem(to, error));
+    fail(formatFileError(to, error));
   }
   console.log(`${to}: ${Array.isArray(rules) ? rules.length : 0} rules of ${from}`);
   return 0;

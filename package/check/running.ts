@@ -1,30 +1,33 @@
-/** `check --url`: which rules a running Worker goes by, who has changed which of them for a time, and what a deploy would reset. */
-import { quote, visible } from "../../shared/quote.ts";
-import type { LiveRule, SignedChange } from "../../shared/telemetry/live.ts";
+/**
+ * `check --url`: lists the rules of a running Worker, their temporary changes and who made them, and what a
+ * deploy would reset.
+ */
+import { escapeUnsafe, quote } from "../../shared/quote.ts";
+import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
 import { durationMs, formatDuration } from "../../shared/time.ts";
 import { fail } from "../cli/cli.ts";
-import { count } from "../cli/columns.ts";
+import { formatCount } from "../cli/columns.ts";
 import { fetchDeployed } from "../ids/deployed.ts";
 import { checkDeployment } from "./deployment.ts";
-import type { Wish } from "./options.ts";
+import type { CheckArgs } from "./options.ts";
 
-/** Returns the exit code. Only within `runCli`. */
-export async function checkRunning(url: string, wish: Wish): Promise<number> {
-  const { strict, json } = wish;
+/** Returns the exit code. Call it only inside `runCli`. */
+export async function checkRunningWorker(url: string, options: CheckArgs): Promise<number> {
+  const { strict, json } = options;
   const deployed = await fetchDeployed(url);
   const { rules, changes = [] } = deployed;
   if (changes === null)
     fail(`${url}: the Worker cannot reach its hub, so it does not know which rules are changed`);
-  const { compared, warnings, notes } = await checkDeployment(url, deployed, wish);
+  const { compared, warnings, notes } = await checkDeployment(url, deployed, options);
   const lines = rules.flatMap((rule) => [
-    `  ${describe(rule)}`,
+    `  ${describeRule(rule)}`,
     ...changes
       .filter(({ ruleVersion }) => ruleVersion === (rule.variantId ?? rule.version))
-      .map((one) => `    ${describeChange(one)}`),
+      .map((change) => `    ${describeChange(change)}`),
   ]);
-  const verdict = `${url}: ${count(rules.length, "rule")} running, ${changes.length || "none"} changed`;
+  const summary = `${url}: ${formatCount(rules.length, "rule")} running, ${changes.length || "none"} changed`;
   const isSafe = compared !== undefined && !warnings.some(({ kind }) => kind === "reset");
-  const remarks = [
+  const findings = [
     ...(compared === undefined
       ? []
       : [`${compared}: a deploy would ${isSafe ? "reset nothing" : "reset state"}`]),
@@ -36,25 +39,25 @@ export async function checkRunning(url: string, wish: Wish): Promise<number> {
   console.log(
     json
       ? JSON.stringify({ url, rules, changes, compared, warnings, notes }, undefined, 2)
-      : [verdict, ...lines, "", ...remarks].map(visible).join("\n").trimEnd(),
+      : [summary, ...lines, "", ...findings].map(escapeUnsafe).join("\n").trimEnd(),
   );
-  if (strict && warnings.length > 0) fail(`${url}: ${count(warnings.length, "warning")} (--strict)`);
-  if (strict && changes.length > 0) fail(`${url}: ${count(changes.length, "rule")} changed (--strict)`);
+  if (strict && warnings.length > 0) fail(`${url}: ${formatCount(warnings.length, "warning")} (--strict)`);
+  if (strict && changes.length > 0) fail(`${url}: ${formatCount(changes.length, "rule")} changed (--strict)`);
   return 0;
 }
 
-function describe({ name, plan, limit, windowMs, calendar, algorithm, mode }: LiveRule): string {
+function describeRule({ name, plan, limit, windowMs, calendar, algorithm, mode }: LiveRule): string {
   const window = calendar === undefined ? formatDuration(durationMs(windowMs)) : `a ${calendar.unit}`;
   const quota = algorithm === "concurrent" ? `${limit} at once` : `${limit} in ${window}`;
   return `${name}${plan === undefined ? "" : `, plan ${plan}`}: ${quota}${mode === "shadow" ? ", shadow" : ""}`;
 }
 
-function describeChange({ who, by, until, limit, blockForMs, mode }: SignedChange): string {
-  const terms = [
+function describeChange({ who, by, until, limit, blockForMs, mode }: AttributedRuleChange): string {
+  const settings = [
     limit !== undefined && `limit = ${limit}`,
     blockForMs !== undefined && `block_for = "${formatDuration(blockForMs)}"`,
     mode !== undefined && `mode = "${mode}"`,
   ].filter(Boolean);
   const end = new Date(until).toISOString().replace(/\.\d+/, "");
-  return `changed by ${who ?? `token ${by}`} until ${end}: ${terms.join(", ")}`;
+  return `changed by ${who ?? `token ${by}`} until ${end}: ${settings.join(", ")}`;
 }

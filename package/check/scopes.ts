@@ -1,52 +1,61 @@
-/** Which deployments of a file are checked, and which of them have no rules. */
+/** Selects which deployments (scopes) of a configuration are checked, and finds those that have no rules. */
 
 import { quote } from "../../shared/quote.ts";
 import { fail } from "../cli/cli.ts";
-import { type Config, type Scope, scopesIn } from "./worker-config.ts";
+import { type Config, readScopes, type Scope } from "./worker-config.ts";
 
-/** The parts to check, and those that are deployed without rules. */
+/** The scopes to check, and the scopes that are deployed without rules. */
 export interface Scopes {
   readonly checked: readonly Scope[];
   readonly withoutRules: readonly Scope[];
 }
 
-export interface Choice {
-  /** The one environment to check. */
+export interface ScopeSelection {
+  /** Check only this environment. */
   readonly env?: string | undefined;
-  /** Whether what `wrangler preview` deploys is checked, too. */
+  /** Whether to also check what `wrangler preview` deploys. */
   readonly previews?: boolean | undefined;
 }
 
 /**
- * The environment `env`; without one the top level and every environment that has rules. The top level needs none where
- * environments have some: then nobody deploys it. Previews never need any, as they may be for colleagues alone.
- * @param bundled whether all have the rules of a bundled file
+ * Selects the environment `env`. Without `env`, selects the top level and every environment that has rules.
+ * The top level needs no rules if an environment has some, because it is then assumed not to be deployed.
+ * Previews never need rules, because they may be for internal use only.
+ * @param bundled whether a bundled file supplies the rules for every scope
  */
-export function scopesOf(config: Config, { env, previews = false }: Choice, bundled: boolean): Scopes {
+export function selectScopes(
+  config: Config,
+  { env, previews = false }: ScopeSelection,
+  bundled: boolean,
+): Scopes {
   const hasRules = ({ vars }: Scope): boolean => bundled || vars.RULES !== undefined;
-  const all = scopesIn(config);
+  const all = readScopes(config);
   const deployed = all.filter(({ isPreview }) => !isPreview);
-  const chosen = env === undefined ? all : all.filter((scope) => scope.env === env);
-  const shown = previews ? distinct(chosen.filter(({ isPreview }) => isPreview)) : [];
-  const [ofPreviews, previewsWithout] = [shown.filter(hasRules), shown.filter((one) => !hasRules(one))];
+  const selected = env === undefined ? all : all.filter((scope) => scope.env === env);
+  const previewScopes = previews ? dedupePreviews(selected.filter(({ isPreview }) => isPreview)) : [];
+  const [previewsWithRules, previewsWithoutRules] = [
+    previewScopes.filter(hasRules),
+    previewScopes.filter((scope) => !hasRules(scope)),
+  ];
   const [top, ...named] = deployed;
   if (env !== undefined || top === undefined) {
-    const wanted = named.find((scope) => scope.env === env);
+    const requested = named.find((scope) => scope.env === env);
     const known = named.map((scope) => quote(scope.env)).join(", ");
-    const there = known === "" ? "there are none" : `there are ${known}`;
-    if (wanted === undefined) return fail(`there is no environment ${quote(env)} in the file: ${there}`);
-    return { checked: [wanted, ...ofPreviews], withoutRules: previewsWithout };
+    const available = known === "" ? "there are none" : `there are ${known}`;
+    if (requested === undefined)
+      return fail(`there is no environment ${quote(env)} in the file: ${available}`);
+    return { checked: [requested, ...previewsWithRules], withoutRules: previewsWithoutRules };
   }
-  const own = named.filter(hasRules);
-  const checksTop = hasRules(top) || own.length === 0;
-  const without = [...(checksTop ? [] : [top]), ...named.filter((scope) => !hasRules(scope))];
+  const namedWithRules = named.filter(hasRules);
+  const checksTop = hasRules(top) || namedWithRules.length === 0;
+  const deployedWithoutRules = [...(checksTop ? [] : [top]), ...named.filter((scope) => !hasRules(scope))];
   return {
-    checked: [...(checksTop ? [top] : []), ...own, ...ofPreviews],
-    withoutRules: [...without, ...previewsWithout],
+    checked: [...(checksTop ? [top] : []), ...namedWithRules, ...previewsWithRules],
+    withoutRules: [...deployedWithoutRules, ...previewsWithoutRules],
   };
 }
 
-/** Environments inherit the previews of the top level, which stand in the file once. */
-const distinct = (previews: readonly Scope[]): readonly Scope[] => [
+/** Environments inherit the top-level previews, which appear in the file only once. */
+const dedupePreviews = (previews: readonly Scope[]): readonly Scope[] => [
   ...new Map(previews.map((scope) => [JSON.stringify(scope.at), scope])).values(),
 ];

@@ -1,25 +1,25 @@
-/** A file with rules: a Worker's configuration, or a list of rules alone. */
+/** Reads a file that has rules: either a Wrangler configuration or a standalone rules file. */
 import { existsSync } from "node:fs";
 import { basename, dirname, extname, join } from "node:path";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { fail } from "../cli/cli.ts";
 import { readJson } from "./json.ts";
-import type { Position } from "./places.ts";
+import type { Position } from "./positions.ts";
 import { readUtf8 } from "./text.ts";
 import { readToml } from "./toml.ts";
 
 export interface Source {
   readonly file: string;
   readonly format: "toml" | "json";
-  /** What stands in the file, unless nobody wrote one. */
+  /** The file's contents. Absent if the source was not read from a file. */
   readonly text?: string;
   readonly config: Readonly<Record<string, unknown>>;
-  /** What holds the rules in a file of rules alone; `undefined` for a Worker's configuration. */
+  /** The field that holds the rules in a standalone rules file. `undefined` for a Wrangler configuration. */
   readonly rulesIn: "RULES" | "rules" | undefined;
-  placeOf(place: ProblemPath): Position | undefined;
+  findPosition(path: ProblemPath): Position | undefined;
 }
 
-/** Ends the command with one line when the file cannot be read. */
+/** Exits with a one-line error if the file cannot be read. */
 export function readSource(file: string): Source {
   const text = readUtf8(file);
   const extension = extname(file).toLowerCase();
@@ -31,13 +31,16 @@ export function readSource(file: string): Source {
     format: isJson ? "json" : "toml",
     text,
     config,
-    rulesIn: rulesIn(file, config),
-    placeOf: (place) => places.find(place),
+    rulesIn: findRulesField(file, config),
+    findPosition: (path) => places.find(path),
   };
 }
 
-/** The field with the rules of a file that has nothing else. A Worker's configuration may have `rules`, too: they say how its modules are bundled. */
-export function rulesIn(file: string, config: Readonly<Record<string, unknown>>): Source["rulesIn"] {
+/**
+ * Returns the field that holds the rules if this is a standalone rules file. A Wrangler configuration may
+ * also have a `rules` field, but that one controls how modules are bundled.
+ */
+export function findRulesField(file: string, config: Readonly<Record<string, unknown>>): Source["rulesIn"] {
   const name = basename(file).toLowerCase();
   if (name.startsWith("wrangler.") || ["main", "vars", "durable_objects"].some((key) => key in config))
     return undefined;
@@ -48,8 +51,11 @@ export function rulesIn(file: string, config: Readonly<Record<string, unknown>>)
   return name.startsWith("rules.") ? "rules" : undefined;
 }
 
-/** A file of rules beside a Worker's configuration, which counts only where the Worker's code imports it. */
-export function rulesBeside(file: string): string | undefined {
-  const beside = join(dirname(file), "rules.json");
-  return existsSync(beside) ? beside : undefined;
+/**
+ * Finds a rules.json next to a Wrangler configuration. The file has an effect only if the Worker's code
+ * imports it.
+ */
+export function findAdjacentRulesFile(file: string): string | undefined {
+  const path = join(dirname(file), "rules.json");
+  return existsSync(path) ? path : undefined;
 }

@@ -1,16 +1,19 @@
 /**
- * Reads TOML twice: the values as `wrangler deploy` reads them (smol-toml), and where each stands
- * (toml-eslint-parser, whose tree keeps positions).
+ * Parses TOML twice. smol-toml gives the values as `wrangler deploy` reads them, and toml-eslint-parser gives
+ * their source positions.
  */
 import { parse, TomlError } from "smol-toml";
 import { type AST, parseTOML } from "toml-eslint-parser";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { fail } from "../cli/cli.ts";
-import { Places, type Position } from "./places.ts";
-import { lookalikeIn } from "./text.ts";
+import { type Position, PositionMap } from "./positions.ts";
+import { formatLookalikeHint } from "./text.ts";
 
-/** Ends the command with one line when the text is no TOML. */
-export function readToml(file: string, text: string): { config: Record<string, unknown>; places: Places } {
+/** Exits with a one-line error if the text is not valid TOML. */
+export function readToml(
+  file: string,
+  text: string,
+): { config: Record<string, unknown>; places: PositionMap } {
   const cr = /\r(?!\n)/.exec(text);
   if (cr !== null) {
     const line = text.slice(0, cr.index).split("\n").length;
@@ -19,68 +22,68 @@ export function readToml(file: string, text: string): { config: Record<string, u
     );
   }
   try {
-    return { config: parse(text), places: placesIn(text) };
+    return { config: parse(text), places: readPositions(text) };
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
-    // The library goes on to draw the place over several lines.
+    // The rest of the library's message is a multi-line code excerpt.
     const [reason = ""] = error.message.split("\n");
     return fail(
-      `${file}, line ${error.line}, column ${error.column}: ${reason}${lookalikeIn(text, error.line)}`,
+      `${file}, line ${error.line}, column ${error.column}: ${reason}${formatLookalikeHint(text, error.line)}`,
     );
   }
 }
 
-/** Empty for a text that only the other reader accepts: then problems are told without their places. */
-function placesIn(text: string): Places {
-  const places = new Places();
+/** Returns an empty map if only smol-toml accepts the text. Problems are then reported without positions. */
+function readPositions(text: string): PositionMap {
+  const positions = new PositionMap();
   try {
     const [program] = parseTOML(text).body;
     for (const part of program.body) {
-      if (part.type === "TOMLKeyValue") noteEntry(places, [], part);
-      else noteTable(places, part);
+      if (part.type === "TOMLKeyValue") recordEntry(positions, [], part);
+      else recordTable(positions, part);
     }
   } catch {
-    return new Places();
+    return new PositionMap();
   }
-  return places;
+  return positions;
 }
 
-const startOf = ({ loc }: AST.TOMLNode): Position => ({
+const getStartPosition = ({ loc }: AST.TOMLNode): Position => ({
   line: loc.start.line,
   column: loc.start.column + 1,
 });
 
-/** `[vars]` or `[[vars.RULES]]`: `resolvedKey` counts the tables of a list. */
-function noteTable(places: Places, table: AST.TOMLTable): void {
-  places.note(table.resolvedKey, startOf(table));
-  noteKey(places, table.resolvedKey, table.key);
-  for (const entry of table.body) noteEntry(places, table.resolvedKey, entry);
+/** Handles `[vars]` or `[[vars.RULES]]`. For an array of tables, `resolvedKey` includes the index. */
+function recordTable(positions: PositionMap, table: AST.TOMLTable): void {
+  positions.add(table.resolvedKey, getStartPosition(table));
+  recordKey(positions, table.resolvedKey, table.key);
+  for (const entry of table.body) recordEntry(positions, table.resolvedKey, entry);
 }
 
-function noteEntry(places: Places, holder: ProblemPath, { key, value }: AST.TOMLKeyValue): void {
-  const place = [...holder, ...key.keys.map(nameOf)];
-  noteKey(places, place, key);
-  noteValue(places, place, value);
+function recordEntry(positions: PositionMap, parent: ProblemPath, { key, value }: AST.TOMLKeyValue): void {
+  const path = [...parent, ...key.keys.map(getKeyName)];
+  recordKey(positions, path, key);
+  recordValue(positions, path, value);
 }
 
-/** Every segment of a dotted key is a table of its own. Indexes of lists are no segments. */
-function noteKey(places: Places, place: ProblemPath, { keys }: AST.TOMLKey): void {
-  let last = place.length;
+/** Each segment of a dotted key is a table of its own. Array indexes in the path have no segment. */
+function recordKey(positions: PositionMap, path: ProblemPath, { keys }: AST.TOMLKey): void {
+  let last = path.length;
   for (const segment of [...keys].reverse()) {
-    while (last > 0 && typeof place[last - 1] === "number") last -= 1;
-    places.note(place.slice(0, last), startOf(segment));
+    while (last > 0 && typeof path[last - 1] === "number") last -= 1;
+    positions.add(path.slice(0, last), getStartPosition(segment));
     last -= 1;
   }
 }
 
-const nameOf = (key: AST.TOMLBare | AST.TOMLQuoted): string =>
+const getKeyName = (key: AST.TOMLBare | AST.TOMLQuoted): string =>
   key.type === "TOMLBare" ? key.name : key.value;
 
-function noteValue(places: Places, place: ProblemPath, value: AST.TOMLContentNode): void {
-  if (value.type === "TOMLInlineTable") for (const entry of value.body) noteEntry(places, place, entry);
+function recordValue(positions: PositionMap, path: ProblemPath, value: AST.TOMLContentNode): void {
+  if (value.type === "TOMLInlineTable") for (const entry of value.body) recordEntry(positions, path, entry);
   if (value.type !== "TOMLArray") return;
   for (const [index, item] of value.elements.entries()) {
-    places.note([...place, index], startOf(item));
-    noteValue(places, [...place, index], item);
+    positions.add([...path, index], getStartPosition(item));
+    recordValue(positions, [...path, index], item);
   }
 }

@@ -1,7 +1,10 @@
-/** What limits nobody, or by rules that were not looked at, though all that was looked at is right: nothing else would say so. */
+/**
+ * Warns about deployments that limit nothing, or that use rules which the check cannot read. All checked
+ * rules may be valid, so nothing else would report these cases.
+ */
 import { quote } from "../../shared/quote.ts";
-import { findsOwner } from "./bindings.ts";
-import type { Code } from "./bundled.ts";
+import { canReachOwner } from "./bindings.ts";
+import type { CodeAnalysis } from "./bundled.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
@@ -9,17 +12,17 @@ export const UNLIMITED = "unlimited";
 export const UNCHECKED = "unchecked";
 export const CALLS_ITSELF = "calls-itself";
 
-/** @param scopes those that have no rules, or cannot count by them */
-export function unlimitedWarnings(
+/** @param scopes the scopes that have no rules, or that cannot reach the owners */
+export function findUnlimitedWarnings(
   scopes: readonly Scope[],
 ): readonly (Warning & { readonly env?: string })[] {
   return scopes.flatMap((scope) => {
     const { env, isPreview, at, vars } = scope;
-    // Where environments have rules, the top level need have none, and is often deployed by nobody.
+    // If environments have rules, the top level needs none, and is often never deployed.
     if (env === undefined && !isPreview) return [];
     const needed = [
       ...(vars.RULES === undefined ? ["RULES"] : []),
-      ...(findsOwner(scope) ? [] : ["KEY_OWNER"]),
+      ...(canReachOwner(scope) ? [] : ["KEY_OWNER"]),
     ];
     const text = isPreview
       ? `previews limit nobody: they inherit neither variables nor bindings, and need their own ${needed.join(", ")}`
@@ -28,11 +31,11 @@ export function unlimitedWarnings(
   });
 }
 
-/** What the code says, or does not. */
-export function codeWarnings({
+/** Warns about rules that are defined in code, and about code that never calls a limiter. */
+export function findCodeWarnings({
   ownRules,
   uncalled,
-}: Code): readonly (Omit<Warning, "at"> & { readonly file: string })[] {
+}: CodeAnalysis): readonly (Omit<Warning, "at"> & { readonly file: string })[] {
   const warn = (kind: string, file: string | undefined, text: string) =>
     file === undefined ? [] : [{ kind, rule: "RULES", field: "", text, file }];
   return [
@@ -49,8 +52,8 @@ export function codeWarnings({
   ];
 }
 
-/** Rules of a Worker that is made of files alone. */
-export const filesAloneWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
+/** Warns about rules in a Worker that consists only of static assets. */
+export const findAssetsOnlyWarnings = (scopes: readonly Scope[]): readonly Warning[] =>
   scopes
     .filter(({ hasCode }) => !hasCode)
     .map(({ assets }) => ({
@@ -61,8 +64,14 @@ export const filesAloneWarnings = (scopes: readonly Scope[]): readonly Warning[]
       at: assets?.at ?? [],
     }));
 
-/** The Worker that forwards what it admits has to be told where to, if it is the origin itself. */
-export function domainWarnings({ forwards }: Code, scopes: readonly Scope[]): readonly Warning[] {
+/**
+ * On a Custom Domain, a Worker that forwards allowed requests is its own origin. It then needs an ORIGIN
+ * binding to forward to.
+ */
+export function findCustomDomainWarnings(
+  { forwards }: CodeAnalysis,
+  scopes: readonly Scope[],
+): readonly Warning[] {
   if (forwards !== true) return [];
   return scopes.filter(callsItself).map(({ customDomains, at }) => ({
     kind: CALLS_ITSELF,

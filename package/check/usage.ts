@@ -1,22 +1,22 @@
 /**
- * What a way of counting asks of the platform, from what happened to what is billed. Estimates err upwards:
- * calls that overlap in one object are billed as if each had it for itself.
+ * Converts the limiter's message counts into billable platform usage. It overestimates: calls that overlap in
+ * one Durable Object are billed as if each ran alone.
  */
 import { HUB_COALESCE } from "../../shared/hub/feed.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { type Bill, estimateBill, type Usage } from "./prices.ts";
 
 /** Totals of one run. */
-export interface Messages {
-  /** Calls of Workers to owners. */
+export interface MessageCounts {
+  /** Calls from Workers to owners. */
   readonly calls: number;
-  /** Asks that came with them. */
+  /** Lease requests in those calls. */
   readonly asks: number;
-  /** Rows that owners wrote for them, without those that alarms cost. */
+  /** Rows that owners wrote for those calls, excluding the rows for alarms. */
   readonly rowsWritten: number;
-  /** Calls of owners to hubs: one to each hub for everything that is announced. */
+  /** Calls from owners to hubs: one per hub for each announcement. */
   readonly announcements: number;
-  /** Calls of hubs with what was seen of thinly spread clients; none unless given. */
+  /** Calls to hubs that carry spread samples. Defaults to 0. */
   readonly sightings?: number;
   /** Frames that hubs sent to isolates. They are free. */
   readonly frames: number;
@@ -26,7 +26,7 @@ export interface Messages {
   readonly opened: number;
 }
 
-export const NO_MESSAGES: Messages = {
+export const NO_MESSAGES: MessageCounts = {
   calls: 0,
   asks: 0,
   rowsWritten: 0,
@@ -36,34 +36,41 @@ export const NO_MESSAGES: Messages = {
   opened: 0,
 };
 
-/** How long a call keeps an owner awake: until its row is confirmed, generously. */
+/**
+ * How long a call keeps an owner active, which is until its write is confirmed. This is a generous estimate.
+ */
 const CALL_SECONDS = 0.01;
-/** How long a hub is awake for each of these, seconds, generously. */
+/** How long each of these keeps a hub active, in seconds. These are generous estimates. */
 export const HUB_SECONDS = { connection: 0.005, message: 0.001, row: 0.01 } as const;
-/** A row is set for the alarm, and one is deleted by it. */
+/** Setting the alarm writes one row, and the alarm deletes one. */
 const ALARM_ROWS = 2;
 
 /**
- * What the platform bills for messages.
- * @param farthestHubMs how long an owner that announces is awake: until the farthest hub has answered
+ * Returns the billable usage for these messages.
+ * @param farthestHubMs how long an announcement keeps an owner active, which is until the farthest hub has
+ *   replied
  */
-export function usageOf(messages: Messages, requests: number, farthestHubMs: number): Usage {
+export function estimateUsage(messages: MessageCounts, requests: number, farthestHubMs: number): Usage {
   const { calls, asks, rowsWritten, announcements, sightings = 0, connections, opened } = messages;
   const announced = announcements / REGIONS.length;
   return {
     requests,
     objectRequests: calls + announcements + sightings + connections + opened,
     rowsWritten: rowsWritten + ALARM_ROWS * opened,
-    // An owner that slept loads a row for an Ask, one that is awake none.
+    // An owner that was hibernated reads one row per lease request. An active owner reads none.
     rowsRead: asks,
     objectSeconds:
       calls * CALL_SECONDS + (announced * farthestHubMs + (announcements + sightings) * HUB_COALESCE) / 1_000,
   };
 }
 
-/** The bill for a million requests of which each asks as much as these did on average. */
-export function billPerMillion(messages: Messages, requests: number, farthestHubMs: number): Bill {
-  const usage = usageOf(messages, requests, farthestHubMs);
+/** Scales the bill to a million requests with the same average usage. */
+export function estimateBillPerMillion(
+  messages: MessageCounts,
+  requests: number,
+  farthestHubMs: number,
+): Bill {
+  const usage = estimateUsage(messages, requests, farthestHubMs);
   const scale = requests === 0 ? 0 : 1e6 / requests;
   return estimateBill({
     requests: usage.requests * scale,

@@ -3,31 +3,31 @@
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
 import {
   DATASET,
+  DURABLE_OBJECT,
   describeType,
-  OBJECTS,
   QUEUE,
   SECRET,
   SERVICE,
   type VariableKind,
 } from "../../shared/rules/variable-kinds.ts";
 import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
-import type { Code } from "./bundled.ts";
+import type { CodeAnalysis } from "./bundled.ts";
 import { SECRETS_STORE } from "./other-bindings.ts";
 import type { Scope } from "./worker-config.ts";
 
 /** The fields of a configuration that can declare a binding for each type of variable. */
 const BINDING_FIELDS = new Map<VariableKind, readonly string[]>([
   [SECRET, [SECRETS_STORE]],
-  [OBJECTS, ["durable_objects.bindings"]],
+  [DURABLE_OBJECT, ["durable_objects.bindings"]],
   [SERVICE, ["services", "assets", "vpc_services", "vpc_networks", "mtls_certificates"]],
   [DATASET, ["analytics_engine_datasets"]],
   [QUEUE, ["queues.producers"]],
 ]);
 
-/** Paths begin at the configuration file. */
+/** The paths of the problems are relative to the top level of the configuration. */
 export function findTypeProblems(
   { vars, bindings, at }: Scope,
-  code: Code,
+  code: CodeAnalysis,
 ): readonly Omit<RuleProblem, "rule">[] {
   return Object.entries(VARIABLE_TABLE).flatMap(([field, kind]) => {
     if (!isRead(field, code)) return [];
@@ -48,7 +48,7 @@ export function findTypeProblems(
 }
 
 /** A host Worker may use a name for its own purposes, unless the part of the package that reads it is in use. */
-function isRead(name: string, { forwards, hasApi }: Code): boolean {
+function isRead(name: string, { forwards, hasApi }: CodeAnalysis): boolean {
   if (name === "ORIGIN" || name === "ASSETS") return forwards === true;
   return hasApi !== false || !["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"].includes(name);
 }

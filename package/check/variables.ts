@@ -1,31 +1,31 @@
-/** What is wrong with a Worker's variables, beside its rules. */
+/** Finds problems in a Worker's variables, apart from the rules themselves. */
 
 import { quote } from "../../shared/quote.ts";
-import { readProxies } from "../../shared/request/proxies.ts";
+import { parseTrustedProxies } from "../../shared/request/proxies.ts";
 import { parseRuleIds } from "../../shared/rules/rule-ids.ts";
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
-import { variableProblems as problemsOf, type VariableProblem } from "../../shared/rules/variables.ts";
+import { findVariableProblems as problemsOf, type VariableProblem } from "../../shared/rules/variables.ts";
 import { epochMs } from "../../shared/time.ts";
-import { readersProblems } from "../../worker/cors.ts";
-import type { Code } from "./bundled.ts";
+import { findCorsProblems } from "../../worker/cors.ts";
+import type { CodeAnalysis } from "./bundled.ts";
 import { withHint } from "./hints.ts";
-import { repeatedKeyIn } from "./json.ts";
+import { findDuplicateKey } from "./json.ts";
 import { findIdsSizeProblems } from "./rule-ids.ts";
 import { findTypeProblems } from "./variable-types.ts";
 import type { Scope } from "./worker-config.ts";
 
-/** What problems of variables have in the place of a rule's name. */
+/** A problem with a variable has this value in place of a rule name. */
 export const VARS = "vars";
 
-/** Their places begin at the file. */
-export function variableProblems(scope: Scope, code: Code): readonly RuleProblem[] {
+/** The paths of the problems are relative to the top level of the configuration. */
+export function findScopeVariableProblems(scope: Scope, code: CodeAnalysis): readonly RuleProblem[] {
   const { vars, at } = scope;
   const wrongValues = [
     ...problemsOf(vars),
-    ...readersProblems(vars.CORS_ORIGINS),
-    ...webhookProblems(vars.WARN_URL),
-    ...queueProblems(vars.WARN_QUEUE),
-    ...readProxies(vars.TRUSTED_PROXIES).problems,
+    ...findCorsProblems(vars.CORS_ORIGINS),
+    ...findWebhookProblems(vars.WARN_URL),
+    ...findQueueProblems(vars.WARN_QUEUE),
+    ...parseTrustedProxies(vars.TRUSTED_PROXIES).problems,
     ...parseRuleIds(vars.RULE_IDS, epochMs(Date.now())).problems,
     ...findIdsSizeProblems(vars.RULE_IDS),
   ].map(({ name, found, allowed }) =>
@@ -35,14 +35,14 @@ export function variableProblems(scope: Scope, code: Code): readonly RuleProblem
     .filter(({ field }) => !wrongValues.some((problem) => problem.field === field))
     .map((problem) => ({ rule: VARS, ...problem }));
   const problems = [...wrongValues, ...wrongTypes];
-  const repeated = typeof vars.RULES === "string" ? repeatedKeyIn(vars.RULES) : undefined;
-  if (repeated === undefined) return problems;
-  const found = `${JSON.stringify(repeated)} twice in one table`;
+  const duplicateKey = typeof vars.RULES === "string" ? findDuplicateKey(vars.RULES) : undefined;
+  if (duplicateKey === undefined) return problems;
+  const found = `${JSON.stringify(duplicateKey)} twice in one table`;
   const allowed = "each field once, for only the last one would count";
   return [...problems, { rule: VARS, field: "RULES", found, allowed, at: [...at, VARS, "RULES"] }];
 }
 
-function webhookProblems(url: unknown): readonly VariableProblem[] {
+function findWebhookProblems(url: unknown): readonly VariableProblem[] {
   if (url === undefined || url === "" || (typeof url === "string" && /^https?:\/\/[^\s/]+\S*$/.test(url)))
     return [];
   return [
@@ -50,7 +50,7 @@ function webhookProblems(url: unknown): readonly VariableProblem[] {
   ];
 }
 
-function queueProblems(queue: unknown): readonly VariableProblem[] {
+function findQueueProblems(queue: unknown): readonly VariableProblem[] {
   const allowed = 'no variable, but a binding: one of queues.producers with binding = "WARN_QUEUE"';
   return queue ? [{ name: "WARN_QUEUE", found: quote(queue), allowed }] : [];
 }

@@ -1,124 +1,142 @@
-/** What is no error, but perhaps not what was meant: each in one sentence that says what to do. */
+/**
+ * Warns about rules that are valid but may be unintended. Each warning is one sentence that says what to do.
+ */
 
-import { accessWarnings } from "../../shared/rules/check/access-lists.ts";
+import { findAccessListWarnings } from "../../shared/rules/check/access-lists.ts";
 import type { Finding } from "../../shared/rules/check/finding.ts";
-import { neverActs } from "../../shared/rules/check/never-acts.ts";
-import { CHOSEN_PARTS, countsByGiven, coversAllOf, kindOf } from "../../shared/rules/check/overlaps.ts";
-import { withoutEffectWarnings } from "../../shared/rules/check/without-effect.ts";
-import { type RuleWithPlans, variantName } from "../../shared/rules/check/written.ts";
-import { denies, type Rule } from "../../shared/rules/rule.ts";
+import { findIneffectiveFields } from "../../shared/rules/check/ineffective-fields.ts";
+import {
+  CLIENT_CONTROLLED_PARTS,
+  coversRule,
+  getKeyPartKind,
+  hasTrustedKey,
+} from "../../shared/rules/check/overlaps.ts";
+import { isMadeRedundantBy } from "../../shared/rules/check/redundant-rules.ts";
+import { formatVariantName, type RuleWithPlans } from "../../shared/rules/check/rule-groups.ts";
+import { isEnforced, type Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { fieldOf } from "../../shared/rules/rule-problem.ts";
+import { formatFieldPath } from "../../shared/rules/rule-problem.ts";
 import { isPattern } from "../../shared/rules/value-pattern.ts";
-import { type Served, unseenWarnings } from "./assets.ts";
-import type { Code } from "./bundled.ts";
-import { customerWarnings } from "./customers.ts";
+import { findAssetWarnings, type ServedAssets } from "./assets.ts";
+import type { CodeAnalysis } from "./bundled.ts";
+import { findCustomerWarnings } from "./customers.ts";
 import { findHeadWarnings } from "./head-requests.ts";
-import { neverMatchesWarnings } from "./never-matches.ts";
-import { overLimitWarnings } from "./over-limit.ts";
+import { findNeverMatchesWarnings } from "./never-matches.ts";
+import { findOverLimitWarnings } from "./over-limit.ts";
 
 export interface Warning {
-  /** What it warns of: a word for programs. */
+  /** A machine-readable identifier for the type of warning. */
   readonly kind: string;
   readonly rule: string;
   /** Dotted path; empty when it is about the rule as a whole. */
   readonly field: string;
   readonly text: string;
-  /** Where it stands in the list of rules. */
+  /** The path of the offending field, relative to the list of rules. */
   readonly at: ProblemPath;
 }
 
 /**
- * @param tables the rules as they stand in the file, in the same order
- * @param served the files that answer before the Worker
+ * @param tables the raw configuration of the rules, in the same order
+ * @param served the static assets that are served before the Worker runs
  */
-export function warningsOf(
-  written: readonly RuleWithPlans[],
+export function findRuleWarnings(
+  configured: readonly RuleWithPlans[],
   tables: readonly unknown[] = [],
-  served?: Served,
-  customers?: Code["customers"],
+  served?: ServedAssets,
+  customers?: CodeAnalysis["customers"],
 ): readonly Warning[] {
-  return written.flatMap((one) =>
+  return configured.flatMap((entry) =>
     [
-      ...unseenWarnings(one.rules[0], served),
-      ...nothingWarnings(one),
-      ...thresholdWarnings(one),
-      ...neverActsWarnings(one, written),
-      ...candidateWarnings(one),
-      ...headerWarnings(one.rules[0]),
-      ...keyWarnings(one, written),
-      ...findHeadWarnings(one.rules[0], written),
-      ...accessWarnings(one.rules[0]),
-      ...tagWarnings(one.rules[0]),
-      ...customerWarnings(one.rules[0], tables[one.at], customers),
-      ...overLimitWarnings(one.rules[0], tables[one.at]),
-      ...neverMatchesWarnings(one.rules[0], one.rules),
-      ...withoutEffectWarnings(one.rules[0], tables[one.at]),
-    ].map(({ kind, at, text }) => ({ kind, rule: one.name, field: fieldOf(at), text, at: [one.at, ...at] })),
+      ...findAssetWarnings(entry.rules[0], served),
+      ...findZeroLimitWarnings(entry),
+      ...findThresholdWarnings(entry),
+      ...findNeverActsWarnings(entry, configured),
+      ...findCandidateWarnings(entry),
+      ...findHeaderWarnings(entry.rules[0]),
+      ...findKeyWarnings(entry, configured),
+      ...findHeadWarnings(entry.rules[0], configured),
+      ...findAccessListWarnings(entry.rules[0]),
+      ...findTagWarnings(entry.rules[0]),
+      ...findCustomerWarnings(entry.rules[0], tables[entry.at], customers),
+      ...findOverLimitWarnings(entry.rules[0], tables[entry.at]),
+      ...findNeverMatchesWarnings(entry.rules[0], entry.rules),
+      ...findIneffectiveFields(entry.rules[0], tables[entry.at]),
+    ].map(({ kind, at, text }) => ({
+      kind,
+      rule: entry.name,
+      field: formatFieldPath(at),
+      text,
+      at: [entry.at, ...at],
+    })),
   );
 }
 
-/** Elsewhere 0 stands for no limit at all. */
-function nothingWarnings({ rules }: RuleWithPlans): readonly Finding[] {
-  if (!rules.every((rule) => rule.limit === 0 && denies(rule))) return [];
+/** In some other tools, a limit of 0 means unlimited. */
+function findZeroLimitWarnings({ rules }: RuleWithPlans): readonly Finding[] {
+  if (!rules.every((rule) => rule.limit === 0 && isEnforced(rule))) return [];
   const text = "limit = 0 denies every request that the rule covers; to admit all, take the rule out";
   return [{ kind: "denies-all", at: ["limit"], text }];
 }
 
-/** So many isolates should not let a whole limit through before the first of them asks. */
-const ISOLATES = 4;
+/**
+ * This many isolates together should not be able to allow the whole limit before any of them contacts the
+ * owner.
+ */
+const ASSUMED_ISOLATES = 4;
 
-/** The plan with the lowest limit says it for all. */
-function thresholdWarnings({ rules }: RuleWithPlans): readonly Finding[] {
+/** Checks only the plan with the lowest limit, which is the worst case. */
+function findThresholdWarnings({ rules }: RuleWithPlans): readonly Finding[] {
   const [first, ...others] = rules.filter((rule) => rule.limit > 0);
   if (first === undefined) return [];
   const { limit, threshold, excessMax, ...rule } = others.reduce(
-    (least, other) => (other.limit < least.limit ? other : least),
+    (lowest, other) => (other.limit < lowest.limit ? other : lowest),
     first,
   );
-  // What an automatic one may let through is what the rule says.
-  if (excessMax !== undefined || threshold === 1 || threshold <= limit / ISOLATES) return [];
-  const plan = variantName(rule);
+  // With an automatic threshold, the rule states its own maximum overshoot.
+  if (excessMax !== undefined || threshold === 1 || threshold <= limit / ASSUMED_ISOLATES) return [];
+  const plan = formatVariantName(rule);
   const limitText = `the limit ${limit}${plan === "" ? "" : ` of ${plan}`}`;
-  const better = Math.max(1, Math.floor(limit / ISOLATES));
+  const suggested = Math.max(1, Math.floor(limit / ASSUMED_ISOLATES));
   if (threshold >= limit) {
     const advice =
-      better === 1 ? "set threshold to 1" : `set threshold to ${better}, or to 1 for an exact count`;
+      suggested === 1 ? "set threshold to 1" : `set threshold to ${suggested}, or to 1 for an exact count`;
     const text = `the threshold ${threshold} is no less than ${limitText}: each isolate by itself may let ${threshold - 1} through; ${advice}`;
     return [{ kind: "threshold-at-limit", at: ["threshold"], text }];
   }
-  const silent = ISOLATES * (threshold - 1);
-  const text = `the threshold ${threshold} is above a quarter of ${limitText}: ${ISOLATES} isolates may let ${silent} through before they ask; set threshold to ${better}${better === 1 ? "" : " or less"}`;
+  const allowedLocally = ASSUMED_ISOLATES * (threshold - 1);
+  const text = `the threshold ${threshold} is above a quarter of ${limitText}: ${ASSUMED_ISOLATES} isolates may let ${allowedLocally} through before they ask; set threshold to ${suggested}${suggested === 1 ? "" : " or less"}`;
   return [{ kind: "threshold-high", at: ["threshold"], text }];
 }
 
-function neverActsWarnings(one: RuleWithPlans, all: readonly RuleWithPlans[]): readonly Finding[] {
-  const others = all.filter((other) => other !== one);
-  const dead = one.rules.map((rule) => ({
+function findNeverActsWarnings(entry: RuleWithPlans, all: readonly RuleWithPlans[]): readonly Finding[] {
+  const others = all.filter((other) => other !== entry);
+  const preempted = entry.rules.map((rule) => ({
     rule,
     by: others.find((other) =>
-      other.rules.some((variant) => neverActs(rule, variant) && !isTwin(rule, variant, one, other)),
+      other.rules.some(
+        (variant) => isMadeRedundantBy(rule, variant) && !isEarlierOfMutualPair(rule, variant, entry, other),
+      ),
     ),
   }));
-  if (dead.every(({ by }) => by === undefined)) return [];
-  if (dead.every(({ by }) => by !== undefined)) {
-    const text = `the rule ${JSON.stringify(dead[0]?.by?.name)} denies every request before this one would; lower this limit, or remove the rule`;
+  if (preempted.every(({ by }) => by === undefined)) return [];
+  if (preempted.every(({ by }) => by !== undefined)) {
+    const text = `the rule ${JSON.stringify(preempted[0]?.by?.name)} denies every request before this one would; lower this limit, or remove the rule`;
     return [{ kind: "never-acts", at: [], text }];
   }
-  return dead.flatMap(({ rule, by }) => {
+  return preempted.flatMap(({ rule, by }) => {
     if (by === undefined) return [];
     const name = rule.plan?.name;
     const at = name === undefined ? ["limit"] : ["limits", name];
-    const text = `the rule ${JSON.stringify(by.name)} denies every request of ${variantName(rule)} before this one would; lower this limit, or raise the other`;
+    const text = `the rule ${JSON.stringify(by.name)} denies every request of ${formatVariantName(rule)} before this one would; lower this limit, or raise the other`;
     return [{ kind: "never-acts", at, text }];
   });
 }
 
-/** Of two rules that keep each other from acting, the later one is told of. */
-const isTwin = (rule: Rule, other: Rule, one: RuleWithPlans, by: RuleWithPlans): boolean =>
-  one.at < by.at && neverActs(other, rule);
+/** If two rules each keep the other from acting, only the later one gets the warning. */
+const isEarlierOfMutualPair = (rule: Rule, other: Rule, entry: RuleWithPlans, by: RuleWithPlans): boolean =>
+  entry.at < by.at && isMadeRedundantBy(other, rule);
 
-function candidateWarnings({ rules, candidate }: RuleWithPlans): readonly Finding[] {
+function findCandidateWarnings({ rules, candidate }: RuleWithPlans): readonly Finding[] {
   const [rule] = rules;
   if (candidate === undefined || rules.length > 1) return [];
   if (
@@ -131,10 +149,10 @@ function candidateWarnings({ rules, candidate }: RuleWithPlans): readonly Findin
   return [{ kind: "candidate-same", at: ["candidate"], text }];
 }
 
-/** What a rule takes from a header, a client may write. */
-function headerWarnings({ plan, costBy, key }: Rule): readonly Finding[] {
+/** Warns about plans and costs that come from a header, because clients can forge headers. */
+function findHeaderWarnings({ plan, costBy, key }: Rule): readonly Finding[] {
   const warnings: Finding[] = [];
-  // Who changes what he is known by is somebody else.
+  // A header that is part of the key is safe: a client that changes it is counted as a different client.
   if (plan?.by.startsWith("header:") && !key.includes(plan.by)) {
     const text = `a client can send the header ${plan.by.slice("header:".length)} itself and choose its limit; have what stands in front of the Worker set it or take it off`;
     warnings.push({ kind: "plan-by-header", at: ["limits", "by"], text });
@@ -146,31 +164,39 @@ function headerWarnings({ plan, costBy, key }: Rule): readonly Finding[] {
   return warnings;
 }
 
-/** Parts of the key that a client chooses: not those of which the rule covers only values that it names. */
-const chosenParts = ({ key, match }: Rule): readonly string[] =>
+/**
+ * Returns the parts of the key that a client can choose freely. A part is excluded if the rule matches only a
+ * fixed list of its values.
+ */
+const getClientControlledParts = ({ key, match }: Rule): readonly string[] =>
   key.filter((part) => {
-    if (!CHOSEN_PARTS.includes(kindOf(part))) return false;
+    if (!CLIENT_CONTROLLED_PARTS.includes(getKeyPartKind(part))) return false;
     const name = part.slice(part.indexOf(":") + 1);
-    const values = { header: match.headers, query: match.query }[kindOf(part)]?.[name];
+    const values = { header: match.headers, query: match.query }[getKeyPartKind(part)]?.[name];
     return values === undefined || values.some((value) => value === "*" || isPattern(value));
   });
 
-/** Whether a rule limits all requests of another by something that their clients cannot change. */
-function isPairOf({ rules }: RuleWithPlans, rule: Rule): boolean {
-  // Its plans together are for every request that it matches.
+/** Whether these rules limit all requests that `rule` matches, by a key that clients cannot change. */
+function isBackstopFor({ rules }: RuleWithPlans, rule: Rule): boolean {
+  // Together, a rule's plans cover every request that it matches, so the plan is ignored.
   const { plan: _, ...first } = rules[0];
-  return rules.every((variant) => denies(variant) && countsByGiven(variant)) && coversAllOf(first, rule);
+  return rules.every((variant) => isEnforced(variant) && hasTrustedKey(variant)) && coversRule(first, rule);
 }
 
-function keyWarnings({ rules, ...one }: RuleWithPlans, all: readonly RuleWithPlans[]): readonly Finding[] {
+function findKeyWarnings(
+  { rules, ...entry }: RuleWithPlans,
+  all: readonly RuleWithPlans[],
+): readonly Finding[] {
   const [rule] = rules;
-  const chosen = chosenParts(rule);
-  if (chosen.length === 0 || !denies(rule)) return [];
-  if (all.some((other) => other.at !== one.at && isPairOf(other, rule))) return [];
-  const parts = chosen.join(", ");
-  const pair = 'add a rule with key = ["ip"] for the same requests';
-  const isOfProxy = /forwarded|-ip\b/.test(parts);
-  const advice = isOfProxy ? 'behind a proxy set the variable TRUSTED_PROXIES, and key = ["ip"]' : pair;
+  const clientControlled = getClientControlledParts(rule);
+  if (clientControlled.length === 0 || !isEnforced(rule)) return [];
+  if (all.some((other) => other.at !== entry.at && isBackstopFor(other, rule))) return [];
+  const parts = clientControlled.join(", ");
+  const backstopAdvice = 'add a rule with key = ["ip"] for the same requests';
+  const isProxyHeader = /forwarded|-ip\b/.test(parts);
+  const advice = isProxyHeader
+    ? 'behind a proxy set the variable TRUSTED_PROXIES, and key = ["ip"]'
+    : backstopAdvice;
   const warnings: Finding[] = [
     {
       kind: "key-chosen",
@@ -179,13 +205,13 @@ function keyWarnings({ rules, ...one }: RuleWithPlans, all: readonly RuleWithPla
     },
   ];
   if (rule.missing === "skip") {
-    const text = `a client that leaves out ${parts} is not limited; ${pair}, or set missing to "ip" or "deny"`;
+    const text = `a client that leaves out ${parts} is not limited; ${backstopAdvice}, or set missing to "ip" or "deny"`;
     warnings.push({ kind: "missing-skips", at: ["missing"], text });
   }
   return warnings;
 }
 
-function tagWarnings({ action, blockFor, missing, mode }: Rule): readonly Finding[] {
+function findTagWarnings({ action, blockFor, missing, mode }: Rule): readonly Finding[] {
   if (action.kind !== "tag" || mode === "shadow") return [];
   const warnings: Finding[] = [];
   if (blockFor !== undefined) {

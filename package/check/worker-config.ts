@@ -1,29 +1,29 @@
 /**
- * What a Worker's configuration deploys, as Wrangler reads it. One file may describe several deployments: the top level, each
- * named environment, and the previews of both. They inherit some fields and not others.
+ * Reads a Worker's configuration as Wrangler does. One file may describe several deployments (scopes): the
+ * top level, each named environment, and the previews of each. They inherit some fields but not others.
  */
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { type Declared, declaredClasses, tablesOf } from "./classes.ts";
+import { type ClassDeclarations, filterTables, readClassDeclarations } from "./classes.ts";
 import { type Binding, findBindings } from "./other-bindings.ts";
 
 export type Config = Readonly<Record<string, unknown>>;
 
-/** A binding to a class of Durable Objects. */
+/** A Durable Object binding. */
 export interface ObjectBinding {
   readonly name: unknown;
   readonly className: unknown;
-  /** The Worker that has the class, if it is another one. */
+  /** The name of the Worker that defines the class, if it is another Worker. */
   readonly scriptName: unknown;
   readonly at: ProblemPath;
 }
 
-/** The static files of a Worker. They answer before its code does. */
+/** A Worker's static assets. By default, they are served before the Worker runs. */
 export interface Assets {
   readonly directory: string | undefined;
-  /** Where the code answers first all the same: everywhere, nowhere, or on these paths. */
+  /** `run_worker_first`: whether the Worker runs first on all paths, on none, or on the listed paths. */
   readonly workerFirst: boolean | readonly string[];
-  /** Whether a browser that opens an unknown path gets a file, too. */
+  /** Whether a browser that navigates to an unknown path also gets an asset (`not_found_handling`). */
   readonly answersNavigation: boolean;
   readonly at: ProblemPath;
 }
@@ -41,13 +41,13 @@ export interface CacheSettings {
   readonly entrypoints: ReadonlyMap<string, CacheSetting | undefined>;
 }
 
-/** What is deployed together. */
+/** One deployment: the top level, an environment, or the previews of either. */
 export interface Scope {
   /** The environment's name; `undefined` for the top level. */
   readonly env: string | undefined;
-  /** Whether this is what `wrangler preview` deploys of it. */
+  /** Whether this scope is what `wrangler preview` deploys. */
   readonly isPreview: boolean;
-  /** Where its own variables and bindings stand. Neither is inherited. */
+  /** The path of the table with this scope's variables and bindings. Neither is inherited. */
   readonly at: ProblemPath;
   readonly vars: Config;
   readonly objects: readonly ObjectBinding[];
@@ -57,72 +57,86 @@ export interface Scope {
   readonly cache: CacheSettings;
   /** The names of all service bindings. */
   readonly services: readonly unknown[];
-  /** The classes that it declares or inherits, and where each field stands that declares some. */
-  readonly declared: Declared;
+  /**
+   * The classes that this scope declares or inherits. `exportsAt` and `migrationsAt` are the paths of the
+   * declaring fields.
+   */
+  readonly declared: ClassDeclarations;
   readonly exportsAt: ProblemPath;
   readonly migrationsAt: ProblemPath;
   /**
-   * Whether the code reaches its own classes without bindings: `exports` of `cloudflare:workers` has them, by default from a
-   * compatibility date on.
+   * Whether the code can reach its own classes without bindings, through `exports` of `cloudflare:workers`.
+   * That is the default from the compatibility date `EXPORTS_SINCE`.
    */
   readonly hasExports: boolean;
   readonly assets: Assets | undefined;
-  /** Whether there is code at all: files alone can be deployed, too. */
+  /** False for a deployment that consists only of static assets. */
   readonly hasCode: boolean;
   /** The Custom Domains that it is deployed to. */
   readonly customDomains: readonly string[];
 }
 
-const tableOf = (value: unknown): Config => (isTable(value) ? value : {});
-const textsOf = (value: unknown): readonly string[] =>
+const asTable = (value: unknown): Config => (isTable(value) ? value : {});
+const filterStrings = (value: unknown): readonly string[] =>
   Array.isArray(value) ? value.filter((text) => typeof text === "string") : [];
 
-/** Everything that the file may deploy: the top level first, then the environments, each with its previews after it. */
-export function scopesIn(config: Config): readonly Scope[] {
-  const environments = Object.entries(tableOf(config.env));
+/**
+ * Lists every scope that the file can deploy: first the top level, then the environments. Each is followed by
+ * its previews.
+ */
+export function readScopes(config: Config): readonly Scope[] {
+  const environments = Object.entries(asTable(config.env));
   return [
-    ...scopesOfTable(config, undefined, [config], [[]]),
+    ...readTableScopes(config, undefined, [config], [[]]),
     ...environments.flatMap(([env, own]) =>
-      scopesOfTable(config, env, [tableOf(own), config], [["env", env], []]),
+      readTableScopes(config, env, [asTable(own), config], [["env", env], []]),
     ),
   ];
 }
 
 /**
- * @param tables the scope's own table, and the one that it inherits from
- * @param places where each of them stands
+ * @param tables the scope's own table, then the table that it inherits from
+ * @param paths the path of each table
  */
-function scopesOfTable(
+function readTableScopes(
   config: Config,
   env: string | undefined,
   tables: readonly Config[],
-  places: readonly ProblemPath[],
+  paths: readonly ProblemPath[],
 ): readonly Scope[] {
-  const inherited = (field: string): { readonly value: unknown; readonly at: ProblemPath } => {
+  const getInherited = (field: string): { readonly value: unknown; readonly at: ProblemPath } => {
     const index = tables.findIndex((table) => table[field] !== undefined);
-    // What stands nowhere is best put where all inherit it.
-    return { value: tables[index]?.[field], at: [...(places[index] ?? []), field] };
+    // A field that is set nowhere gets a top-level path, because all environments inherit from there.
+    return { value: tables[index]?.[field], at: [...(paths[index] ?? []), field] };
   };
-  const exported = inherited("exports");
-  const migrations = inherited("migrations");
-  const previews = inherited("previews");
+  const exported = getInherited("exports");
+  const migrations = getInherited("migrations");
+  const previews = getInherited("previews");
   const shared = {
     env,
-    declared: declaredClasses(exported.value, migrations.value),
+    declared: readClassDeclarations(exported.value, migrations.value),
     exportsAt: exported.at,
     migrationsAt: migrations.at,
-    hasExports: hasExports(inherited("compatibility_date").value, inherited("compatibility_flags").value),
-    compatibilityFlags: textsOf(inherited("compatibility_flags").value),
-    cache: { all: readCacheSetting(inherited("cache")), entrypoints: readEntrypoints(exported) },
-    assets: assetsOf(inherited("assets")),
-    hasCode: inherited("main").value !== undefined || inherited("assets").value === undefined,
+    hasExports: hasExports(
+      getInherited("compatibility_date").value,
+      getInherited("compatibility_flags").value,
+    ),
+    compatibilityFlags: filterStrings(getInherited("compatibility_flags").value),
+    cache: { all: readCacheSetting(getInherited("cache")), entrypoints: readEntrypoints(exported) },
+    assets: readAssets(getInherited("assets")),
+    hasCode: getInherited("main").value !== undefined || getInherited("assets").value === undefined,
   };
   const [own = config] = tables;
-  const [at = []] = places;
-  const domains = customDomainsOf(inherited("routes").value);
-  const deployed = { ...shared, ...ownParts(own, at), isPreview: false, customDomains: domains };
+  const [at = []] = paths;
+  const domains = readCustomDomains(getInherited("routes").value);
+  const deployed = { ...shared, ...readOwnFields(own, at), isPreview: false, customDomains: domains };
   if (!isTable(previews.value)) return [deployed];
-  const preview = { ...shared, ...ownParts(previews.value, previews.at), isPreview: true, customDomains: [] };
+  const preview = {
+    ...shared,
+    ...readOwnFields(previews.value, previews.at),
+    isPreview: true,
+    customDomains: [],
+  };
   const ownCache = readCacheSetting({ value: previews.value.cache, at: [...previews.at, "cache"] });
   return [deployed, { ...preview, cache: { ...shared.cache, all: ownCache ?? shared.cache.all } }];
 }
@@ -137,26 +151,30 @@ const readCacheSetting = ({ value, at }: Field): CacheSetting | undefined =>
 
 const readEntrypoints = ({ value, at }: Field): CacheSettings["entrypoints"] =>
   new Map(
-    Object.entries(tableOf(value)).flatMap(([name, entry]) =>
+    Object.entries(asTable(value)).flatMap(([name, entry]) =>
       isTable(entry) && entry.type === "worker"
         ? [[name, readCacheSetting({ value: entry.cache, at: [...at, name, "cache"] })] as const]
         : [],
     ),
   );
 
-/** What no table inherits. */
-const ownParts = (
+/** Reads the fields that are never inherited. */
+const readOwnFields = (
   table: Config,
   at: ProblemPath,
 ): Pick<Scope, "at" | "vars" | "objects" | "services" | "bindings"> => ({
   at,
-  vars: tableOf(table.vars),
+  vars: asTable(table.vars),
   bindings: findBindings(table, at),
-  objects: objectBindings(tableOf(table.durable_objects).bindings, [...at, "durable_objects", "bindings"]),
-  services: tablesOf(table.services).map(({ binding }) => binding),
+  objects: readObjectBindings(asTable(table.durable_objects).bindings, [
+    ...at,
+    "durable_objects",
+    "bindings",
+  ]),
+  services: filterTables(table.services).map(({ binding }) => binding),
 });
 
-const objectBindings = (list: unknown, at: ProblemPath): readonly ObjectBinding[] =>
+const readObjectBindings = (list: unknown, at: ProblemPath): readonly ObjectBinding[] =>
   (Array.isArray(list) ? list : []).flatMap((binding: unknown, index) =>
     isTable(binding)
       ? [
@@ -170,29 +188,35 @@ const objectBindings = (list: unknown, at: ProblemPath): readonly ObjectBinding[
       : [],
   );
 
-/** From this compatibility date on, unless a flag says otherwise. */
+/** `ctx.exports` is enabled from this compatibility date, unless a flag overrides it. */
 const EXPORTS_SINCE = "2025-11-17";
 
 function hasExports(date: unknown, flags: unknown): boolean {
-  const texts = textsOf(flags);
-  if (texts.includes("enable_ctx_exports")) return true;
-  if (texts.includes("disable_ctx_exports")) return false;
-  // Without a date in the file the command line has to give one, and proposes today's.
+  const flagNames = filterStrings(flags);
+  if (flagNames.includes("enable_ctx_exports")) return true;
+  if (flagNames.includes("disable_ctx_exports")) return false;
+  // If the file has no date, the command line must supply one, and Wrangler suggests today's date.
   return typeof date !== "string" || date >= EXPORTS_SINCE;
 }
 
-function assetsOf({ value, at }: { readonly value: unknown; readonly at: ProblemPath }): Assets | undefined {
+function readAssets({
+  value,
+  at,
+}: {
+  readonly value: unknown;
+  readonly at: ProblemPath;
+}): Assets | undefined {
   if (!isTable(value)) return undefined;
   const { directory, run_worker_first: first, not_found_handling: notFound } = value;
   return {
     directory: typeof directory === "string" ? directory : undefined,
-    workerFirst: Array.isArray(first) ? textsOf(first) : first === true,
+    workerFirst: Array.isArray(first) ? filterStrings(first) : first === true,
     answersNavigation: notFound === "single-page-application" || notFound === "404-page",
     at,
   };
 }
 
-const customDomainsOf = (routes: unknown): readonly string[] =>
-  tablesOf(routes).flatMap(({ pattern, custom_domain: isCustom }) =>
+const readCustomDomains = (routes: unknown): readonly string[] =>
+  filterTables(routes).flatMap(({ pattern, custom_domain: isCustom }) =>
     isCustom === true ? [String(pattern)] : [],
   );

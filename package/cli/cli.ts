@@ -1,18 +1,22 @@
 /**
- * What every command shares: options that refuse what they do not know, help, and failures of one line.
- * The contract for all commands: exit 0 when all is well, else one clear line on stderr and exit 1.
+ * Helpers for all commands: strict option parsing, `--help`, and one-line error messages.
+ *
+ * Every command exits with 0 on success. On failure it prints one line to stderr and exits with 1.
  */
 import { readFileSync } from "node:fs";
 import { type ParseArgsConfig, parseArgs } from "node:util";
 import { quote } from "../../shared/quote.ts";
 
-type Spec = NonNullable<ParseArgsConfig["options"]>;
-type Parsed<S extends Spec> = ReturnType<
+type OptionSpec = NonNullable<ParseArgsConfig["options"]>;
+type ParsedOptions<S extends OptionSpec> = ReturnType<
   typeof parseArgs<{ options: S; allowPositionals: true; strict: true; args: string[] }>
 >;
 
-/** Ends a command early. It is thrown, not exited, so that `finally` blocks stop servers and remove files. */
-class EndOfCommand extends Error {
+/**
+ * Ends a command early. Commands throw this instead of calling `process.exit`, so that `finally` blocks can
+ * stop servers and remove files.
+ */
+class CommandExit extends Error {
   readonly exitCode: number;
   constructor(message: string, exitCode: number) {
     super(message);
@@ -20,47 +24,52 @@ class EndOfCommand extends Error {
   }
 }
 
-/** Ends the command: `onecount: message` on stderr, exit 1. Only within `runCli`. */
+/** Ends the command with `onecount: message` on stderr and exit code 1. Call it only inside `runCli`. */
 export function fail(message: string): never {
-  throw new EndOfCommand(message, 1);
+  throw new CommandExit(message, 1);
 }
 
 /**
- * The command line by `spec` (as `node:util` parseArgs takes it). `--help` and `-h` print `help` and end
- * the command with exit 0; an unknown option, a missing value or a surplus argument ends it with exit 1.
+ * Parses the command line. `spec` has the format of `parseArgs` from `node:util`.
+ *
+ * `--help` and `-h` print `help` and end the command with exit code 0. An unknown option, a missing value or
+ * an extra argument ends it with exit code 1.
  */
-export function options<const S extends Spec>(
+export function parseOptions<const S extends OptionSpec>(
   spec: S,
   help: string,
-  positionalsMax = 0,
+  maxPositionals = 0,
   args: string[] = process.argv.slice(2),
-): Parsed<S> {
-  // Help is looked for first: it is most wanted by someone whose other options are wrong.
+): ParsedOptions<S> {
+  // Check for --help before parsing, so that it also works when the other options are invalid.
   const end = args.indexOf("--");
   const before = end === -1 ? args : args.slice(0, end);
   if (before.includes("--help") || before.includes("-h")) {
     process.stdout.write(help.endsWith("\n") ? help : `${help}\n`);
-    throw new EndOfCommand("", 0);
+    throw new CommandExit("", 0);
   }
-  const parsed = parse(spec, args);
-  const surplus = parsed.positionals[positionalsMax];
-  if (surplus !== undefined) fail(`unexpected argument ${quote(surplus)} (see --help)`);
+  const parsed = parseOrFail(spec, args);
+  const extraArgument = parsed.positionals[maxPositionals];
+  if (extraArgument !== undefined) fail(`unexpected argument ${quote(extraArgument)} (see --help)`);
   return parsed;
 }
 
-function parse<const S extends Spec>(spec: S, args: string[]): Parsed<S> {
+function parseOrFail<const S extends OptionSpec>(spec: S, args: string[]): ParsedOptions<S> {
   try {
     return parseArgs({ options: spec, allowPositionals: true, strict: true, args });
   } catch (error) {
-    // Node explains at length after the first sentence; that much is enough here.
-    const [sentence = ""] = messageOf(error).split(/\.\s|\n/);
+    // Node's message continues with a long explanation. Its first sentence is enough.
+    const [sentence = ""] = getErrorMessage(error).split(/\.\s|\n/);
     return fail(`${sentence.charAt(0).toLowerCase()}${sentence.slice(1).replace(/\.$/, "")} (see --help)`);
   }
 }
 
-/** Runs a command and sets the exit code: the number `main` returns, else 0; 1 when it fails. */
+/**
+ * Runs a command and sets the exit code: the number that `main` returns, 0 if it returns anything else, or 1
+ * if it throws.
+ */
 export async function runCli(main: () => unknown): Promise<void> {
-  // The reader of a pipe may leave early (`… | head`); that is no failure.
+  // The reader of a pipe may close it early (`… | head`). That is not a failure.
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
     if (error.code === "EPIPE") process.exit(0);
     throw error;
@@ -69,7 +78,7 @@ export async function runCli(main: () => unknown): Promise<void> {
     const result = await main();
     process.exitCode = typeof result === "number" ? result : 0;
   } catch (error) {
-    if (!(error instanceof EndOfCommand)) {
+    if (!(error instanceof CommandExit)) {
       console.error("onecount: unexpected error, please report it:", error);
       process.exit(1);
     }
@@ -85,20 +94,21 @@ const FILE_ERRORS: Readonly<Record<string, string>> = {
   EISDIR: "it is a directory",
 };
 
-/** Why a file cannot be used, in words: `cannot read x.toml: there is no such file`. */
-export function fileProblem(path: string, error: unknown): string {
+/** Describes why a file cannot be read, such as `cannot read x.toml: there is no such file`. */
+export function formatFileError(path: string, error: unknown): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
-  return `cannot read ${path}: ${FILE_ERRORS[code] ?? messageOf(error)}`;
+  return `cannot read ${path}: ${FILE_ERRORS[code] ?? getErrorMessage(error)}`;
 }
 
-/** The text of a file; ends the command with one line when it cannot be read. */
+/** Reads a text file. Ends the command with a one-line error if the file cannot be read. */
 export function readText(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch (error) {
-    return fail(fileProblem(path, error));
+    return fail(formatFileError(path, error));
   }
 }
 
-/** The message of whatever was thrown. */
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+/** Returns the message of any thrown value. */
+export const getErrorMessage = (error: unknown): string =>
+  error instanceof Error ? error.message : String(error);

@@ -1,30 +1,33 @@
-/** Plain text for people: aligned columns, numbers, lengths of time. */
+/** Formats tables, numbers and durations for terminal output. */
 
-/** Columns as wide as their widest cell; the first `left` and those named in `alsoLeft` start at the left. */
-export function table(
+/**
+ * Formats rows as aligned columns, each as wide as its widest cell. The first `leftAlignedCount` columns and
+ * those in `extraLeftAligned` are left-aligned. The others are right-aligned.
+ */
+export function formatTable(
   rows: readonly (readonly string[])[],
-  left: number,
-  alsoLeft: readonly number[] = [],
+  leftAlignedCount: number,
+  extraLeftAligned: readonly number[] = [],
 ): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   const pad = (cell: string, column: number): string =>
-    column < left || alsoLeft.includes(column)
+    column < leftAlignedCount || extraLeftAligned.includes(column)
       ? cell.padEnd(widths[column] ?? 0)
       : cell.padStart(widths[column] ?? 0);
   return rows.map((row) => row.map(pad).join("  ").trimEnd()).join("\n");
 }
 
-export const number = (value: number): string => value.toLocaleString("en-US");
-export const ms = (value: number): string => value.toFixed(1);
-export const count = (value: number, noun: string): string =>
-  `${number(value)} ${noun}${value === 1 || noun === "more" ? "" : "s"}`;
-/** With one digit after the point, as in `1,234.5`. */
-export const rate = (value: number): string =>
+export const formatNumber = (value: number): string => value.toLocaleString("en-US");
+export const formatMs = (value: number): string => value.toFixed(1);
+export const formatCount = (value: number, noun: string): string =>
+  `${formatNumber(value)} ${noun}${value === 1 || noun === "more" ? "" : "s"}`;
+/** Formats a number with one decimal place, such as `1,234.5`. */
+export const formatRate = (value: number): string =>
   value.toLocaleString("en-US", { minimumFractionDigits: 1, maximumFractionDigits: 1 });
-export const dollars = (value: number): string => `$${value.toFixed(2)}`;
+export const formatDollars = (value: number): string => `$${value.toFixed(2)}`;
 
-/** Short for people: three digits say enough. */
-export function duration(lengthMs: number): string {
+/** Formats a duration in a suitable unit, with at most one decimal place, such as `1.5 s`. */
+export function formatShortDuration(lengthMs: number): string {
   if (lengthMs < 1_000) return `${Math.round(lengthMs)} ms`;
   const [value, unit] =
     lengthMs < 120_000

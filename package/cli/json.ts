@@ -1,10 +1,13 @@
-/** Documents for programs. */
-import { visible } from "../../shared/quote.ts";
+/** Machine-readable output of commands. */
+import { escapeUnsafe } from "../../shared/quote.ts";
 
-/** Three digits after the point: more is the noise of binary fractions. */
-const rounded = (_name: string, value: unknown): unknown =>
+/** Rounds numbers to three decimal places. Further digits are floating-point noise. */
+const roundNumbers = (_name: string, value: unknown): unknown =>
   typeof value === "number" ? Math.round(value * 1e3) / 1e3 : value;
 
-/** One JSON document. It may hold what clients wrote into a log: none of that may steer a terminal. */
-export const jsonOf = (document: object): string =>
-  `${JSON.stringify(document, rounded, 2).split("\n").map(visible).join("\n")}\n`;
+/**
+ * Formats one JSON document. Control characters are escaped, because the document may contain text from
+ * clients' requests, which must not be able to control the terminal.
+ */
+export const formatJson = (document: object): string =>
+  `${JSON.stringify(document, roundNumbers, 2).split("\n").map(escapeUnsafe).join("\n")}\n`;

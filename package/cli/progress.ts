@@ -1,30 +1,33 @@
-/** How far a command is, on stderr, for someone who waits at a terminal. */
+/** A progress line on stderr for long-running commands. */
 
-/** It appears after this, on a terminal, and is rewritten so often, ms. */
-const PROGRESS_AFTER_MS = 2_000;
-const PROGRESS_EVERY_MS = 500;
+/** The line appears after this delay, and only on a terminal. It is then redrawn at the interval below. */
+const PROGRESS_DELAY_MS = 2_000;
+const PROGRESS_INTERVAL_MS = 500;
 
-/** Runs `work`, which tells how far it is; shows `words` of it when that takes long. */
+/**
+ * Runs `work`, which reports its progress through a callback. If it takes long, `formatProgress` builds the
+ * line to display.
+ */
 export async function withProgress<T>(
-  words: (done: number) => string,
+  formatProgress: (done: number) => string,
   work: (progress: (done: number) => void) => Promise<T>,
 ): Promise<T> {
   let done = 0;
-  let shown = false;
+  let isVisible = false;
   const startedAt = performance.now();
   const show = (): void => {
-    if (performance.now() - startedAt < PROGRESS_AFTER_MS) return;
-    shown = true;
-    process.stderr.write(`\r${words(done)}`);
+    if (performance.now() - startedAt < PROGRESS_DELAY_MS) return;
+    isVisible = true;
+    process.stderr.write(`\r${formatProgress(done)}`);
   };
-  const timer = process.stderr.isTTY ? setInterval(show, PROGRESS_EVERY_MS) : undefined;
+  const timer = process.stderr.isTTY ? setInterval(show, PROGRESS_INTERVAL_MS) : undefined;
   try {
     return await work((count) => {
       done = count;
     });
   } finally {
     clearInterval(timer);
-    // Erases the line: the report follows on a clean one.
-    if (shown) process.stderr.write("\r\u001b[K");
+    // Erase the progress line, so that the report starts on a clean line.
+    if (isVisible) process.stderr.write("\r\u001b[K");
   }
 }

@@ -1,18 +1,20 @@
-/** Reads numbers from option values; what is wrong ends the command with one line that says what is allowed. */
+/**
+ * Parses numeric option values. An invalid value ends the command with one line that states the valid range.
+ */
 import { quote } from "../../shared/quote.ts";
 import { fail } from "./cli.ts";
 
-export function numberOf(option: string, text: string, least: number, most: number): number {
+export function parseNumberOption(option: string, text: string, min: number, max: number): number {
   const value = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
-  if (value >= least && value <= most) return value;
-  return fail(`${option} ${quote(text)}: a number from ${least} to ${most} is allowed`);
+  if (value >= min && value <= max) return value;
+  return fail(`${option} ${quote(text)}: a number from ${min} to ${max} is allowed`);
 }
 
-export function wholeOf(option: string, text: string, least: number, most: number): number {
-  const value = asWhole(text);
-  if (value >= least && value <= most) return value;
-  return fail(`${option} ${quote(text)}: a whole number from ${least} to ${most} is allowed`);
+export function parseIntegerOption(option: string, text: string, min: number, max: number): number {
+  const value = parseDigits(text);
+  if (value >= min && value <= max) return value;
+  return fail(`${option} ${quote(text)}: a whole number from ${min} to ${max} is allowed`);
 }
 
-/** Not a number unless the text is digits only. */
-export const asWhole = (text: string): number => (/^\d+$/.test(text) ? Number(text) : Number.NaN);
+/** Returns `NaN` unless the text consists only of digits. */
+export const parseDigits = (text: string): number => (/^\d+$/.test(text) ? Number(text) : Number.NaN);

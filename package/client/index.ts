@@ -1,9 +1,13 @@
-/** A client of the limiter's HTTP API, for services that do not run as Workers: Node 18 and newer, or whatever has `fetch`. */
-import { outcomeOf, outcomesOf, settledOf, turnOf, usageOf } from "./answers.ts";
-import { exchange, type Fetch } from "./exchange.ts";
-import type { Denied, Done, Failed, Outcome, Settled, Turn, Usage } from "./outcome.ts";
+/**
+ * A client for the limiter's HTTP API, for services that do not run as Workers. It needs Node 18 or later, or
+ * any runtime with `fetch`.
+ */
 
-export type { Fetch } from "./exchange.ts";
+import { type Fetch, sendRequest } from "./http.ts";
+import type { Denied, Done, Failed, Outcome, Settled, Turn, Usage } from "./outcome.ts";
+import { parseOutcome, parseOutcomes, parseSettled, parseTurn, parseUsage } from "./responses.ts";
+
+export type { Fetch } from "./http.ts";
 export {
   type Admitted,
   admittedOr,
@@ -20,85 +24,112 @@ export {
 } from "./outcome.ts";
 
 export interface ClientOptions {
-  /** Where the API is: `https://limiter.example.com/_onecount`. */
+  /** The base URL of the API, such as `https://limiter.example.com/_onecount`. */
   readonly url: string;
   /** The Worker's ADMIN_TOKEN. */
   readonly token: string;
-  /** How long to wait for a whole answer, in milliseconds; 500 unless given. `peek`, `reset` and `unblock` get 500 more. */
+  /**
+   * How long to wait for the complete response, in milliseconds. Defaults to 500. Slower calls get extra
+   * time: `peek`, `reset` and `unblock`, for example, get another 500 ms.
+   */
   readonly timeoutMs?: number | undefined;
-  /** Instead of the platform's `fetch`. */
+  /** A replacement for the global `fetch`. */
   readonly fetch?: Fetch | undefined;
 }
 
 export interface LimitRequest {
   /** The name of a rule. */
   readonly rule: string;
-  /** What is counted by, such as an address or the id of a user. */
+  /** Identifies the client to count, for example by IP address or user ID. */
   readonly key: string;
-  /** How many requests it counts as; 1 unless given. Below 0, `limit` gives back so much of what was counted before. */
+  /**
+   * How many requests this one counts as. Defaults to 1. With a negative cost, `limit` refunds that much of
+   * the earlier usage.
+   */
   readonly cost?: number | undefined;
-  /** Of a rule with plans: the one that is meant. */
+  /** The plan to use, for a rule with plans. */
   readonly plan?: string | undefined;
-  /** Holds the cost for so many milliseconds, up to an hour, until `settle` says what it was. */
+  /**
+   * Reserves the cost for this many milliseconds, up to one hour. Call `settle` to report the actual cost.
+   */
   readonly holdMs?: number | undefined;
-  /** If `limit` denies it, what is left is used up, though it was too little. Not together with other rules, nor with `holdMs`. */
+  /**
+   * If `limit` rejects the request, it still uses up the remaining quota. Cannot be combined with other rules
+   * or with `holdMs`.
+   */
   readonly drain?: boolean | undefined;
 }
 
 export interface TurnRequest extends LimitRequest {
-  /** How long to wait, in milliseconds, up to a quarter of an hour; not at all unless given. */
+  /** The maximum time to wait, in milliseconds, up to 15 minutes. By default, the call does not wait. */
   readonly waitMs?: number | undefined;
-  /** Of an outcome that was denied: goes on waiting in the same place. */
+  /** The ticket of an earlier denied outcome. Pass it to keep the same position in the queue. */
   readonly ticket?: string | undefined;
 }
 
-/** A request that is counted under several rules, each named once: all of them admit it, or none counts it. */
+/**
+ * A request that counts against several rules, each named once. Either all rules allow it, or none counts it.
+ */
 export interface LimitTogether {
   readonly all: readonly LimitRequest[];
 }
 
 export interface UsageRequest {
   readonly rule: string;
-  /** One client's; all unless given. */
+  /** Returns only this client's usage. Defaults to all clients. */
   readonly key?: string | undefined;
-  /** Times such as `2026-12-01`; `to` is the first moment that is not meant. */
+  /** `from` and `to` are dates or times, such as `2026-12-01`. `to` is exclusive. */
   readonly from?: string | undefined;
   readonly to?: string | undefined;
   readonly by?: "hour" | "day" | "month" | undefined;
 }
 
-/** A change of a rule for all its clients. It replaces the one before. */
+/** A temporary change to a rule, for all of its clients. It replaces the previous change. */
 export interface RuleChange {
-  /** For how long, up to 30 days. 0, without `limit`, `blockFor` and `mode`, ends the change that stands. */
+  /**
+   * How long the change lasts, up to 30 days. To end the current change, pass 0 without `limit`, `blockFor`
+   * and `mode`.
+   */
   readonly seconds: number;
   readonly limit?: number | undefined;
-  /** A longer block than the rule's, such as `"10m"`. */
+  /** A ban duration that is longer than the rule's own, such as `"10m"`. */
   readonly blockFor?: string | undefined;
-  /** `shadow` counts and denies nobody; `off` does not even count. */
+  /** `shadow` counts requests but rejects none. `off` does not count them either. */
   readonly mode?: "shadow" | "off" | undefined;
-  /** Of a rule with plans: the one that is meant; all unless given. */
+  /** The plan to change, for a rule with plans. Defaults to all plans. */
   readonly plan?: string | undefined;
-  /** Your name, for the log and for colleagues. */
+  /** Your name. It appears in the log and is shown to other operators. */
   readonly who?: string | undefined;
-  /** Goes on after the failure `unconfirmed`: the number in its message, or `true` whatever the reasons are. */
+  /**
+   * Confirms the change after an `unconfirmed` failure. Pass the number from the failure's message, or `true`
+   * to confirm regardless of the reasons.
+   */
   readonly confirm?: boolean | number | undefined;
 }
 
-/** A change calls hubs up to four times, and waits up to 5 s each time. */
-const CHANGE_MS = 20_000;
+/** A rule change calls hubs up to four times, and waits up to 5 s each time. */
+const RULE_CHANGE_EXTRA_MS = 20_000;
 
-/** Two collectors may have to read through a year. */
-const USAGE_MS = 10_000;
-
-/** Milliseconds: a first request to an owner far away takes less, and a person does not yet wait. */
-const TIMEOUT_MS = 500;
-/** Whoever looks at a count, or lets a key in, waits until all isolates have told what they admitted, or heard of it. */
-const SURVEY_MS = 500;
+/** Two collectors may each have to scan a year of usage. */
+const USAGE_EXTRA_MS = 10_000;
 
 /**
- * No method rejects for what the network or the limiter does: every outcome is a value, and a failure is no decision.
+ * This is enough for a first request to a distant owner, and short enough that a user barely notices the
+ * wait.
+ */
+const DEFAULT_TIMEOUT_MS = 500;
+/**
+ * Reading or resetting a counter waits until all isolates have reported what they allowed, or have received
+ * the reset.
+ */
+const SYNC_EXTRA_MS = 500;
+
+/**
+ * Methods never reject because of a network or server error. Every outcome is returned as a value, and a
+ * failure means that there is no decision.
  *
- * The client never retries. After a failure, repeating `limit`, `record`, or `acquire` without a `ticket` can apply the call twice.
+ * The client never retries. After a failure, repeating `limit`, `record`, or `acquire` without a `ticket` can
+ * apply the call twice.
  */
 export class RateLimiterClient {
   readonly #base: string;
@@ -106,8 +137,8 @@ export class RateLimiterClient {
   readonly #timeoutMs: number;
   readonly #fetch: Fetch;
 
-  /** Throws a TypeError when the URL or the timeout cannot be one. */
-  constructor({ url, token, timeoutMs = TIMEOUT_MS, fetch }: ClientOptions) {
+  /** Throws a TypeError if the URL or the timeout is invalid. */
+  constructor({ url, token, timeoutMs = DEFAULT_TIMEOUT_MS, fetch }: ClientOptions) {
     const { protocol, origin, pathname } = new URL(url);
     if (protocol !== "https:" && protocol !== "http:") throw new TypeError(`url: not http or https: ${url}`);
     if (!(timeoutMs > 0 && Number.isFinite(timeoutMs)))
@@ -115,98 +146,111 @@ export class RateLimiterClient {
     this.#base = origin + pathname.replace(/\/+$/, "");
     this.#token = token;
     this.#timeoutMs = timeoutMs;
-    // Called as a method of something else it would throw in some platforms.
+    // On some platforms, `fetch` throws if it is called as a method of another object.
     this.#fetch = fetch ?? ((target, init) => globalThis.fetch(target, init));
   }
 
-  /** Counts a request and decides it: under one rule, or under several, all or nothing. */
+  /**
+   * Counts a request and decides whether to allow it. With several rules, either all of them count it or none
+   * does.
+   */
   async limit(request: LimitRequest | LimitTogether): Promise<Outcome> {
-    // What isolates have not told is asked for first.
-    const isSurvey = !hasSeveralRules(request) && (request.drain === true || (request.cost ?? 1) < 0);
-    return this.#decide("/v1/limit", request, isSurvey ? SURVEY_MS : 0);
-  }
-
-  /** Waits until it is this caller's turn, first come first served, and holds the cost until `settle`, or for `holdMs`. */
-  async acquire(request: TurnRequest): Promise<Turn | Denied | Failed> {
-    const { waitMs = 0, ticket } = request;
-    const answer = await this.#send("/v1/acquire", { ...askedOne(request), waitMs, ticket }, waitMs);
-    return answer.kind === "failed" ? answer : turnOf(answer.json);
+    // A drain or a refund first collects the isolates' unreported counts.
+    const needsSync = !hasSeveralRules(request) && (request.drain === true || (request.cost ?? 1) < 0);
+    return this.#decide("/v1/limit", request, needsSync ? SYNC_EXTRA_MS : 0);
   }
 
   /**
-   * Says what a request has cost that was held, more or less; left out, all of it. Said again it changes nothing, so repeat it when it
-   * fails.
+   * Waits in a first-come, first-served queue until quota is available. Then reserves the cost until `settle`
+   * is called or `holdMs` has passed.
+   */
+  async acquire(request: TurnRequest): Promise<Turn | Denied | Failed> {
+    const { waitMs = 0, ticket } = request;
+    const response = await this.#send(
+      "/v1/acquire",
+      { ...pickRequestFields(request), waitMs, ticket },
+      waitMs,
+    );
+    return response.kind === "failed" ? response : parseTurn(response.json);
+  }
+
+  /**
+   * Reports the actual cost of a reservation, which may be more or less than was reserved. If `cost` is
+   * omitted, the reserved amount is charged. The call is idempotent, so retry it if it fails.
    */
   async settle(receipt: string, cost?: number): Promise<Settled> {
-    const answer = await this.#send("/v1/settle", { receipt, cost });
-    return answer.kind === "failed" ? answer : settledOf(answer.json);
+    const response = await this.#send("/v1/settle", { receipt, cost });
+    return response.kind === "failed" ? response : parseSettled(response.json);
   }
 
-  /** What clients used under a rule that keeps it: this month by the day, unless told otherwise. */
-  async usage(asked: UsageRequest): Promise<Usage> {
-    const answer = await this.#send("/v1/usage", asked, USAGE_MS);
-    return answer.kind === "failed" ? answer : usageOf(answer.json);
+  /** Returns the clients' usage under a rule that records usage. Defaults to the current month, by day. */
+  async usage(request: UsageRequest): Promise<Usage> {
+    const response = await this.#send("/v1/usage", request, USAGE_EXTRA_MS);
+    return response.kind === "failed" ? response : parseUsage(response.json);
   }
 
-  /** Adds what a client used elsewhere. Nothing is limited by it. */
+  /** Records usage that happened elsewhere. It does not count against the limit. */
   async record(rule: string, key: string, amount: number): Promise<Done> {
     return this.#command("/v1/record", { rule, key, amount });
   }
 
-  /** Several at once, up to 100, each decided for itself: one outcome for each, in their order. */
+  /**
+   * Decides up to 100 requests independently of each other. Returns one outcome per request, in the same
+   * order.
+   */
   async limitBatch(requests: readonly (LimitRequest | LimitTogether)[]): Promise<readonly Outcome[]> {
     if (requests.length === 0) return [];
-    const answer = await this.#send("/v1/limit", { requests: requests.map(asked) });
-    if (answer.kind === "failed") return requests.map(() => answer);
-    return outcomesOf(answer.json, requests.length);
+    const response = await this.#send("/v1/limit", { requests: requests.map(toRequestBody) });
+    if (response.kind === "failed") return requests.map(() => response);
+    return parseOutcomes(response.json, requests.length);
   }
 
-  /** What `limit` would say now; nothing is counted. */
+  /** Returns what `limit` would return now, without counting anything. */
   async peek(request: LimitRequest | LimitTogether): Promise<Outcome> {
-    return this.#decide("/v1/peek", request, SURVEY_MS);
+    return this.#decide("/v1/peek", request, SYNC_EXTRA_MS);
   }
 
-  /** Forgets what a key has used, and a block of it. */
+  /** Resets a key's counter and lifts its block. */
   async reset(rule: string, key: string): Promise<Done> {
-    return this.#command("/v1/reset", { rule, key }, SURVEY_MS);
+    return this.#command("/v1/reset", { rule, key }, SYNC_EXTRA_MS);
   }
 
-  /** Denies a key for so many seconds, whatever its count. */
+  /** Bans a key for this many seconds, regardless of its counter. */
   async block(rule: string, key: string, seconds: number): Promise<Done> {
     return this.#command("/v1/block", { rule, key, seconds });
   }
 
-  /** Lets a key in again, whatever kept it out, and begins its count anew. */
+  /** Lifts any block or ban on a key, and resets its counter. */
   async unblock(rule: string, key: string): Promise<Done> {
-    return this.#command("/v1/unblock", { rule, key }, SURVEY_MS);
+    return this.#command("/v1/unblock", { rule, key }, SYNC_EXTRA_MS);
   }
 
-  /** Changes a rule for everybody, for a time. Counts go on. */
+  /** Temporarily changes a rule for all clients. Counters are kept. */
   async changeRule(rule: string, { blockFor, ...change }: RuleChange): Promise<Done> {
     return this.#command(
       `/v1/rules/${encodeURIComponent(rule)}`,
       { ...change, block_for: blockFor },
-      CHANGE_MS,
+      RULE_CHANGE_EXTRA_MS,
     );
   }
 
-  async #decide(path: string, request: LimitRequest | LimitTogether, moreMs = 0): Promise<Outcome> {
-    const answer = await this.#send(path, asked(request), moreMs);
-    return answer.kind === "failed" ? answer : outcomeOf(answer.json);
+  async #decide(path: string, request: LimitRequest | LimitTogether, extraMs = 0): Promise<Outcome> {
+    const response = await this.#send(path, toRequestBody(request), extraMs);
+    return response.kind === "failed" ? response : parseOutcome(response.json);
   }
 
-  async #command(path: string, body: object, moreMs = 0): Promise<Done> {
-    const answer = await this.#send(path, body, moreMs);
-    return answer.kind === "failed" ? answer : { kind: "done" };
+  async #command(path: string, body: object, extraMs = 0): Promise<Done> {
+    const response = await this.#send(path, body, extraMs);
+    return response.kind === "failed" ? response : { kind: "done" };
   }
 
-  /** Who is meant always stands in the body: URLs stand in logs, and a key may be a session or a token. */
-  #send(path: string, body: object, moreMs = 0): Promise<{ kind: "answer"; json: unknown } | Failed> {
-    return exchange({
+  /** The key always goes in the body. URLs end up in logs, and a key may be a session ID or a token. */
+  #send(path: string, body: object, extraMs = 0): Promise<{ kind: "answer"; json: unknown } | Failed> {
+    return sendRequest({
       fetch: this.#fetch,
       url: this.#base + path,
       token: this.#token,
-      timeoutMs: this.#timeoutMs + moreMs,
+      timeoutMs: this.#timeoutMs + extraMs,
       method: "POST",
       body,
     });
@@ -216,10 +260,10 @@ export class RateLimiterClient {
 const hasSeveralRules = (request: LimitRequest | LimitTogether): request is LimitTogether =>
   "all" in request && request.all !== undefined;
 
-/** Only what the API knows: it refuses a field that it does not. */
-const asked = (request: LimitRequest | LimitTogether): object =>
-  hasSeveralRules(request) ? { all: request.all.map(askedOne) } : askedOne(request);
+/** Sends only the fields that the API knows, because it rejects unknown fields. */
+const toRequestBody = (request: LimitRequest | LimitTogether): object =>
+  hasSeveralRules(request) ? { all: request.all.map(pickRequestFields) } : pickRequestFields(request);
 
-const askedOne = ({ rule, key, cost = 1, plan, holdMs, drain }: LimitRequest): object => ({
+const pickRequestFields = ({ rule, key, cost = 1, plan, holdMs, drain }: LimitRequest): object => ({
   ...{ rule, key, cost, plan, holdMs, drain },
 });

@@ -1,62 +1,77 @@
-/** What comes of asking: a decision, or none. There is no field that reads as a "yes" when nobody said so. */
+/**
+ * The result types of the client. A call returns either a decision or a failure, and a failure has no field
+ * that could be mistaken for "allowed".
+ */
 
-/** What one rule says to a key. */
+/** A key's quota under one rule. */
 export interface Quota {
   readonly rule: string;
   readonly limit: number;
-  /** Cost that is left. */
+  /** The remaining quota, in units of cost. */
   readonly remaining: number;
-  /** When quota comes back, in milliseconds since 1970. */
+  /** When the quota resets, as Unix time in milliseconds. */
   readonly resetAtMs: number;
 }
 
-/** A decision of the limiter. */
-interface Decided {
-  /** The rule that denied, else the one that was asked for. */
+/** The fields that all decisions of the limiter have. */
+interface DecisionFields {
+  /** The rule that rejected the request, or else the requested rule. */
   readonly rule: string;
-  /** `credit`, `owner`, `blocked`, or `degraded`: the owner was not reached, and the rule's `on_failure` decided. */
+  /**
+   * What made the decision: `credit` (the isolate, locally), `owner` (the key's Durable Object), `blocked` (a
+   * known block), or `degraded` (the owner was unreachable, so the rule's `on_failure` applied).
+   */
   readonly how: string;
   readonly limit: number;
-  /** Cost that is left; `undefined` where nobody is told, as under a shadow rule. */
+  /** The remaining quota, in units of cost. `undefined` if the rule does not report it, as in shadow mode. */
   readonly remaining: number | undefined;
-  /** When quota comes back, in milliseconds since 1970; `undefined` where nobody is told. */
+  /** When the quota resets, as Unix time in milliseconds. `undefined` if the rule does not report it. */
   readonly resetAtMs: number | undefined;
-  /** Only of several rules that were asked together: what each says. */
+  /** The quota under each rule. Set only for a request under several rules. */
   readonly quotas?: readonly Quota[];
 }
 
-export interface Admitted extends Decided {
+export interface Admitted extends DecisionFields {
   readonly kind: "admitted";
-  /** Of a request that holds its cost: what `settle` wants. */
+  /** Set if the request reserved its cost. Pass it to `settle`. */
   readonly receipt?: string;
 }
 
-/** A turn that has come. */
+/** A successful `acquire`. The cost is reserved until the receipt is settled or the reservation expires. */
 export interface Turn extends Admitted {
   readonly receipt: string;
 }
 
-export interface Denied extends Decided {
+export interface Denied extends DecisionFields {
   readonly kind: "denied";
-  /** Seconds until trying again may help; `undefined` where waiting does not. */
+  /** Seconds until a retry may succeed. `undefined` if waiting does not help. */
   readonly retryAfterSeconds: number | undefined;
-  /** Of a turn that was waited for: `acquire` goes on with it in the same place, within a minute. */
+  /**
+   * Set if `acquire` stopped waiting while the request was still queued. Pass it to `acquire` within a minute
+   * to keep the position in the queue.
+   */
   readonly ticket?: string;
 }
 
-/** Why there is no answer. */
+/** Why a call failed. */
 export type Reason =
-  /** None in time. The limiter may have counted the request all the same. */
+  /** No response arrived in time. The limiter may still have counted the request. */
   | "timeout"
-  /** No connection, or it broke. */
+  /** The connection could not be established, or was lost. */
   | "unreachable"
-  /** The token is not the right one, or the Worker has none, or the API is not at this URL: it does not say which. */
+  /**
+   * The token is wrong, the Worker has no token, or the API is not at this URL. The API does not reveal
+   * which.
+   */
   | "unauthorized"
-  /** The limiter does not understand, or has no such rule. */
+  /** The request is invalid, or names an unknown rule. */
   | "bad-request"
-  /** Only of `changeRule`: somebody else's change stands, or many clients would be denied. The message says which. */
+  /**
+   * Only for `changeRule`: another operator's change is in force, or many clients would be rejected. The
+   * message says which.
+   */
   | "unconfirmed"
-  /** It failed, or could not reach whom it had to, or its answer makes no sense. */
+  /** The limiter failed, could not reach a Durable Object, or sent an invalid response. */
   | "server";
 
 export interface Failed {
@@ -67,29 +82,32 @@ export interface Failed {
 
 export type Outcome = Admitted | Denied | Failed;
 
-/** What comes of a command: it is done, or not. */
+/** The result of a command that returns no data. */
 export type Done = { readonly kind: "done" } | Failed;
 
-/** What came of a settlement. `isFound` is false if it was settled before, or not in time. */
+/** The result of `settle`. `isFound` is false if the reservation was already settled or has expired. */
 export type Settled = { readonly kind: "settled"; readonly isFound: boolean } | Failed;
 
-/** What one client used in one period. */
+/** One client's usage in one period. */
 export interface Used {
   readonly key: string;
-  /** The beginning of the period: ISO 8601, by UTC. */
+  /** The start of the period, as ISO 8601 in UTC. */
   readonly from: string;
   readonly admitted: number;
   readonly denied: number;
 }
 
-/** `differs`: periods of which the collectors say different things; null if only one could be asked. */
+/**
+ * The result of `usage`. Usage is stored by two independent collectors. `differs` lists the periods on which
+ * they disagree, and is null if only one was reachable.
+ */
 export type Usage =
   | { readonly kind: "usage"; readonly usage: readonly Used[]; readonly differs: readonly string[] | null }
   | Failed;
 
 /**
- * Whether to go on with a request. Where there is no decision the caller's word holds: `"open"` goes on, `"closed"`
- * does not.
+ * Returns whether to proceed with a request. If the call failed, `whenFailed` decides: `"open"` proceeds
+ * (fail open), and `"closed"` does not (fail closed).
  */
 export function admittedOr(outcome: Outcome, whenFailed: "open" | "closed"): boolean {
   if (outcome.kind === "failed") return whenFailed === "open";

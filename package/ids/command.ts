@@ -1,23 +1,23 @@
 /** `npx --no-install onecount ids`: gives the rules of an existing project stable ids, and keeps their counters. */
 import { resolve } from "node:path";
-import { quote, visible } from "../../shared/quote.ts";
+import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { RuleIdEntry } from "../../shared/rules/rule-ids.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { findIdsSizeProblems } from "../check/rule-ids.ts";
 import { readSource, type Source } from "../check/source.ts";
-import { type Scope, scopesIn } from "../check/worker-config.ts";
-import { fail, options } from "../cli/cli.ts";
-import { builtFor, defaultFile } from "../cli/wrangler-place.ts";
+import { readScopes, type Scope } from "../check/worker-config.ts";
+import { fail, parseOptions } from "../cli/cli.ts";
+import { findGeneratedConfig, getDefaultConfigFile } from "../cli/wrangler-files.ts";
 import type { ConfigChange } from "../init/config-change.ts";
 import { editConfig } from "../init/edit-config.ts";
-import { writeAll } from "../init/files.ts";
-import { diffOf } from "../init/words.ts";
-import { type Deployed, fetchDeployed } from "./deployed.ts";
+import { writeChanges } from "../init/files.ts";
+import { formatDiff } from "../init/messages.ts";
+import { type DeployedRules, fetchDeployed } from "./deployed.ts";
 import { formatEntry, formatEntryLine, formatTime } from "./entry.ts";
 import { planFromDeployed, planFromFiles } from "./plan.ts";
 import { chooseProject, describeScope, type Project, readProject } from "./project.ts";
 
-const help = (usage: string): string => `Usage: ${usage} [FILE] [--env NAME] [--url URL] [--dry-run]
+const buildHelp = (usage: string): string => `Usage: ${usage} [FILE] [--env NAME] [--url URL] [--dry-run]
 
 Adds the variable RULE_IDS to a Worker's configuration. With it, a rule keeps its counters, bans and overrides when you edit
 it, unless you change its name or how it counts. The variable records the ids that the rules have now, so nothing is reset.
@@ -36,19 +36,19 @@ Options:
 
 Exit code: 0 if the rules have stable ids. Otherwise 1, and the file is unchanged.`;
 
-/** The change of one environment. */
+/** The changes to one environment. */
 interface Update {
   readonly project: Project;
   /** The entries to add or replace. */
   readonly entries: ReadonlyMap<string, RuleIdEntry>;
 }
 
-/** Runs the command and returns the exit code. Only within `runCli`. */
+/** Runs the command and returns the exit code. Call it only inside `runCli`. */
 export async function addRuleIds(args: string[], usage: string): Promise<number> {
   const spec = { env: { type: "string" }, url: { type: "string" }, "dry-run": { type: "boolean" } } as const;
-  const { values, positionals } = options(spec, help(usage), 1, args);
-  const [file = defaultFile()] = positionals;
-  if (resolve(file) === builtFor("."))
+  const { values, positionals } = parseOptions(spec, buildHelp(usage), 1, args);
+  const [file = getDefaultConfigFile()] = positionals;
+  if (resolve(file) === findGeneratedConfig("."))
     fail(`${file} is written by a build. Name the configuration that it is built from`);
   const source = readSource(file);
   if (source.rulesIn !== undefined)
@@ -67,10 +67,10 @@ export async function addRuleIds(args: string[], usage: string): Promise<number>
     return 0;
   }
   const change = { file, before: source.text, after: editSource(source, updates) };
-  console.log(diffOf(change));
-  for (const note of new Set(updates.flatMap(explainUpdate))) console.log(`note: ${visible(note)}`);
+  console.log(formatDiff(change));
+  for (const note of new Set(updates.flatMap(explainUpdate))) console.log(`note: ${escapeUnsafe(note)}`);
   if (values["dry-run"]) return 0;
-  writeAll([change]);
+  writeChanges([change]);
   console.log(
     `${file}: stable ids are set for ${updates.map(({ project }) => describeScope(project.scope)).join(", ")}.`,
   );
@@ -83,9 +83,10 @@ export async function addRuleIds(args: string[], usage: string): Promise<number>
 
 function readProjects(source: Source, env: string | undefined, now: EpochMs): readonly Project[] {
   if (env !== undefined) return [chooseProject(source, env, now)];
-  // Environments inherit the previews of the top level, which are in the file once.
+  // Environments inherit the top level's preview settings. Those appear only once in the file, so remove the
+  // duplicates.
   const scopes = new Map(
-    scopesIn(source.config)
+    readScopes(source.config)
       .map((scope) => [scope.at.join("\n"), scope] as const)
       .reverse(),
   );
@@ -99,11 +100,11 @@ function readProjects(source: Source, env: string | undefined, now: EpochMs): re
 function planUpdate(
   { file }: Source,
   project: Project,
-  deployed: Deployed | undefined,
+  deployed: DeployedRules | undefined,
   now: EpochMs,
 ): Update | undefined {
-  const refuse = (why: string): never =>
-    fail(visible(`${file} is unchanged. In ${describeScope(project.scope)}, ${why}`));
+  const refuse = (reason: string): never =>
+    fail(escapeUnsafe(`${file} is unchanged. In ${describeScope(project.scope)}, ${reason}`));
   const [problem] = project.problems;
   if (problem !== undefined) refuse(`fix this first: ${problem}`);
   if (project.ids !== undefined && deployed === undefined) return undefined;
@@ -117,16 +118,16 @@ function planUpdate(
   return entries.size === 0 ? undefined : { project, entries };
 }
 
-/** True if the project's RULE_IDS already leads to the counters that this entry names. */
-function isInEffect({ ids }: Project, name: string, wanted: RuleIdEntry, now: EpochMs): boolean {
-  const own = ids?.entries.get(name);
-  if (own === undefined)
-    return wanted.plans.size === 0 && ids?.deriveId(name, wanted.shape) === wanted.version;
-  const isMerged = own.mergeAt !== undefined && own.mergeAt <= now;
-  const keepsPlans = [...wanted.plans].every(
-    ([plan, version]) => !isMerged && own.plans.get(plan) === version,
+/** True if the project's RULE_IDS already resolves to the same counters as this entry. */
+function isInEffect({ ids }: Project, name: string, expected: RuleIdEntry, now: EpochMs): boolean {
+  const current = ids?.entries.get(name);
+  if (current === undefined)
+    return expected.plans.size === 0 && ids?.deriveId(name, expected.shape) === expected.version;
+  const isMerged = current.mergeAt !== undefined && current.mergeAt <= now;
+  const keepsPlans = [...expected.plans].every(
+    ([plan, version]) => !isMerged && current.plans.get(plan) === version,
   );
-  return own.version === wanted.version && own.shape === wanted.shape && keepsPlans;
+  return current.version === expected.version && current.shape === expected.shape && keepsPlans;
 }
 
 function editSource({ file, text = "", format }: Source, updates: readonly Update[]): string {
@@ -164,7 +165,8 @@ function listChanges(
 
 function printEntries({ project, entries }: Update, format: Source["format"]): void {
   console.error(`RULE_IDS for ${describeScope(project.scope)}:`);
-  for (const [name, entry] of entries) console.error(`  ${visible(formatEntryLine(name, entry, format))}`);
+  for (const [name, entry] of entries)
+    console.error(`  ${escapeUnsafe(formatEntryLine(name, entry, format))}`);
 }
 
 function explainUpdate({ project, entries }: Update): readonly string[] {

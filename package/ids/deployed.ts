@@ -1,18 +1,18 @@
-/** Asks a deployed Worker of this or an older release for its rules and its health. */
-import { quote, visible } from "../../shared/quote.ts";
+/** Fetches the rules and the health of a deployed Worker, which may run this release or an older one. */
+import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
-import type { LiveRule, SignedChange } from "../../shared/telemetry/live.ts";
+import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
 import { fail } from "../cli/cli.ts";
-import { exchange, type Fetch } from "../client/exchange.ts";
+import { type Fetch, sendRequest } from "../client/http.ts";
 
 /** The Worker waits up to 5 s for a hub. */
 const TIMEOUT_MS = 10_000;
 
 /** The response to `GET /v1/rules?details`. */
-export interface Deployed {
+export interface DeployedRules {
   readonly rules: readonly LiveRule[];
   /** `null` if the Worker did not reach its hub. Releases without temporary changes leave it out. */
-  readonly changes?: readonly SignedChange[] | null;
+  readonly changes?: readonly AttributedRuleChange[] | null;
   /** Releases without RULE_IDS leave it out. */
   readonly details?: DeploymentDetails;
 }
@@ -21,18 +21,26 @@ export interface Deployed {
 async function get(url: string, path: string, send: Fetch = fetch): Promise<unknown> {
   if (!/^https?:\/\/[^/]/.test(url))
     fail(`--url ${quote(url)}: allowed is the address of the API, such as https://example.com/_onecount`);
-  // An option would show the token to every user of the machine.
+  // The token comes from the environment, because a command-line option would be visible to every user of the
+  // machine.
   const token =
     process.env.ONECOUNT_TOKEN ||
     fail("--url needs the Worker's VIEW_TOKEN or ADMIN_TOKEN in ONECOUNT_TOKEN");
-  const address = url.replace(/\/+$/, "") + path;
-  const request = { fetch: send, url: address, token, timeoutMs: TIMEOUT_MS, method: "GET", body: undefined };
-  const reply = await exchange(request);
-  return reply.kind === "failed" ? fail(`${address}: ${visible(reply.message)}`) : reply.json;
+  const endpoint = url.replace(/\/+$/, "") + path;
+  const request = {
+    fetch: send,
+    url: endpoint,
+    token,
+    timeoutMs: TIMEOUT_MS,
+    method: "GET",
+    body: undefined,
+  };
+  const response = await sendRequest(request);
+  return response.kind === "failed" ? fail(`${endpoint}: ${escapeUnsafe(response.message)}`) : response.json;
 }
 
-export async function fetchDeployed(url: string): Promise<Deployed> {
-  const deployed = ((await get(url, "/v1/rules?details")) ?? {}) as Deployed;
+export async function fetchDeployed(url: string): Promise<DeployedRules> {
+  const deployed = ((await get(url, "/v1/rules?details")) ?? {}) as DeployedRules;
   if (!Array.isArray(deployed.rules))
     fail(`${url}: the answer has no rules; is this the address of the API?`);
   return deployed;
@@ -40,12 +48,12 @@ export async function fetchDeployed(url: string): Promise<Deployed> {
 
 /** The regions whose hubs the Worker cannot reach. Every release reports them in its metrics. */
 export async function fetchUnreachableHubs(url: string): Promise<readonly string[]> {
-  const asJson: Fetch = async (address, init) => {
-    const response = await fetch(address, init);
+  const fetchTextAsJson: Fetch = async (endpoint, init) => {
+    const response = await fetch(endpoint, init);
     const text = await response.text();
     return { status: response.status, text: async () => (response.ok ? JSON.stringify(text) : text) };
   };
-  const metrics = String(await get(url, "/metrics", asJson));
+  const metrics = String(await get(url, "/metrics", fetchTextAsJson));
   return Array.from(
     metrics.matchAll(/^onecount_hub_up\{region="(\w+)".*\} 0\b/gm),
     ([, region = ""]) => region,

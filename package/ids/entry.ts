@@ -1,12 +1,12 @@
 /** Writes the entries of RULE_IDS, which shared/rules/rule-ids.ts reads. */
-import { calendarWindow } from "../../shared/calendar.ts";
+import { getCalendarWindow } from "../../shared/calendar.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
 import { hashShape, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import type { Source } from "../check/source.ts";
-import { tomlKey, tomlText } from "../init/toml-text.ts";
+import { formatTomlKey, formatTomlValue } from "../init/toml-text.ts";
 
-/** `2027-01-01T00:00:00Z`. */
+/** Formats a time such as `2027-01-01T00:00:00Z`. */
 export const formatTime = (time: number): string => new Date(time).toISOString().replace(/\.\d+/, "");
 
 /** The entry as it is written in RULE_IDS. */
@@ -23,16 +23,17 @@ export function formatEntry({ version, shape, plans, mergeAt }: RuleIdEntry): un
 /** The entry as a line to paste into a configuration. */
 export const formatEntryLine = (name: string, entry: RuleIdEntry, format: Source["format"]): string =>
   format === "toml"
-    ? `${tomlKey(name)} = ${tomlText(formatEntry(entry))}`
+    ? `${formatTomlKey(name)} = ${formatTomlValue(formatEntry(entry))}`
     : `${JSON.stringify(name)}: ${JSON.stringify(formatEntry(entry))}`;
 
-/** The entry under which a rule keeps the counters that it has. */
+/** Builds the entry that lets a rule keep its current counters. */
 export function buildEntry(rule: CounterIdentity, now: EpochMs): RuleIdEntry {
   const { version, shape, hasBans } = rule;
-  const plans = new Map(Object.entries(rule.plans).filter(([, own]) => own !== version));
+  const plans = new Map(Object.entries(rule.plans).filter(([, planVersion]) => planVersion !== version));
   const entry = { version, shape: hashShape(shape), plans };
-  // At the start of a calendar window all counters are at 0. A ban from `block_for` outlasts it, and is stored under the plan.
+  // Plans can be merged at the start of a calendar window, when all counters are 0. That is not safe with
+  // `block_for`, because an automatic ban outlasts the window and is stored under the plan.
   if (plans.size === 0 || shape.calendar === undefined || hasBans || variesPerRequest(rule.plansBy))
     return entry;
-  return { ...entry, mergeAt: calendarWindow(shape.calendar, now).end };
+  return { ...entry, mergeAt: getCalendarWindow(shape.calendar, now).end };
 }

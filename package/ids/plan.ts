@@ -1,10 +1,13 @@
-/** Decides which entries RULE_IDS needs so that one environment keeps all its state. Refuses where that cannot be known. */
+/**
+ * Works out which entries RULE_IDS needs so that one environment keeps all its state. Returns a refusal if
+ * that cannot be determined.
+ */
 import { quote } from "../../shared/quote.ts";
 import type { CounterIdentity, DeploymentDetails } from "../../shared/rules/counter-identity.ts";
 import type { RuleIdEntry } from "../../shared/rules/rule-ids.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import { count } from "../cli/columns.ts";
-import type { Deployed } from "./deployed.ts";
+import { formatCount } from "../cli/columns.ts";
+import type { DeployedRules } from "./deployed.ts";
 import { buildEntry } from "./entry.ts";
 import type { Project } from "./project.ts";
 import { isSameContent, listStoredRules, type StoredRule } from "./stored.ts";
@@ -14,23 +17,24 @@ export type IdPlan =
   /** Why no entries can be written, and what to do. */
   | { readonly refusal: string };
 
-const USE_FILE =
+const USE_FILE_ADVICE =
   'move the rules unchanged into a JSON file that the code imports, and pass that as "rules" outside of any function';
-const UPGRADE =
+const UPGRADE_ADVICE =
   "Deploy this release without RULE_IDS and without editing the rules, which keeps all counters, and run this again";
 
-/** Takes the project's rules to be the deployed ones. */
+/** Assumes that the project's rules are the deployed ones. */
 export function planFromFiles({ rules, unreadable, uncertain }: Project, now: EpochMs): IdPlan {
-  const why = unreadable ?? uncertain;
-  if (why === undefined) return planEntries(rules, now);
+  const reason = unreadable ?? uncertain;
+  if (reason === undefined) return planEntries(rules, now);
   return {
-    refusal: `${why}, so only the deployed Worker knows the versions. Run this again with --url and the URL of its API. Without an API, ${USE_FILE}`,
+    refusal: `${reason}, so only the deployed Worker knows the versions. Run this again with --url and the URL of its API. Without an API, ${USE_FILE_ADVICE}`,
   };
 }
 
-export function planFromDeployed(project: Project, deployed: Deployed, now: EpochMs): IdPlan {
+export function planFromDeployed(project: Project, deployed: DeployedRules, now: EpochMs): IdPlan {
   const { details } = deployed;
-  const refusal = details === undefined ? refuseOldRelease(project) : refuseUnseen(project, details);
+  const refusal =
+    details === undefined ? checkOldRelease(project) : checkUnreportedLimiters(project, details);
   if (refusal !== undefined) return { refusal };
   const stored = listStoredRules(deployed, project);
   const unknown = stored.find(({ shape }) => shape === undefined);
@@ -43,31 +47,36 @@ export function planFromDeployed(project: Project, deployed: Deployed, now: Epoc
   );
   // An older release reports only the limiter that serves its API.
   const unreported = project.rulesWithoutIds.filter(
-    (own) => details === undefined && !known.some(({ name }) => name === own.name),
+    (projectRule) => details === undefined && !known.some(({ name }) => name === projectRule.name),
   );
   if (unreported.length > 0 && project.uncertain !== undefined)
-    return { refusal: `${project.uncertain}, and the deployed release reports only one limiter. ${UPGRADE}` };
+    return {
+      refusal: `${project.uncertain}, and the deployed release reports only one limiter. ${UPGRADE_ADVICE}`,
+    };
   return planEntries([...known, ...unreported], now);
 }
 
-/** The name of a deployed rule in the project, where it may have been renamed since. */
+/**
+ * Returns the name that a deployed rule has in the project, where it may have been renamed since the deploy.
+ */
 function findCurrentName(
   { name, version }: Pick<StoredRule, "name" | "version">,
   stored: readonly StoredRule[],
   { rules, rulesWithoutIds }: Project,
 ): string {
-  if (rules.some((own) => own.name === name)) return name;
-  const isHeir = (own: CounterIdentity): boolean =>
-    isSameContent(own.version, version, name) && !stored.some((other) => other.name === own.name);
-  return [...rules, ...rulesWithoutIds].find(isHeir)?.name ?? name;
+  if (rules.some((projectRule) => projectRule.name === name)) return name;
+  const isSuccessor = (projectRule: CounterIdentity): boolean =>
+    isSameContent(projectRule.version, version, name) &&
+    !stored.some((other) => other.name === projectRule.name);
+  return [...rules, ...rulesWithoutIds].find(isSuccessor)?.name ?? name;
 }
 
-const refuseOldRelease = ({ unreadable, rulesWithoutIds }: Project): string | undefined =>
+const checkOldRelease = ({ unreadable, rulesWithoutIds }: Project): string | undefined =>
   unreadable === undefined
     ? findNameClash(rulesWithoutIds)
-    : `${unreadable}, and the deployed release does not report how its rules count. ${UPGRADE}`;
+    : `${unreadable}, and the deployed release does not report how its rules count. ${UPGRADE_ADVICE}`;
 
-function refuseUnseen(
+function checkUnreportedLimiters(
   { optionCount, unreadable }: Project,
   { limiters }: DeploymentDetails,
 ): string | undefined {
@@ -76,7 +85,7 @@ function refuseUnseen(
     ({ hasOwnRules, isCreatedInRequest }) => hasOwnRules && !(isCreatedInRequest && unreadable !== undefined),
   );
   if (reported.length >= optionCount) return undefined;
-  return `the code passes "rules" in ${count(optionCount, "place")}, but the deployed Worker reports ${count(reported.length, "such limiter")}. It cannot report limiters that handlers create. Deploy the current code if it differs, and otherwise ${USE_FILE}`;
+  return `the code passes "rules" in ${formatCount(optionCount, "place")}, but the deployed Worker reports ${formatCount(reported.length, "such limiter")}. It cannot report limiters that handlers create. Deploy the current code if it differs, and otherwise ${USE_FILE_ADVICE}`;
 }
 
 function findNameClash(rules: readonly CounterIdentity[]): string | undefined {

@@ -3,12 +3,12 @@ import { quote } from "../../shared/quote.ts";
 import { type CounterIdentity, identifyCounters } from "../../shared/rules/counter-identity.ts";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import { parseRuleIds, RuleIds } from "../../shared/rules/rule-ids.ts";
-import { versionsApart } from "../../shared/rules/rule-versions.ts";
-import { formatVariable } from "../../shared/rules/variables.ts";
+import { createVersionResolver } from "../../shared/rules/rule-versions.ts";
+import { formatVariableProblem } from "../../shared/rules/variables.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import { readCode } from "../check/bundled.ts";
+import { analyzeCode } from "../check/bundled.ts";
 import type { Source } from "../check/source.ts";
-import { type Config, type Scope, scopesIn } from "../check/worker-config.ts";
+import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
 import { fail } from "../cli/cli.ts";
 import { findRuleOptions } from "./rule-options.ts";
 
@@ -17,7 +17,7 @@ export interface Project {
   readonly rules: readonly CounterIdentity[];
   /** The same rules as they would be without RULE_IDS. */
   readonly rulesWithoutIds: readonly CounterIdentity[];
-  /** False for an environment that limits nobody. */
+  /** False if the environment has no rules. */
   readonly hasRules: boolean;
   readonly ids: RuleIds | undefined;
   readonly problems: readonly string[];
@@ -25,17 +25,21 @@ export interface Project {
   readonly optionCount: number;
   /** Why the Worker may have more rules than these; `undefined` if it has none. */
   readonly unreadable: string | undefined;
-  /** Why the versions without ids depend on how the code runs; `undefined` if the files decide them. */
+  /**
+   * Why the rules' versions without RULE_IDS depend on how the code runs; `undefined` if the files alone
+   * determine them.
+   */
   readonly uncertain: string | undefined;
-  /** A sentence for each plan whose burst changes with ids. */
+  /** One message for each plan whose burst changes when RULE_IDS is added. */
   readonly rescaledPlans: readonly string[];
 }
 
 export function readProject(source: Source, scope: Scope, now: EpochMs): Project {
   const main = getEnvironment(source.config, scope.env).main ?? source.config.main;
-  const code = readCode({ ...source, config: { main } });
+  const code = analyzeCode({ ...source, config: { main } });
   const options = findRuleOptions(code);
-  // As in the Worker, rules from the code come before the variable, which replaces a file that is only a fallback.
+  // Use the same order as the Worker: rules from code come before the RULES variable. If the variable is set,
+  // it replaces a rules file that is only a fallback.
   const lists = [
     ...code.files
       .filter(({ isOption }) => isOption || scope.vars.RULES === undefined)
@@ -43,15 +47,15 @@ export function readProject(source: Source, scope: Scope, now: EpochMs): Project
       .filter((list) => !Array.isArray(list) || list.length > 0),
     ...(scope.vars.RULES === undefined ? [] : [scope.vars.RULES]),
   ];
-  const { ids, problems: wrongIds } = parseRuleIds(scope.vars.RULE_IDS, now);
-  const versions = versionsApart();
+  const { ids, problems: idProblems } = parseRuleIds(scope.vars.RULE_IDS, now);
+  const versions = createVersionResolver();
   const parsed = lists.map((list) => parseRules(list, versions, ids));
   const inCode = options.find(({ isFile }) => !isFile);
   const inFunction = options.find(({ isFile, isInFunction }) => isFile && isInFunction);
   const isVisible = code.files.length > 0 || (code.usesPackage === true && code.uncalled === undefined);
   const rulesWithoutIds = lists.flatMap((list) => identifyCounters(list, parseRules(list, versions).rules));
-  const alone = lists.flatMap((list) => identifyCounters(list, parseRules(list).rules));
-  const hasTwins = JSON.stringify(rulesWithoutIds) !== JSON.stringify(alone);
+  const parsedSeparately = lists.flatMap((list) => identifyCounters(list, parseRules(list).rules));
+  const hasDuplicates = JSON.stringify(rulesWithoutIds) !== JSON.stringify(parsedSeparately);
   return {
     scope,
     rules: parsed.flatMap(({ rules }, index) => identifyCounters(lists[index], rules)),
@@ -59,8 +63,8 @@ export function readProject(source: Source, scope: Scope, now: EpochMs): Project
     hasRules: lists.length > 0 || options.length > 0,
     ids,
     problems: [
-      ...parsed.flatMap((one) => (one.ok ? [] : one.problems.map(formatProblem))),
-      ...wrongIds.map(formatVariable),
+      ...parsed.flatMap((result) => (result.ok ? [] : result.problems.map(formatProblem))),
+      ...idProblems.map(formatVariableProblem),
     ],
     optionCount: options.length,
     unreadable:
@@ -72,19 +76,22 @@ export function readProject(source: Source, scope: Scope, now: EpochMs): Project
     uncertain:
       inFunction !== undefined
         ? `${inFunction.module} passes its rules inside a function`
-        : hasTwins
+        : hasDuplicates
           ? "two lists have equal rules under different names"
           : undefined,
     rescaledPlans: lists.flatMap(findRescaledPlans),
   };
 }
 
-/** The environment `env`. Without one, the top level, or else the only environment that has rules. */
+/**
+ * Reads the environment `env`. Without `env`, reads the top level if it has rules, and otherwise the only
+ * environment that has rules.
+ */
 export function chooseProject(source: Source, env: string | undefined, now: EpochMs): Project {
-  const scopes = scopesIn(source.config).filter(({ isPreview }) => !isPreview);
-  const wanted = scopes.find((scope) => scope.env === env);
-  if (wanted === undefined) return fail(`there is no environment ${quote(env)} in ${source.file}`);
-  const project = readProject(source, wanted, now);
+  const scopes = readScopes(source.config).filter(({ isPreview }) => !isPreview);
+  const selectedScope = scopes.find((scope) => scope.env === env);
+  if (selectedScope === undefined) return fail(`there is no environment ${quote(env)} in ${source.file}`);
+  const project = readProject(source, selectedScope, now);
   if (project.hasRules || env !== undefined) return project;
   const others = scopes.map((scope) => readProject(source, scope, now)).filter(({ hasRules }) => hasRules);
   if (others.length > 1)

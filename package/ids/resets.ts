@@ -8,32 +8,38 @@ import { buildEntry, formatEntryLine, formatTime } from "./entry.ts";
 import type { Project } from "./project.ts";
 import { isSameContent, type StoredRule } from "./stored.ts";
 
-export interface Finding {
-  /** What was found, as a word for programs. */
+export interface ResetFinding {
+  /** A machine-readable code for the finding. */
   readonly kind: string;
   readonly rule?: string;
   readonly text: string;
 }
 
-export interface Findings {
-  readonly warnings: readonly Finding[];
+export interface ResetFindings {
+  readonly warnings: readonly ResetFinding[];
   readonly notes: readonly string[];
 }
 
-const OPT_IN = "npx --no-install onecount ids --url";
+const OPT_IN_COMMAND = "npx --no-install onecount ids --url";
 
-/** The fields of a rule, as users write them, that differ between the deployed and the project's shape. */
-export function findShapeChanges(deployed: Partial<CounterShape>, own: CounterShape): readonly string[] {
+/**
+ * Lists the rule fields, by their configuration names, in which the deployed shape differs from the
+ * project's.
+ */
+export function findShapeChanges(
+  deployed: Partial<CounterShape>,
+  projectShape: CounterShape,
+): readonly string[] {
   const describe = (shape: Partial<CounterShape>) => ({
     key: shape.key?.join(),
     ipv6_prefix: shape.ipv6Prefix,
-    [own.atOnce ? "hold_max" : "window"]: shape.calendar?.unit ?? shape.window,
+    [projectShape.atOnce ? "hold_max" : "window"]: shape.calendar?.unit ?? shape.window,
     time_zone: shape.calendar?.timeZone,
     algorithm: shape.atOnce ? "concurrent" : shape.algorithm,
     align: shape.align,
     owners: shape.owners,
   });
-  const after: Record<string, unknown> = describe(own);
+  const after: Record<string, unknown> = describe(projectShape);
   return Object.entries(describe(deployed))
     .filter(([field, value]) => value !== undefined && after[field] !== undefined && value !== after[field])
     .map(([field]) => field);
@@ -47,87 +53,100 @@ export class ResetFinder {
 
   constructor(project: Project, stored: readonly StoredRule[], format: Source["format"], now: EpochMs) {
     this.#project = project;
-    // A candidate denies nothing, so its counters are no loss.
+    // A candidate never rejects a request, so resetting its counters does no harm.
     this.#stored = stored.filter(({ isCandidate }) => !isCandidate);
     this.#format = format;
     this.#now = now;
   }
 
-  find(): Findings {
+  find(): ResetFindings {
     const found = this.#stored.map((rule) => this.#compare(rule));
     return {
-      warnings: found.filter((one) => typeof one === "object"),
-      notes: found.filter((one) => typeof one === "string"),
+      warnings: found.filter((result) => typeof result === "object"),
+      notes: found.filter((result) => typeof result === "string"),
     };
   }
 
-  #isKept(own: string, deployed: string, name: string): boolean {
+  #keepsCounters(projectVersion: string, deployed: string, name: string): boolean {
     const { ids, uncertain } = this.#project;
     return (
-      own === deployed || (ids === undefined && uncertain !== undefined && isSameContent(own, deployed, name))
+      projectVersion === deployed ||
+      (ids === undefined && uncertain !== undefined && isSameContent(projectVersion, deployed, name))
     );
   }
 
   /** Returns a warning, a note, or nothing. */
-  #compare(stored: StoredRule): Finding | string | undefined {
+  #compare(stored: StoredRule): ResetFinding | string | undefined {
     const { name, version } = stored;
-    const keeping = this.#project.rules.filter((own) => this.#isKept(own.version, version, name));
-    const named = this.#project.rules.find((own) => own.name === name);
-    // Without ids, equal rules get their versions by position. The counters would then go to the wrong rule.
-    const heir = keeping.find((own) => own.name === name) ?? keeping.find((own) => this.#isNew(own));
-    if (heir !== undefined) return this.#comparePlans(stored, heir) ?? this.#compareNames(stored, heir);
-    return named === undefined ? this.#explainMissing(stored) : reset(name, this.#explainEdit(stored, named));
+    const sameCounters = this.#project.rules.filter((projectRule) =>
+      this.#keepsCounters(projectRule.version, version, name),
+    );
+    const sameName = this.#project.rules.find((projectRule) => projectRule.name === name);
+    // Without RULE_IDS, identical rules get their versions by position, so the counters could go to the wrong
+    // rule. Only a rule with the same name, or a new rule, counts as the successor.
+    const successor =
+      sameCounters.find((projectRule) => projectRule.name === name) ??
+      sameCounters.find((projectRule) => this.#isNew(projectRule));
+    if (successor !== undefined)
+      return this.#comparePlans(stored, successor) ?? this.#compareNames(stored, successor);
+    return sameName === undefined
+      ? this.#explainMissing(stored)
+      : buildResetFinding(name, this.#explainEdit(stored, sameName));
   }
 
   #isNew({ name, isCandidate }: CounterIdentity): boolean {
     return !isCandidate && !this.#stored.some((other) => other.name === name);
   }
 
-  #compareNames({ name, hasUsage }: StoredRule, heir: CounterIdentity): Finding | string | undefined {
-    if (heir.name === name) return undefined;
-    const text = `it is renamed to ${quote(heir.name)} and keeps its counters`;
+  #compareNames(
+    { name, hasUsage }: StoredRule,
+    successor: CounterIdentity,
+  ): ResetFinding | string | undefined {
+    if (successor.name === name) return undefined;
+    const text = `it is renamed to ${quote(successor.name)} and keeps its counters`;
     if (!hasUsage) return `rule ${quote(name)}: ${text}`;
     return { kind: "reset", rule: name, text: `${text}, but its usage records stay under the old name` };
   }
 
-  #comparePlans(stored: StoredRule, own: CounterIdentity): Finding | undefined {
+  #comparePlans(stored: StoredRule, projectRule: CounterIdentity): ResetFinding | undefined {
     const lost = Object.entries(stored.plans).flatMap(([plan, version]) => {
-      const next = Object.hasOwn(own.plans, plan) ? own.plans[plan] : undefined;
-      return this.#isKept(next ?? own.version, version, stored.name) ? [] : [plan];
+      const next = Object.hasOwn(projectRule.plans, plan) ? projectRule.plans[plan] : undefined;
+      return this.#keepsCounters(next ?? projectRule.version, version, stored.name) ? [] : [plan];
     });
     if (lost.length === 0) return undefined;
     const plans = `${lost.length === 1 ? "plan" : "plans"} ${lost.map(quote).join(", ")}`;
-    const text = `a deploy would reset the counters and automatic bans of the ${plans}, because ${this.#explainPlans(stored, own, lost)}`;
+    const text = `a deploy would reset the counters and automatic bans of the ${plans}, because ${this.#explainPlans(stored, projectRule, lost)}`;
     return { kind: "reset", rule: stored.name, text };
   }
 
-  #explainPlans(stored: StoredRule, own: CounterIdentity, lost: readonly string[]): string {
-    if (lost.every((plan) => !Object.hasOwn(own.plans, plan))) return "the project no longer lists them";
+  #explainPlans(stored: StoredRule, projectRule: CounterIdentity, lost: readonly string[]): string {
+    if (lost.every((plan) => !Object.hasOwn(projectRule.plans, plan)))
+      return "the project no longer lists them";
     if (this.#project.ids === undefined) return this.#explainNoIds(stored);
-    const { mergeAt } = this.#project.ids.entries.get(own.name) ?? {};
-    const why =
+    const { mergeAt } = this.#project.ids.entries.get(projectRule.name) ?? {};
+    const reason =
       mergeAt !== undefined && mergeAt <= this.#now
         ? `merge_at (${formatTime(mergeAt)}) passed before its entry was deployed`
         : "its entry in RULE_IDS does not have their deployed versions";
-    return `${why}. ${this.#adviseEntry(stored, own)}`;
+    return `${reason}. ${this.#adviseEntry(stored, projectRule)}`;
   }
 
-  #explainEdit(stored: StoredRule, own: CounterIdentity): string {
-    if (stored.isEmptyBucket && own.stableId)
+  #explainEdit(stored: StoredRule, projectRule: CounterIdentity): string {
+    if (stored.isEmptyBucket && projectRule.stableId)
       return "it is a token bucket with a limit of 0, which is counted as a sliding window until it has a stable id";
-    const changes = findShapeChanges(stored.reported, own.shape);
+    const changes = findShapeChanges(stored.reported, projectRule.shape);
     if (changes.length > 0) return `it counts differently (${changes.join(", ")})`;
     if (this.#project.ids === undefined) return this.#explainNoIds(stored);
-    return `RULE_IDS does not give it its deployed id. ${this.#adviseEntry(stored, own)}`;
+    return `RULE_IDS does not give it its deployed id. ${this.#adviseEntry(stored, projectRule)}`;
   }
 
   #explainNoIds({ stableId }: StoredRule): string {
     return stableId
-      ? `the deployed Worker has the variable RULE_IDS and the project does not. Restore it, or run: ${OPT_IN} URL`
-      : `it was edited and has no stable id. To keep its state, first run: ${OPT_IN} URL`;
+      ? `the deployed Worker has the variable RULE_IDS and the project does not. Restore it, or run: ${OPT_IN_COMMAND} URL`
+      : `it was edited and has no stable id. To keep its state, first run: ${OPT_IN_COMMAND} URL`;
   }
 
-  #explainMissing(stored: StoredRule): Finding | string {
+  #explainMissing(stored: StoredRule): ResetFinding | string {
     const { name, reported } = stored;
     const { rules, unreadable, ids } = this.#project;
     if (unreadable !== undefined)
@@ -135,42 +154,48 @@ export class ResetFinder {
         this.#compareUnreadable(stored) ??
         `edits of the rule ${quote(name)} were not checked, because ${unreadable}`
       );
-    const added = rules.filter((own) => this.#isNew(own));
+    const added = rules.filter((projectRule) => this.#isNew(projectRule));
     if (added.length === 0) return `rule ${quote(name)} is not in the project, so a deploy removes it`;
-    const alike = added.filter(({ shape }) => findShapeChanges(reported, shape).length === 0);
-    const advice = alike.map((own) => {
-      const how = ids === undefined ? `Run ${OPT_IN} URL first. ` : "";
-      return `. Was it renamed to ${quote(own.name)}? ${how}${this.#adviseEntry(stored, own)}`;
+    const sameShape = added.filter(({ shape }) => findShapeChanges(reported, shape).length === 0);
+    const advice = sameShape.map((projectRule) => {
+      const firstStep = ids === undefined ? `Run ${OPT_IN_COMMAND} URL first. ` : "";
+      return `. Was it renamed to ${quote(projectRule.name)}? ${firstStep}${this.#adviseEntry(stored, projectRule)}`;
     });
-    return reset(name, `the project has no rule of this name${advice.join("")}`);
+    return buildResetFinding(name, `the project has no rule of this name${advice.join("")}`);
   }
 
-  /** The code of a rule cannot be read, but RULE_IDS shows whether the rule would be reset even without an edit. */
-  #compareUnreadable(stored: StoredRule): Finding | undefined {
+  /**
+   * Handles a rule that is defined in code and cannot be read. RULE_IDS still shows whether a deploy would
+   * reset the rule even without an edit.
+   */
+  #compareUnreadable(stored: StoredRule): ResetFinding | undefined {
     const { name, version, shape, stableId } = stored;
     const { ids } = this.#project;
-    if (ids === undefined) return stableId ? reset(name, this.#explainNoIds(stored)) : undefined;
-    const written = ids.entries.get(name);
-    const entry = shape === undefined || written?.shape === hashShape(shape) ? written : undefined;
+    if (ids === undefined) return stableId ? buildResetFinding(name, this.#explainNoIds(stored)) : undefined;
+    const configured = ids.entries.get(name);
+    const entry = shape === undefined || configured?.shape === hashShape(shape) ? configured : undefined;
     const id = entry?.version ?? (shape && ids.deriveId(name, hashShape(shape)));
     const isMerged = entry?.mergeAt !== undefined && entry.mergeAt <= this.#now;
     const keepsPlans = Object.entries(stored.plans).every(
-      ([plan, own]) => own === ((isMerged ? undefined : entry?.plans.get(plan)) ?? id),
+      ([plan, planVersion]) => planVersion === ((isMerged ? undefined : entry?.plans.get(plan)) ?? id),
     );
     if (id === version && keepsPlans) return undefined;
-    return reset(name, `RULE_IDS does not give it, or its plans, the deployed id. Run: ${OPT_IN} URL`);
+    return buildResetFinding(
+      name,
+      `RULE_IDS does not give it, or its plans, the deployed id. Run: ${OPT_IN_COMMAND} URL`,
+    );
   }
 
-  #adviseEntry(stored: StoredRule, own: CounterIdentity): string {
-    const entry: RuleIdEntry = buildEntry({ ...stored, shape: own.shape }, this.#now);
+  #adviseEntry(stored: StoredRule, projectRule: CounterIdentity): string {
+    const entry: RuleIdEntry = buildEntry({ ...stored, shape: projectRule.shape }, this.#now);
     const condition =
       stored.shape === undefined ? ", provided that key, ipv6_prefix, align and owners are unchanged" : "";
-    return `This entry in RULE_IDS keeps its state${condition}: ${formatEntryLine(own.name, entry, this.#format)}`;
+    return `This entry in RULE_IDS keeps its state${condition}: ${formatEntryLine(projectRule.name, entry, this.#format)}`;
   }
 }
 
-const reset = (rule: string, why: string): Finding => ({
+const buildResetFinding = (rule: string, reason: string): ResetFinding => ({
   kind: "reset",
   rule,
-  text: `a deploy would reset its counters, bans and overrides, because ${why}`,
+  text: `a deploy would reset its counters, bans and overrides, because ${reason}`,
 });

@@ -1,14 +1,17 @@
 /** Finds the places where a Worker's code passes the option `rules`, and whether the rules there can be read from a JSON file. */
 import { readFileSync } from "node:fs";
 import { basename, relative } from "node:path";
-import type { Code } from "../check/bundled.ts";
-import { nameOf, readCode, type Tree } from "../init/code.ts";
+import type { CodeAnalysis } from "../check/bundled.ts";
+import { getSpecifierName, parseModule as readCode, type SyntaxTree } from "../init/code.ts";
 
-export interface RuleOption {
+export interface RulesOptionUse {
   readonly module: string;
   /** True if the value is an imported file of rules, unchanged. */
   readonly isFile: boolean;
-  /** A limiter that a handler creates has other versions than one that a module creates. Inside a function it may be either. */
+  /**
+   * A limiter created in a handler gets different rule versions from one created at module level. Code inside
+   * a function could be either.
+   */
   readonly isInFunction: boolean;
 }
 
@@ -19,15 +22,15 @@ interface Node {
 
 const IMPORTS_PACKAGE = /["']onecount(?:\/[\w-]+)?["']/;
 /** Options may be defined in a module that does not import the package. */
-const WRITES_RULE = /^(?=.*\blimit\b)(?=.*\b(?:window|hold_max)["']?\s*:)/s;
+const DEFINES_RULE = /^(?=.*\blimit\b)(?=.*\b(?:window|hold_max)["']?\s*:)/s;
 
-export function findRuleOptions({ modules = [], files }: Code): readonly RuleOption[] {
+export function findRuleOptions({ modules = [], files }: CodeAnalysis): readonly RulesOptionUse[] {
   const fileNames = files.map(({ source }) => basename(source.file));
   const isRulesFile = (from: string): boolean => fileNames.includes(basename(from));
   return modules.flatMap((path) => {
     const text = readFileSync(path, "utf8");
     const isRelevant =
-      IMPORTS_PACKAGE.test(text) || WRITES_RULE.test(text) || fileNames.some((name) => text.includes(name));
+      IMPORTS_PACKAGE.test(text) || DEFINES_RULE.test(text) || fileNames.some((name) => text.includes(name));
     if (!isRelevant || !/\brules\b/.test(text)) return [];
     const module = relative("", path);
     const tree = parseModule(path, text);
@@ -41,7 +44,7 @@ export function findRuleOptions({ modules = [], files }: Code): readonly RuleOpt
   });
 }
 
-function parseModule(path: string, text: string): Tree | undefined {
+function parseModule(path: string, text: string): SyntaxTree | undefined {
   try {
     return readCode(path, text);
   } catch (error) {
@@ -56,11 +59,11 @@ function findInNode(
   node: unknown,
   imported: readonly string[],
   isInFunction: boolean,
-): readonly Omit<RuleOption, "module">[] {
+): readonly Omit<RulesOptionUse, "module">[] {
   if (Array.isArray(node)) return node.flatMap((item) => findInNode(item, imported, isInFunction));
   if (!isNode(node)) return [];
   const properties = node.type === "ObjectExpression" ? (node.properties as readonly Node[]) : [];
-  const option = properties.find(({ key }) => isNode(key) && nameOf(key) === "rules");
+  const option = properties.find(({ key }) => isNode(key) && getSpecifierName(key) === "rules");
   const isInside = isInFunction || /Function|Method|ClassBody/.test(node.type);
   return [
     ...(option === undefined ? [] : [{ isFile: isImported(option.value, imported), isInFunction }]),
@@ -71,8 +74,8 @@ function findInNode(
 /** True for `file`, `file.rules`, and either with a type assertion. */
 function isImported(value: unknown, imported: readonly string[]): boolean {
   if (!isNode(value)) return false;
-  if (value.type === "Identifier") return imported.includes(nameOf(value));
+  if (value.type === "Identifier") return imported.includes(getSpecifierName(value));
   if (value.type === "MemberExpression")
-    return /^rules$/i.test(nameOf(value.property as Node)) && isImported(value.object, imported);
+    return /^rules$/i.test(getSpecifierName(value.property as Node)) && isImported(value.object, imported);
   return /^(?:TS\w+|Parenthesized)Expression$/.test(value.type) && isImported(value.expression, imported);
 }

@@ -1,9 +1,9 @@
-/** The rules whose counters a deployed Worker has stored, in one form for all releases. */
+/** The rules for which a deployed Worker has stored counters, normalized to one format for all releases. */
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
 import type { CounterShape } from "../../shared/rules/rule-ids.ts";
-import { versionHash } from "../../shared/rules/rule-versions.ts";
+import { hashVersion } from "../../shared/rules/rule-versions.ts";
 import type { LiveRule } from "../../shared/telemetry/live.ts";
-import type { Deployed } from "./deployed.ts";
+import type { DeployedRules } from "./deployed.ts";
 import type { Project } from "./project.ts";
 
 export interface StoredRule extends Omit<CounterIdentity, "shape"> {
@@ -12,7 +12,7 @@ export interface StoredRule extends Omit<CounterIdentity, "shape"> {
   readonly reported: Partial<CounterShape>;
 }
 
-export function listStoredRules({ rules, details }: Deployed, project: Project): readonly StoredRule[] {
+export function listStoredRules({ rules, details }: DeployedRules, project: Project): readonly StoredRule[] {
   if (details !== undefined) {
     const all = details.limiters.flatMap((limiter) => limiter.rules);
     // Several limiters may use one list.
@@ -24,18 +24,23 @@ export function listStoredRules({ rules, details }: Deployed, project: Project):
   return rules.filter(({ plan }) => plan === undefined).map((rule) => completeOldRule(rule, rules, project));
 }
 
-/** An older release does not report how a rule counts. But its version is a hash of that, so an equal version in the project shows it. */
+/**
+ * An older release does not report a rule's shape. The rule's version is a hash of its fields, though, so a
+ * project rule with the same version has the same shape.
+ */
 function completeOldRule(rule: LiveRule, all: readonly LiveRule[], project: Project): StoredRule {
   const { name, version, windowMs, calendar, algorithm, mode } = rule;
-  const twin = project.rulesWithoutIds.find((own) => isSameContent(own.version, version, name));
-  const named = twin ?? project.rules.find((own) => own.name === name);
+  const sameVersion = project.rulesWithoutIds.find((projectRule) =>
+    isSameContent(projectRule.version, version, name),
+  );
+  const sameName = sameVersion ?? project.rules.find((projectRule) => projectRule.name === name);
   const plans = new Map<string, string>();
-  for (const { name: other, plan, version: own, algorithm: counted } of all) {
+  for (const { name: ruleName, plan, version: planVersion, algorithm: planAlgorithm } of all) {
     // A plan with another algorithm is a bucket with a limit of 0, whose version cannot be kept.
-    if (other !== name || plan === undefined || counted !== algorithm) continue;
-    // An older release shows a pattern like a plain name. Patterns come last.
-    const isPlain = !plans.has(plan) && Object.hasOwn(named?.plans ?? {}, plan);
-    plans.set(!isPlain && plan.includes("*") ? `like:${plan}` : plan, own);
+    if (ruleName !== name || plan === undefined || planAlgorithm !== algorithm) continue;
+    // An older release reports a plan pattern in the same way as a plain plan name. Patterns come last.
+    const isPlain = !plans.has(plan) && Object.hasOwn(sameName?.plans ?? {}, plan);
+    plans.set(!isPlain && plan.includes("*") ? `like:${plan}` : plan, planVersion);
   }
   const isConcurrent = algorithm === "concurrent";
   const reported = {
@@ -48,17 +53,20 @@ function completeOldRule(rule: LiveRule, all: readonly LiveRule[], project: Proj
     name,
     version,
     stableId: false,
-    shape: twin?.shape,
-    reported: twin?.shape ?? reported,
+    shape: sameVersion?.shape,
+    reported: sameVersion?.shape ?? reported,
     plans: Object.fromEntries(plans),
-    plansBy: named?.plansBy,
-    hasBans: named?.hasBans ?? true,
+    plansBy: sameName?.plansBy,
+    hasBans: sameName?.hasBans ?? true,
     hasUsage: rule.usage === true,
     isCandidate: mode === "shadow" && name.endsWith(".candidate"),
-    isEmptyBucket: twin?.isEmptyBucket ?? false,
+    isEmptyBucket: sameVersion?.isEmptyBucket ?? false,
   };
 }
 
-/** True if a deployed version comes from the same fields. A limiter that a handler creates hashes the name in; see rule-versions.ts. */
-export const isSameContent = (own: string, deployed: string, name: string): boolean =>
-  own === deployed || versionHash(`${own}.${name}`) === deployed;
+/**
+ * True if a deployed version was hashed from the same fields. A limiter created in a handler also includes
+ * the rule's name in the hash; see rule-versions.ts.
+ */
+export const isSameContent = (projectVersion: string, deployed: string, name: string): boolean =>
+  projectVersion === deployed || hashVersion(`${projectVersion}.${name}`) === deployed;

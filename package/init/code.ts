@@ -1,65 +1,76 @@
-/** Reads a module's syntax tree, as far as it matters here: what it imports, and what it exports. */
+/** Parses a module and inspects its imports, exports and top-level declarations. */
 import { type ParseResult, type ParserPlugin, parse } from "@babel/parser";
 
-export type Tree = ParseResult;
-export type Statement = Tree["program"]["body"][number];
-export type Default = Extract<Statement, { type: "ExportDefaultDeclaration" }>;
+export type SyntaxTree = ParseResult;
+export type Statement = SyntaxTree["program"]["body"][number];
+export type DefaultExport = Extract<Statement, { type: "ExportDefaultDeclaration" }>;
 
 const PLUGINS: readonly ParserPlugin[] = ["decorators", "decoratorAutoAccessors"];
 
-/** Throws a `SyntaxError` for a text that cannot be read. */
-export const readCode = (file: string, text: string): Tree =>
+/** Parses JavaScript or TypeScript source. Throws a `SyntaxError` if the source is invalid. */
+export const parseModule = (file: string, text: string): SyntaxTree =>
   parse(text, {
     sourceType: "module",
     createParenthesizedExpressions: true,
     plugins: [
       ...PLUGINS,
       ...(/\.[cm]?tsx?$/.test(file) ? (["typescript"] as const) : []),
-      // In TypeScript `<Type>value` means something else than in a file with elements.
+      // In a .ts file `<Type>value` is a type assertion, so JSX must be off there.
       ...(/\.[cm]?ts$/.test(file) ? [] : (["jsx"] as const)),
     ],
   });
 
-/** The package's functions that limit. */
-const LIMITERS: readonly string[] = ["withRateLimit", "rateLimiter", "rateLimit"];
+/** The package's exports that apply rate limiting. */
+const LIMITER_FUNCTIONS: readonly string[] = ["withRateLimit", "rateLimiter", "rateLimit"];
 
-const isOurs = (from: string): boolean => /^onecount(?:$|\/(?!client$))/.test(from);
+const isOnecountImport = (specifier: string): boolean => /^onecount(?:$|\/(?!client$))/.test(specifier);
 
-/** Whether a module puts a limiter of the package to use. */
-export const limits = ({ program }: Tree): boolean =>
-  program.body.some((part) => {
-    if (part.type === "ExportNamedDeclaration") return part.source?.value === "onecount/worker";
-    if (part.type !== "ImportDeclaration" || !isOurs(part.source.value)) return false;
+/**
+ * Whether a module imports one of the package's limiter functions, or imports or re-exports
+ * `onecount/worker`.
+ */
+export const usesLimiter = ({ program }: SyntaxTree): boolean =>
+  program.body.some((statement) => {
+    if (statement.type === "ExportNamedDeclaration") return statement.source?.value === "onecount/worker";
+    if (statement.type !== "ImportDeclaration" || !isOnecountImport(statement.source.value)) return false;
     return (
-      part.source.value === "onecount/worker" ||
-      part.specifiers.some((one) => one.type === "ImportSpecifier" && LIMITERS.includes(nameOf(one.imported)))
+      statement.source.value === "onecount/worker" ||
+      statement.specifiers.some(
+        (specifier) =>
+          specifier.type === "ImportSpecifier" &&
+          LIMITER_FUNCTIONS.includes(getSpecifierName(specifier.imported)),
+      )
     );
   });
 
-/** The names that a module exports, but those of `export * from "…"`. */
-export const exportsOf = ({ program }: Tree): readonly string[] =>
-  program.body.flatMap((part) => {
-    if (part.type === "ExportDefaultDeclaration") return ["default"];
-    // The package's own are known.
-    if (part.type === "ExportAllDeclaration")
-      return isOurs(part.source.value) ? ["KeyOwner", "RegionHub"] : [];
-    if (part.type !== "ExportNamedDeclaration") return [];
-    const { declaration } = part;
+/**
+ * Returns the names that a module exports. Names behind `export * from "…"` are missing, unless they come
+ * from this package.
+ */
+export const getExportNames = ({ program }: SyntaxTree): readonly string[] =>
+  program.body.flatMap((statement) => {
+    if (statement.type === "ExportDefaultDeclaration") return ["default"];
+    // The classes that this package exports are known without reading it.
+    if (statement.type === "ExportAllDeclaration")
+      return isOnecountImport(statement.source.value) ? ["KeyOwner", "RegionHub"] : [];
+    if (statement.type !== "ExportNamedDeclaration") return [];
+    const { declaration } = statement;
     const declared = declaration?.type === "ClassDeclaration" ? [declaration.id?.name ?? ""] : [];
-    return [...declared, ...part.specifiers.map((one) => nameOf(one.exported))];
+    return [...declared, ...statement.specifiers.map((specifier) => getSpecifierName(specifier.exported))];
   });
 
-export const nameOf = (name: {
+export const getSpecifierName = (name: {
   readonly type: string;
   readonly name?: string;
   readonly value?: string;
 }): string => name.name ?? name.value ?? "";
 
-/** Whether a name means something in the whole module. */
-export const isTaken = ({ program }: Tree, name: string): boolean =>
-  program.body.some((part) => {
-    if (part.type === "ImportDeclaration") return part.specifiers.some(({ local }) => local.name === name);
-    const declared = part.type === "ExportNamedDeclaration" ? part.declaration : part;
+/** Whether the name is already imported or declared at the top level of the module. */
+export const isNameDeclared = ({ program }: SyntaxTree, name: string): boolean =>
+  program.body.some((statement) => {
+    if (statement.type === "ImportDeclaration")
+      return statement.specifiers.some(({ local }) => local.name === name);
+    const declared = statement.type === "ExportNamedDeclaration" ? statement.declaration : statement;
     if (declared?.type === "VariableDeclaration")
       return declared.declarations.some(({ id }) => id.type === "Identifier" && id.name === name);
     return (

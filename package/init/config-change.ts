@@ -1,28 +1,34 @@
-/** A change of a Worker's configuration, whatever language the file is in. */
+/** Describes a change to a Wrangler configuration, independently of the file format. */
 import { isTable } from "../../shared/rules/rule-schema.ts";
 
 export interface ConfigChange {
   readonly at: readonly string[];
   readonly value: unknown;
-  /** Whether the value is one more item of the list that stands there, and not all that stands there. */
+  /**
+   * If true, the value is appended to the array at the key path `at`. Otherwise it replaces the value there.
+   */
   readonly isItem?: boolean;
 }
 
 type Table = Readonly<Record<string, unknown>>;
 
-/** The configuration after a change. */
-export function changedConfig(config: Table, { at, value, isItem }: ConfigChange): Table {
+/** Returns a copy of the configuration with the change applied. */
+export function applyConfigChange(config: Table, { at, value, isItem }: ConfigChange): Table {
   const [key = "", ...rest] = at;
-  const old = config[key];
+  const current = config[key];
   if (rest.length > 0)
     return {
       ...config,
-      [key]: changedConfig(isTable(old) ? old : {}, { at: rest, value, ...(isItem && { isItem }) }),
+      [key]: applyConfigChange(isTable(current) ? current : {}, {
+        at: rest,
+        value,
+        ...(isItem && { isItem }),
+      }),
     };
   if (!isItem) return { ...config, [key]: value };
-  return { ...config, [key]: [...(Array.isArray(old) ? old : []), value] };
+  return { ...config, [key]: [...(Array.isArray(current) ? current : []), value] };
 }
 
-/** A value below several new tables: `["exports", "KeyOwner"]` is `{ exports: { KeyOwner: … } }`. */
-export const nested = (keys: readonly string[], value: unknown): unknown =>
+/** Wraps a value in one object per key: `["exports", "KeyOwner"]` gives `{ exports: { KeyOwner: … } }`. */
+export const nestUnderKeys = (keys: readonly string[], value: unknown): unknown =>
   keys.reduceRight((inner, key) => ({ [key]: inner }), value);

@@ -1,32 +1,40 @@
-/** How a project is started on its author's machine. */
+/** Detects how to start a project's local development server. */
 import { join } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { textOf } from "./files.ts";
-import { manifestIn } from "./new-project.ts";
+import { readTextIfExists } from "./files.ts";
+import { parseManifest } from "./new-project.ts";
 
-export interface Dev {
+export interface DevServer {
   readonly command: string;
   readonly port: number;
 }
 
-/** Wrangler's own. */
-export const PORT = 8787;
+/** The default port of `wrangler dev`. */
+export const WRANGLER_DEV_PORT = 8787;
 
-/** Packages whose code only a build tool understands, and the port that it takes. */
-const TOOLS: Readonly<Record<string, number>> = {
+/**
+ * Packages that make a project depend on a build tool, each with the default port of that tool's development
+ * server.
+ */
+const BUILD_TOOL_PORTS: Readonly<Record<string, number>> = {
   "@astrojs/cloudflare": 4321,
   "@cloudflare/vite-plugin": 5173,
 };
 
-export function devOf(folder: string): Dev {
-  const { dependencies, devDependencies, scripts } = manifestIn(textOf(join(folder, "package.json")) ?? "{}");
+export function detectDevServer(folder: string): DevServer {
+  const { dependencies, devDependencies, scripts } = parseManifest(
+    readTextIfExists(join(folder, "package.json")) ?? "{}",
+  );
   const packages = {
     ...(isTable(dependencies) && dependencies),
     ...(isTable(devDependencies) && devDependencies),
   };
-  const tool = Object.keys(TOOLS).find((name) => name in packages);
-  if (tool === undefined) return { command: "npx wrangler dev", port: PORT };
+  const tool = Object.keys(BUILD_TOOL_PORTS).find((name) => name in packages);
+  if (tool === undefined) return { command: "npx wrangler dev", port: WRANGLER_DEV_PORT };
   const script = isTable(scripts) ? String(scripts.dev) : "";
   const [, port] = /--port[= ](\d+)/.exec(script) ?? [];
-  return { command: "npm run dev", port: port === undefined ? (TOOLS[tool] ?? PORT) : Number(port) };
+  return {
+    command: "npm run dev",
+    port: port === undefined ? (BUILD_TOOL_PORTS[tool] ?? WRANGLER_DEV_PORT) : Number(port),
+  };
 }

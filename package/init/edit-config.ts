@@ -1,15 +1,18 @@
-/** Changes the text of a configuration, and makes sure that it then says what was meant and nothing else. */
+/**
+ * Edits the text of a configuration file, and verifies that the result contains the intended changes and no
+ * others.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { getNodeValue, parseTree } from "jsonc-parser";
 import { parse, TomlError } from "smol-toml";
 import { ParseError } from "toml-eslint-parser";
-import { type ConfigChange, changedConfig } from "./config-change.ts";
+import { applyConfigChange, type ConfigChange } from "./config-change.ts";
 import { editJson } from "./json-edit.ts";
 import { editToml } from "./toml-edit.ts";
 
 type Table = Readonly<Record<string, unknown>>;
 
-const LANGUAGES = {
+const FORMATS = {
   json: {
     edit: editJson,
     read: (text: string): Table =>
@@ -20,26 +23,31 @@ const LANGUAGES = {
   toml: { edit: editToml, read: (text: string): Table => parse(text) },
 } as const;
 
-/** `undefined` for a text that cannot be changed so without touching anything else. */
+/**
+ * Returns the edited text, or `undefined` if the changes cannot be applied without affecting anything else.
+ */
 export function editConfig(
   text: string,
-  format: keyof typeof LANGUAGES,
+  format: keyof typeof FORMATS,
   changes: readonly ConfigChange[],
 ): string | undefined {
-  const { edit, read } = LANGUAGES[format];
+  const { edit, read } = FORMATS[format];
   let changed = text;
-  let meant = read(text);
+  let expected = read(text);
   for (const change of changes) {
-    const next = attempt(() => edit(changed, change));
+    const next = tryEdit(() => edit(changed, change));
     if (next === undefined) return undefined;
     changed = next;
-    meant = changedConfig(meant, change);
+    expected = applyConfigChange(expected, change);
   }
-  return attempt(() => (isSame(read(changed), meant) ? changed : undefined));
+  return tryEdit(() => (isSameConfig(read(changed), expected) ? changed : undefined));
 }
 
-/** One of the two readers of TOML may refuse what the other one takes. */
-function attempt(edit: () => string | undefined): string | undefined {
+/**
+ * Turns TOML parse errors into `undefined`. Two TOML parsers are in use, and one may reject what the other
+ * accepts.
+ */
+function tryEdit(edit: () => string | undefined): string | undefined {
   try {
     return edit();
   } catch (error) {
@@ -48,6 +56,9 @@ function attempt(edit: () => string | undefined): string | undefined {
   }
 }
 
-/** Whether two configurations say the same, whatever their tables are made of. */
-const isSame = (one: Table, other: Table): boolean =>
-  isDeepStrictEqual(JSON.parse(JSON.stringify(one)), JSON.parse(JSON.stringify(other)));
+/**
+ * Compares two configurations by value. The JSON round trip removes differences between the parsers' objects,
+ * such as prototypes.
+ */
+const isSameConfig = (a: Table, b: Table): boolean =>
+  isDeepStrictEqual(JSON.parse(JSON.stringify(a)), JSON.parse(JSON.stringify(b)));

@@ -1,37 +1,43 @@
-/** The main modules of what a configuration deploys: each gets the limiter, and where there is none one is made. */
+/**
+ * Plans how to add the limiter to each main module of a configuration, and creates a main module if there is
+ * none.
+ */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { readCode as readModules } from "../check/bundled.ts";
+import { analyzeCode as readModules } from "../check/bundled.ts";
 import type { Source } from "../check/source.ts";
-import { scopesIn } from "../check/worker-config.ts";
+import { readScopes } from "../check/worker-config.ts";
 import { fail } from "../cli/cli.ts";
-import { exportsOf, readCode, type Tree } from "./code.ts";
+import { getExportNames, parseModule, type SyntaxTree } from "./code.ts";
 import type { ConfigChange } from "./config-change.ts";
 import { editEntry } from "./entry-edit.ts";
-import { type FileChange, textOf } from "./files.ts";
-import { newEntry } from "./new-entry.ts";
-import { type Routes, routesIn } from "./routes.ts";
+import { type FileChange, readTextIfExists } from "./files.ts";
+import { generateEntry } from "./new-entry.ts";
+import { findRoutes, type Routes } from "./routes.ts";
 
-/** A file that is left alone, and what a person should write there. */
-export interface ByHand {
+/**
+ * An edit that the user must make: `file` is left unchanged because of `problem`, and `lines` is the code to
+ * add.
+ */
+export interface ManualStep {
   readonly file: string;
   readonly problem: string;
   readonly lines: string;
 }
 
-export interface Entries {
+export interface EntryPlan {
   readonly changes: readonly FileChange[];
-  readonly byHand: readonly ByHand[];
-  /** Changes of the configuration that go with new main modules. */
+  readonly byHand: readonly ManualStep[];
+  /** Configuration changes that newly created main modules require. */
   readonly config: readonly ConfigChange[];
-  /** The paths that they answer. */
+  /** The paths that the main modules handle. */
   readonly routes: Routes;
-  /** Whether they give out the static files, if the platform lets them. */
+  /** Whether a main module serves the static assets itself when the platform runs the Worker first. */
   readonly haveFiles: boolean;
 }
 
-const BY_HAND = [
+const MANUAL_SNIPPET = [
   'import { withRateLimit } from "onecount";',
   'export { KeyOwner } from "onecount";',
   "",
@@ -39,8 +45,8 @@ const BY_HAND = [
   "",
 ].join("\n");
 
-/** Nothing to do, and nothing known. */
-export const NONE: Entries = {
+/** A plan with no changes and no known routes. */
+export const EMPTY_ENTRY_PLAN: EntryPlan = {
   changes: [],
   byHand: [],
   config: [],
@@ -48,29 +54,29 @@ export const NONE: Entries = {
   haveFiles: false,
 };
 
-export function entriesOf(source: Source): Entries {
-  const places = mainsOf(source.config);
-  if (places.length === 0) return forAssets(source);
-  const all = places.map((place) => entryAt(source, place));
+export function planEntries(source: Source): EntryPlan {
+  const mains = listMainModules(source.config);
+  if (mains.length === 0) return planAssetsOnlyEntry(source);
+  const plans = mains.map((main) => planEntry(source, main));
   return {
-    changes: all.flatMap(({ changes }) => changes),
-    byHand: all.flatMap(({ byHand }) => byHand),
-    config: all.flatMap(({ config }) => config),
+    changes: plans.flatMap(({ changes }) => changes),
+    byHand: plans.flatMap(({ byHand }) => byHand),
+    config: plans.flatMap(({ config }) => config),
     routes: {
-      routed: all.flatMap(({ routes }) => routes.routed),
-      compared: all.flatMap(({ routes }) => routes.compared),
+      routed: plans.flatMap(({ routes }) => routes.routed),
+      compared: plans.flatMap(({ routes }) => routes.compared),
     },
-    haveFiles: all.some(({ haveFiles }) => haveFiles),
+    haveFiles: plans.some(({ haveFiles }) => haveFiles),
   };
 }
 
-interface Main {
+interface MainModule {
   readonly main: string;
   readonly at: readonly string[];
 }
 
-/** The main modules that the file names, each once. */
-export function mainsOf(config: Source["config"]): readonly Main[] {
+/** Returns the distinct main modules of the top level and of all environments. */
+export function listMainModules(config: Source["config"]): readonly MainModule[] {
   const environments = Object.entries(isTable(config.env) ? config.env : {});
   const tables = [
     { table: config, at: ["main"] },
@@ -82,68 +88,71 @@ export function mainsOf(config: Source["config"]): readonly Main[] {
   return mains.filter(({ main }, index) => mains.findIndex((other) => other.main === main) === index);
 }
 
-function entryAt(source: Source, { main, at }: Main): Entries {
+function planEntry(source: Source, { main, at }: MainModule): EntryPlan {
   const folder = dirname(source.file);
   const file = join(folder, main);
   if (existsSync(file))
-    return isTestedInNode(folder, file) ? besideOf(source, { main, at }) : limitedAt(source, file);
-  if (!isPackage(folder, main))
+    return isTestedInNode(folder, file)
+      ? planWrapperModule(source, { main, at })
+      : planInPlaceEdit(source, file);
+  if (!isPackageModule(folder, main))
     return fail(`${source.file}: its main file ${main} is not there; build the project first`);
-  const made = newEntry(folder, { from: main });
-  const change = { file: join(folder, made.main), before: undefined, after: made.text };
-  return { ...NONE, changes: [change], config: [{ at, value: made.main }] };
+  const generated = generateEntry(folder, { from: main });
+  const change = { file: join(folder, generated.main), before: undefined, after: generated.text };
+  return { ...EMPTY_ENTRY_PLAN, changes: [change], config: [{ at, value: generated.main }] };
 }
 
 /**
- * Whether the project's tests import its main module in Node, as those of routers do. There the package's classes cannot be
- * had, so they have to stand in another one.
+ * Whether the project's tests are likely to import its main module in Node, as tests of routers do. The
+ * package's Durable Object classes are unavailable in Node, so a separate module must export them.
  */
 function isTestedInNode(folder: string, file: string): boolean {
-  const manifest = textOf(join(folder, "package.json")) ?? "";
-  const inNode =
+  const manifest = readTextIfExists(join(folder, "package.json")) ?? "";
+  const usesNodeRunner =
     /"(?:vitest|jest|mocha|node --test)/.test(manifest) && !/"@cloudflare\/vitest-p/.test(manifest);
-  return inNode && !/["'](?:cloudflare:|onecount)/.test(textOf(file) ?? "");
+  return usesNodeRunner && !/["'](?:cloudflare:|onecount)/.test(readTextIfExists(file) ?? "");
 }
 
-/** Leaves a main module as it is, and puts another one around it. */
-function besideOf(source: Source, { main, at }: Main): Entries {
+/** Leaves the main module unchanged, and creates a new main module that wraps it. */
+function planWrapperModule(source: Source, { main, at }: MainModule): EntryPlan {
   const folder = dirname(source.file);
-  const known = limitedAt(source, join(folder, main));
-  if (known.byHand.length > 0) return known;
-  const made = newEntry(folder, { beside: main });
-  const changes = [{ file: join(folder, made.main), before: undefined, after: made.text }];
-  return { ...known, changes, config: [{ at, value: made.main }] };
+  const inPlacePlan = planInPlaceEdit(source, join(folder, main));
+  if (inPlacePlan.byHand.length > 0) return inPlacePlan;
+  const generated = generateEntry(folder, { beside: main });
+  const changes = [{ file: join(folder, generated.main), before: undefined, after: generated.text }];
+  return { ...inPlacePlan, changes, config: [{ at, value: generated.main }] };
 }
 
-function limitedAt(source: Source, file: string): Entries {
-  const before = textOf(file) ?? "";
-  const edited = editEntry(file, before, classesOf(source), isLimited(source, file, before));
-  if ("problem" in edited) return { ...NONE, byHand: [{ file, problem: edited.problem, lines: BY_HAND }] };
+function planInPlaceEdit(source: Source, file: string): EntryPlan {
+  const before = readTextIfExists(file) ?? "";
+  const edited = editEntry(file, before, getRequiredClasses(source), isAlreadyLimited(source, file, before));
+  if ("problem" in edited)
+    return { ...EMPTY_ENTRY_PLAN, byHand: [{ file, problem: edited.problem, lines: MANUAL_SNIPPET }] };
   const changes = edited.text === before ? [] : [{ file, before, after: edited.text }];
   const binding = isTable(source.config.assets) ? source.config.assets.binding : undefined;
   const haveFiles = typeof binding === "string" && before.includes(`.${binding}`);
-  return { ...NONE, changes, routes: routesIn(readCode(file, before)), haveFiles };
+  return { ...EMPTY_ENTRY_PLAN, changes, routes: findRoutes(parseModule(file, before)), haveFiles };
 }
 
-/** Whether a main module is one of a package, such as `@tanstack/react-start/server-entry`. */
-function isPackage(folder: string, main: string): boolean {
+/** Whether `main` names a module of a package, such as `@tanstack/react-start/server-entry`. */
+function isPackageModule(folder: string, main: string): boolean {
   const [name] = /^(?:@[\w.-]+\/)?[\w-][\w.-]*/.exec(main) ?? [];
-  const manifest = textOf(join(folder, "package.json")) ?? "";
+  const manifest = readTextIfExists(join(folder, "package.json")) ?? "";
   return (
     name !== undefined && (manifest.includes(`"${name}"`) || existsSync(join(folder, "node_modules", name)))
   );
 }
 
-/** A project of static files alone: its new Worker gives them out. */
-function forAssets({ file, config }: Source): Entries {
+/** For a project that has only static assets, creates a Worker that serves them. */
+function planAssetsOnlyEntry({ file, config }: Source): EntryPlan {
   const { assets } = config;
   if (!isTable(assets))
     return fail(`${file}: it has neither a main file nor assets, so there is nothing to limit`);
   const folder = dirname(file);
   const binding = typeof assets.binding === "string" ? assets.binding : "ASSETS";
-  const { main, text } = newEntry(folder, { assets: binding });
+  const { main, text } = generateEntry(folder, { assets: binding });
   return {
-    ...NONE,
+    ...EMPTY_ENTRY_PLAN,
     changes: [{ file: join(folder, main), before: undefined, after: text }],
     config: [
       { at: ["main"], value: main },
@@ -153,20 +162,20 @@ function forAssets({ file, config }: Source): Entries {
   };
 }
 
-/** Those of the package's classes that a deploy needs the code to export. */
-function classesOf({ config }: Source): readonly string[] {
-  const scopes = scopesIn(config);
+/** Returns the package's classes that the main module must export for a deploy to succeed. */
+function getRequiredClasses({ config }: Source): readonly string[] {
+  const scopes = readScopes(config);
   const isDeclared = (name: string): boolean => scopes.some(({ declared }) => declared.classes.has(name));
   return ["KeyOwner", ...(isDeclared("RegionHub") ? ["RegionHub"] : [])];
 }
 
-/** Whether the main file has what the package needs, and some module of the Worker limits. */
-function isLimited(source: Source, entry: string, text: string): boolean {
-  let tree: Tree;
+/** Whether the main module exports `KeyOwner` and some module of the Worker calls a limiter. */
+function isAlreadyLimited(source: Source, entry: string, text: string): boolean {
+  let tree: SyntaxTree;
   try {
-    tree = readCode(entry, text);
+    tree = parseModule(entry, text);
   } catch {
     return false;
   }
-  return exportsOf(tree).includes("KeyOwner") && readModules(source).uncalled === undefined;
+  return getExportNames(tree).includes("KeyOwner") && readModules(source).uncalled === undefined;
 }

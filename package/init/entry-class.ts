@@ -1,62 +1,69 @@
-/** A default export that is a class: it stays as it is, and a class below it asks the limiter first. */
-import { type Default, isTaken, type Tree } from "./code.ts";
-import { lineEndOf, type Part } from "./layout.ts";
+/**
+ * Adds the limiter to a default export that is a class. The class is kept, and a generated subclass calls the
+ * limiter first.
+ */
+import { type DefaultExport, isNameDeclared, type SyntaxTree } from "./code.ts";
+import { detectLineEnding, type TextEdit } from "./layout.ts";
 
-type Class = Extract<Default["declaration"], { type: "ClassDeclaration" }>;
-type Method = Extract<Class["body"]["body"][number], { type: "ClassMethod" }>;
+type ClassNode = Extract<DefaultExport["declaration"], { type: "ClassDeclaration" }>;
+type MethodNode = Extract<ClassNode["body"]["body"][number], { type: "ClassMethod" }>;
 
-/** The name that a class without one gets. */
-const NAME = "Site";
+/** The name given to an anonymous class. */
+const DEFAULT_CLASS_NAME = "Site";
 
-/** @param isTyped whether the module is in TypeScript */
-export function limitClass(
-  tree: Tree,
+/** Returns the text edits that add the subclass, or the reason why it cannot be added. */
+export function wrapExportedClass(
+  tree: SyntaxTree,
   text: string,
-  site: Class,
-  exported: Default,
-  isTyped: boolean,
-): readonly Part[] | { readonly problem: string } {
-  const method = site.body.body.find(
-    (part): part is Method =>
-      part.type === "ClassMethod" &&
-      !part.static &&
-      part.key.type === "Identifier" &&
-      part.key.name === "fetch",
+  classNode: ClassNode,
+  exported: DefaultExport,
+  isTypeScript: boolean,
+): readonly TextEdit[] | { readonly problem: string } {
+  const method = classNode.body.body.find(
+    (member): member is MethodNode =>
+      member.type === "ClassMethod" &&
+      !member.static &&
+      member.key.type === "Identifier" &&
+      member.key.name === "fetch",
   );
   if (method === undefined) return { problem: "its default export is a class without a fetch function" };
-  if (isTyped && !method.async) return { problem: "its default export is a class whose fetch is not async" };
-  const name = site.id?.name ?? NAME;
-  const taken = ["limited", ...(site.id ? [] : [name])].find((one) => isTaken(tree, one));
-  if (taken !== undefined) return { problem: `it has a ${taken} of its own, and that name is needed` };
-  const below = [
+  if (isTypeScript && !method.async)
+    return { problem: "its default export is a class whose fetch is not async" };
+  const name = classNode.id?.name ?? DEFAULT_CLASS_NAME;
+  const conflictingName = ["limited", ...(classNode.id ? [] : [name])].find((candidate) =>
+    isNameDeclared(tree, candidate),
+  );
+  if (conflictingName !== undefined)
+    return { problem: `it has a ${conflictingName} of its own, and that name is needed` };
+  const subclassCode = [
     "",
     "",
-    `const limited = withRateLimit${isTyped ? `<${envOf(text, site)}>` : ""}((request, env, ctx) => new ${name}(ctx, env).fetch(request));`,
+    `const limited = withRateLimit${isTypeScript ? `<${getEnvType(text, classNode)}>` : ""}((request, env, ctx) => new ${name}(ctx, env).fetch(request));`,
     "",
     `export default class extends ${name} {`,
-    isTyped
+    isTypeScript
       ? "  override async fetch(request: Request<unknown, IncomingRequestCfProperties>) {"
       : "  async fetch(request) {",
     "    return limited.fetch(request, this.env, this.ctx);",
     "  }",
     "}",
-  ].join(lineEndOf(text));
-  const isApart = exported.declaration !== site;
+  ].join(detectLineEnding(text));
+  const isExportedSeparately = exported.declaration !== classNode;
   const [first] = method.params;
-  // Without a parameter there, TypeScript lets the class below have none either.
+  // If `fetch` has no parameter, TypeScript does not let the subclass's override have one either.
   const parameter = { start: text.indexOf("(", method.key.end ?? 0) + 1, text: "_request: Request" };
   return [
-    isApart
-      ? { start: exported.start ?? 0, end: exported.end ?? 0, text: below.trimStart() }
-      : { start: exported.end ?? 0, text: below },
-    ...(isApart ? [] : [{ start: exported.start ?? 0, end: site.start ?? 0, text: "" }]),
-    ...(site.id ? [] : [{ start: (site.start ?? 0) + "class".length, text: ` ${name}` }]),
-    ...(isTyped && first === undefined ? [parameter] : []),
+    isExportedSeparately
+      ? { start: exported.start ?? 0, end: exported.end ?? 0, text: subclassCode.trimStart() }
+      : { start: exported.end ?? 0, text: subclassCode },
+    ...(isExportedSeparately ? [] : [{ start: exported.start ?? 0, end: classNode.start ?? 0, text: "" }]),
+    ...(classNode.id ? [] : [{ start: (classNode.start ?? 0) + "class".length, text: ` ${name}` }]),
+    ...(isTypeScript && first === undefined ? [parameter] : []),
   ];
 }
 
-/** The type of its `env`, as the class says it. */
-function envOf(text: string, { superTypeParameters: types }: Class): string {
+/** Returns the type of the class's `env`, taken from the first type argument of its superclass. */
+function getEnvType(text: string, { superTypeParameters: types }: ClassNode): string {
   const first = types?.type === "TSTypeParameterInstantiation" ? types.params[0] : undefined;
   return first === undefined ? "Cloudflare.Env" : text.slice(first.start ?? 0, first.end ?? 0);
 }

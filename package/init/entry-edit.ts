@@ -1,87 +1,97 @@
-/** Puts the limiter in front of what a Worker's main module exports, and exports the classes that it counts with. */
+/**
+ * Edits a Worker's main module: wraps its default export in the limiter and exports the Durable Object
+ * classes.
+ */
 import {
-  type Default,
-  exportsOf,
-  isTaken,
-  limits,
-  nameOf,
-  readCode,
+  type DefaultExport,
+  getExportNames,
+  getSpecifierName,
+  isNameDeclared,
+  parseModule,
   type Statement,
-  type Tree,
+  type SyntaxTree,
+  usesLimiter,
 } from "./code.ts";
-import { limitClass } from "./entry-class.ts";
-import { lineEndOf, type Part, splice } from "./layout.ts";
+import { wrapExportedClass } from "./entry-class.ts";
+import { applyEdits, detectLineEnding, type TextEdit } from "./layout.ts";
 
-/** The text as it should be, or why that is for a person to do. */
-export type Edited = { readonly text: string } | { readonly problem: string };
+/** The edited source, or the reason why the user must make the edit manually. */
+export type EditResult = { readonly text: string } | { readonly problem: string };
 
 /**
- * @param classes those that the configuration declares
- * @param isLimited whether another module limits already
+ * @param classes the Durable Object classes that the configuration declares
+ * @param isLimited whether another module already applies the limiter
  */
 export function editEntry(
   file: string,
   text: string,
   classes: readonly string[],
   isLimited: boolean,
-): Edited {
-  let tree: Tree;
+): EditResult {
+  let tree: SyntaxTree;
   try {
-    tree = readCode(file, text);
+    tree = parseModule(file, text);
   } catch (error) {
     return { problem: `it cannot be read: ${String(error instanceof Error ? error.message : error)}` };
   }
-  const exported = exportsOf(tree);
+  const exported = getExportNames(tree);
   const missing = classes.filter((name) => !exported.includes(name));
-  const wraps = !isLimited && !limits(tree);
-  if (missing.length === 0 && !wraps) return { text };
-  const wrapped = wraps ? wrap(tree, text, /\.[cm]?tsx?$/.test(file)) : [];
-  if ("problem" in wrapped) return wrapped;
-  const lineEnd = lineEndOf(text);
-  const style = styleOf(tree, text);
+  const needsWrapping = !isLimited && !usesLimiter(tree);
+  if (missing.length === 0 && !needsWrapping) return { text };
+  const wrapEdits = needsWrapping ? wrapDefaultExport(tree, text, /\.[cm]?tsx?$/.test(file)) : [];
+  if ("problem" in wrapEdits) return wrapEdits;
+  const lineEnd = detectLineEnding(text);
+  const style = detectCodeStyle(tree, text);
   const from = `from ${style.quote}onecount${style.quote}${style.end}`;
   const lines = [
-    ...(wraps ? [`import { withRateLimit } ${from}`] : []),
+    ...(needsWrapping ? [`import { withRateLimit } ${from}`] : []),
     ...(missing.length > 0 ? [`export { ${missing.join(", ")} } ${from}`] : []),
   ];
-  const last = tree.program.body.filter(({ type }) => type === "ImportDeclaration").at(-1);
-  const added: Part =
-    last === undefined
-      ? { start: firstLine(tree, text), text: [...lines, "", ""].join(lineEnd) }
-      : { start: lineEndAfter(text, last.end ?? 0), text: ["", ...lines].join(lineEnd) };
-  return { text: splice(text, [added, ...wrapped]) };
+  const lastImport = tree.program.body.filter(({ type }) => type === "ImportDeclaration").at(-1);
+  const importEdit: TextEdit =
+    lastImport === undefined
+      ? { start: findImportOffset(tree, text), text: [...lines, "", ""].join(lineEnd) }
+      : { start: findLineEnd(text, lastImport.end ?? 0), text: ["", ...lines].join(lineEnd) };
+  return { text: applyEdits(text, [importEdit, ...wrapEdits]) };
 }
 
-const NO_DEFAULT = {
+const NO_DEFAULT_EXPORT = {
   problem: "it has no `export default`, which withRateLimit takes",
 } as const;
 
-function wrap(tree: Tree, text: string, isTyped: boolean): readonly Part[] | { readonly problem: string } {
-  if (isTaken(tree, "withRateLimit")) return { problem: "it has a withRateLimit of its own" };
-  for (const part of tree.program.body) {
-    if (part.type === "ExportDefaultDeclaration") return wrapDeclared(tree, text, part, isTyped);
-    if (part.type === "ExportNamedDeclaration") {
-      const one = part.specifiers.find(({ exported }) => nameOf(exported) === "default");
-      if (one !== undefined) return wrapNamed(tree, text, part, one);
+function wrapDefaultExport(
+  tree: SyntaxTree,
+  text: string,
+  isTypeScript: boolean,
+): readonly TextEdit[] | { readonly problem: string } {
+  if (isNameDeclared(tree, "withRateLimit")) return { problem: "it has a withRateLimit of its own" };
+  for (const statement of tree.program.body) {
+    if (statement.type === "ExportDefaultDeclaration")
+      return wrapDefaultDeclaration(tree, text, statement, isTypeScript);
+    if (statement.type === "ExportNamedDeclaration") {
+      const specifier = statement.specifiers.find(({ exported }) => getSpecifierName(exported) === "default");
+      if (specifier !== undefined) return wrapNamedDefault(tree, text, statement, specifier);
     }
   }
-  return NO_DEFAULT;
+  return NO_DEFAULT_EXPORT;
 }
 
-function wrapDeclared(
-  tree: Tree,
+function wrapDefaultDeclaration(
+  tree: SyntaxTree,
   text: string,
-  part: Default,
-  isTyped: boolean,
-): readonly Part[] | { readonly problem: string } {
-  const { declaration } = part;
+  statement: DefaultExport,
+  isTypeScript: boolean,
+): readonly TextEdit[] | { readonly problem: string } {
+  const { declaration } = statement;
   const [start, end] = [declaration.start ?? 0, declaration.end ?? 0];
-  if (declaration.type === "ClassDeclaration") return limitClass(tree, text, declaration, part, isTyped);
+  if (declaration.type === "ClassDeclaration")
+    return wrapExportedClass(tree, text, declaration, statement, isTypeScript);
   if (declaration.type === "Identifier") {
-    const own = tree.program.body.find(
+    const classNode = tree.program.body.find(
       (other) => other.type === "ClassDeclaration" && other.id?.name === declaration.name,
     );
-    if (own?.type === "ClassDeclaration") return limitClass(tree, text, own, part, isTyped);
+    if (classNode?.type === "ClassDeclaration")
+      return wrapExportedClass(tree, text, classNode, statement, isTypeScript);
   }
   if (declaration.type === "FunctionDeclaration" || declaration.type === "TSDeclareFunction")
     return { problem: "its default export is a function, which no Worker has" };
@@ -91,65 +101,68 @@ function wrapDeclared(
   ];
 }
 
-type Named = Extract<Statement, { type: "ExportNamedDeclaration" }>;
+type NamedExport = Extract<Statement, { type: "ExportNamedDeclaration" }>;
 
-/** `export { app as default }`, also from another module. */
-function wrapNamed(
-  tree: Tree,
+/** Handles `export { app as default }`, including a re-export from another module. */
+function wrapNamedDefault(
+  tree: SyntaxTree,
   text: string,
-  part: Named,
-  one: Named["specifiers"][number],
-): readonly Part[] | { readonly problem: string } {
-  if (one.type !== "ExportSpecifier") return NO_DEFAULT;
-  const { quote, end } = styleOf(tree, text);
-  const name = part.source === null || part.source === undefined ? one.local.name : "site";
-  if (name === "site" && isTaken(tree, name))
+  statement: NamedExport,
+  specifier: NamedExport["specifiers"][number],
+): readonly TextEdit[] | { readonly problem: string } {
+  if (specifier.type !== "ExportSpecifier") return NO_DEFAULT_EXPORT;
+  const { quote, end } = detectCodeStyle(tree, text);
+  const name = statement.source === null || statement.source === undefined ? specifier.local.name : "site";
+  if (name === "site" && isNameDeclared(tree, name))
     return { problem: "its default export comes from another module" };
-  const lineEnd = lineEndOf(text);
-  const others = part.specifiers.filter((other) => other !== one);
-  const kept = others.map((other) => text.slice(other.start ?? 0, other.end ?? 0)).join(", ");
-  const source = part.source ? ` from ${quote}${part.source.value}${quote}` : "";
-  const imported = one.local.name === "default" ? name : `{ ${one.local.name} as ${name} }`;
+  const lineEnd = detectLineEnding(text);
+  const others = statement.specifiers.filter((other) => other !== specifier);
+  const otherExports = others.map((other) => text.slice(other.start ?? 0, other.end ?? 0)).join(", ");
+  const source = statement.source ? ` from ${quote}${statement.source.value}${quote}` : "";
+  const imported = specifier.local.name === "default" ? name : `{ ${specifier.local.name} as ${name} }`;
   const lines = [
-    ...(part.source ? [`import ${imported}${source}${end}`] : []),
-    ...(kept === "" ? [] : [`export { ${kept} }${source}${end}`]),
+    ...(statement.source ? [`import ${imported}${source}${end}`] : []),
+    ...(otherExports === "" ? [] : [`export { ${otherExports} }${source}${end}`]),
     `export default withRateLimit(${name})${end}`,
   ];
-  return [{ start: part.start ?? 0, end: part.end ?? 0, text: lines.join(lineEnd) }];
+  return [{ start: statement.start ?? 0, end: statement.end ?? 0, text: lines.join(lineEnd) }];
 }
 
-/** The quotes and line ends that a module's author uses. */
-export function styleOf({ program }: Tree, text: string): { readonly quote: string; readonly end: string } {
+/** Detects the module's quote character and its statement terminator (a semicolon or nothing). */
+export function detectCodeStyle(
+  { program }: SyntaxTree,
+  text: string,
+): { readonly quote: string; readonly end: string } {
   const [, quote] = /(["'])(?:(?!\1)[^\n])*\1/.exec(text.slice(program.body[0]?.start ?? 0)) ?? [];
   const first = program.body.find(
     ({ type }) => type !== "FunctionDeclaration" && type !== "ClassDeclaration",
   );
-  const isBare = first !== undefined && text[(first.end ?? 0) - 1] !== ";";
-  return { quote: quote ?? '"', end: isBare ? "" : ";" };
+  const omitsSemicolons = first !== undefined && text[(first.end ?? 0) - 1] !== ";";
+  return { quote: quote ?? '"', end: omitsSemicolons ? "" : ";" };
 }
 
-function lineEndAfter(text: string, offset: number): number {
+function findLineEnd(text: string, offset: number): number {
   const [rest = ""] = /^[^\r\n]*/.exec(text.slice(offset)) ?? [];
   return offset + rest.length;
 }
 
 /** Comments that have to stand before all code: `#!`, `/// <reference …>`, `// @ts-…`, `/* eslint-… *\/` and licences. */
-const HEADING = /^(?:\/|!|\s*(?:@ts-|@jsx|@license|eslint-|biome-|oxlint-|prettier-))/;
+const HEADER_COMMENT = /^(?:\/|!|\s*(?:@ts-|@jsx|@license|eslint-|biome-|oxlint-|prettier-))/;
 
-/** Where the first line of code may stand in a module without imports. */
-function firstLine({ program, comments }: Tree, text: string): number {
-  const lineAfter = (end: number): number => {
+/** Returns the offset at which to insert the first import into a module that has none. */
+function findImportOffset({ program, comments }: SyntaxTree, text: string): number {
+  const skipLine = (end: number): number => {
     const [blank = ""] = /^[^\r\n]*(?:\r?\n){0,2}/.exec(text.slice(end)) ?? [];
     return end + blank.length;
   };
   let start = 0;
-  if (program.interpreter) start = lineAfter(program.interpreter.end ?? 0);
-  for (const directive of program.directives) start = lineAfter(directive.end ?? 0);
+  if (program.interpreter) start = skipLine(program.interpreter.end ?? 0);
+  for (const directive of program.directives) start = skipLine(directive.end ?? 0);
   const [first] = program.body;
   for (const comment of comments ?? []) {
     if ((comment.end ?? 0) > (first?.start ?? 0)) break;
-    const isApart = /^[ \t]*\r?\n[ \t]*\r?\n/.test(text.slice(comment.end ?? 0));
-    if (isApart || HEADING.test(comment.value)) start = Math.max(start, lineAfter(comment.end ?? 0));
+    const isDetached = /^[ \t]*\r?\n[ \t]*\r?\n/.test(text.slice(comment.end ?? 0));
+    if (isDetached || HEADER_COMMENT.test(comment.value)) start = Math.max(start, skipLine(comment.end ?? 0));
   }
   return start;
 }

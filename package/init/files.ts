@@ -1,4 +1,4 @@
-/** Reads the files of a project as they are, and writes all that are changed or none. */
+/** Reads a project's files, and writes a set of changes all or nothing. */
 import {
   accessSync,
   chmodSync,
@@ -15,82 +15,86 @@ import {
 } from "node:fs";
 import { dirname } from "node:path";
 import { readUtf8 } from "../check/text.ts";
-import { fail, messageOf } from "../cli/cli.ts";
+import { fail, getErrorMessage } from "../cli/cli.ts";
 
-/** A file's text now, and the text that it should have. */
+/** A file's current text and its new text. */
 export interface FileChange {
   readonly file: string;
-  /** `undefined` for a file that is not there yet. */
+  /** `undefined` if the file does not exist yet. */
   readonly before: string | undefined;
   readonly after: string;
-  /** A text in it that nobody should read over a shoulder or in a log. */
+  /** A secret in the new text that must not appear on the screen or in a log. */
   readonly secret?: string;
 }
 
-/** The text of a file without its byte-order mark; `undefined` where there is none. */
-export const textOf = (file: string): string | undefined => (existsSync(file) ? readUtf8(file) : undefined);
+/** Returns a file's text without its byte-order mark, or `undefined` if the file does not exist. */
+export const readTextIfExists = (file: string): string | undefined =>
+  existsSync(file) ? readUtf8(file) : undefined;
 
-const MARK = "\ufeff";
-const isMarked = (bytes: Buffer): boolean => bytes.toString("utf8", 0, 3) === MARK;
+const BOM = "\ufeff";
+const hasBom = (bytes: Buffer): boolean => bytes.toString("utf8", 0, 3) === BOM;
 
-/** A file that is written, but not yet in its place. */
-interface Ready {
+/**
+ * A change that has been written to the temporary file `fresh`, but not yet renamed to `target`. `old` is the
+ * previous content, for rollback.
+ */
+interface StagedFile {
   readonly target: string;
   readonly fresh: string;
   readonly old: Buffer | undefined;
-  /** The first folder that was made for it. */
+  /** The outermost directory that was created for the file, if any. */
   readonly folder: string | undefined;
 }
 
-/** Ends the command with one line when it cannot write them all; then each is as it was. */
-export function writeAll(changes: readonly FileChange[]): void {
-  const ready: Ready[] = [];
-  const placed: Ready[] = [];
-  let at = "";
+/** Writes all changes. If one fails, restores every file and exits with a one-line error. */
+export function writeChanges(changes: readonly FileChange[]): void {
+  const staged: StagedFile[] = [];
+  const committed: StagedFile[] = [];
+  let currentPath = "";
   try {
     for (const change of changes) {
-      at = change.file;
-      ready.push(prepare(change));
+      currentPath = change.file;
+      staged.push(stageFile(change));
     }
-    for (const one of ready) {
-      at = one.target;
-      renameSync(one.fresh, one.target);
-      placed.push(one);
+    for (const stagedFile of staged) {
+      currentPath = stagedFile.target;
+      renameSync(stagedFile.fresh, stagedFile.target);
+      committed.push(stagedFile);
     }
   } catch (error) {
-    for (const { target, old } of placed)
+    for (const { target, old } of committed)
       if (old === undefined) rmSync(target, { force: true });
       else writeFileSync(target, old);
-    for (const { folder } of ready)
+    for (const { folder } of staged)
       if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
-    fail(`cannot write ${at}: ${messageOf(error)}; nothing is changed`);
+    fail(`cannot write ${currentPath}: ${getErrorMessage(error)}; nothing is changed`);
   } finally {
-    for (const { fresh } of ready) rmSync(fresh, { force: true });
+    for (const { fresh } of staged) rmSync(fresh, { force: true });
   }
 }
 
-/** Writes the new text beside its file, with that file's owner and permissions. */
-function prepare({ file, before, after, secret }: FileChange): Ready {
+/** Writes the new text to a temporary file next to the target, with the target's owner and permissions. */
+function stageFile({ file, before, after, secret }: FileChange): StagedFile {
   if (before === undefined) {
     if (existsSync(file)) throw new Error("it was made meanwhile");
     const folder = mkdirSync(dirname(file), { recursive: true });
-    const fresh = freshFor(file);
-    writeFileSync(fresh, after, { flag: "wx", mode: secret === undefined ? 0o666 : 0o600 });
-    return { target: file, fresh, old: undefined, folder };
+    const tempPath = getTempPath(file);
+    writeFileSync(tempPath, after, { flag: "wx", mode: secret === undefined ? 0o666 : 0o600 });
+    return { target: file, fresh: tempPath, old: undefined, folder };
   }
-  // The file that a link leads to is changed, and the link stays.
+  // Edit the target of a symbolic link, so that the link is preserved.
   const target = realpathSync(file);
   accessSync(target, constants.W_OK);
   const old = readFileSync(target);
-  const mark = isMarked(old) ? MARK : "";
-  if (old.toString("utf8") !== mark + before) throw new Error("it was changed meanwhile");
+  const bom = hasBom(old) ? BOM : "";
+  if (old.toString("utf8") !== bom + before) throw new Error("it was changed meanwhile");
   const { mode, uid, gid } = statSync(target);
-  const fresh = freshFor(target);
-  writeFileSync(fresh, mark + after, { flag: "wx" });
-  const made = statSync(fresh);
-  if (made.uid !== uid || made.gid !== gid) chownSync(fresh, uid, gid);
-  chmodSync(fresh, mode);
-  return { target, fresh, old, folder: undefined };
+  const tempPath = getTempPath(target);
+  writeFileSync(tempPath, bom + after, { flag: "wx" });
+  const tempStats = statSync(tempPath);
+  if (tempStats.uid !== uid || tempStats.gid !== gid) chownSync(tempPath, uid, gid);
+  chmodSync(tempPath, mode);
+  return { target, fresh: tempPath, old, folder: undefined };
 }
 
-const freshFor = (file: string): string => `${file}.onecount-${process.pid}`;
+const getTempPath = (file: string): string => `${file}.onecount-${process.pid}`;

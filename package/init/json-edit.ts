@@ -1,48 +1,48 @@
-/** Changes a configuration in JSON, and leaves comments, commas and all else as they are. */
+/** Edits a JSON configuration, and preserves its comments, trailing commas and formatting. */
 import { findNodeAtLocation, type Node, parseTree } from "jsonc-parser";
-import { type ConfigChange, nested } from "./config-change.ts";
-import { insertItem, type Notation } from "./insert-item.ts";
-import { indentAt, isFirstOnLine, lineEndOf, splice } from "./layout.ts";
+import { type ConfigChange, nestUnderKeys } from "./config-change.ts";
+import { insertItem, type ListSyntax } from "./insert-item.ts";
+import { applyEdits, detectLineEnding, getIndentAt, isFirstOnLine } from "./layout.ts";
 
-/** Longer lines are broken, as formatters do. */
-const WIDTH = 80;
+/** Longer lines are wrapped, as a formatter would do. */
+const LINE_WIDTH = 80;
 
 const FILLER = /[ \t]+|\/\/[^\r\n]*|\/\*[\s\S]*?\*\//y;
 
-/** `undefined` where the change has no place in the file. */
+/** Returns the edited text, or `undefined` if the change does not fit the file's structure. */
 export function editJson(text: string, { at, value, isItem }: ConfigChange): string | undefined {
   const root = parseTree(text, [], { allowTrailingComma: true });
   if (root === undefined) return undefined;
-  const notation: Notation = { filler: FILLER, step: stepOf(text, root), mayBreak: true };
-  const missing = at.findIndex((_key, index) => !findNodeAtLocation(root, at.slice(0, index + 1)));
-  const known = missing === -1 ? at.length : missing;
-  const node = findNodeAtLocation(root, at.slice(0, known));
+  const syntax: ListSyntax = { filler: FILLER, step: detectIndentStep(text, root), mayBreak: true };
+  const firstMissing = at.findIndex((_key, index) => !findNodeAtLocation(root, at.slice(0, index + 1)));
+  const existingDepth = firstMissing === -1 ? at.length : firstMissing;
+  const node = findNodeAtLocation(root, at.slice(0, existingDepth));
   if (node === undefined) return undefined;
-  const lineEnd = lineEndOf(text);
+  const lineEnd = detectLineEnding(text);
   const render =
-    (written: unknown, name = "") =>
+    (item: unknown, name = "") =>
     (indent: string | undefined): string =>
-      name + jsonText(written, indent, notation.step, name.length).replaceAll("\n", lineEnd);
-  const [key, ...rest] = at.slice(known);
+      name + formatJson(item, indent, syntax.step, name.length).replaceAll("\n", lineEnd);
+  const [key, ...rest] = at.slice(existingDepth);
   if (key === undefined) {
     if (!isItem) {
-      const indent = indentAt(text, node.offset);
-      return splice(text, [
+      const indent = getIndentAt(text, node.offset);
+      return applyEdits(text, [
         { start: node.offset, end: node.offset + node.length, text: render(value)(indent) },
       ]);
     }
     if (node.type !== "array") return undefined;
-    return splice(text, insertItem(text, bracketsOf(node), notation, render(value)));
+    return applyEdits(text, insertItem(text, getBrackets(node), syntax, render(value)));
   }
   if (node.type !== "object") return undefined;
-  const inner = nested(rest, isItem ? [value] : value);
-  return splice(
+  const inner = nestUnderKeys(rest, isItem ? [value] : value);
+  return applyEdits(
     text,
-    insertItem(text, bracketsOf(node), notation, render(inner, `${JSON.stringify(key)}: `)),
+    insertItem(text, getBrackets(node), syntax, render(inner, `${JSON.stringify(key)}: `)),
   );
 }
 
-function bracketsOf({ offset, length, children = [] }: Node): Parameters<typeof insertItem>[1] {
+function getBrackets({ offset, length, children = [] }: Node): Parameters<typeof insertItem>[1] {
   const last = children.at(-1);
   return {
     open: offset,
@@ -51,45 +51,47 @@ function bracketsOf({ offset, length, children = [] }: Node): Parameters<typeof 
   };
 }
 
-/** One step of indentation, as the file's own fields have it. */
-function stepOf(text: string, root: Node): string {
+/** Detects one level of indentation from the file's top-level fields. */
+function detectIndentStep(text: string, root: Node): string {
   const field = root.children?.find(({ offset }) => isFirstOnLine(text, offset));
-  return (field && indentAt(text, field.offset)) || "  ";
+  return (field && getIndentAt(text, field.offset)) || "  ";
 }
 
 /**
- * A value in JSON, in as few lines as fit.
- * @param indent that of its line; `undefined` for one that has to stay within a line
- * @param before how much stands before it on that line
+ * Formats a value as JSON, in as few lines as fit.
+ * @param indent the indentation of the value's line, or `undefined` to keep the value on one line
+ * @param prefixLength the number of characters between the indentation and the value
  */
-function jsonText(value: unknown, indent: string | undefined, step: string, before = 0): string {
-  const short = shortJson(value);
-  if (indent === undefined || typeof value !== "object" || value === null) return short;
-  const width = indent.replaceAll("\t", "  ").length + before + short.length;
-  const holdsTables = Object.values(value).some(
-    (item) => isFilled(item) && Object.values(item).some(isFilled),
+function formatJson(value: unknown, indent: string | undefined, step: string, prefixLength = 0): string {
+  const inline = formatInlineJson(value);
+  if (indent === undefined || typeof value !== "object" || value === null) return inline;
+  const width = indent.replaceAll("\t", "  ").length + prefixLength + inline.length;
+  const isDeeplyNested = Object.values(value).some(
+    (item) => isNonEmptyObject(item) && Object.values(item).some(isNonEmptyObject),
   );
-  if (width < WIDTH && !holdsTables) return short;
+  if (width < LINE_WIDTH && !isDeeplyNested) return inline;
   const inner = indent + step;
   const [open, close, items] = Array.isArray(value)
-    ? ["[", "]", value.map((item) => jsonText(item, inner, step))]
+    ? ["[", "]", value.map((item) => formatJson(item, inner, step))]
     : [
         "{",
         "}",
         Object.entries(value).map(([key, item]) => {
           const name = `${JSON.stringify(key)}: `;
-          return name + jsonText(item, inner, step, name.length);
+          return name + formatJson(item, inner, step, name.length);
         }),
       ];
   return `${open}\n${items.map((item) => inner + item).join(",\n")}\n${indent}${close}`;
 }
 
-const isFilled = (value: unknown): value is object =>
+const isNonEmptyObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && Object.keys(value).length > 0;
 
-function shortJson(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(shortJson).join(", ")}]`;
-  if (!isFilled(value)) return JSON.stringify(value);
-  const items = Object.entries(value).map(([key, item]) => `${JSON.stringify(key)}: ${shortJson(item)}`);
+function formatInlineJson(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(formatInlineJson).join(", ")}]`;
+  if (!isNonEmptyObject(value)) return JSON.stringify(value);
+  const items = Object.entries(value).map(
+    ([key, item]) => `${JSON.stringify(key)}: ${formatInlineJson(item)}`,
+  );
   return `{ ${items.join(", ")} }`;
 }

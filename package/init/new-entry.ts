@@ -1,73 +1,84 @@
-/** Writes a main module for a project that has none of its own. */
+/** Generates a main module for a project that has none, or whose main module is not edited in place. */
 import { existsSync } from "node:fs";
 import { basename, join } from "node:path";
 
-export interface NewEntry {
-  /** As the configuration names it. */
+export interface GeneratedEntry {
+  /** The module's path, as it appears in the configuration's `main`. */
   readonly main: string;
   readonly text: string;
 }
 
-/** How it answers requests that are within the limits. */
-export type Site =
-  /** By another module of the project, which is the main one so far. */
+/** What handles the requests that the limiter allows. */
+export type HandlerSource =
+  /** The project's previous main module. */
   | { readonly beside: string }
-  /** By a Worker that a package brings. */
+  /** A Worker that a package provides. */
   | { readonly from: string }
-  /** By the static files, which have this binding. */
+  /** The static assets, through the binding of this name. */
   | { readonly assets: string }
-  /** By itself, as nothing is there yet. */
+  /** A placeholder handler, because the project has no code yet. */
   | "hello";
 
-const TYPED = /\.[cm]?tsx?$/;
+const TYPESCRIPT_EXTENSION = /\.[cm]?tsx?$/;
 
-export function newEntry(folder: string, site: Site): NewEntry {
-  // A compiler that checks a module in TypeScript would ask for the types of one beside it that has none.
-  const isTyped =
-    typeof site === "object" && "beside" in site
-      ? TYPED.test(site.beside)
+export function generateEntry(folder: string, handler: HandlerSource): GeneratedEntry {
+  // Match the language of the wrapped module. A TypeScript module that imports a JavaScript one would fail to
+  // compile for lack of types.
+  const isTypeScript =
+    typeof handler === "object" && "beside" in handler
+      ? TYPESCRIPT_EXTENSION.test(handler.beside)
       : existsSync(join(folder, "tsconfig.json"));
-  const end = isTyped ? "ts" : "js";
-  if (site === "hello") return { main: `src/index.${end}`, text: textFor(site, isTyped) };
-  const [, below = ""] =
-    "beside" in site
-      ? (/^(.*\/)/.exec(site.beside) ?? [])
+  const extension = isTypeScript ? "ts" : "js";
+  if (handler === "hello")
+    return { main: `src/index.${extension}`, text: renderEntry(handler, isTypeScript) };
+  const [, directory = ""] =
+    "beside" in handler
+      ? (/^(.*\/)/.exec(handler.beside) ?? [])
       : existsSync(join(folder, "src"))
         ? ["", "src/"]
         : [];
-  const names = ["worker", "limited-worker"].map((name) => `${below}${name}.${end}`);
+  const names = ["worker", "limited-worker"].map((name) => `${directory}${name}.${extension}`);
   const main = names.find((name) => !existsSync(join(folder, name))) ?? names[0] ?? "";
-  return { main, text: textFor(site, isTyped) };
+  return { main, text: renderEntry(handler, isTypeScript) };
 }
 
-function textFor(site: Site, isTyped: boolean): string {
-  const ours = ['import { withRateLimit } from "onecount";', 'export { KeyOwner } from "onecount";', ""];
-  if (site === "hello")
-    return lines(
-      ...ours,
+function renderEntry(handler: HandlerSource, isTypeScript: boolean): string {
+  const onecountLines = [
+    'import { withRateLimit } from "onecount";',
+    'export { KeyOwner } from "onecount";',
+    "",
+  ];
+  if (handler === "hello")
+    return joinLines(
+      ...onecountLines,
       "export default withRateLimit({",
       '  fetch: () => new Response("hello\\n"),',
       "});",
     );
-  if ("beside" in site) {
-    // TypeScript and bundlers find it without its ending.
-    const from = `./${basename(site.beside).replace(TYPED, "")}`;
-    const [first = "", ...others] = ours;
-    const taken = [`import site from "${from}";`, first, `export * from "${from}";`, ...others];
-    return lines(...taken, "export default withRateLimit(site);");
+  if ("beside" in handler) {
+    // TypeScript and bundlers resolve the import without its extension.
+    const from = `./${basename(handler.beside).replace(TYPESCRIPT_EXTENSION, "")}`;
+    const [first = "", ...others] = onecountLines;
+    const headerLines = [`import site from "${from}";`, first, `export * from "${from}";`, ...others];
+    return joinLines(...headerLines, "export default withRateLimit(site);");
   }
-  if ("from" in site)
-    return lines(`import site from "${site.from}";`, ...ours, "export default withRateLimit(site);");
-  // Types that a page's project knows as well, where those of Workers are not made yet.
-  const given = isTyped
-    ? `request: Request, env: { ${site.assets}: { fetch: typeof fetch } }`
+  if ("from" in handler)
+    return joinLines(
+      `import site from "${handler.from}";`,
+      ...onecountLines,
+      "export default withRateLimit(site);",
+    );
+  // Use only types that a front-end project has too, because the Workers types may not have been generated
+  // yet.
+  const parameters = isTypeScript
+    ? `request: Request, env: { ${handler.assets}: { fetch: typeof fetch } }`
     : "request, env";
-  return lines(
-    ...ours,
+  return joinLines(
+    ...onecountLines,
     "export default withRateLimit({",
-    `  fetch: (${given}) => env.${site.assets}.fetch(request),`,
+    `  fetch: (${parameters}) => env.${handler.assets}.fetch(request),`,
     "});",
   );
 }
 
-const lines = (...all: readonly string[]): string => `${all.join("\n")}\n`;
+const joinLines = (...lines: readonly string[]): string => `${lines.join("\n")}\n`;

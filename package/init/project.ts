@@ -1,61 +1,71 @@
-/** Looks at a project, and says what has to change for its Worker to have limits. */
+/** Inspects a project and plans the changes that add rate limiting to its Worker. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { quote } from "../../shared/quote.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import { blocksOf } from "../check/additions.ts";
-import { servedFiles, unseenWarnings } from "../check/assets.ts";
-import { bindingProblems } from "../check/bindings.ts";
-import { readCode } from "../check/bundled.ts";
+import { buildSnippets } from "../check/additions.ts";
+import { findAssetWarnings, readServedAssets } from "../check/assets.ts";
+import { findBindingProblems } from "../check/bindings.ts";
+import { analyzeCode } from "../check/bundled.ts";
 import { readSource, type Source } from "../check/source.ts";
-import { type Config, scopesIn } from "../check/worker-config.ts";
+import { type Config, readScopes } from "../check/worker-config.ts";
 import { fail } from "../cli/cli.ts";
-import { wranglerVersion } from "../cli/wrangler-place.ts";
-import type { Table } from "../replay/rules.ts";
-import { changedConfig } from "./config-change.ts";
-import { configChanges, type IsFile } from "./config-plan.ts";
-import { type Dev, devOf, PORT } from "./dev.ts";
+import { readWranglerVersion } from "../cli/wrangler-files.ts";
+import type { RuleTable } from "../replay/rules.ts";
+import { applyConfigChange } from "./config-change.ts";
+import { type AssetPredicate, planConfigChanges } from "./config-plan.ts";
+import { type DevServer, detectDevServer, WRANGLER_DEV_PORT } from "./dev.ts";
 import { editConfig } from "./edit-config.ts";
-import { type ByHand, type Entries, entriesOf, NONE } from "./entries.ts";
-import { type FileChange, textOf } from "./files.ts";
-import { firstPath, firstRule, type Sample, sampleOf } from "./first-rule.ts";
-import { frontOf, isBuilt } from "./front.ts";
-import { secretPlan } from "./key-secret.ts";
-import { newProject } from "./new-project.ts";
-import { entryOfProgram, leftInProgram } from "./program.ts";
-import { isFile } from "./static-files.ts";
+import { EMPTY_ENTRY_PLAN, type EntryPlan, type ManualStep, planEntries } from "./entries.ts";
+import { type FileChange, readTextIfExists } from "./files.ts";
+import { planKeySecret } from "./key-secret.ts";
+import { scaffoldProject } from "./new-project.ts";
+import { getProgramManualSteps, planProgramEntry } from "./program.ts";
+import { needsProxyWorker, planProxyWorker } from "./proxy-worker.ts";
+import {
+  buildStarterRule,
+  chooseSampleRequests,
+  chooseStarterPath,
+  type SampleRequests,
+} from "./starter-rule.ts";
+import { matchesAsset } from "./static-files.ts";
 
-export interface Plan {
-  /** The place of the rules, in words. */
+export interface InitPlan {
+  /** Where the rules are, for display: a file name or "its code". */
   readonly rulesIn: string;
   readonly changes: readonly FileChange[];
-  readonly byHand: readonly ByHand[];
+  readonly byHand: readonly ManualStep[];
   readonly notes: readonly string[];
-  /** Options that tell Wrangler which configuration is meant; empty for the one that it finds by itself. */
+  /** Wrangler flags that select the configuration. Empty if Wrangler finds it by default. */
   readonly options: string;
-  /** How to start the Worker here. */
-  readonly dev: Dev;
-  /** A path to ask for until it is denied; `undefined` where no rule is made for trying out. */
-  readonly sample: Sample | undefined;
+  /** How to start the Worker locally. */
+  readonly dev: DevServer;
+  /** Requests that demonstrate a 429, or `undefined` if no rule is suitable for that. */
+  readonly sample: SampleRequests | undefined;
 }
 
 /**
- * Ends the command with one line for a project that cannot have a limiter of its own.
- * @param path what the first rule limits, if somebody says so
- * @param proposed rules for the project's logs, in place of a first rule
+ * Plans the changes for a project with a Wrangler configuration file. Exits with a one-line error if the
+ * project cannot host a limiter.
+ * @param path the path that the starter rule limits, if the user chose one
+ * @param proposed rules proposed from the project's logs, which replace the starter rule
  */
-export function planFor(file: string, path: string | undefined, proposed?: readonly Table[]): Plan {
+export function planForConfig(
+  file: string,
+  path: string | undefined,
+  proposed?: readonly RuleTable[],
+): InitPlan {
   const source = readSource(file);
-  refuse(source);
-  if (isBuilt(source)) return planForFront(source, path, proposed);
-  return planOf(source, textOf(file), entriesOf(source), path, proposed);
+  rejectUnsupported(source);
+  if (needsProxyWorker(source)) return planForProxy(source, path, proposed);
+  return buildPlan(source, readTextIfExists(file), planEntries(source), path, proposed);
 }
 
-/** A Worker of its own in front of one that nobody should change by hand. */
-function planForFront(source: Source, path: string | undefined, proposed?: readonly Table[]): Plan {
-  const rule = firstRule(path ?? "/");
-  const { config, changes } = frontOf(source, rule, proposed);
-  const secret = secretPlan(dirname(config), dirname(source.file));
+/** Plans a separate proxy Worker in front of a Worker whose main module must not be edited. */
+function planForProxy(source: Source, path: string | undefined, proposed?: readonly RuleTable[]): InitPlan {
+  const rule = buildStarterRule(path ?? "/");
+  const { config, changes } = planProxyWorker(source, rule, proposed);
+  const secret = planKeySecret(dirname(config), dirname(source.file));
   return {
     rulesIn: config,
     changes: [...changes, ...secret.changes],
@@ -66,65 +76,74 @@ function planForFront(source: Source, path: string | undefined, proposed?: reado
       `set workers_dev to false in ${source.file}: at its workers.dev address clients would reach the site unlimited`,
     ],
     options: ` -c ${config}`,
-    dev: { command: `npx wrangler dev -c ${config} -c ${source.file}`, port: PORT },
-    sample: sampleOf(undefined, rule, () => true),
+    dev: { command: `npx wrangler dev -c ${config} -c ${source.file}`, port: WRANGLER_DEV_PORT },
+    sample: chooseSampleRequests(undefined, rule, () => true),
   };
 }
 
-/** For a configuration that is a program. */
-export function planForProgram(file: string, path: string | undefined, proposed?: readonly Table[]): Plan {
+/** Plans the changes for a project whose configuration is a program. */
+export function planForProgram(
+  file: string,
+  path: string | undefined,
+  proposed?: readonly RuleTable[],
+): InitPlan {
   const folder = dirname(file);
-  const entries = entryOfProgram(file);
-  const rule = firstRule(path ?? firstPath(entries.routes, undefined, folder));
-  const { changes, note } = secretPlan(folder);
+  const entries = planProgramEntry(file);
+  const rule = buildStarterRule(path ?? chooseStarterPath(entries.routes, undefined, folder));
+  const { changes, note } = planKeySecret(folder);
   return {
     rulesIn: file,
     changes: [...entries.changes, ...changes],
-    byHand: [...leftInProgram(file, proposed ?? [rule]), ...entries.byHand],
+    byHand: [...getProgramManualSteps(file, proposed ?? [rule]), ...entries.byHand],
     notes: [note ?? []].flat(),
     options: " --name NAME",
-    dev: { command: "npx wrangler dev --experimental-new-config", port: PORT },
-    sample: sampleOf(undefined, rule, () => true),
+    dev: { command: "npx wrangler dev --experimental-new-config", port: WRANGLER_DEV_PORT },
+    sample: chooseSampleRequests(undefined, rule, () => true),
   };
 }
 
-/** For a folder that has no Worker yet. */
-export function planForNew(folder: string, path: string | undefined, proposed?: readonly Table[]): Plan {
-  const { file, config, entry } = newProject(folder);
-  const source: Source = { file, format: "json", config, rulesIn: undefined, placeOf: () => undefined };
-  return planOf(source, undefined, { ...NONE, changes: [entry] }, path, proposed);
+/** Plans a new Worker in a directory that has none. */
+export function planForNewProject(
+  folder: string,
+  path: string | undefined,
+  proposed?: readonly RuleTable[],
+): InitPlan {
+  const { file, config, entry } = scaffoldProject(folder);
+  const source: Source = { file, format: "json", config, rulesIn: undefined, findPosition: () => undefined };
+  return buildPlan(source, undefined, { ...EMPTY_ENTRY_PLAN, changes: [entry] }, path, proposed);
 }
 
-function planOf(
+function buildPlan(
   source: Source,
   before: string | undefined,
-  entries: Entries,
+  entries: EntryPlan,
   path: string | undefined,
-  proposed: readonly Table[] | undefined,
-): Plan {
+  proposed: readonly RuleTable[] | undefined,
+): InitPlan {
   const { file, config, format } = source;
   const folder = dirname(file);
-  const [scope] = scopesIn(config);
-  const rule = firstRule(
-    path ?? firstPath(entries.routes, entries.haveFiles ? undefined : scope?.assets, folder),
+  const [scope] = readScopes(config);
+  const rule = buildStarterRule(
+    path ?? chooseStarterPath(entries.routes, entries.haveFiles ? undefined : scope?.assets, folder),
   );
-  const isAnswered: IsFile = (at, assets) => !entries.haveFiles && isFile(at, assets, folder);
-  const { files, ownRules } = readCode(source);
+  const isServedByAsset: AssetPredicate = (at, assets) =>
+    !entries.haveFiles && matchesAsset(at, assets, folder);
+  const { files, ownRules } = analyzeCode(source);
   const hasRules = files.length > 0 || ownRules !== undefined;
-  const surroundings = { isFile: isAnswered, hasRules, proposed, wrangler: wranglerVersion(folder) };
-  const all = [...entries.config, ...configChanges(config, rule, surroundings)];
-  const after = editConfig(before ?? `${JSON.stringify(config, undefined, 2)}\n`, format, all);
-  const left: ByHand = {
+  const context = { isFile: isServedByAsset, hasRules, proposed, wrangler: readWranglerVersion(folder) };
+  const changes = [...entries.config, ...planConfigChanges(config, rule, context)];
+  const after = editConfig(before ?? `${JSON.stringify(config, undefined, 2)}\n`, format, changes);
+  const manualStep: ManualStep = {
     file,
     problem: "it is written in a way that this command cannot add to",
-    lines: blocksOf(
+    lines: buildSnippets(
       source,
-      all.map((one) => ({ into: [], ...one })),
+      changes.map((change) => ({ into: [], ...change })),
     )
       .map(({ text }) => `${text}\n`)
       .join("\n"),
   };
-  const secret = secretPlan(folder);
+  const secret = planKeySecret(folder);
   return {
     rulesIn: hasRules ? "its code" : file,
     changes: [
@@ -132,47 +151,61 @@ function planOf(
       ...entries.changes,
       ...secret.changes,
     ],
-    byHand: [...(after === undefined ? [left] : []), ...entries.byHand],
+    byHand: [...(after === undefined ? [manualStep] : []), ...entries.byHand],
     notes: [
       secret.note ?? [],
-      ...new Set(leftNotes(all.reduce(changedConfig, config), folder)),
-      after === before ? [] : typesNote(folder, entries),
+      ...new Set(getRemainingProblems(changes.reduce(applyConfigChange, config), folder)),
+      after === before ? [] : getTypesNote(folder, entries),
     ].flat(),
     options: "",
-    dev: devOf(folder),
+    dev: detectDevServer(folder),
     sample: hasRules
       ? undefined
-      : sampleOf(scope?.vars.RULES, rule, (at) => !scope?.assets || !isAnswered(at, scope.assets)),
+      : chooseSampleRequests(
+          scope?.vars.RULES,
+          rule,
+          (at) => !scope?.assets || !isServedByAsset(at, scope.assets),
+        ),
   };
 }
 
-const TYPES = "worker-configuration.d.ts";
+const TYPES_FILE = "worker-configuration.d.ts";
 
-/** When the types of Workers have to be made, which the package's own types need. */
-function typesNote(folder: string, { changes }: Entries): string | readonly string[] {
-  // Some builds refuse types that are older than the configuration.
-  if (existsSync(join(folder, TYPES))) return `${TYPES} is made anew by: npx wrangler types`;
-  const isFirst = changes.some(({ file, before }) => before === undefined && file.endsWith(".ts"));
-  const hasOthers = textOf(join(folder, "package.json"))?.includes('"@cloudflare/workers-types"');
-  return isFirst && !hasOthers ? "before you run tsc, make the types of Workers: npx wrangler types" : [];
+/** Returns a reminder to generate the Workers types, if necessary. The package's own types depend on them. */
+function getTypesNote(folder: string, { changes }: EntryPlan): string | readonly string[] {
+  // Some builds fail if the generated types are older than the configuration.
+  if (existsSync(join(folder, TYPES_FILE))) return `${TYPES_FILE} is made anew by: npx wrangler types`;
+  const createsTypeScriptFile = changes.some(
+    ({ file, before }) => before === undefined && file.endsWith(".ts"),
+  );
+  const hasWorkersTypes = readTextIfExists(join(folder, "package.json"))?.includes(
+    '"@cloudflare/workers-types"',
+  );
+  return createsTypeScriptFile && !hasWorkersTypes
+    ? "before you run tsc, make the types of Workers: npx wrangler types"
+    : [];
 }
 
-/** Problems that only a person can put right, in the words of the check. */
-const leftNotes = (config: Config, folder: string): readonly string[] =>
-  scopesIn(config).flatMap((scope) => {
-    const served = servedFiles(scope.assets, folder);
-    const problems = bindingProblems(scope, { wrangler: wranglerVersion(folder) });
-    const unseen = parseRules(scope.vars.RULES).rules.flatMap((rule) =>
-      // Files answer first where only a person knows whether the code can.
-      unseenWarnings(rule, served).map(({ text }) => `the rule ${quote(rule.name)}: ${text}`),
+/** Returns the problems that the user must fix manually, worded as `onecount check` reports them. */
+const getRemainingProblems = (config: Config, folder: string): readonly string[] =>
+  readScopes(config).flatMap((scope) => {
+    const served = readServedAssets(scope.assets, folder);
+    const problems = findBindingProblems(scope, { wrangler: readWranglerVersion(folder) });
+    const shadowedRules = parseRules(scope.vars.RULES).rules.flatMap((rule) =>
+      // Static assets still take precedence on paths where only the user knows whether the Worker has a
+      // handler.
+      findAssetWarnings(rule, served).map(({ text }) => `the rule ${quote(rule.name)}: ${text}`),
     );
-    return [...problems.map(({ message }) => message), ...unseen];
+    return [...problems.map(({ message }) => message), ...shadowedRules];
   });
 
-/** Ends the command for configurations that Wrangler refuses, and for those without a place for the class. */
-function refuse({ file, config }: Source): void {
+/**
+ * Exits for Pages projects, which cannot define Durable Objects, and for configurations that Wrangler
+ * rejects.
+ */
+function rejectUnsupported({ file, config }: Source): void {
   if (config.pages_build_output_dir !== undefined)
     fail(`${file}: a Pages project cannot have the objects that count; limit it by a Worker in front of it`);
-  if (scopesIn(config).some(({ declared }) => declared.by.length > 1))
+  if (readScopes(config).some(({ declared }) => declared.by.length > 1))
     fail(`${file}: wrangler refuses migrations beside exports; take out the migrations first`);
 }

@@ -1,62 +1,72 @@
-/** The files that the platform gives out before a Worker's code is asked, and the paths on which it has to be told not to. */
+/**
+ * Finds the paths that static assets serve before the Worker runs, and the patterns that `run_worker_first`
+ * needs to prevent that.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { strictReading } from "../../shared/request/path.ts";
-import { alternativesOf } from "../../shared/rules/path-pattern.ts";
-import { pathTest } from "../../shared/rules/path-test.ts";
+import { normalizePathStrict } from "../../shared/request/path.ts";
+import { compilePathMatcher } from "../../shared/rules/path-matcher.ts";
+import { expandPattern } from "../../shared/rules/path-pattern.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { servedFiles } from "../check/assets.ts";
+import { readServedAssets } from "../check/assets.ts";
 import type { Assets } from "../check/worker-config.ts";
 
-/** Whether a file answers a path, or one of those that it stands for. */
-export function isFile(path: string, assets: Assets, folder: string): boolean {
-  const tests = alternativesOf(path).map(pathTest);
-  const covers = (other: string): boolean => tests.some((test) => test(strictReading(other)));
-  const files = servedFiles({ ...assets, workerFirst: false }, folder)?.files;
-  if (files !== undefined) return [...files.keys()].some(covers);
-  // Not built yet. Vite makes a home page only of one that lies beside the configuration.
-  return covers("/") && (assets.directory !== undefined || existsSync(join(folder, "index.html")));
+/** Whether a static asset matches a path or path pattern. */
+export function matchesAsset(path: string, assets: Assets, folder: string): boolean {
+  const tests = expandPattern(path).map(compilePathMatcher);
+  const matches = (other: string): boolean => tests.some((test) => test(normalizePathStrict(other)));
+  const files = readServedAssets({ ...assets, workerFirst: false }, folder)?.files;
+  if (files !== undefined) return [...files.keys()].some(matches);
+  // The assets have not been built yet. Vite builds a home page only from an index.html next to the
+  // configuration.
+  return matches("/") && (assets.directory !== undefined || existsSync(join(folder, "index.html")));
 }
 
-/** The paths that rules name, as the field `run_worker_first` would have them, without those that it has already. */
-export function workerFirst(
+/**
+ * Converts the rules' paths to `run_worker_first` patterns, and omits those that overlap with existing
+ * entries.
+ */
+export function findWorkerFirstPatterns(
   rules: unknown,
   { workerFirst: first, answersNavigation }: Assets,
-): readonly Wanted[] {
+): readonly WorkerFirstPattern[] {
   if (first === true) return [];
-  const known = Array.isArray(first) ? first : [];
-  // There a first list would keep all other paths from the code.
-  if (answersNavigation && known.length === 0) return [];
-  const wanted = (Array.isArray(rules) ? rules : []).flatMap(pathsOf);
-  return wanted
-    .map((path) => ({ path, pattern: patternOf(path) }))
+  const existing = Array.isArray(first) ? first : [];
+  // When a fallback page serves unknown paths, creating the list would stop all unlisted paths from reaching
+  // the Worker.
+  if (answersNavigation && existing.length === 0) return [];
+  const rulePaths = (Array.isArray(rules) ? rules : []).flatMap(getRulePaths);
+  return rulePaths
+    .map((path) => ({ path, pattern: toWranglerPattern(path) }))
     .filter(
       ({ pattern }, index, all) =>
         pattern !== "/*" &&
         pattern.startsWith("/") &&
-        !known.some((one) => covers(one, pattern) || covers(pattern, one)) &&
-        !all.some((other, at) => (other.pattern !== pattern ? covers(other.pattern, pattern) : at < index)),
+        !existing.some((entry) => covers(entry, pattern) || covers(pattern, entry)) &&
+        !all.some((other, otherIndex) =>
+          other.pattern !== pattern ? covers(other.pattern, pattern) : otherIndex < index,
+        ),
     );
 }
 
-export interface Wanted {
-  /** As the rule has it. */
+export interface WorkerFirstPattern {
+  /** The path as written in the rule. */
   readonly path: string;
   readonly pattern: string;
 }
 
-const pathsOf = (rule: unknown): readonly string[] => {
+const getRulePaths = (rule: unknown): readonly string[] => {
   const path = isTable(rule) && isTable(rule.match) ? rule.match.path : undefined;
-  return [path].flat().filter((one) => typeof one === "string");
+  return [path].flat().filter((value) => typeof value === "string");
 };
 
-/** A rule's path in the platform's notation, in which `*` alone stands for anything. */
-const patternOf = (path: string): string =>
+/** Converts a rule's path to the syntax of `run_worker_first`, whose only wildcard is `*`. */
+const toWranglerPattern = (path: string): string =>
   path
     .replace(/[{(\\].*$/, "*")
     .replace(/:\w+/g, "*")
     .replace(/\*+/g, "*");
 
-/** Wrangler refuses a list in which one path makes another one needless. */
-const covers = (one: string, other: string): boolean =>
-  one === other || (one.endsWith("*") && other.startsWith(one.slice(0, -1)));
+/** Whether `pattern` makes `other` redundant. Wrangler rejects a list that contains a redundant pattern. */
+const covers = (pattern: string, other: string): boolean =>
+  pattern === other || (pattern.endsWith("*") && other.startsWith(pattern.slice(0, -1)));

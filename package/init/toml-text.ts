@@ -1,28 +1,32 @@
-/** Writes values in TOML. */
+/** Serializes values as TOML. */
 import { isTable } from "../../shared/rules/rule-schema.ts";
 
-export const tomlKey = (key: string): string => (/^[\w-]+$/.test(key) ? key : tomlText(key));
+export const formatTomlKey = (key: string): string => (/^[\w-]+$/.test(key) ? key : formatTomlValue(key));
 
-/** A value on one line. */
-export function tomlText(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(tomlText).join(", ")}]`;
+/** Formats a value on one line. */
+export function formatTomlValue(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(formatTomlValue).join(", ")}]`;
   if (isTable(value)) {
-    const items = Object.entries(value).map(([key, item]) => `${tomlKey(key)} = ${tomlText(item)}`);
+    const items = Object.entries(value).map(
+      ([key, item]) => `${formatTomlKey(key)} = ${formatTomlValue(item)}`,
+    );
     return items.length === 0 ? "{}" : `{ ${items.join(", ")} }`;
   }
-  // JSON's texts are TOML's, but for a character that JSON takes as it is.
+  // A JSON string is a valid TOML string, except that JSON leaves DEL (U+007F) unescaped.
   return JSON.stringify(value).replaceAll("\u007f", "\\u007f");
 }
 
-/** A table under a header of its own, or several of one list. */
-export function tomlBlock(at: readonly string[], value: unknown): string {
-  if (Array.isArray(value)) return value.map((item) => block(`[[${headerOf(at)}]]`, item)).join("\n\n");
-  return block(`[${headerOf(at)}]`, value);
+/** Formats a table with its header, or an array of tables. */
+export function formatTomlBlock(at: readonly string[], value: unknown): string {
+  if (Array.isArray(value))
+    return value.map((item) => formatTable(`[[${formatHeader(at)}]]`, item)).join("\n\n");
+  return formatTable(`[${formatHeader(at)}]`, value);
 }
 
-const headerOf = (at: readonly string[]): string => at.map(tomlKey).join(".");
+const formatHeader = (at: readonly string[]): string => at.map(formatTomlKey).join(".");
 
-const block = (header: string, table: unknown): string =>
-  [header, ...Object.entries(Object(table)).map(([key, item]) => `${tomlKey(key)} = ${tomlText(item)}`)].join(
-    "\n",
-  );
+const formatTable = (header: string, table: unknown): string =>
+  [
+    header,
+    ...Object.entries(Object(table)).map(([key, item]) => `${formatTomlKey(key)} = ${formatTomlValue(item)}`),
+  ].join("\n");

@@ -1,30 +1,33 @@
-/** The formats of their own that load balancers and CDNs write, one line for a request. */
-import { originIn } from "./address.ts";
+/** Parsers for the line-based log formats of load balancers and CDNs. */
+import { parseClientOrigin } from "./address.ts";
 import {
-  type ClientPlace,
-  given,
-  hostOfUrl,
-  type LineKind,
-  lastQuoted,
+  type ClientPosition,
+  getUrlHost,
+  type LineFormat,
   NO_CLIENT,
-  type Parsed,
+  omitPlaceholder,
+  type ParseResult,
+  parseLastQuotedClient,
+  parseQuotedRequest,
   QUOTED,
-  quotedRequest,
-} from "./line-kind.ts";
-import { loggedTime } from "./log-time.ts";
-import { copyOf, Memo } from "./memo.ts";
-import { sendable } from "./request-line.ts";
+} from "./line-format.ts";
+import { parseLoggedTime } from "./log-time.ts";
+import { copyString, Memo } from "./memo.ts";
+import { toSendableRequest } from "./request-line.ts";
 
 interface Format {
   readonly name: string;
-  /** With the groups time, client, status, agent, host; and request, or method and target. */
+  /**
+   * Has the named groups `time`, `client`, `status`, and either `request` or `method` and `target`. `agent`
+   * and `host` are optional.
+   */
   readonly pattern: RegExp;
 }
 
 const FORMATS: readonly Format[] = [
   {
     name: "HAProxy, HTTP format",
-    // Its IPv6 addresses have no brackets: what follows the last colon is the port.
+    // HAProxy writes IPv6 addresses without brackets. The port follows the last colon.
     pattern: new RegExp(
       String.raw`^(?<client>[\da-fA-F.:]+):\d+ \[(?<time>[^\]]+)\] \S+ \S+ [-+\d/]+ (?<status>\d{3}|-1) [^"]*"(?<request>${QUOTED})"`,
     ),
@@ -36,7 +39,7 @@ const FORMATS: readonly Format[] = [
     ),
   },
   {
-    // Istio's has three more columns in front of the sizes.
+    // Istio's variant has three more columns before the sizes.
     name: "Envoy, default format",
     pattern: new RegExp(
       String.raw`^\[(?<time>\d{4}-[^\]]+Z)\] "(?<request>${QUOTED})" (?<status>\d{3}|0) \S+ (?:\S+ \S+ "[^"]*" )?\S+ \S+ \S+ \S+ "(?<client>[\da-fA-F.:, ]+|-)" "(?<agent>${QUOTED})" "[^"]*" "(?<host>[^"]*)" "[^"]*"`,
@@ -49,27 +52,29 @@ const FORMATS: readonly Format[] = [
   },
 ];
 
-export function balancerLines(place: ClientPlace | undefined): readonly LineKind[] {
-  const requests = new Memo(quotedRequest);
+export function createBalancerFormats(position: ClientPosition | undefined): readonly LineFormat[] {
+  const requests = new Memo(parseQuotedRequest);
   const agents = new Memo((agent) => ({ userAgent: agent, headers: { "user-agent": agent } }));
   return FORMATS.map(({ name, pattern }) => ({
     name,
-    read(line): Parsed | undefined {
+    read(line): ParseResult | undefined {
       const groups: Readonly<Record<string, string | undefined>> | undefined = pattern.exec(line)?.groups;
       if (groups === undefined) return undefined;
-      const time = loggedTime(groups.time ?? "");
+      const time = parseLoggedTime(groups.time ?? "");
       if (typeof time === "string") return time;
-      const { client: own = "", request = "", status = "", method, target = "" } = groups;
-      // HAProxy's pattern has taken the port off, and what is left could be read as an address with one.
-      const origin = place === "last" ? lastQuoted(line) : originIn(copyOf(own));
-      if (origin === undefined) return own === "-" ? 'no client, just "-"' : NO_CLIENT;
-      const host = given(groups.host)?.replace(/:\d+$/, "") ?? hostOfUrl(request.split(" ")[1] ?? "");
-      const agent = given(groups.agent);
+      const { client: rawClient = "", request = "", status = "", method, target = "" } = groups;
+      // The HAProxy pattern has already removed the port, because its IPv6 addresses are ambiguous with one.
+      const origin =
+        position === "last" ? parseLastQuotedClient(line) : parseClientOrigin(copyString(rawClient));
+      if (origin === undefined) return rawClient === "-" ? 'no client, just "-"' : NO_CLIENT;
+      const host =
+        omitPlaceholder(groups.host)?.replace(/:\d+$/, "") ?? getUrlHost(request.split(" ")[1] ?? "");
+      const agent = omitPlaceholder(groups.agent);
       return {
         ...time,
         ...origin,
-        request: method === undefined ? requests.get(request) : sendable(method, copyOf(target)),
-        ...(host !== undefined && { host: copyOf(host) }),
+        request: method === undefined ? requests.get(request) : toSendableRequest(method, copyString(target)),
+        ...(host !== undefined && { host: copyString(host) }),
         ...(/^[1-5]\d\d$/.test(status) && { status: Number(status) }),
         ...(agent !== undefined && agents.get(agent)),
       };

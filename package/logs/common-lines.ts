@@ -1,124 +1,134 @@
 /**
- * The common log format and all that grew out of it: nginx and Apache, combined, with a virtual host or a list of
- * proxies in front, and with the client that a proxy named at the end, as nginx's own example has it.
+ * Parses the Common Log Format and its variants from nginx and Apache: combined, with a leading virtual host
+ * or proxy list, and with a trailing `X-Forwarded-For` as in nginx's example configuration.
  */
 import { isIP } from "node:net";
-import { clientAddress, originIn } from "./address.ts";
+import { parseClientOrigin, parseIpAddress } from "./address.ts";
 import type { LogEntry } from "./entry.ts";
 import {
-  type ClientPlace,
-  given,
-  type LineKind,
-  lastQuoted,
+  type ClientPosition,
+  type LineFormat,
   NO_CLIENT,
-  type Parsed,
+  omitPlaceholder,
+  type ParseResult,
+  parseLastQuotedClient,
+  parseQuotedRequest,
   QUOTED,
-  quotedRequest,
   type Writable,
-} from "./line-kind.ts";
-import { loggedTime } from "./log-time.ts";
-import { copyOf, Memo } from "./memo.ts";
+} from "./line-format.ts";
+import { parseLoggedTime } from "./log-time.ts";
+import { copyString, Memo } from "./memo.ts";
 
 /**
- * host ident user [time] "request" status size "referer" "agent" … A user name may hold spaces, but no quote and no
- * bracket: the client chooses that name, and with a bracket in it could pass off a time and a request of its own
- * making. Only addresses may stand in brackets; the ingress of Kubernetes writes them so.
+ * Matches `host ident user [time] "request" status size "referer" "agent" …`.
+ *
+ * The user name may contain spaces, but no quote and no bracket. The client chooses that name, and with a
+ * bracket it could forge a time and a request. Only IP addresses may appear in brackets before the time, as
+ * the Kubernetes ingress writes them.
  */
 const LINE = new RegExp(
   String.raw`^((?:\[[\da-fA-F.:]+\])?[^"[]+(?:\[[\da-fA-F.:, ]*\][^"[]*)?) \[([^\]]*)\] "(${QUOTED})"` +
     `(?: (\\d{3}|-) \\S+(?: ("${QUOTED}" "${QUOTED}")(.*)| |$)| |$)`,
 );
 const AGENT = new RegExp(`^"(${QUOTED})" "(${QUOTED})"$`);
-/** Right behind the agent, and without a port: an address elsewhere may be the server's own. */
+/**
+ * `X-Forwarded-For` must directly follow the user agent and have no port. An IP address elsewhere may be the
+ * server's own.
+ */
 const FORWARDED = /^ "([\da-fA-F.:, ]+|-)"/;
 const HOST = /^([A-Za-z\d][\w.-]*)(?::\d+)?$/;
 
-interface Who {
+interface ClientAndHost {
   readonly client: string | undefined;
   readonly forwarded?: string;
   readonly host: string | undefined;
 }
 
-interface Agent {
+interface AgentHeaders {
   readonly userAgent: string | undefined;
   readonly headers: Readonly<Record<string, string>> | undefined;
 }
 
-export function commonLines(place: ClientPlace | undefined): LineKind {
-  const requests = new Memo(quotedRequest);
-  const times = new Memo((stamp) => ({ time: loggedTime(stamp) }));
-  const agents = new Memo(agentIn);
+export function createCommonLogFormat(position: ClientPosition | undefined): LineFormat {
+  const requests = new Memo(parseQuotedRequest);
+  const times = new Memo((stamp) => ({ time: parseLoggedTime(stamp) }));
+  const agents = new Memo(parseRefererAndAgent);
   const forwarded = new Memo((list) => ({ list }));
   return {
     name: "common or combined log format (nginx, Apache)",
-    read(line): Parsed | undefined {
-      const found = LINE.exec(line);
-      if (found === null) return undefined;
-      const [, head = "", stamp = "", request = "", status, agent, rest = ""] = found;
+    read(line): ParseResult | undefined {
+      const match = LINE.exec(line);
+      if (match === null) return undefined;
+      const [, head = "", stamp = "", request = "", status, agent, rest = ""] = match;
       const { time } = times.get(stamp);
       if (typeof time === "string") return time;
-      const who = whoIn(head, place);
-      const list = rest === "" ? undefined : given(FORWARDED.exec(rest)?.[1]);
-      const named = list === undefined ? undefined : forwarded.get(list);
-      const origin = place === "last" ? lastQuoted(line) : who;
-      // A server behind a socket has no connecting address.
+      const parsedHead = parseClientAndHost(head, position);
+      const list = rest === "" ? undefined : omitPlaceholder(FORWARDED.exec(rest)?.[1]);
+      const forwardedFor = list === undefined ? undefined : forwarded.get(list);
+      const origin = position === "last" ? parseLastQuotedClient(line) : parsedHead;
+      // A server that listens on a Unix socket logs no connecting address.
       const client =
-        origin?.client ?? (place === undefined && named ? originIn(named.list)?.client : undefined);
+        origin?.client ??
+        (position === undefined && forwardedFor ? parseClientOrigin(forwardedFor.list)?.client : undefined);
       if (client === undefined)
-        return place === "last" ? "no client in the last field in quotes" : problemOf(head);
+        return position === "last" ? "no client in the last field in quotes" : describeClientProblem(head);
       const entry: Writable<LogEntry> = {
         at: time.at,
         wholeSecond: time.wholeSecond,
         client,
         request: requests.get(request),
       };
-      const through = origin?.forwarded ?? (place === undefined ? named?.list : undefined);
-      if (through !== undefined) entry.forwarded = through;
-      if (who.host !== undefined) entry.host = who.host;
+      const forwardedList = origin?.forwarded ?? (position === undefined ? forwardedFor?.list : undefined);
+      if (forwardedList !== undefined) entry.forwarded = forwardedList;
+      if (parsedHead.host !== undefined) entry.host = parsedHead.host;
       if (status !== undefined && status !== "-") entry.status = Number(status);
       if (agent !== undefined) {
         const { userAgent, headers } = agents.get(agent);
         if (userAgent !== undefined) entry.userAgent = userAgent;
         if (headers !== undefined) entry.headers = headers;
-        if (named !== undefined) entry.headers = { ...headers, "x-forwarded-for": named.list };
+        if (forwardedFor !== undefined) entry.headers = { ...headers, "x-forwarded-for": forwardedFor.list };
       }
       return entry;
     },
   };
 }
 
-/** Reads `[vhost] client ident user`, `client, proxy, … ident user` and `proxy client ident user`. */
-function whoIn(head: string, place: ClientPlace | undefined): Who {
-  // Nearly every line begins so. Clients are too many to be remembered, and finding one took longer than reading it.
+/** Parses `[vhost] client ident user`, `client, proxy, … ident user` and `proxy client ident user`. */
+function parseClientAndHost(head: string, position: ClientPosition | undefined): ClientAndHost {
+  // Fast path for nearly every line. Clients are not cached: there are too many, and a lookup was slower than
+  // parsing.
   const end = head.indexOf(" ");
   if (head.startsWith(" - ", end) && isIP(head.slice(0, end)) !== 0) {
-    return { client: copyOf(head.slice(0, end)), host: undefined };
+    return { client: copyString(head.slice(0, end)), host: undefined };
   }
   const list = /^(?:[^\s,]+, ?)+[^\s,]+/.exec(head)?.[0];
-  if (list !== undefined) return { client: undefined, ...originIn(copyOf(list)), host: undefined };
+  if (list !== undefined)
+    return { client: undefined, ...parseClientOrigin(copyString(list)), host: undefined };
   const [first = "", second = ""] = head.split(" ", 2);
-  const one = clientAddress(copyOf(first));
-  // What follows the client is the answer of an ident server or "-", never an address.
-  const two = clientAddress(copyOf(second));
-  if (two === undefined || (place === "first" && one !== undefined)) return { client: one, host: undefined };
-  // An address alone may be a proxy's; with a port it is what the server was called by.
-  const isHost = one === undefined || one !== first;
-  return { client: two, host: isHost ? HOST.exec(copyOf(first))?.[1] : undefined };
+  const firstAddress = parseIpAddress(copyString(first));
+  // The field after the client is an ident response or "-", never an IP address. If it is one, it is the
+  // client.
+  const secondAddress = parseIpAddress(copyString(second));
+  if (secondAddress === undefined || (position === "first" && firstAddress !== undefined))
+    return { client: firstAddress, host: undefined };
+  // A bare IP address in the first field may be a proxy's. With a port, it is the virtual host.
+  const isHost = firstAddress === undefined || firstAddress !== first;
+  return { client: secondAddress, host: isHost ? HOST.exec(copyString(first))?.[1] : undefined };
 }
 
-function problemOf(head: string): string {
+function describeClientProblem(head: string): string {
   const [first = ""] = head.split(" ", 1);
   if (first === "-") return 'no client, just "-"';
   return /^[a-z\d-]+(?:\.[a-z\d-]+)+$/i.test(first) ? "the client is a host name, not an address" : NO_CLIENT;
 }
 
-function agentIn(both: string): Agent {
-  const [, referer, agent] = AGENT.exec(both) ?? [];
-  // Agents are compared for every request, which is slow for a part of another text.
-  const userAgent = given(agent && copyOf(agent));
+function parseRefererAndAgent(quotedPair: string): AgentHeaders {
+  const [, referer, agent] = AGENT.exec(quotedPair) ?? [];
+  // Copy the string: user agents are compared for every request, and comparing a sliced string is slow.
+  const userAgent = omitPlaceholder(agent && copyString(agent));
   const headers: Record<string, string> = {};
   if (userAgent !== undefined) headers["user-agent"] = userAgent;
-  if (referer !== undefined && given(referer) !== undefined) headers.referer = referer;
+  if (referer !== undefined && omitPlaceholder(referer) !== undefined) headers.referer = referer;
   return {
     userAgent,
     headers: userAgent === undefined && headers.referer === undefined ? undefined : headers,

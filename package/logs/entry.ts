@@ -3,31 +3,37 @@ import type { LoggedRequest } from "./request-line.ts";
 
 export interface LogEntry {
   readonly at: EpochMs;
-  /** The log gave no more than the second. */
+  /** Whether the timestamp has only one-second resolution. */
   readonly wholeSecond: boolean;
-  /** The client's address, without a port. */
+  /** The client's IP address, without a port. */
   readonly client: string;
-  /** The list of `X-Forwarded-For`. Only until `Senders` has read it: so long `client` is the address that connected. */
+  /**
+   * The `X-Forwarded-For` list. `ClientResolver` consumes and removes it. Until then, `client` is the
+   * connecting address.
+   */
   readonly forwarded?: string;
   readonly request: LoggedRequest;
   readonly host?: string;
   readonly userAgent?: string;
   readonly status?: number;
-  /** Two upper-case letters. */
+  /** A two-letter country code in upper case. */
   readonly country?: string;
-  /** The data centre that the log names, an IATA code. */
+  /** The IATA code of the data center, if the log has one. */
   readonly pop?: string;
-  /** Headers that the log has, by lower-case names, for rules that match or count by them. */
+  /** The logged request headers by lower-case name, for rules that match or count by header. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export function pathOf({ request: { target } }: LogEntry): string {
+export function getEntryPath({ request: { target } }: LogEntry): string {
   const end = target.indexOf("?");
   return end < 0 ? target : target.slice(0, end);
 }
 
-/** Method and path in one text, to remember things by. Of a GET it is the path alone, so most requests need no new text. */
-export function askedFor(entry: LogEntry): string {
+/**
+ * Returns the method and path as one string, for use as a map key. For a GET it is only the path, so most
+ * requests need no concatenation.
+ */
+export function getEndpointKey(entry: LogEntry): string {
   const { method } = entry.request;
-  return method === "GET" ? pathOf(entry) : `${method} ${pathOf(entry)}`;
+  return method === "GET" ? getEntryPath(entry) : `${method} ${getEntryPath(entry)}`;
 }

@@ -1,21 +1,28 @@
 /**
- * What servers call the fields of a request, in JSON and in tables. Names are compared without case, dashes, dots and
- * underscores, and with the names of the objects around them: `url.original` is `urloriginal`.
+ * The names that servers use for the fields of a request, in JSON and in tables, in order of preference.
+ * Names are compared ignoring case, dashes, dots and underscores, and include the keys of enclosing objects:
+ * `url.original` becomes `urloriginal`.
  */
 
 export const FIELDS = {
   time:
     "edgestarttimestamp proxytimestamp startutc starttime timestart startlocal eventtimestamp eventtimestampms " +
     "edgeendtimestamp datetime timestamp ts @timestamp timeiso8601 timelocal time msec date",
-  /** What a proxy says of the client before what the connection says. Lists, which clients can begin, come last. */
+  /**
+   * An IP address reported by a proxy is preferred to the connecting address. Lists come last, because
+   * clients can forge their first entries.
+   */
   client:
     "header:cfconnectingip header:trueclientip header:xrealip clientip cip proxyclientip " +
     "clientipaddress realip sourceip clientaddress clientaddr clienthost client remoteip remoteaddr remoteaddress " +
     "remotehost sourceaddress downstreamremoteaddress ipaddress ip header:xforwardedfor xff",
-  /** The whole request line; some put the path or the method there. */
+  /** The whole request line. Some logs put only the path or the method in this field. */
   line: "request requestline",
   method: "clientrequestmethod proxymethod requestmethod httprequestmethod httpmethod csmethod method verb",
-  /** As the client sent it before what a server made of it. `path` comes last: it can be the log's own file. */
+  /**
+   * The path as the client sent it is preferred to a rewritten one. `path` comes last, because it can be the
+   * path of the log file.
+   */
   path:
     "clientrequesturi requesturi requesturl originalurl urloriginal urlfull proxypath clientrequestpath requestpath " +
     "csuristem url uri urlpath path",
@@ -33,16 +40,19 @@ export const FIELDS = {
 
 export type Field = keyof typeof FIELDS;
 
-/** Objects around the fields that say nothing of what is in them. */
-const AROUND = new Set(
+/** Keys of wrapper objects, which are left out of the names of the fields inside them. */
+const WRAPPER_KEYS = new Set(
   "request req httprequest event $workers jsonpayload _source info attributes fields record".split(" "),
 );
-/** Objects that hold the request's headers. */
+/** Keys of objects that hold the request's headers. */
 const HEADERS = new Set(["headers", "requestheaders"]);
-/** nginx's `http_x_real_ip`, Traefik's `request_X-Real-Ip`, and `cs(X-Real-Ip)` of IIS and CloudFront. */
+/**
+ * Matches header fields: nginx's `http_x_real_ip`, Traefik's `request_X-Real-Ip`, and `cs(X-Real-Ip)` in IIS
+ * and CloudFront.
+ */
 const HEADER =
   /^(?:http_(?!request|response|status|method|version|protocol|code)|request_(?=[A-Z])|cs\()([\w-]+)\)?$/;
-/** Headers that some log under their own names. */
+/** Headers that some logs record without any prefix. */
 const BARE_HEADERS = new Set([
   "xforwardedfor",
   "cfconnectingip",
@@ -52,32 +62,39 @@ const BARE_HEADERS = new Set([
   "cfray",
 ]);
 
-export const normalName = (name: string): string => name.toLowerCase().replace(/[\s_.()-]/g, "");
+export const normalizeFieldName = (name: string): string => name.toLowerCase().replace(/[\s_.()-]/g, "");
 
-/** Where a value stands in a record, from the outermost object. */
-export interface Place {
-  /** As `FIELDS` has it. */
+/** The position of a value in a record, starting from the root object. */
+export interface FieldPath {
+  /** The normalized name, in the form that `FIELDS` uses. */
   readonly name: string;
-  /** What the names of the fields in it begin with. */
+  /** The prefix for the names of nested fields. */
   readonly inside: string;
   readonly parts: readonly string[];
-  /** The header that it holds, in lower case. */
+  /** The lower-case name of the header that the field holds, if any. */
   readonly header?: string;
-  /** Whether it is an object of headers. */
+  /** Whether the value is an object of headers. */
   readonly isHeaders: boolean;
 }
 
-export const OUTERMOST: Place = { name: "", inside: "", parts: [], isHeaders: false };
+export const ROOT_PATH: FieldPath = { name: "", inside: "", parts: [], isHeaders: false };
 
-/** The place of the field `key` in the object at `around`. */
-export function placeOf(around: Place, key: string): Place {
-  const own = normalName(key);
-  const parts = [...around.parts, own];
-  const named = around.isHeaders ? key : (HEADER.exec(key)?.[1] ?? (BARE_HEADERS.has(own) ? key : undefined));
-  if (named !== undefined) {
-    const header = named.toLowerCase().replaceAll("_", "-");
-    return { name: `header:${normalName(header)}`, inside: "", parts, header, isHeaders: false };
+/** Returns the path of the field `key` in the object at `parent`. */
+export function getChildPath(parent: FieldPath, key: string): FieldPath {
+  const normalized = normalizeFieldName(key);
+  const parts = [...parent.parts, normalized];
+  const headerName = parent.isHeaders
+    ? key
+    : (HEADER.exec(key)?.[1] ?? (BARE_HEADERS.has(normalized) ? key : undefined));
+  if (headerName !== undefined) {
+    const header = headerName.toLowerCase().replaceAll("_", "-");
+    return { name: `header:${normalizeFieldName(header)}`, inside: "", parts, header, isHeaders: false };
   }
-  const name = around.inside + own;
-  return { name, inside: AROUND.has(own) ? around.inside : name, parts, isHeaders: HEADERS.has(own) };
+  const name = parent.inside + normalized;
+  return {
+    name,
+    inside: WRAPPER_KEYS.has(normalized) ? parent.inside : name,
+    parts,
+    isHeaders: HEADERS.has(normalized),
+  };
 }

@@ -1,75 +1,85 @@
-/** Finds the fields of a request in records: JSON objects, or the rows of a table. */
+/** Extracts the fields of a request from records, which are JSON objects or table rows. */
 import { quote } from "../../shared/quote.ts";
 import { FIELD_NAMES_MAX, JSON_DEPTH_MAX, NAME_CHARS_MAX } from "./bounds.ts";
-import { FIELDS, type Field, normalName, OUTERMOST, type Place, placeOf } from "./field-names.ts";
+import {
+  FIELDS,
+  type Field,
+  type FieldPath,
+  getChildPath,
+  normalizeFieldName,
+  ROOT_PATH,
+} from "./field-names.ts";
 
-/** A field's name with what it means, found once for each name. */
-export interface Name extends Place {
-  /** Its slot among the values, if it is of use. */
+/** A field name and its meaning, resolved once and then cached. `inner` caches the nested fields. */
+export interface FieldNode extends FieldPath {
+  /** The index at which the field's value is stored, or `undefined` if the field is not used. */
   readonly slot: number | undefined;
-  /** Whether an object there may hold fields of use. */
+  /** Whether an object in this field may contain useful fields and must be traversed. */
   readonly isOpened: boolean;
-  readonly inner: Map<string, Name>;
+  readonly inner: Map<string, FieldNode>;
 }
 
-export type Value = string | number;
+export type FieldValue = string | number;
 
-/** For each field where its values stand, the best first. */
+/** For each field, the slots that may hold its value, in order of preference. */
 type Slots = Readonly<Record<Field, readonly number[]>>;
 
-const KNOWN = Object.entries(FIELDS).flatMap(([field, names]) =>
+const KNOWN_NAMES = Object.entries(FIELDS).flatMap(([field, names]) =>
   names.split(" ").map((name) => ({ field: field as Field, name })),
 );
-const SLOTS = new Map(KNOWN.map(({ name }, slot) => [name, slot]));
+const SLOTS = new Map(KNOWN_NAMES.map(({ name }, slot) => [name, slot]));
 const REQUEST_NAMES = [...SLOTS.keys()].map((name) => name.replace("header:", ""));
 
-export class Fields {
-  /** What the record under the last `take` has, by slots. */
-  readonly #values: (Value | undefined)[];
-  readonly #wish: Readonly<Partial<Record<Field, string>>>;
+export class FieldExtractor {
+  /** The values of the current record, indexed by slot. */
+  readonly #values: (FieldValue | undefined)[];
+  readonly #overrides: Readonly<Partial<Record<Field, string>>>;
   readonly #slots: Slots;
-  readonly #wished: readonly { readonly parts: readonly string[]; readonly slot: number }[];
-  readonly #root: Name;
-  #known = 0;
+  readonly #overrideSlots: readonly { readonly parts: readonly string[]; readonly slot: number }[];
+  readonly #root: FieldNode;
+  #cachedNames = 0;
   headers: Record<string, string> | undefined;
 
-  /** `wish` names fields by what they hold; those are then looked for under no other name. */
-  constructor(wish: Readonly<Partial<Record<Field, string>>> = {}) {
-    this.#wish = wish;
-    this.#values = new Array(KNOWN.length + Object.keys(wish).length).fill(undefined);
-    const wished = Object.entries(wish) as [Field, string][];
-    this.#wished = wished.map(([, name], index) => ({
-      parts: name.split(".").map(normalName),
-      slot: KNOWN.length + index,
+  /**
+   * `overrides` maps a field to its name in the log. An overridden field is not looked up under any other
+   * name.
+   */
+  constructor(overrides: Readonly<Partial<Record<Field, string>>> = {}) {
+    this.#overrides = overrides;
+    this.#values = new Array(KNOWN_NAMES.length + Object.keys(overrides).length).fill(undefined);
+    const overrideEntries = Object.entries(overrides) as [Field, string][];
+    this.#overrideSlots = overrideEntries.map(([, name], index) => ({
+      parts: name.split(".").map(normalizeFieldName),
+      slot: KNOWN_NAMES.length + index,
     }));
-    const slotsOf = (field: string): readonly number[] => {
-      const index = wished.findIndex(([named]) => named === field);
+    const getSlots = (field: string): readonly number[] => {
+      const index = overrideEntries.findIndex(([overridden]) => overridden === field);
       return index >= 0
-        ? [KNOWN.length + index]
-        : KNOWN.flatMap((known, slot) => (known.field === field ? slot : []));
+        ? [KNOWN_NAMES.length + index]
+        : KNOWN_NAMES.flatMap((known, slot) => (known.field === field ? slot : []));
     };
-    this.#slots = Object.fromEntries(Object.keys(FIELDS).map((field) => [field, slotsOf(field)])) as Slots;
-    this.#root = { ...OUTERMOST, slot: undefined, isOpened: true, inner: new Map() };
+    this.#slots = Object.fromEntries(Object.keys(FIELDS).map((field) => [field, getSlots(field)])) as Slots;
+    this.#root = { ...ROOT_PATH, slot: undefined, isOpened: true, inner: new Map() };
   }
 
-  /** Forgets the record before. */
+  /** Discards the values of the previous record. */
   clear(): void {
     this.#values.fill(undefined);
     this.headers = undefined;
   }
 
-  /** Reads a JSON object. What an outer object says wins over what is said within. */
-  take(record: object): void {
+  /** Loads a JSON object. A value in an outer object takes precedence over one in a nested object. */
+  load(record: object): void {
     this.clear();
-    this.#open(record, this.#root);
+    this.#readObject(record, this.#root);
   }
 
-  /** The name of a table's column, or of a field of the outermost object; dots stand between objects. */
-  column(name: string): Name {
-    return this.#nameOf(this.#root, name);
+  /** Resolves the name of a table column or of a top-level field. Dots separate nested objects. */
+  resolveColumn(name: string): FieldNode {
+    return this.#resolveNode(this.#root, name);
   }
 
-  set(name: Name, value: Value): void {
+  set(name: FieldNode, value: FieldValue): void {
     if (name.slot !== undefined) this.#values[name.slot] ??= value;
     if (name.header !== undefined && name.header !== "__proto__") {
       this.headers ??= {};
@@ -77,15 +87,18 @@ export class Fields {
     }
   }
 
-  /** What the record lacks, as a reason to leave it out. */
-  lack(field: "time" | "client" | "method" | "path"): string {
-    const name = this.#wish[field];
+  /** Returns the reason for skipping a record that lacks this field. */
+  describeMissing(field: "time" | "client" | "method" | "path"): string {
+    const name = this.#overrides[field];
     if (name !== undefined) return `no ${quote(name)}, which is to hold the ${field}`;
     return `no ${field} under a name that is known: --fields ${field}=NAME names it`;
   }
 
-  /** What `read` makes of the best value for a field that it can read. */
-  find<T>(field: Field, read: (value: Value) => T | undefined): T | undefined {
+  /**
+   * Tries the field's values in order of preference, and returns the first result of `read` that is not
+   * `undefined`.
+   */
+  find<T>(field: Field, read: (value: FieldValue) => T | undefined): T | undefined {
     for (const slot of this.#slots[field]) {
       const value = this.#values[slot];
       const found = value === undefined || value === "-" ? undefined : read(value);
@@ -94,40 +107,44 @@ export class Fields {
     return undefined;
   }
 
-  /** The best value for a field. */
-  first(field: Field): Value | undefined {
-    return this.find(field, asIs);
+  /** Returns the field's preferred value. */
+  getFirst(field: Field): FieldValue | undefined {
+    return this.find(field, identity);
   }
 
-  /** The list of `X-Forwarded-For`, unless it was said which field has the client. */
-  forwarded(): string | undefined {
-    const list = this.named("header:xforwardedfor") ?? this.named("xff");
-    return this.#wish.client === undefined && typeof list === "string" && list !== "-" ? list : undefined;
+  /** Returns the `X-Forwarded-For` list, unless the user specified which field holds the client. */
+  getForwardedFor(): string | undefined {
+    const list = this.getByName("header:xforwardedfor") ?? this.getByName("xff");
+    return this.#overrides.client === undefined && typeof list === "string" && list !== "-"
+      ? list
+      : undefined;
   }
 
-  /** The value under one of the known names. */
-  named(name: string): Value | undefined {
+  /** Returns the value stored under one of the names in `FIELDS`. */
+  getByName(name: string): FieldValue | undefined {
     return this.#values[SLOTS.get(name) ?? -1];
   }
 
-  #open(object: object, around: Name): void {
-    const inner: [object, Name][] = [];
-    // JSON.parse makes objects that inherit nothing to be listed here.
+  #readObject(object: object, parent: FieldNode): void {
+    const inner: [object, FieldNode][] = [];
+    // `for…in` is safe here: objects from JSON.parse inherit no enumerable properties.
     for (const key in object) {
       const value = (object as Readonly<Record<string, unknown>>)[key];
-      const name = around.inner.get(key) ?? this.#nameOf(around, key);
+      const name = parent.inner.get(key) ?? this.#resolveNode(parent, key);
       if (typeof value === "string" || typeof value === "number") {
         if (value !== "") this.set(name, value);
       } else if (typeof value === "object" && value !== null) {
-        if (Array.isArray(value)) this.#list(value, name);
+        if (Array.isArray(value)) this.#readArray(value, name);
         else if (name.isOpened) inner.push([value, name]);
       }
     }
-    for (const [value, name] of inner) this.#open(value, name);
+    for (const [value, name] of inner) this.#readObject(value, name);
   }
 
-  /** Caddy has lists of values for a header, AWS WAF lists of names with values. */
-  #list(list: readonly unknown[], name: Name): void {
+  /**
+   * Caddy logs each header as an array of values. AWS WAF logs all headers as an array of name-value pairs.
+   */
+  #readArray(list: readonly unknown[], name: FieldNode): void {
     if (!name.isHeaders) {
       if ((name.slot !== undefined || name.header !== undefined) && typeof list[0] === "string")
         this.set(name, list.join(", "));
@@ -135,44 +152,48 @@ export class Fields {
     }
     for (const item of list) {
       const { name: key, value } = (item ?? {}) as { name?: unknown; value?: unknown };
-      if (typeof key === "string" && typeof value === "string") this.set(this.#nameOf(name, key), value);
+      if (typeof key === "string" && typeof value === "string") this.set(this.#resolveNode(name, key), value);
     }
   }
 
-  #nameOf(around: Name, key: string): Name {
-    const known = around.inner.get(key);
-    if (known !== undefined) return known;
+  #resolveNode(parent: FieldNode, key: string): FieldNode {
+    const cached = parent.inner.get(key);
+    if (cached !== undefined) return cached;
     const dot = key.length > NAME_CHARS_MAX ? -1 : key.indexOf(".");
-    if (dot > 0 && dot < key.length - 1 && !around.isHeaders) {
-      return this.#nameOf(this.#nameOf(around, key.slice(0, dot)), key.slice(dot + 1));
+    if (dot > 0 && dot < key.length - 1 && !parent.isHeaders) {
+      return this.#resolveNode(this.#resolveNode(parent, key.slice(0, dot)), key.slice(dot + 1));
     }
-    const place = placeOf(around, key);
-    const wish = this.#wished.find(({ parts }) => isEndOf(parts, place));
-    const name: Name = {
-      ...place,
-      slot: wish?.slot ?? SLOTS.get(place.name),
+    const path = getChildPath(parent, key);
+    const override = this.#overrideSlots.find(({ parts }) => matchesOverride(parts, path));
+    const name: FieldNode = {
+      ...path,
+      slot: override?.slot ?? SLOTS.get(path.name),
       isOpened:
-        place.parts.length < JSON_DEPTH_MAX &&
-        (this.#wished.length > 0 ||
-          place.isHeaders ||
-          REQUEST_NAMES.some((known) => known.startsWith(place.inside))),
+        path.parts.length < JSON_DEPTH_MAX &&
+        (this.#overrideSlots.length > 0 ||
+          path.isHeaders ||
+          REQUEST_NAMES.some((known) => known.startsWith(path.inside))),
       inner: new Map(),
     };
-    if (this.#known < FIELD_NAMES_MAX) {
-      this.#known++;
-      around.inner.set(key, name);
+    if (this.#cachedNames < FIELD_NAMES_MAX) {
+      this.#cachedNames++;
+      parent.inner.set(key, name);
     }
     return name;
   }
 }
 
-const asIs = (value: Value): Value => value;
+const identity = (value: FieldValue): FieldValue => value;
 
-/** Whether a wish such as `visitor`, `request.ip` or `x-real-ip` means this place. */
-function isEndOf(wish: readonly string[], { parts, header }: Place): boolean {
-  if (wish.length === 1 && header !== undefined && normalName(header) === wish[0]) return true;
+/**
+ * Whether a user-supplied name such as `visitor`, `request.ip` or `x-real-ip` matches the end of this path,
+ * or its header.
+ */
+function matchesOverride(override: readonly string[], { parts, header }: FieldPath): boolean {
+  if (override.length === 1 && header !== undefined && normalizeFieldName(header) === override[0])
+    return true;
   return (
-    wish.length <= parts.length &&
-    wish.every((part, index) => part === parts[parts.length - wish.length + index])
+    override.length <= parts.length &&
+    override.every((part, index) => part === parts[parts.length - override.length + index])
   );
 }

@@ -1,86 +1,92 @@
-/** Records of JSON: one request each, a line of another kind with facts about it, or a list of such records. */
+/**
+ * Parses JSON log records. A record is a request, an envelope around a log line of another format, or a list
+ * of such records.
+ */
 
+import { DuplicateFilter } from "./duplicates.ts";
 import type { Field } from "./field-names.ts";
-import { Fields } from "./fields.ts";
-import { jsonKind } from "./json-kinds.ts";
-import type { Parsed } from "./line-kind.ts";
-import { entryFrom } from "./record.ts";
-import { Repeats } from "./repeats.ts";
+import { FieldExtractor } from "./fields.ts";
+import { detectJsonFormat } from "./json-formats.ts";
+import type { ParseResult } from "./line-format.ts";
+import { buildLogEntry } from "./record.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** Docker, Beats, Google Cloud, journald and Loki put a server's line into one of these. */
-const CARRIERS = ["log", "message", "textPayload", "MESSAGE", "line"] as const;
-/** Objects around a list of records. */
+/** Docker, Beats, Google Cloud, journald and Loki put the server's log line in one of these fields. */
+const EMBEDDED_LINE_FIELDS = ["log", "message", "textPayload", "MESSAGE", "line"] as const;
+/** The maximum depth at which a list of records is searched for. */
 const LIST_DEPTH_MAX = 3;
 
-export class JsonRecords {
-  readonly #fields: Fields;
-  readonly #readLine: (line: string) => Parsed;
-  readonly #repeats = new Repeats();
-  #kind: string | undefined;
+export class JsonRecordParser {
+  readonly #fields: FieldExtractor;
+  readonly #readLine: (line: string) => ParseResult;
+  readonly #duplicates = new DuplicateFilter();
+  #format: string | undefined;
 
-  /** `readLine` reads the lines that records carry. */
-  constructor(wish: Readonly<Partial<Record<Field, string>>>, readLine: (line: string) => Parsed) {
-    this.#fields = new Fields(wish);
+  /** `readLine` parses log lines that are embedded in records. */
+  constructor(overrides: Readonly<Partial<Record<Field, string>>>, readLine: (line: string) => ParseResult) {
+    this.#fields = new FieldExtractor(overrides);
     this.#readLine = readLine;
   }
 
-  /** What the records were recognised as. */
-  get kind(): string {
-    return this.#kind ?? "JSON";
+  /** The name of the detected format. */
+  get format(): string {
+    return this.#format ?? "JSON";
   }
 
-  read(text: string): Parsed | readonly Parsed[] {
-    const record = parse(text);
+  read(text: string): ParseResult | readonly ParseResult[] {
+    const record = parseLenientJson(text);
     if (record === undefined) return "broken JSON";
     return isObject(record) ? this.#readRecord(record) : "JSON, but no record with names";
   }
 
-  /** A record by itself, without a look at lists in it. */
-  readObject(record: Json): Parsed {
-    const repeated = this.#repeats.reason(record);
-    if (repeated !== undefined) return repeated;
-    this.#fields.take(record);
-    const parsed = entryFrom(this.#fields);
+  /** Parses a single record, without searching it for a list of records. */
+  readObject(record: Json): ParseResult {
+    const skipReason = this.#duplicates.getSkipReason(record);
+    if (skipReason !== undefined) return skipReason;
+    this.#fields.load(record);
+    const parsed = buildLogEntry(this.#fields);
     if (typeof parsed !== "string") {
-      this.#kind ??= jsonKind(record)?.name ?? "JSON";
+      this.#format ??= detectJsonFormat(record)?.name ?? "JSON";
       return parsed;
     }
-    for (const name of CARRIERS) {
+    for (const name of EMBEDDED_LINE_FIELDS) {
       const line = record[name];
       if (typeof line !== "string" || line.length < 10) continue;
-      const carried = this.#readLine(line.trimEnd());
-      if (typeof carried !== "string") return carried;
+      const embedded = this.#readLine(line.trimEnd());
+      if (typeof embedded !== "string") return embedded;
     }
-    const kind = jsonKind(record);
-    return kind?.refusal === undefined ? parsed : `${kind.name}: ${kind.refusal}`;
+    const format = detectJsonFormat(record);
+    return format?.refusal === undefined ? parsed : `${format.name}: ${format.refusal}`;
   }
 
-  #readRecord(record: Json): Parsed | readonly Parsed[] {
+  #readRecord(record: Json): ParseResult | readonly ParseResult[] {
     const parsed = this.readObject(record);
     if (typeof parsed !== "string") return parsed;
-    const list = listIn(record, LIST_DEPTH_MAX);
+    const list = findRecordList(record, LIST_DEPTH_MAX);
     if (list === undefined) return parsed;
-    const all = list.map((one) => (isObject(one) ? this.readObject(one) : "no record with names"));
-    return all.some((one) => typeof one !== "string") ? all : parsed;
+    const results = list.map((item) => (isObject(item) ? this.readObject(item) : "no record with names"));
+    return results.some((item) => typeof item !== "string") ? results : parsed;
   }
 }
 
-/** nginx writes `\x22` where its format lacks `escape=json`, which JSON does not know. */
-function parse(text: string): unknown {
+/**
+ * Without `escape=json` in its log format, nginx writes escapes such as `\x22`. They are invalid JSON, so
+ * they are converted.
+ */
+function parseLenientJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
     if (!text.includes("\\x")) return undefined;
   }
-  const mended = text.replace(/(?:\\x[\dA-Fa-f]{2})+|\\\\/g, (part) =>
+  const repaired = text.replace(/(?:\\x[\dA-Fa-f]{2})+|\\\\/g, (part) =>
     part === "\\\\"
       ? part
       : JSON.stringify(Buffer.from(part.replaceAll("\\x", ""), "hex").toString()).slice(1, -1),
   );
   try {
-    return JSON.parse(mended);
+    return JSON.parse(repaired);
   } catch {
     return undefined;
   }
@@ -89,13 +95,13 @@ function parse(text: string): unknown {
 const isObject = (value: unknown): value is Json =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-/** The list of records in `{"logs": […]}` or `{"result": {"events": {"events": […]}}}`. */
-function listIn(record: Json, depth: number): readonly unknown[] | undefined {
+/** Finds the list of records in `{"logs": […]}` or `{"result": {"events": {"events": […]}}}`. */
+function findRecordList(record: Json, depth: number): readonly unknown[] | undefined {
   const values = Object.values(record);
   const list = values.find((value): value is unknown[] => Array.isArray(value) && isObject(value[0]));
   if (list !== undefined || depth === 0) return list;
   for (const value of values) {
-    const inner = isObject(value) ? listIn(value, depth - 1) : undefined;
+    const inner = isObject(value) ? findRecordList(value, depth - 1) : undefined;
     if (inner !== undefined) return inner;
   }
   return undefined;

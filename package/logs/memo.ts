@@ -1,43 +1,50 @@
 /**
- * Remembers what a text was read as. A log says the same things again and again: a second, a client, an agent.
+ * Caches the result of parsing a string. Logs repeat the same values often: timestamps, clients and user
+ * agents.
  *
- * It also keeps the memory small. V8 keeps the whole text that a part was cut out of, so one client's address would
- * hold a chunk of 64 KB of its log. What is remembered is made of a copy.
+ * The cache stores copies of its keys, which limits memory use. In V8 a substring retains the whole string
+ * that it was sliced from, so one IP address would otherwise retain a whole chunk of the log.
  */
-import { REMEMBERED_MAX } from "./bounds.ts";
+import { CACHE_ENTRIES_MAX } from "./bounds.ts";
 
 export class Memo<T extends object> {
-  /** What came up since `#older` was full; what is asked for again moves here, and the rest is forgotten. */
+  /**
+   * The current generation. When it is full, it replaces `#older`. Entries of `#older` that are used again
+   * move here, and the rest are dropped.
+   */
   #newer = new Map<string, T>();
   #older = new Map<string, T>();
-  readonly #read: (text: string) => T;
-  /** Lines that follow one another often say the same. */
+  readonly #compute: (text: string) => T;
+  /** The most recent lookup, because consecutive lines often have the same value. */
   #lastText = "";
   #last: T | undefined;
 
-  constructor(read: (text: string) => T) {
-    this.#read = read;
+  constructor(compute: (text: string) => T) {
+    this.#compute = compute;
   }
 
   get(text: string): T {
     if (this.#last === undefined || text !== this.#lastText) {
-      this.#last = this.#newer.get(text) ?? this.#remember(text);
+      this.#last = this.#newer.get(text) ?? this.#store(text);
       this.#lastText = text;
     }
     return this.#last;
   }
 
-  #remember(text: string): T {
-    const own = copyOf(text);
-    const value = this.#older.get(text) ?? this.#read(own);
-    if (this.#newer.size >= REMEMBERED_MAX) {
+  #store(text: string): T {
+    const copy = copyString(text);
+    const value = this.#older.get(text) ?? this.#compute(copy);
+    if (this.#newer.size >= CACHE_ENTRIES_MAX) {
       this.#older = this.#newer;
       this.#newer = new Map();
     }
-    this.#newer.set(own, value);
+    this.#newer.set(copy, value);
     return value;
   }
 }
 
-/** The same text in memory of its own. `join` writes it in one piece, which V8 compares faster than a part of another text. */
-export const copyOf = (text: string): string => [text.slice(0, 1), text.slice(1)].join("");
+/**
+ * Copies a string into its own memory. `join` produces a flat string, which V8 compares faster than a sliced
+ * one.
+ */
+export const copyString = (text: string): string => [text.slice(0, 1), text.slice(1)].join("");

@@ -1,32 +1,32 @@
 /**
- * The bytes of a log: a file or standard input, unpacked as its first bytes tell, whatever its name. Memory stays the
- * same however much an archive holds.
+ * Streams the bytes of a log from a file or standard input. Compression is detected from the magic bytes, not
+ * from the file name. Memory use is constant, however large the content is.
  */
 import { createReadStream } from "node:fs";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
-import { fail, fileProblem } from "../cli/cli.ts";
-import { unzstd } from "./zstd.ts";
+import { fail, formatFileError } from "../cli/cli.ts";
+import { decompressZstd } from "./zstd.ts";
 
 export const STDIN = "-";
 
-interface Packing {
+interface Compression {
   readonly name: string;
   readonly magic: string;
-  /** Absent where Node has no decoder. */
-  readonly unpack?: ((bytes: AsyncIterable<Buffer>) => AsyncIterable<Buffer>) | undefined;
-  /** The first version of Node with a decoder. */
+  /** Absent if Node has no decoder for the format. */
+  readonly decompress?: ((bytes: AsyncIterable<Buffer>) => AsyncIterable<Buffer>) | undefined;
+  /** The first version of Node that has a decoder. */
   readonly since?: string;
-  /** The command that unpacks it to standard output. */
+  /** The shell command that decompresses the format to standard output. */
   readonly command: string;
 }
 
-const PACKINGS: readonly Packing[] = [
-  { name: "gzip", magic: "1f8b", unpack: gunzip, command: "gzip -dc" },
+const COMPRESSIONS: readonly Compression[] = [
+  { name: "gzip", magic: "1f8b", decompress: gunzip, command: "gzip -dc" },
   {
     name: "zstd",
     magic: "28b52ffd",
-    unpack: unzstd,
+    decompress: decompressZstd,
     since: "22.15",
     command: "zstd -dc",
   },
@@ -34,69 +34,72 @@ const PACKINGS: readonly Packing[] = [
   { name: "xz", magic: "fd377a585a", command: "xz -dc" },
   { name: "zip", magic: "504b0304", command: "unzip -p" },
 ];
-/** Read at once: with the 64 KB that are usual, waiting for the next piece takes longer than reading it. */
+/** The read size. With the default of 64 KB, waiting for the next chunk takes longer than parsing it. */
 const CHUNK_BYTES = 262_144;
-/** Bytes in which a tar archive names itself. */
+/** Enough bytes to include the signature of a tar archive. */
 const HEAD_BYTES = 262;
-/** A .gz that was packed again on its way. */
+/** Allows for a .gz file that was compressed again in transit. */
 const LAYERS_MAX = 2;
 
-/** The unpacked bytes. Ends the command when they cannot be read to their end; `place` tells how far it came. */
-export async function* bytesOf(path: string, place: () => string): AsyncGenerator<Buffer> {
-  const packed: Packing[] = [];
+/**
+ * Yields the decompressed bytes. Exits if they cannot be read to the end. `describePosition` supplies the
+ * position for that error message.
+ */
+export async function* readLogBytes(path: string, describePosition: () => string): AsyncGenerator<Buffer> {
+  const layers: Compression[] = [];
   let bytes: AsyncIterable<Buffer> =
     path === STDIN ? process.stdin : createReadStream(path, { highWaterMark: CHUNK_BYTES });
   try {
     for (;;) {
       const { head, all } = await peek(bytes);
       bytes = all;
-      const packing = packed.length < LAYERS_MAX ? packingOf(head) : undefined;
-      if (packing === undefined) {
-        refuseOthers(path, head, packed);
+      const compression = layers.length < LAYERS_MAX ? detectCompression(head) : undefined;
+      if (compression === undefined) {
+        rejectBinaryFormats(path, head, layers);
         break;
       }
-      if (packing.unpack === undefined) refuse(path, packing);
-      packed.push(packing);
-      bytes = packing.unpack(bytes);
+      if (compression.decompress === undefined) rejectCompression(path, compression);
+      layers.push(compression);
+      bytes = compression.decompress(bytes);
     }
     yield* bytes;
   } catch (error) {
-    // Only the file's own trouble has a code; what else is thrown goes on its way.
+    // Only I/O and decompression errors have a `code`. Rethrow all others.
     if (!(error instanceof Error && "code" in error)) throw error;
-    fail(readProblem(path, error, packed.at(-1), place()));
+    fail(describeReadError(path, error, layers.at(-1), describePosition()));
   }
 }
 
-/** What goes wrong on either side comes out of the transform. */
+/** Errors from both the source and the decompressor surface through the returned stream. */
 function gunzip(bytes: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
   return pipeline(bytes, createGunzip(), () => {});
 }
 
-const packingOf = (head: Buffer): Packing | undefined =>
-  PACKINGS.find(({ magic }) => head.toString("hex", 0, magic.length / 2) === magic);
+const detectCompression = (head: Buffer): Compression | undefined =>
+  COMPRESSIONS.find(({ magic }) => head.toString("hex", 0, magic.length / 2) === magic);
 
-function refuse(path: string, { name, since, command }: Packing): never {
+function rejectCompression(path: string, { name, since, command }: Compression): never {
   const node =
     since === undefined ? "" : `Node ${since} or later reads it, this is ${process.versions.node}; or `;
   const file = path === STDIN ? "FILE" : path;
   return fail(
-    `${nameOf(path)} is packed with ${name}: ${node}unpack it on the way: ${command} ${file} | npx --no-install onecount replay -`,
+    `${formatLogName(path)} is packed with ${name}: ${node}unpack it on the way: ${command} ${file} | npx --no-install onecount replay -`,
   );
 }
 
-/** What is no text, and would give one wrong line after another. */
-function refuseOthers(path: string, head: Buffer, packed: readonly Packing[]): void {
+/** Exits for binary formats, which would otherwise produce an error for every line. */
+function rejectBinaryFormats(path: string, head: Buffer, layers: readonly Compression[]): void {
   if (head.toString("latin1", 257, 262) === "ustar") {
-    const flags = packed.length > 0 ? "-xzOf" : "-xOf";
+    const flags = layers.length > 0 ? "-xzOf" : "-xOf";
     fail(
-      `${nameOf(path)} is a tar archive: unpack it on the way: tar ${flags} ${path === STDIN ? "FILE" : path} | npx --no-install onecount replay -`,
+      `${formatLogName(path)} is a tar archive: unpack it on the way: tar ${flags} ${path === STDIN ? "FILE" : path} | npx --no-install onecount replay -`,
     );
   }
   if (head.toString("latin1", 0, 4) === "PAR1")
-    fail(`${nameOf(path)} is a Parquet table: export it as CSV or JSON`);
+    fail(`${formatLogName(path)} is a Parquet table: export it as CSV or JSON`);
 }
 
-/** The first bytes, and all of them. */
+/** Returns the first bytes of a stream, and a stream that still yields all of its bytes. */
 async function peek(bytes: AsyncIterable<Buffer>): Promise<{ head: Buffer; all: AsyncIterable<Buffer> }> {
   const rest = bytes[Symbol.asyncIterator]();
   const first: Buffer[] = [];
@@ -122,17 +125,18 @@ async function peek(bytes: AsyncIterable<Buffer>): Promise<{ head: Buffer; all: 
   return { head: Buffer.concat(first).subarray(0, HEAD_BYTES), all: all() };
 }
 
-function readProblem(
+function describeReadError(
   path: string,
   error: Error & { code?: unknown },
-  packing: Packing | undefined,
-  place: string,
+  compression: Compression | undefined,
+  position: string,
 ): string {
   const code = String(error.code);
-  if (packing === undefined || !/^(?:Z_|ZSTD)/i.test(code)) return fileProblem(nameOf(path), error);
-  const suffix = packing.name === "gzip" ? "gz" : "zst";
-  const isCut = code === "Z_BUF_ERROR";
-  return `cannot read ${nameOf(path)}: the .${suffix} is ${isCut ? "cut off" : "damaged"} (after ${place})`;
+  if (compression === undefined || !/^(?:Z_|ZSTD)/i.test(code))
+    return formatFileError(formatLogName(path), error);
+  const suffix = compression.name === "gzip" ? "gz" : "zst";
+  const isTruncated = code === "Z_BUF_ERROR";
+  return `cannot read ${formatLogName(path)}: the .${suffix} is ${isTruncated ? "cut off" : "damaged"} (after ${position})`;
 }
 
-export const nameOf = (path: string): string => (path === STDIN ? "standard input" : path);
+export const formatLogName = (path: string): string => (path === STDIN ? "standard input" : path);

@@ -1,16 +1,17 @@
 /**
- * Finds where each record of JSON ends, in a text of any length that comes in pieces: objects one after another, or in
- * an array, or in an array within an object. Reading them is left to `JSON.parse`, which needs a whole record; libraries
- * that read JSON in pieces take many times longer, as they build every value of their own.
+ * Finds the boundaries of JSON records in streamed text of any length. The records may be consecutive
+ * objects, the elements of an array, or the elements of an array inside an object. Each complete record is
+ * then parsed by `JSON.parse`. Streaming JSON libraries are many times slower, because they build every value
+ * themselves.
  *
- *     between records ── { ──▶ in a record ── } ──▶ the record is handed on
+ *     between records ── { ──▶ in a record ── } ──▶ the record is emitted
  *           │                       │
- *       no JSON                 cut off: a line ends in a string, or an object begins where none can
+ *       not JSON                truncated: a line ends inside a string, or an object starts where none can
  *           ▼                       ▼
  *     stray, to the line's end   broken, to the line's end
  */
 import { JSON_DEPTH_MAX, RECORD_CHARS_MAX } from "./bounds.ts";
-import type { Splitter, Use } from "./split.ts";
+import type { SplitCallback, Splitter } from "./split.ts";
 
 const LINE_END = 0x0a;
 const QUOTE = 0x22;
@@ -22,48 +23,48 @@ const CLOSE_ARRAY = 0x5d;
 const OPEN_OBJECT = 0x7b;
 const CLOSE_OBJECT = 0x7d;
 
-interface Open {
+interface OpenBracket {
   readonly isArray: boolean;
-  /** Where it begins in the text that is kept. */
+  /** The offset of the bracket in the buffer. */
   start: number;
   readonly lineNumber: number;
 }
 
 export class JsonSplitter implements Splitter {
-  readonly #use: Use;
-  /** What is kept: the record or the stray line that is being read. */
-  #text = "";
-  #at = 0;
+  readonly #onText: SplitCallback;
+  /** The unconsumed text: the record or the stray (non-JSON) line that is being read. */
+  #buffer = "";
+  #offset = 0;
   #lineNumber = 1;
-  #within: "json" | "string" | "stray" | "broken" = "json";
+  #state: "json" | "string" | "stray" | "broken" = "json";
   #strayFrom = 0;
-  /** The last character outside of strings that was neither a blank nor a line's end. */
-  #before = 0;
-  /** Whether nothing but blanks came since the line began. */
+  /** The last non-whitespace character outside strings. */
+  #previousChar = 0;
+  /** Whether the current line has held only whitespace so far. */
   #isLineStart = true;
-  /** Objects and arrays that have not ended. The first `#around` of them are around the records. */
-  readonly #open: Open[] = [];
-  #around = 0;
-  /** The record is too long to be kept; its end is still looked for. */
-  #isDropped = false;
+  /** The stack of open objects and arrays. The first `#wrapperDepth` of them enclose the records. */
+  readonly #open: OpenBracket[] = [];
+  #wrapperDepth = 0;
+  /** Whether the current record is too long to buffer. Scanning continues in order to find its end. */
+  #isTooLong = false;
 
-  constructor(use: Use) {
-    this.#use = use;
+  constructor(onText: SplitCallback) {
+    this.#onText = onText;
   }
 
-  take(text: string): void {
-    this.#text += text;
-    while (this.#at < this.#text.length) {
-      if (this.#within === "json") this.#step(this.#text.charCodeAt(this.#at++));
-      else if (this.#within === "string") this.#skipString();
+  push(text: string): void {
+    this.#buffer += text;
+    while (this.#offset < this.#buffer.length) {
+      if (this.#state === "json") this.#step(this.#buffer.charCodeAt(this.#offset++));
+      else if (this.#state === "string") this.#skipString();
       else this.#skipLine();
     }
-    this.#forget();
+    this.#trimBuffer();
   }
 
   end(): void {
-    if (this.#within === "stray") this.#endStray();
-    else if (this.#open.length > this.#around) this.#breakOff(this.#at);
+    if (this.#state === "stray") this.#endStray();
+    else if (this.#open.length > this.#wrapperDepth) this.#abortRecord(this.#offset);
   }
 
   #step(code: number): void {
@@ -73,135 +74,140 @@ export class JsonSplitter implements Splitter {
       this.#isLineStart = true;
       return;
     }
-    const isBetween = this.#open.length === this.#around;
+    const isBetweenRecords = this.#open.length === this.#wrapperDepth;
     if (code === OPEN_OBJECT || code === OPEN_ARRAY) this.#begin(code === OPEN_ARRAY);
     else if (code === CLOSE_OBJECT || code === CLOSE_ARRAY) this.#close(code === CLOSE_ARRAY);
-    else if (isBetween && code !== COMMA && !this.#isBesideList()) this.#stray();
-    else if (code === QUOTE) this.#within = "string";
-    this.#before = code;
+    else if (isBetweenRecords && code !== COMMA && !this.#isInWrapperObject()) this.#beginStray();
+    else if (code === QUOTE) this.#state = "string";
+    this.#previousChar = code;
     this.#isLineStart = false;
   }
 
   #begin(isArray: boolean): void {
-    const around = this.#open.at(-1);
-    const isBetween = this.#open.length === this.#around;
-    // An object in an object follows a colon. Where it does not, the record before was cut off.
-    if (!isArray && !isBetween && around?.isArray === false && this.#before !== COLON) {
-      this.#breakOff(this.#at - 1);
+    const parent = this.#open.at(-1);
+    const isBetweenRecords = this.#open.length === this.#wrapperDepth;
+    // A nested object must follow a colon. Otherwise the previous record was truncated.
+    if (!isArray && !isBetweenRecords && parent?.isArray === false && this.#previousChar !== COLON) {
+      this.#abortRecord(this.#offset - 1);
       if (!this.#isLineStart) return;
-      this.#within = "json";
+      this.#state = "json";
     }
     if (this.#open.length >= JSON_DEPTH_MAX) {
       this.#open.length = 0;
-      this.#around = 0;
-      this.#stray();
+      this.#wrapperDepth = 0;
+      this.#beginStray();
       return;
     }
-    // An array between records is around more of them.
-    if (isArray && this.#open.length === this.#around && !this.#isBesideList()) this.#around++;
-    this.#open.push({ isArray, start: this.#at - 1, lineNumber: this.#lineNumber });
+    // An array that starts between records is a wrapper around more records.
+    if (isArray && this.#open.length === this.#wrapperDepth && !this.#isInWrapperObject())
+      this.#wrapperDepth++;
+    this.#open.push({ isArray, start: this.#offset - 1, lineNumber: this.#lineNumber });
   }
 
   #close(isArray: boolean): void {
     const ended = this.#open.at(-1);
     if (ended?.isArray !== isArray) {
-      if (this.#open.length > this.#around) this.#breakOff(this.#at);
-      else this.#stray();
+      if (this.#open.length > this.#wrapperDepth) this.#abortRecord(this.#offset);
+      else this.#beginStray();
       return;
     }
     this.#open.pop();
-    if (this.#open.length < this.#around) this.#around = this.#open.length;
-    else if (this.#open.length === this.#around && !isArray && !this.#isBesideList())
-      this.#hand(ended, this.#at);
+    if (this.#open.length < this.#wrapperDepth) this.#wrapperDepth = this.#open.length;
+    else if (this.#open.length === this.#wrapperDepth && !isArray && !this.#isInWrapperObject())
+      this.#emit(ended, this.#offset);
   }
 
-  #hand({ start, lineNumber }: Open, end: number): void {
-    this.#use(this.#isDropped ? undefined : this.#text.slice(start, end), lineNumber, true);
-    this.#isDropped = false;
+  #emit({ start, lineNumber }: OpenBracket, end: number): void {
+    this.#onText(this.#isTooLong ? undefined : this.#buffer.slice(start, end), lineNumber, true);
+    this.#isTooLong = false;
   }
 
-  /** Whether the list of records has ended, and the rest of the object around it follows. */
-  #isBesideList(): boolean {
-    return this.#around > 0 && this.#open[this.#around - 1]?.isArray === false;
+  /** Whether the list of records has ended, and the scanner is in the rest of the object that encloses it. */
+  #isInWrapperObject(): boolean {
+    return this.#wrapperDepth > 0 && this.#open[this.#wrapperDepth - 1]?.isArray === false;
   }
 
   #skipString(): void {
-    const text = this.#text;
-    let at = this.#at;
+    const text = this.#buffer;
+    let at = this.#offset;
     for (; at < text.length; at++) {
       const code = text.charCodeAt(at);
-      // What is escaped may come with the next piece: the place is kept.
+      // The escaped character may be in the next chunk. The offset then points past the buffer, so it is
+      // still skipped.
       if (code === BACKSLASH && text.charCodeAt(at + 1) !== LINE_END) at++;
       else if (code === QUOTE || code === LINE_END) break;
     }
-    this.#at = at;
+    this.#offset = at;
     if (at >= text.length) return;
-    this.#within = "json";
-    // A string holds no line end.
-    if (text.charCodeAt(at) === LINE_END) this.#breakOff(at);
-    else this.#at++;
+    this.#state = "json";
+    // A JSON string cannot contain a line break.
+    if (text.charCodeAt(at) === LINE_END) this.#abortRecord(at);
+    else this.#offset++;
   }
 
-  /** Gives the record up as far as it came, with the rest of its line. */
-  #breakOff(end: number): void {
-    const record = this.#open[this.#around];
-    if (record !== undefined) this.#hand(record, end);
-    this.#open.length = this.#around;
-    this.#within = "broken";
+  /** Emits the incomplete record, and skips the rest of its line. */
+  #abortRecord(end: number): void {
+    const record = this.#open[this.#wrapperDepth];
+    if (record !== undefined) this.#emit(record, end);
+    this.#open.length = this.#wrapperDepth;
+    this.#state = "broken";
   }
 
-  #stray(): void {
-    this.#within = "stray";
-    this.#strayFrom = this.#at - 1;
+  #beginStray(): void {
+    this.#state = "stray";
+    this.#strayFrom = this.#offset - 1;
   }
 
   #skipLine(): void {
-    const end = this.#text.indexOf("\n", this.#at);
-    this.#at = end < 0 ? this.#text.length : end;
+    const end = this.#buffer.indexOf("\n", this.#offset);
+    this.#offset = end < 0 ? this.#buffer.length : end;
     if (end < 0) return;
-    if (this.#within === "stray") this.#endStray();
-    this.#within = "json";
+    if (this.#state === "stray") this.#endStray();
+    this.#state = "json";
   }
 
   #endStray(): void {
-    this.#use(this.#text.slice(this.#strayFrom, this.#at), this.#lineNumber, false);
+    this.#onText(this.#buffer.slice(this.#strayFrom, this.#offset), this.#lineNumber, false);
   }
 
-  /** Keeps no more than the record that has begun. */
-  #forget(): void {
-    const isStray = this.#within === "stray";
-    const record = this.#isDropped ? undefined : this.#open[this.#around];
-    const start = isStray ? this.#strayFrom : (record?.start ?? this.#at);
-    if (this.#at - start <= RECORD_CHARS_MAX) {
-      this.#cut(start);
+  /** Discards all buffered text before the current record. */
+  #trimBuffer(): void {
+    const isStray = this.#state === "stray";
+    const record = this.#isTooLong ? undefined : this.#open[this.#wrapperDepth];
+    const start = isStray ? this.#strayFrom : (record?.start ?? this.#offset);
+    if (this.#offset - start <= RECORD_CHARS_MAX) {
+      this.#discardBefore(start);
       return;
     }
-    if (!isStray && this.#lookInside()) return;
+    if (!isStray && this.#descendIntoArray()) return;
     if (isStray) {
-      this.#use(undefined, this.#lineNumber, false);
-      this.#within = "broken";
-    } else this.#isDropped = true;
-    this.#cut(this.#at);
+      this.#onText(undefined, this.#lineNumber, false);
+      this.#state = "broken";
+    } else this.#isTooLong = true;
+    this.#discardBefore(this.#offset);
   }
 
-  #cut(start: number): void {
-    this.#text = this.#text.slice(start);
-    this.#at -= start;
+  #discardBefore(start: number): void {
+    this.#buffer = this.#buffer.slice(start);
+    this.#offset -= start;
     this.#strayFrom -= start;
     for (const open of this.#open) open.start -= start;
   }
 
-  /** What is too long for a record is an object around them: they stand in the first array that is still open. */
-  #lookInside(): boolean {
-    const index = this.#open.findIndex(({ isArray }, index) => index >= this.#around && isArray);
+  /**
+   * Treats an object that is too long for a record as a wrapper, and rescans its outermost open array as the
+   * list of records. Returns false if no array is open.
+   */
+  #descendIntoArray(): boolean {
+    const index = this.#open.findIndex(({ isArray }, index) => index >= this.#wrapperDepth && isArray);
     const list = this.#open[index];
     if (list === undefined) return false;
     this.#open.length = index + 1;
-    this.#around = index + 1;
-    this.#within = "json";
+    this.#wrapperDepth = index + 1;
+    this.#state = "json";
     this.#lineNumber = list.lineNumber;
-    this.#at = list.start + 1;
-    this.take("");
+    this.#offset = list.start + 1;
+    this.push("");
     return true;
   }
 }

@@ -1,94 +1,101 @@
-/** Cuts a text that comes in pieces into what is read one by one: lines, or records of JSON. */
+/** Splits streamed text into lines or JSON records. */
 import { HEAD_CHARS, RECORD_CHARS_MAX } from "./bounds.ts";
 import { JsonSplitter } from "./split-json.ts";
 
-/** A line or a record with the number of its first line; `undefined` stands for one that is too long. */
-export type Use = (text: string | undefined, lineNumber: number, isRecord: boolean) => void;
+/**
+ * Receives a line or a record, with the number of its first line. `text` is `undefined` if it was too long.
+ */
+export type SplitCallback = (text: string | undefined, lineNumber: number, isRecord: boolean) => void;
 
 export interface Splitter {
-  take(text: string): void;
-  /** The last line needs no line end. */
+  push(text: string): void;
+  /** Flushes the last line, which does not need a line ending. */
   end(): void;
 }
 
-/** Waits for the head of the text, which tells how it is to be cut. */
-export function splitter(use: Use): Splitter {
+/**
+ * Buffers the start of the text, and uses it to decide between splitting into lines and into JSON records.
+ */
+export function createSplitter(onText: SplitCallback): Splitter {
   let head = "";
-  let chosen: Splitter | undefined;
-  const choose = (): Splitter => {
-    chosen = hasRecordsAcrossLines(head) ? new JsonSplitter(use) : new LineSplitter(use, lineEndOf(head));
-    chosen.take(head);
-    return chosen;
+  let delegate: Splitter | undefined;
+  const selectSplitter = (): Splitter => {
+    delegate = hasRecordsAcrossLines(head)
+      ? new JsonSplitter(onText)
+      : new LineSplitter(onText, detectLineEnding(head));
+    delegate.push(head);
+    return delegate;
   };
   return {
-    take(text) {
-      if (chosen !== undefined) return chosen.take(text);
+    push(text) {
+      if (delegate !== undefined) return delegate.push(text);
       head += text;
-      if (head.length >= HEAD_CHARS) choose();
+      if (head.length >= HEAD_CHARS) selectSplitter();
     },
     end() {
-      (chosen ?? choose()).end();
+      (delegate ?? selectSplitter()).end();
     },
   };
 }
 
 /**
- * Whether the text is JSON whose records are not one a line: pretty-printed, in an array, or without line ends. One
- * record that does have a line for itself says that it is not.
+ * Whether the text is JSON that does not have one record per line: pretty-printed, in an array, or without
+ * line breaks. A single complete record on its own line is enough to rule that out.
  */
 function hasRecordsAcrossLines(head: string): boolean {
   if (/^\s*\[\s*\{/.test(head)) return true;
   const lines = head.split(/\r\n?|\n/).filter((line) => line.trim() !== "");
   const open = lines.findIndex((line) => line.startsWith("{"));
-  // Above the records npm and wrangler may say a word.
+  // npm and Wrangler may print a few lines before the records.
   if (open < 0 || (open > 0 && lines[open] !== "{")) return false;
   return !lines.some((line) => line.startsWith("{") && isJson(line));
 }
 
-/** Old programs for the Mac, and some for spreadsheets there, end lines with a carriage return alone. */
-const lineEndOf = (head: string): string => (head.includes("\r") && !head.includes("\n") ? "\r" : "\n");
+/** Old Mac programs, and some spreadsheet programs on the Mac, end lines with only a carriage return. */
+const detectLineEnding = (head: string): string =>
+  head.includes("\r") && !head.includes("\n") ? "\r" : "\n";
 
 function isJson(line: string): boolean {
   try {
     JSON.parse(line);
     return true;
   } catch {
-    // nginx's own escapes, which are mended later.
+    // Accept nginx's `\x` escapes, which are repaired later.
     return line.includes("\\x") && line.endsWith("}");
   }
 }
 
 class LineSplitter implements Splitter {
-  readonly #use: Use;
+  readonly #onText: SplitCallback;
   readonly #lineEnd: string;
   #rest = "";
   #isTooLong = false;
   #lineNumber = 0;
 
-  constructor(use: Use, lineEnd: string) {
-    this.#use = use;
+  constructor(onText: SplitCallback, lineEnd: string) {
+    this.#onText = onText;
     this.#lineEnd = lineEnd;
   }
 
-  take(text: string): void {
+  push(text: string): void {
     const lines = text.split(this.#lineEnd);
     lines[0] = this.#rest + (lines[0] ?? "");
     this.#rest = lines.pop() ?? "";
-    for (const line of lines) this.#finish(line);
+    for (const line of lines) this.#emitLine(line);
     if (this.#rest.length <= RECORD_CHARS_MAX) return;
     this.#isTooLong = true;
     this.#rest = "";
   }
 
   end(): void {
-    if (this.#rest !== "" || this.#isTooLong) this.#finish(this.#rest);
+    if (this.#rest !== "" || this.#isTooLong) this.#emitLine(this.#rest);
   }
 
-  #finish(line: string): void {
+  #emitLine(line: string): void {
     this.#lineNumber++;
     const isTooLong = this.#isTooLong || line.length > RECORD_CHARS_MAX;
     this.#isTooLong = false;
-    if (isTooLong) this.#use(undefined, this.#lineNumber, false);
-    else this.#use(line.endsWith("\r") ? line.slice(0, -1) : line, this.#lineNumber, false);
+    if (isTooLong) this.#onText(undefined, this.#lineNumber, false);
+    else this.#onText(line.endsWith("\r") ? line.slice(0, -1) : line, this.#lineNumber, false);
   }
 }

@@ -1,36 +1,36 @@
-/** What became of the lines of each log. */
+/** Statistics on the parsed and skipped lines of each log. */
 
 export interface LogSummary {
   readonly files: readonly FileSummary[];
 }
 
 export interface FileSummary {
-  /** As it was named; "-" is standard input. */
+  /** The path as given. "-" is standard input. */
   readonly path: string;
-  /** What the file was recognised as, such as `nginx or Apache, combined`. */
+  /** The name of the detected format, such as `CSV`. */
   readonly kind: string;
   /**
-   * Lines that should hold a request: `parsed` and `leftOut` together. Empty lines, headers and comments are none.
-   * Of JSON each record counts as one, however many lines it takes.
+   * The number of lines that should hold a request: `parsed` plus `leftOut` (skipped). Empty lines, headers
+   * and comments are not counted. A JSON record counts as one line, however many it spans.
    */
   readonly lines: number;
   readonly parsed: number;
   readonly leftOut: number;
-  /** Why lines were left out, the most frequent reason first. */
-  readonly reasons: readonly LeftOut[];
-  /** Sentences for whoever reads the result: what in it may mislead, and the option that helps. */
+  /** Why lines were skipped, with the most frequent reason first. */
+  readonly reasons: readonly SkippedLines[];
+  /** Warnings for the user about what may make the result misleading, with the option that helps. */
   readonly warnings: readonly string[];
 }
 
-export interface LeftOut {
+export interface SkippedLines {
   readonly problem: string;
   readonly count: number;
-  /** The first three of them. */
-  readonly shown: readonly ShownLine[];
+  /** The first three lines that were skipped for this reason. */
+  readonly shown: readonly ExampleLine[];
 }
 
-export interface ShownLine {
+export interface ExampleLine {
   readonly lineNumber: number;
-  /** Escaped and cut, as it may be shown on a terminal. */
+  /** Escaped and truncated, so that it is safe to print to a terminal. */
   readonly text: string;
 }

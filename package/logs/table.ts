@@ -1,47 +1,49 @@
 /**
- * Tables: CSV with any separator and a header, as Logpush, databases and spreadsheets write it, and the W3C's extended
- * format of IIS and CloudFront, whose header is a comment.
+ * Parses tabular logs. These are CSV with a header and any common separator, as Logpush, databases and
+ * spreadsheets write it, and the W3C extended format of IIS and CloudFront, whose header is a comment.
  */
-import type { Fields, Name } from "./fields.ts";
-import type { Parsed } from "./line-kind.ts";
-import { entryFrom } from "./record.ts";
+import type { FieldExtractor, FieldNode } from "./fields.ts";
+import type { ParseResult } from "./line-format.ts";
+import { buildLogEntry } from "./record.ts";
 
 const SEPARATORS = [",", ";", "\t", "|"] as const;
 const W3C = "#Fields:";
 
-interface Shape {
+interface TableLayout {
   readonly name: string;
   readonly columns: readonly string[];
-  /** The cells of a row; `undefined` when it has a quote without an end. */
+  /** Splits a row into cells. Returns `undefined` if the row has an unterminated quote. */
   readonly split: (row: string) => readonly string[] | undefined;
 }
 
-export class Table {
+export class TableParser {
   readonly name: string;
-  /** Files that were joined have it again. */
+  /** The header line, which recurs in concatenated files. */
   readonly header: string;
-  readonly #fields: Fields;
-  readonly #columns: readonly Name[];
-  readonly #split: Shape["split"];
+  readonly #fields: FieldExtractor;
+  readonly #columns: readonly FieldNode[];
+  readonly #split: TableLayout["split"];
 
-  private constructor(header: string, shape: Shape, fields: Fields) {
+  private constructor(header: string, layout: TableLayout, fields: FieldExtractor) {
     this.header = header;
-    this.name = shape.name;
+    this.name = layout.name;
     this.#fields = fields;
-    this.#columns = shape.columns.map((column) => fields.column(column));
-    this.#split = shape.split;
+    this.#columns = layout.columns.map((column) => fields.resolveColumn(column));
+    this.#split = layout.split;
   }
 
-  /** The table under this header; `undefined` when the line is no header of a log. */
-  static under(line: string, fields: Fields): Table | undefined {
-    const shape = line.startsWith(W3C) ? w3cUnder(line) : csvUnder(line, fields);
-    return shape && new Table(line, shape, fields);
+  /**
+   * Creates a parser for the rows below this header. Returns `undefined` if the line is not a log's header.
+   */
+  static fromHeader(line: string, fields: FieldExtractor): TableParser | undefined {
+    const layout = line.startsWith(W3C) ? parseW3cHeader(line) : parseCsvHeader(line, fields);
+    return layout && new TableParser(line, layout, fields);
   }
 
-  read(row: string): Parsed {
+  read(row: string): ParseResult {
     const cells = this.#split(row);
     if (cells === undefined) return "a quote without an end";
-    // With a separator too many or too few, every value after it would be another's.
+    // With an extra or a missing separator, all later values would land in the wrong columns.
     if (
       cells.length < this.#columns.length ||
       cells.slice(this.#columns.length).some((cell) => cell !== "")
@@ -53,12 +55,12 @@ export class Table {
       const cell = cells[index]?.trim();
       if (cell !== undefined && cell !== "" && cell !== "-") this.#fields.set(name, cell);
     }
-    return entryFrom(this.#fields);
+    return buildLogEntry(this.#fields);
   }
 }
 
-/** A header names a time and a client. */
-function csvUnder(line: string, fields: Fields): Shape | undefined {
+/** A line is a header if it names both a time column and a client column. */
+function parseCsvHeader(line: string, fields: FieldExtractor): TableLayout | undefined {
   for (const separator of SEPARATORS) {
     const columns = splitRow(line, separator)?.map((column) => column.trim()) ?? [];
     if (
@@ -67,15 +69,18 @@ function csvUnder(line: string, fields: Fields): Shape | undefined {
     )
       continue;
     fields.clear();
-    for (const column of columns) fields.set(fields.column(column), column);
-    if (fields.first("time") === undefined || fields.first("client") === undefined) continue;
+    for (const column of columns) fields.set(fields.resolveColumn(column), column);
+    if (fields.getFirst("time") === undefined || fields.getFirst("client") === undefined) continue;
     return { name: "CSV", columns, split: (row) => splitRow(row, separator) };
   }
   return undefined;
 }
 
-/** IIS puts blanks between the columns, and "+" for those within them. CloudFront has tabs, and percent-encodes. */
-function w3cUnder(line: string): Shape {
+/**
+ * IIS separates columns with spaces, and writes "+" for spaces within values. CloudFront uses tabs and
+ * percent-encoding.
+ */
+function parseW3cHeader(line: string): TableLayout {
   const columns = line.slice(W3C.length).trim().split(/\s+/);
   const isText = columns.map((column) => /^cs\((?:User-Agent|Referer|Cookie)\)$/i.test(column));
   const name = `W3C extended format (${columns.includes("x-edge-location") ? "CloudFront" : "IIS"})`;
@@ -84,22 +89,22 @@ function w3cUnder(line: string): Shape {
     columns,
     split(row) {
       const isTabbed = row.includes("\t");
-      const clean = isTabbed ? decoded : (cell: string) => cell.replaceAll("+", " ");
+      const clean = isTabbed ? tryDecode : (cell: string) => cell.replaceAll("+", " ");
       return row.split(isTabbed ? "\t" : " ").map((cell, index) => (isText[index] ? clean(cell) : cell));
     },
   };
 }
 
-/** The cells of a row of CSV (RFC 4180): one in quotes may hold separators, and doubled quotes. */
+/** Splits a CSV row (RFC 4180) into cells. A quoted cell may contain separators and doubled quotes. */
 export function splitRow(row: string, separator: string): readonly string[] | undefined {
   if (!row.includes('"')) return row.split(separator);
   const cells: string[] = [];
   for (let at = 0; at <= row.length; ) {
-    // People who type a table put a blank behind the separator.
+    // Hand-typed tables often have a space after the separator.
     while (row[at] === " ") at++;
     let end = row.indexOf(separator, at);
     if (row[at] === '"') {
-      end = closingQuote(row, at + 1);
+      end = findClosingQuote(row, at + 1);
       if (end < 0) return undefined;
       cells.push(row.slice(at + 1, end).replaceAll('""', '"'));
       end++;
@@ -113,14 +118,14 @@ export function splitRow(row: string, separator: string): readonly string[] | un
   return cells;
 }
 
-function closingQuote(row: string, from: number): number {
+function findClosingQuote(row: string, from: number): number {
   let end = row.indexOf('"', from);
   while (end >= 0 && row[end + 1] === '"') end = row.indexOf('"', end + 2);
   return end;
 }
 
-/** CloudFront encodes what a client had encoded once more. */
-function decoded(cell: string): string {
+/** CloudFront percent-encodes values again, even if the client had already encoded them. */
+function tryDecode(cell: string): string {
   try {
     return decodeURIComponent(cell);
   } catch {

@@ -1,55 +1,56 @@
 /**
- * Unpacks zstd as a stream. Node's decoder ends with the first frame, and says nothing of the others; files that were
- * joined or packed by several threads have many.
+ * Decompresses a zstd stream. Node's decoder stops after the first frame and silently ignores the rest, but
+ * concatenated files and files compressed by several threads have many frames.
  */
 import { pipeline } from "node:stream";
-// As a whole: an import of a name that an older Node lacks would end the command.
+// Use a namespace import. A named import that an older Node lacks would crash the command at startup.
 import * as zlib from "node:zlib";
 
-/** Absent where Node has no decoder. */
+/** Undefined if this version of Node has no zstd decoder. */
 const { createZstdDecompress } = zlib as Partial<typeof zlib>;
 
-export const unzstd = createZstdDecompress && frames;
+export const decompressZstd = createZstdDecompress && decodeFrames;
 
-async function* frames(bytes: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* decodeFrames(bytes: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const source = bytes[Symbol.asyncIterator]();
-  /** What a decoder was given, or will be, and has not read. */
-  const waiting: Buffer[] = [];
+  /** Chunks that the decoder has not consumed yet, whether or not they have been fed to it. */
+  const pending: Buffer[] = [];
   let isEnd = false;
-  let fetching: Promise<void> | undefined;
-  const fetch = async (): Promise<void> => {
+  let pulling: Promise<void> | undefined;
+  const pullChunk = async (): Promise<void> => {
     const { value, done } = await source.next();
-    fetching = undefined;
+    pulling = undefined;
     if (done) isEnd = true;
-    else waiting.push(value);
+    else pending.push(value);
   };
-  while (!isEnd || waiting.length > 0) {
+  while (!isEnd || pending.length > 0) {
     const decoder = zlib.createZstdDecompress();
-    let given = 0;
-    let forgotten = 0;
+    let fedChunks = 0;
+    let releasedBytes = 0;
     async function* feed(): AsyncGenerator<Buffer> {
       for (;;) {
-        while (given > 0 && forgotten + (waiting[0]?.length ?? 0) <= decoder.bytesWritten) {
-          forgotten += waiting.shift()?.length ?? 0;
-          given--;
+        while (fedChunks > 0 && releasedBytes + (pending[0]?.length ?? 0) <= decoder.bytesWritten) {
+          releasedBytes += pending.shift()?.length ?? 0;
+          fedChunks--;
         }
-        const next = waiting[given];
+        const next = pending[fedChunks];
         if (next !== undefined) {
-          given++;
+          fedChunks++;
           yield next;
         } else if (isEnd) return;
         else {
-          fetching ??= fetch();
-          await fetching;
+          pulling ??= pullChunk();
+          await pulling;
         }
       }
     }
     yield* pipeline(feed(), decoder, () => {});
-    // The frame has ended. What was asked for meanwhile belongs to the next.
-    await fetching;
-    let read = decoder.bytesWritten - forgotten;
-    while (waiting[0] !== undefined && read >= waiting[0].length) read -= waiting.shift()?.length ?? 0;
-    if (waiting[0] !== undefined) waiting[0] = waiting[0].subarray(read);
-    if (waiting.length === 0 && !isEnd) await fetch();
+    // The frame has ended. A chunk that is still being read belongs to the next frame.
+    await pulling;
+    let consumedBytes = decoder.bytesWritten - releasedBytes;
+    while (pending[0] !== undefined && consumedBytes >= pending[0].length)
+      consumedBytes -= pending.shift()?.length ?? 0;
+    if (pending[0] !== undefined) pending[0] = pending[0].subarray(consumedBytes);
+    if (pending.length === 0 && !isEnd) await pullChunk();
   }
 }

@@ -1,101 +1,112 @@
-/** Chooses the rules: one for each group in the unit that people use it in, and longer ones only against suspects that are left. */
-import { limitFor } from "../../shared/proposals/limit.ts";
-import { writtenRules } from "../../shared/rules/check/written.ts";
+/**
+ * Chooses the rules to propose. Each request group gets a rule with the window that suits normal use. Rules
+ * with longer windows are added only if they stop further suspects.
+ */
+import { proposeLimit } from "../../shared/proposals/limit.ts";
+import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import { warningsOf } from "../check/warnings.ts";
-import { count } from "../cli/columns.ts";
-import type { Table } from "../replay/rules.ts";
-import type { Busiest, Census, Suspect } from "./census.ts";
-import { type Group, KINDS } from "./groups.ts";
-import { WINDOWS, type Window } from "./pace.ts";
-import type { Site } from "./survey.ts";
+import { findRuleWarnings } from "../check/warnings.ts";
+import { formatCount } from "../cli/columns.ts";
+import type { RuleTable } from "../replay/rules.ts";
+import type { ClientClassifier, GroupPeaks, Suspect } from "./classifier.ts";
+import { GROUP_DEFINITIONS, type RequestGroup } from "./groups.ts";
+import { WINDOWS, type Window } from "./peak-rates.ts";
+import type { SiteProfile } from "./site-profile.ts";
 
 export interface Evidence {
-  readonly site: Site;
-  readonly matches: ReadonlyMap<Group, Table>;
-  readonly byAddress: Census;
-  /** Of the API, if its calls have a key. */
-  readonly byKey: Census | undefined;
+  readonly site: SiteProfile;
+  readonly matches: ReadonlyMap<RequestGroup, RuleTable>;
+  readonly byAddress: ClientClassifier;
+  /** The API's clients by API key, if its requests have one. */
+  readonly byKey: ClientClassifier | undefined;
   readonly spanSeconds: number;
-  /** Why the log cannot tell of any rule. */
+  /** Reasons why the log is insufficient evidence for any rule. */
   readonly doubts: readonly string[];
 }
 
-export interface Choice {
+export interface RuleChoice {
   readonly name: string;
-  readonly group: Group;
+  readonly group: RequestGroup;
   readonly window: Window;
   readonly limit: number;
-  readonly census: Census;
-  /** The suspects that it denies. */
+  readonly census: ClientClassifier;
+  /** The suspects that exceed this rule's limit. */
   readonly stops: readonly Suspect[];
   readonly doubts: readonly string[];
 }
 
-/** With fewer honest clients the busiest one says little of the next. */
-const HONEST_MIN = 20;
-/** Each rule costs the busy clients that it covers a call now and then. */
-const LONGER_MAX = 3;
-/** The log of a day lacks some of its night. */
-const OF_WINDOW = 0.8;
-/** An address may be a platform with several customers. */
+/** With fewer legitimate clients, the busiest one is a poor predictor of future clients. */
+const LEGITIMATE_CLIENTS_MIN = 20;
+/** Each additional rule causes occasional calls to the owner for the busy clients that it matches. */
+const LONG_WINDOW_RULES_MAX = 3;
+/** The fraction of a window that the log must span. A one-day log may lack some of the night. */
+const WINDOW_COVERAGE_MIN = 0.8;
+/** One IP address may belong to a platform with several customers. */
 const KEYS_PER_ADDRESS = 3;
 
-export function choose(evidence: Evidence): readonly Choice[] {
+export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
   const { matches, byAddress, byKey } = evidence;
-  const keyed = byKey && choiceOf(evidence, byKey, "api", "api-key", "1m", 0);
-  // Right passwords cost nothing where the answer tells them from wrong ones.
+  const keyRule = byKey && buildChoice(evidence, byKey, "api", "api-key", "1m", 0);
+  // If the response status identifies failed logins, limit only those, so that successful logins are free.
   const groups = [...matches.keys()].filter((group) => group !== "login" || !matches.has("wrong-login"));
-  const firsts = groups.map((group) => {
-    const least = group === "api" && keyed ? KEYS_PER_ADDRESS * keyed.limit : 0;
-    return choiceOf(evidence, byAddress, group, group, KINDS[group].windows[0], least);
+  const baseRules = groups.map((group) => {
+    const minLimit = group === "api" && keyRule ? KEYS_PER_ADDRESS * keyRule.limit : 0;
+    return buildChoice(evidence, byAddress, group, group, GROUP_DEFINITIONS[group].windows[0], minLimit);
   });
-  // Rules on failures of pages and calls make each of them hold its cost, so they are proposed only against somebody.
-  const chosen = firsts.filter(({ group }) =>
+  // A rule on failed page or API requests makes every such request reserve its cost, so it is proposed only
+  // if it stops a suspect.
+  const selected = baseRules.filter(({ group }) =>
     group === "wrong-login"
       ? byAddress.honest.has("login")
-      : !KINDS[group].counts && byAddress.honest.has(group),
+      : !GROUP_DEFINITIONS[group].counts && byAddress.honest.has(group),
   );
-  const longer = firsts.flatMap(({ group, limit }) =>
-    KINDS[group].windows
+  const longWindowRules = baseRules.flatMap(({ group, limit }) =>
+    GROUP_DEFINITIONS[group].windows
       .slice(1)
-      .filter((window) => evidence.spanSeconds >= OF_WINDOW * WINDOWS[window])
-      .map((window) => choiceOf(evidence, byAddress, group, `${group}-${window}`, window, 2 * limit)),
+      .filter((window) => evidence.spanSeconds >= WINDOW_COVERAGE_MIN * WINDOWS[window])
+      .map((window) => buildChoice(evidence, byAddress, group, `${group}-${window}`, window, 2 * limit)),
   );
-  const all = [...firsts, ...longer];
-  for (const others of [firsts, ...Array.from({ length: LONGER_MAX }, () => longer)]) {
-    const stopped = new Set(chosen.flatMap(({ stops }) => stops));
-    const gain = ({ stops }: Choice): number => stops.filter((one) => !stopped.has(one)).length;
-    const useful = others.filter((one) => gain(one) > 0).sort((a, b) => gain(b) - gain(a));
-    chosen.push(...(others === firsts ? useful : useful.slice(0, 1)));
+  const candidates = [...baseRules, ...longWindowRules];
+  for (const pool of [baseRules, ...Array.from({ length: LONG_WINDOW_RULES_MAX }, () => longWindowRules)]) {
+    const stopped = new Set(selected.flatMap(({ stops }) => stops));
+    const countNewlyStopped = ({ stops }: RuleChoice): number =>
+      stops.filter((suspect) => !stopped.has(suspect)).length;
+    const useful = pool
+      .filter((choice) => countNewlyStopped(choice) > 0)
+      .sort((a, b) => countNewlyStopped(b) - countNewlyStopped(a));
+    selected.push(...(pool === baseRules ? useful : useful.slice(0, 1)));
   }
-  const inOrder = groups.flatMap((group) => all.filter((one) => one.group === group && chosen.includes(one)));
-  // A client can invent keys, so a rule by key denies only beside one by address.
-  const pair = inOrder.find(({ name }) => name === "api");
-  const withKey = inOrder.flatMap((one) =>
-    one === pair && keyed
-      ? [{ ...keyed, doubts: one.doubts.length > 0 ? one.doubts : keyed.doubts }, one]
-      : [one],
+  const inOrder = groups.flatMap((group) =>
+    candidates.filter((choice) => choice.group === group && selected.includes(choice)),
   );
-  const tables = withKey.map((one) => tableOf(one, evidence));
-  const idle = warningsOf(writtenRules(parseRules(tables).rules)).filter(({ kind }) => kind === "never-acts");
-  return withKey.filter(({ name }) => !idle.some(({ rule }) => rule === name));
+  // A client can make up keys, so a per-key rule is only proposed together with a per-IP rule.
+  const apiRule = inOrder.find(({ name }) => name === "api");
+  const withKey = inOrder.flatMap((choice) =>
+    choice === apiRule && keyRule
+      ? [{ ...keyRule, doubts: choice.doubts.length > 0 ? choice.doubts : keyRule.doubts }, choice]
+      : [choice],
+  );
+  const tables = withKey.map((choice) => buildRuleConfig(choice, evidence));
+  const ineffective = findRuleWarnings(groupRuleVariants(parseRules(tables).rules)).filter(
+    ({ kind }) => kind === "never-acts",
+  );
+  return withKey.filter(({ name }) => !ineffective.some(({ rule }) => rule === name));
 }
 
-function choiceOf(
+function buildChoice(
   evidence: Evidence,
-  census: Census,
-  group: Group,
+  census: ClientClassifier,
+  group: RequestGroup,
   name: string,
   window: Window,
-  least: number,
-): Choice {
-  const { counts } = KINDS[group];
+  minLimit: number,
+): RuleChoice {
+  const { counts } = GROUP_DEFINITIONS[group];
   const users = census.honest.get(counts?.of ?? group);
-  const limit = limitFor(group, needOf(census.honest, group, window), least);
+  const limit = proposeLimit(group, getPeakUsage(census.honest, group, window), minLimit);
   const stops = census.suspects.filter(({ peaks }) => (peaks[group]?.[window] ?? 0) > limit);
   const clients = users?.clients ?? 0;
-  const few = `the log has ${clients === 0 ? "no honest client" : `only ${count(clients, "honest client")}`} of these`;
+  const tooFewClients = `the log has ${clients === 0 ? "no honest client" : `only ${formatCount(clients, "honest client")}`} of these`;
   return {
     name,
     group,
@@ -103,30 +114,37 @@ function choiceOf(
     limit,
     census,
     stops,
-    doubts: [...evidence.doubts, ...(clients < HONEST_MIN ? [few] : [])],
+    doubts: [...evidence.doubts, ...(clients < LEGITIMATE_CLIENTS_MIN ? [tooFewClients] : [])],
   };
 }
 
-/** The most that any of these clients needed of a rule. */
-function needOf(busiest: ReadonlyMap<Group, Busiest>, group: Group, window: Window): number {
-  const { counts } = KINDS[group];
-  const underWay = counts && busiest.get(counts.of)?.peaks[counts.takes];
-  return Math.max(busiest.get(group)?.peaks[window] ?? 0, underWay ?? 0);
+/**
+ * Returns the most quota that any of these clients would have needed under the rule, including reservations
+ * for requests in flight.
+ */
+function getPeakUsage(
+  busiest: ReadonlyMap<RequestGroup, GroupPeaks>,
+  group: RequestGroup,
+  window: Window,
+): number {
+  const { counts } = GROUP_DEFINITIONS[group];
+  const inFlight = counts && busiest.get(counts.of)?.peaks[counts.takes];
+  return Math.max(busiest.get(group)?.peaks[window] ?? 0, inFlight ?? 0);
 }
 
-/** The rule as it is written. */
-export function tableOf(
-  { name, group, window, limit, census, doubts }: Choice,
+/** Builds the rule as it is written in a configuration. */
+export function buildRuleConfig(
+  { name, group, window, limit, census, doubts }: RuleChoice,
   { site, matches, byKey }: Evidence,
-): Table {
+): RuleTable {
   const match = matches.get(group) ?? {};
-  const { counts } = KINDS[group];
+  const { counts } = GROUP_DEFINITIONS[group];
   const allow = [...census.crawlers.values()].flatMap(({ crawler, busiest }) => {
-    return crawler.proof === "verified" && limitFor(group, needOf(busiest, group, window)) > limit
+    return crawler.proof === "verified" && proposeLimit(group, getPeakUsage(busiest, group, window)) > limit
       ? crawler.network
       : [];
   });
-  const threshold = thresholdOf(limit);
+  const threshold = chooseThreshold(limit);
   return {
     name,
     ...(Object.keys(match).length > 0 && { match }),
@@ -139,8 +157,11 @@ export function tableOf(
   };
 }
 
-/** Low limits are exact. Under high ones an isolate admits a tenth silently, so that ordinary visits cost no call. */
-function thresholdOf(limit: number): number | undefined {
+/**
+ * Low limits are enforced exactly. High limits get a threshold of 10 %, so that ordinary visits are decided
+ * locally without a call to the owner.
+ */
+function chooseThreshold(limit: number): number | undefined {
   if (limit < 20) return 1;
   return limit < 50 ? undefined : Math.floor(limit / 10);
 }

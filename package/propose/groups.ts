@@ -1,22 +1,25 @@
-/** The groups of requests that get a rule each. Requests are sorted into them by the limiter's own matcher. */
+/**
+ * The groups of requests that each get a rule. Requests are assigned to groups by the limiter's own matcher.
+ */
 import { ClientAddress } from "../../shared/request/address.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import { askedFor, type LogEntry } from "../logs/entry.ts";
+import { getEndpointKey, type LogEntry } from "../logs/entry.ts";
 import { Memo } from "../logs/memo.ts";
-import type { Table } from "../replay/rules.ts";
-import { traitsOf } from "../replay/traits.ts";
-import type { Window } from "./pace.ts";
-import { REFUSED, type Site, WRITING } from "./survey.ts";
+import { toRequestAttributes } from "../replay/attributes.ts";
+import type { RuleTable } from "../replay/rules.ts";
+import type { Window } from "./peak-rates.ts";
+import { AUTH_FAILURE_STATUSES, type SiteProfile, WRITE_METHODS } from "./site-profile.ts";
 
-export interface Kind {
-  /** What its requests are, in words. */
+export interface GroupDefinition {
+  /** A description of the group's requests, for display. */
   readonly what: string;
-  /** The unit in which people use it, then longer ones against slow clients. */
+  /** The window that suits normal use, followed by longer ones that catch slow attackers. */
   readonly windows: readonly [Window, ...Window[]];
   /**
-   * For a rule that charges some answers only: those, the group of all its requests, and how long an answer may take. A request
-   * holds its cost until it is answered, so the limit needs room for all that are under way.
+   * Set for a rule that counts only some responses. `status` lists those, `of` is the group of all matching
+   * requests, and `takes` is how long a response may take. A request reserves its cost until its response
+   * arrives, so the limit must also cover all requests in flight.
    */
   readonly counts?: {
     readonly status: readonly number[];
@@ -25,105 +28,111 @@ export interface Kind {
   };
 }
 
-const LONG = ["1h", "1d"] as const;
-const BY_HAND = { windows: ["10m", ...LONG] } as const;
-const BY_BROWSER = { windows: ["1m", ...LONG] } as const;
+const LONG_WINDOWS = ["1h", "1d"] as const;
+const FORM_WINDOWS = { windows: ["10m", ...LONG_WINDOWS] } as const;
+const BROWSING_WINDOWS = { windows: ["1m", ...LONG_WINDOWS] } as const;
 
-const ALL = {
-  login: { what: "log-ins", ...BY_HAND },
+const DEFINITIONS = {
+  login: { what: "log-ins", ...FORM_WINDOWS },
   "wrong-login": {
     what: "log-ins that fail",
-    ...BY_HAND,
-    counts: { status: REFUSED, of: "login", takes: "1s" },
+    ...FORM_WINDOWS,
+    counts: { status: AUTH_FAILURE_STATUSES, of: "login", takes: "1s" },
   },
-  forms: { what: "other forms", ...BY_HAND },
-  api: { what: "calls of the API", ...BY_BROWSER },
+  forms: { what: "other forms", ...FORM_WINDOWS },
+  api: { what: "calls of the API", ...BROWSING_WINDOWS },
   "wrong-key": {
     what: "calls that are refused",
-    ...BY_HAND,
-    counts: { status: REFUSED, of: "api", takes: "1m" },
+    ...FORM_WINDOWS,
+    counts: { status: AUTH_FAILURE_STATUSES, of: "api", takes: "1m" },
   },
-  pages: { what: "pages", ...BY_BROWSER },
+  pages: { what: "pages", ...BROWSING_WINDOWS },
   "not-found": {
     what: "pages that do not exist",
-    ...BY_HAND,
+    ...FORM_WINDOWS,
     counts: { status: [404], of: "pages", takes: "1s" },
   },
   files: { what: "files", windows: ["1m"] },
 } as const;
 
-export type Group = keyof typeof ALL;
-export const KINDS: Readonly<Record<Group, Kind>> = ALL;
-export const GROUPS = Object.keys(KINDS) as readonly Group[];
+export type RequestGroup = keyof typeof DEFINITIONS;
+export const GROUP_DEFINITIONS: Readonly<Record<RequestGroup, GroupDefinition>> = DEFINITIONS;
+export const GROUPS = Object.keys(GROUP_DEFINITIONS) as readonly RequestGroup[];
 
-/** The `match` of each group that the site has. */
-export function matchesOf(site: Site): ReadonlyMap<Group, Table> {
-  const { logins } = site;
-  const apis = site.apis.map((api) => `/${api}/*`);
-  const files = site.endings.map((ending) => `/*.${ending}`);
-  const only = (paths: readonly string[]): Table => ({ path: paths.length === 1 ? paths[0] : paths });
-  const except = (paths: readonly string[]): Table => (paths.length === 0 ? {} : { not: only(paths) });
+/** Returns the `match` of each group that occurs in the site's traffic. */
+export function buildGroupMatches(profile: SiteProfile): ReadonlyMap<RequestGroup, RuleTable> {
+  const { logins } = profile;
+  const apis = profile.apis.map((api) => `/${api}/*`);
+  const files = profile.endings.map((ending) => `/*.${ending}`);
+  const only = (paths: readonly string[]): RuleTable => ({ path: paths.length === 1 ? paths[0] : paths });
+  const except = (paths: readonly string[]): RuleTable => (paths.length === 0 ? {} : { not: only(paths) });
   const login = { ...only(logins), methods: ["POST"] };
   const pages = except([...apis, ...files]);
-  const all: Readonly<Record<Group, Table | false>> = {
+  const matchByGroup: Readonly<Record<RequestGroup, RuleTable | false>> = {
     login: logins.length > 0 && login,
-    "wrong-login": site.showsWrongLogins && login,
-    forms: site.hasForms && { methods: WRITING, ...except([...logins, ...apis]) },
+    "wrong-login": profile.showsWrongLogins && login,
+    forms: profile.hasForms && { methods: WRITE_METHODS, ...except([...logins, ...apis]) },
     api: apis.length > 0 && only(apis),
-    "wrong-key": site.apiKey !== undefined && site.hasStatus && only(apis),
+    "wrong-key": profile.apiKey !== undefined && profile.hasStatus && only(apis),
     pages,
-    "not-found": site.hasStatus && pages,
+    "not-found": profile.hasStatus && pages,
     files: files.length > 0 && only(files),
   };
-  return new Map(GROUPS.flatMap((group) => (all[group] === false ? [] : [[group, all[group]]])));
+  return new Map(
+    GROUPS.flatMap((group) => (matchByGroup[group] === false ? [] : [[group, matchByGroup[group]]])),
+  );
 }
 
-interface Covering {
-  readonly group: Group;
-  /** Its index in `GROUPS`. */
+interface MatchedGroup {
+  readonly group: RequestGroup;
+  /** The group's index in `GROUPS`. */
   readonly place: number;
-  /** The answers that it counts, if not all. */
+  /** The response statuses that the group counts, or `undefined` for all. */
   readonly counted: readonly number[] | undefined;
 }
 
-export interface Sorted {
-  /** The groups whose rules cover the request, whatever its answer. */
-  readonly groups: readonly Covering[];
+export interface RequestClassification {
+  /** The groups whose rules match the request, regardless of its response. */
+  readonly groups: readonly MatchedGroup[];
   readonly kind: "page" | "call" | "file";
-  /** A hash of its path. */
+  /** A hash of the request's method and path. */
   readonly path: number;
 }
 
-export function sorter(matches: ReadonlyMap<Group, Table>): (entry: LogEntry) => Sorted {
+export function createRequestClassifier(
+  matches: ReadonlyMap<RequestGroup, RuleTable>,
+): (entry: LogEntry) => RequestClassification {
   const groups = [...matches.keys()];
   const tables = Array.from(matches, ([name, match]) => ({ name, match, limit: 1, window: "1m" }));
   const match = compileMatcher(parseRules(tables).rules);
-  const nobody = new ClientAddress();
-  const lists = new Map<readonly number[], Omit<Sorted, "path">>();
-  let asked: LogEntry;
-  const known = new Memo((text): Sorted => {
-    const { indexes } = match(traitsOf(asked), nobody);
-    const found = lists.get(indexes) ?? sortedInto(indexes.map((index) => groups[index] as Group));
-    lists.set(indexes, found);
-    return { groups: found.groups, kind: found.kind, path: hashOf(text) };
+  const emptyAddress = new ClientAddress();
+  const byIndexes = new Map<readonly number[], Omit<RequestClassification, "path">>();
+  let currentEntry: LogEntry;
+  const cache = new Memo((text): RequestClassification => {
+    const { indexes } = match(toRequestAttributes(currentEntry), emptyAddress);
+    const classification =
+      byIndexes.get(indexes) ?? classifyByGroups(indexes.map((index) => groups[index] as RequestGroup));
+    byIndexes.set(indexes, classification);
+    return { groups: classification.groups, kind: classification.kind, path: hashString(text) };
   });
   return (entry) => {
-    asked = entry;
-    return known.get(askedFor(entry));
+    currentEntry = entry;
+    return cache.get(getEndpointKey(entry));
   };
 }
 
-export const sortedInto = (groups: readonly Group[]): Omit<Sorted, "path"> => ({
+export const classifyByGroups = (groups: readonly RequestGroup[]): Omit<RequestClassification, "path"> => ({
   groups: groups.map((group) => ({
     group,
     place: GROUPS.indexOf(group),
-    counted: KINDS[group].counts?.status,
+    counted: GROUP_DEFINITIONS[group].counts?.status,
   })),
   kind: groups.includes("files") ? "file" : groups.includes("api") ? "call" : "page",
 });
 
-function hashOf(text: string): number {
+function hashString(text: string): number {
   let hash = 0;
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
+  for (let index = 0; index < text.length; index++)
+    hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   return hash;
 }

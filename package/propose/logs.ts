@@ -1,27 +1,31 @@
-/** Proposes rules for logs without a replay of them. */
+/** Proposes rules from access logs without replaying them. */
 import { withProgress } from "../cli/progress.ts";
+import type { FieldOptions } from "../logs/field-options.ts";
 import { readLogs } from "../logs/read.ts";
-import type { FieldWish } from "../logs/wish.ts";
-import { Ranked } from "../replay/ranked.ts";
+import { formatLogText } from "../replay/format.ts";
 import { SortedLog } from "../replay/sorted.ts";
-import { shown } from "../replay/words.ts";
-import type { Home } from "./home.ts";
+import { TopCounter } from "../replay/top-counter.ts";
+import type { RulesDestination } from "./destination.ts";
 import type { Proposal } from "./proposal.ts";
 import { Proposer } from "./proposer.ts";
-import { Survey } from "./survey.ts";
+import { SiteProfiler } from "./site-profile.ts";
 
-/** Its notes begin with the warnings of the logs' reader. Only within `runCli`. */
-export async function proposalFor(logs: readonly string[], wish: FieldWish, home: Home): Promise<Proposal> {
+/** The proposal's notes start with the log reader's warnings. Call this only inside `runCli`. */
+export async function proposeFromLogs(
+  logs: readonly string[],
+  fieldOptions: FieldOptions,
+  destination: RulesDestination,
+): Promise<Proposal> {
   const log = new SortedLog();
   try {
-    const survey = new Survey();
-    const requests = new Ranked();
+    const survey = new SiteProfiler();
+    const requests = new TopCounter();
     const { files } = await withProgress(
       (lines) => `${lines} lines read`,
       (progress) =>
         readLogs(
           logs,
-          wish,
+          fieldOptions,
           (entry) => {
             survey.add(entry);
             requests.add(entry.client);
@@ -32,8 +36,10 @@ export async function proposalFor(logs: readonly string[], wish: FieldWish, home
     );
     const proposer = new Proposer(survey, requests);
     for (const entry of log) proposer.add(entry);
-    const proposal = proposer.proposal(home);
-    const warnings = files.flatMap(({ path, warnings }) => warnings.map((text) => `${shown(path)}: ${text}`));
+    const proposal = proposer.buildProposal(destination);
+    const warnings = files.flatMap(({ path, warnings }) =>
+      warnings.map((text) => `${formatLogText(path)}: ${text}`),
+    );
     return { ...proposal, notes: [...warnings, ...proposal.notes] };
   } finally {
     log.close();

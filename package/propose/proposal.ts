@@ -1,46 +1,49 @@
-/** Rules that are proposed for a log, with their reasons: part of the replay's answer. */
-import type { ProposalFigures } from "../../shared/proposals/limit.ts";
-import type { Table } from "../replay/rules.ts";
-import type { Reason } from "./suspicion.ts";
+/** The rules proposed for a log, with their reasons. This is part of the replay's result. */
+import type { ProposalStats } from "../../shared/proposals/limit.ts";
+import type { RuleTable } from "../replay/rules.ts";
+import type { SuspicionReason } from "./suspicion.ts";
 
-export interface ProposedRule extends ProposalFigures {
+export interface ProposedRule extends ProposalStats {
   readonly name: string;
-  /** What it counts, in words. */
+  /** A description of what the rule counts. */
   readonly what: string;
   readonly limit: number;
-  /** The honest client that the limit has to leave room for. */
+  /** The busiest legitimate client, which the limit must not reject. */
   readonly busiest?: string;
-  /** Why the log cannot tell. With any the rule is in shadow mode. */
+  /** Reasons why the log is insufficient evidence. If there are any, the rule is proposed in shadow mode. */
   readonly doubts: readonly string[];
-  /** As it is written in a configuration. */
-  readonly rule: Table;
+  /** The rule as it is written in a configuration. */
+  readonly rule: RuleTable;
 }
 
-export interface NamedSuspect {
+export interface SuspectSummary {
   readonly client: string;
   readonly requests: number;
-  readonly reasons: readonly Reason[];
-  /** The proposed rules that deny it. */
+  readonly reasons: readonly SuspicionReason[];
+  /** The names of the proposed rules that would reject this client. */
   readonly deniedBy: readonly string[];
 }
 
-export interface NamedCrawler {
+export interface CrawlerSummary {
   readonly name: string;
   readonly requests: number;
-  /** The published networks that it came from; none if it could not be verified. */
+  /** The published networks that its requests came from. Empty if it could not be verified. */
   readonly networks: readonly string[];
 }
 
 export interface Proposal {
   readonly rules: readonly ProposedRule[];
-  /** The busiest. */
-  readonly suspects: readonly NamedSuspect[];
+  /** Only the busiest suspects. `suspectCount` is the total. */
+  readonly suspects: readonly SuspectSummary[];
   readonly suspectCount: number;
-  readonly crawlers: readonly NamedCrawler[];
+  readonly crawlers: readonly CrawlerSummary[];
   readonly notes: readonly string[];
-  /** The rules in the language of the project's configuration, and the file that they belong into. */
+  /** The rules in the format of the project's configuration, to be pasted into `file`. */
   readonly text: string;
   readonly file: string;
-  /** The object of a JSON file that the text belongs into, such as `vars`. Absent for the top level, and where the text says it. */
+  /**
+   * The object in a JSON file that the text belongs in, such as `vars`. Absent for the top level, and for
+   * TOML, whose headers include the path.
+   */
   readonly under?: string;
 }

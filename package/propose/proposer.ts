@@ -1,150 +1,161 @@
 /**
- * Proposes rules for a log, which it sees twice:
+ * Proposes rules for a log in two passes:
  *
- *    in any order ──▶ Survey: what the site has ──▶ groups of requests
- *    in the order of time ──▶ Census: how fast each client used each group, and who is no person ──▶ choose ──▶ Proposal
+ *    1. in any order:  SiteProfiler (logins, forms, APIs, assets) ──▶ request groups
+ *    2. in time order: ClientClassifier (peak rates per group, suspects) ──▶ chooseRules ──▶ Proposal
  */
-import { number } from "../cli/columns.ts";
-import { networkOf } from "../logs/address.ts";
+import { formatNumber } from "../cli/columns.ts";
+import { toClientKey } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
-import type { Ranked } from "../replay/ranked.ts";
-import { Census } from "./census.ts";
-import { type Choice, choose, type Evidence, tableOf } from "./choose.ts";
-import { KINDS, matchesOf, sorter } from "./groups.ts";
-import { type Home, textFor } from "./home.ts";
-import { WINDOWS } from "./pace.ts";
-import type { NamedCrawler, Proposal, ProposedRule } from "./proposal.ts";
-import { keyOf, type Site, type Survey } from "./survey.ts";
+import type { TopCounter } from "../replay/top-counter.ts";
+import { buildRuleConfig, chooseRules, type Evidence, type RuleChoice } from "./choose.ts";
+import { ClientClassifier } from "./classifier.ts";
+import { formatRulesSnippet, type RulesDestination } from "./destination.ts";
+import { buildGroupMatches, createRequestClassifier, GROUP_DEFINITIONS } from "./groups.ts";
+import { WINDOWS } from "./peak-rates.ts";
+import type { CrawlerSummary, Proposal, ProposedRule } from "./proposal.ts";
+import { getKeyPart, type SiteProfile, type SiteProfiler } from "./site-profile.ts";
 
-/** A shorter log may lack the hours in which the site is busiest. */
+/** A shorter log may miss the site's peak hours. */
 const SPAN_MIN_HOURS = 12;
-/** Half of the lowest limit that is ever proposed. Most clients of a large log send no more. */
-const SLIGHT_MAX = 5;
-const SUSPECTS_SHOWN = 10;
+/**
+ * Half of the lowest limit that is ever proposed. Most clients in a large log send no more requests than
+ * this.
+ */
+const NEGLIGIBLE_REQUESTS_MAX = 5;
+const SUSPECTS_LISTED_MAX = 10;
 
 export class Proposer {
-  readonly #site: Site;
+  readonly #profile: SiteProfile;
   readonly #matches: Evidence["matches"];
-  readonly #sort: ReturnType<typeof sorter>;
-  readonly #byAddress: Census;
-  readonly #byKey: Census | undefined;
+  readonly #classify: ReturnType<typeof createRequestClassifier>;
+  readonly #byAddress: ClientClassifier;
+  readonly #byKey: ClientClassifier | undefined;
   #start: number | undefined;
   #second = 0;
   #requests = 0;
 
-  /** @param requests of each address in the whole log */
-  constructor({ site }: Survey, requests: Ranked) {
-    this.#site = site;
-    this.#matches = matchesOf(site);
-    this.#sort = sorter(this.#matches);
-    // A cut list may have forgotten requests.
-    const busy = requests.isCut ? undefined : busyClients(requests);
-    this.#byAddress = new Census(site, (key) => busy?.has(key) === false);
-    this.#byKey = site.apiKey === undefined ? undefined : new Census(site);
+  /** @param requests the number of requests from each IP address in the whole log */
+  constructor({ site }: SiteProfiler, requests: TopCounter) {
+    this.#profile = site;
+    this.#matches = buildGroupMatches(site);
+    this.#classify = createRequestClassifier(this.#matches);
+    // A truncated ranking may have lost requests, so it cannot show that a client is negligible.
+    const busy = requests.isCut ? undefined : findBusyClients(requests);
+    this.#byAddress = new ClientClassifier(site, (key) => busy?.has(key) === false);
+    this.#byKey = site.apiKey === undefined ? undefined : new ClientClassifier(site);
   }
 
-  /** Takes the requests in the order of time. */
+  /** Adds a request. Calls must be in chronological order. */
   add(entry: LogEntry): void {
     const { at, client } = entry;
     this.#start ??= Math.floor(at / 1_000);
     this.#second = Math.max(this.#second, Math.floor(at / 1_000) - this.#start);
     this.#requests += 1;
-    const sorted = this.#sort(entry);
-    const address = networkOf(client);
-    this.#byAddress.add(address, address, entry, sorted, this.#second);
-    if (this.#site.apiKey === undefined || !sorted.groups.some(({ group }) => group === "api")) return;
-    // A call without a key counts by its address, as under the rule.
-    const key = keyOf(entry, this.#site.apiKey);
+    const classification = this.#classify(entry);
+    const address = toClientKey(client);
+    this.#byAddress.add(address, address, entry, classification, this.#second);
+    if (this.#profile.apiKey === undefined || !classification.groups.some(({ group }) => group === "api"))
+      return;
+    // A request without an API key is counted by its IP address, as the rule would count it.
+    const key = getKeyPart(entry, this.#profile.apiKey);
     const name = key === undefined ? address : `a key of ${address}`;
-    this.#byKey?.add(key === undefined ? address : `key ${key}`, name, entry, sorted, this.#second);
+    this.#byKey?.add(key === undefined ? address : `key ${key}`, name, entry, classification, this.#second);
   }
 
-  /** Ends the log. */
-  proposal(home: Home): Proposal {
+  /** Builds the proposal. Call this after the last request has been added. */
+  buildProposal(destination: RulesDestination): Proposal {
     const [byAddress, byKey] = [this.#byAddress, this.#byKey];
     byAddress.end();
     byKey?.end();
-    const matches = new Map([...this.#matches].filter(([group]) => group !== "files" || !home.servesFiles));
+    const matches = new Map(
+      [...this.#matches].filter(([group]) => group !== "files" || !destination.servesFiles),
+    );
     const evidence = {
-      site: this.#site,
+      site: this.#profile,
       matches,
       byAddress,
       byKey,
       spanSeconds: this.#second,
-      doubts: this.#doubts(),
+      doubts: this.#getCaveats(),
     };
-    const choices = choose(evidence);
-    const rules = choices.map((choice) => proposed(choice, evidence));
+    const choices = chooseRules(evidence);
+    const rules = choices.map((choice) => toProposedRule(choice, evidence));
     return {
       rules,
-      suspects: byAddress.suspects.slice(0, SUSPECTS_SHOWN).map((suspect) => ({
+      suspects: byAddress.suspects.slice(0, SUSPECTS_LISTED_MAX).map((suspect) => ({
         ...{ client: suspect.name, requests: suspect.requests, reasons: suspect.reasons },
         deniedBy: choices.filter(({ stops }) => stops.includes(suspect)).map(({ name }) => name),
       })),
       suspectCount: byAddress.suspectCount,
-      crawlers: crawlersOf(byAddress),
+      crawlers: summarizeCrawlers(byAddress),
       notes: [
         matches.size < this.#matches.size &&
           "files get no rule, as the project's static files answer before its Worker",
         byAddress.cutAt > 0 &&
-          `there were too many clients to follow all: some with up to ${number(byAddress.cutAt)} requests were counted anew when they came back`,
+          `there were too many clients to follow all: some with up to ${formatNumber(byAddress.cutAt)} requests were counted anew when they came back`,
       ].filter((note) => note !== false),
-      text: textFor(
-        home,
+      text: formatRulesSnippet(
+        destination,
         rules.map(({ rule }) => rule),
       ),
-      file: home.file,
-      ...(home.format !== "toml" && home.at.length > 1 && { under: home.at.slice(0, -1).join(".") }),
+      file: destination.file,
+      ...(destination.format !== "toml" &&
+        destination.at.length > 1 && { under: destination.at.slice(0, -1).join(".") }),
     };
   }
 
-  #doubts(): readonly string[] {
+  #getCaveats(): readonly string[] {
     return [
       this.#second < SPAN_MIN_HOURS * 3_600 && `the log covers less than ${SPAN_MIN_HOURS} hours`,
-      !this.#site.hasStatus && "the log does not have the answers' status",
-      !this.#site.hasAgents && "the log has no user agents",
+      !this.#profile.hasStatus && "the log does not have the answers' status",
+      !this.#profile.hasAgents && "the log has no user agents",
       this.#byAddress.hidden > this.#requests / 2 &&
         "the log has Cloudflare's addresses in place of the clients'",
-    ].filter((doubt) => doubt !== false);
+    ].filter((caveat) => caveat !== false);
   }
 }
 
-/** The IPv4 addresses and IPv6 networks that send too much to be left out. */
-function busyClients(requests: Ranked): ReadonlySet<string> {
+/** Returns the IPv4 addresses and IPv6 networks that send too many requests to be ignored. */
+function findBusyClients(requests: TopCounter): ReadonlySet<string> {
   const busy = new Set<string>();
   const networks = new Map<string, number>();
-  for (const [address, own] of requests) {
-    const client = networkOf(address);
-    const all = client === address ? own : own + (networks.get(client) ?? requests.of(client));
-    if (client !== address) networks.set(client, all);
-    if (all > SLIGHT_MAX) busy.add(client);
+  for (const [address, addressRequests] of requests) {
+    const client = toClientKey(address);
+    const total =
+      client === address ? addressRequests : addressRequests + (networks.get(client) ?? requests.get(client));
+    if (client !== address) networks.set(client, total);
+    if (total > NEGLIGIBLE_REQUESTS_MAX) busy.add(client);
   }
   return busy;
 }
 
-function proposed(choice: Choice, evidence: Evidence): ProposedRule {
+function toProposedRule(choice: RuleChoice, evidence: Evidence): ProposedRule {
   const { name, group, window, limit, census, stops, doubts } = choice;
-  const honest = census.honest.get(group);
-  const busiest = honest?.names[window];
+  const legitimate = census.honest.get(group);
+  const busiest = legitimate?.names[window];
   return {
     ...{ name, limit, doubts },
-    what: `${KINDS[group].what}, for each ${census === evidence.byKey ? "key" : "address"}`,
+    what: `${GROUP_DEFINITIONS[group].what}, for each ${census === evidence.byKey ? "key" : "address"}`,
     windowMs: 1_000 * WINDOWS[window],
-    honest: honest?.peaks[window] ?? 0,
+    honest: legitimate?.peaks[window] ?? 0,
     ...(busiest !== undefined && { busiest }),
     suspects: stops.map(({ peaks }) => peaks[group]?.[window] ?? 0),
-    rule: tableOf(choice, evidence),
+    rule: buildRuleConfig(choice, evidence),
   };
 }
 
-/** One for each name, and another if the name was also used where it could not be verified. */
-function crawlersOf({ crawlers }: Census): readonly NamedCrawler[] {
-  const named = new Map<string, NamedCrawler>();
+/**
+ * Returns one summary per crawler name, and a second one if the name also occurred in requests that could not
+ * be verified.
+ */
+function summarizeCrawlers({ crawlers }: ClientClassifier): readonly CrawlerSummary[] {
+  const summaries = new Map<string, CrawlerSummary>();
   for (const { crawler, requests } of crawlers.values()) {
     const key = `${crawler.name.toLowerCase()} ${crawler.proof}`;
-    const known = named.get(key) ?? { name: crawler.name, requests: 0, networks: [] };
-    const networks = crawler.proof === "verified" ? [...known.networks, crawler.network] : [];
-    named.set(key, { ...known, requests: known.requests + requests, networks });
+    const summary = summaries.get(key) ?? { name: crawler.name, requests: 0, networks: [] };
+    const networks = crawler.proof === "verified" ? [...summary.networks, crawler.network] : [];
+    summaries.set(key, { ...summary, requests: summary.requests + requests, networks });
   }
-  return [...named.values()].sort((a, b) => b.requests - a.requests);
+  return [...summaries.values()].sort((a, b) => b.requests - a.requests);
 }

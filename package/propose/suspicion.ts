@@ -1,110 +1,126 @@
 /**
- * Says why a client is no person. In doubt it is honest: a scraper that passes for honest makes a limit looser, while a customer
- * who is taken for a scraper gets denied.
+ * Finds evidence that a client is automated. In doubt, a client counts as legitimate: a missed scraper only
+ * makes a limit looser, but a customer who is mistaken for a scraper gets rejected.
  *
- *    failures                    enough by themselves
- *    pace, breadth               need a second reason, and say nothing of browsers, which may be a whole office's
- *    agent, no nights            only ever second reasons: feed readers and monitors have both
+ *    failures                      sufficient alone
+ *    pace (rate), breadth (paths)  need a second reason; ignored for browsers, as a whole office may share an IP address
+ *    agent, no nights (no pause)   only count as second reasons, because feed readers and monitors show both
  */
-import { paceText } from "../../shared/proposals/limit.ts";
-import { count, number } from "../cli/columns.ts";
-import { shown } from "../replay/words.ts";
-import { type Crawler, isBrowser } from "./agents.ts";
-import type { Group } from "./groups.ts";
-import { WINDOWS } from "./pace.ts";
-import type { Site } from "./survey.ts";
-import { PATHS_MAX, type Visitor } from "./visitor.ts";
+import { formatRate } from "../../shared/proposals/limit.ts";
+import { formatCount, formatNumber } from "../cli/columns.ts";
+import { formatLogText } from "../replay/format.ts";
+import { type ClientActivity, DISTINCT_PATHS_MAX } from "./client-activity.ts";
+import type { RequestGroup } from "./groups.ts";
+import { WINDOWS } from "./peak-rates.ts";
+import type { SiteProfile } from "./site-profile.ts";
+import { type Crawler, isBrowser } from "./user-agents.ts";
 
-export interface Reason {
+export interface SuspicionReason {
   readonly kind: "failures" | "pace" | "breadth" | "agent" | "no nights";
   readonly text: string;
 }
 
-/** Fewer requests show nothing, and no proposed limit is lower. */
+/** Fewer requests prove nothing, and no proposed limit is lower than this. */
 const REQUESTS_MIN = 10;
-/** Nobody tries so many passwords by hand. */
-const GUESSES_MIN = 20;
-/** Failures at fewer paths are broken links. */
-const PROBES_MIN = 5;
-/** More than people read. A page makes many calls. */
-const PACES: readonly (readonly [Group, "1m" | "1h", least: number, noun: string])[] = [
+/** No person tries this many passwords manually. */
+const BRUTE_FORCE_ATTEMPTS_MIN = 20;
+/** Failures on fewer paths are probably broken links. */
+const PROBED_PATHS_MIN = 5;
+/** Rates beyond what a person can read. The API rates are higher because one page makes many API requests. */
+const SUSPICIOUS_RATES: readonly (readonly [RequestGroup, "1m" | "1h", least: number, noun: string])[] = [
   ["pages", "1m", 30, "pages"],
   ["pages", "1h", 300, "pages"],
   ["api", "1m", 300, "calls"],
   ["api", "1h", 3_000, "calls"],
 ];
-const BREADTH_MIN = 30;
-const AWAKE_HOURS_MIN = 20;
+const DISTINCT_PATHS_MIN = 30;
+const ACTIVE_HOURS_MIN = 20;
 
-/** Empty for a client that looks honest. */
-export function reasonsAgainst(
-  visitor: Visitor,
-  site: Site,
+/** Returns an empty list for a client that looks legitimate. */
+export function findSuspicionReasons(
+  client: ClientActivity,
+  profile: SiteProfile,
   crawler: Crawler | undefined,
-): readonly Reason[] {
-  if (visitor.requests < REQUESTS_MIN) return [];
-  const failures = failuresOf(visitor, site);
-  const isExcused = crawler === undefined ? browses(visitor, site) : crawler.proof !== "elsewhere";
-  if (isExcused && failures === undefined) return [];
-  const deeds = reasons({ failures, pace: paceOf(visitor, site), breadth: breadthOf(visitor, site) });
-  const hours = visitor.hoursAwake;
-  const marks = reasons({
-    agent: agentOf(visitor, site, crawler),
-    "no nights": hours >= AWAKE_HOURS_MIN ? `requests in each of ${number(hours)} hours in a row` : undefined,
+): readonly SuspicionReason[] {
+  if (client.requests < REQUESTS_MIN) return [];
+  const failures = describeFailures(client, profile);
+  const isExempt =
+    crawler === undefined ? behavesLikeBrowser(client, profile) : crawler.proof !== "elsewhere";
+  if (isExempt && failures === undefined) return [];
+  const primaryReasons = toReasons({
+    failures,
+    pace: describeRate(client, profile),
+    breadth: describeBreadth(client, profile),
   });
-  const all = [...deeds, ...marks];
-  return failures !== undefined || (deeds.length > 0 && all.length > 1) ? all : [];
+  const hours = client.hoursAwake;
+  const secondaryReasons = toReasons({
+    agent: describeUserAgent(client, profile, crawler),
+    "no nights":
+      hours >= ACTIVE_HOURS_MIN ? `requests in each of ${formatNumber(hours)} hours in a row` : undefined,
+  });
+  const all = [...primaryReasons, ...secondaryReasons];
+  return failures !== undefined || (primaryReasons.length > 0 && all.length > 1) ? all : [];
 }
 
-const reasons = (texts: Partial<Record<Reason["kind"], string | undefined>>): readonly Reason[] =>
+const toReasons = (
+  texts: Partial<Record<SuspicionReason["kind"], string | undefined>>,
+): readonly SuspicionReason[] =>
   Object.entries(texts).flatMap(([kind, text]) =>
-    text === undefined ? [] : { kind: kind as Reason["kind"], text },
+    text === undefined ? [] : { kind: kind as SuspicionReason["kind"], text },
   );
 
-const loadsFiles = ({ servedFiles, pages }: Visitor): boolean => servedFiles > 0 && servedFiles >= pages / 10;
+const loadsAssets = ({ servedFiles, pages }: ClientActivity): boolean =>
+  servedFiles > 0 && servedFiles >= pages / 10;
 
-/** Whether the client does what browsers do. One that has all files in its cache still says where it comes from. */
-function browses(visitor: Visitor, site: Site): boolean {
-  const { requests, served, referred, agent } = visitor;
-  if (loadsFiles(visitor)) return true;
+/**
+ * Whether the client behaves like a browser. A browser that has all assets cached still sends a `Referer`.
+ */
+function behavesLikeBrowser(client: ClientActivity, profile: SiteProfile): boolean {
+  const { requests, served, referred, agent } = client;
+  if (loadsAssets(client)) return true;
   if (served < requests / 10) return false;
-  return site.hasReferers ? referred >= requests / 2 : site.endings.length === 0 && isBrowser(agent);
+  return profile.hasReferers ? referred >= requests / 2 : profile.endings.length === 0 && isBrowser(agent);
 }
 
-function failuresOf(visitor: Visitor, site: Site): string | undefined {
-  const { logins, wrongLogins, failed, rejected, pages, calls, paths, requests } = visitor;
-  if (wrongLogins >= GUESSES_MIN && wrongLogins >= 0.8 * logins)
-    return `${number(wrongLogins)} of ${count(logins, "log-in")} failed`;
-  if (loadsFiles(visitor)) return undefined;
-  if (!site.showsWrongLogins && logins >= GUESSES_MIN && logins >= 0.8 * requests)
-    return `${count(logins, "log-in")}, and hardly anything after them`;
-  const isMost = failed >= REQUESTS_MIN && failed >= (pages + calls) / 2;
-  return isMost && (paths.length >= PROBES_MIN || rejected >= REQUESTS_MIN)
-    ? `${number(failed)} of ${count(pages + calls, "request")} were answered with 4xx`
+function describeFailures(client: ClientActivity, profile: SiteProfile): string | undefined {
+  const { logins, wrongLogins, failed, rejected, pages, calls, paths, requests } = client;
+  if (wrongLogins >= BRUTE_FORCE_ATTEMPTS_MIN && wrongLogins >= 0.8 * logins)
+    return `${formatNumber(wrongLogins)} of ${formatCount(logins, "log-in")} failed`;
+  if (loadsAssets(client)) return undefined;
+  if (!profile.showsWrongLogins && logins >= BRUTE_FORCE_ATTEMPTS_MIN && logins >= 0.8 * requests)
+    return `${formatCount(logins, "log-in")}, and hardly anything after them`;
+  const mostlyFails = failed >= REQUESTS_MIN && failed >= (pages + calls) / 2;
+  return mostlyFails && (paths.length >= PROBED_PATHS_MIN || rejected >= REQUESTS_MIN)
+    ? `${formatNumber(failed)} of ${formatCount(pages + calls, "request")} were answered with 4xx`
     : undefined;
 }
 
-function paceOf(visitor: Visitor, { isApiOfPages }: Site): string | undefined {
-  for (const [group, window, least, noun] of PACES) {
-    const peak = group === "api" && !isApiOfPages ? 0 : visitor.peaksOf(group)[window];
-    if (peak >= least) return paceText(peak, 1_000 * WINDOWS[window]).replace(" ", ` ${noun} `);
+function describeRate(client: ClientActivity, { isApiOfPages }: SiteProfile): string | undefined {
+  for (const [group, window, minRequests, noun] of SUSPICIOUS_RATES) {
+    const peak = group === "api" && !isApiOfPages ? 0 : client.getPeaks(group)[window];
+    if (peak >= minRequests) return formatRate(peak, 1_000 * WINDOWS[window]).replace(" ", ` ${noun} `);
   }
   return undefined;
 }
 
-function breadthOf({ paths: { length }, pages, calls }: Visitor, { isApiOfPages }: Site): string | undefined {
-  const isBroad = calls > pages ? isApiOfPages && length >= PATHS_MAX : length >= BREADTH_MIN;
-  return isBroad ? `${number(length)}${length === PATHS_MAX ? " or more" : ""} different paths` : undefined;
+function describeBreadth(
+  { paths: { length }, pages, calls }: ClientActivity,
+  { isApiOfPages }: SiteProfile,
+): string | undefined {
+  const isBroad = calls > pages ? isApiOfPages && length >= DISTINCT_PATHS_MAX : length >= DISTINCT_PATHS_MIN;
+  return isBroad
+    ? `${formatNumber(length)}${length === DISTINCT_PATHS_MAX ? " or more" : ""} different paths`
+    : undefined;
 }
 
-function agentOf(
-  { agent, agentChanges, requests }: Visitor,
-  site: Site,
+function describeUserAgent(
+  { agent, agentChanges, requests }: ClientActivity,
+  profile: SiteProfile,
   crawler: Crawler | undefined,
 ): string | undefined {
   if (crawler?.proof === "elsewhere")
     return `calls itself ${crawler.name}, from no network that is known as that crawler's`;
-  if (agentChanges > requests / 2) return `changed ${number(agentChanges)} times`;
-  if (agent === undefined) return site.hasAgents ? "none" : undefined;
-  return isBrowser(agent) ? undefined : `calls itself ${shown(agent)}`;
+  if (agentChanges > requests / 2) return `changed ${formatNumber(agentChanges)} times`;
+  if (agent === undefined) return profile.hasAgents ? "none" : undefined;
+  return isBrowser(agent) ? undefined : `calls itself ${formatLogText(agent)}`;
 }

@@ -1,46 +1,46 @@
-/** `npx --no-install onecount replay`: who would have been denied. */
+/** `npx --no-install onecount replay`: shows which clients the rules would have rejected. */
 import { webcrypto } from "node:crypto";
 import { accessSync, constants, existsSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { fail, messageOf } from "../cli/cli.ts";
-import { jsonOf } from "../cli/json.ts";
-import { answerOf } from "./answer.ts";
-import { type ReplayWish, readWish } from "./options.ts";
-import { pageOf } from "./page.ts";
-import type { Answer } from "./report.ts";
+import { fail, getErrorMessage } from "../cli/cli.ts";
+import { formatJson } from "../cli/json.ts";
+import { buildReport } from "./build-report.ts";
+import { parseReplayArgs, type ReplayCliOptions } from "./options.ts";
+import { renderReportPage } from "./page.ts";
+import type { ReplayReport } from "./report.ts";
 import { findRules } from "./rules.ts";
-import { run } from "./run.ts";
-import { formatAnswer } from "./text.ts";
+import { runReplay } from "./run.ts";
+import { formatReport } from "./text.ts";
 
 /**
- * What it prints. Only within `runCli`.
- * @param usage how it was called, for its help
+ * Runs the command and returns its output. Must be called within `runCli`.
+ * @param usage how the command was invoked, for the help text
  */
 export async function replayLogs(args: string[], usage: string): Promise<string> {
   const startedAt = Date.now();
-  // Node 18 has it only by this name.
+  // Node 18 has no global `crypto`.
   (globalThis as { crypto?: unknown }).crypto ??= webcrypto;
-  const wish = readWish(args, usage);
-  return told(wish, formatAnswer, async () => {
-    const deployment = findRules(wish.rules, wish.env, wish.quotas[0]);
-    return answerOf(deployment, wish, await run(deployment, wish), startedAt);
+  const options = parseReplayArgs(args, usage);
+  return emitReport(options, formatReport, async () => {
+    const deployment = findRules(options.rules, options.env, options.quotas[0]);
+    return buildReport(deployment, options, await runReplay(deployment, options), startedAt);
   });
 }
 
-/** What `find` comes to, as text or as one document. Writes the page that was wished for. */
-export async function told<Found extends Answer>(
-  { html, json }: Pick<ReplayWish, "html" | "json">,
-  format: (found: Found) => string,
-  find: () => Promise<Found>,
+/** Creates the report and returns it as text or JSON. Also writes the HTML page if `--html` was given. */
+export async function emitReport<Result extends ReplayReport>(
+  { html, json }: Pick<ReplayCliOptions, "html" | "json">,
+  format: (report: Result) => string,
+  createReport: () => Promise<Result>,
 ): Promise<string> {
-  if (html !== undefined) checkFolder(html);
-  const found = await find();
-  if (html !== undefined) write(html, pageOf(found));
-  return json ? jsonOf(found) : format(found);
+  if (html !== undefined) assertWritableFolder(html);
+  const report = await createReport();
+  if (html !== undefined) writePage(html, renderReportPage(report));
+  return json ? formatJson(report) : format(report);
 }
 
-/** Whoever waited for a long log should not hear only then that there is no place for the page. */
-function checkFolder(file: string): void {
+/** Checks the output folder first, so that the user does not see this error only after a long replay. */
+function assertWritableFolder(file: string): void {
   const folder = dirname(file);
   if (!existsSync(folder)) fail(`cannot write ${file}: there is no folder ${folder}`);
   try {
@@ -50,10 +50,10 @@ function checkFolder(file: string): void {
   }
 }
 
-function write(file: string, text: string): void {
+function writePage(file: string, text: string): void {
   try {
     writeFileSync(file, text);
   } catch (error) {
-    fail(`cannot write ${file}: ${messageOf(error)}`);
+    fail(`cannot write ${file}: ${getErrorMessage(error)}`);
   }
 }

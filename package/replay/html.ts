@@ -1,4 +1,6 @@
-/** HTML of which nobody has to remember to escape anything: whatever is put in is text, unless it is HTML already. */
+/**
+ * HTML templates with automatic escaping. Every interpolated value is escaped unless it is already `Html`.
+ */
 
 export class Html {
   readonly markup: string;
@@ -8,7 +10,7 @@ export class Html {
   }
 }
 
-type Part = Html | string | number | readonly Html[];
+type TemplateValue = Html | string | number | readonly Html[];
 
 const ENTITIES: Readonly<Record<string, string>> = {
   "&": "&amp;",
@@ -17,17 +19,17 @@ const ENTITIES: Readonly<Record<string, string>> = {
   '"': "&quot;",
   "'": "&#39;",
 };
-const escaped = (text: string): string => text.replace(/[&<>"']/g, (char) => ENTITIES[char] ?? "");
+const escapeHtml = (text: string): string => text.replace(/[&<>"']/g, (char) => ENTITIES[char] ?? "");
 
-/** A template: html`<p>${text}</p>`. Attributes need quotes. */
-export function html(template: TemplateStringsArray, ...parts: readonly Part[]): Html {
+/** A template tag: html`<p>${text}</p>`. Attribute values must be quoted. */
+export function html(template: TemplateStringsArray, ...parts: readonly TemplateValue[]): Html {
   const [first = "", ...rest] = template;
-  return new Html(rest.reduce((all, text, at) => all + markupOf(parts[at] ?? "") + text, first));
+  return new Html(rest.reduce((markup, text, index) => markup + toMarkup(parts[index] ?? "") + text, first));
 }
 
-function markupOf(part: Part): string {
+function toMarkup(part: TemplateValue): string {
   if (part instanceof Html) return part.markup;
-  return typeof part === "object" ? part.map(({ markup }) => markup).join("") : escaped(String(part));
+  return typeof part === "object" ? part.map(({ markup }) => markup).join("") : escapeHtml(String(part));
 }
 
-export const NOTHING = new Html("");
+export const EMPTY_HTML = new Html("");

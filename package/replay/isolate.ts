@@ -1,107 +1,124 @@
-/** An isolate of a deployment in virtual time: it reads requests as a Worker does, and nothing is between it and the owners. */
+/** An isolate in virtual time. It reads requests as a Worker does, and reaches the owners without latency. */
 import type { Client } from "../../shared/isolate/client.ts";
-import type { ClientsOptions } from "../../shared/isolate/clients.ts";
-import { type Decision, refusal } from "../../shared/isolate/decision.ts";
-import type { WaitingRequest } from "../../shared/isolate/request.ts";
-import { askAt, type Call, type Outcome } from "../../shared/isolate/sender.ts";
-import { isSpent } from "../../shared/isolate/view.ts";
+import type { ClientStoreOptions } from "../../shared/isolate/clients.ts";
+import { createRefusal, type Decision } from "../../shared/isolate/decision.ts";
+import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
+import {
+  type AttemptOutcome,
+  getLeaseRequestAt,
+  type SentLeaseRequest,
+} from "../../shared/isolate/sender.ts";
+import { isQuotaExhausted } from "../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../shared/keys/key.ts";
-import type { Traits } from "../../shared/request/traits.ts";
-import { type AnswerTraits, chargeFor } from "../../shared/rules/answers.ts";
+import type { RequestAttributes } from "../../shared/request/attributes.ts";
 import type { Matcher } from "../../shared/rules/match.ts";
-import { type Countable, type Counting, Requested } from "../../shared/rules/requested.ts";
-import { sightingOf } from "../../shared/spread/picked.ts";
-import type { Sighting } from "../../shared/spread/sightings.ts";
+import { type CountedRequest, type KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";
+import { getCostAtHeaders, type ResponseAttributes } from "../../shared/rules/response-cost.ts";
+import { buildSpreadSample } from "../../shared/spread/build-sample.ts";
+import type { SpreadSample } from "../../shared/spread/samples.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
-import type { Agenda } from "./agenda.ts";
-import type { Owners } from "./owners.ts";
-import { Shell } from "./shell.ts";
+import type { ReplayOwners } from "./owners.ts";
+import type { VirtualScheduler } from "./scheduler.ts";
+import { VirtualRuntime } from "./virtual-runtime.ts";
 
-/** What isolates of one world share. */
-export interface Surroundings {
-  readonly agenda: Agenda;
-  readonly owners: Owners;
+/** The state that all isolates of one simulation share. */
+export interface IsolateEnvironment {
+  readonly agenda: VirtualScheduler;
+  readonly owners: ReplayOwners;
   readonly match: Matcher;
-  readonly countings: readonly Counting[];
+  readonly countings: readonly KeyExtractor[];
   readonly hashers: readonly KeyHasher[];
-  /** A request was admitted that no owner hears of, and is to be reported to the hub. */
-  readonly sighted: (sighting: Sighting) => void;
+  /**
+   * Called for an allowed request that is not reported to an owner, and is sampled for the hub's spread
+   * detection.
+   */
+  readonly onSpreadSample: (sample: SpreadSample) => void;
 }
 
-/** What came of a request that rules cover. The keys can be read until the function returns that is told of it. */
-export type Decided = (decision: Decision, ruleIndexes: readonly number[], keys: Countable) => void;
+/**
+ * Receives the decision for a request that a rule covers. `keys` is only valid until the callback returns.
+ */
+export type DecisionCallback = (
+  decision: Decision,
+  ruleIndexes: readonly number[],
+  keys: CountedRequest,
+) => void;
 
-/** A request on its way. */
-interface Pending {
+/** A request that is not decided yet. `answer` is its logged response. */
+interface InFlightRequest {
   readonly ruleIndexes: readonly number[];
-  readonly keys: Countable;
-  readonly answer: AnswerTraits;
-  readonly done: Decided;
+  readonly keys: CountedRequest;
+  readonly answer: ResponseAttributes;
+  readonly done: DecisionCallback;
 }
 
-export class Isolate extends Shell {
-  readonly #around: Surroundings;
-  readonly #requested: Requested;
+export class ReplayIsolate extends VirtualRuntime {
+  readonly #environment: IsolateEnvironment;
+  readonly #requested: ParsedRequest;
 
-  constructor(around: Surroundings, options: ClientsOptions) {
-    super(around.agenda, options);
-    this.#around = around;
-    this.#requested = new Requested(around.countings, (ruleIndex, key) => {
-      const hasher = around.hashers[ruleIndex] as KeyHasher;
+  constructor(environment: IsolateEnvironment, options: ClientStoreOptions) {
+    super(environment.agenda, options);
+    this.#environment = environment;
+    this.#requested = new ParsedRequest(environment.countings, (ruleIndex, key) => {
+      const hasher = environment.hashers[ruleIndex] as KeyHasher;
       hasher.tag(key);
       const slot = this.clients.table.lookup(hasher.hi, hasher.lo);
-      return slot >= 0 && isSpent(this.clients, slot, this.now());
+      return slot >= 0 && isQuotaExhausted(this.clients, slot, this.now());
     });
   }
 
-  /** A request comes in. `done` is told nothing of one that no rule covers. */
-  request(traits: Traits, answer: AnswerTraits, done: Decided): void {
-    const keys = this.#requested.read(traits, 1);
-    const set = this.#around.match(traits, keys.client);
+  /** Handles a request. `done` is not called if no rule covers it. */
+  request(attributes: RequestAttributes, response: ResponseAttributes, done: DecisionCallback): void {
+    const keys = this.#requested.read(attributes, 1);
+    const set = this.#environment.match(attributes, keys.client);
     if (set.isEmpty) return;
-    const pending: Pending = { ruleIndexes: set.indexes, keys, answer, done };
-    if (set.refusedBy !== undefined) done(refusal(set.refusedBy), set.indexes, keys);
-    else this.#go(this.requests.decide(set, keys, this.now()), pending);
+    const pending: InFlightRequest = { ruleIndexes: set.indexes, keys, answer: response, done };
+    if (set.refusedBy !== undefined) done(createRefusal(set.refusedBy), set.indexes, keys);
+    else this.#proceed(this.requests.decide(set, keys, this.now()), pending);
   }
 
   now(): EpochMs {
-    return epochMs(this.#around.agenda.now);
+    return epochMs(this.#environment.agenda.now);
   }
 
-  /** There is no crowd that has to be spread in time. */
+  /** A replay has no thundering herd to avoid. */
   protected jitter(): number {
     return 0;
   }
 
-  #go(outcome: Decision | WaitingRequest, pending: Pending): void {
-    const { answer, keys, ruleIndexes, done } = pending;
+  #proceed(outcome: Decision | WaitingRequest, pending: InFlightRequest): void {
+    const { answer: response, keys, ruleIndexes, done } = pending;
     if (outcome.kind === "waiting") {
-      // What was read of a request is overwritten by the next one.
-      const kept = keys === this.#requested ? { ...pending, keys: this.#requested.copy() } : pending;
-      outcome.charged = kept.keys;
-      this.wait(outcome, (next) => this.#go(next, kept));
+      // The next request overwrites the parsed keys, so a waiting request needs a copy.
+      const retained = keys === this.#requested ? { ...pending, keys: this.#requested.copy() } : pending;
+      outcome.charged = retained.keys;
+      this.wait(outcome, (next) => this.#proceed(next, retained));
       return;
     }
     const decided =
       outcome.held === undefined
         ? outcome
-        : this.requests.answered(
+        : this.requests.onResponse(
             outcome,
-            (rule, held) => chargeFor(rule, answer, held, () => {}),
+            (rule, held) => getCostAtHeaders(rule, response, held, () => {}),
             this.now(),
           );
     const { picked } = this.requests;
     if (picked.length > 0)
-      for (const one of picked.splice(0)) {
-        const hash = this.#around.hashers[one.ruleIndex]?.hash(keys.keyOf(one.ruleIndex)) ?? "";
-        this.#around.sighted(sightingOf(this.clients, one, hash, undefined, this.now()));
+      for (const sample of picked.splice(0)) {
+        const hash = this.#environment.hashers[sample.ruleIndex]?.hash(keys.getKey(sample.ruleIndex)) ?? "";
+        this.#environment.onSpreadSample(
+          buildSpreadSample(this.clients, sample, hash, undefined, this.now()),
+        );
       }
-    for (const client of outcome.due) this.drive(client);
-    if (decided !== outcome) for (const client of decided.due) this.drive(client);
+    for (const client of outcome.due) this.flush(client);
+    if (decided !== outcome) for (const client of decided.due) this.flush(client);
     done(decided, ruleIndexes, keys);
   }
 
-  protected deliver(_client: Client, call: Call, end: (outcome: Outcome) => void): void {
-    this.#around.owners.ask(askAt(call, this.now()), (answer) => end({ kind: "answered", answer }));
+  protected deliver(_client: Client, call: SentLeaseRequest, end: (outcome: AttemptOutcome) => void): void {
+    this.#environment.owners.request(getLeaseRequestAt(call, this.now()), (reply) =>
+      end({ kind: "answered", answer: reply }),
+    );
   }
 }

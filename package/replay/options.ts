@@ -1,18 +1,22 @@
-/** What the command takes. `npm run replay` of a checkout takes the same, and more. */
+/** The command's options. `npm run replay` in a checkout accepts the same options, and some more. */
 import { quote } from "../../shared/quote.ts";
-import { fail, options } from "../cli/cli.ts";
-import type { FieldWish } from "../logs/wish.ts";
-import { quotasOf } from "./quota.ts";
-import type { Wish } from "./run.ts";
-import { lengthOf, timeOf } from "./span.ts";
+import { fail, parseOptions } from "../cli/cli.ts";
+import type { FieldOptions } from "../logs/field-options.ts";
+import { parseTrialLimits } from "./quota.ts";
+import type { ReplayRunOptions } from "./run.ts";
+import { parseForOption, parseFromOption } from "./span.ts";
 
-/** More files than a shell takes. */
+/** More files than a shell can pass. */
 export const LOGS_MAX = 100_000;
 
-/** @param more options, each with what it does */
-export const helpOf = (usage: string, does: string, more = ""): string => `Usage: ${usage} LOG... [options]
+/** @param extraOptions the help lines of additional options */
+export const formatReplayHelp = (
+  usage: string,
+  description: string,
+  extraOptions = "",
+): string => `Usage: ${usage} LOG... [options]
 
-${does}
+${description}
 
 LOG              access logs of any server or CDN, plain or compressed; several count as one, in any order. "-" is
                  standard input
@@ -30,12 +34,12 @@ Options:
   --html FILE    write the answer as a page
   --json         one JSON document on stdout
   --help         this text
-${more}`;
+${extraOptions}`;
 
-const DOES = `Tells who would have been denied: it puts the requests of access logs through the limiter, in the log's own time, and says
+const DESCRIPTION = `Tells who would have been denied: it puts the requests of access logs through the limiter, in the log's own time, and says
 what each rule would do to whom. It ends with rules that fit these requests, and the reasons for them. Nothing is sent anywhere.`;
 
-export const SPEC = {
+export const OPTION_SPEC = {
   rules: { type: "string" },
   env: { type: "string" },
   rule: { type: "string" },
@@ -48,43 +52,55 @@ export const SPEC = {
   json: { type: "boolean" },
 } as const;
 
-export interface ReplayWish extends Wish {
+export interface ReplayCliOptions extends ReplayRunOptions {
   readonly rules: string | undefined;
   readonly env: string | undefined;
   readonly html: string | undefined;
   readonly json: boolean;
 }
 
-/** Reads the command line; ends the command when it is wrong. */
-export function readWish(args: string[], usage: string): ReplayWish {
-  const { values, positionals } = options(SPEC, helpOf(usage, DOES), LOGS_MAX, args);
-  const wish = wishOf(values, positionals, usage);
-  // A log may have the newest first: there its first request says nothing.
+/** Parses the command line. Exits with an error if it is invalid. */
+export function parseReplayArgs(args: string[], usage: string): ReplayCliOptions {
+  const { values, positionals } = parseOptions(
+    OPTION_SPEC,
+    formatReplayHelp(usage, DESCRIPTION),
+    LOGS_MAX,
+    args,
+  );
+  const parsed = toReplayOptions(values, positionals, usage);
+  // A log may be sorted newest first, so its first request is no usable default for `--from`.
   if (values.for !== undefined && values.from === undefined)
     fail("--for says how long, and --from when that begins: add --from");
-  return wish;
+  return parsed;
 }
 
-type Given = { readonly [Name in keyof typeof SPEC]?: Name extends "json" ? boolean : string };
+type OptionValues = { readonly [Name in keyof typeof OPTION_SPEC]?: Name extends "json" ? boolean : string };
 
-export function wishOf(values: Given, logs: readonly string[], usage: string): ReplayWish {
+export function toReplayOptions(
+  values: OptionValues,
+  logs: readonly string[],
+  usage: string,
+): ReplayCliOptions {
   if (logs.length === 0) fail(`which log? ${usage} LOG (see --help)`);
   return {
-    ...{ logs, fields: fieldWishOf(values), rules: values.rules, env: values.env, rule: values.rule },
-    quotas: values.limit === undefined ? [] : quotasOf(values.limit),
-    from: values.from === undefined ? undefined : timeOf(values.from),
-    length: values.for === undefined ? undefined : lengthOf(values.for),
+    ...{ logs, fields: toFieldOptions(values), rules: values.rules, env: values.env, rule: values.rule },
+    quotas: values.limit === undefined ? [] : parseTrialLimits(values.limit),
+    from: values.from === undefined ? undefined : parseFromOption(values.from),
+    length: values.for === undefined ? undefined : parseForOption(values.for),
     ...{ html: values.html, json: values.json === true },
   };
 }
 
-export const fieldWishOf = ({ client, fields }: Pick<Given, "client" | "fields">): FieldWish => ({
+export const toFieldOptions = ({
+  client,
+  fields,
+}: Pick<OptionValues, "client" | "fields">): FieldOptions => ({
   ...(client !== undefined && { client }),
-  ...(fields !== undefined && { fields: namesOf(fields) }),
+  ...(fields !== undefined && { fields: parseFieldNames(fields) }),
 });
 
-/** `time=when,path=page` as a table. */
-function namesOf(text: string): Readonly<Record<string, string>> {
+/** Parses `time=when,path=page` into an object. */
+function parseFieldNames(text: string): Readonly<Record<string, string>> {
   const pairs = text.split(",").map((pair) => {
     const [, field, name] = /^\s*(\w+)=(.+?)\s*$/.exec(pair) ?? [];
     if (field === undefined || name === undefined)

@@ -1,44 +1,57 @@
-/** The owners of all clients in virtual time, and one hub for all isolates. Nothing is stored, as nothing fails. */
+/**
+ * The owners of all clients in virtual time, with one hub for all isolates. Nothing is stored, because
+ * nothing fails.
+ */
 
-import { longestWindow } from "../../shared/calendar.ts";
-import { Account, expiresAt, nextAt, type Step, serve, take } from "../../shared/owner/account.ts";
-import { accountName } from "../../shared/owner/accounts.ts";
-import type { Answer, Ask, News } from "../../shared/protocol/messages.ts";
+import { getMaxWindowLength } from "../../shared/calendar.ts";
+import {
+  Account,
+  type AccountStep,
+  getAccountExpiry,
+  getNextWakeAt,
+  handleLeaseRequest,
+  servePending,
+} from "../../shared/owner/account.ts";
+import { getAccountName } from "../../shared/owner/accounts.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
-import type { Agenda } from "./agenda.ts";
+import type { VirtualScheduler } from "./scheduler.ts";
 
-/** A client is looked at so often, ms, when somebody waits for its owner. */
-const FORGET_PAUSE = 1_000;
+/** The minimum time between two checks whether an account can be evicted, in ms. */
+const EVICT_CHECK_INTERVAL = 1_000;
 
-export class Owners {
-  readonly #agenda: Agenda;
-  readonly #announce: (news: News) => void;
+export class ReplayOwners {
+  readonly #scheduler: VirtualScheduler;
+  readonly #announce: (announcement: Announcement) => void;
   readonly #accounts = new Map<string, Account>();
-  /** Who waits for an answer, by the names that the core knows the calls by. */
-  readonly #calls = new Map<number, (answer: Answer) => void>();
-  #called = 0;
+  /** The callbacks that wait for a reply, by call ID. */
+  readonly #calls = new Map<number, (reply: LeaseReply) => void>();
+  #lastCallId = 0;
 
-  /** @param announce tells all isolates */
-  constructor(agenda: Agenda, announce: (news: News) => void) {
-    this.#agenda = agenda;
+  /** @param announce sends an announcement to all isolates */
+  constructor(scheduler: VirtualScheduler, announce: (announcement: Announcement) => void) {
+    this.#scheduler = scheduler;
     this.#announce = announce;
   }
 
-  /** `reply` happens once, at this moment or when others have returned what they hold. */
-  ask(ask: Ask, reply: (answer: Answer) => void): void {
-    const name = accountName(ask);
+  /**
+   * Handles a lease request. `onReply` is called once: at the current virtual time, or after other isolates
+   * have returned their leases.
+   */
+  request(request: LeaseRequest, onReply: (reply: LeaseReply) => void): void {
+    const name = getAccountName(request);
     const now = this.#now();
-    const known = this.#accounts.get(name);
-    const account = known ?? new Account(ask);
-    this.#called += 1;
-    this.#calls.set(this.#called, reply);
-    const step = take(account, ask, this.#called, now);
+    const existing = this.#accounts.get(name);
+    const account = existing ?? new Account(request);
+    this.#lastCallId += 1;
+    this.#calls.set(this.#lastCallId, onReply);
+    const step = handleLeaseRequest(account, request, this.#lastCallId, now);
     if (step === "stale") throw new Error("there is one owner, which knows of all that it said");
-    if (known === undefined) {
+    if (existing === undefined) {
       this.#accounts.set(name, account);
-      this.#forgetLater(name, account);
+      this.#scheduleEviction(name, account);
     }
-    this.#carryOut(account, step);
+    this.#applyStep(account, step);
   }
 
   get size(): number {
@@ -46,37 +59,43 @@ export class Owners {
   }
 
   #now(): EpochMs {
-    return epochMs(this.#agenda.now);
+    return epochMs(this.#scheduler.now);
   }
 
-  #carryOut(account: Account, { store, answers, news }: Step): void {
+  #applyStep(account: Account, { store, answers, news: announcement }: AccountStep): void {
     if (store) account.epochUnwritten = false;
-    for (const { calls, answer } of answers)
+    for (const { calls, answer: reply } of answers)
       for (const call of calls) {
-        const reply = this.#calls.get(call);
+        const onReply = this.#calls.get(call);
         this.#calls.delete(call);
-        if (reply !== undefined) this.#agenda.after(0, () => reply(answer));
+        if (onReply !== undefined) this.#scheduler.after(0, () => onReply(reply));
       }
-    if (news !== undefined) this.#agenda.after(0, () => this.#announce(news));
-    const again = nextAt(account);
-    if (again === NEVER) return;
-    this.#agenda.at(Math.max(this.#agenda.now + 1, again), () => {
-      const due = nextAt(account);
-      if (due !== NEVER && due <= this.#now()) this.#carryOut(account, serve(account, this.#now()));
+    if (announcement !== undefined) this.#scheduler.after(0, () => this.#announce(announcement));
+    const wakeAt = getNextWakeAt(account);
+    if (wakeAt === NEVER) return;
+    this.#scheduler.at(Math.max(this.#scheduler.now + 1, wakeAt), () => {
+      const due = getNextWakeAt(account);
+      if (due !== NEVER && due <= this.#now()) this.#applyStep(account, servePending(account, this.#now()));
     });
   }
 
-  /** What no longer counts goes, or a long log would fill the memory. */
-  #forgetLater(name: string, account: Account): void {
-    this.#agenda.at(Math.max(this.#agenda.now + FORGET_PAUSE, this.#countsUntil(account)), () => {
-      const isNeeded = account.waiting.length > 0 || this.#countsUntil(account) > this.#now();
-      if (isNeeded) this.#forgetLater(name, account);
-      else this.#accounts.delete(name);
-    });
+  /** Evicts an account once its usage no longer counts. Otherwise a long log would exhaust the memory. */
+  #scheduleEviction(name: string, account: Account): void {
+    this.#scheduler.at(
+      Math.max(this.#scheduler.now + EVICT_CHECK_INTERVAL, this.#getUsageExpiry(account)),
+      () => {
+        const isNeeded = account.waiting.length > 0 || this.#getUsageExpiry(account) > this.#now();
+        if (isNeeded) this.#scheduleEviction(name, account);
+        else this.#accounts.delete(name);
+      },
+    );
   }
 
-  /** An owner remembers for two windows more what isolates may yet tell: here nothing is under way. */
-  #countsUntil(account: Account): EpochMs {
-    return epochMs(expiresAt(account, this.#now()) - 2 * longestWindow(account.policy));
+  /**
+   * A real owner retains an account for two more windows, for late messages. In a replay no message is ever
+   * in flight.
+   */
+  #getUsageExpiry(account: Account): EpochMs {
+    return epochMs(getAccountExpiry(account, this.#now()) - 2 * getMaxWindowLength(account.policy));
   }
 }

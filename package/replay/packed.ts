@@ -1,41 +1,45 @@
 /**
- * Entries of a log as bytes, as they are kept in a temporary file:
+ * Encodes log entries for a temporary file:
  *
- *    block:  the times │ for each entry, a place for each of its values │ the block's own values, as JSON
+ *     block:  the times │ for each entry, an index for each of its values │ the block's own values, as JSON
  *
- * Agents, paths and headers are most of a log's text, and repeat. A value that comes up twice in a block stays in memory from
- * then on, while there is room, and is never written or parsed again. Its place is positive; a block's own are negative.
+ * User agents, paths and headers are most of a log's text, and they repeat. A value that occurs twice in a
+ * block is added to an in-memory dictionary while that has space, and is never written or parsed again.
+ * Dictionary indexes are positive, and the indexes of a block's own values are negative.
  */
 import type { EpochMs } from "../../shared/time.ts";
 import type { LogEntry } from "../logs/entry.ts";
-import type { Writable } from "../logs/line-kind.ts";
+import type { Writable } from "../logs/line-format.ts";
 import type { LoggedRequest } from "../logs/request-line.ts";
 
-/** Values that stay in memory: some 10 MB. */
-const KEPT_MAX = 30_000;
-/** Values of an entry beside its time. */
-const VALUES = 11;
+/** The maximum number of values in the dictionary, about 10 MB. */
+const DICTIONARY_MAX = 30_000;
+/** The number of values in an entry, not counting its time. */
+const VALUES_PER_ENTRY = 11;
 const TIME_BYTES = 8;
-const ENTRY_BYTES = TIME_BYTES + 4 * VALUES;
-/** The place of `undefined`. */
-const NONE = 0;
+const ENTRY_BYTES = TIME_BYTES + 4 * VALUES_PER_ENTRY;
+/** The index that stands for `undefined`. */
+const UNDEFINED_INDEX = 0;
 
-export class Packer {
-  readonly #kept: unknown[] = [undefined];
-  readonly #places = new Map<unknown, number>();
-  readonly #keptMax: number;
+export class EntryPacker {
+  readonly #dictionary: unknown[] = [undefined];
+  readonly #indexes = new Map<unknown, number>();
+  readonly #dictionaryMax: number;
 
-  constructor(keptMax = KEPT_MAX) {
-    this.#keptMax = keptMax;
+  constructor(dictionaryMax = DICTIONARY_MAX) {
+    this.#dictionaryMax = dictionaryMax;
   }
 
   pack(entries: readonly LogEntry[]): Buffer {
     const numbers = Buffer.from(new ArrayBuffer(entries.length * ENTRY_BYTES));
-    const { times, places } = columnsOf(numbers, entries.length);
-    const own = new Map<unknown, number>();
+    const { times, places: indexes } = getColumns(numbers, entries.length);
+    const blockValues = new Map<unknown, number>();
     let next = 0;
     const put = (value: unknown): void => {
-      places[next++] = value === undefined ? NONE : (this.#places.get(value) ?? this.#place(value, own));
+      indexes[next++] =
+        value === undefined
+          ? UNDEFINED_INDEX
+          : (this.#indexes.get(value) ?? this.#intern(value, blockValues));
     };
     entries.forEach((entry, index) => {
       times[index] = entry.at;
@@ -51,18 +55,18 @@ export class Packer {
       put(entry.country);
       put(entry.pop);
     });
-    return Buffer.concat([numbers, Buffer.from(JSON.stringify([...own.keys()]))]);
+    return Buffer.concat([numbers, Buffer.from(JSON.stringify([...blockValues.keys()]))]);
   }
 
-  /** @param block begins at a multiple of 8 in its memory */
+  /** @param block must start at a multiple of 8 bytes in its underlying buffer */
   unpack(block: Buffer, count: number): readonly LogEntry[] {
-    const { times, places } = columnsOf(block, count);
-    const own: readonly unknown[] = JSON.parse(block.toString("utf8", count * ENTRY_BYTES));
-    const kept = this.#kept;
+    const { times, places: indexes } = getColumns(block, count);
+    const blockValues: readonly unknown[] = JSON.parse(block.toString("utf8", count * ENTRY_BYTES));
+    const dictionary = this.#dictionary;
     let next = 0;
     const take = <T>(): T => {
-      const place = places[next++] as number;
-      return (place < 0 ? own[~place] : kept[place]) as T;
+      const valueIndex = indexes[next++] as number;
+      return (valueIndex < 0 ? blockValues[~valueIndex] : dictionary[valueIndex]) as T;
     };
     const entries: LogEntry[] = [];
     for (let index = 0; index < count; index++) {
@@ -86,22 +90,22 @@ export class Packer {
     return entries;
   }
 
-  #place(value: unknown, own: Map<unknown, number>): number {
-    const known = own.get(value);
+  #intern(value: unknown, blockValues: Map<unknown, number>): number {
+    const known = blockValues.get(value);
     if (known === undefined) {
-      own.set(value, ~own.size);
-      return -own.size;
+      blockValues.set(value, ~blockValues.size);
+      return -blockValues.size;
     }
-    if (this.#places.size >= this.#keptMax) return known;
-    this.#places.set(value, this.#kept.length);
-    return this.#kept.push(value) - 1;
+    if (this.#indexes.size >= this.#dictionaryMax) return known;
+    this.#indexes.set(value, this.#dictionary.length);
+    return this.#dictionary.push(value) - 1;
   }
 }
 
-const columnsOf = (
+const getColumns = (
   { buffer, byteOffset }: Buffer,
   count: number,
 ): { times: Float64Array; places: Int32Array } => ({
   times: new Float64Array(buffer, byteOffset, count),
-  places: new Int32Array(buffer, byteOffset + count * TIME_BYTES, count * VALUES),
+  places: new Int32Array(buffer, byteOffset + count * TIME_BYTES, count * VALUES_PER_ENTRY),
 });

@@ -1,5 +1,5 @@
-/** How the page looks, in light and dark, on phones and desks. */
-export const STYLE = `
+/** The page's stylesheet, for light and dark mode and for phones and desktops. */
+export const PAGE_STYLE = `
 :root {
   color-scheme: light dark;
   --ground: light-dark(#f4f6f8, #0e1319);

@@ -1,56 +1,58 @@
 /**
- * The answer as one document. Without a cluster there is no distance, so all times are 0. What is optional only `npm run replay`
- * of a checkout measures.
+ * The replay's report, as one JSON document. Without a cluster there is no network, so all latencies are 0.
+ * The optional measurements are only taken by `npm run replay` in a checkout.
  */
-import type { How } from "../../shared/isolate/how.ts";
+import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
 import type { Algorithm } from "../../shared/protocol/policy.ts";
 import type { FileSummary } from "../logs/summary.ts";
 import type { Proposal } from "../propose/proposal.ts";
-import type { Gap } from "./gaps.ts";
-import type { Axis } from "./timeline.ts";
+import type { LogGap } from "./gaps.ts";
+import type { TimeAxis } from "./timeline.ts";
 
-/** How often something was, with the most frequent first. */
-export interface Counted {
+/**
+ * The number of requests with one path or user agent. Lists of these are sorted with the most frequent first.
+ */
+export interface RequestCount {
   readonly text: string;
   readonly requests: number;
 }
 
-/** Admitted and denied requests in each part of the log's time. */
-export interface Course {
+/** The allowed and rejected requests in each time bucket of the log. */
+export interface TimelineCounts {
   readonly admitted: readonly number[];
   readonly denied: readonly number[];
 }
 
-/** A client that a rule would deny, or that came near to it. */
-export interface ClientStory {
-  /** What the rule counts by: an address, or parts such as `header:x-api-key=k1`. */
+/** A client that a rule would reject, or that came close to the limit. */
+export interface ClientReport {
+  /** The client's key under the rule: an IP address, or parts such as `header:x-api-key=k1`. */
   readonly key: string;
   readonly requests: number;
-  /** By this rule. */
+  /** The requests that this rule rejected. */
   readonly denied: number;
-  /** The most that it used of the limit at a time, as a share. */
+  /** The client's peak usage, as a fraction of the limit. */
   readonly peak: number;
   readonly first: string;
   readonly last: string;
-  /** Methods and paths, the most frequent ones. */
-  readonly paths: readonly Counted[];
-  /** Different ones, counted up to 2,000. */
+  /** The most frequent methods and paths. */
+  readonly paths: readonly RequestCount[];
+  /** The number of distinct paths, capped at 2,000. */
   readonly pathCount: number;
-  readonly agents: readonly Counted[];
-  readonly timeline: Course;
-  /** Absent if nothing was denied. */
-  readonly denials?: Denials;
+  readonly agents: readonly RequestCount[];
+  readonly timeline: TimelineCounts;
+  /** Absent if no request was rejected. */
+  readonly denials?: DenialReport;
 }
 
-/** What a rule denied a client. Files are counted by their endings. */
-export interface Denials {
+/** The requests of one client that a rule rejected. Static files are grouped by their extension. */
+export interface DenialReport {
   readonly first: string;
   readonly last: string;
-  readonly paths: readonly Counted[];
-  /** Different ones, counted up to 2,000. */
+  readonly paths: readonly RequestCount[];
+  /** The number of distinct paths, capped at 2,000. */
   readonly pathCount: number;
-  /** What was charged within a window before a denial. */
-  readonly usedBy: readonly Counted[];
+  /** The requests that used up the quota: those that were charged within one window before a rejection. */
+  readonly usedBy: readonly RequestCount[];
   readonly usedByCount: number;
 }
 
@@ -60,11 +62,11 @@ export interface LimitRow {
   readonly requests: number;
   readonly denied: number;
   readonly deniedClients: number;
-  /** True of the rule's own limit. */
+  /** True for the rule's configured limit. */
   readonly own: boolean;
 }
 
-export interface RuleAnswer {
+export interface RuleReport {
   readonly name: string;
   readonly requests: number;
   readonly admitted: number;
@@ -72,43 +74,58 @@ export interface RuleAnswer {
   readonly deniedByOthers: number;
   readonly waited: number;
   readonly claims: number;
-  /** The most that was admitted for one client in one window. */
+  /** The most requests that were allowed for one client in one window. */
   readonly admittedPerWindowMax: number;
-  /** Σ over clients and windows of what was admitted beyond an exact count. Absent in shadow mode. */
+  /**
+   * The overshoot: requests allowed beyond what an exact counter allows, summed over clients and windows.
+   * Absent in shadow mode.
+   */
   readonly excess?: number;
-  /** Σ over clients and windows of what an exact count admits and the limiter did not. Absent in shadow mode. */
+  /**
+   * Requests that an exact counter allows and the limiter rejected, summed over clients and windows. Absent
+   * in shadow mode.
+   */
   readonly falseDenials?: number;
   readonly limit: number;
   /** As in the rules, such as `1m`. */
   readonly window: string;
-  /** Divided by the speed. */
+  /** The window's length, divided by the replay speed. */
   readonly windowRunMs: number;
   readonly threshold: number;
   readonly algorithm: Algorithm;
-  /** As the rule is deployed. */
+  /** The mode in which the rule is deployed. */
   readonly mode: "enforce" | "shadow";
-  /** What may be admitted in one window at most: L + (k−1)(T−1+N), N being the grace and k the POPs that a client uses. */
+  /**
+   * The most requests that can be allowed in one window: L + (k−1)(T−1+N), for limit L, threshold T, grace N
+   * and k POPs per client.
+   */
   readonly bound: number;
-  /** Why the rule denies nobody today, and was tried as one that does; absent if it does. */
+  /**
+   * Why the rule currently rejects nothing, and was replayed as if it were enforced. Absent for an enforced
+   * rule.
+   */
   readonly dormant?: string;
   readonly key: readonly string[];
   readonly deniedClients: number;
-  /** The ten that were denied most. */
-  readonly most: readonly ClientStory[];
-  /** Those who came closest without a denial. */
-  readonly nearest: readonly ClientStory[];
-  readonly timeline: Course;
-  /** The rule with its own limit, and with those that were asked for. */
+  /** The ten clients with the most rejections. */
+  readonly most: readonly ClientReport[];
+  /** The clients that came closest to the limit without a rejection. */
+  readonly nearest: readonly ClientReport[];
+  readonly timeline: TimelineCounts;
+  /** The results for the rule's configured limit, and for the limits of `--limit`. */
   readonly limits: readonly LimitRow[];
 }
 
 export interface DecisionRow {
-  readonly decision: How | "unlimited";
+  readonly decision: DecisionSource | "unlimited";
   readonly requests: number;
-  /** Time to the answer's headers at the client, ms. */
+  /** The time until the client received the response headers, in ms. */
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** The same minus the median answer without I/O; absent when no request was answered so. */
+  /**
+   * The added latency: the same, minus the median latency of responses without I/O. Absent if there was no
+   * such response.
+   */
   readonly addedP50Ms?: number;
   readonly addedP99Ms?: number;
 }
@@ -121,25 +138,25 @@ export interface BusyClient {
   readonly pops: readonly string[];
 }
 
-export interface Answer {
+export interface ReplayReport {
   readonly requests: number;
   readonly admitted: number;
   readonly denied: number;
   readonly statuses: Readonly<Record<string, number>>;
-  /** Answered before any Worker saw them. */
+  /** Requests that got a response before they reached a Worker. */
   readonly undecided: number;
-  /** Never answered, by cause. */
+  /** Requests that got no response, by cause. */
   readonly failures: Readonly<Record<string, number>>;
-  readonly rules: readonly RuleAnswer[];
+  readonly rules: readonly RuleReport[];
   readonly decisions: readonly DecisionRow[];
-  /** The busiest. */
+  /** The busiest clients. */
   readonly clients: readonly BusyClient[];
   readonly clientCount: number;
-  /** How late requests were sent, ms. */
+  /** How far behind schedule requests were sent, in ms. */
   readonly late: { readonly p50Ms: number; readonly p99Ms: number; readonly maxMs: number };
   /**
-   * False when this machine was too slow for the speed: what it added to each request's time blurs which window the request
-   * belongs to, and with it excess and missing.
+   * False if this machine was too slow for the replay speed. The added delay then blurs which window a
+   * request belongs to, which distorts `excess` and `falseDenials`.
    */
   readonly keptPace: boolean;
   readonly log: {
@@ -174,10 +191,10 @@ export interface Answer {
     /** The cluster's URL when it was not started for this run. */
     readonly cluster?: string;
   };
-  readonly timeline: Axis;
-  /** What rules ask for and the log does not have. */
-  readonly gaps: readonly Gap[];
-  /** What is not exact, and other things to know: sentences. */
+  readonly timeline: TimeAxis;
+  /** Data that the rules need and the log does not contain. */
+  readonly gaps: readonly LogGap[];
+  /** Caveats and other notes, as sentences. */
   readonly notes: readonly string[];
   readonly proposal?: Proposal;
 }

@@ -1,66 +1,67 @@
 /**
- * From logs to the answer:
+ * The replay pipeline:
  *
- *    read ──▶ in the order of time ──▶ every trial decides each request ──▶ who was denied, or near it ──▶ once more: what they did
+ *     read ──▶ sort by time ──▶ each trial decides each request ──▶ select clients ──▶ second pass: their details
  *
- * Nothing grows with the log but a temporary file and a few bits for each request. `npm run replay` of a checkout has a cluster
- * decide in the place of the first trial.
+ * The selected clients are those that were rejected most, or came closest to the limit. Only a temporary file
+ * and a few bits per request grow with the log. With `npm run replay` in a checkout, a cluster makes the
+ * decisions of the first trial.
  */
 import { setImmediate } from "node:timers/promises";
 import type { EpochMs } from "../../shared/time.ts";
 import { after, type DurationMs, epochMs } from "../../shared/time.ts";
-import { secretWords } from "../../worker/secret.ts";
+import { deriveSecret } from "../../worker/secret.ts";
 import { fail } from "../cli/cli.ts";
 import { withProgress } from "../cli/progress.ts";
 import type { LogEntry } from "../logs/entry.ts";
+import type { FieldOptions } from "../logs/field-options.ts";
 import { readLogs } from "../logs/read.ts";
 import type { LogSummary } from "../logs/summary.ts";
-import type { FieldWish } from "../logs/wish.ts";
 import type { Proposal } from "../propose/proposal.ts";
 import { Proposer } from "../propose/proposer.ts";
-import { Survey } from "../propose/survey.ts";
-import { evenly } from "./evenly.ts";
-import type { Quota } from "./quota.ts";
+import { SiteProfiler } from "../propose/site-profile.ts";
+import { toRequestAttributes, toResponseAttributes } from "./attributes.ts";
+import { HistoryCollector } from "./client-history.ts";
+import { type AvailableFields, LogProfile } from "./log-profile.ts";
+import type { TrialLimit } from "./quota.ts";
 import type { Deployment } from "./rules.ts";
-import { type Fields, Seen } from "./seen.ts";
-import { type Selected, select } from "./selected.ts";
+import { type ClientSelection, selectClients } from "./selected.ts";
+import { ReplaySimulation } from "./simulation.ts";
 import { SortedLog } from "./sorted.ts";
-import { StoryTeller } from "./stories.ts";
+import { spreadEvenly } from "./spread-evenly.ts";
 import { TrialTally } from "./tally.ts";
-import { type Axis, axisOf } from "./timeline.ts";
-import { answerOf, traitsOf } from "./traits.ts";
-import { type Trial, type Trials, trialsOf } from "./trials.ts";
-import { World } from "./world.ts";
+import { createTimeAxis, type TimeAxis } from "./timeline.ts";
+import { planTrials, type Trial, type TrialPlan } from "./trials.ts";
 
-export interface Wish {
+export interface ReplayRunOptions {
   readonly logs: readonly string[];
-  readonly fields: FieldWish;
+  readonly fields: FieldOptions;
   readonly from: EpochMs | undefined;
   readonly length: DurationMs | undefined;
-  readonly quotas: readonly Quota[];
-  /** The one rule that is told of. */
+  readonly quotas: readonly TrialLimit[];
+  /** If set, only this rule is reported. */
   readonly rule: string | undefined;
 }
 
-/** All that was counted. */
-export interface Outcome {
+/** Everything that the replay has counted. */
+export interface ReplayResult {
   readonly summary: LogSummary;
-  readonly seen: Seen;
-  readonly trials: Trials;
-  readonly axis: Axis;
-  /** Of `trials.deployed`, and then of `trials.others`. */
+  readonly seen: LogProfile;
+  readonly trials: TrialPlan;
+  readonly axis: TimeAxis;
+  /** One tally for each of `trials.deployed`, followed by one for each of `trials.others`. */
   readonly tallies: readonly TrialTally[];
-  readonly selected: Selected;
+  readonly selected: ClientSelection;
   readonly requests: number;
-  /** Left out where one rule is told of, or a cluster decides. */
+  /** Undefined if only one rule is reported, or if a cluster decides. */
   readonly proposal: Proposal | undefined;
 }
 
-/** What decides the requests under the rules as they are deployed. */
-export interface Live {
-  /** What rules may ask for, where that is not what the log has. */
-  readonly fields?: Fields;
-  /** Returns the requests in the order they were given in, each with the location that it came to. */
+/** A running cluster that decides the requests under the deployed rules. */
+export interface LiveBackend {
+  /** The fields that rules may use, if they differ from those in the log. */
+  readonly fields?: AvailableFields;
+  /** Returns the requests in their original order, each with the POP that it was sent to. */
   decide(entries: Iterable<LogEntry>, rules: LiveRules, tally: TrialTally): Promise<readonly LogEntry[]>;
 }
 
@@ -69,68 +70,77 @@ export interface LiveRules {
   readonly secret: Uint32Array;
 }
 
-/** Locations that are told apart. A client seldom comes in at more than two or three. */
+/**
+ * The maximum number of simulated isolates, one per POP. A client rarely uses more than two or three POPs.
+ */
 const ISOLATES_MAX = 16;
-/** Requests between two pauses, in which progress is shown: some milliseconds. */
-const PAUSE_EVERY = 4_096;
+/**
+ * The number of requests between two yields to the event loop, which update the progress display. They take a
+ * few milliseconds.
+ */
+const YIELD_EVERY = 4_096;
 
-export async function run(deployment: Deployment, wish: Wish, live?: Live): Promise<Outcome> {
+export async function runReplay(
+  deployment: Deployment,
+  options: ReplayRunOptions,
+  live?: LiveBackend,
+): Promise<ReplayResult> {
   const log = new SortedLog();
   try {
-    const seen = new Seen();
-    const survey = live === undefined && wish.rule === undefined ? new Survey() : undefined;
-    const range: Range = { first: Number.POSITIVE_INFINITY, last: Number.NEGATIVE_INFINITY };
+    const seen = new LogProfile();
+    const survey = live === undefined && options.rule === undefined ? new SiteProfiler() : undefined;
+    const range: TimeRange = { first: Number.POSITIVE_INFINITY, last: Number.NEGATIVE_INFINITY };
     const summary = await withProgress(
       (lines) => `replay: ${lines} lines read`,
       (progress) =>
         readLogs(
-          wish.logs,
-          { ...wish.fields, proxies: deployment.proxies },
-          taker(wish, log, seen, survey, range),
+          options.logs,
+          { ...options.fields, proxies: deployment.proxies },
+          createEntryHandler(options, log, seen, survey, range),
           progress,
         ),
     );
-    if (log.count === 0) fail(`no request lies in that time: the log holds ${rangeOf(range)}`);
+    if (log.count === 0) fail(`no request lies in that time: the log holds ${formatRange(range)}`);
     const fields = live?.fields ?? seen;
-    const trials = trialsOf(deployment, fields, wish.quotas, wish.rule, live !== undefined);
-    const axis = axisOf(seen.first, seen.last);
+    const trials = planTrials(deployment, fields, options.quotas, options.rule, live !== undefined);
+    const axis = createTimeAxis(seen.first, seen.last);
     const all = [...trials.deployed, ...trials.others];
     const rules = all.reduce((sum, { tried }) => sum + tried.length, 0);
     const tallies = all.map((trial) => new TrialTally(trial, axis, 1 / rules));
-    const secret = await secretWords("keys", deployment.secret);
+    const secret = await deriveSecret("keys", deployment.secret);
     const [first] = trials.deployed;
     const [tally] = tallies;
     const isLive = live !== undefined && first !== undefined && tally !== undefined;
-    const entries = isLive ? await live.decide(inOrder(log), { ...first, secret }, tally) : log;
-    const left = isLive ? 1 : 0;
-    await decideAll(log, seen, all.slice(left), tallies.slice(left), secret);
-    const selected = select(trials, tallies, seen, axis);
+    const entries = isLive ? await live.decide(iterateEntries(log), { ...first, secret }, tally) : log;
+    const skipped = isLive ? 1 : 0;
+    await decideAll(log, seen, all.slice(skipped), tallies.slice(skipped), secret);
+    const selected = selectClients(trials, tallies, seen, axis);
     const proposer = survey && new Proposer(survey, seen.busiest);
-    await tellAll({ entries, count: log.count }, trials, selected, proposer);
-    const proposal = proposer?.proposal(deployment.home);
+    await collectDetails({ entries, count: log.count }, trials, selected, proposer);
+    const proposal = proposer?.buildProposal(deployment.home);
     return { summary, seen, trials, axis, tallies, selected, requests: log.count, proposal };
   } finally {
     log.close();
   }
 }
 
-/** What logs hold, wanted or not. */
-interface Range {
+/** The time range of the whole log, including entries outside `--from` and `--for`. */
+interface TimeRange {
   first: number;
   last: number;
 }
 
-const rangeOf = ({ first, last }: Range): string =>
+const formatRange = ({ first, last }: TimeRange): string =>
   [first, last].map((at) => new Date(at).toISOString().replace(".000Z", "Z")).join(" to ");
 
-function taker(
-  { length, ...wish }: Wish,
+function createEntryHandler(
+  { length, ...options }: ReplayRunOptions,
   log: SortedLog,
-  seen: Seen,
-  survey: Survey | undefined,
-  range: Range,
+  seen: LogProfile,
+  survey: SiteProfiler | undefined,
+  range: TimeRange,
 ): (entry: LogEntry) => void {
-  let { from } = wish;
+  let { from } = options;
   return (entry) => {
     if (length !== undefined) from ??= entry.at;
     range.first = Math.min(range.first, entry.at);
@@ -143,72 +153,80 @@ function taker(
   };
 }
 
-function* inOrder(log: SortedLog): Generator<LogEntry> {
-  for (const [entry] of evenly(log)) yield entry;
+function* iterateEntries(log: SortedLog): Generator<LogEntry> {
+  for (const [entry] of spreadEvenly(log)) yield entry;
 }
 
 async function decideAll(
   log: SortedLog,
-  seen: Seen,
+  seen: LogProfile,
   trials: readonly Trial[],
   tallies: readonly TrialTally[],
   secret: Uint32Array,
 ): Promise<void> {
   const isolates = Math.min(ISOLATES_MAX, Math.max(1, seen.pops.size));
-  const isolateOf = new Map(Array.from(seen.pops, (pop, at) => [pop, at % isolates]));
+  const isolateByPop = new Map(Array.from(seen.pops, (pop, index) => [pop, index % isolates]));
   const common = { secret, isolates, clients: seen.clients.size, start: seen.first, worlds: trials.length };
-  const worlds = trials.map(({ rules }) => new World({ rules, ...common }));
-  if (worlds.length === 0) return;
+  const simulations = trials.map(({ rules }) => new ReplaySimulation({ rules, ...common }));
+  if (simulations.length === 0) return;
   let now = epochMs(0);
-  await inTurn({ entries: evenly(log), count: log.count }, "decided", ([entry, at], number) => {
-    // Logs may mix times to the second with finer ones.
-    if (at > now) now = at;
-    const traits = traitsOf(entry);
-    const answer = answerOf(entry);
-    const isolate = isolateOf.get(entry.pop ?? "") ?? 0;
-    const request = { number, at: entry.at };
-    for (let at = 0; at < worlds.length; at++)
-      (worlds[at] as World).request(traits, answer, isolate, now, (decision, indexes, keys) =>
-        (tallies[at] as TrialTally).add(request, decision, indexes, keys),
-      );
-  });
-  for (const world of worlds) world.end();
+  await forEachWithProgress(
+    { entries: spreadEvenly(log), count: log.count },
+    "decided",
+    ([entry, at], number) => {
+      // Time must not go back: logs may mix whole-second timestamps with finer ones.
+      if (at > now) now = at;
+      const attributes = toRequestAttributes(entry);
+      const response = toResponseAttributes(entry);
+      const isolate = isolateByPop.get(entry.pop ?? "") ?? 0;
+      const request = { number, at: entry.at };
+      for (let index = 0; index < simulations.length; index++)
+        (simulations[index] as ReplaySimulation).request(
+          attributes,
+          response,
+          isolate,
+          now,
+          (decision, indexes, keys) => (tallies[index] as TrialTally).add(request, decision, indexes, keys),
+        );
+    },
+  );
+  for (const simulation of simulations) simulation.end();
 }
 
-/** Requests in the order of time. */
-interface Requests<Entry = LogEntry> {
+/** Requests, sorted by time. */
+interface OrderedRequests<Entry = LogEntry> {
   readonly entries: Iterable<Entry>;
   readonly count: number;
 }
 
-const tellAll = (
-  requests: Requests,
-  { deployed }: Trials,
-  { wanted, overall }: Selected,
+const collectDetails = (
+  requests: OrderedRequests,
+  { deployed }: TrialPlan,
+  { wanted: tracked, overall }: ClientSelection,
   proposer: Proposer | undefined,
 ): Promise<void> => {
-  const teller = new StoryTeller(deployed, wanted);
-  return inTurn(requests, "looked at", (entry, number) => {
-    teller.add(entry, number);
+  const collector = new HistoryCollector(deployed, tracked);
+  return forEachWithProgress(requests, "looked at", (entry, number) => {
+    collector.add(entry, number);
     overall.add(entry, number);
     proposer?.add(entry);
   });
 };
 
-/** Goes through the log, and now and then lets others have their turn. */
-const inTurn = <Entry>(
-  { entries, count: all }: Requests<Entry>,
-  done: string,
-  use: (entry: Entry, number: number) => void,
+/** Iterates over the log, and periodically reports progress and yields to the event loop. */
+const forEachWithProgress = <Entry>(
+  { entries, count: total }: OrderedRequests<Entry>,
+  verb: string,
+  visit: (entry: Entry, number: number) => void,
 ): Promise<void> =>
   withProgress(
-    (count) => `replay: ${count} of ${all} requests ${done}`,
+    (count) => `replay: ${count} of ${total} requests ${verb}`,
     async (progress) => {
       let number = 0;
       for (const entry of entries) {
-        use(entry, number);
+        visit(entry, number);
         number += 1;
-        if (number % PAUSE_EVERY !== 0) continue;
+        if (number % YIELD_EVERY !== 0) continue;
         progress(number);
         await setImmediate();
       }

@@ -1,49 +1,56 @@
-/** Whom the answer names: of each rule those who were denied most, and who came closest; and what all came to. */
+/**
+ * Selects the clients that the report lists: for each rule, those with the most rejections and those closest
+ * to the limit. Also keeps the totals over all rules.
+ */
 import type { LogEntry } from "../logs/entry.ts";
-import type { Seen } from "./seen.ts";
-import { Story, type Wanted } from "./stories.ts";
+import { ClientHistory, type TrackedRule } from "./client-history.ts";
+import type { LogProfile } from "./log-profile.ts";
 import type { TrialTally } from "./tally.ts";
-import type { Axis } from "./timeline.ts";
-import type { Trials } from "./trials.ts";
+import type { TimeAxis } from "./timeline.ts";
+import type { TrialPlan } from "./trials.ts";
 
-/** A list that somebody reads to its end. */
-export const SHOWN_MAX = 10;
+/** Keeps each list short enough to read. */
+export const TOP_CLIENTS_MAX = 10;
 
-export interface Selected {
-  /** By the rule's name, for each trial. */
-  readonly wanted: readonly ReadonlyMap<string, Wanted>[];
-  readonly overall: Overall;
+export interface ClientSelection {
+  /** For each trial, the tracked rules by name. */
+  readonly wanted: readonly ReadonlyMap<string, TrackedRule>[];
+  readonly overall: OverallTally;
 }
 
-export function select(
-  { deployed }: Trials,
+export function selectClients(
+  { deployed }: TrialPlan,
   tallies: readonly TrialTally[],
-  seen: Seen,
-  axis: Axis,
-): Selected {
-  const wanted = tallies.slice(0, deployed.length).map(
+  seen: LogProfile,
+  axis: TimeAxis,
+): ClientSelection {
+  const tracked = tallies.slice(0, deployed.length).map(
     ({ byName, denied }) =>
       new Map(
         Array.from(byName, ([name, tally]) => {
-          const shown = [...tally.clients.top(SHOWN_MAX), ...tally.nearest.top(SHOWN_MAX)];
+          const topClients = [...tally.clients.top(TOP_CLIENTS_MAX), ...tally.nearest.top(TOP_CLIENTS_MAX)];
           return [
             name,
-            { tally, denied, stories: new Map(shown.map(({ text }) => [text, new Story(axis)])) },
+            {
+              tally,
+              denied,
+              stories: new Map(topClients.map(({ text }) => [text, new ClientHistory(axis)])),
+            },
           ];
         }),
       ),
   );
-  return { wanted, overall: new Overall(seen, tallies.slice(0, deployed.length)) };
+  return { wanted: tracked, overall: new OverallTally(seen, tallies.slice(0, deployed.length)) };
 }
 
-/** All requests, whatever the rule: who sent most of them, and how many any rule would deny. */
-export class Overall {
+/** Totals over all rules: the busiest clients, and how many requests any rule would reject. */
+export class OverallTally {
   readonly clients: ReadonlyMap<string, { requests: number; denied: number; readonly pops: Set<string> }>;
   denied = 0;
   readonly #tallies: readonly TrialTally[];
 
-  constructor({ busiest }: Seen, tallies: readonly TrialTally[]) {
-    const top = busiest.top(SHOWN_MAX);
+  constructor({ busiest }: LogProfile, tallies: readonly TrialTally[]) {
+    const top = busiest.top(TOP_CLIENTS_MAX);
     this.clients = new Map(top.map(({ text }) => [text, { requests: 0, denied: 0, pops: new Set() }]));
     this.#tallies = tallies;
   }
@@ -51,10 +58,10 @@ export class Overall {
   add({ client, pop }: LogEntry, number: number): void {
     const isDenied = this.#tallies.some(({ denied }) => denied.has(number));
     if (isDenied) this.denied += 1;
-    const known = this.clients.get(client);
-    if (known === undefined) return;
-    known.requests += 1;
-    if (isDenied) known.denied += 1;
-    if (pop !== undefined) known.pops.add(pop);
+    const stats = this.clients.get(client);
+    if (stats === undefined) return;
+    stats.requests += 1;
+    if (isDenied) stats.denied += 1;
+    if (pop !== undefined) stats.pops.add(pop);
   }
 }

@@ -1,23 +1,27 @@
 /**
- * A log in the order of time, however long it is and in whatever order it was written: some logs have the newest first,
- * several files overlap, and servers log a request when it has ended.
+ * Sorts a log of any size by time, with an external merge sort. Logs are often out of order: some list the
+ * newest entry first, files overlap, and servers log a request when it ends.
  *
- *    entries ──▶ a run, sorted in memory ──full──▶ a temporary file, in blocks ──▶ all runs merged, as often as wanted
+ *     entries ──▶ a run, sorted in memory ──full──▶ a temporary file, in blocks ──▶ merge all runs, on each iteration
  *
- * A run is read only once its time has come, so of a log that is nearly in order one or two are in memory at a time.
+ * A run is only read when the merge reaches its first entry. So for a nearly sorted log, only one or two runs
+ * are in memory at a time.
  */
 import { closeSync, openSync, readSync, rmSync, unlinkSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fail, messageOf } from "../cli/cli.ts";
+import { fail, getErrorMessage } from "../cli/cli.ts";
 import type { LogEntry } from "../logs/entry.ts";
-import { Packer } from "./packed.ts";
+import { EntryPacker } from "./packed.ts";
 
-/** Entries that are sorted in memory: some 30 MB. */
+/** The number of entries that are sorted in memory, about 30 MB. */
 const RUN_ENTRIES = 50_000;
-/** A log that is nearly in order gets runs this much shorter. Their entries are gone before the garbage collector copies them. */
-const SHORTER = 25;
-/** Entries that are read at once. */
+/**
+ * A nearly sorted log uses runs that are shorter by this factor. Their entries are freed before the garbage
+ * collector has to copy them.
+ */
+const SORTED_RUN_DIVISOR = 25;
+/** The number of entries that are read at once. */
 const BLOCK_ENTRIES = 256;
 
 interface Block {
@@ -27,7 +31,7 @@ interface Block {
   readonly count: number;
 }
 
-/** Where the merge is in a run. */
+/** The position of the merge in one run. */
 interface Cursor {
   readonly run: number;
   readonly blocks: readonly Block[];
@@ -35,92 +39,92 @@ interface Cursor {
   block: number;
   entries: readonly LogEntry[];
   next: number;
-  /** The time of the next entry; of one whose first block was not read, too. */
+  /** The time of the next entry. It is known even before that entry's block is read. */
   at: number;
 }
 
 export class SortedLog {
   readonly #runEntries: number;
-  /** The length at which this run is written. */
-  #full: number;
-  /** The time in the middle of the run before. */
-  #middle = Number.POSITIVE_INFINITY;
+  /** The length at which the current run is written to the file. */
+  #flushAt: number;
+  /** The median time of the previous run. */
+  #previousMedian = Number.POSITIVE_INFINITY;
   #run: LogEntry[] = [];
   readonly #runs: Block[][] = [];
-  readonly #packer = new Packer();
+  readonly #packer = new EntryPacker();
   #file: number | undefined;
-  #written = 0;
+  #bytesWritten = 0;
   count = 0;
 
   constructor(runEntries = RUN_ENTRIES) {
     this.#runEntries = runEntries;
-    this.#full = runEntries;
+    this.#flushAt = runEntries;
   }
 
   add(entry: LogEntry): void {
     this.#run.push(entry);
     this.count += 1;
-    if (this.#run.length >= this.#full) this.#write();
+    if (this.#run.length >= this.#flushAt) this.#flushRun();
   }
 
-  /** All entries by their time; those of one time in the order in which they came. */
+  /** Yields all entries by time. Entries with the same time keep their input order. */
   *[Symbol.iterator](): Generator<LogEntry> {
     if (this.#runs.length === 0) {
-      yield* inOrder(this.#run);
+      yield* sortByTime(this.#run);
       return;
     }
-    if (this.#run.length > 0) this.#write();
-    const cursors = new Cursors(this.#runs.map(cursorOf));
+    if (this.#run.length > 0) this.#flushRun();
+    const cursors = new CursorHeap(this.#runs.map(createCursor));
     for (let cursor = cursors.first; cursor !== undefined; cursor = cursors.first) {
       const { second } = cursors;
-      // Most of the time one run is alone.
+      // Usually no other run overlaps, so stay in this run without updating the heap.
       do {
-        if (cursor.next === cursor.entries.length) this.#read(cursor);
+        if (cursor.next === cursor.entries.length) this.#readBlock(cursor);
         yield cursor.entries[cursor.next] as LogEntry;
         advance(cursor);
       } while (cursor.at !== Number.POSITIVE_INFINITY && (second === undefined || isBefore(cursor, second)));
-      cursors.moved();
+      cursors.siftDown();
     }
   }
 
-  /** Frees what it holds. */
+  /** Closes the temporary file. */
   close(): void {
     if (this.#file !== undefined) closeSync(this.#file);
     this.#file = undefined;
   }
 
-  #write(): void {
+  #flushRun(): void {
     const run: Block[] = [];
-    const sorted = inOrder(this.#run);
+    const sorted = sortByTime(this.#run);
     for (let from = 0; from < sorted.length; from += BLOCK_ENTRIES) {
       const entries = sorted.slice(from, from + BLOCK_ENTRIES);
       const block = this.#packer.pack(entries);
       const { at } = entries[0] as LogEntry;
-      run.push({ at, offset: this.#written, bytes: block.length, count: entries.length });
+      run.push({ at, offset: this.#bytesWritten, bytes: block.length, count: entries.length });
       this.#append(block);
     }
     // Runs that overlap are in memory together, so there must be few of them.
-    const isInOrder = (sorted[0] as LogEntry).at >= this.#middle;
-    this.#middle = (sorted[sorted.length >> 1] as LogEntry).at;
-    this.#full = isInOrder ? this.#runEntries / SHORTER : this.#runEntries;
+    const isInOrder = (sorted[0] as LogEntry).at >= this.#previousMedian;
+    this.#previousMedian = (sorted[sorted.length >> 1] as LogEntry).at;
+    this.#flushAt = isInOrder ? this.#runEntries / SORTED_RUN_DIVISOR : this.#runEntries;
     this.#runs.push(run);
     this.#run = [];
   }
 
   #append(block: Buffer): void {
-    this.#file ??= temporaryFile();
+    this.#file ??= openTemporaryFile();
     try {
       for (let done = 0; done < block.length; )
-        done += writeSync(this.#file, block, done, block.length - done, this.#written + done);
+        done += writeSync(this.#file, block, done, block.length - done, this.#bytesWritten + done);
     } catch (error) {
       fail(
-        `cannot write to ${tmpdir()}, where a long log is sorted: ${messageOf(error)} (TMPDIR names another folder)`,
+        `cannot write to ${tmpdir()}, where a long log is sorted: ${getErrorMessage(error)} (TMPDIR names another folder)`,
       );
     }
-    this.#written += block.length;
+    this.#bytesWritten += block.length;
   }
 
-  #read(cursor: Cursor): void {
+  #readBlock(cursor: Cursor): void {
     const { offset, bytes, count } = cursor.blocks[cursor.block] as Block;
     const block = Buffer.allocUnsafeSlow(bytes);
     for (let done = 0; done < bytes; )
@@ -131,28 +135,28 @@ export class SortedLog {
   }
 }
 
-const inOrder = (entries: LogEntry[]): LogEntry[] => entries.sort((a, b) => a.at - b.at);
+const sortByTime = (entries: LogEntry[]): LogEntry[] => entries.sort((a, b) => a.at - b.at);
 
-/** A file without a name: it goes with the process, however that ends. */
-function temporaryFile(): number {
+/** Opens a temporary file and unlinks it, so that it disappears however the process ends. */
+function openTemporaryFile(): number {
   const path = join(tmpdir(), `onecount-replay-${process.pid}-${Date.now()}`);
   try {
     const file = openSync(path, "wx+", 0o600);
     try {
       unlinkSync(path);
     } catch {
-      // Windows keeps the name of a file that is open.
+      // Windows cannot unlink an open file.
       process.once("exit", () => rmSync(path, { force: true }));
     }
     return file;
   } catch (error) {
     return fail(
-      `cannot write to ${tmpdir()}, where a long log is sorted: ${messageOf(error)} (TMPDIR names another folder)`,
+      `cannot write to ${tmpdir()}, where a long log is sorted: ${getErrorMessage(error)} (TMPDIR names another folder)`,
     );
   }
 }
 
-const cursorOf = (blocks: readonly Block[], run: number): Cursor => ({
+const createCursor = (blocks: readonly Block[], run: number): Cursor => ({
   ...{ run, blocks, block: 0, entries: [], next: 0 },
   at: blocks[0]?.at ?? Number.POSITIVE_INFINITY,
 });
@@ -165,8 +169,8 @@ function advance(cursor: Cursor): void {
 
 const isBefore = (a: Cursor, b: Cursor): boolean => a.at < b.at || (a.at === b.at && a.run < b.run);
 
-/** The runs as a heap: the one whose entry comes next is the first. */
-class Cursors {
+/** A min-heap of the runs' cursors, ordered by their next entry. */
+class CursorHeap {
   readonly #heap: Cursor[];
 
   constructor(cursors: readonly Cursor[]) {
@@ -177,14 +181,16 @@ class Cursors {
     return this.#heap[0];
   }
 
-  /** The one that comes after the first. */
+  /** The cursor that comes after the first. */
   get second(): Cursor | undefined {
     const [, left, right] = this.#heap;
     return left !== undefined && right !== undefined && isBefore(right, left) ? right : left;
   }
 
-  /** The first one went on, or has come to its end. */
-  moved(): void {
+  /**
+   * Restores the heap after the first cursor has advanced, and removes that cursor if it has reached its end.
+   */
+  siftDown(): void {
     const heap = this.#heap;
     const [first] = heap as [Cursor];
     if (first.at === Number.POSITIVE_INFINITY) {
@@ -193,16 +199,16 @@ class Cursors {
       heap[0] = last;
     }
     const cursor = heap[0] as Cursor;
-    for (let at = 0; ; ) {
-      let child = 2 * at + 1;
+    for (let index = 0; ; ) {
+      let child = 2 * index + 1;
       const [left, right] = [heap[child], heap[child + 1]];
       if (left === undefined) break;
       if (right !== undefined && isBefore(right, left)) child += 1;
       const smaller = heap[child] as Cursor;
       if (!isBefore(smaller, cursor)) break;
-      heap[at] = smaller;
+      heap[index] = smaller;
       heap[child] = cursor;
-      at = child;
+      index = child;
     }
   }
 }

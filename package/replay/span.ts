@@ -1,10 +1,10 @@
-/** Which part of a log is wanted, as it is written on the command line. */
+/** Parses `--from` and `--for`, which select a time range of the log. */
 import { quote } from "../../shared/quote.ts";
 import { type DurationMs, type EpochMs, parseDuration } from "../../shared/time.ts";
 import { fail } from "../cli/cli.ts";
 import { parseTime } from "../logs/log-time.ts";
 
-export function timeOf(text: string): EpochMs {
+export function parseFromOption(text: string): EpochMs {
   const time = parseTime(text.replace(/^\[(.*)\]$/, "$1"));
   if (time !== undefined) return time.at;
   return fail(
@@ -12,7 +12,7 @@ export function timeOf(text: string): EpochMs {
   );
 }
 
-export function lengthOf(text: string): DurationMs {
+export function parseForOption(text: string): DurationMs {
   const length = parseDuration(text);
   if (length !== undefined && length > 0) return length;
   return fail(`--for ${quote(text)}: a duration such as 30s, 5m or 1h is allowed`);

@@ -1,31 +1,34 @@
-/** What a rule made of the requests: counted as they are decided, and in bounded memory. */
+/** Counts each rule's decisions as they are made, in bounded memory. */
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
-import type { How } from "../../shared/isolate/how.ts";
-import { capacity } from "../../shared/rules/capacity.ts";
-import type { Countable } from "../../shared/rules/requested.ts";
+import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
+import { getCapacity } from "../../shared/rules/capacity.ts";
+import type { CountedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { EpochMs } from "../../shared/time.ts";
-import { HalfSet } from "./half-set.ts";
-import { Marks } from "./marks.ts";
-import { Ranked } from "./ranked.ts";
-import { type Axis, Timeline } from "./timeline.ts";
+import { SparseBitSet } from "./bit-set.ts";
+import { DistinctCounter } from "./distinct-counter.ts";
+import { type TimeAxis, Timeline } from "./timeline.ts";
+import { TopCounter } from "./top-counter.ts";
 import type { Trial } from "./trials.ts";
 
-/** Who used less than this part of a limit was not near it. */
-const NEAR = 0.5;
+/** A client that used less than this fraction of a limit is not listed as close to it. */
+const NEAR_LIMIT_FRACTION = 0.5;
 
-/** Clients that all rules together remember, under an attack of ever new ones: some 150 MB. */
+/**
+ * The maximum number of clients that all rules together remember, even in an attack with ever new clients.
+ * They take about 150 MB.
+ */
 const CLIENTS_MAX = 400_000;
 
-/** A request, as far as it matters to what is counted. */
-export interface Numbered {
-  /** Its place in the order of time. */
+/** The fields of a request that the tally needs. */
+export interface NumberedRequest {
+  /** The request's index in chronological order. */
   readonly number: number;
   readonly at: EpochMs;
 }
 
-/** A decision, as far as it matters to what is counted. */
-export interface Told extends Pick<Decision, "admitted" | "how" | "rule" | "refused"> {
+/** The fields of a decision that the tally needs. */
+export interface TalliedDecision extends Pick<Decision, "admitted" | "how" | "rule" | "refused"> {
   readonly quotas: readonly Pick<Quota, "rule" | "remaining">[];
 }
 
@@ -35,29 +38,29 @@ export class RuleTally {
   deniedByOthers = 0;
   /** Requests that an owner had to decide. */
   waited = 0;
-  /** Clients and windows for which one did. */
-  readonly claims: HalfSet;
-  /** The most that a client used of the limit, as a share. */
+  /** The distinct pairs of client and window in which an owner decided a request. */
+  readonly claims: DistinctCounter;
+  /** The highest usage of any client, as a fraction of the limit. */
   peak = 0;
   readonly timeline: Timeline;
-  /** Those that it denied. */
-  readonly marks = new Marks();
-  /** How often each client was denied. */
-  readonly clients: Ranked;
-  readonly clientCount: HalfSet;
-  /** What others used of the limit at most, as a share. */
-  readonly nearest: Ranked;
+  /** The numbers of the requests that this rule rejected. */
+  readonly marks = new SparseBitSet();
+  /** The number of rejections per client. */
+  readonly clients: TopCounter;
+  readonly clientCount: DistinctCounter;
+  /** The peak usage of clients without a rejection, as a fraction of the limit. */
+  readonly nearest: TopCounter;
 
-  /** @param room how much it may remember, as a share of what all may together */
-  constructor(axis: Axis, room: number) {
+  /** @param memoryShare the fraction of CLIENTS_MAX that this tally may use */
+  constructor(axis: TimeAxis, memoryShare: number) {
     this.timeline = new Timeline(axis);
-    this.clients = new Ranked(Math.ceil(room * CLIENTS_MAX));
-    this.nearest = new Ranked(Math.ceil(room * CLIENTS_MAX));
-    this.clientCount = new HalfSet(Math.ceil(room * CLIENTS_MAX));
-    this.claims = new HalfSet(Math.ceil(room * CLIENTS_MAX));
+    this.clients = new TopCounter(Math.ceil(memoryShare * CLIENTS_MAX));
+    this.nearest = new TopCounter(Math.ceil(memoryShare * CLIENTS_MAX));
+    this.clientCount = new DistinctCounter(Math.ceil(memoryShare * CLIENTS_MAX));
+    this.claims = new DistinctCounter(Math.ceil(memoryShare * CLIENTS_MAX));
   }
 
-  deny({ number, at }: Numbered, client: string): void {
+  recordDenial({ number, at }: NumberedRequest, client: string): void {
     this.denied += 1;
     this.peak = 1;
     this.marks.add(number);
@@ -69,38 +72,43 @@ export class RuleTally {
     this.clients.add(client);
   }
 
-  /** An owner decided a request of the client. */
-  askedFor({ at }: Numbered, { window }: Rule, client: string): void {
+  /** Records that an owner decided one of the client's requests. */
+  recordOwnerDecision({ at }: NumberedRequest, { window }: Rule, client: string): void {
     this.waited += 1;
     this.claims.add(`${Math.floor(at / window)} ${client}`);
   }
 
-  /** @param share of the limit that the client has used */
-  use(share: number, clientOf: () => string): void {
-    if (share > this.peak) this.peak = share;
-    if (share < NEAR) return;
-    const client = clientOf();
-    if (!this.clients.has(client)) this.nearest.raise(client, share);
+  /** @param fraction how much of the limit the client has used */
+  recordUsage(fraction: number, getClient: () => string): void {
+    if (fraction > this.peak) this.peak = fraction;
+    if (fraction < NEAR_LIMIT_FRACTION) return;
+    const client = getClient();
+    if (!this.clients.has(client)) this.nearest.raise(client, fraction);
   }
 }
 
-/** The tallies of a run, by the names of the rules that are told of. */
+/** The tallies of one trial, by the names of the reported rules. */
 export class TrialTally {
   readonly byName: ReadonlyMap<string, RuleTally>;
-  /** By the rule's index; a rule with plans is several. */
+  /** By rule index. A rule with plans has several indexes. */
   readonly #byIndex: readonly (RuleTally | undefined)[];
   readonly #rules: readonly Rule[];
-  /** Requests that any rule denied. */
-  readonly denied = new Marks();
-  readonly decisions = new Map<How, number>();
+  /** The numbers of the requests that any rule rejected. */
+  readonly denied = new SparseBitSet();
+  readonly decisions = new Map<DecisionSource, number>();
 
-  constructor({ rules, tried }: Trial, axis: Axis, room = 1) {
-    this.byName = new Map(tried.map(({ name }) => [name, new RuleTally(axis, room)]));
+  constructor({ rules, tried }: Trial, axis: TimeAxis, memoryShare = 1) {
+    this.byName = new Map(tried.map(({ name }) => [name, new RuleTally(axis, memoryShare)]));
     this.#byIndex = rules.map(({ name }) => this.byName.get(name));
     this.#rules = rules;
   }
 
-  add(request: Numbered, decision: Told, indexes: readonly number[], keys: Pick<Countable, "textOf">): void {
+  add(
+    request: NumberedRequest,
+    decision: TalliedDecision,
+    indexes: readonly number[],
+    keys: Pick<CountedRequest, "getKeyText">,
+  ): void {
     const { admitted, how, quotas } = decision;
     this.decisions.set(how, (this.decisions.get(how) ?? 0) + 1);
     if (!admitted) this.denied.add(request.number);
@@ -109,24 +117,26 @@ export class TrialTally {
       if (tally === undefined) continue;
       const rule = this.#rules[index] as Rule;
       tally.requests += 1;
-      if (how === "owner" || how === "degraded") tally.askedFor(request, rule, keys.textOf(index));
+      if (how === "owner" || how === "degraded")
+        tally.recordOwnerDecision(request, rule, keys.getKeyText(index));
       if (admitted) {
         tally.timeline.add(request.at, false);
-        const quota = quotas.find((one) => one.rule === rule);
-        if (quota !== undefined) tally.use(1 - quota.remaining / capacity(rule), () => keys.textOf(index));
+        const quota = quotas.find((candidate) => candidate.rule === rule);
+        if (quota !== undefined)
+          tally.recordUsage(1 - quota.remaining / getCapacity(rule), () => keys.getKeyText(index));
       } else if (rule !== decision.rule) tally.deniedByOthers += 1;
-      else tally.deny(request, keys.textOf(index));
+      else tally.recordDenial(request, keys.getKeyText(index));
     }
-    // Who is on a rule's own list need not be counted by it.
+    // A rule that rejects a client through its deny list may be missing from `indexes`.
     if (decision.refused === true && !indexes.some((index) => this.#rules[index] === decision.rule))
-      this.#refuse(request, decision.rule, keys);
+      this.#recordDenyListHit(request, decision.rule, keys);
   }
 
-  #refuse(request: Numbered, rule: Rule, keys: Pick<Countable, "textOf">): void {
+  #recordDenyListHit(request: NumberedRequest, rule: Rule, keys: Pick<CountedRequest, "getKeyText">): void {
     const index = this.#rules.indexOf(rule);
     const tally = this.#byIndex[index];
     if (tally === undefined) return;
     tally.requests += 1;
-    tally.deny(request, keys.textOf(index));
+    tally.recordDenial(request, keys.getKeyText(index));
   }
 }

@@ -1,39 +1,39 @@
-/** The answer as plain text: what each rule would do comes first. */
-import { count, duration, number, table } from "../cli/columns.ts";
-import { proposalText } from "../propose/words.ts";
-import type { Answer, ClientStory, Counted, RuleAnswer } from "./report.ts";
+/** Formats the report as plain text, starting with a summary of what each rule would do. */
+import { formatCount, formatNumber, formatShortDuration, formatTable } from "../cli/columns.ts";
+import { formatProposal } from "../propose/format.ts";
 import {
-  clientName,
-  denialLists,
-  gapText,
-  logWarnings,
-  moment,
-  quota,
-  share,
-  shown,
-  used,
-  verdict,
-} from "./words.ts";
+  buildDenialLists,
+  formatClientName,
+  formatGap,
+  formatLimit,
+  formatLogText,
+  formatPeakUsage,
+  formatPercent,
+  formatTimestamp,
+  formatVerdict,
+  getLogWarnings,
+} from "./format.ts";
+import type { ClientReport, ReplayReport, RequestCount, RuleReport } from "./report.ts";
 
-/** @param measured what was measured besides */
-export function formatAnswer(answer: Answer, measured: readonly string[] = []): string {
+/** @param measured additional sections with measurements */
+export function formatReport(report: ReplayReport, measured: readonly string[] = []): string {
   const parts = [
-    answer.rules.map((rule) => `${nameOf(rule)} ${verdict(rule)}`).join("\n"),
-    ...answer.rules.flatMap(ruleParts),
+    report.rules.map((rule) => `${formatRuleName(rule)} ${formatVerdict(rule)}`).join("\n"),
+    ...report.rules.flatMap(formatRuleSections),
     ...measured,
-    factsOf(answer),
-    [...answer.gaps.map(gapText), ...answer.notes, ...logWarnings(answer)]
+    formatInputs(report),
+    [...report.gaps.map(formatGap), ...report.notes, ...getLogWarnings(report)]
       .map((note) => `! ${note}`)
       .join("\n"),
-    answer.proposal === undefined ? "" : proposalText(answer.proposal),
+    report.proposal === undefined ? "" : formatProposal(report.proposal),
   ];
   return `${parts.filter((part) => part !== "").join("\n\n")}\n`;
 }
 
-const nameOf = (rule: RuleAnswer): string =>
-  `${rule.name} (${quota(rule)}${rule.dormant === undefined ? "" : `; ${rule.dormant}`})`;
+const formatRuleName = (rule: RuleReport): string =>
+  `${rule.name} (${formatLimit(rule)}${rule.dormant === undefined ? "" : `; ${rule.dormant}`})`;
 
-function ruleParts(rule: RuleAnswer): readonly string[] {
+function formatRuleSections(rule: RuleReport): readonly string[] {
   const { most, nearest, limits, name } = rule;
   const others = rule.deniedClients - most.length;
   return [
@@ -41,51 +41,54 @@ function ruleParts(rule: RuleAnswer): readonly string[] {
       ? ""
       : [
           `${name}: who would be denied`,
-          ...most.map((client) => deniedClient(client)),
-          ...(others > 0 ? [`  … and ${count(others, "other client")}`] : []),
+          ...most.map((client) => formatDeniedClient(client)),
+          ...(others > 0 ? [`  … and ${formatCount(others, "other client")}`] : []),
         ].join("\n\n"),
     nearest.length === 0
       ? ""
-      : `${name}: who came closest without a denial\n\n${indented(table([["client", "used", "requests", "mostly"], ...nearest.map((client) => nearClient(client, rule))], 1, [3]))}`,
+      : `${name}: who came closest without a denial\n\n${indent(formatTable([["client", "used", "requests", "mostly"], ...nearest.map((client) => buildNearClientRow(client, rule))], 1, [3]))}`,
     limits.length < 2
       ? ""
-      : `${name}: other limits\n\n${indented(table([["limit", "clients denied", "requests denied", ""], ...limitRows(rule)], 1, [3]))}`,
+      : `${name}: other limits\n\n${indent(formatTable([["limit", "clients denied", "requests denied", ""], ...buildLimitRows(rule)], 1, [3]))}`,
   ];
 }
 
-const indented = (text: string): string => text.replace(/^/gm, "  ");
+const indent = (text: string): string => text.replace(/^/gm, "  ");
 
-function deniedClient({ key, requests, denied, denials, agents }: ClientStory): string {
-  const lines = [`${clientName(key)}: ${number(denied)} of ${count(requests, "request")} denied`];
-  for (const { title, paths, others } of denialLists(denials))
+function formatDeniedClient({ key, requests, denied, denials, agents }: ClientReport): string {
+  const lines = [
+    `${formatClientName(key)}: ${formatNumber(denied)} of ${formatCount(requests, "request")} denied`,
+  ];
+  for (const { title, paths, others } of buildDenialLists(denials))
     lines.push(
       `  ${title}`,
-      ...[...paths.map(times), ...(others === "" ? [] : [`  … ${others}`])].map(indented),
+      ...[...paths.map(formatRequestCount), ...(others === "" ? [] : [`  … ${others}`])].map(indent),
     );
-  return indented([...lines, ...agents.map(({ text }) => `  ${shown(text)}`)].join("\n"));
+  return indent([...lines, ...agents.map(({ text }) => `  ${formatLogText(text)}`)].join("\n"));
 }
 
-const times = ({ text, requests }: Counted): string => `  ${number(requests)} × ${shown(text)}`;
+const formatRequestCount = ({ text, requests }: RequestCount): string =>
+  `  ${formatNumber(requests)} × ${formatLogText(text)}`;
 
-const nearClient = (client: ClientStory, rule: RuleAnswer): readonly string[] => [
-  clientName(client.key),
-  used(client, rule),
-  number(client.requests),
-  shown(client.paths[0]?.text ?? ""),
+const buildNearClientRow = (client: ClientReport, rule: RuleReport): readonly string[] => [
+  formatClientName(client.key),
+  formatPeakUsage(client, rule),
+  formatNumber(client.requests),
+  formatLogText(client.paths[0]?.text ?? ""),
 ];
 
-const limitRows = ({ limits }: RuleAnswer): readonly (readonly string[])[] =>
+const buildLimitRows = ({ limits }: RuleReport): readonly (readonly string[])[] =>
   limits.map((row) => [
-    quota(row),
-    number(row.deniedClients),
-    `${number(row.denied)} (${share(row.denied, row.requests)})`,
+    formatLimit(row),
+    formatNumber(row.deniedClients),
+    `${formatNumber(row.denied)} (${formatPercent(row.denied, row.requests)})`,
     row.own ? "the rule's own" : "",
   ]);
 
-function factsOf({ log, slice, run, requests, clientCount }: Answer): string {
-  const span = `${moment(slice.from)} on, within ${duration(slice.spanMs)}`;
+function formatInputs({ log, slice, run, requests, clientCount }: ReplayReport): string {
+  const span = `${formatTimestamp(slice.from)} on, within ${formatShortDuration(slice.spanMs)}`;
   return [
-    `log    ${shown(log.path)}: ${count(requests, "request")} of ${count(clientCount, "client")}, from ${span} (UTC)`,
-    `rules  ${shown(run.rules)}`,
+    `log    ${formatLogText(log.path)}: ${formatCount(requests, "request")} of ${formatCount(clientCount, "client")}, from ${span} (UTC)`,
+    `rules  ${formatLogText(run.rules)}`,
   ].join("\n");
 }

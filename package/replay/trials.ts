@@ -1,121 +1,137 @@
 /**
- * What is tried with the same requests: the deployment as it is, and the same with one change each. A rule that denies nobody
- * yet is tried as one that does, and each limit of `--limit` in the place of each rule's own.
+ * Plans the trials that run on the same requests: the deployment as it is, and variants with one change each.
+ * A dormant rule, which rejects nothing yet, is tried as if it were enforced. Each limit of `--limit` is
+ * tried in place of each rule's own limit.
  */
-import { CALENDAR_UNITS, windowName } from "../../shared/calendar.ts";
-import { denies, formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { CALENDAR_UNITS, formatWindow } from "../../shared/calendar.ts";
+import { formatProblem, isEnforced, parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { parseRuleIds } from "../../shared/rules/rule-ids.ts";
 import { epochMs } from "../../shared/time.ts";
 import { fail } from "../cli/cli.ts";
-import { asLogged, type Fitted, type Gap } from "./gaps.ts";
-import type { Quota } from "./quota.ts";
-import type { Deployment, Table } from "./rules.ts";
-import type { Fields } from "./seen.ts";
+import { type AdaptedRule, adaptRuleToLog, type LogGap } from "./gaps.ts";
+import type { AvailableFields } from "./log-profile.ts";
+import type { TrialLimit } from "./quota.ts";
+import type { Deployment, RuleTable } from "./rules.ts";
 
-/** A rule of which is told who it would deny. */
-export interface Tried {
+/** A rule whose rejections are reported. */
+export interface ReportedRule {
   readonly name: string;
-  /** As it was run; of a rule with plans that for clients without one. */
+  /** The rule as it was run. For a rule with plans, this is the variant for clients without a plan. */
   readonly rule: Rule;
-  /** Why it denies nobody today; left out if it does. */
+  /** Why the rule currently rejects nothing. Omitted for an enforced rule. */
   readonly dormant?: string;
 }
 
 /** One run over the log. */
 export interface Trial {
   readonly rules: readonly Rule[];
-  /** The rules of `rules` that are told of, by name. */
-  readonly tried: readonly Tried[];
+  /** The reported rules among `rules`, one per name. */
+  readonly tried: readonly ReportedRule[];
 }
 
-/** What a rule would do with another limit. */
-export interface OtherLimit extends Trial {
+/** A trial of one rule with a different limit. */
+export interface LimitTrial extends Trial {
   readonly limit: number;
   readonly window: string;
 }
 
-export interface Trials {
+export interface TrialPlan {
   readonly deployed: readonly Trial[];
-  readonly others: readonly OtherLimit[];
-  readonly gaps: readonly Gap[];
+  readonly others: readonly LimitTrial[];
+  readonly gaps: readonly LogGap[];
 }
 
-/** Each costs a few microseconds for each request, and up to 75 MB. */
+/** Each trial costs a few microseconds per request, and up to 75 MB. */
 const TRIALS_MAX = 64;
 
 /**
- * @param only the one rule that is told of
- * @param isLive a cluster runs the rules, all at once: what denies nobody is left as it is
+ * @param only if set, only this rule is reported
+ * @param isLive whether a cluster runs the rules. It runs them all together, so dormant rules stay as they
+ *   are.
  */
-export function trialsOf(
+export function planTrials(
   deployment: Deployment,
-  fields: Fields,
-  quotas: readonly Quota[],
+  fields: AvailableFields,
+  quotas: readonly TrialLimit[],
   only: string | undefined,
   isLive = false,
-): Trials {
+): TrialPlan {
   const { tables } = deployment;
-  const written = rulesIn(tables, deployment);
-  const fitted = written.map((rule) => asLogged(rule, fields));
-  const rules = usable(fitted, deployment);
-  const isWanted = ({ name }: Rule): boolean => only === undefined || name === only;
-  if (only !== undefined && !written.some(isWanted)) {
-    const names = [...new Set(written.map(({ name }) => name))].join(", ");
+  const configured = parseRuleTables(tables, deployment);
+  const adapted = configured.map((rule) => adaptRuleToLog(rule, fields));
+  const rules = getRunnableRules(adapted, deployment);
+  const isReported = ({ name }: Rule): boolean => only === undefined || name === only;
+  if (only !== undefined && !configured.some(isReported)) {
+    const names = [...new Set(configured.map(({ name }) => name))].join(", ");
     fail(`--rule ${only}: there is no such rule; there are ${names}`);
   }
-  const active = rules.filter(denies);
-  const dormant = rules.filter((rule) => !denies(rule));
-  const triedOf = (all: readonly Rule[]): readonly Tried[] =>
-    firsts(all.filter(isWanted)).map((rule) => ({
+  const active = rules.filter(isEnforced);
+  const dormant = rules.filter((rule) => !isEnforced(rule));
+  const toReportedRules = (all: readonly Rule[]): readonly ReportedRule[] =>
+    keepFirstPerName(all.filter(isReported)).map((rule) => ({
       ...{ name: rule.name, rule },
-      ...(!denies(rule) && { dormant: whyDormant(rule, deployment) }),
+      ...(!isEnforced(rule) && { dormant: getDormantReason(rule, deployment) }),
     }));
   const deployed = isLive
-    ? [{ rules, tried: triedOf(rules) }]
+    ? [{ rules, tried: toReportedRules(rules) }]
     : [
-        { rules: active, tried: triedOf(active) },
-        ...triedOf(dormant).map((one) => ({ rules: woken(one.name, dormant, active), tried: [one] })),
+        { rules: active, tried: toReportedRules(active) },
+        ...toReportedRules(dormant).map((reported) => ({
+          rules: withRuleEnforced(reported.name, dormant, active),
+          tried: [reported],
+        })),
       ].filter(({ tried }) => tried.length > 0);
   const others = deployed.flatMap(({ tried }) =>
     tried
       .filter(({ rule }) => rule.isCandidate !== true)
-      .flatMap((one) => quotas.flatMap((quota) => otherLimit(one, quota, deployment, fields))),
+      .flatMap((reported) =>
+        quotas.flatMap((quota) => createLimitTrial(reported, quota, deployment, fields)),
+      ),
   );
   if (deployed.length + others.length > TRIALS_MAX)
     fail(
       `${deployed.length + others.length} runs are too many at once: choose one rule with --rule NAME, or fewer limits`,
     );
-  const gaps = fitted.flatMap((one) => one.gaps).filter(({ rule }) => only === undefined || rule === only);
-  return { deployed, others, gaps: distinct(gaps) };
+  const gaps = adapted
+    .flatMap((adaptedRule) => adaptedRule.gaps)
+    .filter(({ rule }) => only === undefined || rule === only);
+  return { deployed, others, gaps: dedupeGaps(gaps) };
 }
 
-const usable = (fitted: readonly Fitted[], { enforce }: Deployment): readonly Rule[] =>
-  fitted.flatMap(({ rule }) => (rule === undefined || enforce ? (rule ?? []) : { ...rule, mode: "shadow" }));
+const getRunnableRules = (adapted: readonly AdaptedRule[], { enforce }: Deployment): readonly Rule[] =>
+  adapted.flatMap(({ rule }) => (rule === undefined || enforce ? (rule ?? []) : { ...rule, mode: "shadow" }));
 
-function rulesIn(tables: readonly Table[], { ruleIds }: Deployment, context = ""): readonly Rule[] {
+function parseRuleTables(
+  tables: readonly RuleTable[],
+  { ruleIds }: Deployment,
+  context = "",
+): readonly Rule[] {
   const parsed = parseRules(tables, undefined, parseRuleIds(ruleIds, epochMs(Date.now())).ids);
   return parsed.ok ? parsed.rules : fail(`${context}${parsed.problems.map(formatProblem).join("; ")}`);
 }
 
-/** Of rules that are plans of one the first. */
-const firsts = (rules: readonly Rule[]): readonly Rule[] =>
-  rules.filter((rule, at) => rules.findIndex(({ name }) => name === rule.name) === at);
+/** Keeps the first variant of each rule with plans. */
+const keepFirstPerName = (rules: readonly Rule[]): readonly Rule[] =>
+  rules.filter((rule, index) => rules.findIndex(({ name }) => name === rule.name) === index);
 
-/** The rules that deny, and with them one more. A candidate stands in for its rule. */
-function woken(name: string, dormant: readonly Rule[], active: readonly Rule[]): readonly Rule[] {
+/**
+ * Returns the enforced rules, plus one dormant rule that is now enforced. A candidate replaces the rule that
+ * it belongs to.
+ */
+function withRuleEnforced(name: string, dormant: readonly Rule[], active: readonly Rule[]): readonly Rule[] {
   const own = dormant.filter((rule) => rule.name === name);
   const replaced = own[0]?.isCandidate === true ? name.slice(0, name.lastIndexOf(".")) : undefined;
   const others = active.filter((rule) => rule.name !== replaced);
-  return [...others, ...own.map(awake)];
+  return [...others, ...own.map(toEnforced)];
 }
 
-const awake = (rule: Rule): Rule => ({
+const toEnforced = (rule: Rule): Rule => ({
   ...rule,
   mode: "enforce",
   ...(rule.action.kind === "tag" && { action: { kind: "deny", status: 429 } as const }),
 });
 
-function whyDormant({ mode, action, isCandidate }: Rule, { enforce }: Deployment): string {
+function getDormantReason({ mode, action, isCandidate }: Rule, { enforce }: Deployment): string {
   if (isCandidate === true) return "a candidate";
   if (!enforce) return "ENFORCE is off";
   return mode === "shadow"
@@ -123,32 +139,34 @@ function whyDormant({ mode, action, isCandidate }: Rule, { enforce }: Deployment
     : `it ${action.kind === "tag" ? "tags requests" : "denies"} only`;
 }
 
-/** Everything as it is, but for one limit. */
-function otherLimit(
-  { name, dormant }: Tried,
-  { limit, window }: Quota,
+/** Creates a trial that differs from the deployment in one limit only. */
+function createLimitTrial(
+  { name, dormant }: ReportedRule,
+  { limit, window }: TrialLimit,
   deployment: Deployment,
-  fields: Fields,
-): OtherLimit | [] {
+  fields: AvailableFields,
+): LimitTrial | [] {
   const changed = deployment.tables.map((table) =>
     table.name === name ? withQuota(table, limit, window) : table,
   );
-  const fitted = rulesIn(changed, deployment, `--limit ${limit}: `).map((rule) => asLogged(rule, fields));
-  const rules = usable(fitted, deployment);
-  const active = rules.filter(denies);
-  const rule = rules.find((one) => one.name === name);
+  const adapted = parseRuleTables(changed, deployment, `--limit ${limit}: `).map((rule) =>
+    adaptRuleToLog(rule, fields),
+  );
+  const rules = getRunnableRules(adapted, deployment);
+  const active = rules.filter(isEnforced);
+  const rule = rules.find((candidate) => candidate.name === name);
   if (rule === undefined) return [];
-  const asleep = rules.filter((one) => !denies(one));
+  const dormantRules = rules.filter((candidate) => !isEnforced(candidate));
   return {
-    rules: dormant === undefined ? active : woken(name, asleep, active),
+    rules: dormant === undefined ? active : withRuleEnforced(name, dormantRules, active),
     tried: [{ name, rule }],
     limit: rule.limit,
-    window: windowName(rule),
+    window: formatWindow(rule),
   };
 }
 
-/** What was written to go with the rule's own limit goes with no other. */
-function withQuota(table: Table, limit: number, window: string | undefined): Table {
+/** Replaces a rule's limit, and adjusts the settings that were chosen for the old limit. */
+function withQuota(table: RuleTable, limit: number, window: string | undefined): RuleTable {
   const { threshold, burst, grace } = table;
   const changed: Record<string, unknown> = { ...table, limit };
   delete changed.candidate;
@@ -157,7 +175,8 @@ function withQuota(table: Table, limit: number, window: string | undefined): Tab
   if (typeof burst === "number")
     changed.burst = Math.max(1, Math.round((burst * limit) / Number(table.limit)));
   if (window === undefined) return changed;
-  // Days and months begin at midnight for everybody, and other windows in no time zone.
+  // Calendar windows begin at midnight for all clients, and other windows have no time zone. Drop the
+  // settings that do not apply.
   for (const name of isCalendar(window) ? ["algorithm", "align", "burst"] : ["time_zone"])
     delete changed[name];
   return { ...changed, window };
@@ -165,7 +184,7 @@ function withQuota(table: Table, limit: number, window: string | undefined): Tab
 
 const isCalendar = (window: unknown): boolean => CALENDAR_UNITS.some((unit) => unit === window);
 
-const distinct = (gaps: readonly Gap[]): readonly Gap[] =>
+const dedupeGaps = (gaps: readonly LogGap[]): readonly LogGap[] =>
   gaps.filter(
-    (gap, at) => gaps.findIndex(({ rule, lacks }) => rule === gap.rule && lacks === gap.lacks) === at,
+    (gap, index) => gaps.findIndex(({ rule, lacks }) => rule === gap.rule && lacks === gap.lacks) === index,
   );

@@ -1,4 +1,4 @@
-/** What each field of a rule is for, in words for people: its meaning, its default and an example. */
+/** The documentation of each rule field: its meaning, its default and an example. */
 import {
   EXCESS_DEFAULT,
   type Field,
@@ -9,24 +9,24 @@ import {
 } from "../../shared/rules/rule-schema.ts";
 import { type DurationMs, durationMs, formatDuration } from "../../shared/time.ts";
 
-/** The highest limit, burst or plan with a window. */
-const mostIn = (window: DurationMs): string =>
+/** Describes the highest limit, burst or plan limit that a window allows. */
+const formatMaxLimit = (window: DurationMs): string =>
   `${Math.floor(LIMIT_TIMES_WINDOW_MAX / window)} with a window of ${formatDuration(window)}`;
 const HOUR = durationMs(3_600_000);
 const MONTH = durationMs(30 * 86_400_000);
 
-export interface FieldWords {
+export interface FieldDoc {
   readonly meaning: string;
-  /** What few need: editors show it, and the manual's table leaves it out. */
+  /** Details that few users need. Editors show them, but the manual's table omits them. */
   readonly more?: string;
-  /** What holds when it is left out, "" for nothing; `undefined` where it may not be. */
+  /** The default: "" if there is none, and `undefined` if the field is required. */
   readonly otherwise: string | undefined;
-  /** As it stands in TOML. */
+  /** An example in TOML. */
   readonly example: string;
 }
 
-/** In the order in which they are told of. */
-export const FIELDS: Readonly<Record<Field, FieldWords>> = {
+/** The fields appear in the documentation in this order. */
+export const FIELDS: Readonly<Record<Field, FieldDoc>> = {
   name: {
     meaning: "The rule's name in headers, metrics and the API.",
     more: "Of two rules that say the same, the first keeps its counts if you rename one.",
@@ -97,7 +97,7 @@ export const FIELDS: Readonly<Record<Field, FieldWords>> = {
   },
   limit: {
     meaning: "The cost that a window admits worldwide, or adds to a token bucket.",
-    more: `Long windows allow less, also for \`burst\`, \`limits\` and \`candidate\`: ${mostIn(HOUR)}, ${mostIn(MONTH)}; not those of the calendar.`,
+    more: `Long windows allow less, also for \`burst\`, \`limits\` and \`candidate\`: ${formatMaxLimit(HOUR)}, ${formatMaxLimit(MONTH)}; not those of the calendar.`,
     otherwise: undefined,
     example: "limit = 20",
   },

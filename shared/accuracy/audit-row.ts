@@ -5,10 +5,10 @@ import { count, length, positive, time } from "../protocol/fields.ts";
 import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import type { Spending } from "../spending.ts";
 import { durationMs, type EpochMs, epochMs, later, NEVER, windowEnd } from "../time.ts";
-import { type AuditedKey, newKey } from "./audited-key.ts";
+import { type AuditedKey, createAuditedKey } from "./audited-key.ts";
 import type { AuditState } from "./auditor.ts";
-import { Demands, demandsSchema } from "./demand.ts";
-import { type AuditCount, emptyCount } from "./replay.ts";
+import { DemandTracker, demandsSchema } from "./demand.ts";
+import { type AuditCount, createAuditCount } from "./replay.ts";
 
 const rowSchema = v.pipe(v.tuple([count, positive, count, count, count]), v.readonly());
 
@@ -27,8 +27,8 @@ const windowSchema = v.tuple([
 const keyFields = { offsetMs: length, trustedFrom: time, windows: v.array(windowSchema) };
 
 /**
- * Time since the previous slot (the first one: since 1970), cost, and the time that the slot covers. Oldest
- * first.
+ * A stored slot: the time since the previous slot (Unix time for the first slot), the cost, and the duration
+ * that the slot covers. Slots are stored oldest first.
  */
 const slotSchema = v.tuple([count, positive, count]);
 const countSchema = v.object({ slots: v.array(slotSchema), penaltyUntil: time });
@@ -42,8 +42,8 @@ const keySchema = v.object({
   before: v.exactOptional(v.object({ window: count, sources: v.array(count), unowned: count })),
 });
 
-/** Older releases estimated a sliding window from two counters, and stored this. */
-const estimatedSchema = v.object({ ...keyFields, exact: v.object({ meter: v.object({ window: count }) }) });
+/** The format of older releases, which estimated a sliding window from two counters. */
+const legacyKeySchema = v.object({ ...keyFields, exact: v.object({ meter: v.object({ window: count }) }) });
 
 const stateSchema = v.object({
   policy: policySchema,
@@ -52,7 +52,7 @@ const stateSchema = v.object({
   trustedFrom: time,
   sourcesNumbered: count,
   sources: v.array(v.tuple([v.string(), v.object({ number: count, seq: count, seenAt: time })])),
-  keys: v.array(v.tuple([v.string(), v.union([keySchema, estimatedSchema])])),
+  keys: v.array(v.tuple([v.string(), v.union([keySchema, legacyKeySchema])])),
   demands: v.exactOptional(demandsSchema),
 });
 
@@ -62,43 +62,43 @@ export function encodeAudit(state: AuditState): Uint8Array {
   const { keys, sources, demands, ...rest } = state;
   return encode({
     ...rest,
-    demands: demands.stored(),
+    demands: demands.serialize(),
     sources: [...sources],
-    keys: Array.from(keys, ([tag, key]) => [tag, writeKey(key)]),
+    keys: Array.from(keys, ([tag, key]) => [tag, serializeKey(key)]),
   });
 }
 
-function writeKey({ actual, exact, wanted, before, windows, ...key }: AuditedKey): StoredKey {
+function serializeKey({ actual, exact, wanted, before, windows, ...key }: AuditedKey): StoredKey {
   return {
     ...key,
-    wanted: writeCount(wanted),
-    actual: writeCount(actual),
-    exact: writeCount(exact),
+    wanted: serializeCount(wanted),
+    actual: serializeCount(actual),
+    exact: serializeCount(exact),
     ...(before !== undefined && { before: { ...before, sources: [...before.sources] } }),
     windows: Array.from(windows, ([index, window]) => [index, { ...window, sources: [...window.sources] }]),
   };
 }
 
-const writeCount = ({ slots, penaltyUntil }: AuditCount): StoredKey["exact"] => ({
-  slots: slots.map(({ at, cost, spanMs = 0 }, place) => [at - (slots[place - 1]?.at ?? 0), cost, spanMs]),
+const serializeCount = ({ slots, penaltyUntil }: AuditCount): StoredKey["exact"] => ({
+  slots: slots.map(({ at, cost, spanMs = 0 }, index) => [at - (slots[index - 1]?.at ?? 0), cost, spanMs]),
   penaltyUntil,
 });
 
-/** Returns `undefined` for damaged bytes, and for those of a newer release. */
+/** Returns `undefined` if the bytes are corrupt or were written by a newer release. */
 export function decodeAudit(bytes: unknown): AuditState | undefined {
   const decoded = decode(stateSchema, bytes);
   if (!decoded.ok) return undefined;
   const { keys, sources, demands, ...rest } = decoded.value;
   return {
     ...rest,
-    demands: new Demands(demands),
+    demands: new DemandTracker(demands),
     sources: new Map(sources),
-    keys: new Map(keys.map(([tag, key]) => [tag, readKey(key, rest.policy)])),
+    keys: new Map(keys.map(([tag, key]) => [tag, deserializeKey(key, rest.policy)])),
   };
 }
 
-function readKey(
-  key: StoredKey | v.InferOutput<typeof estimatedSchema>,
+function deserializeKey(
+  key: StoredKey | v.InferOutput<typeof legacyKeySchema>,
   { grid }: Pick<RulePolicy, "grid">,
 ): AuditedKey {
   const { offsetMs, trustedFrom } = key;
@@ -108,21 +108,21 @@ function readKey(
   if ("actual" in key) {
     const { actual, exact, wanted, before } = key;
     return {
-      ...{ offsetMs, trustedFrom, windows, actual: readCount(actual), exact: readCount(exact) },
-      wanted: wanted === undefined ? emptyCount() : readCount(wanted),
+      ...{ offsetMs, trustedFrom, windows, actual: deserializeCount(actual), exact: deserializeCount(exact) },
+      wanted: wanted === undefined ? createAuditCount() : deserializeCount(wanted),
       before: before && { ...before, sources: new Set(before.sources) },
     };
   }
   // The old estimate is too coarse to continue from, so the key's count restarts after that window.
   const knownFrom = windowEnd({ ...grid, offsetMs }, key.exact.meter.window);
-  return { ...newKey(offsetMs, later(trustedFrom, knownFrom)), windows };
+  return { ...createAuditedKey(offsetMs, later(trustedFrom, knownFrom)), windows };
 }
 
-function readCount({ slots, penaltyUntil }: StoredKey["exact"]): AuditCount {
+function deserializeCount({ slots, penaltyUntil }: StoredKey["exact"]): AuditCount {
   let at: EpochMs = NEVER;
-  const read = slots.map(([afterMs, cost, spanMs]): Spending => {
+  const spendings = slots.map(([afterMs, cost, spanMs]): Spending => {
     at = epochMs(at + afterMs);
     return { at, cost, ...(spanMs > 0 && { spanMs: durationMs(spanMs) }) };
   });
-  return { slots: read, penaltyUntil };
+  return { slots: spendings, penaltyUntil };
 }

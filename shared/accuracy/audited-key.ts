@@ -1,21 +1,29 @@
 /**
- * One sampled key: the cost that was really admitted, beside an exact count. After each window the exact
- * count restarts from the real one. Otherwise a request that was admitted a moment late would be missing in
- * one window and be too many in the next.
+ * The audit state of one sampled key: the cost that the limiter allowed, next to an exact reference count.
+ * After each window, the exact count is reset to the actual count. Otherwise a request that was allowed a
+ * moment late would show as an undershoot in one window and as an overshoot in the next.
  */
 
 import type { RulePolicy } from "../protocol/policy.ts";
-import { bound, bucketBound } from "../rules/bound.ts";
+import { getBucketBound, getWindowBound } from "../rules/bound.ts";
 import { after, type DurationMs, durationMs, type EpochMs, windowStart } from "../time.ts";
-import { type AuditCount, admitExactly, copyOf, emptyCount, memoryOf, note, want } from "./replay.ts";
+import {
+  type AuditCount,
+  admitExactly,
+  cloneAuditCount,
+  createAuditCount,
+  getLookbackMs,
+  recordBatch,
+  recordDemand,
+} from "./replay.ts";
 import type { ObservedRow } from "./report.ts";
 import type { AccuracyTotals } from "./totals.ts";
 
-/** The isolates that admitted cost in a window. */
+/** The isolates that allowed cost in a window. */
 interface WindowSources {
   /** The numbers of the isolates that saw the key. */
   readonly sources: ReadonlySet<number>;
-  /** Cost admitted by `on_failure`. */
+  /** The cost that `on_failure` allowed. */
   readonly unowned: number;
 }
 
@@ -23,13 +31,13 @@ interface WindowSources {
 export interface AuditedWindow extends WindowSources {
   /** Rows that have not been replayed yet. */
   rows: ObservedRow[];
-  /** The cost that was admitted so far, and the cost that the exact count admits. */
+  /** The cost that the limiter has allowed so far, and the cost that the exact count allows. */
   admitted: number;
   exact: number;
   unowned: number;
   /**
-   * The rest of the limit in the exact count when it last denied a request that had been admitted. The
-   * request cost more than that.
+   * The remaining quota in the exact count when it last rejected a request that the limiter had allowed. That
+   * request cost more than this.
    */
   left: number;
   readonly sources: Set<number>;
@@ -37,41 +45,41 @@ export interface AuditedWindow extends WindowSources {
 
 export interface AuditedKey {
   readonly offsetMs: DurationMs;
-  /** The cost that was really admitted. */
+  /** The cost that the limiter actually allowed. */
   readonly actual: AuditCount;
-  /** The cost that the exact count admits. */
+  /** The cost that the exact count allows. */
   exact: AuditCount;
-  /** All requested cost, admitted or not. */
+  /** The demand: all requested cost, whether allowed or rejected. */
   readonly wanted: AuditCount;
-  /** All observations since then are complete. */
+  /** Observations are complete from this time on. */
   trustedFrom: EpochMs;
   readonly windows: Map<number, AuditedWindow>;
-  /** The last judged window. Its spending may still count in the next one. */
+  /** The most recently closed window. Its cost may still count in the next window. */
   before: (WindowSources & { readonly window: number }) | undefined;
 }
 
-export const newKey = (offsetMs: DurationMs, trustedFrom: EpochMs): AuditedKey => ({
+export const createAuditedKey = (offsetMs: DurationMs, trustedFrom: EpochMs): AuditedKey => ({
   ...{
     offsetMs,
     trustedFrom,
-    actual: emptyCount(),
-    exact: emptyCount(),
-    wanted: emptyCount(),
+    actual: createAuditCount(),
+    exact: createAuditCount(),
+    wanted: createAuditCount(),
     windows: new Map(),
     before: undefined,
   },
 });
 
-export const newWindow = (): AuditedWindow => ({
+export const createAuditedWindow = (): AuditedWindow => ({
   ...{ rows: [], admitted: 0, exact: 0, unowned: 0, left: 0, sources: new Set() },
 });
 
 /**
- * Replays a window's rows in order of time. Within a step, admitted requests come first.
- * @param policy the rule with the key's own windows
- * @returns the key's highest demand within one window
+ * Replays a window's rows in chronological order. Within a step, allowed requests come first.
+ * @param policy the rule, with the window alignment of this key
+ * @returns the key's peak demand within one window
  */
-export function replay(
+export function replayWindow(
   policy: RulePolicy,
   stepMs: DurationMs,
   { actual, exact, wanted }: AuditedKey,
@@ -79,7 +87,7 @@ export function replay(
   start: EpochMs,
   rows: readonly ObservedRow[],
 ): number {
-  const all = rows.flatMap(([step, cost, admitted, denied, unowned]) => {
+  const batches = rows.flatMap(([step, cost, admitted, denied, unowned]) => {
     const common = { at: after(start, durationMs(step * stepMs)), stepMs, cost };
     window.admitted += admitted * cost;
     window.unowned += unowned * cost;
@@ -88,45 +96,48 @@ export function replay(
       { ...common, requests: denied, wasAdmitted: false },
     ];
   });
-  all.sort((a, b) => a.at - b.at || Number(b.wasAdmitted) - Number(a.wasAdmitted) || a.cost - b.cost);
-  let most = 0;
-  for (const alike of all) {
-    most = Math.max(most, want(policy, wanted, alike));
-    const { admitted, left } = admitExactly(policy, exact, alike);
-    note(policy, actual, alike, alike.wasAdmitted ? alike.requests : 0);
-    if (alike.wasAdmitted && admitted < alike.requests) window.left = left;
-    window.exact += admitted * alike.cost;
+  batches.sort((a, b) => a.at - b.at || Number(b.wasAdmitted) - Number(a.wasAdmitted) || a.cost - b.cost);
+  let peakDemand = 0;
+  for (const batch of batches) {
+    peakDemand = Math.max(peakDemand, recordDemand(policy, wanted, batch));
+    const { admitted, left } = admitExactly(policy, exact, batch);
+    recordBatch(policy, actual, batch, batch.wasAdmitted ? batch.requests : 0);
+    if (batch.wasAdmitted && admitted < batch.requests) window.left = left;
+    window.exact += admitted * batch.cost;
   }
-  return most;
+  return peakDemand;
 }
 
-/** Ends a window. Returns its figures, or `undefined` if observations that affect it are missing. */
-export function close(
+/** Closes a window. Returns its totals, or `undefined` if observations that affect it are missing. */
+export function closeWindow(
   policy: RulePolicy,
   key: AuditedKey,
   index: number,
   window: AuditedWindow,
 ): AccuracyTotals | undefined {
   const { admitted, exact, sources, unowned } = window;
-  const memory = memoryOf(policy);
-  const before = memory > 0 && key.before?.window === index - 1 ? key.before : undefined;
+  const lookbackMs = getLookbackMs(policy);
+  const before = lookbackMs > 0 && key.before?.window === index - 1 ? key.before : undefined;
   key.before = { window: index, sources, unowned };
-  key.exact = copyOf(key.actual);
-  if (after(windowStart(policy.grid, index), durationMs(-memory)) < key.trustedFrom) return undefined;
+  key.exact = cloneAuditCount(key.actual);
+  if (after(windowStart(policy.grid, index), durationMs(-lookbackMs)) < key.trustedFrom) return undefined;
   const over = Math.max(0, admitted - exact);
-  const all = new Set([...sources, ...(before?.sources ?? [])]).size;
-  const allowed = allowedBeyond(policy, window, all) + unowned + (before?.unowned ?? 0);
-  return { admitted, over, under: Math.max(0, exact - admitted), worst: over, bound: allowed };
+  const sourceCount = new Set([...sources, ...(before?.sources ?? [])]).size;
+  const maxOvershoot = getMaxOvershoot(policy, window, sourceCount) + unowned + (before?.unowned ?? 0);
+  return { admitted, over, under: Math.max(0, exact - admitted), worst: over, bound: maxOvershoot };
 }
 
-/** The published bound for this number of isolates, less what the exact count admitted. */
-function allowedBeyond(policy: RulePolicy, { exact, left }: AuditedWindow, sources: number): number {
+/**
+ * Returns the documented maximum usage for this number of isolates, minus the cost that the exact count
+ * allowed.
+ */
+function getMaxOvershoot(policy: RulePolicy, { exact, left }: AuditedWindow, sources: number): number {
   const { algorithm, limit, burst = limit, reserve } = policy;
-  // The previous release marks strict rules with `reserve`, and sends another threshold.
+  // The previous release marks strict rules with `reserve`, and sends a different threshold.
   const { threshold = limit, grace = 0 } = reserve === undefined ? policy : { threshold: 1 };
   if (algorithm === "token-bucket")
-    return Math.max(0, bucketBound({ limit, burst, threshold, grace, sources, windows: 1 }) - exact);
-  // The bound holds for any interval of one window's length, including the one that ended when the exact
-  // count denied a request.
-  return bound({ limit, threshold, grace, sources }) - (limit - left);
+    return Math.max(0, getBucketBound({ limit, burst, threshold, grace, sources, windows: 1 }) - exact);
+  // The maximum applies to any interval of one window's length, including the interval that ended when the
+  // exact count rejected a request.
+  return getWindowBound({ limit, threshold, grace, sources }) - (limit - left);
 }

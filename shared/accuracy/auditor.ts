@@ -1,19 +1,20 @@
 /**
- * The auditor of one rule: collects what all isolates saw of sampled keys, and compares it with an exact
- * count of the same requests. The caller stores the state and passes the time.
+ * The auditor of one rule measures its accuracy. It collects every isolate's observations of the sampled
+ * keys, and compares them with an exact count of the same requests. The caller persists the state and
+ * supplies the time.
  *
- *    reports ──▶ rows ──AUDIT_WAIT later, in order of time──▶ exact count ──end of window──▶ figures
+ *    reports ──▶ rows ──after AUDIT_WAIT, in chronological order──▶ exact count ──end of window──▶ totals
  *
- * If something is missing (a lost report, a key above the limits, the time before the first report), the key
- * is trusted again from a later time, and windows that began earlier are left out.
+ * Data can be missing: a report was lost, a key exceeded the size limits, or no report had arrived yet. The
+ * key's `trustedFrom` then moves forward, and windows that began earlier are excluded.
  *
- * Invariant: figures contain only windows that were observed completely. They may lack something, but what
- * they have is right.
+ * Invariant: the totals include only windows that were observed completely. They may be incomplete, but they
+ * are never wrong.
  */
-import { calendarWindowOf, gridAround } from "../calendar.ts";
-import { MESSAGE_LIFE_MAX } from "../owner/shares.ts";
+import { alignToWindow, getCalendarWindowByIndex } from "../calendar.ts";
+import { MESSAGE_AGE_MAX } from "../owner/leases.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
-import type { AccuracyFigures, DemandTold } from "../telemetry/live.ts";
+import type { AccuracyStats, DemandSummary } from "../telemetry/live.ts";
 import {
   after,
   type DurationMs,
@@ -22,25 +23,32 @@ import {
   earlier,
   later,
   NEVER,
-  type WindowGrid,
+  type WindowAlignment,
   windowEnd,
   windowStart,
 } from "../time.ts";
-import { type AuditedKey, type AuditedWindow, close, newKey, newWindow, replay } from "./audited-key.ts";
-import { Demands } from "./demand.ts";
-import { isOver, memoryOf } from "./replay.ts";
+import {
+  type AuditedKey,
+  type AuditedWindow,
+  closeWindow,
+  createAuditedKey,
+  createAuditedWindow,
+  replayWindow,
+} from "./audited-key.ts";
+import { DemandTracker } from "./demand.ts";
+import { getLookbackMs, isCountExpired } from "./replay.ts";
 import type { AccuracyReport, ObservedWindow } from "./report.ts";
-import { type AccuracyTotals, NO_TOTALS, together } from "./totals.ts";
+import { type AccuracyTotals, EMPTY_TOTALS, mergeTotals } from "./totals.ts";
 
 /**
- * Rows are replayed at this age. A pause, the life of a report and CLOCK_SKEW_MAX add up to 26 s, and the
- * next report says what was lost.
+ * Rows are replayed once they are this old. The reporting interval, a report's time to live and
+ * CLOCK_SKEW_MAX add up to 26 s, and the next report then states what was lost.
  */
 export const AUDIT_WAIT: DurationMs = durationMs(45_000);
 
 /**
- * Limits for sampled keys, rows and isolates: the state must fit into one value of 2 MB. Further keys are
- * left out.
+ * The maximum numbers of sampled keys, rows and isolates. The state must fit into one stored value of 2 MB.
+ * Additional keys are skipped.
  */
 export const AUDIT_KEYS_MAX = 2_048;
 export const AUDIT_ROWS_MAX = 16_384;
@@ -57,24 +65,24 @@ export interface AuditState {
   readonly policy: RulePolicy;
   readonly stepMs: DurationMs;
   totals: AccuracyTotals;
-  /** New keys are trusted from this time on. */
+  /** The initial `trustedFrom` of new keys: their observations are complete from this time on. */
   trustedFrom: EpochMs;
   sourcesNumbered: number;
   readonly sources: Map<string, KnownSource>;
   readonly keys: Map<string, AuditedKey>;
-  readonly demands: Demands;
+  readonly demands: DemandTracker;
 }
 
 export class Auditor {
   #state: AuditState | undefined;
-  #rows = 0;
+  #rowCount = 0;
   /** The next time at which a row can be replayed or a window can end. */
   #nextAt = Number.POSITIVE_INFINITY;
 
   constructor(state?: AuditState) {
     this.#state = state;
     for (const key of state?.keys.values() ?? [])
-      for (const { rows } of key.windows.values()) this.#rows += rows.length;
+      for (const { rows } of key.windows.values()) this.#rowCount += rows.length;
     if (state !== undefined) this.#nextAt = NEVER;
   }
 
@@ -82,24 +90,24 @@ export class Auditor {
     return this.#state;
   }
 
-  /** True for a repeated report. */
-  knows({ source, seq }: Pick<AccuracyReport, "source" | "seq">): boolean {
+  /** Returns true if the report has already been received. */
+  isDuplicate({ source, seq }: Pick<AccuracyReport, "source" | "seq">): boolean {
     return seq <= (this.#state?.sources.get(source)?.seq ?? 0);
   }
 
-  /** Takes a report. A repeated one changes nothing. */
-  take(report: AccuracyReport, now: EpochMs): void {
-    if (this.knows(report)) return;
-    const state = this.#stateFor(report, now);
-    const source = this.#sourceOf(state, report, now);
-    if (report.lostUntil !== undefined) this.#distrust(state, report.lostUntil);
-    for (const window of report.windows) this.#add(state, source.number, window, now);
-    // At the limit, look for finished keys at once to make room.
+  /** Adds a report. Duplicates are ignored. */
+  addReport(report: AccuracyReport, now: EpochMs): void {
+    if (this.isDuplicate(report)) return;
+    const state = this.#ensureState(report, now);
+    const source = this.#registerSource(state, report, now);
+    if (report.lostUntil !== undefined) this.#markIncomplete(state, report.lostUntil);
+    for (const window of report.windows) this.#addWindow(state, source.number, window, now);
+    // At the key limit, search for evictable keys immediately.
     if (state.keys.size >= AUDIT_KEYS_MAX) this.#nextAt = NEVER;
     this.advance(now);
   }
 
-  /** Replays rows and ends windows that are old enough. */
+  /** Replays the rows and closes the windows that are old enough. */
   advance(now: EpochMs): void {
     const state = this.#state;
     if (state === undefined || now < this.#nextAt) return;
@@ -107,42 +115,43 @@ export class Auditor {
     this.#nextAt = Number.POSITIVE_INFINITY;
     for (const [tag, key] of state.keys) {
       this.#replay(state, tag, key, horizon);
-      if (key.windows.size === 0 && this.#isForgotten(state, key, horizon)) state.keys.delete(tag);
+      if (key.windows.size === 0 && this.#canEvict(state, key, horizon)) state.keys.delete(tag);
     }
   }
 
-  /** The rule's accuracy; `undefined` before the first report. */
-  figures(now: EpochMs): AccuracyFigures | undefined {
+  /** Returns the rule's accuracy, or `undefined` before the first report. */
+  getAccuracy(now: EpochMs): AccuracyStats | undefined {
     this.advance(now);
     const state = this.#state;
     return state && { rule: state.policy.name, ...state.totals };
   }
 
   /**
-   * How much clients asked for. Left out for token buckets: a single number does not tell how full a bucket
-   * of another size would have been.
+   * Returns the peak demand of the sampled clients. Token buckets have none, because a single number cannot
+   * show how full a bucket of another size would have been.
    */
-  demand(now: EpochMs): DemandTold | undefined {
-    return this.#state?.policy.algorithm === "token-bucket" ? undefined : this.#state?.demands.told(now);
+  getDemand(now: EpochMs): DemandSummary | undefined {
+    return this.#state?.policy.algorithm === "token-bucket" ? undefined : this.#state?.demands.summarize(now);
   }
 
-  #stateFor({ rule, stepMs }: AccuracyReport, now: EpochMs): AuditState {
-    // A rule keeps its auditor when it is edited. Decisions under the old limit say nothing about the new one.
-    if (this.#state !== undefined && !decidesAlike(this.#state.policy, rule)) this.#state = undefined;
+  #ensureState({ rule, stepMs }: AccuracyReport, now: EpochMs): AuditState {
+    // An edited rule keeps its auditor. Decisions under the old limit are irrelevant to the new limit, so
+    // reset.
+    if (this.#state !== undefined && !hasSameLimits(this.#state.policy, rule)) this.#state = undefined;
     this.#state ??= {
       policy: rule,
       stepMs,
-      totals: NO_TOTALS,
+      totals: EMPTY_TOTALS,
       trustedFrom: now,
       sourcesNumbered: 0,
       sources: new Map(),
       keys: new Map(),
-      demands: new Demands(),
+      demands: new DemandTracker(),
     };
     return this.#state;
   }
 
-  #sourceOf(state: AuditState, { source, seq }: AccuracyReport, now: EpochMs): KnownSource {
+  #registerSource(state: AuditState, { source, seq }: AccuracyReport, now: EpochMs): KnownSource {
     const known = state.sources.get(source);
     if (known !== undefined) {
       known.seq = seq;
@@ -150,44 +159,49 @@ export class Auditor {
       return known;
     }
     state.sourcesNumbered += 1;
-    const fresh = { number: state.sourcesNumbered, seq, seenAt: now };
-    state.sources.set(source, fresh);
+    const created = { number: state.sourcesNumbered, seq, seenAt: now };
+    state.sources.set(source, created);
     for (const [id, { seenAt }] of state.sources) {
       if (state.sources.size <= AUDIT_SOURCES_MAX) break;
-      // Forgetting an isolate that can still repeat a report would count that report twice.
-      if (after(seenAt, MESSAGE_LIFE_MAX) <= now) state.sources.delete(id);
+      // Keep an isolate that may still retry a report. Otherwise that report would be counted twice.
+      if (after(seenAt, MESSAGE_AGE_MAX) <= now) state.sources.delete(id);
     }
-    return fresh;
+    return created;
   }
 
-  /** Observations before this time may be incomplete. */
-  #distrust(state: AuditState, until: EpochMs): void {
+  /** Records that observations before `until` may be incomplete. */
+  #markIncomplete(state: AuditState, until: EpochMs): void {
     state.trustedFrom = later(state.trustedFrom, until);
     for (const key of state.keys.values()) key.trustedFrom = later(key.trustedFrom, until);
   }
 
-  #add(state: AuditState, source: number, seen: ObservedWindow, now: EpochMs): void {
-    const key = this.#keyOf(state, seen, now);
+  #addWindow(state: AuditState, source: number, observed: ObservedWindow, now: EpochMs): void {
+    const key = this.#ensureKey(state, observed, now);
     if (key === undefined) return;
-    const grid = gridOf(state, key, seen.window);
-    const { rows, complete } = seen;
-    const start = windowStart(grid, seen.window);
+    const grid = getKeyAlignment(state, key, observed.window);
+    const { rows, complete } = observed;
+    const start = windowStart(grid, observed.window);
     const horizon = after(now, durationMs(-AUDIT_WAIT));
-    // Later rows of that time may have been replayed already.
+    // A row is late if rows with a later time may already have been replayed.
     const isLate = rows.some(([step]) => after(start, durationMs(step * state.stepMs)) < horizon);
-    const fits = this.#rows + rows.length <= AUDIT_ROWS_MAX;
-    if (isLate || !complete || !fits) key.trustedFrom = later(key.trustedFrom, windowEnd(grid, seen.window));
-    if (windowEnd(grid, seen.window) <= horizon) return;
-    const window = key.windows.get(seen.window) ?? newWindow();
-    key.windows.set(seen.window, window);
+    const fits = this.#rowCount + rows.length <= AUDIT_ROWS_MAX;
+    if (isLate || !complete || !fits)
+      key.trustedFrom = later(key.trustedFrom, windowEnd(grid, observed.window));
+    if (windowEnd(grid, observed.window) <= horizon) return;
+    const window = key.windows.get(observed.window) ?? createAuditedWindow();
+    key.windows.set(observed.window, window);
     window.sources.add(source);
     this.#nextAt = Math.min(this.#nextAt, after(start, AUDIT_WAIT));
     if (isLate || !fits) return;
     window.rows.push(...rows);
-    this.#rows += rows.length;
+    this.#rowCount += rows.length;
   }
 
-  #keyOf(state: AuditState, { key: tag, offsetMs }: ObservedWindow, now: EpochMs): AuditedKey | undefined {
+  #ensureKey(
+    state: AuditState,
+    { key: tag, offsetMs }: ObservedWindow,
+    now: EpochMs,
+  ): AuditedKey | undefined {
     const known = state.keys.get(tag);
     if (known !== undefined) return known;
     if (state.keys.size >= AUDIT_KEYS_MAX) {
@@ -195,34 +209,34 @@ export class Auditor {
       state.trustedFrom = later(state.trustedFrom, now);
       return undefined;
     }
-    const fresh = newKey(offsetMs, state.trustedFrom);
-    state.keys.set(tag, fresh);
-    return fresh;
+    const created = createAuditedKey(offsetMs, state.trustedFrom);
+    state.keys.set(tag, created);
+    return created;
   }
 
   /**
-   * Replays a key's rows from before the horizon, in order of time, and ends the windows that were over by
-   * then.
+   * Replays a key's rows from before the horizon in chronological order, and closes the windows that had
+   * ended by then.
    */
   #replay(state: AuditState, tag: string, key: AuditedKey, horizon: EpochMs): void {
     const { policy, stepMs } = state;
     for (const index of [...key.windows.keys()].sort((a, b) => a - b)) {
-      const grid = gridOf(state, key, index);
+      const grid = getKeyAlignment(state, key, index);
       const keyPolicy = { ...policy, grid };
       const window = key.windows.get(index) as AuditedWindow;
       const start = windowStart(grid, index);
       const hasEnded = windowEnd(grid, index) <= horizon;
-      const ripe = hasEnded ? Number.POSITIVE_INFINITY : Math.floor((horizon - start) / stepMs);
-      const rows = window.rows.filter(([step]) => step < ripe);
+      const cutoffStep = hasEnded ? Number.POSITIVE_INFINITY : Math.floor((horizon - start) / stepMs);
+      const rows = window.rows.filter(([step]) => step < cutoffStep);
       if (rows.length > 0) {
-        window.rows = window.rows.filter(([step]) => step >= ripe);
-        this.#rows -= rows.length;
+        window.rows = window.rows.filter(([step]) => step >= cutoffStep);
+        this.#rowCount -= rows.length;
       }
-      const wanted = replay(keyPolicy, stepMs, key, window, start, rows);
-      state.demands.note(tag, wanted, earlier(horizon, windowEnd(grid, index)));
+      const peakDemand = replayWindow(keyPolicy, stepMs, key, window, start, rows);
+      state.demands.record(tag, peakDemand, earlier(horizon, windowEnd(grid, index)));
       if (hasEnded) {
-        const figures = close(keyPolicy, key, index, window);
-        if (figures !== undefined) state.totals = together(state.totals, figures);
+        const totals = closeWindow(keyPolicy, key, index, window);
+        if (totals !== undefined) state.totals = mergeTotals(state.totals, totals);
         key.windows.delete(index);
       } else {
         const next = window.rows.length > 0 ? after(later(horizon, start), stepMs) : windowEnd(grid, index);
@@ -231,22 +245,22 @@ export class Auditor {
     }
   }
 
-  /** True if forgetting the key would change no later figure. */
-  #isForgotten({ policy, stepMs }: AuditState, key: AuditedKey, horizon: EpochMs): boolean {
+  /** Returns true if evicting the key would not change any future totals. */
+  #canEvict({ policy, stepMs }: AuditState, key: AuditedKey, horizon: EpochMs): boolean {
     const grid = { ...policy.grid, offsetMs: key.offsetMs };
-    const isTrusted = after(key.trustedFrom, memoryOf(policy)) <= horizon;
-    return isTrusted && isOver({ ...policy, grid }, key.actual, after(horizon, durationMs(-stepMs)));
+    const isTrusted = after(key.trustedFrom, getLookbackMs(policy)) <= horizon;
+    return isTrusted && isCountExpired({ ...policy, grid }, key.actual, after(horizon, durationMs(-stepMs)));
   }
 }
 
 /**
- * The key's window grid. For calendar windows, whose lengths differ, only the window with this index is
- * correct.
+ * Returns the key's window alignment. Calendar windows differ in length, so for them the result is valid only
+ * for the window with this index.
  */
-const gridOf = ({ policy }: AuditState, { offsetMs }: AuditedKey, index: number): WindowGrid =>
+const getKeyAlignment = ({ policy }: AuditState, { offsetMs }: AuditedKey, index: number): WindowAlignment =>
   policy.calendar === undefined
     ? { lengthMs: policy.grid.lengthMs, offsetMs }
-    : gridAround(calendarWindowOf(policy.calendar, index));
+    : alignToWindow(getCalendarWindowByIndex(policy.calendar, index));
 
-const decidesAlike = (a: RulePolicy, b: RulePolicy): boolean =>
+const hasSameLimits = (a: RulePolicy, b: RulePolicy): boolean =>
   a.limit === b.limit && a.none === b.none && a.burst === b.burst && a.blockForMs === b.blockForMs;

@@ -1,25 +1,26 @@
 /**
- * Chooses the keys that are also counted exactly. All isolates of a deployment choose the same ones, from the
- * key's tag and a secret seed, so clients cannot find out whether they are in the sample.
+ * Selects the keys that are also counted exactly, to measure accuracy. The selection depends on the key's tag
+ * and a secret seed. All isolates of a deployment therefore select the same keys, and clients cannot find out
+ * whether they are in the sample.
  */
 
-/** The share of sampled keys. One in a hundred is enough for reliable figures and costs almost nothing. */
-export const SAMPLED_SHARE = 0.01;
+/** The fraction of keys that are sampled. 1 % gives reliable statistics and costs almost nothing. */
+export const AUDIT_SAMPLE_RATE = 0.01;
 
 export class KeySample {
   readonly #seedHi: number;
   readonly #seedLo: number;
   /** A key is sampled if its mixed tag, as an unsigned 32-bit number, is below this. */
-  readonly #below: number;
+  readonly #cutoff: number;
 
   /**
-   * @param seed at least two secret 32-bit words
-   * @param share from 0 to 1
+   * @param seed at least two secret 32-bit integers
+   * @param sampleRate from 0 to 1
    */
-  constructor(seed: Readonly<ArrayLike<number>>, share: number = SAMPLED_SHARE) {
+  constructor(seed: Readonly<ArrayLike<number>>, sampleRate: number = AUDIT_SAMPLE_RATE) {
     this.#seedHi = (seed[0] ?? 0) | 0;
     this.#seedLo = (seed[1] ?? 0) | 0;
-    this.#below = Math.round(share * 2 ** 32);
+    this.#cutoff = Math.round(sampleRate * 2 ** 32);
   }
 
   /**
@@ -28,6 +29,6 @@ export class KeySample {
    */
   has(hi: number, lo: number): boolean {
     const x = Math.imul(hi ^ this.#seedHi, 0x85ebca6b);
-    return Math.imul(x ^ (x >>> 15) ^ lo ^ this.#seedLo, 0xc2b2ae35) >>> 0 < this.#below;
+    return Math.imul(x ^ (x >>> 15) ^ lo ^ this.#seedLo, 0xc2b2ae35) >>> 0 < this.#cutoff;
   }
 }

@@ -1,19 +1,18 @@
 /**
- * Observations of sampled keys at one isolate, until an auditor has them. Each rule has one report out at a time, which is repeated byte
- * for byte until it is confirmed.
+ * Buffers one isolate's observations of sampled keys until an auditor has received them. Each rule has at
+ * most one report in flight, which is retried byte for byte until it is acknowledged.
  *
- *    note ──▶ open windows ──take──▶ report ──acknowledged──▶ gone
- *                                       └──after OBSERVED_LIFE──▶ given up: the next report says what is missing
+ *    record ──▶ open windows ──takeReport──▶ report ──onAcknowledged──▶ deleted
+ *                                               └──after OBSERVED_TTL──▶ dropped: the next report flags the gap
  *
- * Memory is bounded. If there is too much, whole windows of a key are left out and marked as incomplete, so that a figure may be missing
- * but is never wrong.
+ * Memory is bounded. On overflow, whole windows of a key are dropped and marked as incomplete, so a result
+ * may be missing but is never wrong.
  */
-import type { Judged } from "../isolate/notes.ts";
+import type { AuditSample } from "../isolate/sample-buffer.ts";
 import { hex32 } from "../keys/hash.ts";
-import { gridOf } from "../rules/grid.ts";
-
-import { policyOf } from "../rules/policy.ts";
+import { buildPolicy } from "../rules/policy.ts";
 import type { Rule } from "../rules/rule.ts";
+import { getWindowAlignment } from "../rules/window-alignment.ts";
 import {
   after,
   type DurationMs,
@@ -28,24 +27,30 @@ import {
 import { encodeReport, type ObservedRow, type ObservedWindow } from "./report.ts";
 
 /**
- * Requests of a sampled key are summed up in steps of W/L, the time in which a unit comes back, within these bounds. With longer steps the
- * exact count would not know when there was room; with shorter ones each request would need a row.
+ * Requests of a sampled key are aggregated in steps of window / limit, the time in which one unit of quota is
+ * restored. These constants clamp the step. With longer steps, the exact count could not determine when quota
+ * was available. With shorter steps, each request would need its own row.
  */
 export const OBSERVED_STEP_MIN: DurationMs = durationMs(100);
 export const OBSERVED_STEP_MAX: DurationMs = durationMs(1_000);
 
-/** The most rows, about 100 bytes each, and windows, about 300 bytes each, between two reports. */
+/**
+ * The maximum numbers of rows (about 100 bytes each) and windows (about 300 bytes each) between two reports.
+ */
 export const OBSERVED_ROWS_MAX = 2_048;
 export const OBSERVED_WINDOWS_MAX = 1_024;
 
-/** How long an isolate collects observations. Each rule with some costs one call then. */
-export const OBSERVE_PAUSE: DurationMs = durationMs(5_000);
+/**
+ * How long an isolate collects observations before it reports them. Each rule with observations then costs
+ * one call.
+ */
+export const OBSERVE_INTERVAL: DurationMs = durationMs(5_000);
 
-/** An unconfirmed report is given up after this time. The next one says what is missing. */
-export const OBSERVED_LIFE: DurationMs = durationMs(20_000);
+/** An unacknowledged report is dropped after this time. The next report states which period is missing. */
+export const OBSERVED_TTL: DurationMs = durationMs(20_000);
 
-/** The length of a step under a rule. */
-export const stepOf = ({ window, limit }: Pick<Rule, "window" | "limit">): DurationMs =>
+/** Returns the step length for a rule. */
+export const getStepMs = ({ window, limit }: Pick<Rule, "window" | "limit">): DurationMs =>
   durationMs(Math.max(OBSERVED_STEP_MIN, Math.min(OBSERVED_STEP_MAX, Math.floor(window / limit))));
 
 /** One key in one window. */
@@ -55,8 +60,8 @@ interface OpenWindow extends Omit<ObservedWindow, "rows" | "complete"> {
   readonly rows: Map<string, [number, number, number, number, number]>;
 }
 
-/** The observations for one rule's auditor. */
-interface Desk {
+/** The buffered observations for one rule's auditor. `flight` is the report that awaits acknowledgement. */
+interface RuleBuffer {
   readonly open: Map<string, OpenWindow>;
   seq: number;
   flight: { readonly bytes: Uint8Array; readonly madeAt: EpochMs; readonly lostUntil: EpochMs } | undefined;
@@ -66,124 +71,135 @@ interface Desk {
 export class Observations {
   readonly #source: string;
   readonly #rules: readonly Rule[];
-  readonly #desks: readonly Desk[];
-  #rows = 0;
-  #windows = 0;
+  readonly #buffers: readonly RuleBuffer[];
+  #rowCount = 0;
+  #windowCount = 0;
 
   /** @param source the isolate's id */
   constructor(source: string, rules: readonly Rule[]) {
     this.#source = source;
     this.#rules = rules;
-    this.#desks = rules.map(() => ({ open: new Map(), seq: 0, flight: undefined, lostUntil: NEVER }));
+    this.#buffers = rules.map(() => ({ open: new Map(), seq: 0, flight: undefined, lostUntil: NEVER }));
   }
 
-  /** Notes the outcome of a request. */
-  note({ ruleIndex, hi, lo, at, cost, outcome, byHand }: Judged): void {
+  /** Records the outcome of a request. */
+  record({ ruleIndex, hi, lo, at, cost, outcome, byHand }: AuditSample): void {
     const rule = this.#rules[ruleIndex];
-    const desk = this.#desks[ruleIndex];
-    // An auditor replays requests under one limit, the rule's own.
-    if (rule === undefined || desk === undefined || rule.sharesId === true) return;
-    const grid = gridOf(rule, lo, at);
+    const buffer = this.#buffers[ruleIndex];
+    // An auditor replays requests under a single limit, which is the rule's own.
+    if (rule === undefined || buffer === undefined || rule.sharesId === true) return;
+    const grid = getWindowAlignment(rule, lo, at);
     const window = windowAt(grid, at);
-    const open = this.#open(desk, hex32(hi) + hex32(lo), grid.offsetMs, window);
+    const open = this.#ensureWindow(buffer, hex32(hi) + hex32(lo), grid.offsetMs, window);
     if (open === undefined) {
-      desk.lostUntil = later(desk.lostUntil, windowEnd(grid, window));
+      buffer.lostUntil = later(buffer.lostUntil, windowEnd(grid, window));
       return;
     }
-    if (byHand) this.#spoil(open);
+    if (byHand) this.#markIncomplete(open);
     if (!open.complete) return;
-    const stepMs = stepOf(rule);
-    const last = Math.ceil(grid.lengthMs / stepMs) - 1;
-    const step = Math.min(last, Math.max(0, Math.floor((at - windowStart(grid, window)) / stepMs)));
-    const name = `${step} ${cost}`;
-    let row = open.rows.get(name);
+    const stepMs = getStepMs(rule);
+    const lastStep = Math.ceil(grid.lengthMs / stepMs) - 1;
+    const step = Math.min(lastStep, Math.max(0, Math.floor((at - windowStart(grid, window)) / stepMs)));
+    const id = `${step} ${cost}`;
+    let row = open.rows.get(id);
     if (row === undefined) {
-      if (this.#rows >= OBSERVED_ROWS_MAX) {
-        this.#spoil(open);
+      if (this.#rowCount >= OBSERVED_ROWS_MAX) {
+        this.#markIncomplete(open);
         return;
       }
       row = [step, cost, 0, 0, 0];
-      open.rows.set(name, row);
-      this.#rows += 1;
+      open.rows.set(id, row);
+      this.#rowCount += 1;
     }
     if (outcome === "denied") row[3] += 1;
     else row[2] += 1;
     if (outcome === "unowned") row[4] += 1;
   }
 
-  #open(desk: Desk, key: string, offsetMs: DurationMs, window: number): OpenWindow | undefined {
-    const name = `${key} ${window}`;
-    const known = desk.open.get(name);
+  #ensureWindow(
+    buffer: RuleBuffer,
+    key: string,
+    offsetMs: DurationMs,
+    window: number,
+  ): OpenWindow | undefined {
+    const id = `${key} ${window}`;
+    const known = buffer.open.get(id);
     if (known !== undefined) return known;
-    if (this.#windows >= OBSERVED_WINDOWS_MAX) return undefined;
-    this.#windows += 1;
+    if (this.#windowCount >= OBSERVED_WINDOWS_MAX) return undefined;
+    this.#windowCount += 1;
     const open: OpenWindow = { key, offsetMs, window, complete: true, rows: new Map() };
-    desk.open.set(name, open);
+    buffer.open.set(id, open);
     return open;
   }
 
   /** Marks a key's window as incomplete, and drops its rows. */
-  #spoil(open: OpenWindow): void {
+  #markIncomplete(open: OpenWindow): void {
     open.complete = false;
-    this.#rows -= open.rows.size;
+    this.#rowCount -= open.rows.size;
     open.rows.clear();
   }
 
   /** Returns the indexes of rules with something to report. */
-  due(now: EpochMs): readonly number[] {
-    return this.#desks.flatMap((desk, ruleIndex) => {
-      this.#expire(desk, now);
-      return desk.flight !== undefined || desk.open.size > 0 || desk.lostUntil !== NEVER ? [ruleIndex] : [];
+  getDueRules(now: EpochMs): readonly number[] {
+    return this.#buffers.flatMap((buffer, ruleIndex) => {
+      this.#expire(buffer, now);
+      return buffer.flight !== undefined || buffer.open.size > 0 || buffer.lostUntil !== NEVER
+        ? [ruleIndex]
+        : [];
     });
   }
 
-  /** Returns the report that is out, or else a new one with all open windows; `undefined` if there are none. */
-  take(ruleIndex: number, now: EpochMs): Uint8Array | undefined {
-    const desk = this.#desks[ruleIndex];
+  /**
+   * Returns the report in flight, or else a new report with all open windows. Returns `undefined` if there is
+   * nothing to report.
+   */
+  takeReport(ruleIndex: number, now: EpochMs): Uint8Array | undefined {
+    const buffer = this.#buffers[ruleIndex];
     const rule = this.#rules[ruleIndex];
-    if (desk === undefined || rule === undefined) return undefined;
-    this.#expire(desk, now);
-    if (desk.flight !== undefined) return desk.flight.bytes;
-    if (desk.open.size === 0 && desk.lostUntil === NEVER) return undefined;
-    const windows = Array.from(desk.open.values(), (open) => ({ ...open, rows: rowsOf(open) }));
-    desk.seq += 1;
+    if (buffer === undefined || rule === undefined) return undefined;
+    this.#expire(buffer, now);
+    if (buffer.flight !== undefined) return buffer.flight.bytes;
+    if (buffer.open.size === 0 && buffer.lostUntil === NEVER) return undefined;
+    const windows = Array.from(buffer.open.values(), (open) => ({ ...open, rows: listRows(open) }));
+    buffer.seq += 1;
     const bytes = encodeReport({
       source: this.#source,
-      seq: desk.seq,
-      rule: policyOf(rule, { lengthMs: rule.window, offsetMs: durationMs(0) }),
-      stepMs: stepOf(rule),
+      seq: buffer.seq,
+      rule: buildPolicy(rule, { lengthMs: rule.window, offsetMs: durationMs(0) }),
+      stepMs: getStepMs(rule),
       windows,
-      ...(desk.lostUntil !== NEVER && { lostUntil: desk.lostUntil }),
+      ...(buffer.lostUntil !== NEVER && { lostUntil: buffer.lostUntil }),
     });
-    desk.flight = { bytes, madeAt: now, lostUntil: desk.lostUntil };
-    desk.lostUntil = NEVER;
-    for (const open of desk.open.values()) this.#rows -= open.rows.size;
-    this.#windows -= desk.open.size;
-    desk.open.clear();
+    buffer.flight = { bytes, madeAt: now, lostUntil: buffer.lostUntil };
+    buffer.lostUntil = NEVER;
+    for (const open of buffer.open.values()) this.#rowCount -= open.rows.size;
+    this.#windowCount -= buffer.open.size;
+    buffer.open.clear();
     return bytes;
   }
 
-  /** The auditor has confirmed a report. */
-  acknowledged(ruleIndex: number, bytes: Uint8Array): void {
-    const desk = this.#desks[ruleIndex];
-    if (desk?.flight?.bytes === bytes) desk.flight = undefined;
+  /** Called when the auditor has acknowledged a report. */
+  onAcknowledged(ruleIndex: number, bytes: Uint8Array): void {
+    const buffer = this.#buffers[ruleIndex];
+    if (buffer?.flight?.bytes === bytes) buffer.flight = undefined;
   }
 
-  /** The auditor cannot read a report. */
-  refused(ruleIndex: number, bytes: Uint8Array, now: EpochMs): void {
-    const desk = this.#desks[ruleIndex];
-    if (desk?.flight?.bytes === bytes) this.#lose(desk, now);
+  /** Called when the auditor cannot decode a report. */
+  onRefused(ruleIndex: number, bytes: Uint8Array, now: EpochMs): void {
+    const buffer = this.#buffers[ruleIndex];
+    if (buffer?.flight?.bytes === bytes) this.#dropReport(buffer, now);
   }
 
-  #expire(desk: Desk, now: EpochMs): void {
-    if (desk.flight !== undefined && after(desk.flight.madeAt, OBSERVED_LIFE) <= now) this.#lose(desk, now);
+  #expire(buffer: RuleBuffer, now: EpochMs): void {
+    if (buffer.flight !== undefined && after(buffer.flight.madeAt, OBSERVED_TTL) <= now)
+      this.#dropReport(buffer, now);
   }
 
-  #lose(desk: Desk, now: EpochMs): void {
-    const told = desk.flight?.lostUntil ?? NEVER;
-    desk.flight = undefined;
-    desk.lostUntil = later(later(desk.lostUntil, told), now);
+  #dropReport(buffer: RuleBuffer, now: EpochMs): void {
+    const reportedLostUntil = buffer.flight?.lostUntil ?? NEVER;
+    buffer.flight = undefined;
+    buffer.lostUntil = later(later(buffer.lostUntil, reportedLostUntil), now);
   }
 }
 
-const rowsOf = ({ rows }: OpenWindow): readonly ObservedRow[] => [...rows.values()];
+const listRows = ({ rows }: OpenWindow): readonly ObservedRow[] => [...rows.values()];

@@ -1,29 +1,32 @@
 /**
- * An exact count of one key: what a limiter in a single place would have done with the same requests. The
- * count uses the owners' algorithms, without loans and silent credit.
+ * An exact count of one key: what a centralized limiter would have done with the same requests. The count
+ * uses the owners' algorithms, without leases or local allowances.
  *
- * Only the step in which a request was decided is known, not the order within a step, nor which quota had
- * come back by then. In doubt the limiter is taken to be right: the measured error may be too small, never
- * too large.
+ * Only the step in which a request was decided is known. The order within a step is unknown, and so is the
+ * quota that had been restored by then. Ambiguous cases are resolved in the limiter's favour, so the measured
+ * error may be too small but is never too large.
  */
 
-import { algorithmOf } from "../owner/algorithms.ts";
+import { getAlgorithm } from "../owner/algorithms.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
-import { capacity } from "../rules/capacity.ts";
+import { getCapacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 
-/** Slots that an exact count remembers. Further ones are merged, which shifts at most 1/32 of the limit. */
+/**
+ * The maximum number of slots in an exact count. Extra slots are merged, which shifts at most 1/32 of the
+ * limit.
+ */
 export const AUDIT_SLOTS_MAX = 32;
 
 export interface AuditCount {
-  /** Admitted cost by time. Only the rule's algorithm reads it. */
+  /** The allowed cost over time. Only the rule's algorithm interprets it. */
   readonly slots: Spending[];
-  /** The end of a penalty (`block_for`). */
+  /** The end of an automatic ban (`block_for`). */
   penaltyUntil: EpochMs;
 }
 
-/** Requests of equal cost within one step, all admitted or all denied by the limiter. */
+/** Requests of equal cost within one step, which the limiter either all allowed or all rejected. */
 export interface RequestBatch {
   /** The start of the step. */
   readonly at: EpochMs;
@@ -33,55 +36,69 @@ export interface RequestBatch {
   readonly wasAdmitted: boolean;
 }
 
-export const emptyCount = (): AuditCount => ({ slots: [], penaltyUntil: NEVER });
-export const copyOf = ({ slots, penaltyUntil }: AuditCount): AuditCount => ({
+export const createAuditCount = (): AuditCount => ({ slots: [], penaltyUntil: NEVER });
+export const cloneAuditCount = ({ slots, penaltyUntil }: AuditCount): AuditCount => ({
   slots: [...slots],
   penaltyUntil,
 });
 
 /**
- * Counts some of these requests as admitted. If the others were denied because the limit was used up, the
- * rule's penalty begins.
+ * Counts `admitted` requests of the batch as allowed. If the others were rejected because the quota was
+ * exhausted, the rule's automatic ban begins.
  */
-export function note(policy: RulePolicy, count: AuditCount, alike: RequestBatch, admitted: number): void {
+export function recordBatch(
+  policy: RulePolicy,
+  count: AuditCount,
+  batch: RequestBatch,
+  admitted: number,
+): void {
   const { slots } = count;
-  const { at, cost, requests } = alike;
-  const { earliest } = timesOf(policy, alike);
-  const algorithm = algorithmOf(policy);
+  const { at, cost, requests } = batch;
+  const { earliest } = getTimeRange(policy, batch);
+  const algorithm = getAlgorithm(policy);
   if (admitted > 0) {
     algorithm.add(slots, { at, cost: admitted * cost }, policy, earliest);
     algorithm.shrink(slots, AUDIT_SLOTS_MAX, policy);
   }
   const { blockForMs } = policy;
   if (blockForMs === undefined || admitted === requests || count.penaltyUntil > at) return;
-  if (leftAt(policy, slots, earliest) < 1) count.penaltyUntil = after(at, blockForMs);
+  if (getRemainingAt(policy, slots, earliest) < 1) count.penaltyUntil = after(at, blockForMs);
 }
 
-/** Counts all these requests, denied or not. Returns the demand within the current window. */
-export function want(policy: RulePolicy, count: AuditCount, alike: RequestBatch): number {
-  note(policy, count, alike, alike.requests);
-  return algorithmOf(policy).counted(count.slots, [], policy, timesOf(policy, alike).latest);
+/**
+ * Counts all requests of the batch, whether rejected or not. Returns the demand within the current window.
+ */
+export function recordDemand(policy: RulePolicy, count: AuditCount, batch: RequestBatch): number {
+  recordBatch(policy, count, batch, batch.requests);
+  return getAlgorithm(policy).count(count.slots, [], policy, getTimeRange(policy, batch).latest);
 }
 
-/** How many of these requests the exact count admits, and what then remains of the limit. */
+/**
+ * Applies the batch to the exact count. Returns how many requests it allows, and the quota that then remains.
+ */
 export function admitExactly(
   policy: RulePolicy,
   count: AuditCount,
-  alike: RequestBatch,
+  batch: RequestBatch,
 ): { readonly admitted: number; readonly left: number } {
-  const { cost, requests, wasAdmitted } = alike;
-  const { earliest, latest } = timesOf(policy, alike);
+  const { cost, requests, wasAdmitted } = batch;
+  const { earliest, latest } = getTimeRange(policy, batch);
   // The earliest part of a merged slot may have expired long before its last one.
-  const early = count.slots.map((slot) => ({ ...slot, at: after(slot.at, durationMs(-(slot.spanMs ?? 0))) }));
-  const left = wasAdmitted ? leftAt(policy, early, latest) : leftAt(policy, count.slots, earliest);
-  const fitting = Math.min(requests, Math.max(0, Math.floor(left / cost)));
-  const admitted = isBarred(policy, count, alike) ? 0 : fitting;
-  note(policy, count, alike, admitted);
-  return { admitted, left: Math.max(0, left - admitted * cost) };
+  const backdated = count.slots.map((slot) => ({
+    ...slot,
+    at: after(slot.at, durationMs(-(slot.spanMs ?? 0))),
+  }));
+  const remaining = wasAdmitted
+    ? getRemainingAt(policy, backdated, latest)
+    : getRemainingAt(policy, count.slots, earliest);
+  const fitting = Math.min(requests, Math.max(0, Math.floor(remaining / cost)));
+  const admitted = isBanned(policy, count, batch) ? 0 : fitting;
+  recordBatch(policy, count, batch, admitted);
+  return { admitted, left: Math.max(0, remaining - admitted * cost) };
 }
 
-/** A penalty begins and ends somewhere within a step. */
-function isBarred(
+/** Returns true if a ban covers the batch. A ban begins and ends at an unknown moment within a step. */
+function isBanned(
   { blockForMs = durationMs(0) }: RulePolicy,
   { penaltyUntil }: AuditCount,
   { at, stepMs, wasAdmitted }: RequestBatch,
@@ -90,14 +107,14 @@ function isBarred(
   return penaltyUntil >= after(at, stepMs) && after(penaltyUntil, durationMs(-blockForMs)) < at;
 }
 
-const leftAt = (policy: RulePolicy, slots: readonly Spending[], at: EpochMs): number =>
-  capacity(policy) - algorithmOf(policy).counted(slots, [], policy, at);
+const getRemainingAt = (policy: RulePolicy, slots: readonly Spending[], at: EpochMs): number =>
+  getCapacity(policy) - getAlgorithm(policy).count(slots, [], policy, at);
 
 /**
- * Quota that was back at the earliest time was certainly available to the step's requests. Quota that was not
- * back at the latest time certainly was not. In fixed windows nothing comes back during a step.
+ * Quota that was restored by `earliest` was certainly available to the step's requests. Quota that was not
+ * restored by `latest` certainly was not. Fixed windows restore no quota during a step.
  */
-const timesOf = (
+const getTimeRange = (
   { algorithm }: RulePolicy,
   { at, stepMs }: RequestBatch,
 ): { readonly earliest: EpochMs; readonly latest: EpochMs } =>
@@ -105,17 +122,20 @@ const timesOf = (
     ? { earliest: at, latest: at }
     : { earliest: after(at, durationMs(-stepMs)), latest: after(at, durationMs(stepMs - 1)) };
 
-/** True if from then on the count gives the same results as an empty one. */
-export const isOver = (policy: RulePolicy, { slots, penaltyUntil }: AuditCount, at: EpochMs): boolean =>
-  penaltyUntil <= at && algorithmOf(policy).fallsTo(0, slots, [], policy, at) <= at;
+/** Returns true if, from `at` on, the count gives the same results as an empty one. */
+export const isCountExpired = (
+  policy: RulePolicy,
+  { slots, penaltyUntil }: AuditCount,
+  at: EpochMs,
+): boolean => penaltyUntil <= at && getAlgorithm(policy).whenAtMost(0, slots, [], policy, at) <= at;
 
 /**
- * How long earlier requests affect later decisions. A window is judged only if that whole time before it was
- * observed.
+ * Returns how long earlier requests affect later decisions. A window is evaluated only if this whole period
+ * before it was observed.
  */
-export function memoryOf(policy: RulePolicy): DurationMs {
+export function getLookbackMs(policy: RulePolicy): DurationMs {
   const { algorithm, limit, grid, blockForMs = 0 } = policy;
-  const windows = { "fixed-window": 0, "sliding-window": 1, "token-bucket": capacity(policy) / limit }[
+  const windows = { "fixed-window": 0, "sliding-window": 1, "token-bucket": getCapacity(policy) / limit }[
     algorithm
   ];
   return durationMs(Math.ceil(windows) * grid.lengthMs + blockForMs);

@@ -1,6 +1,6 @@
 /**
- * An isolate's report to the auditor of a rule, about the requests of sampled keys. Reports add to each
- * other. Each has a source and a number, so a repeated one counts once.
+ * An isolate's report to a rule's auditor about the requests of sampled keys. Reports are additive. Each has
+ * a source and a sequence number, so a duplicate is counted only once.
  */
 import * as v from "valibot";
 import { type Decoded, decode, encode } from "../protocol/codec.ts";
@@ -9,8 +9,8 @@ import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../time.ts";
 
 /**
- * Requests of equal cost within one step of a window: the step's number, the cost, how many were admitted,
- * how many this rule denied, and how many of the admitted ones `on_failure` let pass.
+ * Requests of equal cost within one step of a window: the step's index, the cost, how many were allowed, how
+ * many this rule rejected, and how many of the allowed ones were allowed by `on_failure`.
  */
 export type ObservedRow = readonly [
   step: number,
@@ -26,7 +26,7 @@ export interface ObservedWindow {
   /** The offset of the key's windows. */
   readonly offsetMs: DurationMs;
   readonly window: number;
-  /** False if observations are missing, or if another limit than the rule's applied. */
+  /** False if observations are missing, or if a limit other than the rule's applied. */
   readonly complete: boolean;
   readonly rows: readonly ObservedRow[];
 }
@@ -34,9 +34,9 @@ export interface ObservedWindow {
 export interface AccuracyReport {
   /** The isolate's id. */
   readonly source: string;
-  /** Counts this isolate's reports to the auditor, from 1. */
+  /** The sequence number of this isolate's reports to the auditor, starting at 1. */
   readonly seq: number;
-  /** The rule. Its grid has no key's offset. */
+  /** The rule. Its window alignment (`grid`) has no per-key offset. */
   readonly rule: RulePolicy;
   /** The length of a step. */
   readonly stepMs: DurationMs;
@@ -66,7 +66,7 @@ export const encodeReport = (report: AccuracyReport, schema?: number): Uint8Arra
 export const decodeReport = (bytes: unknown): Decoded<AccuracyReport> => decode(reportSchema, bytes);
 
 /**
- * The name of the auditing object. Owners' names begin with the rule's version, so they never collide with
- * it.
+ * Returns the name of the auditor's Durable Object. Owners' names begin with the rule's version, so they
+ * never collide with it.
  */
-export const auditorName = (ruleVersion: string): string => `accuracy:${ruleVersion}`;
+export const getAuditorName = (ruleVersion: string): string => `accuracy:${ruleVersion}`;

@@ -1,20 +1,20 @@
-/** Sums an auditor's figures over all windows. */
-import type { AccuracyFigures } from "../telemetry/live.ts";
+/** Sums an auditor's results over all windows. */
+import type { AccuracyStats } from "../telemetry/live.ts";
 
-/** All numbers are cost. `worst` and `bound` belong to the same window of the same key. */
-export type AccuracyTotals = Omit<AccuracyFigures, "rule" | "demand">;
+/** All numbers are in units of cost. `worst` and `bound` belong to the same window of the same key. */
+export type AccuracyTotals = Omit<AccuracyStats, "rule" | "demand">;
 
-export const NO_TOTALS: AccuracyTotals = { admitted: 0, over: 0, under: 0, worst: 0, bound: 0 };
+export const EMPTY_TOTALS: AccuracyTotals = { admitted: 0, over: 0, under: 0, worst: 0, bound: 0 };
 
-/** The part of the worst window that exceeds its bound. */
-const excess = ({ worst, bound }: AccuracyTotals): number => Math.max(0, worst - bound);
+/** Returns how far the worst window exceeds its maximum overshoot. */
+const getBoundViolation = ({ worst, bound }: AccuracyTotals): number => Math.max(0, worst - bound);
 
-/** Compares first by the excess over the bound, then by the excess over the limit. */
+/** Compares first by how far the maximum overshoot is exceeded, then by the overshoot itself. */
 const isWorse = (a: AccuracyTotals, b: AccuracyTotals): boolean =>
-  (excess(a) - excess(b) || a.worst - b.worst || a.bound - b.bound) > 0;
+  (getBoundViolation(a) - getBoundViolation(b) || a.worst - b.worst || a.bound - b.bound) > 0;
 
 /** Adds up two totals and keeps the worse window. */
-export function together(a: AccuracyTotals, b: AccuracyTotals): AccuracyTotals {
+export function mergeTotals(a: AccuracyTotals, b: AccuracyTotals): AccuracyTotals {
   const { worst, bound } = isWorse(b, a) ? b : a;
   return {
     admitted: a.admitted + b.admitted,

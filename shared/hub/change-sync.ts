@@ -1,6 +1,7 @@
 /**
- * Repairs a hub that missed a temporary rule change, or its end. While a hub has a change in force, it regularly exchanges its changes with
- * one other hub, and both keep the newer ones. Without a change in force this costs nothing.
+ * Repairs a hub that missed the start or the end of a temporary rule change. While a hub has an active
+ * change, it periodically exchanges its changes with one other hub, and both keep the newer ones. Without an
+ * active change, this costs nothing.
  */
 import { REGIONS, type Region } from "../places/region.ts";
 import type { RuleChange } from "../protocol/change.ts";
@@ -13,14 +14,14 @@ export class ChangeSync {
   #lastPeriod = -1;
 
   /**
-   * Returns the hub to exchange changes with now; `undefined` if no exchange is due. The choice depends only on the time, so the peers take
-   * turns even if the hub loses its memory in between.
+   * Returns the hub to exchange changes with now, or `undefined` if no exchange is due. The choice depends
+   * only on the time, so the round robin continues even if the hub is evicted in between.
    */
-  choosePeer(own: string, changes: readonly RuleChange[], now: EpochMs): Region | undefined {
+  choosePeer(ownRegion: string, changes: readonly RuleChange[], now: EpochMs): Region | undefined {
     const period = Math.floor(now / SYNC_PERIOD);
     if (period === this.#lastPeriod || !changes.some(({ until }) => until > now)) return undefined;
     this.#lastPeriod = period;
-    const peers = REGIONS.filter((region) => region !== own);
+    const peers = REGIONS.filter((region) => region !== ownRegion);
     return peers[period % peers.length];
   }
 }

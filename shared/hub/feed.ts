@@ -1,70 +1,71 @@
 /**
- * A hub's feed of announcements, which isolates watch. Only the newest announcement of each key counts.
- * Entries are numbered in order of arrival, so a watcher that comes back gets exactly what it missed.
+ * A hub's feed of announcements, which isolates subscribe to. Only the newest announcement for each key
+ * counts. Entries are numbered in order of arrival, so a subscriber that reconnects gets exactly what it
+ * missed.
  *
- *    owner ──take──▶ entries ──flush, at most every HUB_COALESCE──▶ frames ──▶ watchers
- *                       └──────catchUp──▶ a watcher that connects
+ *    owner ──enqueue──▶ entries ──flush, at most every HUB_COALESCE──▶ frames ──▶ subscribers
+ *                          └──────catchUp──▶ a subscriber that connects
  *
- * Announcements are compared by epoch and version, so repeated and reordered ones do no harm. If the hub
- * restarts, the feed has another id, and watchers get everything that is in force.
+ * Announcements are compared by epoch and version, so duplicates and reordering are harmless. If the hub
+ * restarts, the feed gets a new id, and subscribers receive all active announcements.
  *
- * Invariant: the absence of a key never means its release. The news of a release is kept as long as any
- * isolate could still believe the block.
+ * Invariant: the absence of a key never means that it was unblocked. The announcement that lifts a block is
+ * retained for as long as any isolate could still trust its cached block.
  */
-import { BLOCK_TRUST } from "../isolate/blocks.ts";
+import { BLOCK_TTL } from "../isolate/blocks.ts";
 import { CLOCK_SKEW_MAX } from "../owner/account.ts";
+import type { RetainedAnnouncement } from "../protocol/announcements.ts";
 import type { FeedFrame } from "../protocol/messages.ts";
-import type { KeptNews } from "../protocol/news.ts";
 import { WINDOW_MIN } from "../rules/rule-schema.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 
-/** Announcements kept for watchers that connect, about 700 bytes each and 11 MB in all. */
+/**
+ * The maximum number of announcements retained for subscribers that connect, about 700 bytes each and 11 MB
+ * in total.
+ */
 export const FEED_MAX = 16_384;
 
 /**
- * The latest announcements, which are also kept in order. Watchers are away for only a second between two
- * connections, so what they missed is among these, and a hub with thousands of entries need not search them
+ * The number of latest announcements that are also kept in an ordered list. A subscriber takes only a second
+ * to reconnect, so this list contains what it missed, and a hub with thousands of entries need not scan them
  * all.
  */
 export const FEED_RECENT_MAX = 2_048;
 
 /**
- * The smallest number of announcements between two searches for expired ones. With so few entries, a search
+ * The minimum number of announcements between two sweeps for expired entries. With so few entries, a sweep
  * costs almost nothing.
  */
 export const FEED_SWEEP_MIN = 64;
 
-/**
- * The time in which announcements are collected for the next frame: during an attack, one frame replaces
- * hundreds.
- */
+/** How long announcements are collected for the next frame. During an attack, one frame replaces hundreds. */
 export const HUB_COALESCE: DurationMs = durationMs(25);
 
-/** Keys in one answer about claims, about 300 bytes each. */
+/** The maximum number of keys in one listing of claims, about 300 bytes each. */
 export const CLAIMS_LISTED_MAX = 1_000;
 
-/** Announcements in one frame. An outgoing WebSocket message can hold 1 MiB. */
+/** The maximum number of announcements in one frame. An outgoing WebSocket message can hold 1 MiB. */
 export const FRAME_MAX = 2_048;
 
-/** A frame with times by the hub's clock. */
-export type KeptFrame = Omit<FeedFrame, "news"> & { readonly news: readonly KeptNews[] };
+/** A frame whose times are absolute, by the hub's clock. */
+export type HubFrame = Omit<FeedFrame, "news"> & { readonly news: readonly RetainedAnnouncement[] };
 
-const lastsUntil = ({ claimedUntil, fullUntil, barredUntil }: KeptNews): EpochMs =>
+const getExpiry = ({ claimedUntil, fullUntil, barredUntil }: RetainedAnnouncement): EpochMs =>
   later(later(claimedUntil, fullUntil), barredUntil);
 
 /**
- * An idle owner forgets its client and starts again with a low epoch, but not earlier than this after its
- * last announcement has expired. Until then, a lower epoch means an old announcement.
+ * An idle owner deletes its client's state and starts again with a low epoch, but no sooner than this after
+ * its last announcement has expired. Until then, a lower epoch means a stale announcement.
  */
-const OWNER_KEEPS = durationMs(2 * (WINDOW_MIN + CLOCK_SKEW_MAX));
+const OWNER_RETENTION_MIN = durationMs(2 * (WINDOW_MIN + CLOCK_SKEW_MAX));
 
 interface FeedEntry {
   readonly number: number;
   readonly name: string;
-  readonly news: KeptNews;
+  readonly news: RetainedAnnouncement;
   /**
-   * The announcement is sent to new watchers until then. Even if it has expired, a watcher that was away may
-   * believe the previous one for BLOCK_TRUST.
+   * The announcement is sent to new subscribers until this time. It is needed even after it expires, because
+   * a disconnected subscriber may trust the previous announcement for BLOCK_TTL.
    */
   readonly until: EpochMs;
   /** Until then, older announcements of the key are ignored. */
@@ -75,18 +76,24 @@ export class Feed {
   /** Changes when the hub restarts, because numbering then starts again. */
   readonly id: string;
   readonly #capacity: number;
-  /** By rule version and key, lowest number first, as a Map keeps the order of insertion. */
+  /**
+   * Keyed by rule version and key. Entries are in ascending number order, because a Map keeps insertion
+   * order.
+   */
   readonly #entries = new Map<string, FeedEntry>();
-  /** The latest announcements in order, including superseded ones, for watchers that were away briefly. */
+  /**
+   * The latest announcements in order, including superseded ones, for subscribers that were briefly
+   * disconnected.
+   */
   #recent: FeedEntry[] = [];
   /** Names of entries published since the last flush, in order. */
-  readonly #fresh = new Set<string>();
-  #last = 0;
-  #sent = 0;
+  readonly #unflushed = new Set<string>();
+  #lastNumber = 0;
+  #flushedNumber = 0;
   #flushDue = false;
   /** The earliest time for the next frames. */
   #nextAt: EpochMs = NEVER;
-  /** The number at which to search for expired entries next. */
+  /** The entry number at which the next sweep for expired entries runs. */
   #sweepAt = 0;
 
   constructor(id: string, capacity: number = FEED_MAX) {
@@ -95,82 +102,88 @@ export class Feed {
   }
 
   /**
-   * Restores a stored announcement after a restart. Its number is 0, so only watchers that need everything
-   * receive it.
+   * Restores a stored announcement after a restart. Its number is 0, so only subscribers that need the full
+   * feed receive it.
    */
-  restore(news: KeptNews, now: EpochMs): void {
-    const entry = entryOf(news, 0, now);
+  restore(announcement: RetainedAnnouncement, now: EpochMs): void {
+    const entry = createEntry(announcement, 0, now);
     this.#entries.set(entry.name, entry);
   }
 
   /**
-   * Adds an announcement, unless a newer one of the key is known. Returns true if watchers should receive it.
+   * Adds an announcement, unless the same or a newer one is known for the key. Returns true if subscribers
+   * should receive it.
    */
-  publish(news: KeptNews, now: EpochMs): boolean {
-    const entry = entryOf(news, this.#last + 1, now);
+  publish(announcement: RetainedAnnouncement, now: EpochMs): boolean {
+    const entry = createEntry(announcement, this.#lastNumber + 1, now);
     const { name } = entry;
     const known = this.#entries.get(name);
-    if (known !== undefined && known.newestUntil > now && isNewerOrSame(known.news, news)) return false;
-    this.#last += 1;
+    if (known !== undefined && known.newestUntil > now && isNewerOrSame(known.news, announcement))
+      return false;
+    this.#lastNumber += 1;
     this.#entries.delete(name);
     this.#entries.set(name, entry);
     this.#recent.push(entry);
     if (this.#recent.length >= 2 * FEED_RECENT_MAX) this.#recent = this.#recent.slice(-FEED_RECENT_MAX);
-    this.#fresh.delete(name);
-    this.#fresh.add(name);
+    this.#unflushed.delete(name);
+    this.#unflushed.add(name);
     this.#shrink(now);
     return true;
   }
 
   /** False for an announcement that was not accepted, or has been replaced. */
-  isNewest(news: KeptNews): boolean {
-    return this.#entries.get(nameOf(news))?.news === news;
+  isNewest(announcement: RetainedAnnouncement): boolean {
+    return this.#entries.get(getEntryName(announcement))?.news === announcement;
   }
 
   /**
-   * Adds an owner's announcements. Returns the time until `flush`, or `undefined` if there is nothing new or
-   * a flush is already due. Normally the flush is immediate, because a request may be waiting for returned
-   * credit. After recent frames it waits and collects more.
+   * Adds an owner's announcements. Returns the delay until `flush`, or `undefined` if nothing is new or a
+   * flush is already scheduled. The flush is normally immediate, because a request may be waiting for a
+   * revoked lease. If frames were sent recently, the flush is delayed to collect more announcements.
    */
-  take(news: readonly KeptNews[], now: EpochMs): DurationMs | undefined {
-    let fresh = false;
-    for (const item of news) fresh = this.publish(item, now) || fresh;
-    if (!fresh || this.#flushDue) return undefined;
+  enqueue(announcements: readonly RetainedAnnouncement[], now: EpochMs): DurationMs | undefined {
+    let hasNew = false;
+    for (const item of announcements) hasNew = this.publish(item, now) || hasNew;
+    if (!hasNew || this.#flushDue) return undefined;
     this.#flushDue = true;
-    const pause = durationMs(Math.min(HUB_COALESCE, Math.max(0, between(now, this.#nextAt))));
-    this.#nextAt = after(now, durationMs(pause + HUB_COALESCE));
-    return pause;
+    const delayMs = durationMs(Math.min(HUB_COALESCE, Math.max(0, between(now, this.#nextAt))));
+    this.#nextAt = after(now, durationMs(delayMs + HUB_COALESCE));
+    return delayMs;
   }
 
-  /** Frames with everything published since the last call, for all watchers. */
-  flush(): readonly KeptFrame[] {
+  /** Returns frames for all subscribers, with everything published since the last call. */
+  flush(): readonly HubFrame[] {
     this.#flushDue = false;
-    const fresh: FeedEntry[] = [];
-    for (const name of this.#fresh) {
+    const entries: FeedEntry[] = [];
+    for (const name of this.#unflushed) {
       const entry = this.#entries.get(name);
-      if (entry !== undefined) fresh.push(entry);
+      if (entry !== undefined) entries.push(entry);
     }
-    const frames = this.#frames(this.#sent, fresh);
-    this.#fresh.clear();
-    this.#sent = this.#last;
+    const frames = this.#buildFrames(this.#flushedNumber, entries);
+    this.#unflushed.clear();
+    this.#flushedNumber = this.#lastNumber;
     return frames;
   }
 
   /**
-   * Frames for a watcher that connects. If it followed this feed up to `number`, it gets what it missed,
-   * otherwise everything in force. There is at least one frame, which tells the watcher its place.
+   * Returns frames for a subscriber that connects. If it has read this feed up to `number`, it gets what it
+   * missed. Otherwise it gets all active announcements. There is always at least one frame, which sets the
+   * subscriber's cursor.
    */
-  catchUp(id: string, number: number, now: EpochMs): readonly KeptFrame[] {
-    const isKnown = id === this.id && number <= this.#last;
+  catchUp(id: string, number: number, now: EpochMs): readonly HubFrame[] {
+    const isKnown = id === this.id && number <= this.#lastNumber;
     const after = isKnown ? number : 0;
-    const entries = isKnown ? this.#since(number) : Array.from(this.#entries.values());
+    const entries = isKnown ? this.#getEntriesAfter(number) : Array.from(this.#entries.values());
     const missed = entries.filter(({ until }) => until > now);
-    const frames = this.#frames(after, missed);
-    return frames.length > 0 ? frames : [{ feed: this.id, after, upTo: this.#last, news: [] }];
+    const frames = this.#buildFrames(after, missed);
+    return frames.length > 0 ? frames : [{ feed: this.id, after, upTo: this.#lastNumber, news: [] }];
   }
 
-  /** Entries with higher numbers. Searches all of them only if the watcher was away for long. */
-  #since(number: number): readonly FeedEntry[] {
+  /**
+   * Returns the entries after `number`. Scans all entries only if the subscriber was disconnected for a long
+   * time.
+   */
+  #getEntriesAfter(number: number): readonly FeedEntry[] {
     const [oldest] = this.#recent;
     if (oldest === undefined || oldest.number > number + 1)
       return Array.from(this.#entries.values()).filter((entry) => entry.number > number);
@@ -179,30 +192,38 @@ export class Feed {
       .filter((entry) => this.#entries.get(entry.name) === entry);
   }
 
-  /** Announcements in force under these rules, newest first, at most CLAIMS_LISTED_MAX. */
-  claims(ruleVersions: readonly string[], limit: number, now: EpochMs): readonly KeptNews[] {
-    const asked = new Set(ruleVersions);
-    return this.#choose((news) => asked.has(news.ruleVersion), Math.min(limit, CLAIMS_LISTED_MAX), now);
+  /** Returns the active announcements under these rules, newest first, at most CLAIMS_LISTED_MAX. */
+  listClaims(ruleVersions: readonly string[], limit: number, now: EpochMs): readonly RetainedAnnouncement[] {
+    const versions = new Set(ruleVersions);
+    return this.#selectActive(
+      (announcement) => versions.has(announcement.ruleVersion),
+      Math.min(limit, CLAIMS_LISTED_MAX),
+      now,
+    );
   }
 
-  /** All announcements in force, newest first. */
-  holding(limit: number, now: EpochMs): readonly KeptNews[] {
-    return this.#choose(() => true, limit, now);
+  /** Returns all active announcements, newest first. */
+  listActive(limit: number, now: EpochMs): readonly RetainedAnnouncement[] {
+    return this.#selectActive(() => true, limit, now);
   }
 
-  #choose(isWanted: (news: KeptNews) => boolean, most: number, now: EpochMs): readonly KeptNews[] {
-    const holding: KeptNews[] = [];
+  #selectActive(
+    matches: (announcement: RetainedAnnouncement) => boolean,
+    max: number,
+    now: EpochMs,
+  ): readonly RetainedAnnouncement[] {
+    const active: RetainedAnnouncement[] = [];
     for (const { news } of Array.from(this.#entries.values()).reverse()) {
       // Written this way so that NaN also ends the loop.
-      if (!(holding.length < most)) break;
-      if (isWanted(news) && lastsUntil(news) > now) holding.push(news);
+      if (!(active.length < max)) break;
+      if (matches(news) && getExpiry(news) > now) active.push(news);
     }
-    return holding;
+    return active;
   }
 
-  /** An empty frame for watchers that are up to date. */
-  get here(): KeptFrame {
-    return { feed: this.id, after: this.#sent, upTo: this.#sent, news: [] };
+  /** An empty frame for subscribers that are up to date. */
+  get emptyFrame(): HubFrame {
+    return { feed: this.id, after: this.#flushedNumber, upTo: this.#flushedNumber, news: [] };
   }
 
   get size(): number {
@@ -210,29 +231,29 @@ export class Feed {
   }
 
   /** The number of announcements kept in order, including superseded and expired ones. */
-  get recent(): number {
+  get recentCount(): number {
     return this.#recent.length;
   }
 
   /** Splits entries into consecutive frames, which begin after number `from`. */
-  #frames(from: number, entries: readonly FeedEntry[]): readonly KeptFrame[] {
-    const frames: KeptFrame[] = [];
+  #buildFrames(from: number, entries: readonly FeedEntry[]): readonly HubFrame[] {
+    const frames: HubFrame[] = [];
     let after = from;
     for (let start = 0; start < entries.length; start += FRAME_MAX) {
-      const part = entries.slice(start, start + FRAME_MAX);
-      const upTo = start + FRAME_MAX >= entries.length ? this.#last : (part.at(-1)?.number ?? after);
-      frames.push({ feed: this.id, after, upTo, news: part.map((entry) => entry.news) });
+      const chunk = entries.slice(start, start + FRAME_MAX);
+      const upTo = start + FRAME_MAX >= entries.length ? this.#lastNumber : (chunk.at(-1)?.number ?? after);
+      frames.push({ feed: this.id, after, upTo, news: chunk.map((entry) => entry.news) });
       after = upTo;
     }
     return frames;
   }
 
   /**
-   * Drops expired entries, and above the capacity the oldest. A watcher that misses one is less accurate, but
-   * the bound still holds.
+   * Drops expired entries, and the oldest entries above the capacity. A subscriber that misses one is less
+   * accurate, but the maximum overshoot still holds.
    */
   #shrink(now: EpochMs): void {
-    if (this.#last >= this.#sweepAt) this.#sweep(now);
+    if (this.#lastNumber >= this.#sweepAt) this.#sweep(now);
     for (const name of this.#entries.keys()) {
       if (this.#entries.size <= this.#capacity) break;
       this.#entries.delete(name);
@@ -240,44 +261,46 @@ export class Feed {
   }
 
   /**
-   * Searches for expired entries. A search for each announcement would take a flooded hub too long, so the
-   * next one comes after as many announcements as entries are left now. Expired entries then never outnumber
-   * the others.
+   * Deletes expired entries. Sweeping on every announcement would be too slow for a flooded hub, so the next
+   * sweep runs after as many announcements as there are entries left now. Expired entries then never
+   * outnumber the others.
    */
   #sweep(now: EpochMs): void {
     for (const [name, { until }] of this.#entries) if (until <= now) this.#entries.delete(name);
     const first = this.#recent.findIndex(({ until }) => until > now);
     this.#recent = first < 0 ? [] : this.#recent.slice(first);
-    const pause = Math.min(Math.ceil(this.#capacity / 4), Math.max(FEED_SWEEP_MIN, this.#entries.size));
-    this.#sweepAt = this.#last + pause;
+    const interval = Math.min(Math.ceil(this.#capacity / 4), Math.max(FEED_SWEEP_MIN, this.#entries.size));
+    this.#sweepAt = this.#lastNumber + interval;
   }
 }
 
-const nameOf = ({ ruleVersion, key }: KeptNews): string => `${ruleVersion}.${key}`;
+const getEntryName = ({ ruleVersion, key }: RetainedAnnouncement): string => `${ruleVersion}.${key}`;
 
-function entryOf(news: KeptNews, number: number, now: EpochMs): FeedEntry {
-  const until = later(lastsUntil(news), after(now, BLOCK_TRUST));
-  const newestUntil = after(later(lastsUntil(news), now), OWNER_KEEPS);
-  return { number, name: nameOf(news), news, until, newestUntil };
+function createEntry(announcement: RetainedAnnouncement, number: number, now: EpochMs): FeedEntry {
+  const until = later(getExpiry(announcement), after(now, BLOCK_TTL));
+  const newestUntil = after(later(getExpiry(announcement), now), OWNER_RETENTION_MIN);
+  return { number, name: getEntryName(announcement), news: announcement, until, newestUntil };
 }
 
-const isNewerOrSame = (known: KeptNews, news: KeptNews): boolean =>
-  known.epoch === news.epoch ? known.version >= news.version : known.epoch > news.epoch;
+const isNewerOrSame = (known: RetainedAnnouncement, announcement: RetainedAnnouncement): boolean =>
+  known.epoch === announcement.epoch
+    ? known.version >= announcement.version
+    : known.epoch > announcement.epoch;
 
-/** A watcher's place in a feed. */
-export interface FeedPlace {
+/** A subscriber's position in a feed. */
+export interface FeedCursor {
   feed: string;
   number: number;
 }
 
 /**
- * Moves a watcher's place to the end of a frame. Returns `gap` if earlier frames were lost. The frame is
- * still valid, but the watcher should reconnect to get what it missed.
+ * Moves a subscriber's cursor to the end of a frame. Returns `gap` instead if earlier frames were lost. The
+ * frame is still valid, but the subscriber should reconnect to get what it missed.
  */
-export function follow(place: FeedPlace, frame: Omit<FeedFrame, "news">): "next" | "gap" {
-  const number = place.feed === frame.feed ? place.number : 0;
+export function advanceCursor(cursor: FeedCursor, frame: Omit<FeedFrame, "news">): "next" | "gap" {
+  const number = cursor.feed === frame.feed ? cursor.number : 0;
   if (frame.after > number) return "gap";
-  place.feed = frame.feed;
-  place.number = Math.max(number, frame.upTo);
+  cursor.feed = frame.feed;
+  cursor.number = Math.max(number, frame.upTo);
   return "next";
 }

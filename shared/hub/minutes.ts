@@ -1,4 +1,4 @@
-/** The decisions in a region by data centre and rule, for each minute, and summed up for each hour. */
+/** Counts a region's decisions by POP and rule for each minute, and rolls them up for each hour. */
 import * as v from "valibot";
 import { decode, encode } from "../protocol/codec.ts";
 import { count } from "../protocol/fields.ts";
@@ -9,8 +9,8 @@ export const MINUTE_MS = 60_000;
 export const HOUR_MS = 3_600_000;
 
 /**
- * Combinations of data centre and rule in one minute, about 35 bytes each. Further ones are counted by rule
- * alone.
+ * The maximum number of POP and rule combinations in one minute, about 35 bytes each. Additional ones are
+ * counted by rule only.
  */
 export const CELLS_MAX = 512;
 
@@ -25,10 +25,12 @@ const cellSchema: v.GenericSchema<unknown, Cell> = v.tuple([
 ]);
 const cellsSchema = v.array(cellSchema);
 
-/** A minute or an hour: its start, the number of requests and of denied ones, and the encoded cells. */
+/**
+ * A minute or an hour: its start, the numbers of requests and of rejected requests, and the encoded cells.
+ */
 export type CountedSpan = readonly [at: number, requests: number, denied: number, cells: Uint8Array];
 
-const WAYS = ["credit", "owner", "blocked", "degraded"];
+const DECISION_COLUMNS = ["credit", "owner", "blocked", "degraded"];
 
 export class MinuteCells {
   readonly #cells = new Map<string, Cell>();
@@ -37,29 +39,32 @@ export class MinuteCells {
     return this.#cells.size === 0;
   }
 
-  /** Adds the requests that an isolate counted since its previous report, or all if there was none. */
-  count(before: Report | undefined, { pop, rules }: Report): void {
-    const known = new Map(before?.rules.map(({ version, counts }) => [version, counts]));
+  /**
+   * Adds the requests that an isolate has counted since its previous report, or all of them if this is its
+   * first.
+   */
+  addReport(previous: Report | undefined, { pop, rules }: Report): void {
+    const previousCounts = new Map(previous?.rules.map(({ version, counts }) => [version, counts]));
     for (const { version, name, counts } of rules) {
       const cell: Cell = [pop, name, 0, 0, 0, 0, 0];
       for (const [index, { decision, admitted }] of OUTCOMES.entries()) {
-        const more = Math.max(0, (counts[index] ?? 0) - (known.get(version)?.[index] ?? 0));
-        cell[(2 + WAYS.indexOf(decision)) as 2] += more;
-        if (!admitted) cell[6] += more;
+        const delta = Math.max(0, (counts[index] ?? 0) - (previousCounts.get(version)?.[index] ?? 0));
+        cell[(2 + DECISION_COLUMNS.indexOf(decision)) as 2] += delta;
+        if (!admitted) cell[6] += delta;
       }
       this.#add(cell);
     }
   }
 
   add(cells: Uint8Array): void {
-    for (const cell of cellsOf(cells)) this.#add(cell);
+    for (const cell of decodeCells(cells)) this.#add(cell);
   }
 
   #add([pop, rule, ...numbers]: Cell): void {
     if (numbers.every((number) => number === 0)) return;
-    const own = `${pop}\n${rule}`;
-    const isFull = this.#cells.size >= CELLS_MAX && !this.#cells.has(own);
-    const cell: Cell = this.#cells.get(isFull ? `\n${rule}` : own) ?? [
+    const cellKey = `${pop}\n${rule}`;
+    const isFull = this.#cells.size >= CELLS_MAX && !this.#cells.has(cellKey);
+    const cell: Cell = this.#cells.get(isFull ? `\n${rule}` : cellKey) ?? [
       isFull ? "" : pop,
       rule,
       0,
@@ -68,18 +73,18 @@ export class MinuteCells {
       0,
       0,
     ];
-    for (const [at, number] of numbers.entries()) cell[(2 + at) as 2] += number;
-    this.#cells.set(isFull ? `\n${rule}` : own, cell);
+    for (const [index, number] of numbers.entries()) cell[(2 + index) as 2] += number;
+    this.#cells.set(isFull ? `\n${rule}` : cellKey, cell);
   }
 
-  span(at: number): CountedSpan {
+  toSpan(at: number): CountedSpan {
     const cells = [...this.#cells.values()];
-    return [at, ...sumOf(cells), encode(cells)];
+    return [at, ...sumCells(cells), encode(cells)];
   }
 }
 
-/** The number of requests, and of denied ones, under one rule or all. */
-export function sumOf(cells: readonly Cell[], rule?: string): [requests: number, denied: number] {
+/** Returns the numbers of requests and of rejected requests, for one rule or for all rules. */
+export function sumCells(cells: readonly Cell[], rule?: string): [requests: number, denied: number] {
   const sum: [number, number] = [0, 0];
   for (const [, name, credit, owner, blocked, degraded, denied] of cells) {
     if (rule !== undefined && name !== rule) continue;
@@ -89,8 +94,8 @@ export function sumOf(cells: readonly Cell[], rule?: string): [requests: number,
   return sum;
 }
 
-/** Decodes the cells of a span. Unreadable ones count as empty. */
-export function cellsOf(cells: unknown): readonly Cell[] {
-  const read = decode(cellsSchema, cells);
-  return read.ok ? read.value : [];
+/** Decodes the cells of a span. Returns no cells if they cannot be decoded. */
+export function decodeCells(cells: unknown): readonly Cell[] {
+  const decoded = decode(cellsSchema, cells);
+  return decoded.ok ? decoded.value : [];
 }

@@ -1,4 +1,4 @@
-/** A hub's answers about its region. */
+/** The metrics that a hub returns for its region. */
 import type { Rule } from "../rules/rule.ts";
 
 /** All counters of a hub. */
@@ -12,23 +12,25 @@ export interface RegionMetrics {
   readonly asks: readonly number[];
   readonly askMs: number;
   readonly pops: readonly PopGauges[];
-  /** The lowest automatic threshold in force, by rule name. Hubs of older releases leave it out. */
+  /** The lowest automatic threshold in effect, by rule name. Hubs of older releases omit it. */
   readonly thresholds?: ReadonlyMap<string, number>;
-  /** Clients that this hub found and claimed because many isolates saw them, by rule name. */
+  /**
+   * The number of clients that this hub detected and claimed because many isolates saw them, by rule name.
+   */
   readonly found?: ReadonlyMap<string, number>;
 }
 
-/** The current state of a data centre's isolates. */
+/** The current state of a POP's isolates. */
 export interface PopGauges {
   readonly pop: string;
   readonly isolates: number;
-  /** The longest time that one of them has been without a connection to this hub. */
+  /** The longest time that any of these isolates has been without a connection to this hub. */
   readonly watchAgeMs: number;
   readonly entries: number;
   readonly capacity: number;
 }
 
-/** The decisions at one data centre. */
+/** The decisions at one POP. */
 export interface PopTotals {
   readonly pop: string;
   isolates: number;
@@ -45,6 +47,6 @@ export interface RuleCounts {
   readonly counts: readonly number[];
   /** Degraded decisions, in the order of `DEGRADED_CAUSES`. */
   readonly degraded: readonly number[];
-  /** Indexed by BY_LOAN and KEPT_BACK. */
+  /** Additional counters, indexed by `PAID_BY_LEASE` and `DENIED_BY_RESERVE`. */
   readonly further: readonly number[];
 }

@@ -1,21 +1,28 @@
 /**
- * The last report of each isolate in the region, and the sum of those that are gone.
+ * Holds the latest report of each isolate in the region, and the base: the summed counters of archived
+ * isolates.
  *
- *    listed ──silent for REPORTER_KEPT, or too many are listed──▶ put away: its counts join the sum
- *                                                                    │ a late report
- *    listed anew ◀── the isolate begins another tally ◀── refused ◀──┘
+ *    active ──no report for REPORTER_RETENTION, or too many active──▶ archived: its counters join the base
+ *                                                                        │ a late report
+ *    active again ◀── the isolate starts a new tally ◀── refused ◀───────┘
  *
- * Reports are cumulative and numbered, so a repeated one counts once. The caller stores a report before it is
- * acknowledged. If the hub restarts, it restores what is stored, and isolates repeat the rest.
+ * Reports are cumulative and have sequence numbers, so a duplicate counts only once. The caller stores a
+ * report before acknowledging it. If the hub restarts, it restores what was stored, and isolates resend the
+ * rest.
  *
- * Invariant: every count is either in a listed report or in the sum, never in both.
+ * Invariant: every count is either in an active isolate's report or in the base, never in both.
  */
 import * as v from "valibot";
 
 import { decode, encode } from "../protocol/codec.ts";
 import { count } from "../protocol/fields.ts";
-import type { OwnersOutOfReach } from "../telemetry/live.ts";
-import { ASK_BUCKET_COUNT, DEGRADED_CAUSES, NO_FURTHER, OUTCOME_COUNT } from "../telemetry/outcomes.ts";
+import type { UnreachableOwners } from "../telemetry/live.ts";
+import {
+  DEGRADED_CAUSES,
+  EMPTY_EXTRA_COUNTERS,
+  LATENCY_BUCKET_COUNT,
+  OUTCOME_COUNT,
+} from "../telemetry/outcomes.ts";
 import type { Receipt, Report, ReportedKey } from "../telemetry/report.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, earlier } from "../time.ts";
@@ -24,35 +31,35 @@ import type { PopGauges, PopTotals, RegionMetrics } from "./region-metrics.ts";
 export const REPORT_ROWS_PER_SECOND: number = 1 / 20;
 
 /**
- * A silent isolate is put away after this time: twice the silence after which it begins another tally by
- * itself.
+ * An isolate is archived after this time without a report. It is twice the time after which an idle isolate
+ * starts a new tally by itself.
  */
-export const REPORTER_KEPT: DurationMs = durationMs(600_000);
+export const REPORTER_RETENTION: DurationMs = durationMs(600_000);
 
 /**
- * Isolates listed one by one, about 2 KB each. Beyond that, those that have been silent for longest are put
- * away.
+ * The maximum number of isolates tracked individually, about 2 KB each. Above it, the isolates that reported
+ * least recently are archived.
  */
 export const REPORTERS_MAX = 4_096;
 
 /**
- * Put-away isolates whose last report number is remembered, 40 bytes each. Without the number, a very late
- * copy would count twice.
+ * The maximum number of archived isolates whose last sequence number is remembered, 40 bytes each. Without
+ * that number, a very late duplicate would count twice.
  */
-export const REPORTERS_PUT_AWAY_MAX = 4_096;
+export const ARCHIVED_REPORTERS_MAX = 4_096;
 
-/** Sums of put-away isolates, by rule and data centre. Further ones are kept by rule name alone. */
+/** The maximum number of base rows, one per rule and POP. Additional rows are summed by rule name only. */
 export const BASE_ROWS_MAX = 2_048;
 
 /**
- * Clients kept from all reports together while a live page is open, about 500 bytes each: the more isolates,
- * the fewer clients of each. Without this limit, opening a page would fill the hub's memory when a thousand
- * isolates report.
+ * The maximum number of clients retained from all reports together while a dashboard is open, about 500 bytes
+ * each. The more isolates there are, the fewer clients are retained from each. Without this limit, opening a
+ * dashboard would exhaust the hub's memory when a thousand isolates report.
  */
-export const KEYS_KEPT_MAX = 10_000;
+export const KEYS_RETAINED_MAX = 10_000;
 
 /** A client is hidden after this time without a report. */
-export const KEYS_SHOWN_FOR: DurationMs = durationMs(60_000);
+export const KEYS_VISIBLE_FOR: DurationMs = durationMs(60_000);
 
 /** An isolate's last report, and when it arrived. */
 export interface LastReport {
@@ -68,7 +75,7 @@ const rowSchema = v.object({
   counts: v.pipe(v.array(count), v.length(OUTCOME_COUNT)),
   degraded: v.pipe(v.array(count), v.length(DEGRADED_CAUSES.length)),
   // Missing in rows of older releases.
-  further: v.exactOptional(v.array(count), NO_FURTHER),
+  further: v.exactOptional(v.array(count), EMPTY_EXTRA_COUNTERS),
 });
 type CountsRow = v.InferOutput<typeof rowSchema>;
 
@@ -79,51 +86,54 @@ const baseSchema = v.object({
   heard: count,
   busy: count,
   replacements: count,
-  asks: v.pipe(v.array(count), v.length(ASK_BUCKET_COUNT)),
+  asks: v.pipe(v.array(count), v.length(LATENCY_BUCKET_COUNT)),
   askMs: v.number(),
-  /** Put-away isolates and the number of their last report, oldest first. */
+  /** The archived isolates and the sequence numbers of their last reports, oldest first. */
   putAway: v.array(v.tuple([v.string(), count])),
 });
 type Base = v.InferOutput<typeof baseSchema>;
 
-/** Numbers that are not divided by rule or data centre. */
+/** Counters that are not broken down by rule or POP. */
 const SUMS = ["faults", "heard", "busy", "replacements", "askMs"] as const;
 type Sums = Record<(typeof SUMS)[number], number>;
 
-/** Changes that the caller has to store after `tidy`. */
-export interface TidiedReports {
-  /** Isolates whose reports are now part of the sum. Their rows can be deleted. */
+/** The changes that the caller must persist after `compact`. */
+export interface CompactionResult {
+  /** The isolates whose reports are now part of the base. Their stored rows can be deleted. */
   readonly gone: readonly string[];
-  /** True if the sum has changed. */
+  /** True if the base has changed. */
   readonly base: boolean;
 }
 
 export class Reports {
-  /** The isolate without a report for longest comes first, as a Map keeps the order of insertion. */
+  /** Least recently reported first, because a Map keeps insertion order. */
   readonly #reporters = new Map<string, LastReport>();
   readonly #rows = new Map<string, CountsRow>();
   readonly #unlimited = new Map<string, number>();
-  readonly #putAway = new Map<string, number>();
+  readonly #archived = new Map<string, number>();
   readonly #sums: Sums = { faults: 0, heard: 0, busy: 0, replacements: 0, askMs: 0 };
-  #asks: readonly number[] = Array<number>(ASK_BUCKET_COUNT).fill(0);
+  #latencyBuckets: readonly number[] = Array<number>(LATENCY_BUCKET_COUNT).fill(0);
 
-  /** Restores the stored reports and the sum written by `encodeBase`. Unreadable bytes count as missing. */
+  /**
+   * Restores the stored reports, and the base written by `encodeBase`. A base that cannot be decoded is
+   * ignored.
+   */
   restore(stored: Iterable<LastReport>, base: unknown, now: EpochMs): void {
-    const read = decode(baseSchema, base);
-    if (read.ok) this.#readBase(read.value);
-    // The stored times may come from another clock, so none may be later than now.
+    const decoded = decode(baseSchema, base);
+    if (decoded.ok) this.#restoreBase(decoded.value);
+    // The stored times may come from another clock, so they are capped at `now`.
     const inOrder = [...stored].sort((a, b) => a.seenAt - b.seenAt);
     for (const { report, seenAt } of inOrder)
-      if (!this.#putAway.has(report.source))
+      if (!this.#archived.has(report.source))
         this.#reporters.set(report.source, { report, seenAt: earlier(seenAt, now) });
   }
 
-  #readBase(base: Base): void {
-    for (const row of base.rows) this.#rows.set(nameOf(row), row);
+  #restoreBase(base: Base): void {
+    for (const row of base.rows) this.#rows.set(getRowKey(row), row);
     for (const [pop, unlimited] of base.unlimited) this.#unlimited.set(pop, unlimited);
-    for (const [source, seq] of base.putAway) this.#putAway.set(source, seq);
+    for (const [source, seq] of base.putAway) this.#archived.set(source, seq);
     for (const name of SUMS) this.#sums[name] = base[name];
-    this.#asks = base.asks;
+    this.#latencyBuckets = base.asks;
   }
 
   encodeBase(): Uint8Array {
@@ -131,123 +141,125 @@ export class Reports {
       rows: [...this.#rows.values()],
       unlimited: [...this.#unlimited],
       ...this.#sums,
-      asks: [...this.#asks],
-      putAway: [...this.#putAway],
+      asks: [...this.#latencyBuckets],
+      putAway: [...this.#archived],
     } satisfies Base);
   }
 
   /**
-   * Takes a report. Returns true if it is new and has to be stored before it is acknowledged. A report of a
-   * put-away isolate is refused, because most of its counts are already in the sum. The receipt says so, and
-   * the isolate begins another tally.
+   * Adds a report. Returns true if it is new and must be stored before it is acknowledged. A report from an
+   * archived isolate is refused, because most of its counts are already in the base. The receipt then sets
+   * `putAway`, and the isolate starts a new tally.
    */
-  take(report: Report, now: EpochMs): boolean {
-    if (!this.isNews(report)) return false;
+  addReport(report: Report, now: EpochMs): boolean {
+    if (!this.isNewReport(report)) return false;
     this.#reporters.delete(report.source);
     // The busiest clients come first in a report.
-    const most = Math.max(1, Math.floor(KEYS_KEPT_MAX / (this.#reporters.size + 1)));
-    const kept = report.keys.length <= most ? report : { ...report, keys: report.keys.slice(0, most) };
-    this.#reporters.set(report.source, { report: kept, seenAt: now });
+    const maxKeys = Math.max(1, Math.floor(KEYS_RETAINED_MAX / (this.#reporters.size + 1)));
+    const trimmed =
+      report.keys.length <= maxKeys ? report : { ...report, keys: report.keys.slice(0, maxKeys) };
+    this.#reporters.set(report.source, { report: trimmed, seenAt: now });
     return true;
   }
 
-  /** True if `take` would accept the report. */
-  isNews({ source, seq }: Receipt): boolean {
-    return !this.#putAway.has(source) && seq > (this.lastOf(source)?.seq ?? -1);
+  /** Returns true if `addReport` would accept the report. */
+  isNewReport({ source, seq }: Receipt): boolean {
+    return !this.#archived.has(source) && seq > (this.getLastReport(source)?.seq ?? -1);
   }
 
-  /** The last report of an isolate's tally, while the isolate is listed. */
-  lastOf(source: string): Report | undefined {
+  /** Returns the last report of an isolate's tally, unless the isolate has been archived. */
+  getLastReport(source: string): Report | undefined {
     return this.#reporters.get(source)?.report;
   }
 
-  /** The rules whose owners are out of reach, by data centre. */
-  adrift(now: EpochMs): readonly OwnersOutOfReach[] {
-    return this.#present(now).flatMap(({ pop, adrift = [] }) =>
+  /** Returns the rules whose owners are unreachable, by POP. */
+  listUnreachable(now: EpochMs): readonly UnreachableOwners[] {
+    return this.#getRecentReports(now).flatMap(({ pop, adrift = [] }) =>
       adrift.map(([rule, since]) => ({ pop, rule, since })),
     );
   }
 
-  /** The receipt for a stored report. */
-  receiptOf({ source, seq }: Report): Receipt {
-    const last = this.#putAway.get(source);
+  /** Builds the receipt for a stored report. */
+  buildReceipt({ source, seq }: Report): Receipt {
+    const last = this.#archived.get(source);
     return last === undefined ? { source, seq } : { source, seq: last, putAway: true };
   }
 
-  /** The receipt for a tally's last stored report; `undefined` if there is none. */
-  receiptFor(source: string): Receipt | undefined {
+  /** Returns the receipt for a tally's last stored report, or `undefined` if there is none. */
+  findReceipt(source: string): Receipt | undefined {
     const last = this.#reporters.get(source)?.report.seq;
-    const gone = this.#putAway.get(source);
-    if (gone !== undefined) return { source, seq: gone, putAway: true };
+    const archivedSeq = this.#archived.get(source);
+    if (archivedSeq !== undefined) return { source, seq: archivedSeq, putAway: true };
     return last === undefined ? undefined : { source, seq: last };
   }
 
   /**
-   * Puts away isolates that have been silent for too long, and the most silent ones if there are too many.
+   * Archives the isolates that have not reported for too long, and the least recent ones if there are too
+   * many.
    */
-  tidy(now: EpochMs): TidiedReports {
-    const gone: string[] = [];
+  compact(now: EpochMs): CompactionResult {
+    const archived: string[] = [];
     for (const [source, { report, seenAt }] of this.#reporters) {
-      if (this.#reporters.size <= REPORTERS_MAX && after(seenAt, REPORTER_KEPT) > now) break;
-      this.#putDown(report);
+      if (this.#reporters.size <= REPORTERS_MAX && after(seenAt, REPORTER_RETENTION) > now) break;
+      this.#archive(report);
       this.#reporters.delete(source);
-      gone.push(source);
+      archived.push(source);
     }
-    for (const oldest of this.#putAway.keys()) {
-      if (this.#putAway.size <= REPORTERS_PUT_AWAY_MAX) break;
-      this.#putAway.delete(oldest);
+    for (const oldest of this.#archived.keys()) {
+      if (this.#archived.size <= ARCHIVED_REPORTERS_MAX) break;
+      this.#archived.delete(oldest);
     }
-    return { gone, base: gone.length > 0 };
+    return { gone: archived, base: archived.length > 0 };
   }
 
-  #putDown(report: Report): void {
-    this.#putAway.set(report.source, report.seq);
+  #archive(report: Report): void {
+    this.#archived.set(report.source, report.seq);
     for (const rule of report.rules) this.#addRow({ pop: report.pop, ...rule });
     this.#unlimited.set(report.pop, (this.#unlimited.get(report.pop) ?? 0) + report.unlimited);
     for (const name of SUMS) this.#sums[name] += report[name];
-    this.#asks = plus(this.#asks, report.asks);
+    this.#latencyBuckets = addVectors(this.#latencyBuckets, report.asks);
   }
 
-  /** Above the limit, counts lose their data centre and version, but none is lost. */
+  /** Above BASE_ROWS_MAX, counts lose their POP and version, but no count is lost. */
   #addRow(row: CountsRow): void {
-    const full = this.#rows.size >= BASE_ROWS_MAX && !this.#rows.has(nameOf(row));
-    const kept = full ? { ...row, pop: "", version: "" } : row;
-    const known = this.#rows.get(nameOf(kept));
-    this.#rows.set(nameOf(kept), known === undefined ? kept : sum(known, kept));
+    const isFull = this.#rows.size >= BASE_ROWS_MAX && !this.#rows.has(getRowKey(row));
+    const target = isFull ? { ...row, pop: "", version: "" } : row;
+    const known = this.#rows.get(getRowKey(target));
+    this.#rows.set(getRowKey(target), known === undefined ? target : mergeRows(known, target));
   }
 
-  /** All counters of the region, and the state of its isolates. */
-  metrics(now: EpochMs): RegionMetrics {
+  /** Returns all counters of the region, and the state of its isolates. */
+  getMetrics(now: EpochMs): RegionMetrics {
     const rules = new Map<string, CountsRow>();
     for (const row of this.#allRows()) {
       const known = rules.get(`${row.name}\n${row.mode}`);
-      rules.set(`${row.name}\n${row.mode}`, known === undefined ? row : sum(known, row));
+      rules.set(`${row.name}\n${row.mode}`, known === undefined ? row : mergeRows(known, row));
     }
     const reports = Array.from(this.#reporters.values(), ({ report }) => report);
     const sums: Sums = { ...this.#sums };
     for (const report of reports) for (const name of SUMS) sums[name] += report[name];
     return {
       rules: Array.from(rules.values(), ({ pop: _, ...row }) => row),
-      unlimited: sumOf([...this.#unlimited.values(), ...reports.map(({ unlimited }) => unlimited)]),
+      unlimited: sumValues([...this.#unlimited.values(), ...reports.map(({ unlimited }) => unlimited)]),
       ...sums,
-      asks: reports.reduce((all, { asks }) => plus(all, asks), this.#asks),
-      pops: this.#gauges(now),
-      thresholds: this.#thresholds(now),
+      asks: reports.reduce((all, { asks }) => addVectors(all, asks), this.#latencyBuckets),
+      pops: this.#getGauges(now),
+      thresholds: this.#getLowestThresholds(now),
     };
   }
 
-  /** The lowest automatic threshold in force, by rule. */
-  #thresholds(now: EpochMs): ReadonlyMap<string, number> {
+  /** Returns the lowest automatic threshold in effect, by rule. */
+  #getLowestThresholds(now: EpochMs): ReadonlyMap<string, number> {
     const lowest = new Map<string, number>();
-    for (const { thresholds = [] } of this.#present(now))
+    for (const { thresholds = [] } of this.#getRecentReports(now))
       for (const [rule, threshold] of thresholds)
         lowest.set(rule, Math.min(lowest.get(rule) ?? threshold, threshold));
     return lowest;
   }
 
-  #gauges(now: EpochMs): readonly PopGauges[] {
+  #getGauges(now: EpochMs): readonly PopGauges[] {
     const pops = new Map<string, PopGauges>();
-    for (const { pop, watchAgeMs, entries, capacity } of this.#present(now)) {
+    for (const { pop, watchAgeMs, entries, capacity } of this.#getRecentReports(now)) {
       const known = pops.get(pop) ?? { pop, isolates: 0, watchAgeMs: 0, entries: 0, capacity: 0 };
       pops.set(pop, {
         pop,
@@ -260,27 +272,27 @@ export class Reports {
     return [...pops.values()];
   }
 
-  /** The decisions at each data centre, by rule version. */
-  byPop(now: EpochMs): readonly PopTotals[] {
+  /** Returns the decisions at each POP, by rule version. */
+  getTotalsByPop(now: EpochMs): readonly PopTotals[] {
     const pops = new Map<string, PopTotals>();
-    const at = (pop: string): PopTotals => {
+    const ensurePop = (pop: string): PopTotals => {
       const known = pops.get(pop) ?? { pop, isolates: 0, rules: {}, unlimited: 0 };
       pops.set(pop, known);
       return known;
     };
     for (const row of this.#allRows()) {
-      const { rules } = at(row.pop);
-      rules[row.version] = plus(rules[row.version] ?? Array<number>(OUTCOME_COUNT).fill(0), row.counts);
+      const { rules } = ensurePop(row.pop);
+      rules[row.version] = addVectors(rules[row.version] ?? Array<number>(OUTCOME_COUNT).fill(0), row.counts);
     }
-    for (const [pop, unlimited] of this.#unlimited) at(pop).unlimited += unlimited;
-    for (const { report } of this.#reporters.values()) at(report.pop).unlimited += report.unlimited;
-    for (const { pop } of this.#present(now)) at(pop).isolates += 1;
+    for (const [pop, unlimited] of this.#unlimited) ensurePop(pop).unlimited += unlimited;
+    for (const { report } of this.#reporters.values()) ensurePop(report.pop).unlimited += report.unlimited;
+    for (const { pop } of this.#getRecentReports(now)) ensurePop(pop).isolates += 1;
     return [...pops.values()];
   }
 
   /** The busiest clients, as isolates last reported them. */
-  keys(now: EpochMs): readonly (ReportedKey & { readonly pop: string; readonly source: string })[] {
-    return this.#present(now).flatMap(({ pop, source, keys }) =>
+  listKeys(now: EpochMs): readonly (ReportedKey & { readonly pop: string; readonly source: string })[] {
+    return this.#getRecentReports(now).flatMap(({ pop, source, keys }) =>
       keys.map((key) => ({ ...key, pop, source })),
     );
   }
@@ -291,14 +303,14 @@ export class Reports {
       for (const rule of report.rules) yield { pop: report.pop, ...rule };
   }
 
-  #present(now: EpochMs): readonly Report[] {
+  #getRecentReports(now: EpochMs): readonly Report[] {
     return Array.from(this.#reporters.values())
-      .filter(({ seenAt }) => after(seenAt, KEYS_SHOWN_FOR) > now)
+      .filter(({ seenAt }) => after(seenAt, KEYS_VISIBLE_FOR) > now)
       .map(({ report }) => report);
   }
 
-  /** The last report of each listed isolate, oldest first. */
-  reporters(): Iterable<LastReport> {
+  /** Returns the last report of each active isolate, oldest first. */
+  listReporters(): Iterable<LastReport> {
     return this.#reporters.values();
   }
 
@@ -307,20 +319,20 @@ export class Reports {
   }
 }
 
-const nameOf = ({ pop, version, name, mode }: CountsRow): string => `${pop}\n${version}\n${name}\n${mode}`;
+const getRowKey = ({ pop, version, name, mode }: CountsRow): string => `${pop}\n${version}\n${name}\n${mode}`;
 
-const plus = (a: readonly number[], b: readonly number[]): readonly number[] =>
+const addVectors = (a: readonly number[], b: readonly number[]): readonly number[] =>
   a.map((value, index) => value + (b[index] ?? 0));
 
-const sum = (known: CountsRow, more: CountsRow): CountsRow => ({
+const mergeRows = (known: CountsRow, added: CountsRow): CountsRow => ({
   ...known,
-  version: more.version,
-  counts: [...plus(known.counts, more.counts)],
-  degraded: [...plus(known.degraded, more.degraded)],
-  further: [...plus(known.further, more.further)],
+  version: added.version,
+  counts: [...addVectors(known.counts, added.counts)],
+  degraded: [...addVectors(known.degraded, added.degraded)],
+  further: [...addVectors(known.further, added.further)],
 });
 
-const sumOf = (values: Iterable<number>): number => {
+const sumValues = (values: Iterable<number>): number => {
   let total = 0;
   for (const value of values) total += value;
   return total;

@@ -1,65 +1,78 @@
 /**
- * What an isolate has heard of a client's owner: whether the client is over its limit, and whom to ask first. Newer word
- * replaces older, and a block is believed for BLOCK_TRUST at most, as the news that it was lifted may get lost.
+ * An isolate's cached copy of the owner's state for one client: whether the client is over its limit or
+ * banned, and whether requests must go to the owner first. A newer notice replaces an older one. A block is
+ * cached for at most BLOCK_TTL, because the announcement that lifts it can be lost.
  *
- * A block holds only for requests whose limit is no higher than the one that the owner applied. A request with a higher limit asks.
+ * A block applies only to requests whose limit is no higher than the one that the owner applied. A request
+ * with a higher limit goes to the owner.
  */
 
-import { overAt, toldTime } from "../calendar.ts";
-import { isWithin, type LimitValue } from "../protocol/limit.ts";
-import type { Notice } from "../protocol/messages.ts";
-import { denies } from "../rules/rule.ts";
+import { getUsageExpiry, snapToWindowEnd } from "../calendar.ts";
+import { isWithinLimit, type LimitValue } from "../protocol/limit.ts";
+import type { LimitStatus } from "../protocol/messages.ts";
+import { isEnforced } from "../rules/rule.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
-import type { Allowance } from "./allowance.ts";
-import { PATIENT } from "./sender.ts";
+import type { LocalLimits } from "./local-limits.ts";
+import { CONTENTION_PERIOD } from "./sender.ts";
 
 /**
- * How long a block is believed without hearing it again. A lost `released` keeps a client out at most so
- * long; longer costs accuracy after an admin's reset, shorter costs Asks for blocked clients.
+ * How long a block is cached without confirmation. If a `released` announcement is lost, the client is
+ * rejected for at most this long. A longer TTL costs accuracy after a manual reset. A shorter one costs more
+ * lease requests for blocked clients.
  */
-export const BLOCK_TRUST: DurationMs = durationMs(10_000);
+export const BLOCK_TTL: DurationMs = durationMs(10_000);
 
 /**
- * After a limit was full nothing is admitted silently for this part of a window. A client that fires on is told again that it is
- * full; one that came too close once goes on without waiting.
+ * After a client has exhausted its limit, its local allowance is suspended for this fraction of a window. A
+ * client that keeps sending is rejected by the owner again. A client that reached the limit only once returns
+ * to local decisions afterwards.
  */
-export const ASK_FIRST_SHARE: number = 1 / 4;
+export const COOLDOWN_FRACTION: number = 1 / 4;
 
-/** Costs of which an isolate remembers when they fit. A client that sends another cost each time makes it ask each time. */
+/**
+ * The number of distinct costs for which an isolate caches the retry time. A client that sends a different
+ * cost each time causes a lease request each time.
+ */
 export const DENIALS_MAX = 8;
 
-export class Blocks {
-  /** The rule and limit of the request that is being decided, or else of the client's latest request here. */
-  allowance: Allowance;
-  /** The limit under which the owner last decided; `undefined` if it did not say so. */
+export class BlockState {
+  /**
+   * The rule and limit of the request that is being decided, or else of the client's latest request in this
+   * isolate.
+   */
+  allowance: LocalLimits;
+  /** The limit that the owner last applied; `undefined` if the owner did not report it. */
   #quota: LimitValue | undefined;
-  #penalty: Notice["penalty"];
+  #autoBan: LimitStatus["penalty"];
   #override: LimitValue | undefined;
   #overrideUntil: EpochMs = NEVER;
   epoch = 0;
   #version = 0;
   #changeId: number | undefined;
-  #heardAt: EpochMs = NEVER;
-  #fullUntil: EpochMs = NEVER;
+  #receivedAt: EpochMs = NEVER;
+  #exhaustedUntil: EpochMs = NEVER;
   barredUntil: EpochMs = NEVER;
-  /** When this isolate learnt of that. */
-  #barredSince: EpochMs = NEVER;
-  /** The bar is the rule's `block_for`, and was not set by hand. For display only. */
+  /** When this isolate learned of the ban. */
+  #bannedSince: EpochMs = NEVER;
+  /** True if the ban is automatic (`block_for`) rather than manual. For display only. */
   isPenalty = false;
-  /** When larger costs fit, as the owner said when it denied them. */
+  /** Retry times by cost, from the owner's rejections. */
   readonly #denials = new Map<number, EpochMs>();
-  #trustedUntil: EpochMs = NEVER;
-  /** Until then its owner wants to be asked, as the client may have another limit than the rule's. */
+  #validUntil: EpochMs = NEVER;
+  /**
+   * Until this time the local allowance is suspended at the owner's request, because the client's limit may
+   * differ from the rule's.
+   */
   ownerFirstUntil: EpochMs = NEVER;
-  /** The same because the limit was full. */
-  #fullFirstUntil: EpochMs = NEVER;
-  /** Until then every isolate knows that the limit is full, so this one may deny without asking. */
-  #toldUntil: EpochMs = NEVER;
-  /** When this isolate learnt of the block that stands or stood last. For display only. */
+  /** Until this time the local allowance is suspended because the client exhausted its limit. */
+  #cooldownUntil: EpochMs = NEVER;
+  /** Until this time all isolates know that the limit is exhausted, so this isolate may reject locally. */
+  #announcedUntil: EpochMs = NEVER;
+  /** When this isolate learned of the current or most recent block. For display only. */
   since: EpochMs = NEVER;
 
-  constructor(allowance: Allowance) {
-    this.allowance = allowance;
+  constructor(limits: LocalLimits) {
+    this.allowance = limits;
   }
 
   /** The client's manual override; `undefined` if it has none, or if the override has ended. */
@@ -73,126 +86,143 @@ export class Blocks {
   }
 
   /** True if the client is banned, and this request would not make the owner lift the ban. */
-  isBarred(now: EpochMs): boolean {
+  isBanned(now: EpochMs): boolean {
     if (this.barredUntil <= now) return false;
-    const penalty = this.#penalty;
-    if (penalty === undefined) return true;
+    const autoBan = this.#autoBan;
+    if (autoBan === undefined) return true;
     const { rule, codeLimit = rule.limit } = this.allowance;
-    if (penalty.shadow === true && denies(rule)) return false;
-    return codeLimit <= penalty.limit || this.getOverride(now) !== undefined;
+    if (autoBan.shadow === true && isEnforced(rule)) return false;
+    return codeLimit <= autoBan.limit || this.getOverride(now) !== undefined;
   }
 
   /** True if the owner last decided under this request's limit or a higher one. */
   #covers(now: EpochMs): boolean {
-    return this.#quota === undefined || isWithin(this.getLimit(now), this.#quota);
+    return this.#quota === undefined || isWithinLimit(this.getLimit(now), this.#quota);
   }
 
-  /** Until when a cost is denied here without asking the owner; NEVER if it is not. */
-  until(now: EpochMs, cost = 1): EpochMs {
-    if (this.#trustedUntil <= now) return NEVER;
-    const { bars, emptyMs, rule } = this.allowance;
-    const isBarred = this.isBarred(now);
-    // Under `block_for` a denial bars the client, which only the owner can do.
-    if (bars && !isBarred) return NEVER;
-    if (!this.#covers(now)) return isBarred ? this.barredUntil : NEVER;
-    // The first request beyond the limit asks the owner, which denies it and tells everyone.
-    const full = this.#toldUntil > now ? this.#fullUntil : NEVER;
-    // A larger cost fits later than one unit does. Its client should not be told to come back too early.
-    const fits = cost === 1 ? full : this.#denials.get(cost);
-    if (!isBarred) return fits !== undefined && fits > now ? fits : NEVER;
-    // A barred client that comes back before its cost fits would be barred again. So it is told the time when all of the quota is back,
-    // if the owner has not named an earlier one for this cost.
+  /** Returns until when this cost is rejected locally, or NEVER if it is not. */
+  getBlockedUntil(now: EpochMs, cost = 1): EpochMs {
+    if (this.#validUntil <= now) return NEVER;
+    const { bansOnDenial: bars, emptyMs, rule } = this.allowance;
+    const isBanned = this.isBanned(now);
+    // Under `block_for` a rejection bans the client, and only the owner can do that.
+    if (bars && !isBanned) return NEVER;
+    if (!this.#covers(now)) return isBanned ? this.barredUntil : NEVER;
+    // The first request over the limit goes to the owner, which rejects it and announces the block.
+    const exhaustedUntil = this.#announcedUntil > now ? this.#exhaustedUntil : NEVER;
+    // A larger cost fits later than a single unit, and the client must not be told to retry too early.
+    const fitsAt = cost === 1 ? exhaustedUntil : this.#denials.get(cost);
+    if (!isBanned) return fitsAt !== undefined && fitsAt > now ? fitsAt : NEVER;
+    // A banned client that retries before its cost fits would be banned again. So unless the owner gave a
+    // retry time for this cost, report the time when the full quota is available.
     const empty = { window: emptyMs, calendar: rule.calendar };
-    return later(fits ?? overAt(empty, this.#barredSince), this.barredUntil);
+    return later(fitsAt ?? getUsageExpiry(empty, this.#bannedSince), this.barredUntil);
   }
 
-  /** Whether the owner said a moment ago that nothing was left. */
-  wasFull(now: EpochMs): boolean {
-    return this.#fullUntil !== NEVER && after(this.#heardAt, PATIENT) > now && this.#covers(now);
+  /** Returns true if the owner recently reported that no quota remains. */
+  wasJustExhausted(now: EpochMs): boolean {
+    return (
+      this.#exhaustedUntil !== NEVER && after(this.#receivedAt, CONTENTION_PERIOD) > now && this.#covers(now)
+    );
   }
 
-  /** When something ends that the owner said will last for so long. */
-  timeOf(length: DurationMs, now: EpochMs): EpochMs {
-    return toldTime(this.allowance.rule.calendar, after(now, length));
+  /** Converts a duration from the owner to the time at which it ends. */
+  toEndTime(length: DurationMs, now: EpochMs): EpochMs {
+    return snapToWindowEnd(this.allowance.rule.calendar, after(now, length));
   }
 
-  /** The owner said when a cost would fit. @param quota the limit under which it did */
+  /**
+   * Caches the owner's retry time for a cost.
+   * @param quota the limit that the owner applied
+   */
   rememberDenial(cost: number, until: EpochMs, quota?: LimitValue): void {
     if (!isSameLimit(quota, this.#quota)) return;
     if (this.#denials.size >= DENIALS_MAX) this.#denials.clear();
     this.#denials.set(cost, until);
   }
 
-  /** More was spent: what the owner denied before fits later than it said. */
-  spent(): void {
+  /** Call this after more quota is spent: the cached retry times are then too early. */
+  clearDenials(): void {
     if (this.#denials.size > 0) this.#denials.clear();
   }
 
-  /** Whether to ask again: a block is confirmed before the trust in it ends, so that nobody waits for that. */
-  wantsConfirmation(now: EpochMs): boolean {
-    return between(now, this.#trustedUntil) < BLOCK_TRUST / 2;
+  /**
+   * Returns true if the block should be revalidated. That happens before the cached block expires, so that no
+   * request has to wait for it.
+   */
+  needsRevalidation(now: EpochMs): boolean {
+    return between(now, this.#validUntil) < BLOCK_TTL / 2;
   }
 
-  /** Nothing was heard for a while: the owner has to say whether a block still stands. */
-  doubt(now: EpochMs): void {
-    this.#trustedUntil = earlier(this.#trustedUntil, now);
+  /** Expires the cached block, for example after missed announcements. The owner then has to confirm it. */
+  invalidate(now: EpochMs): void {
+    this.#validUntil = earlier(this.#validUntil, now);
   }
 
-  /** Until then nothing is admitted silently. */
-  get askFirstUntil(): EpochMs {
-    return later(this.ownerFirstUntil, this.#fullFirstUntil);
+  /** Until this time the local allowance is suspended, for either reason. */
+  get ownerRequiredUntil(): EpochMs {
+    return later(this.ownerFirstUntil, this.#cooldownUntil);
   }
 
-  /** Until when something of it holds. */
+  /** When the last part of this state expires. */
   get knownUntil(): EpochMs {
-    return later(later(this.#fullUntil, this.barredUntil), this.askFirstUntil);
+    return later(later(this.#exhaustedUntil, this.barredUntil), this.ownerRequiredUntil);
   }
 
-  /** Whether that was the last that was heard: hubs say some things again. */
-  isKnown({ epoch, version }: Notice): boolean {
+  /** Returns true if this is the last notice received. Hubs repeat some announcements. */
+  isDuplicate({ epoch, version }: LimitStatus): boolean {
     return epoch === this.epoch && version === this.#version;
   }
 
-  /** An owner that heard nothing for two windows has forgotten the client, and begins anew. */
-  forgetOwner(now: EpochMs): void {
-    if (after(this.#heardAt, durationMs(2 * this.allowance.rule.window)) > now) return;
+  /**
+   * An owner forgets a client after two windows without messages, and its epoch and version restart. This
+   * resets the local copies to match.
+   */
+  expireOwnerVersion(now: EpochMs): void {
+    if (after(this.#receivedAt, durationMs(2 * this.allowance.rule.window)) > now) return;
     this.epoch = 0;
     this.#version = 0;
   }
 
   /**
-   * False for word that is older than what is known.
-   * @param saidAt when the owner can have said it at the earliest
-   * @param isTold whether everyone hears it, or has
+   * Applies a notice from the owner. Returns false if it is older than the current state.
+   * @param issuedAt the earliest time at which the owner can have issued the notice
+   * @param isAnnounced true if all isolates have received the notice or will receive it
    */
-  learn({ epoch, version, ...said }: Notice, saidAt: EpochMs, isTold: boolean, now: EpochMs): boolean {
-    this.forgetOwner(now);
+  applyNotice(
+    { epoch, version, ...notice }: LimitStatus,
+    issuedAt: EpochMs,
+    isAnnounced: boolean,
+    now: EpochMs,
+  ): boolean {
+    this.expireOwnerVersion(now);
     if (epoch < this.epoch || (epoch === this.epoch && version < this.#version)) return false;
-    const wasBlocked = this.until(now) !== NEVER;
+    const wasBlocked = this.getBlockedUntil(now) !== NEVER;
     this.epoch = epoch;
     this.#version = version;
-    this.#heardAt = now;
-    const { fullMs = 0, barredMs = 0, askFirstMs = 0 } = said;
-    const { quota, limit, overrideMs = limit === undefined ? 0 : askFirstMs } = said;
-    if (fullMs === 0 || said.changeId !== this.#changeId || !isSameLimit(quota, this.#quota))
+    this.#receivedAt = now;
+    const { fullMs = 0, barredMs = 0, askFirstMs = 0 } = notice;
+    const { quota, limit, overrideMs = limit === undefined ? 0 : askFirstMs } = notice;
+    if (fullMs === 0 || notice.changeId !== this.#changeId || !isSameLimit(quota, this.#quota))
       this.#denials.clear();
     this.#quota = quota;
-    this.#penalty = said.penalty;
+    this.#autoBan = notice.penalty;
     this.#override = quota ?? (limit === undefined ? undefined : { limit, capacity: limit });
     this.#overrideUntil = overrideMs > 0 ? after(now, durationMs(overrideMs)) : NEVER;
-    this.#changeId = said.changeId;
-    this.#fullUntil = fullMs > 0 ? this.timeOf(durationMs(fullMs), now) : NEVER;
-    if (this.barredUntil <= now) this.#barredSince = now;
+    this.#changeId = notice.changeId;
+    this.#exhaustedUntil = fullMs > 0 ? this.toEndTime(durationMs(fullMs), now) : NEVER;
+    if (this.barredUntil <= now) this.#bannedSince = now;
     this.barredUntil = barredMs > 0 ? after(now, durationMs(barredMs)) : NEVER;
-    this.isPenalty = said.penalty !== undefined || (this.allowance.bars && said.ordered !== true);
-    this.#trustedUntil = later(this.#trustedUntil, after(saidAt, BLOCK_TRUST));
-    // An owner that has yet to hear of the rule's change may block a client that has room by now.
-    if ((said.changeId ?? 0) < (this.allowance.heard?.id ?? 0)) this.doubt(now);
+    this.isPenalty = notice.penalty !== undefined || (this.allowance.bansOnDenial && notice.ordered !== true);
+    this.#validUntil = later(this.#validUntil, after(issuedAt, BLOCK_TTL));
+    // An owner that has not received the latest rule change may block a client that now has quota.
+    if ((notice.changeId ?? 0) < (this.allowance.heard?.id ?? 0)) this.invalidate(now);
     if (!wasBlocked) this.since = now;
-    // Who has just used up the limit gets nothing silently for a while: or each isolate would add to it, window after window.
-    const askFirst = durationMs(fullMs + this.allowance.rule.window * ASK_FIRST_SHARE);
-    if (fullMs > 0) this.#fullFirstUntil = later(this.#fullFirstUntil, after(now, askFirst));
-    if (fullMs > 0 && isTold) this.#toldUntil = later(this.#toldUntil, after(now, askFirst));
+    // Suspend the local allowance of a client that has just exhausted its limit. Otherwise every isolate
+    // would add to the overshoot in every window.
+    const cooldownMs = durationMs(fullMs + this.allowance.rule.window * COOLDOWN_FRACTION);
+    if (fullMs > 0) this.#cooldownUntil = later(this.#cooldownUntil, after(now, cooldownMs));
+    if (fullMs > 0 && isAnnounced) this.#announcedUntil = later(this.#announcedUntil, after(now, cooldownMs));
     this.ownerFirstUntil = askFirstMs > 0 ? after(now, durationMs(askFirstMs)) : NEVER;
     return true;
   }

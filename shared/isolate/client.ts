@@ -1,190 +1,234 @@
 /**
- * One client at one isolate, once its owner was asked or was heard of: what it has spent, and how much more it may spend here.
+ * One isolate's state for a client whose owner it has contacted or received an announcement from: what the
+ * client has spent, and how much more it may spend here.
  *
- *    spent, confirmed      cost admitted here, and the part that an answer has confirmed: both only grow
- *    leaseLimit            the limit under which the credit was granted: a request with a lower limit does not spend it
- *    recent                when the cost of the last window was admitted
- *    credit, creditUntil   a ceiling for `spent`, no balance: as the last Ask or answer has set it, and until when
- *    undecided, atSite     cost reserved for requests that other rules have yet to decide, or the site to answer
- *    promised              cost that `on_failure` admitted while other rules decide: the owner hears of it once they have
- *    blocks                the owner's word on the client: over its limit, barred, to be asked first
- *    dueAt, moreAt         the next report is due; the owner may have more to lend
- *    isOut, returns        an Ask is out; the next one gives back all that is not spent
+ *    spent, confirmed              cost allowed here, and the part that a reply has confirmed; both only grow
+ *    leaseLimit                    the limit under which the lease was granted; a request with a lower limit cannot use it
+ *    recent                        when the cost of the last window was allowed
+ *    ceiling, leaseUntil           the upper bound for `spent` set by the last lease request or reply, and its expiry
+ *    undecided, awaitingResponse   cost reserved for requests that wait for other rules, or for their response
+ *    fallback                      cost that `on_failure` allowed while other rules decide; reported once they have
+ *    blocks                        the owner's state for the client: over its limit, banned, or local allowance suspended
+ *    dueAt, refillAt               when the next report is due; when the owner may have more to grant
+ *    isInFlight, shouldReturn      a lease request is in flight; the next one returns the unused lease
  *
- *    fits ─────────▶ `spend`; little of what was lent is left, or the threshold is reached: `ask` in the background
- *    does not fit ─▶ full, as everyone was told? denied : `ask`, and wait ──▶ `answered` with new credit, or `unanswered`
+ *    fits ─────────▶ `spend`; if the lease is low or the threshold is reached, send a lease request in the background
+ *    does not fit ─▶ announced as over the limit? reject : send a lease request and wait ──▶ `onReply` or `onNoReply`
  *
- * There are two kinds of credit, and the larger one counts. *Lent* credit comes from the owner and ends after one window at most.
- * *Silent* credit needs no owner: threshold − 1 + grace, less all that was admitted here in the last window, whoever
- * paid for it. The request that reaches the threshold makes the isolate ask. The grace, by default half the threshold, pays
- * for it and for those that come before the answer, so that they need not wait.
+ * An isolate has two sources of quota, and the larger one applies. A *lease* comes from the owner and lasts
+ * at most one window. The *local allowance* needs no owner. It is threshold − 1 + grace, minus everything
+ * that this isolate allowed in the last window from either source. The request that reaches the threshold
+ * triggers a lease request. The grace, by default half the threshold, covers that request and those that
+ * arrive before the reply, so that they do not wait.
  *
- * An Ask says how far the isolate will go: until its answer, no request is admitted beyond that `credit`, unless `on_failure` does so.
- * A lost message costs time and never the bound, as the next Ask says everything again, and an owner counts what it lent until it
- * hears what became of it.
+ * A lease request states a ceiling (its `credit` field). Until the reply arrives, the isolate allows nothing
+ * beyond that ceiling, except through `on_failure`. A lost message adds latency but never breaks the maximum
+ * overshoot: the next lease request repeats all totals, and the owner counts a lease until it learns how the
+ * lease was used.
  */
 
-import { overAt } from "../calendar.ts";
-import { isWithin, type LimitValue, maxLimit } from "../protocol/limit.ts";
-import { type Ask, type Granted, type News, SOON } from "../protocol/messages.ts";
-import { isLongWindow, loanLife } from "../rules/loans.ts";
+import { getUsageExpiry } from "../calendar.ts";
+import { isWithinLimit, type LimitValue, maxLimit } from "../protocol/limit.ts";
+import {
+  type Announcement,
+  type GrantReply,
+  type LeaseRequest,
+  SHORT_WAIT_MAX,
+} from "../protocol/messages.ts";
+import { getLeaseTtl, isLongWindow } from "../rules/lease-limits.ts";
 import type { Rule } from "../rules/rule.ts";
-import { Recent } from "../spending.ts";
+import { RecentSpending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { after, between, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
-import type { Allowance } from "./allowance.ts";
-import { Blocks } from "./blocks.ts";
+import { BlockState } from "./blocks.ts";
+import type { LocalLimits } from "./local-limits.ts";
+import { createUsageEstimate, type UsageEstimate } from "./quota-estimate.ts";
 import { type Reservation, Reservations } from "./reservation.ts";
-import { type Sender, WAIT_MAX } from "./sender.ts";
-import { nothingUsed, type ShownUsage } from "./shown.ts";
+import { type LeaseSender, WAIT_MAX } from "./sender.ts";
 
 /**
- * Credit pays for requests until so much of it is left, then more is asked for while it goes on paying. In long windows loans are small:
- * at half of one a client that loads pages would cost more calls of its owner than it has requests.
+ * A refill is requested when this fraction of the lease remains, and the remainder covers requests in the
+ * meantime. Long windows have small leases and use a lower fraction. At one half, a client that loads pages
+ * would cause more owner calls than it sends requests.
  */
 export const REFILL_AT: number = 1 / 2;
 export const REFILL_AT_LONG: number = 1 / 4;
 
-/** Between two refills that brought nothing: a client near its limit must not ask for each unit that time frees. */
-export const REFILL_PAUSE: DurationMs = durationMs(250);
+/**
+ * The minimum interval after a refill that granted nothing. Without it, a client near its limit would cause a
+ * lease request for each unit that expires.
+ */
+export const REFILL_INTERVAL: DurationMs = durationMs(250);
 
-/** A client that was away for so long is lent nothing. */
-export const ACTIVE: DurationMs = durationMs(3_000);
+/** A client that has sent no request for this long gets no new lease. */
+export const ACTIVE_TIMEOUT: DurationMs = durationMs(3_000);
 
 /**
- * In long windows a loan goes back once the client has not come for so many of its usual gaps, within these bounds: an isolate
- * may end without a word, and its client would lack that credit for a window. In short ones it would be lent again all the time.
+ * In long windows, a lease is returned once the client has been idle for this many of its usual request gaps,
+ * clamped to the bounds below. An isolate can be evicted without notice, and the client would then lose the
+ * leased quota for a whole window. In short windows this does not apply, because the lease would be granted
+ * again constantly.
  */
 export const IDLE_GAPS = 3;
 export const IDLE_MIN: DurationMs = durationMs(500);
 export const IDLE_MAX: DurationMs = durationMs(10_000);
 
-/** How many moments an isolate remembers of a client that has asked its owner: what it reports should be exact. */
+/**
+ * The number of timestamps that an isolate keeps for a client with a record. It is high so that reports to
+ * the owner are exact.
+ */
 export const RECENT_SLOTS = 64;
 
 /**
- * What paid for an admission. `lent`: credit that the owner knows of. `told`: silent credit, and the owner hears of that at
- * once. `silent`: silent credit, and it does not for now.
+ * What covered an allowed request.
+ * - `lent`: a lease that the owner knows of.
+ * - `told`: the local allowance, reported to the owner immediately.
+ * - `silent`: the local allowance, not reported for now.
  */
-export type Payment = "lent" | "silent" | "told";
+export type QuotaSource = "lent" | "silent" | "told";
 
-/** What an isolate can say of a request's cost without asking the owner. */
+/** The result of checking a request's cost locally. `ask` means that the owner has to decide. */
 export type Verdict = "fits" | "denied" | "ask";
 
-/** The part of an Ask that says what was spent here. */
-export type CreditReport = Pick<
-  Ask,
+/** The part of a lease request that reports this isolate's usage. */
+export type UsageSnapshot = Pick<
+  LeaseRequest,
   "epochSeen" | "spent" | "confirmed" | "recent" | "kept" | "credit" | "refill"
 >;
 
-/** The record of a client. */
+/** An isolate's full record of a client. */
 export interface Client {
   /** The plan of the first request, if plans share the counter. `credit.allowance` has the latest one. */
   readonly rule: Rule;
-  /** 128 bits that name the owner; the first 64 are the tag. */
+  /** The 128-bit key hash that names the owner. The first 64 bits are the tag. */
   readonly key: string;
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: string | undefined;
-  /** With a number that is new whenever the record is made anew. */
+  /**
+   * Identifies this record to the owner: the isolate's id, and a number that changes whenever the record is
+   * recreated.
+   */
   readonly source: string;
-  /** Its entry in the table; −1 once that is gone. */
+  /** The client's entry in the table, or −1 once the entry has been removed. */
   slot: number;
-  readonly credit: Credit;
-  readonly sender: Sender;
-  /** How much less than others it may admit silently. */
+  readonly credit: LeaseState;
+  readonly sender: LeaseSender;
+  /**
+   * Returns the amount by which the client's local allowance is reduced because entries were evicted from its
+   * set.
+   */
   readonly floor: (now: EpochMs) => number;
 }
 
 const NO_LIMIT: LimitValue = { limit: 0, capacity: 0 };
 
-export class Credit {
-  readonly #recent: Recent;
-  /** Both count all of this record's life. */
+export class LeaseState {
+  readonly #recent: RecentSpending;
+  /** `#spent` and `#ceiling` are totals over the lifetime of this record. */
   #spent = 0;
-  #credit = 0;
-  /** Lent credit ends then. */
-  #creditUntil: EpochMs = NEVER;
-  #lentAt: EpochMs = NEVER;
+  #ceiling = 0;
+  /** When the lease expires. */
+  #leaseUntil: EpochMs = NEVER;
+  #grantedAt: EpochMs = NEVER;
   #leaseLimit: LimitValue = NO_LIMIT;
-  /** The limit in force when the last Ask left. An owner of an older release does not say which one it applied. */
-  #askedLimit: LimitValue = NO_LIMIT;
-  /** When a request last stated its limit; NEVER once the owner has got that. */
+  /**
+   * The limit in force when the last lease request was sent. An owner of an older release does not report
+   * which limit it applied.
+   */
+  #requestedLimit: LimitValue = NO_LIMIT;
+  /** When a request last specified its limit; NEVER once the owner has received that limit. */
   #selectedAt: EpochMs = NEVER;
   /** An owner has replied, so the client's usage at other isolates is known. */
   hasReply = false;
-  /** The part of `#spent` that an answer has confirmed. */
+  /** The part of `#spent` that a reply has confirmed. */
   #confirmed = 0;
   readonly #undecided = new Reservations();
-  readonly #atSite = new Reservations();
-  readonly #promised = new Reservations();
-  /** Whether the last Ask said that something is reserved: then the owner has others wait for it. */
-  #isReservedTold = false;
-  /** Whether an Ask is out. It has said how far this isolate will go: `#credit`. */
-  #isOut = false;
-  /** The last Ask said `once`: its owner counts the grant as spent without a report. */
+  readonly #awaitingResponse = new Reservations();
+  readonly #fallback = new Reservations();
+  /**
+   * True if the last lease request reported reservations. The owner then makes other requests wait for their
+   * outcome.
+   */
+  #isReservedReported = false;
+  /** True while a lease request is in flight. That request has committed this isolate to `#ceiling`. */
+  #isInFlight = false;
+  /**
+   * True if the last lease request had `once` set. The owner then counts the grant as spent without a report.
+   */
   #isOnce = false;
-  /** Ask for more when no more than this is left. */
-  #low = 0;
+  /** A refill is requested when the remaining lease drops to this. */
+  #lowWaterMark = 0;
   #usedAt: EpochMs = NEVER;
-  /** The longest time between two of its requests, of which each new one forgets half. */
+  /** A decaying maximum of the time between two requests. Each new request halves the previous value. */
   #gapMs: DurationMs = durationMs(0);
-  /** An Ask is due then although nobody waits; NEVER for none. */
+  /** When a background lease request is due, or NEVER. */
   #dueAt: EpochMs = NEVER;
-  /** The last refill brought nothing. Something may be free then. */
-  #moreAt: EpochMs = NEVER;
-  /** The next Ask returns all that is not spent. */
-  #returns = false;
-  /** The owner wants the credit back, as a request waits for it at another isolate. */
+  /** After a refill that granted nothing: when the owner may have quota again. */
+  #refillAt: EpochMs = NEVER;
+  /** True if the next lease request returns the unused lease. */
+  #shouldReturn = false;
+  /**
+   * True if the owner has revoked the lease, because a request at another isolate is waiting for the quota.
+   */
   isRecalled = false;
-  readonly blocks: Blocks;
+  readonly blocks: BlockState;
   claimedUntil: EpochMs = NEVER;
-  /** What clients are told by. */
-  readonly #used: ShownUsage;
+  /** The usage estimate behind the quota that is reported to the client. */
+  readonly #estimate: UsageEstimate;
 
   /** @param tagLo the last 32 bits of the client's tag */
-  constructor(allowance: Allowance, tagLo = 0) {
-    const { rule, isBucket } = allowance;
-    this.blocks = new Blocks(allowance);
-    // A bucket may take longer than a window to fill again.
-    this.#recent = new Recent(rule.window, RECENT_SLOTS, isBucket, rule.calendar);
-    this.#used = nothingUsed(allowance, tagLo, this.#recent, (now) => this.blocks.getLimit(now));
+  constructor(limits: LocalLimits, tagLo = 0) {
+    const { rule, isBucket } = limits;
+    this.blocks = new BlockState(limits);
+    // A token bucket can take longer than one window to refill.
+    this.#recent = new RecentSpending(rule.window, RECENT_SLOTS, isBucket, rule.calendar);
+    this.#estimate = createUsageEstimate(limits, tagLo, this.#recent, (now) => this.blocks.getLimit(now));
   }
 
-  /** The rule and limit of the request that is being decided, or else of the client's latest request here. All methods go by it. */
-  get allowance(): Allowance {
+  /**
+   * The rule and limit of the request that is being decided, or else of the client's latest request in this
+   * isolate. All methods use it.
+   */
+  get allowance(): LocalLimits {
     return this.blocks.allowance;
   }
 
-  set allowance(allowance: Allowance) {
+  set allowance(allowance: LocalLimits) {
     this.blocks.allowance = allowance;
   }
 
-  /** A request with this allowance is being decided. */
-  select(allowance: Allowance, now: EpochMs): void {
+  /** Selects the limits of the request that is being decided. */
+  select(allowance: LocalLimits, now: EpochMs): void {
     this.blocks.allowance = allowance;
     this.#selectedAt = now;
   }
 
-  /** True if a recent request has stated `allowance`, and no reply has confirmed that the owner got it. */
+  /**
+   * Returns true if a recent request specified its limit, and no reply has confirmed that the owner received
+   * it.
+   */
   hasNewLimit(now: EpochMs): boolean {
-    return between(this.#selectedAt, now) < ACTIVE;
+    return between(this.#selectedAt, now) < ACTIVE_TIMEOUT;
   }
 
-  /** The rule was changed, or its change is over. That may have lifted a penalty, so the owner has to confirm any block. */
-  changed(now: EpochMs): void {
-    this.blocks.doubt(now);
+  /**
+   * Called when a rule change starts or ends. The change may have lifted an automatic ban, so the owner has
+   * to confirm any block.
+   */
+  onRuleChange(now: EpochMs): void {
+    this.blocks.invalidate(now);
     this.#returnUnusableLease(now);
   }
 
   /** Returns a lease that was granted under a higher limit than the one in force, so that other isolates need not wait for it. */
   #returnUnusableLease(now: EpochMs): void {
-    if (this.lent(now) === this.#spendable(now)) return;
-    this.#credit = this.#reservedAt(now) + this.#spent;
-    this.#giveBack(now);
+    if (this.getLeased(now) === this.#getSpendable(now)) return;
+    this.#ceiling = this.#getReserved(now) + this.#spent;
+    this.#scheduleReturn(now);
   }
 
-  /** That was admitted before there was a record. */
-  remember(cost: number, at: EpochMs): void {
+  /** Adds usage from before this record was created. */
+  importUsage(cost: number, at: EpochMs): void {
     this.#add(cost, at);
     this.#usedAt = at;
   }
@@ -192,158 +236,193 @@ export class Credit {
   // ── Deciding ──────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Says of a cost that there is credit for it, that a known block denies it, or that the owner has to decide.
-   * @param floor what the client may have spent here before the isolate forgot it: so much less is silent
+   * Checks whether a cost fits locally, is rejected by a cached block, or has to be decided by the owner.
+   * @param floor what the client may have spent here before its entry was evicted; the local allowance is
+   *   reduced by this amount
    */
-  weigh(cost: number, floor: number, now: EpochMs): Verdict {
-    if (cost <= this.free(floor, now)) return "fits";
-    // News takes time to get here, so a block may end a little earlier than is known. Then the owner is asked.
-    return this.blocks.until(now, cost) > after(now, SOON) ? "denied" : "ask";
-  }
-
-  /** A request was denied without asking. If that was for a block, and not because it costs more than there ever is, it may be due to confirm that. */
-  denied(cost: number, now: EpochMs): void {
-    const isBlocked = this.blocks.until(now, cost) !== NEVER;
-    if (isBlocked && !this.#isOut && this.blocks.wantsConfirmation(now)) this.#askBy(now);
+  check(cost: number, floor: number, now: EpochMs): Verdict {
+    if (cost <= this.getAvailable(floor, now)) return "fits";
+    // Announcements arrive with a delay, so a block may end slightly earlier than recorded. Near its end, the
+    // owner decides.
+    return this.blocks.getBlockedUntil(now, cost) > after(now, SHORT_WAIT_MAX) ? "denied" : "ask";
   }
 
   /**
-   * Counts cost as admitted, and notes when the owner has to hear of it. Returns what paid for it.
+   * Called after a local rejection. If a cached block caused it, rather than a cost above the capacity, this
+   * schedules a revalidation when one is due.
    */
-  spend(cost: number, now: EpochMs): Payment {
-    const wasLent = cost <= this.lent(now);
+  onLocalDenial(cost: number, now: EpochMs): void {
+    const isBlocked = this.blocks.getBlockedUntil(now, cost) !== NEVER;
+    if (isBlocked && !this.#isInFlight && this.blocks.needsRevalidation(now)) this.#scheduleReport(now);
+  }
+
+  /**
+   * Counts a cost as allowed, and schedules a report to the owner if one is needed. Returns what covered the
+   * cost.
+   */
+  spend(cost: number, now: EpochMs): QuotaSource {
+    const wasLeased = cost <= this.getLeased(now);
     const isFirst = this.#isFirst;
     const gapMs = this.#usedAt === NEVER ? 0 : between(this.#usedAt, now);
     this.#gapMs = durationMs(Math.max(gapMs, Math.floor(this.#gapMs / 2)));
     this.#usedAt = now;
     this.#add(cost, now);
-    if (wasLent && isFirst && this.#isOnce) {
+    if (wasLeased && isFirst && this.#isOnce) {
       this.#confirm(this.#spent, now);
       return "lent";
     }
-    const isDue = wasLent ? isFirst || this.#isLow(now) : this.#mustTell(now);
-    // A first request of a long window is reported when its client has gone (ACTIVE), so that the owner lends nothing for it.
-    if (isDue) this.#askBy(wasLent ? after(now, isFirst ? ACTIVE : this.allowance.tellMs) : now);
-    return wasLent ? "lent" : isDue ? "told" : "silent";
+    const isDue = wasLeased ? isFirst || this.#isLow(now) : this.#mustReport(now);
+    // In a long window, the first request is reported only after ACTIVE_TIMEOUT. The client is inactive by
+    // then, so the owner grants no lease for it.
+    if (isDue)
+      this.#scheduleReport(wasLeased ? after(now, isFirst ? ACTIVE_TIMEOUT : this.allowance.tellMs) : now);
+    return wasLeased ? "lent" : isDue ? "told" : "silent";
   }
 
   #add(cost: number, at: EpochMs): void {
     this.#spent += cost;
     this.#recent.add(cost, at);
-    this.#used.spend(cost, at);
-    this.blocks.spent();
+    this.#estimate.spend(cost, at);
+    this.blocks.clearDenials();
   }
 
-  /** The owner counts `spent`, which is all that was admitted until then. */
+  /** Records that the owner has counted `spent`, which is everything that was allowed up to `until`. */
   #confirm(spent: number, until: EpochMs): void {
     this.#confirmed = Math.max(this.#confirmed, spent);
-    this.#recent.told(until);
+    this.#recent.markReported(until);
   }
 
-  /** Most clients of a long window never come again: the first request of one takes no loan, which would have to go back. */
+  /**
+   * True before a client's first request in a long window. Most such clients never return, so that request
+   * takes no lease, which would only have to be returned.
+   */
   get #isFirst(): boolean {
     return this.#usedAt === NEVER && isLongWindow(this.allowance.rule.window);
   }
 
   #isLow(now: EpochMs): boolean {
-    // Until then the owner has nothing more to lend. It need not hear of this earlier: it counts what it has granted.
-    if (this.#moreAt > now) return false;
-    // Credit that is about to end is renewed, too, or a steady client would wait once in each window.
-    const isHalfOver = between(now, this.#creditUntil) < between(this.#lentAt, this.#creditUntil) / 2;
-    return this.lent(now) <= this.#low || isHalfOver;
+    // The owner has nothing to grant before `#refillAt`. It needs no earlier report, because it already
+    // counts what it has granted.
+    if (this.#refillAt > now) return false;
+    // Also renew a lease that is about to expire. Otherwise a steady client would wait for the owner once per
+    // window.
+    const isHalfOver = between(now, this.#leaseUntil) < between(this.#grantedAt, this.#leaseUntil) / 2;
+    return this.getLeased(now) <= this.#lowWaterMark || isHalfOver;
   }
 
-  /** Silent credit was used. The owner hears of it if the client is claimed, or has reached the threshold here. */
-  #mustTell(now: EpochMs): boolean {
+  /**
+   * Returns true if use of the local allowance must be reported: the client is claimed, or has reached the
+   * threshold in this isolate.
+   */
+  #mustReport(now: EpochMs): boolean {
     return this.claimedUntil > now || this.#recent.used(now) > this.allowance.quiet;
   }
 
-  #askBy(at: EpochMs): void {
+  #scheduleReport(at: EpochMs): void {
     this.#dueAt = soonest(this.#dueAt, at);
   }
 
-  /** When an Ask is due although nobody waits; NEVER for none. */
-  dueAt(now: EpochMs): EpochMs {
-    const moreAt =
-      this.#moreAt > now || (this.#moreAt !== NEVER && this.#wantsMore(now)) ? this.#moreAt : NEVER;
-    return soonest(soonest(this.#dueAt, moreAt), this.#idleAt(now));
+  /** Returns when a background lease request is due, or NEVER. */
+  getReportDueAt(now: EpochMs): EpochMs {
+    const refillAt =
+      this.#refillAt > now || (this.#refillAt !== NEVER && this.#needsRefill(now)) ? this.#refillAt : NEVER;
+    return soonest(soonest(this.#dueAt, refillAt), this.#getIdleAt(now));
   }
 
-  /** Who has gone needs no loan. But what was granted to the last requests counts until the owner hears when they were let in. */
-  #wantsMore(now: EpochMs): boolean {
-    return this.lent(now) === 0 && (!this.#isGone(now) || this.#spent > this.#confirmed);
+  /**
+   * An idle client needs no new lease. But the owner counts its last grants until it learns when they were
+   * used, so unconfirmed usage is still reported.
+   */
+  #needsRefill(now: EpochMs): boolean {
+    return this.getLeased(now) === 0 && (!this.#isInactive(now) || this.#spent > this.#confirmed);
   }
 
-  #isGone(now: EpochMs): boolean {
-    return between(this.#usedAt, now) >= ACTIVE;
+  #isInactive(now: EpochMs): boolean {
+    return between(this.#usedAt, now) >= ACTIVE_TIMEOUT;
   }
 
-  /** When credit goes back because nobody uses it; NEVER if there is none, or if its time is over soon enough. */
-  #idleAt(now: EpochMs): EpochMs {
-    const kept = this.#reservedAt(now);
-    if (this.#isOut || this.#credit - this.#spent - kept <= 0) return NEVER;
+  /**
+   * Returns when an idle lease is due to be returned. Returns NEVER if there is no lease, or if it expires
+   * soon enough anyway.
+   */
+  #getIdleAt(now: EpochMs): EpochMs {
+    const reserved = this.#getReserved(now);
+    if (this.#isInFlight || this.#ceiling - this.#spent - reserved <= 0) return NEVER;
     const isLong = isLongWindow(this.allowance.rule.window);
     const idleMs = isLong ? Math.min(IDLE_MAX, Math.max(IDLE_MIN, IDLE_GAPS * this.#gapMs)) : IDLE_MAX;
-    const idleAt = after(later(this.#usedAt, this.#lentAt), durationMs(idleMs));
-    // A bucket whose owner hears nothing is charged for what may have been spent.
-    if (this.allowance.isBucket) return earlier(idleAt, this.#creditUntil);
+    const idleAt = after(later(this.#usedAt, this.#grantedAt), durationMs(idleMs));
+    // Without a report, the owner charges a token bucket for everything that may have been spent.
+    if (this.allowance.isBucket) return earlier(idleAt, this.#leaseUntil);
     return isLong ? idleAt : NEVER;
   }
 
-  /** What may be spent without asking: the owner has counted it, or was told of it in an Ask. */
-  lent(now: EpochMs): number {
-    const kept = this.#reservedAt(now);
-    return this.#creditUntil > now ? Math.max(0, this.#credit - this.#spent - kept) : 0;
+  /**
+   * Returns the unused lease: quota that the owner has granted, or that a lease request has declared to it.
+   */
+  getLeased(now: EpochMs): number {
+    const reserved = this.#getReserved(now);
+    return this.#leaseUntil > now ? Math.max(0, this.#ceiling - this.#spent - reserved) : 0;
   }
 
-  /** The same, but 0 if it was granted under a higher limit than the one in force. */
-  #spendable(now: EpochMs): number {
-    return isWithin(this.#leaseLimit, this.blocks.getLimit(now)) ? this.lent(now) : 0;
+  /** Like `getLeased`, but 0 if the lease was granted under a higher limit than the one in force. */
+  #getSpendable(now: EpochMs): number {
+    return isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now)) ? this.getLeased(now) : 0;
   }
 
-  /** What may be admitted without asking. */
-  free(floor: number, now: EpochMs): number {
-    return this.blocks.isBarred(now) ? 0 : Math.max(this.#spendable(now), this.#silent(floor, now));
+  /** Returns the cost that can be allowed without contacting the owner. */
+  getAvailable(floor: number, now: EpochMs): number {
+    return this.blocks.isBanned(now)
+      ? 0
+      : Math.max(this.#getSpendable(now), this.#getLocalAllowance(floor, now));
   }
 
-  #silent(floor: number, now: EpochMs): number {
-    if (this.#isOut || this.blocks.askFirstUntil > now) return 0;
-    return Math.max(0, this.allowance.silent - floor - this.usedOrKept(now));
+  #getLocalAllowance(floor: number, now: EpochMs): number {
+    if (this.#isInFlight || this.blocks.ownerRequiredUntil > now) return 0;
+    return Math.max(0, this.allowance.silent - floor - this.getUsedOrReserved(now));
   }
 
-  /** What is left for everyone, as far as is known here. Of what is held only places are taken. */
-  remaining(capacity: number, now: EpochMs): number {
-    const held = this.allowance.rule.atOnce === true ? this.#reservedAt(now) : 0;
-    return capacity - this.#used.cost(now) - held;
+  /**
+   * Estimates the client's remaining quota across all isolates. Reservations are subtracted only under a
+   * concurrency limit.
+   */
+  getRemaining(capacity: number, now: EpochMs): number {
+    const reserved = this.allowance.rule.atOnce === true ? this.#getReserved(now) : 0;
+    return capacity - this.#estimate.getUsed(now) - reserved;
   }
 
-  /** When all of the quota is back, as far as is known here. */
-  resetAt(now: EpochMs): EpochMs {
-    return this.#used.overAt(now);
+  /** Estimates when the full quota is available again. */
+  getResetAt(now: EpochMs): EpochMs {
+    return this.#estimate.getResetAt(now);
   }
 
-  /** Until when something is known or kept here that a new record would lack. */
+  /** Returns until when this record holds state that a new record would lack. */
   knownUntil(now: EpochMs): EpochMs {
-    const used = this.usedOrKept(now) > 0 ? after(this.#usedAt, this.allowance.rule.window) : NEVER;
-    return [this.#creditUntil, this.claimedUntil, this.blocks.knownUntil].reduce(later, used);
+    const used = this.getUsedOrReserved(now) > 0 ? after(this.#usedAt, this.allowance.rule.window) : NEVER;
+    return [this.#leaseUntil, this.claimedUntil, this.blocks.knownUntil].reduce(later, used);
   }
 
-  /** Whether it knows of the client from announcements alone: to forget that costs accuracy, never the bound. */
-  isHearsay(now: EpochMs): boolean {
-    return this.#reservedAt(now) === 0 && this.#spent === 0;
+  /**
+   * Returns true if this isolate knows the client only from announcements. Evicting such a record costs
+   * accuracy, but never breaks the maximum overshoot.
+   */
+  isAnnouncedOnly(now: EpochMs): boolean {
+    return this.#getReserved(now) === 0 && this.#spent === 0;
   }
 
-  /** Cost admitted here in the last window, and what is kept for requests. */
-  usedOrKept(now: EpochMs): number {
-    return this.#reservedAt(now) + this.#recent.used(now);
+  /** Returns the cost allowed here in the last window, plus reservations. */
+  getUsedOrReserved(now: EpochMs): number {
+    return this.#getReserved(now) + this.#recent.used(now);
   }
 
-  // ── Requests that are not charged yet ─────────────────────────────────────────────────────────
+  // ── Reservations ──────────────────────────────────────────────────────────────────────────────
 
-  /** How long credit that is here can be reserved. A loan ends with its time: its owner may lend the same anew then. */
-  reservableUntil(cost: number, now: EpochMs): EpochMs {
+  /**
+   * Returns until when local quota can be reserved. A reservation on a lease expires with the lease, because
+   * the owner may then grant the same quota again.
+   */
+  getReservableUntil(cost: number, now: EpochMs): EpochMs {
     const until = after(now, WAIT_MAX);
-    return cost <= this.lent(now) ? earlier(until, this.#creditUntil) : until;
+    return cost <= this.getLeased(now) ? earlier(until, this.#leaseUntil) : until;
   }
 
   /** Reserves cost for a request that other rules have yet to decide. */
@@ -352,121 +431,141 @@ export class Credit {
   }
 
   /**
-   * Reserves cost that `on_failure` admitted, while other rules decide: or all requests that wait for them would fit together. The
-   * owner never hears of it, as a denial by another rule would turn it into credit.
+   * Reserves cost that `on_failure` allowed while other rules decide. Otherwise all requests that wait for
+   * those rules would fit at once. The reservation is never reported to the owner, because a rejection by
+   * another rule would turn it into a lease.
    */
-  promise(cost: number, until: EpochMs): Reservation {
-    return this.#promised.add({ cost, until, onExpiry: "free", isOpen: true, isExpired: false });
+  reserveForFallback(cost: number, until: EpochMs): Reservation {
+    return this.#fallback.add({ cost, until, onExpiry: "free", isOpen: true, isExpired: false });
   }
 
   /**
-   * Reserves the cost of a request that was let in until its answer is known.
-   * @param before what was reserved for it until now
+   * Reserves the cost of an allowed request until its response is known.
+   * @param previous the request's earlier reservation, which this one replaces
    */
-  hold(cost: number, until: EpochMs, onExpiry: Reservation["onExpiry"], before?: Reservation): Reservation {
-    if (before !== undefined && !this.#undecided.release(before)) this.#promised.release(before);
-    return this.#atSite.add({ cost, until, onExpiry, isOpen: true, isExpired: false });
+  reserveUntilResponse(
+    cost: number,
+    until: EpochMs,
+    onExpiry: Reservation["onExpiry"],
+    previous?: Reservation,
+  ): Reservation {
+    if (previous !== undefined && !this.#undecided.release(previous)) this.#fallback.release(previous);
+    return this.#awaitingResponse.add({ cost, until, onExpiry, isOpen: true, isExpired: false });
   }
 
   /**
-   * A request is decided or answered: `cost` is spent, and the rest of its reservation is free again. Said after the reservation has
-   * expired, this adds what was not charged then; said again, nothing. True if cost was spent, and no owner hears of it for now.
+   * Settles a reservation once its request is decided or has a response: `cost` is spent, and the rest is
+   * released. If the reservation has expired, this adds only what was not charged on expiry. A repeated call
+   * does nothing. Returns true if cost was spent and is not reported to the owner for now.
    */
-  settle(one: Reservation, cost: number, now: EpochMs): boolean {
-    if (this.#promised.release(one)) return cost > 0 && this.spend(cost, now) === "silent";
-    this.#reservedAt(now);
-    const isUndecided = this.#undecided.release(one);
-    if (!isUndecided && !this.#atSite.release(one)) {
-      const more = one.isExpired ? cost - (one.onExpiry === "charge" ? one.cost : 0) : 0;
-      one.isExpired = false;
-      return more > 0 && this.spend(more, now) === "silent";
+  settle(reservation: Reservation, cost: number, now: EpochMs): boolean {
+    if (this.#fallback.release(reservation)) return cost > 0 && this.spend(cost, now) === "silent";
+    this.#getReserved(now);
+    const isUndecided = this.#undecided.release(reservation);
+    if (!isUndecided && !this.#awaitingResponse.release(reservation)) {
+      const extra = reservation.isExpired
+        ? cost - (reservation.onExpiry === "charge" ? reservation.cost : 0)
+        : 0;
+      reservation.isExpired = false;
+      return extra > 0 && this.spend(extra, now) === "silent";
     }
-    const isSilent = cost > 0 && this.spend(cost, now) === "silent";
-    // The owner takes what it gave for spent, so a report for each request under several rules would double its calls.
-    const isAsExpected = isUndecided && cost > 0 && !(one.isOpen && this.#isReservedTold);
-    if (this.#credit === 0 || isAsExpected) return isSilent;
-    // The rest of the reservation goes back to the owner at once. If it stayed here as credit, others who need it would have to
-    // wait for a recall. The report also says what was spent, so that nobody waits for that.
-    this.#credit -= Math.max(0, one.cost - cost);
-    this.#askBy(now);
+    const isUnreported = cost > 0 && this.spend(cost, now) === "silent";
+    // The owner assumes that its grant was spent. A report for every request under several rules would double
+    // the owner's calls.
+    const isAsExpected = isUndecided && cost > 0 && !(reservation.isOpen && this.#isReservedReported);
+    if (this.#ceiling === 0 || isAsExpected) return isUnreported;
+    // Return the rest of the reservation to the owner immediately. If it stayed here as a lease, other
+    // isolates that need it would have to wait for a revocation. The report also states what was spent, so
+    // that no request waits for that either.
+    this.#ceiling -= Math.max(0, reservation.cost - cost);
+    this.#scheduleReport(now);
     return false;
   }
 
-  /** Nobody can ask for it from now on: what is held goes back, and the owner hears what was spent, and when. */
-  leave(now: EpochMs): void {
-    if (this.lent(now) > 0 || (this.#credit > 0 && this.#spent > this.#confirmed)) this.#giveBack(now);
+  /**
+   * Called when the owner can no longer revoke the lease. Returns the lease, and reports what was spent and
+   * when.
+   */
+  returnLease(now: EpochMs): void {
+    if (this.getLeased(now) > 0 || (this.#ceiling > 0 && this.#spent > this.#confirmed))
+      this.#scheduleReturn(now);
   }
 
-  /** Whether anything is reserved that only this record knows of. */
-  keepsAny(now: EpochMs): boolean {
-    return this.#reservedAt(now) + this.promisedAt(now) > 0;
+  /** Returns true if this record has reservations, which would be lost with it. */
+  hasReservations(now: EpochMs): boolean {
+    return this.#getReserved(now) + this.getFallbackReserved(now) > 0;
   }
 
-  /** The part of what is reserved that may yet be free again. */
-  keptOpen(now: EpochMs): number {
-    return this.#reservedAt(now) > 0 ? this.#undecided.open + this.#atSite.open : 0;
+  /** Returns the reserved cost that may still be released. */
+  getOpenReserved(now: EpochMs): number {
+    return this.#getReserved(now) > 0 ? this.#undecided.open + this.#awaitingResponse.open : 0;
   }
 
-  promisedAt(now: EpochMs): number {
-    this.#promised.expire(now);
-    return this.#promised.cost;
+  getFallbackReserved(now: EpochMs): number {
+    this.#fallback.expire(now);
+    return this.#fallback.cost;
   }
 
   get #reserved(): number {
-    return this.#undecided.cost + this.#atSite.cost;
+    return this.#undecided.cost + this.#awaitingResponse.cost;
   }
 
-  /** There is no timer, so every look at the credit calls this first. */
-  #reservedAt(now: EpochMs): number {
+  /**
+   * Expires reservations and returns the reserved cost. There is no timer, so every read of the lease calls
+   * this first.
+   */
+  #getReserved(now: EpochMs): number {
     if (this.#reserved === 0) return 0;
-    for (const one of [...this.#undecided.expire(now), ...this.#atSite.expire(now)]) {
-      if (one.onExpiry === "free") this.#credit = Math.max(0, this.#credit - one.cost);
-      else this.#add(one.cost, one.until);
-      if (this.#credit > 0 || this.#isOnce) this.#askBy(now);
-      // The limit may be full only because the owner counts this cost.
-      if (one.onExpiry === "free") this.blocks.doubt(now);
+    for (const reservation of [...this.#undecided.expire(now), ...this.#awaitingResponse.expire(now)]) {
+      if (reservation.onExpiry === "free") this.#ceiling = Math.max(0, this.#ceiling - reservation.cost);
+      else this.#add(reservation.cost, reservation.until);
+      if (this.#ceiling > 0 || this.#isOnce) this.#scheduleReport(now);
+      // The limit may be exhausted only because the owner counts this cost.
+      if (reservation.onExpiry === "free") this.blocks.invalidate(now);
     }
     return this.#reserved;
   }
 
-  #giveBack(now: EpochMs): void {
-    this.#returns = true;
-    this.#askBy(now);
+  #scheduleReturn(now: EpochMs): void {
+    this.#shouldReturn = true;
+    this.#scheduleReport(now);
   }
 
-  // ── The owner ─────────────────────────────────────────────────────────────────────────────────
+  // ── Messages to and from the owner ────────────────────────────────────────────────────────────
 
   /**
-   * Says in an Ask what was spent here, and how far the isolate will go. From now on no more than its `credit` is spent here until the answer.
-   * @param isWaited whether requests wait: what is left cannot pay for them, so it goes back and counts towards the answer
-   * @param floor as for `weigh`
+   * Builds the usage part of a lease request, and commits this isolate to its ceiling (`credit`) until the
+   * reply arrives.
+   * @param hasWaiters true if requests are waiting. The unused lease cannot cover them, so it is returned and
+   *   counts towards the new grant.
+   * @param floor as for `check`
    */
-  ask(isWaited: boolean, now: EpochMs, floor = 0): CreditReport {
-    const idleAt = this.#idleAt(now);
-    if (idleAt !== NEVER && idleAt <= now) this.#returns = true;
-    const kept = this.#reservedAt(now);
-    const lent = this.#spendable(now);
-    const silent = this.#silent(floor, now);
-    const left = isWaited || this.#returns ? 0 : Math.max(lent, silent);
-    const isNew = left > lent || (kept > 0 && this.#creditUntil <= now);
+  startLeaseRequest(hasWaiters: boolean, now: EpochMs, floor = 0): UsageSnapshot {
+    const idleAt = this.#getIdleAt(now);
+    if (idleAt !== NEVER && idleAt <= now) this.#shouldReturn = true;
+    const kept = this.#getReserved(now);
+    const leased = this.#getSpendable(now);
+    const localAllowance = this.#getLocalAllowance(floor, now);
+    const unused = hasWaiters || this.#shouldReturn ? 0 : Math.max(leased, localAllowance);
+    const isNew = unused > leased || (kept > 0 && this.#leaseUntil <= now);
     if (isNew) {
       const { rule } = this.allowance;
-      this.#creditUntil = after(now, loanLife(rule.window, between(now, overAt(rule, now))));
+      this.#leaseUntil = after(now, getLeaseTtl(rule.window, between(now, getUsageExpiry(rule, now))));
     }
-    this.#credit = this.#spent + kept + left;
+    this.#ceiling = this.#spent + kept + unused;
     const { limit, capacity } = this.blocks.getLimit(now);
-    this.#askedLimit = { limit, capacity };
-    if (left > lent) this.#leaseLimit = this.#askedLimit;
-    else if (left === 0) this.#leaseLimit = NO_LIMIT;
-    const refill = !this.#returns && !(isWaited ? this.#isFirst : this.#isGone(now));
-    this.#returns = false;
+    this.#requestedLimit = { limit, capacity };
+    if (unused > leased) this.#leaseLimit = this.#requestedLimit;
+    else if (unused === 0) this.#leaseLimit = NO_LIMIT;
+    const refill = !this.#shouldReturn && !(hasWaiters ? this.#isFirst : this.#isInactive(now));
+    this.#shouldReturn = false;
     this.isRecalled = false;
     this.#dueAt = NEVER;
-    this.#moreAt = NEVER;
-    this.#isOut = true;
+    this.#refillAt = NEVER;
+    this.#isInFlight = true;
     this.#isOnce = false;
-    this.#isReservedTold = kept > 0;
-    this.blocks.forgetOwner(now);
+    this.#isReservedReported = kept > 0;
+    this.blocks.expireOwnerVersion(now);
     return {
       epochSeen: this.blocks.epoch,
       spent: this.#spent,
@@ -475,88 +574,97 @@ export class Credit {
         .list(now)
         .map(({ at, cost }) => ({ agoMs: durationMs(Math.max(0, between(at, now))), cost })),
       kept,
-      credit: this.#credit,
+      credit: this.#ceiling,
       refill,
     };
   }
 
   /**
-   * Takes the credit that an answer gives, and what it says of blocks. Returns what it pays for the requests that waited: the caller keeps
-   * that for them before anything else is decided.
+   * Applies the lease and the block state from a reply. Returns the amount that is available to the waiting
+   * requests. The caller must reserve it for them before any other request is decided.
    */
-  answered(
-    { spent, kept, codeLimit, once = false }: Ask,
-    answer: Granted,
+  onReply(
+    { spent, kept, codeLimit, once = false }: LeaseRequest,
+    reply: GrantReply,
     sentAt: EpochMs,
     now: EpochMs,
   ): number {
-    this.#isOut = false;
+    this.#isInFlight = false;
     this.#isOnce = once;
     this.#confirm(spent, sentAt);
-    this.#credit = answer.credit;
-    this.#creditUntil = after(sentAt, answer.creditMs);
-    this.#lentAt = now;
+    this.#ceiling = reply.credit;
+    this.#leaseUntil = after(sentAt, reply.creditMs);
+    this.#grantedAt = now;
     this.hasReply = true;
     if (this.#selectedAt <= sentAt) this.#selectedAt = NEVER;
-    const { limit, quota = limit === undefined ? this.#askedLimit : { limit, capacity: limit } } = answer;
-    // The new credit includes what the Ask kept of the previous lease.
+    const { limit, quota = limit === undefined ? this.#requestedLimit : { limit, capacity: limit } } = reply;
+    // The new lease includes the part of the previous lease that the lease request retained.
     this.#leaseLimit = maxLimit(this.#leaseLimit, quota);
     if (this.allowance.requestLimit === "unknown" && codeLimit === undefined)
-      this.allowance = this.allowance.forRequest("unknown", answer.codeLimit, now);
-    if (answer.sources !== undefined) this.allowance.observe(answer.sources, now);
-    const { remaining, resetMs } = answer;
-    this.#used.hear({ remaining, quota, overAt: after(now, resetMs), since: this.#spent - spent }, now);
-    // The limit can be full before anybody was denied. Isolates do not deny then (`News.undenied`), so the next request asks, the owner
-    // denies it, and everyone hears that.
-    const isDenied = answer.retryMs.some((ms) => ms > 0);
-    this.blocks.learn(answer, sentAt, isDenied, now);
-    if (answer.moreMs !== undefined)
-      this.#moreAt = after(now, durationMs(Math.max(answer.moreMs, REFILL_PAUSE)));
-    return answer.credit - spent - kept;
+      this.allowance = this.allowance.forRequest("unknown", reply.codeLimit, now);
+    if (reply.sources !== undefined) this.allowance.observe(reply.sources, now);
+    const { remaining, resetMs } = reply;
+    this.#estimate.applyReport(
+      { remaining, quota, overAt: after(now, resetMs), since: this.#spent - spent },
+      now,
+    );
+    // The limit can be exhausted before any request is rejected. Isolates do not reject locally in that state
+    // (`Announcement.undenied`). The next request goes to the owner, which rejects it and announces the block.
+    const isDenied = reply.retryMs.some((ms) => ms > 0);
+    this.blocks.applyNotice(reply, sentAt, isDenied, now);
+    if (reply.moreMs !== undefined)
+      this.#refillAt = after(now, durationMs(Math.max(reply.moreMs, REFILL_INTERVAL)));
+    return reply.credit - spent - kept;
   }
 
-  /** After the requests that waited took their part: from how much on the next refill is due. */
-  refilled(now: EpochMs): void {
-    const share = isLongWindow(this.allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT;
-    this.#low = Math.floor(this.lent(now) * share);
+  /**
+   * Sets the level at which the next refill is due. Call this after the waiting requests have reserved their
+   * part.
+   */
+  updateLowWaterMark(now: EpochMs): void {
+    const fraction = isLongWindow(this.allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT;
+    this.#lowWaterMark = Math.floor(this.getLeased(now) * fraction);
   }
 
-  /** When the first was admitted of what is remembered; `now` if nothing is. */
-  firstAt(now: EpochMs): EpochMs {
+  /** Returns the time of the oldest recorded usage, or `now` if there is none. */
+  getFirstUsedAt(now: EpochMs): EpochMs {
     const first = this.#recent.list(now).at(-1);
     return first === undefined ? now : after(first.at, durationMs(-(first.spanMs ?? 0)));
   }
 
-  /** The Ask or its answer was lost. The next Ask says everything again. */
-  unanswered(): void {
-    this.#isOut = false;
+  /** Called when a lease request or its reply was lost. The next lease request repeats all totals. */
+  onNoReply(): void {
+    this.#isInFlight = false;
   }
 
   /**
-   * @param isRecalled whether this isolate is asked to return what it holds
-   * @param pauseMs a report may wait so long: a claim must not bring every isolate to the owner at once
+   * Applies an announcement from the owner.
+   * @param isRevoked true if the owner asks this isolate to return its lease
+   * @param delayMs how long to delay a report, so that a claim does not make all isolates call the owner at
+   *   once
    */
-  hear(news: News, isRecalled: boolean, pauseMs: DurationMs, now: EpochMs): void {
-    if (news.sources !== undefined) this.allowance.observe(news.sources, now);
-    const isReleased = news.released === true && !this.blocks.isKnown(news);
-    this.blocks.learn(news, now, news.undenied !== true, now);
+  onAnnouncement(announcement: Announcement, isRevoked: boolean, delayMs: DurationMs, now: EpochMs): void {
+    if (announcement.sources !== undefined) this.allowance.observe(announcement.sources, now);
+    const isReleased = announcement.released === true && !this.blocks.isDuplicate(announcement);
+    this.blocks.applyNotice(announcement, now, announcement.undenied !== true, now);
     // An override may have been lowered or removed.
     this.#returnUnusableLease(now);
-    this.claimedUntil = later(this.claimedUntil, after(now, news.claimedMs));
-    // If the count began anew, its owner counts no more what it had granted, and has to hear when that is spent.
-    // Its last report may have been put off until then.
-    const isToTell = news.tell === true || (isReleased && this.#moreAt > now);
+    this.claimedUntil = later(this.claimedUntil, after(now, announcement.claimedMs));
+    // After a counter reset, the owner no longer counts its earlier grants and has to learn when they are
+    // spent. The last report may have been deferred until `#refillAt`.
+    const isReportRequested = announcement.tell === true || (isReleased && this.#refillAt > now);
     if (isReleased) {
-      this.#moreAt = NEVER;
+      this.#refillAt = NEVER;
       const quota = this.blocks.getLimit(now);
-      this.#used.hear({ remaining: quota.capacity, quota, overAt: now, since: 0 }, now);
+      this.#estimate.applyReport({ remaining: quota.capacity, quota, overAt: now, since: 0 }, now);
     }
-    if (isRecalled) {
+    if (isRevoked) {
       this.isRecalled = true;
-      this.#giveBack(now);
+      this.#scheduleReturn(now);
     }
-    // Silent credit paid for more than the owner knows of: all up to `#credit` while that lasts, and what it has confirmed after that.
-    else if (this.#spent > (this.#creditUntil > now && !isToTell ? this.#credit : this.#confirmed))
-      this.#askBy(after(now, pauseMs));
+    // Report if the local allowance covered more than the owner knows of. The owner knows of everything up to
+    // `#ceiling` while the lease lasts, and only of `#confirmed` after that.
+    else if (this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed))
+      this.#scheduleReport(after(now, delayMs));
   }
 }

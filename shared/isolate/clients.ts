@@ -1,98 +1,109 @@
 /**
- * The clients that one isolate knows: quiet ones in a compact table, and a record besides for each that asked its owner or
- * was announced. Records are few; when all are in use, one that nobody waits for goes, hearsay first.
+ * The clients that one isolate knows. Every client has an entry in a compact table. A client also gets a full
+ * record once the isolate contacts its owner or receives an announcement about it. The number of records is
+ * bounded. When all are in use, one without waiting requests is evicted, preferably one that is known only
+ * from announcements.
  */
 import { assert } from "../assert.ts";
-import { type KeyHasher, tagOf } from "../keys/key.ts";
+import { type KeyHasher, parseTag } from "../keys/key.ts";
 import type { RuleChange } from "../protocol/change.ts";
-import type { News } from "../protocol/messages.ts";
-import { isCountable } from "../rules/capacity.ts";
-import type { Charged } from "../rules/requested.ts";
+import type { Announcement } from "../protocol/messages.ts";
+import { isLimitInRange } from "../rules/capacity.ts";
+import type { KeyAndCost } from "../rules/request-key.ts";
 import type { Rule } from "../rules/rule.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
-import { Allowance } from "./allowance.ts";
-import { type Client, Credit, type Verdict } from "./client.ts";
+import { type Client, LeaseState, type Verdict } from "./client.ts";
+import { ClientTable, LINKS_MAX, type TableSize } from "./client-table.ts";
 import type { Quota } from "./decision.ts";
 import { FairClaims } from "./fair-claims.ts";
-import { newPart, type RulePart } from "./part.ts";
-import { LINKS_MAX, QuietTable, type TableSize } from "./quiet-table.ts";
+import { LocalLimits } from "./local-limits.ts";
+import { createPart, type RulePart } from "./part.ts";
+import { estimateQuota } from "./quota-estimate.ts";
 import { Sampler } from "./sampler.ts";
-import { type Cause, Sender, WAITERS_MAX } from "./sender.ts";
-import { shownQuota } from "./shown.ts";
+import { type FailureCause, LeaseSender, WAITERS_MAX } from "./sender.ts";
 
 /**
- * Hot keys (claimed here or elsewhere, about 1 KB each) an isolate keeps: 16 MB. Past it one that nobody waits
- * for goes, and its key has to ask when it comes back.
+ * The maximum number of records per isolate, for keys claimed here or elsewhere. Each takes about 1 KB, 16 MB
+ * in total. Beyond that, a record without waiting requests is evicted, and its key needs a lease request when
+ * it returns.
  */
 export const HOT_KEYS_MAX = 16_384;
 
-/** A report waits up to this, at random, so that a claim does not bring every isolate to the owner at once. */
+/**
+ * The maximum random delay of a report, so that a claim does not make all isolates call the owner at once.
+ */
 export const REPORT_JITTER_MAX: DurationMs = durationMs(50);
 
-/** Sets the sampler's seed apart from the table's. */
+/** Makes the sampler's seed differ from the table's. */
 const SAMPLER_SEED = 0x5bd1e995;
 
-/** What owners are told of a key. */
-export type LabelOf = (charged: Charged, ruleIndex: number) => string;
+/** Returns the readable form of a key that is sent to owners. */
+export type GetLabel = (keyAndCost: KeyAndCost, ruleIndex: number) => string;
 
-export interface ClientsOptions {
-  /** 64 random bits as hex: no two isolates share it. */
+export interface ClientStoreOptions {
+  /** The isolate's unique id: 64 random bits as hex. */
   readonly isolate: string;
   /** The data centre, an IATA code. */
   readonly pop: string;
-  /** 32 random bits: where clients stand in the table. */
+  /** 32 random bits that determine where clients are placed in the table. */
   readonly seed: number;
   readonly rules: readonly Rule[];
   /** One for each rule, in the same order. */
   readonly hashers: readonly KeyHasher[];
   readonly table?: TableSize;
-  /** How many records are kept; HOT_KEYS_MAX unless given. */
+  /** The maximum number of records. Defaults to HOT_KEYS_MAX. */
   readonly recordsMax?: number;
 }
 
-/** Whether requests wait for the client's owner, or for another one while credit is kept for them here. */
+/**
+ * Returns true if the record must not be evicted: requests are waiting for the client's owner, or have
+ * reservations in this record.
+ */
 const isPinned = ({ sender, credit }: Client, now: EpochMs): boolean =>
-  sender.isWaited(now) || credit.keepsAny(now);
+  sender.hasWaiters(now) || credit.hasReservations(now);
 
 /**
- * Whether one more request would wait in vain: nothing was left a moment ago, and the requests that wait here already could use up
- * the whole limit, or are as many as may wait. Without this a flood of a client that is over its limit would have `on_failure` decide, as if its owner was out of reach.
+ * Returns true if another request would wait in vain. That is the case if the limit was just exhausted, and
+ * the waiting requests could already use up the whole limit or have filled the queue. Without this check, a
+ * flood from a client over its limit would be decided by `on_failure`, as if the owner were unreachable.
  */
-const isCrowded = ({ sender, credit: { blocks } }: Client, now: EpochMs): boolean =>
-  sender.waiting >= Math.min(Math.max(1, blocks.getLimit(now).capacity), WAITERS_MAX) && blocks.wasFull(now);
+const isQueueSaturated = ({ sender, credit: { blocks } }: Client, now: EpochMs): boolean =>
+  sender.waiting >= Math.min(Math.max(1, blocks.getLimit(now).capacity), WAITERS_MAX) &&
+  blocks.wasJustExhausted(now);
 
 /**
- * Whether a record is of no use any more. Its owner may count for two windows what was lent here, and only this record can say
- * that it was not spent; or the owner is out of reach, or has yet to hear of something.
+ * Returns true if a record is no longer needed. The owner may count a lease for two windows, and only this
+ * record can report that it was not spent. A record is also needed while its owner is unreachable or a report
+ * is due.
  */
-const isGone = (client: Client, now: EpochMs): boolean =>
+const isExpired = (client: Client, now: EpochMs): boolean =>
   after(client.credit.knownUntil(now), durationMs(2 * client.rule.window)) <= now &&
-  client.credit.dueAt(now) === NEVER &&
+  client.credit.getReportDueAt(now) === NEVER &&
   client.sender.cause === undefined &&
   !isPinned(client, now);
 
-export class Clients {
+export class ClientStore {
   readonly rules: readonly Rule[];
   readonly hashers: readonly KeyHasher[];
-  readonly table: QuietTable;
-  /** Which silently admitted requests are reported, so that clients are found that reach no threshold. */
+  readonly table: ClientTable;
+  /** Samples unreported requests, to detect clients that stay below the threshold in every isolate. */
   readonly sampler: Sampler;
   pop: string;
-  /** When `change` has to be called because the time of a change is over. */
+  /** When the next rule change expires. `applyChanges` has to be called then. */
   changeEndsAt: number = Number.POSITIVE_INFINITY;
-  /** By rule: requests that lent credit paid for. For display only. */
+  /** The number of requests that a lease covered, by rule index. For display only. */
   readonly paidByLoan: Float64Array;
   readonly #isolate: string;
-  /** By rule. */
-  readonly allowances: readonly Allowance[];
+  /** The local limits, by rule index. */
+  readonly allowances: readonly LocalLimits[];
   readonly #records: (Client | undefined)[] = [];
-  readonly #free: number[] = [];
+  readonly #freeIndexes: number[] = [];
   readonly #recordsMax: number;
   readonly #claims: FairClaims;
-  #hand = 0;
-  #lives = 0;
+  #clockHand = 0;
+  #generation = 0;
 
-  constructor({ isolate, pop, seed, rules, hashers, table, recordsMax = HOT_KEYS_MAX }: ClientsOptions) {
+  constructor({ isolate, pop, seed, rules, hashers, table, recordsMax = HOT_KEYS_MAX }: ClientStoreOptions) {
     assert(rules.length <= LINKS_MAX && recordsMax <= LINKS_MAX, "an entry can name any rule and any record");
     this.#isolate = isolate;
     this.pop = pop;
@@ -100,45 +111,48 @@ export class Clients {
     this.hashers = hashers;
     this.paidByLoan = new Float64Array(rules.length);
     this.#recordsMax = recordsMax;
-    this.allowances = rules.map((rule) => new Allowance(rule));
+    this.allowances = rules.map((rule) => new LocalLimits(rule));
     this.sampler = new Sampler(rules, seed ^ SAMPLER_SEED);
     const records = {
-      isPinned: (index: number, now: EpochMs) => isPinned(this.#record(index), now),
-      knownUntil: (index: number, now: EpochMs) => this.#record(index).credit.knownUntil(now),
+      isPinned: (index: number, now: EpochMs) => isPinned(this.#getRecord(index), now),
+      knownUntil: (index: number, now: EpochMs) => this.#getRecord(index).credit.knownUntil(now),
       drop: (index: number) => this.#drop(index),
       moved: (index: number, slot: number) => {
-        this.#record(index).slot = slot;
+        this.#getRecord(index).slot = slot;
       },
     };
-    this.table = new QuietTable(rules, records, seed, table);
+    this.table = new ClientTable(rules, records, seed, table);
     this.#claims = new FairClaims(rules.length, seed);
   }
 
-  /** Thresholds that follow the number of isolates, by the rule's name. */
-  automaticThresholds(now: EpochMs): [rule: string, threshold: number][] {
+  /** Returns the name and current threshold of each rule with an automatic threshold. */
+  getAutomaticThresholds(now: EpochMs): [rule: string, threshold: number][] {
     return this.rules.flatMap(({ name, excessMax }, index) =>
-      excessMax === undefined ? [] : [[name, this.thresholdAt(index, now)]],
+      excessMax === undefined ? [] : [[name, this.getThreshold(index, now)]],
     );
   }
 
-  /** The record of the client that stands there, if it has one. */
-  at(slot: number): Client | undefined {
-    const index = this.table.recordOf(slot);
+  /** Returns the record of the client in this table slot, if it has one. */
+  getRecordAt(slot: number): Client | undefined {
+    const index = this.table.getRecordIndex(slot);
     return index < 0 ? undefined : this.#records[index];
   }
 
-  /** Tells whose count a part of a request is. */
-  identify(part: RulePart, charged: Charged): void {
+  /** Fills in the part's tag, cost and limit from the request. */
+  identify(part: RulePart, keyAndCost: KeyAndCost): void {
     const hasher = this.hashers[part.index] as KeyHasher;
-    hasher.tag(charged.keyOf(part.index));
+    hasher.tag(keyAndCost.getKey(part.index));
     part.hi = hasher.hi;
     part.lo = hasher.lo;
-    part.cost = charged.costOf(part.index);
-    part.requestLimit = charged.getLimit?.(part.index) ?? "rule";
+    part.cost = keyAndCost.getCost(part.index);
+    part.requestLimit = keyAndCost.getLimit?.(part.index) ?? "rule";
   }
 
-  /** Finds the part's client, and says whether there is credit for its cost here. What was reserved for it may have ended meanwhile. */
-  weigh(part: RulePart, now: EpochMs): void {
+  /**
+   * Looks up the part's client and sets `part.verdict`. If the part's reservation has expired, the part is
+   * checked again.
+   */
+  check(part: RulePart, now: EpochMs): void {
     this.#locate(part, now);
     const { slot, settled } = part;
     if (settled?.reservation !== undefined && settled.reservation.until <= now) {
@@ -146,197 +160,224 @@ export class Clients {
       part.settled = undefined;
     }
     if (part.settled !== undefined) part.verdict = "settled";
-    else part.verdict = slot < 0 ? "ask" : this.#weigh(part, now);
-    if (part.verdict === "ask" && slot >= 0 && part.allowance.review(now))
-      part.verdict = this.#weigh(part, now);
+    else part.verdict = slot < 0 ? "ask" : this.#checkCost(part, now);
+    if (part.verdict === "ask" && slot >= 0 && part.allowance.refresh(now))
+      part.verdict = this.#checkCost(part, now);
   }
 
   #locate(part: RulePart, now: EpochMs): void {
-    part.slot = this.table.find(part.index, part.hi, part.lo, now);
-    part.client = part.slot < 0 ? undefined : this.at(part.slot);
+    part.slot = this.table.findOrCreate(part.index, part.hi, part.lo, now);
+    part.client = part.slot < 0 ? undefined : this.getRecordAt(part.slot);
     part.used = part.slot < 0 || part.client !== undefined ? 0 : this.table.used(part.slot, now);
     const credit = part.client?.credit;
     part.allowance = part.allowance.forRequest(part.requestLimit, credit?.allowance.codeLimit, now);
     credit?.select(part.allowance, now);
   }
 
-  /** The client of a rule that was looked at later may have taken its place. */
-  #findAgain(part: RulePart, now: EpochMs): void {
+  /**
+   * Looks the client up again if it lost its slot. The lookup for a later rule of the same request can evict
+   * it.
+   */
+  #relocate(part: RulePart, now: EpochMs): void {
     if (part.slot >= 0 && !this.table.isAt(part.slot, part.hi, part.lo)) this.#locate(part, now);
   }
 
-  #weigh({ allowance, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
+  #checkCost({ allowance, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
     const floor = this.table.floor(slot, now);
     const { window, calendar } = allowance.rule;
     if (client !== undefined) {
       const { credit } = client;
-      // Only its owner knows whether it has another limit by now; there is none beyond that.
-      const isPossible = isCountable(cost, window, calendar);
+      // Only the owner knows whether the client has a higher limit by now. No limit can cover a cost that is
+      // not countable.
+      const isPossible = isLimitInRange(cost, window, calendar);
       const mayBeHigher = allowance.mayBeHigher || credit.blocks.ownerFirstUntil > now;
       const mayFit = cost <= allowance.capacity || (isPossible && mayBeHigher);
-      const verdict = mayFit ? credit.weigh(cost, floor, now) : "denied";
-      return verdict === "ask" && isCrowded(client, now) ? "denied" : verdict;
+      const verdict = mayFit ? credit.check(cost, floor, now) : "denied";
+      return verdict === "ask" && isQueueSaturated(client, now) ? "denied" : verdict;
     }
     if (cost > allowance.capacity)
-      return allowance.mayBeHigher && isCountable(cost, window, calendar) ? "ask" : "denied";
+      return allowance.mayBeHigher && isLimitInRange(cost, window, calendar) ? "ask" : "denied";
     return used + cost + floor <= allowance.silent ? "fits" : "ask";
   }
 
-  /** Counts a part for a quiet client. False, and nothing is counted, from the threshold on: then it needs a record, and its owner hears of it. */
-  countQuietly(part: RulePart, now: EpochMs): boolean {
-    this.#findAgain(part, now);
+  /**
+   * Counts a part in the table, for a client below the threshold. Returns false and counts nothing if the
+   * client has a record or needs one, as it does from the threshold on.
+   */
+  countInTable(part: RulePart, now: EpochMs): boolean {
+    this.#relocate(part, now);
     if (part.slot < 0) return true;
     const used = part.used + part.cost;
-    if (part.client !== undefined || part.allowance.mustHear(used, now)) return false;
+    if (part.client !== undefined || part.allowance.isClaimDue(used, now)) return false;
     if (!this.table.add(part.slot, part.cost, now)) return false;
     part.used = used;
     return true;
   }
 
-  /** Finds or makes the client's record, which can hold credit and ask an owner. Undefined when all records are in use. */
-  recordOf(part: RulePart, charged: Charged, labelOf: LabelOf | undefined, now: EpochMs): Client | undefined {
-    this.#findAgain(part, now);
+  /**
+   * Finds or creates the client's record, which can hold a lease and contact the owner. Returns `undefined`
+   * if the client has no slot or no record can be freed.
+   */
+  getOrCreateRecord(
+    part: RulePart,
+    keyAndCost: KeyAndCost,
+    getLabel: GetLabel | undefined,
+    now: EpochMs,
+  ): Client | undefined {
+    this.#relocate(part, now);
     if (part.client !== undefined || part.slot < 0) return part.client;
-    const key = (this.hashers[part.index] as KeyHasher).hash(charged.keyOf(part.index));
-    part.client = this.open(part.slot, key, labelOf?.(charged, part.index), now);
+    const key = (this.hashers[part.index] as KeyHasher).hash(keyAndCost.getKey(part.index));
+    part.client = this.openRecord(part.slot, key, getLabel?.(keyAndCost, part.index), now);
     part.client?.credit.select(part.allowance, now);
     return part.client;
   }
 
   /**
-   * Takes back what a client was admitted here of which no owner knows. Returns what the client is told then; `undefined`, and nothing is
-   * taken, if it was less, or has to go by way of the owner.
+   * Refunds usage that this isolate has not reported to the owner, and returns the client's new quota.
+   * Returns `undefined` and refunds nothing if the client used less than `cost` here, or if the refund has to
+   * go through the owner.
    */
-  takeBack(index: number, hi: number, lo: number, cost: number, now: EpochMs): Quota | undefined {
+  refund(index: number, hi: number, lo: number, cost: number, now: EpochMs): Quota | undefined {
     const slot = this.table.lookup(hi, lo);
-    if (slot < 0 || this.table.recordOf(slot) >= 0) return undefined;
-    const used = this.table.takeBack(slot, cost, now);
+    if (slot < 0 || this.table.getRecordIndex(slot) >= 0) return undefined;
+    const used = this.table.refund(slot, cost, now);
     if (used === undefined) return undefined;
-    const part = newPart(this.allowances[index] as Allowance, index);
-    return shownQuota({ ...part, slot, hi, lo, used }, this.table, now);
+    const part = createPart(this.allowances[index] as LocalLimits, index);
+    return estimateQuota({ ...part, slot, hi, lo, used }, this.table, now);
   }
 
-  /** Whether it would fit if nobody else saw the client: what `on_failure = "local"` goes by. */
-  fitsAlone({ allowance, cost, client, used }: RulePart, cause: Cause, now: EpochMs): boolean {
-    const most = (client?.credit.blocks.getOverride(now) ?? allowance).capacity;
-    // Those who wait for an owner that is well come first.
-    const before = cause === "no-room" ? (client?.sender.waiting ?? 0) : 0;
+  /**
+   * Returns true if the cost would fit if no other isolate saw the client. This is the check behind
+   * `on_failure = "local"`.
+   */
+  fitsLocalFallback({ allowance, cost, client, used }: RulePart, cause: FailureCause, now: EpochMs): boolean {
+    const capacity = (client?.credit.blocks.getOverride(now) ?? allowance).capacity;
+    // Requests that are waiting for a healthy owner have priority.
+    const queued = cause === "no-room" ? (client?.sender.waiting ?? 0) : 0;
     const counted =
-      client === undefined ? used : client.credit.usedOrKept(now) + client.credit.promisedAt(now);
-    return before + counted + cost <= most;
+      client === undefined
+        ? used
+        : client.credit.getUsedOrReserved(now) + client.credit.getFallbackReserved(now);
+    return queued + counted + cost <= capacity;
   }
 
-  /** The threshold of a rule that is in force here, for people to see. */
-  thresholdAt(ruleIndex: number, now: EpochMs): number {
-    const allowance = this.allowances[ruleIndex] as Allowance;
-    allowance.review(now);
-    return 1 + allowance.quiet;
+  /** Returns the rule's current threshold in this isolate, for display. */
+  getThreshold(ruleIndex: number, now: EpochMs): number {
+    const limits = this.allowances[ruleIndex] as LocalLimits;
+    limits.refresh(now);
+    return 1 + limits.quiet;
   }
 
-  /** As `recordOf`, for the client of an entry in the table. */
-  open(slot: number, key: string, label: string | undefined, now: EpochMs): Client | undefined {
-    const known = this.at(slot);
-    if (known !== undefined) {
-      known.label ??= label;
-      return known;
+  /** Like `getOrCreateRecord`, for the client in a table slot. */
+  openRecord(slot: number, key: string, label: string | undefined, now: EpochMs): Client | undefined {
+    const existing = this.getRecordAt(slot);
+    if (existing !== undefined) {
+      existing.label ??= label;
+      return existing;
     }
     this.#sweep(now);
     const index =
-      this.#free.pop() ?? (this.#records.length < this.#recordsMax ? this.#records.length : this.#evict(now));
+      this.#freeIndexes.pop() ??
+      (this.#records.length < this.#recordsMax ? this.#records.length : this.#evict(now));
     if (index === undefined) return undefined;
-    const allowance = this.allowances[this.table.ruleOf(slot)] as Allowance;
-    this.#lives += 1;
-    const credit = new Credit(allowance, this.table.tagOf(slot).lo);
-    this.table.replay(slot, now, { spend: (cost, at) => credit.remember(cost, at) });
+    const limits = this.allowances[this.table.getRuleIndex(slot)] as LocalLimits;
+    this.#generation += 1;
+    const credit = new LeaseState(limits, this.table.getTag(slot).lo);
+    this.table.replay(slot, now, { spend: (cost, at) => credit.importUsage(cost, at) });
     const record: Omit<Client, "sender"> = {
-      ...{ rule: allowance.rule, key, label, slot },
-      source: `${this.#isolate}.${this.#lives}`,
+      ...{ rule: limits.rule, key, label, slot },
+      source: `${this.#isolate}.${this.#generation}`,
       credit,
-      floor: (then) => (record.slot < 0 ? 0 : this.table.floor(record.slot, then)),
+      floor: (time) => (record.slot < 0 ? 0 : this.table.floor(record.slot, time)),
     };
-    const client: Client = Object.assign(record, { sender: new Sender(record, this) });
+    const client: Client = Object.assign(record, { sender: new LeaseSender(record, this) });
     this.#records[index] = client;
     this.table.link(slot, index);
     return client;
   }
 
   /**
-   * Takes what an owner tells everyone. Returns the client if it has something to send after that.
-   * @param jitter in [0, 1): spreads the reports of all isolates
+   * Applies an owner's announcement. Returns the client if it now has a message to send.
+   * @param jitter in [0, 1); spreads the reports of all isolates over time
    */
-  hear(news: News, now: EpochMs, jitter: number): Client | undefined {
-    const ruleIndex = this.rules.findIndex(({ version }) => version === news.ruleVersion);
+  onAnnouncement(announcement: Announcement, now: EpochMs, jitter: number): Client | undefined {
+    const ruleIndex = this.rules.findIndex(({ version }) => version === announcement.ruleVersion);
     if (ruleIndex < 0) return undefined;
-    const { hi, lo } = tagOf(news.key);
-    // When somebody merely looks at a count, isolates that do not know the client need not remember it.
-    const isToKeep = news.claimedMs > 0 || news.fullMs !== undefined || news.barredMs !== undefined;
-    const slot = isToKeep ? this.table.find(ruleIndex, hi, lo, now) : this.table.lookup(hi, lo);
-    const client = slot < 0 ? undefined : this.open(slot, news.key, news.label, now);
+    const { hi, lo } = parseTag(announcement.key);
+    // An announcement that only serves a counter lookup does not need to be stored by isolates that do not
+    // know the client.
+    const shouldStore =
+      announcement.claimedMs > 0 || announcement.fullMs !== undefined || announcement.barredMs !== undefined;
+    const slot = shouldStore ? this.table.findOrCreate(ruleIndex, hi, lo, now) : this.table.lookup(hi, lo);
+    const client = slot < 0 ? undefined : this.openRecord(slot, announcement.key, announcement.label, now);
     if (client === undefined) return undefined;
-    const pauseMs = durationMs(Math.floor(REPORT_JITTER_MAX * jitter));
-    client.credit.hear(news, news.recall.includes(client.source), pauseMs, now);
-    return client.sender.nextAt(now) === NEVER ? undefined : client;
+    const delayMs = durationMs(Math.floor(REPORT_JITTER_MAX * jitter));
+    client.credit.onAnnouncement(announcement, announcement.recall.includes(client.source), delayMs, now);
+    return client.sender.getNextActionAt(now) === NEVER ? undefined : client;
   }
 
   /**
-   * Whether a client's owner may be asked. The first Ask for an object that may not exist yet takes from the isolate's
-   * budget: a flood of clients must not become a flood of objects.
+   * Returns true if the client's owner may be contacted. The first lease request for a Durable Object that
+   * may not exist yet takes a token from the isolate's claim budget, so that a flood of keys cannot create a
+   * flood of objects.
    */
-  mayAsk({ rule, sender, credit }: Client, charged: Charged, now: EpochMs): boolean {
+  tryClaim({ rule, sender, credit }: Client, keyAndCost: KeyAndCost, now: EpochMs): boolean {
     if (rule.owners > 0 || sender.seq > 0 || sender.waiting > 0 || credit.blocks.epoch > 0) return true;
-    const [network, hasher] = [charged.network?.(), this.hashers[0] as KeyHasher];
+    const [network, hasher] = [keyAndCost.getNetwork?.(), this.hashers[0] as KeyHasher];
     if (network !== undefined) hasher.tag(network);
     return this.#claims.take(this.rules.indexOf(rule), network === undefined ? undefined : hasher.lo, now);
   }
 
-  #record(index: number): Client {
+  #getRecord(index: number): Client {
     const client = this.#records[index];
     assert(client !== undefined, "an entry names a record that is there");
     return client;
   }
 
   #drop(index: number): void {
-    this.#record(index).slot = -1;
+    this.#getRecord(index).slot = -1;
     this.#records[index] = undefined;
-    this.#free.push(index);
+    this.#freeIndexes.push(index);
   }
 
-  /** Looks at two records for each new one, so that those of clients that are gone do not add up. */
+  /** Checks two records for each new one and removes expired ones, so that they do not accumulate. */
   #sweep(now: EpochMs): void {
-    for (let looks = 0; looks < 2 && this.#records.length > 0; looks += 1) {
-      this.#hand = (this.#hand + 1) % this.#records.length;
-      const client = this.#records[this.#hand];
-      if (client !== undefined && isGone(client, now)) this.table.remove(client.slot, now);
+    for (let i = 0; i < 2 && this.#records.length > 0; i += 1) {
+      this.#clockHand = (this.#clockHand + 1) % this.#records.length;
+      const client = this.#records[this.#clockHand];
+      if (client !== undefined && isExpired(client, now)) this.table.remove(client.slot, now);
     }
   }
 
-  /** Frees a record that nobody waits for: a hand goes round, as in CLOCK page replacement. */
+  /** Evicts a record that is not pinned, using a rotating hand as in CLOCK page replacement. */
   #evict(now: EpochMs): number | undefined {
     let victim: Client | undefined;
     for (let tries = 0; tries < 64; tries += 1) {
-      this.#hand = (this.#hand + 1) % this.#records.length;
-      const client = this.#records[this.#hand];
+      this.#clockHand = (this.#clockHand + 1) % this.#records.length;
+      const client = this.#records[this.#clockHand];
       if (client === undefined || isPinned(client, now)) continue;
       victim = client;
-      // Hearsay goes first: or a flood of claims elsewhere would push out what clients here have.
-      if (client.credit.isHearsay(now) || client.credit.knownUntil(now) <= now) break;
+      // Prefer records known only from announcements. Otherwise a flood of claims elsewhere would evict the
+      // state of this isolate's own clients.
+      if (client.credit.isAnnouncedOnly(now) || client.credit.knownUntil(now) <= now) break;
     }
     if (victim === undefined) return undefined;
     const { slot, credit } = victim;
-    if (credit.isHearsay(now)) {
-      // Nothing was admitted here: whoever comes to its place must not have the less credit for it.
-      this.#drop(this.table.recordOf(slot));
+    if (credit.isAnnouncedOnly(now)) {
+      // Nothing was allowed here, so leave no floor that would reduce the next client's local allowance.
+      this.#drop(this.table.getRecordIndex(slot));
       this.table.link(slot, -1);
     } else this.table.remove(slot, now);
-    return this.#free.pop();
+    return this.#freeIndexes.pop();
   }
 
   /**
-   * Takes changes of rules, and ends those whose time is over. True if a rule is different now. Owners hear of it with each client's
-   * next Ask: to call them all at once would be more than one request may do.
+   * Applies rule changes and ends expired ones. Returns true if any rule is different now. Owners learn of a
+   * change with each client's next lease request, because calling all of them at once would exceed what one
+   * request may do.
    */
-  change(changes: readonly RuleChange[], now: EpochMs): boolean {
-    const changed = this.allowances.filter((allowance) => allowance.hear(changes, now));
+  applyChanges(changes: readonly RuleChange[], now: EpochMs): boolean {
+    const changed = this.allowances.filter((limits) => limits.applyChanges(changes, now));
     const ends = this.allowances.flatMap(({ change, heard }) => change?.until ?? heard?.keptUntil ?? []);
     this.changeEndsAt = Math.min(...ends);
     if (changed.length === 0) return false;
@@ -345,22 +386,25 @@ export class Clients {
       if (!versions.has(rule.version)) continue;
       const { allowance } = credit;
       credit.allowance = allowance.forRequest(allowance.requestLimit, allowance.codeLimit, now);
-      credit.changed(now);
+      credit.onRuleChange(now);
     }
     return true;
   }
 
-  /** By rule: how a change has it act instead of its own mode. */
+  /** The mode that a rule change imposes instead of the rule's own, by rule index. */
   get modes(): readonly RuleChange["mode"][] {
     return this.allowances.map(({ change }) => change?.mode);
   }
 
-  /** This isolate heard nothing for a while: it believes no block until the client's owner has said it again. */
-  doubt(now: EpochMs): void {
-    for (const { credit } of this.records()) credit.blocks.doubt(now);
+  /**
+   * Invalidates all cached blocks after this isolate may have missed announcements. Each owner then has to
+   * confirm its block.
+   */
+  invalidateBlocks(now: EpochMs): void {
+    for (const { credit } of this.records()) credit.blocks.invalidate(now);
   }
 
-  /** Every record. */
+  /** Iterates over all records. */
   *records(): IterableIterator<Client> {
     for (const client of this.#records) if (client !== undefined) yield client;
   }

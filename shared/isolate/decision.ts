@@ -1,68 +1,85 @@
-/** What becomes of a request, as the shell and the client are told. */
+/** The decision on a request, as returned to the runtime layer and reported to the client. */
 import type { Rule } from "../rules/rule.ts";
 import { type EpochMs, NEVER } from "../time.ts";
 import type { Client } from "./client.ts";
-import type { How } from "./how.ts";
+import type { DecisionSource } from "./decision-source.ts";
 import type { RulePart } from "./part.ts";
 import type { Reservation } from "./reservation.ts";
-import type { Cause } from "./sender.ts";
+import type { FailureCause } from "./sender.ts";
 
-/** What one rule says to the client. */
+/** The client's quota under one rule. */
 export interface Quota {
   readonly rule: Rule;
-  /** The client's limit: the rule's, unless its owner said another. */
+  /** The client's limit: the rule's, unless another one applies to this client. */
   readonly limit: number;
   readonly remaining: number;
   readonly resetAt: EpochMs;
 }
 
-/** Cost that an admitted request holds under a rule until its answer is known. */
-export interface HeldCharge {
+/** Cost that is reserved for an allowed request under one rule until its response is known. */
+export interface ReservedCharge {
   readonly part: RulePart;
   readonly client: Client;
   readonly reservation: Reservation;
-  /** The client as a `Meter` knows it, if its use is told. */
+  /** The `Meter`'s handle for the client, if the rule meters usage. */
   readonly user?: object;
 }
 
 export interface Decision {
   readonly kind: "decided";
   readonly admitted: boolean;
-  readonly how: How;
-  /** The rule that denied, else the one whose owner was asked, else the first. */
+  readonly how: DecisionSource;
+  /** The rule that rejected the request, else the one whose owner was contacted, else the first. */
   readonly rule: Rule;
-  /** True when the owner was out of reach and the rule says `closed`: 503 instead of 429. */
+  /** True if the owner was unreachable and the rule fails closed. The status is then 503 instead of 429. */
   readonly unavailable: boolean;
-  /** Not admitted: when trying again may help. */
+  /** For a rejected request: when a retry may succeed. */
   readonly retryAt: EpochMs;
-  /** Of every rule that is enforced. */
+  /** The quotas of the enforced rules. */
   readonly quotas: readonly Quota[];
-  /** Rules that the origin is told the request is over. */
+  /** The rules that the request exceeds and that are reported to the origin instead of rejecting it. */
   readonly tags: readonly Rule[];
-  /** Rules that `on_failure` admitted the request for, as their owners did not decide; left out if there are none. */
+  /**
+   * The rules under which `on_failure` allowed the request because their owners did not decide. Omitted if
+   * there are none.
+   */
   readonly degraded?: readonly Rule[] | undefined;
-  /** Of a degraded decision: why the owner did not decide. */
-  readonly cause?: Cause | undefined;
-  /** True when the request costs more than the client can ever have: waiting does not help. */
+  /** For a degraded decision: why the owner did not decide. */
+  readonly cause?: FailureCause | undefined;
+  /** True if the request costs more than the client's full quota, so a retry cannot succeed. */
   readonly tooLarge?: true;
-  /** Set when the client is denied whatever its count: by the rule's `block_for`, or by hand. */
+  /**
+   * Set if the client is banned, regardless of its counter: automatically by `block_for` (`penalty`), or
+   * manually (`by-hand`).
+   */
   readonly barred?: "penalty" | "by-hand" | undefined;
-  /** The part that a rule with `over = "wait"` has denied. The shell may let the request wait, or else counts the denial as usage. */
+  /**
+   * The part that a rule with `over = "wait"` rejected. The runtime layer either queues the request or meters
+   * the rejection.
+   */
   readonly over?: RulePart;
-  /** True when the client is on the rule's list of those it denies: waiting does not help. */
+  /** True if the client is on the rule's deny list, so a retry cannot succeed. */
   readonly refused?: true;
-  /** Under rules that look at answers: the shell tells `Requests.answered` what came. Left out if there are none. */
-  readonly held?: readonly HeldCharge[] | undefined;
-  /** Clients of which an Ask is due. The shell sends it in the background: nobody waits for it. */
+  /**
+   * Reservations under rules that depend on the response. The runtime layer settles them with
+   * `RequestDecider.onResponse`. Omitted if there are none.
+   */
+  readonly held?: readonly ReservedCharge[] | undefined;
+  /**
+   * The clients for which a lease request is due. The runtime layer sends those in the background, so they
+   * add no latency.
+   */
   readonly due: readonly Client[];
 }
 
-/** Shared by nearly all decisions, so that those build nothing. */
+/** Shared by nearly all decisions, to avoid allocations. */
 export const NO_RULES: readonly Rule[] = [];
 export const NONE_DUE: readonly Client[] = [];
 
-/** A request that is admitted, and nothing else is to be done for it. Without quotas nothing was charged. */
-export const admission = (rule: Rule, quotas: readonly Quota[] = []): Decision => ({
+/**
+ * Creates the decision for an allowed request that needs no follow-up. Without `quotas`, nothing was charged.
+ */
+export const createAdmission = (rule: Rule, quotas: readonly Quota[] = []): Decision => ({
   kind: "decided",
   admitted: true,
   how: "credit",
@@ -74,12 +91,15 @@ export const admission = (rule: Rule, quotas: readonly Quota[] = []): Decision =
   due: NONE_DUE,
 });
 
-/** A request that a rule refuses whatever its count. */
-export const refusal = (rule: Rule): Decision => ({
-  ...admission(rule),
+/** Creates the decision for a request that a rule rejects regardless of its counter. */
+export const createRefusal = (rule: Rule): Decision => ({
+  ...createAdmission(rule),
   ...{ admitted: false, how: "blocked", refused: true },
 });
 
-/** A request that a rule admits or refuses whatever its count: nothing is charged, and no rule says what is left. */
-export const uncounted = (rule: Rule, admitted: boolean): Decision =>
-  admitted ? admission(rule) : refusal(rule);
+/**
+ * Creates the decision for a request that a rule allows or rejects regardless of its counter. Nothing is
+ * charged, and no quota is reported.
+ */
+export const createUncountedDecision = (rule: Rule, admitted: boolean): Decision =>
+  admitted ? createAdmission(rule) : createRefusal(rule);

@@ -1,84 +1,92 @@
 /**
- * An isolate's first claims, shared by those who want them. Whoever took many lately has to leave more: each may take one
- * while what it took lately is less than what is left (the dynamic thresholds of Choudhury and Hahne, 1998). So whoever
- * floods has all of it while nobody else comes, and others go first as soon as they do.
+ * Divides an isolate's claim budget fairly among rules and networks. Each may take a token while its recent
+ * use is below the number of tokens that remain (the dynamic thresholds of Choudhury and Hahne, 1998). A
+ * flooding source can therefore use the whole refill rate while it is alone, and other sources get priority
+ * as soon as they appear.
  */
 import { Budget } from "../budget.ts";
 import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 
 /**
- * First claims of keys with an object of their own, per second and at once, in one isolate. An account may look
- * up new objects only so fast; a flood of keys must not become a flood of objects. What exceeds it is decided
- * by `on_failure`.
+ * The rate and burst of first claims per isolate, for keys that have their own Durable Object. Cloudflare
+ * limits how fast an account can look up new objects, so a flood of keys must not create a flood of objects.
+ * Beyond this budget, the isolate counts the client locally.
  */
 export const CLAIMS_PER_SECOND = 50;
 export const CLAIMS_BURST = 200;
 
-export const claimBudget = (): Budget => new Budget(CLAIMS_BURST, CLAIMS_PER_SECOND);
+export const createClaimBudget = (): Budget => new Budget(CLAIMS_BURST, CLAIMS_PER_SECOND);
 
-/** One rule may take so many times what it has to leave to the others. */
+/** One rule may take up to this multiple of the tokens that it leaves to the other rules. */
 const RULE_SHARE = 4;
-/** Networks are told apart by so many counters, twice. */
-const NETWORKS = 512;
-/** What was taken is forgotten about as fast as the budget fills. */
-const LATELY: DurationMs = durationMs((1_000 * CLAIMS_BURST) / CLAIMS_PER_SECOND);
+/** The number of counters in each of two hash rows that track use by network. */
+const NETWORK_COUNTERS = 512;
+/** Past use decays about as fast as the budget refills. */
+const DECAY_MS: DurationMs = durationMs((1_000 * CLAIMS_BURST) / CLAIMS_PER_SECOND);
 
 export class FairClaims {
-  readonly #budget: Budget = claimBudget();
-  /** Nobody but one rule is there to leave anything to. */
-  readonly #byRule: Lately | undefined;
-  readonly #byNetwork = new Lately(2 * NETWORKS);
+  readonly #budget: Budget = createClaimBudget();
+  /** Undefined if there is only one rule, which has no others to share with. */
+  readonly #byRule: DecayingCounters | undefined;
+  readonly #byNetwork = new DecayingCounters(2 * NETWORK_COUNTERS);
   readonly #seed: number;
 
-  /** @param seed 32 random bits of this isolate: nobody outside can aim at another's counters */
-  constructor(rules: number, seed: number) {
-    this.#byRule = rules > 1 ? new Lately(rules) : undefined;
+  /**
+   * @param seed this isolate's 32 random bits, so that an attacker cannot target another network's counters
+   */
+  constructor(ruleCount: number, seed: number) {
+    this.#byRule = ruleCount > 1 ? new DecayingCounters(ruleCount) : undefined;
     this.#seed = seed | 0;
   }
 
   /**
-   * Takes a claim for a client of a rule.
-   * @param network a hash of where its request came from; undefined if that is not known
+   * Takes a token to claim a client of a rule. Returns false if none is available to it.
+   * @param network a hash of the request's source network, or `undefined` if that is unknown
    */
   take(ruleIndex: number, network: number | undefined, now: EpochMs): boolean {
-    const [left, seed] = [this.#budget.left(now), this.#seed];
+    const [available, seed] = [this.#budget.available(now), this.#seed];
     const counters =
       network === undefined
         ? []
-        : [mixed(network ^ seed) % NETWORKS, NETWORKS + (mixed(network + seed) % NETWORKS)];
-    // Whoever shares one counter with a flood has another.
-    if (counters.length > 0 && counters.every((at) => this.#byNetwork.sum(at, now) >= left)) return false;
-    if (this.#byRule !== undefined && this.#byRule.sum(ruleIndex, now) >= RULE_SHARE * left) return false;
+        : [
+            mix32(network ^ seed) % NETWORK_COUNTERS,
+            NETWORK_COUNTERS + (mix32(network + seed) % NETWORK_COUNTERS),
+          ];
+    // A network that collides with a flooding one in one row still has its counter in the other row.
+    if (counters.length > 0 && counters.every((index) => this.#byNetwork.sum(index, now) >= available))
+      return false;
+    if (this.#byRule !== undefined && this.#byRule.sum(ruleIndex, now) >= RULE_SHARE * available)
+      return false;
     if (!this.#budget.take(now)) return false;
     this.#byRule?.add(ruleIndex, now);
-    for (const at of counters) this.#byNetwork.add(at, now);
+    for (const index of counters) this.#byNetwork.add(index, now);
     return true;
   }
 }
 
-/** How much each of several took lately. */
-class Lately {
+/** An array of exponentially decaying counters. */
+class DecayingCounters {
   readonly #sums: Float64Array;
-  readonly #at: Float64Array;
+  readonly #updatedAt: Float64Array;
 
   constructor(size: number) {
     this.#sums = new Float64Array(size);
-    this.#at = new Float64Array(size).fill(NEVER);
+    this.#updatedAt = new Float64Array(size).fill(NEVER);
   }
 
   sum(index: number, now: EpochMs): number {
-    const passed = between(this.#at[index] as EpochMs, now);
-    return (this.#sums[index] as number) * Math.exp(-Math.max(0, passed) / LATELY);
+    const elapsed = between(this.#updatedAt[index] as EpochMs, now);
+    return (this.#sums[index] as number) * Math.exp(-Math.max(0, elapsed) / DECAY_MS);
   }
 
   add(index: number, now: EpochMs): void {
     this.#sums[index] = this.sum(index, now) + 1;
-    this.#at[index] = now;
+    this.#updatedAt[index] = now;
   }
 }
 
-/** A hash of 32 bits, in which each of them matters for all (the finalizer of MurmurHash3). */
-function mixed(bits: number): number {
+/** Mixes 32 bits so that every input bit affects every output bit (the finalizer of MurmurHash3). */
+function mix32(bits: number): number {
   let x = bits | 0;
   x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);
   x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35);

@@ -1,57 +1,66 @@
-/** One rule's part of a request: whose count it is, what it costs, and what is known of it so far. */
+/** The state of a request under one of its rules: the client, the cost, and the progress of the decision. */
 import type { RequestLimit } from "../protocol/limit.ts";
 import type { EpochMs } from "../time.ts";
-import type { Allowance } from "./allowance.ts";
 import type { Client, Verdict } from "./client.ts";
 import type { Quota } from "./decision.ts";
-import type { How } from "./how.ts";
+import type { DecisionSource } from "./decision-source.ts";
+import type { LocalLimits } from "./local-limits.ts";
 import type { Reservation } from "./reservation.ts";
-import type { Cause } from "./sender.ts";
+import type { FailureCause } from "./sender.ts";
 
 export interface RulePart {
-  /** The rule's. */
+  /** The index of the rule. */
   readonly index: number;
-  /** What the request says about its limit. */
+  /** The limit that the request specifies. */
   requestLimit: RequestLimit;
-  /** The rule, its change, and the request's limit. */
-  allowance: Allowance;
-  /** The client's entry, and its tag; −1 if there is no place for one, as requests wait for all that could go. */
+  /** The local limits for the rule, its temporary change, and the request's limit. */
+  allowance: LocalLimits;
+  /**
+   * The client's slot in the table, or −1 if all entries of its set are pinned. `hi` and `lo` are the
+   * client's tag.
+   */
   slot: number;
   hi: number;
   lo: number;
   cost: number;
   /** The client's record, if it has one. */
   client: Client | undefined;
-  /** Of a client without one: cost admitted here in the last window. */
+  /** For a client without a record: the cost allowed here in the last window. */
   used: number;
   verdict: Verdict | "settled";
-  /** What was settled while the request waited. */
+  /** The result for this rule, if it was settled while the request waited. */
   settled: SettledPart | undefined;
 }
 
 export interface SettledPart {
-  readonly how: How;
-  /** Cost that is reserved for the request, and in whose record. */
+  readonly how: DecisionSource;
+  /** The record that holds the request's reservation. */
   readonly client?: Client;
   readonly reservation?: Reservation;
-  /** A rule that denies nobody would have denied it. */
+  /** True if a rule that does not reject requests would have rejected this one. */
   readonly isDenied?: true;
-  readonly cause?: Cause;
-  /** The request holds a turn, which its owner charges: the quota as that told it. */
+  readonly cause?: FailureCause;
+  /**
+   * Set if the request holds a queue slot, which the owner charges. The value is the quota that the owner
+   * reported.
+   */
   readonly turn?: Quota;
 }
 
-export const newPart = (allowance: Allowance, index: number): RulePart => ({
+export const createPart = (allowance: LocalLimits, index: number): RulePart => ({
   ...{ index, requestLimit: "rule", allowance, slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
   ...{ verdict: "ask", settled: undefined },
 });
 
-/** Whether a rule that denies nobody would have denied the request. */
+/** Returns true if the part's rule rejects the request, or would do so if it were enforced. */
 export const isDenied = ({ verdict, settled }: RulePart): boolean =>
   verdict === "denied" || settled?.isDenied === true;
 
-/** Which part a decision is told by: one that would have denied it, else one that was decided without its owner, else with. */
-export function weightOf(part: RulePart): number {
+/**
+ * Ranks parts to choose the one that a decision reports. A part that would have rejected the request ranks
+ * highest, then a degraded one, then one that the owner decided.
+ */
+export function getPartPriority(part: RulePart): number {
   if (isDenied(part)) return 3;
   if (part.settled?.how === "degraded") return 2;
   return part.settled?.how === "owner" ? 1 : 0;

@@ -1,56 +1,62 @@
-/** Cost of one client that an isolate has reserved for requests which are not charged yet. */
+/** Quota that an isolate has reserved for a client's requests that are not charged yet. */
 import { type EpochMs, NEVER } from "../time.ts";
 
 export interface Reservation {
   readonly cost: number;
-  /** The request may have ended without a word: the reservation expires then. */
+  /** When the reservation expires. It needs an expiry because its request can end without notice. */
   readonly until: EpochMs;
-  /** Whether the cost is charged on expiry, or free again. */
+  /** Whether the cost is charged or released on expiry. */
   readonly onExpiry: "charge" | "free";
-  /** The cost may be free again earlier, as another rule denies the request, or its answer costs less. */
+  /**
+   * True if the cost may be released early, because another rule rejects the request or the response costs
+   * less.
+   */
   readonly isOpen: boolean;
-  /** Set on expiry, until the request is settled after all. */
+  /** Set on expiry, and cleared if the request is settled afterwards. */
   isExpired: boolean;
 }
 
-/** Stands for a cost that is not reserved, as its rule charges nothing for it. */
-export const noReservation = (cost: number): Reservation => ({
+/** Creates a placeholder for a cost that is not reserved, because its rule does not charge it. */
+export const createPlaceholderReservation = (cost: number): Reservation => ({
   ...{ cost, until: NEVER, onExpiry: "free", isOpen: false, isExpired: false },
 });
 
 const NONE: readonly Reservation[] = [];
 
-/** Reservations of one kind. All of them last equally long, so they expire in the order in which they were made. */
+/**
+ * Reservations of one kind. They expire in insertion order, which assumes that they all have the same
+ * lifetime.
+ */
 export class Reservations {
   readonly #all = new Set<Reservation>();
   cost = 0;
-  /** The part of `cost` that is open. */
+  /** The part of `cost` that may be released early (see `Reservation.isOpen`). */
   open = 0;
 
-  add(one: Reservation): Reservation {
-    this.#all.add(one);
-    this.cost += one.cost;
-    if (one.isOpen) this.open += one.cost;
-    return one;
+  add(reservation: Reservation): Reservation {
+    this.#all.add(reservation);
+    this.cost += reservation.cost;
+    if (reservation.isOpen) this.open += reservation.cost;
+    return reservation;
   }
 
-  /** False if it has been released, or is of another kind. */
-  release(one: Reservation): boolean {
-    const wasThere = this.#all.delete(one);
-    if (wasThere) this.cost -= one.cost;
-    if (wasThere && one.isOpen) this.open -= one.cost;
-    return wasThere;
+  /** Returns false if the reservation was already released or belongs to another set. */
+  release(reservation: Reservation): boolean {
+    const wasPresent = this.#all.delete(reservation);
+    if (wasPresent) this.cost -= reservation.cost;
+    if (wasPresent && reservation.isOpen) this.open -= reservation.cost;
+    return wasPresent;
   }
 
-  /** Releases and returns what expires by now. */
+  /** Releases and returns the reservations that have expired. */
   expire(now: EpochMs): readonly Reservation[] {
     if (this.cost === 0) return NONE;
     const expired: Reservation[] = [];
-    for (const one of this.#all) {
-      if (one.until > now) break;
-      this.release(one);
-      one.isExpired = true;
-      expired.push(one);
+    for (const reservation of this.#all) {
+      if (reservation.until > now) break;
+      this.release(reservation);
+      reservation.isExpired = true;
+      expired.push(reservation);
     }
     return expired;
   }

@@ -1,23 +1,24 @@
 /**
- * Which of the silently admitted requests are reported: each unit of cost by chance, with the probability of its rule's
- * plan. Instead of a throw for each, the gap to the next one is drawn; so it costs a subtraction. What is drawn comes
- * from a secret seed of the isolate: nobody outside can tell which requests are left out.
+ * Samples the requests that are allowed without a report to the owner. Each unit of cost is sampled with the
+ * probability from its rule's spread plan. The sampler draws the gap to the next sample instead of one random
+ * number per unit, so most requests cost one subtraction. The seed is secret and differs by isolate, so
+ * clients cannot predict which requests are skipped.
  */
 import type { Rule } from "../rules/rule.ts";
-import { spreadPlan } from "../rules/spread-plan.ts";
+import { getSpreadPlan } from "../rules/spread-plan.ts";
 
-/** That a request which was admitted silently is to be reported under a rule (see `sampler.ts`). */
-export interface Picked {
+/** A locally allowed request that was sampled under a rule for spread detection. */
+export interface SampledRequest {
   readonly ruleIndex: number;
   /** The key's tag. */
   readonly hi: number;
   readonly lo: number;
-  /** How many units of its cost were picked. */
+  /** The number of units of its cost that were sampled. */
   readonly seen: number;
 }
 
 export class Sampler {
-  /** By rule: cost that is admitted until the next report; infinite where nothing is reported. */
+  /** By rule index: the cost that remains until the next sample. Infinite for rules that are not sampled. */
   readonly #gaps: Float64Array;
   /** ln(1 − p) by rule. */
   readonly #logs: Float64Array;
@@ -26,21 +27,21 @@ export class Sampler {
   /** @param seed 32 random bits of this isolate */
   constructor(rules: readonly Rule[], seed: number) {
     this.#state = seed | 0 || 1;
-    this.#logs = Float64Array.from(rules, (rule) => Math.log1p(-(spreadPlan(rule)?.probability ?? 0)));
-    this.#gaps = Float64Array.from(rules, (_, index) => this.#draw(index));
+    this.#logs = Float64Array.from(rules, (rule) => Math.log1p(-(getSpreadPlan(rule)?.probability ?? 0)));
+    this.#gaps = Float64Array.from(rules, (_, index) => this.#drawGap(index));
   }
 
-  /** How many units of this cost, admitted silently under a rule, are to be reported. */
-  picks(ruleIndex: number, cost: number): number {
-    let left = (this.#gaps[ruleIndex] as number) - cost;
-    let picked = 0;
-    for (; left <= 0; left += this.#draw(ruleIndex)) picked += 1;
-    this.#gaps[ruleIndex] = left;
-    return picked;
+  /** Returns how many units of this locally allowed cost are sampled. */
+  sample(ruleIndex: number, cost: number): number {
+    let gap = (this.#gaps[ruleIndex] as number) - cost;
+    let sampled = 0;
+    for (; gap <= 0; gap += this.#drawGap(ruleIndex)) sampled += 1;
+    this.#gaps[ruleIndex] = gap;
+    return sampled;
   }
 
-  /** How much cost goes by up to the next one that is reported, that one included: 1, 2, … */
-  #draw(ruleIndex: number): number {
+  /** Draws the cost up to and including the next sampled unit: 1, 2, … */
+  #drawGap(ruleIndex: number): number {
     const log = this.#logs[ruleIndex] as number;
     if (log === 0) return Number.POSITIVE_INFINITY;
     return Math.floor(Math.log(this.#random()) / log) + 1;

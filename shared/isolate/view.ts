@@ -1,46 +1,46 @@
-/** What people are shown of the clients that one isolate knows: all of them, the busiest ones, and what waits. */
+/** Read-only views of one isolate's clients and waiting requests, for display and diagnostics. */
 
 import { hex32 } from "../keys/hash.ts";
-import { gridOf } from "../rules/grid.ts";
+import { getWindowAlignment } from "../rules/window-alignment.ts";
 import { type EpochMs, NEVER, windowAt } from "../time.ts";
-import type { Allowance } from "./allowance.ts";
-import type { Clients } from "./clients.ts";
+import type { ClientStore } from "./clients.ts";
+import type { LocalLimits } from "./local-limits.ts";
 
 export interface KnownClient {
   /** The rule's name. */
   readonly rule: string;
   readonly window: number;
-  /** Cost admitted here in the last window. */
+  /** The cost allowed here in the last window. */
   readonly used: number;
-  /** The same, and what may be admitted without asking. */
+  /** `used` plus the cost that can still be allowed without contacting the owner. */
   readonly credit: number;
-  /** The part of that which its owner has counted. */
+  /** The part of `credit` that is an unused lease, which the owner has already counted. */
   readonly ahead: number;
   readonly threshold: number;
   readonly claimed: boolean;
   readonly blockedUntil: EpochMs | null;
 }
 
-/** Clients of which something is known now, by their entries. */
-export function* clientStates(
-  clients: Clients,
+/** Yields the slot and state of every client whose entry has not expired. */
+export function* listClientStates(
+  clients: ClientStore,
   now: EpochMs,
 ): IterableIterator<readonly [slot: number, KnownClient]> {
   for (const slot of clients.table.slots()) {
-    if (isOver(clients, slot, now)) continue;
-    const ruleIndex = clients.table.ruleOf(slot);
-    const credit = clients.at(slot)?.credit;
-    const used = usedAt(clients, slot, now);
-    const until = credit?.blocks.until(now) ?? NEVER;
+    if (isEntryExpired(clients, slot, now)) continue;
+    const ruleIndex = clients.table.getRuleIndex(slot);
+    const credit = clients.getRecordAt(slot)?.credit;
+    const used = getUsedAt(clients, slot, now);
+    const until = credit?.blocks.getBlockedUntil(now) ?? NEVER;
     yield [
       slot,
       {
-        rule: ruleAt(clients, slot).name,
-        window: windowNow(clients, slot, now),
+        rule: getRuleAt(clients, slot).name,
+        window: getCurrentWindow(clients, slot, now),
         used,
-        credit: used + creditAt(clients, slot, now),
-        ahead: credit?.lent(now) ?? 0,
-        threshold: clients.thresholdAt(ruleIndex, now),
+        credit: used + getAvailableAt(clients, slot, now),
+        ahead: credit?.getLeased(now) ?? 0,
+        threshold: clients.getThreshold(ruleIndex, now),
         claimed: (credit?.claimedUntil ?? NEVER) > now,
         blockedUntil: until > now ? until : null,
       },
@@ -48,60 +48,63 @@ export function* clientStates(
   }
 }
 
-/** What the client that stands there may be admitted without asking its owner. */
-export function creditAt(clients: Clients, slot: number, now: EpochMs): number {
+/** Returns the cost that the client in this slot can be allowed without contacting its owner. */
+export function getAvailableAt(clients: ClientStore, slot: number, now: EpochMs): number {
   const floor = clients.table.floor(slot, now);
-  const client = clients.at(slot);
-  if (client !== undefined) return client.credit.free(floor, now);
-  const { silent } = clients.allowances[clients.table.ruleOf(slot)] as Allowance;
+  const client = clients.getRecordAt(slot);
+  if (client !== undefined) return client.credit.getAvailable(floor, now);
+  const { silent } = clients.allowances[clients.table.getRuleIndex(slot)] as LocalLimits;
   return Math.max(0, silent - floor - clients.table.used(slot, now));
 }
 
-/** Whether nothing of the client that stands there is known any more. */
-export function isOver(clients: Clients, slot: number, now: EpochMs): boolean {
-  const credit = clients.at(slot)?.credit;
+/** Returns true if all state of the client in this slot has expired. */
+export function isEntryExpired(clients: ClientStore, slot: number, now: EpochMs): boolean {
+  const credit = clients.getRecordAt(slot)?.credit;
   return credit === undefined ? clients.table.used(slot, now) === 0 : credit.knownUntil(now) <= now;
 }
 
-/** Whether the client that stands there has nothing left for one more request, as far as is known here. */
-export function isSpent(clients: Clients, slot: number, now: EpochMs): boolean {
-  const { rule, capacity } = clients.allowances[clients.table.ruleOf(slot)] as Allowance;
-  const credit = clients.at(slot)?.credit;
-  const left =
+/** Returns true if, by this isolate's estimate, the client in this slot has no quota for another request. */
+export function isQuotaExhausted(clients: ClientStore, slot: number, now: EpochMs): boolean {
+  const { rule, capacity } = clients.allowances[clients.table.getRuleIndex(slot)] as LocalLimits;
+  const credit = clients.getRecordAt(slot)?.credit;
+  const remaining =
     credit === undefined
       ? capacity - clients.table.used(slot, now)
-      : credit.remaining(credit.blocks.getLimit(now).capacity, now);
-  return left < rule.cost;
+      : credit.getRemaining(credit.blocks.getLimit(now).capacity, now);
+  return remaining < rule.cost;
 }
 
-export const tagAt = ({ table }: Clients, slot: number): string => {
-  const { hi, lo } = table.tagOf(slot);
+export const getTagAt = ({ table }: ClientStore, slot: number): string => {
+  const { hi, lo } = table.getTag(slot);
   return hex32(hi) + hex32(lo);
 };
 
-export const ruleAt = (clients: Clients, slot: number) =>
-  clients.rules[clients.table.ruleOf(slot)] as Clients["rules"][number];
+export const getRuleAt = (clients: ClientStore, slot: number) =>
+  clients.rules[clients.table.getRuleIndex(slot)] as ClientStore["rules"][number];
 
-export const usedAt = (clients: Clients, slot: number, now: EpochMs): number =>
-  clients.at(slot)?.credit.usedOrKept(now) ?? clients.table.used(slot, now);
+export const getUsedAt = (clients: ClientStore, slot: number, now: EpochMs): number =>
+  clients.getRecordAt(slot)?.credit.getUsedOrReserved(now) ?? clients.table.used(slot, now);
 
-export const windowNow = (clients: Clients, slot: number, now: EpochMs): number =>
-  windowAt(gridOf(ruleAt(clients, slot), clients.table.tagOf(slot).lo, now), now);
+export const getCurrentWindow = (clients: ClientStore, slot: number, now: EpochMs): number =>
+  windowAt(getWindowAlignment(getRuleAt(clients, slot), clients.table.getTag(slot).lo, now), now);
 
 export interface Backlog {
-  /** Requests that wait for owners. */
+  /** The number of requests that are waiting for owners. */
   readonly waiting: number;
-  /** Asks that are out and not given up. */
+  /** The number of lease requests that are in flight and have not timed out. */
   readonly out: number;
 }
 
-/** What waits in this isolate: nothing once nobody sends any more, or something was left behind. */
-export function backlogOf(clients: Clients, now: EpochMs): Backlog {
+/**
+ * Returns this isolate's pending work. It should drop to zero once traffic stops; anything else indicates a
+ * leak.
+ */
+export function getBacklog(clients: ClientStore, now: EpochMs): Backlog {
   let waiting = 0;
   let out = 0;
   for (const { sender } of clients.records()) {
     waiting += sender.waiting;
-    if (sender.isOut(now)) out += 1;
+    if (sender.isInFlight(now)) out += 1;
   }
   return { waiting, out };
 }

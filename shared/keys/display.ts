@@ -1,5 +1,5 @@
-/** How much of a key people may see: `KEY_DISPLAY`. */
-import { visible } from "../quote.ts";
+/** Implements `KEY_DISPLAY`, which controls how much of a key operators can see. */
+import { escapeUnsafe } from "../quote.ts";
 
 /** The longest readable key. A client may send a cookie of 100 KB. */
 export const LABEL_MAX = 128;
@@ -7,16 +7,16 @@ export const LABEL_MAX = 128;
 export const KEY_DISPLAYS = ["hash", "masked", "plain"] as const;
 export type KeyDisplay = (typeof KEY_DISPLAYS)[number];
 
-/** Reads the variable. An unknown value selects the most private display. */
-export const keyDisplay = (value: string | undefined): KeyDisplay =>
+/** Parses the variable. An unknown value selects the most private display. */
+export const parseKeyDisplay = (value: string | undefined): KeyDisplay =>
   KEY_DISPLAYS.find((known) => known === value) ?? "hash";
 
 /**
- * A key for display on a page. Invisible characters and those that change the text direction are escaped, so
- * that different keys never look the same. Blanks are escaped where a browser would drop them.
+ * Formats a key for display on a page. Invisible characters and those that change the text direction are
+ * escaped, so that different keys never look the same. Spaces are escaped where a browser would drop them.
  */
-export const shownKey = (text: string): string =>
-  visible(text.replaceAll("\\", "\\\\")).replace(/^ | (?= |$)/g, "\\u0020");
+export const formatKey = (text: string): string =>
+  escapeUnsafe(text.replaceAll("\\", "\\\\")).replace(/^ | (?= |$)/g, "\\u0020");
 
 /**
  * Masks a key: `ip=203.0.113.9` becomes `ip=203.0.113.*`, and `ip=2001:db8:1:2::/64` becomes `ip=2001:db8:*`.
@@ -29,6 +29,6 @@ function maskPart(text: string): string {
   if (v4 !== null) return `${v4[1]}.*`;
   const v6 = /^(ip=[0-9a-f]*:[0-9a-f]*):/.exec(text);
   if (v6 !== null) return `${v6[1]}:*`;
-  const own = /^((?:header|cookie|query):[^=]*|key)=(..).*$/su.exec(text);
-  return own === null ? text : `${own[1]}=${own[2]}*`;
+  const named = /^((?:header|cookie|query):[^=]*|key)=(..).*$/su.exec(text);
+  return named === null ? text : `${named[1]}=${named[2]}*`;
 }

@@ -1,7 +1,8 @@
 /**
  * HalfSipHash-2-4 with a 64-bit result, the 32-bit variant of SipHash (Aumasson and Bernstein,
  * https://github.com/veorq/SipHash, halfsiphash.c). The hash has a secret key, because clients that can
- * predict table slots could fill a part of the credit table. This one needs neither BigInt nor allocation.
+ * predict table slots could fill a part of the client table. This variant needs neither BigInt nor
+ * allocation.
  */
 
 /** 128 bits as 32 hex digits. The first 16 digits are the tag under which isolates keep the key. */
@@ -19,18 +20,18 @@ export interface Message {
  */
 export function halfSipHash64(k0: number, k1: number, message: Message, out: Int32Array | Uint32Array): void {
   const { words, bytes } = message;
-  const whole = bytes >> 2;
-  const left = bytes & 3;
+  const fullWords = bytes >> 2;
+  const tailBytes = bytes & 3;
   // The last block: the remaining bytes, and the length modulo 256.
-  const last = (bytes << 24) | (left === 0 ? 0 : (words[whole] ?? 0) & ((1 << (8 * left)) - 1));
+  const last = (bytes << 24) | (tailBytes === 0 ? 0 : (words[fullWords] ?? 0) & ((1 << (8 * tailBytes)) - 1));
   let v0 = k0 | 0;
   let v1 = k1 ^ 0xee;
   let v2 = 0x6c796765 ^ k0;
   let v3 = 0x74656462 ^ k1;
   // Two rounds for each block and twice four at the end, all in one loop, so that the state stays in
   // registers.
-  for (let block = 0; block <= whole + 4; block++) {
-    const word = block < whole ? (words[block] ?? 0) : block === whole ? last : 0;
+  for (let block = 0; block <= fullWords + 4; block++) {
+    const word = block < fullWords ? (words[block] ?? 0) : block === fullWords ? last : 0;
     v3 ^= word;
 
     v0 = (v0 + v1) | 0;
@@ -56,8 +57,8 @@ export function halfSipHash64(k0: number, k1: number, message: Message, out: Int
     v2 = (v2 << 16) | (v2 >>> 16);
 
     v0 ^= word;
-    if (block === whole) v2 ^= 0xee;
-    if (block === whole + 2) {
+    if (block === fullWords) v2 ^= 0xee;
+    if (block === fullWords + 2) {
       out[0] = v1 ^ v3;
       v1 ^= 0xdd;
     }
@@ -65,8 +66,8 @@ export function halfSipHash64(k0: number, k1: number, message: Message, out: Int
   out[1] = v1 ^ v3;
 }
 
-/** A text as a message, in UTF-16 little-endian. Any text is valid, even with lone surrogates. */
-export function textMessage(text: string): Message {
+/** Encodes a string as a message, in UTF-16 little-endian. Any string is valid, even with lone surrogates. */
+export function encodeText(text: string): Message {
   const words = new Int32Array((text.length + 1) >> 1);
   for (let at = 0; at < text.length; at++) {
     const unit = text.charCodeAt(at);

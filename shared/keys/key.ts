@@ -1,14 +1,14 @@
 /** Hashes the keys that rules count by. The hash identifies a client everywhere. */
 
-import { halfSipHash64, hex64, type KeyHash, type Message, textMessage } from "./hash.ts";
+import { encodeText, halfSipHash64, hex64, type KeyHash, type Message } from "./hash.ts";
 
 /**
- * The shared key of all requests without a usable address. They have one quota together, which is neither a
- * free pass nor an error.
+ * The shared key of all requests without a usable IP address. They share one quota, so they neither bypass
+ * the limit nor cause an error.
  */
 export const UNKNOWN_ADDRESS = "unknown";
 
-/** The input of a key's hash: bytes or a text. */
+/** The input of a key's hash: bytes or a string. */
 export type KeyMessage = Message | string;
 
 /** 32-bit words of the secret, 256 bits in all, such as the SHA-256 of `KEY_SECRET`. */
@@ -46,7 +46,7 @@ export class KeyHasher {
 
   /** Computes the 64-bit tag of a key into `hi` and `lo`. Allocates nothing if the key is bytes. */
   tag(key: KeyMessage): void {
-    halfSipHash64(this.#tagKey[0] ?? 0, this.#tagKey[1] ?? 0, messageOf(key), this.#tag);
+    halfSipHash64(this.#tagKey[0] ?? 0, this.#tagKey[1] ?? 0, toMessage(key), this.#tag);
   }
 
   /**
@@ -55,12 +55,12 @@ export class KeyHasher {
    */
   hash(key: KeyMessage): KeyHash {
     this.tag(key);
-    halfSipHash64(this.#restKey[0] ?? 0, this.#restKey[1] ?? 0, messageOf(key), this.#rest);
+    halfSipHash64(this.#restKey[0] ?? 0, this.#restKey[1] ?? 0, toMessage(key), this.#rest);
     return hex64(this.hi, this.lo) + hex64(this.#rest[0] ?? 0, this.#rest[1] ?? 0);
   }
 }
 
-const messageOf = (key: KeyMessage): Message => (typeof key === "string" ? textMessage(key) : key);
+const toMessage = (key: KeyMessage): Message => (typeof key === "string" ? encodeText(key) : key);
 
 /**
  * Derives a key from four words of the secret, by combining two hashes with different keys. Their texts
@@ -68,8 +68,8 @@ const messageOf = (key: KeyMessage): Message => (typeof key === "string" ? textM
  */
 function deriveKey(secret: Readonly<ArrayLike<number>>, from: number, text: string, out: Int32Array): void {
   const other = new Int32Array(2);
-  halfSipHash64(secret[from] ?? 0, secret[from + 1] ?? 0, textMessage(`${text}.0`), out);
-  halfSipHash64(secret[from + 2] ?? 0, secret[from + 3] ?? 0, textMessage(`${text}.1`), other);
+  halfSipHash64(secret[from] ?? 0, secret[from + 1] ?? 0, encodeText(`${text}.0`), out);
+  halfSipHash64(secret[from + 2] ?? 0, secret[from + 3] ?? 0, encodeText(`${text}.1`), other);
   for (let i = 0; i < 2; i++) out[i] = (out[i] ?? 0) ^ (other[i] ?? 0);
 }
 
@@ -77,21 +77,22 @@ function deriveKey(secret: Readonly<ArrayLike<number>>, from: number, text: stri
 const TAG_DIGITS = 16;
 
 /** The tag in a key's hash, as 16 digits. */
-export const tagDigits = (key: KeyHash): string => key.slice(0, TAG_DIGITS);
+export const getTagDigits = (key: KeyHash): string => key.slice(0, TAG_DIGITS);
 
 /**
  * The tag in a key's hash, as two signed 32-bit numbers. Isolates use it to find the client of an
  * announcement.
  */
-export const tagOf = (key: KeyHash): { hi: number; lo: number } => ({
-  hi: wordAt(key, 0),
-  lo: wordAt(key, 8),
+export const parseTag = (key: KeyHash): { hi: number; lo: number } => ({
+  hi: parseHexWord(key, 0),
+  lo: parseHexWord(key, 8),
 });
 
 /**
- * The 32 bits of eight hex digits. Written for speed, because every isolate does this for all announcements.
+ * Parses eight hex digits as 32 bits. This is optimized for speed, because every isolate runs it for every
+ * announcement.
  */
-function wordAt(hex: string, start: number): number {
+function parseHexWord(hex: string, start: number): number {
   let word = 0;
   for (let i = start; i < start + 8; i++) {
     const code = hex.charCodeAt(i);

@@ -1,4 +1,4 @@
-/** Describes missing or weak secrets, for the log and the check of rules. */
+/** Describes missing or weak secrets, for the log and for rule validation. */
 
 /** 16 random hex digits have 64 bits. */
 const TOKEN_LENGTH_MIN = 16;
@@ -10,7 +10,7 @@ export const NO_KEY_SECRET =
  * Describes a token that is too short; `undefined` if it is long enough or not set.
  * @param name the variable's name
  */
-export function shortToken(token: unknown, name: "ADMIN_TOKEN" | "VIEW_TOKEN"): string | undefined {
+export function describeShortToken(token: unknown, name: "ADMIN_TOKEN" | "VIEW_TOKEN"): string | undefined {
   if (typeof token !== "string" && typeof token !== "number") return undefined;
   const { length } = String(token).trim();
   if (length === 0 || length >= TOKEN_LENGTH_MIN) return undefined;

@@ -1,89 +1,124 @@
 /**
- * One client's account at its owner. The owner lends credit to isolates, and never more than the limit.
+ * One client's account at its owner. The owner leases quota to isolates, and never more than the limit.
  *
- * State: what was spent, and when (`slots`); what each isolate holds (`shares`); Asks that wait for an answer (`waiting`).
+ * The state is the usage log (`slots`), one lease record per isolate (`shares`), and the lease requests that
+ * wait for a reply (`waiting`).
  *
- *                  what was spent, and all that is lent, leaves room
- *            ┌──────────────────────────────────────────────────────▶ granted
- *    an Ask ─┼─ it would, if others returned what they hold ────────▶ recall, then look again
- *            └─ no: the limit is spent ─────────────────────────────▶ denied; full, if nothing at all fits
+ *                   usage plus all leases leaves enough quota
+ *                ┌────────────────────────────────────────────────▶ grant
+ *     a lease ───┼─ it would, if other isolates returned leases ──▶ revoke those leases, then evaluate again
+ *     request    └─ the quota is used up ─────────────────────────▶ reject; over the limit, if no cost fits
  *
- * `take` takes an Ask: it learns what the isolate has spent, and serves. `serve` looks at all that wait: after each Ask, and at `nextAt`.
- * How spending counts is its algorithm's matter (`algorithms.ts`).
+ * `handleLeaseRequest` records the usage that the isolate reports, and then calls `servePending`.
+ * `servePending` evaluates all pending requests. It runs after each lease request, and at `getNextWakeAt`.
+ * The rule's algorithm decides how usage counts (`algorithms.ts`).
  *
- * Invariant: whenever credit is given, spent in the last window + unused credit ≤ limit. So in any interval of one window only
- * what isolates admit silently can go beyond the limit. And nobody is denied while what was spent leaves room, unless an isolate
- * that holds credit does not answer.
+ * Invariant: after every grant, usage in the last window + unused leases ≤ limit. So in any interval of one
+ * window, only requests that isolates allow from their local allowance can exceed the limit. A client with
+ * remaining quota is never rejected, unless an isolate that holds a lease does not respond.
  *
- * Failures: an isolate that does not answer a recall has ended or is out of reach. What it holds then counts as spent, as it may
- * have been, until it reports or its time is over. An owner that dies comes back from its row: no answer that gives credit
- * is sent before that is written.
+ * Failures: an isolate that does not respond to a revocation has been evicted or is unreachable. It may have
+ * spent its lease, so the lease counts as spent until the isolate reports or the lease expires. An owner that
+ * crashes is restored from its row. A reply that grants quota is never sent before that row is written.
  */
 
-import { longestWindow } from "../calendar.ts";
-import type { Terms } from "../protocol/change.ts";
+import { getMaxWindowLength } from "../calendar.ts";
+import type { ChangeTerms } from "../protocol/change.ts";
 import type { Override } from "../protocol/commands.ts";
-import type { Answer, Ask, Granted, News } from "../protocol/messages.ts";
-import { ONCE_LIFE, RECALL_MAX } from "../protocol/messages.ts";
-import { isHub, isolateOf, type RulePolicy } from "../protocol/policy.ts";
-import { capacity } from "../rules/capacity.ts";
-import { loanLife } from "../rules/loans.ts";
+import type { Announcement, GrantReply, LeaseReply, LeaseRequest } from "../protocol/messages.ts";
+import { ONCE_GRANT_TTL, REVOKE_TIMEOUT } from "../protocol/messages.ts";
+import { getIsolateId, isHubSource, type RulePolicy } from "../protocol/policy.ts";
+import { getCapacity } from "../rules/capacity.ts";
+import { getLeaseTtl } from "../rules/lease-limits.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { after, between, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
-import { algorithmOf, type FormerLimit, inTurn } from "./algorithms.ts";
-import { AGAIN, type Awaited, budgetOf, type Grant, grant, roomOf } from "./grant.ts";
-import { type Announced, isExceeded, NOTHING_ANNOUNCED, newsOf, noticeOf } from "./news.ts";
-import { type Penalty, penaltyOf } from "./penalty.ts";
-import { asOf, endOverride, fitsFrom, fullUntil, getRequestLimit, quotaOf, usedOf } from "./quota.ts";
+import { type FormerLimit, getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
+import {
+  type AnnouncedState,
+  announceIfNeeded,
+  buildLimitStatus,
+  hasUnannouncedOvershoot,
+  NOTHING_ANNOUNCED,
+} from "./announcements.ts";
+import { type AutoBan, computeAutoBan } from "./auto-ban.ts";
+import {
+  computeGrant,
+  createQuotaProbe,
+  type Grant,
+  getLeaseBudget,
+  type PendingCosts,
+  RETRY_NOW,
+} from "./grant.ts";
+import { type GrantedCost, getHeldCost, getLastUsableAt, type LeaseRecord, LeaseTable } from "./leases.ts";
+import {
+  expireTemporaryLimits,
+  findEarliestFit,
+  getOverLimitUntil,
+  getQuota,
+  getRequestLimit,
+  getUsedQuota,
+  projectAccount,
+} from "./quota.ts";
 import { applyRequestLimit, viewAccount } from "./request-limit.ts";
-import { type GrantedCost, heldBy, lastMoment, type Share, Shares } from "./shares.ts";
 
-/** How far a source's clock may run ahead of an owner's. Cloudflare's machines keep NTP time; 1 s is generous. */
+/**
+ * How far an isolate's clock may run ahead of an owner's. Cloudflare's machines keep NTP time, so 1 s is
+ * generous.
+ */
 export const CLOCK_SKEW_MAX: DurationMs = durationMs(1_000);
 
 /**
- * When nothing may be lent, an isolate asks for a loan no sooner than this. By then it has to report its last requests anyway.
+ * When the lease budget is exhausted, an isolate waits at least this long before it requests a new lease. By
+ * then it has to report its latest usage anyway.
  */
-export const NO_LOANS: DurationMs = durationMs(3_000);
+export const LEASE_RETRY_DELAY: DurationMs = durationMs(3_000);
 
 export class Account {
   readonly key: string;
   policy: RulePolicy;
   label: string | undefined;
-  /** The data centre whose Ask came first; empty before there was one. */
+  /** The POP that sent the first lease request. Empty until one arrives. */
   claimedBy: string;
-  /** Rises whenever the account is loaded anew; an answer of an older epoch is void. */
+  /** Increases each time the account is loaded. A reply from an older epoch is invalid. */
   epoch: number;
-  /** Rises with everything that is said. */
+  /** Increases whenever the owner may send replies or announcements, so that receivers can order them. */
   version = 0;
-  /** When the client's cost was spent. Only its algorithm reads it. */
+  /** The usage log: when the client spent how much. Only the rule's algorithm interprets it. */
   slots: Spending[] = [];
-  readonly shares: Shares = new Shares();
+  readonly shares: LeaseTable = new LeaseTable();
   barredUntil: EpochMs = NEVER;
-  penalty: Penalty | undefined;
-  /** The end of the window for which a warning was given. */
+  penalty: AutoBan | undefined;
+  /** The end of the window for which a `warn_at` warning was issued. */
   warnedUntil: EpochMs = NEVER;
   override: Override | undefined;
-  /** The newest change of the rule that an Ask or a command has brought. */
-  change: Terms | undefined;
-  /** Limits that held before, oldest first; only those of a bucket. */
+  /** The newest temporary rule change that arrived with a lease request or a command. */
+  change: ChangeTerms | undefined;
+  /** Earlier limits, oldest first. Only recorded for a token bucket. */
   former: readonly FormerLimit[] = [];
-  /** Spending before this time was forgiven by hand, and does not count, however late an isolate reports it. */
+  /**
+   * The time of the last manual reset. Usage before it does not count, however late an isolate reports it.
+   */
   forgivenUntil: EpochMs = NEVER;
-  /** When somebody last changed it by hand, and everyone was told. */
+  /** When a command last changed the account. */
   commandedAt: EpochMs = NEVER;
-  /** Asks whose answers wait for what others hold, oldest first. Not stored: who asked asks again. */
-  waiting: WaitingAsk[] = [];
-  /** Not stored: after a restart it is announced anew. */
-  announced: Announced = NOTHING_ANNOUNCED;
+  /**
+   * Lease requests that wait for quota that others hold, oldest first. Not stored: after a restart the
+   * isolates retry.
+   */
+  waiting: PendingRequest[] = [];
+  /** The state that was last announced. Not stored: after a restart it is announced again. */
+  announced: AnnouncedState = NOTHING_ANNOUNCED;
   /** True until a row with this epoch is written. */
   epochUnwritten = true;
-  /** The object that keeps the account has so much to do that isolates should ask less often. Not stored. */
+  /**
+   * True if the Durable Object is under such high load that isolates should send fewer lease requests. Not
+   * stored.
+   */
   isBusy = false;
 
-  /** An account nobody has asked for yet. Its epoch is above any that the isolate has heard of. */
-  constructor({ rule, key, label, pop = "", epochSeen = 0 }: Opening) {
+  /** Creates an empty account. Its epoch is higher than any that the requesting isolate has seen. */
+  constructor({ rule, key, label, pop = "", epochSeen = 0 }: AccountInit) {
     this.key = key;
     this.policy = rule;
     this.label = label;
@@ -92,332 +127,432 @@ export class Account {
   }
 }
 
-/** An Ask that waits for its answer. The requests that it is for wait at their isolate. */
-interface WaitingAsk {
-  readonly ask: Ask;
-  /** The Ask's `kept`, as far as it counts: 0 after a reset. */
+/** A lease request that waits for its reply. The HTTP requests behind it wait at their isolate. */
+interface PendingRequest {
+  readonly ask: LeaseRequest;
+  /** The cost that the isolate has reserved (the lease request's `kept`). A reset sets it to 0. */
   kept: number;
-  /** The calls that brought this Ask: each gets the answer. */
+  /** The IDs of the calls that delivered this lease request. Each call gets the reply. */
   readonly calls: number[];
   readonly answerBy: EpochMs;
-  /** When to look at it again if no news comes. */
+  /** When to evaluate the request again if no other message arrives. */
   readonly wakeAt: EpochMs;
 }
 
-export interface AnsweredAsk {
+export interface AddressedReply {
   readonly calls: readonly number[];
-  readonly answer: Answer;
+  readonly answer: LeaseReply;
 }
 
-/** Work for the shell, in this order: store, answer, announce. */
-export interface Step {
-  readonly answers: readonly AnsweredAsk[];
-  /** The row must be durable before anything leaves. */
+/**
+ * Work for the runtime layer, in this order: store the row, send the replies (`answers`), send the
+ * announcement (`news`).
+ */
+export interface AccountStep {
+  readonly answers: readonly AddressedReply[];
+  /** If true, the row must be durable before any message is sent. */
   readonly store: boolean;
-  readonly news: News | undefined;
-  /** Tickets of turns that have come. */
+  readonly news: Announcement | undefined;
+  /** The tickets whose queue slots were just granted. */
   readonly turns?: readonly string[];
 }
 
-/** An account is opened for an Ask, or for a command, which comes from no isolate. */
-export type Opening = Pick<Ask, "rule" | "key" | "label"> & Partial<Pick<Ask, "pop" | "epochSeen">>;
+/**
+ * The data that creates an account. It comes from a lease request, or from a command, which has no POP and no
+ * epoch.
+ */
+export type AccountInit = Pick<LeaseRequest, "rule" | "key" | "label"> &
+  Partial<Pick<LeaseRequest, "pop" | "epochSeen">>;
 
-export const NO_STEP: Step = { answers: [], store: false, news: undefined };
+export const EMPTY_STEP: AccountStep = { answers: [], store: false, news: undefined };
 
 /**
- * Learns from an Ask what its isolate has spent, then serves all that wait. `stale` means that a newer object owns this client, and this one must end.
- * @param call the shell's name for the call that brought it: its answer may be in this step or in a later one
+ * Records the usage that a lease request reports, then serves all pending requests. Returns `stale` if a
+ * newer Durable Object instance owns this client. This instance must then shut down.
+ * @param call the runtime layer's ID of the call that delivered the request. The reply may be in this step or
+ *   in a later one.
  */
-export function take(account: Account, ask: Ask, call: number, now: EpochMs): Step | "stale" {
-  if (ask.epochSeen > account.epoch) {
-    // Opened or loaded just now: the row that is about to be written proves that this is the object that owns the client.
+export function handleLeaseRequest(
+  account: Account,
+  request: LeaseRequest,
+  call: number,
+  now: EpochMs,
+): AccountStep | "stale" {
+  if (request.epochSeen > account.epoch) {
+    // If the account was just created or loaded, the upcoming write of its row proves that this instance owns
+    // the client.
     if (!account.epochUnwritten) return "stale";
-    account.epoch = ask.epochSeen + 1;
+    account.epoch = request.epochSeen + 1;
   }
-  const isChanged = !isHub(ask.source) && applyRequestLimit(account, ask, now);
-  account.claimedBy ||= ask.pop;
-  account.label ??= ask.label;
-  if (isHub(ask.source)) {
-    const step = serve(account, now, { isFound: true });
-    const answer = answerOf(account, ask, { paid: 0, retryMs: [] }, now);
+  const isChanged = !isHubSource(request.source) && applyRequestLimit(account, request, now);
+  account.claimedBy ||= request.pop;
+  account.label ??= request.label;
+  if (isHubSource(request.source)) {
+    const step = servePending(account, now, { isFound: true });
+    const answer = buildReply(account, request, { paid: 0, retryMs: [] }, now);
     return { ...step, answers: [...step.answers, { calls: [call], answer }] };
   }
   const { shares, policy } = account;
-  const known = shares.all.get(ask.source);
-  if (known !== undefined && ask.seq < known.seq) return only(call, { kind: "replaced", seq: ask.seq });
-  if (!shares.hasPlace(ask.source, policy.grid.lengthMs, now))
-    return only(call, { kind: "crowded", seq: ask.seq });
-  if (known?.seq === ask.seq) {
-    const first = account.waiting.find((one) => one.ask.source === ask.source);
-    if (first !== undefined) return join(account, first, ask, call, now);
-    // A repeated Ask gets the same grant again, and no more: its answer may have been lost, or be under way. If that was nothing
-    // and there is room by now, the isolate is to ask anew: it may have heard the first answer, and not look at this one.
-    enqueue(account, ask, call, now);
-    return serve(account, now, { again: ask.source });
+  const previous = shares.all.get(request.source);
+  if (previous !== undefined && request.seq < previous.seq)
+    return replyOnly(call, { kind: "replaced", seq: request.seq });
+  if (!shares.ensureCapacity(request.source, policy.grid.lengthMs, now))
+    return replyOnly(call, { kind: "crowded", seq: request.seq });
+  if (previous?.seq === request.seq) {
+    const first = account.waiting.find((pending) => pending.ask.source === request.source);
+    if (first !== undefined) return joinPendingRequest(account, first, request, call, now);
+    // A repeated lease request gets the same grant again and no more, because the first reply may be lost or
+    // still in flight. If that grant was empty and quota is available now, the isolate is told to retry: it
+    // may have received the first reply, and would then ignore this one.
+    enqueue(account, request, call, now);
+    return servePending(account, now, { again: request.source });
   }
-  const credit = known === undefined ? 0 : known.spent + heldBy(known);
-  const justSpent = learn(account, ask, known, now);
-  enqueue(account, ask, call, after(now, ask.patienceMs));
-  const step = serve(account, now);
-  // Without this row an owner that restarts would count returned credit as spent, and miss silent credit that the isolate has told.
-  return justSpent > 0 || ask.credit !== credit || isChanged ? { ...step, store: true } : step;
+  const credit = previous === undefined ? 0 : previous.spent + getHeldCost(previous);
+  const recentCost = applyUsageReport(account, request, previous, now);
+  enqueue(account, request, call, after(now, request.patienceMs));
+  const step = servePending(account, now);
+  // Without this write, a restarted owner would count returned leases as spent, and would lose the reported
+  // use of local allowances.
+  return recentCost > 0 || request.credit !== credit || isChanged ? { ...step, store: true } : step;
 }
 
-const only = (call: number, answer: Answer): Step => ({ ...NO_STEP, answers: [{ calls: [call], answer }] });
+const replyOnly = (call: number, answer: LeaseReply): AccountStep => ({
+  ...EMPTY_STEP,
+  answers: [{ calls: [call], answer }],
+});
 
 /**
- * A repeated Ask whose first copy still waits: both get the same answer. If the first copy was told to ask again, this one is told so,
- * too. A grant in this answer could go unheard, and would then keep others out for a window.
+ * Handles a repeated lease request whose first copy is still pending: both get the same reply. If the first
+ * copy was already told to retry, this copy is told the same. The isolate might ignore a grant in this reply,
+ * and that grant would then block other requests for a whole window.
  */
-function join(account: Account, first: WaitingAsk, ask: Ask, call: number, now: EpochMs): Step {
+function joinPendingRequest(
+  account: Account,
+  first: PendingRequest,
+  request: LeaseRequest,
+  call: number,
+  now: EpochMs,
+): AccountStep {
   if (first.calls.length === 0)
-    return only(
+    return replyOnly(
       call,
-      answerOf(viewAccount(account, ask, now), ask, { paid: 0, retryMs: ask.want.map(() => AGAIN) }, now),
+      buildReply(
+        viewAccount(account, request, now),
+        request,
+        { paid: 0, retryMs: request.want.map(() => RETRY_NOW) },
+        now,
+      ),
     );
   first.calls.push(call);
-  return NO_STEP;
+  return EMPTY_STEP;
 }
 
-/** An isolate that was told to ask again has kept its place. */
-function enqueue({ waiting }: Account, ask: Ask, call: number, answerBy: EpochMs): void {
-  const place = waiting.findIndex((one) => one.ask.source === ask.source);
-  const calls = [...(waiting[place]?.calls ?? []), call];
-  waiting[place < 0 ? waiting.length : place] = { ask, kept: ask.kept, calls, answerBy, wakeAt: answerBy };
+/** Adds a lease request to the queue. An isolate that was told to retry keeps its position. */
+function enqueue({ waiting }: Account, request: LeaseRequest, call: number, answerBy: EpochMs): void {
+  const index = waiting.findIndex((pending) => pending.ask.source === request.source);
+  const calls = [...(waiting[index]?.calls ?? []), call];
+  waiting[index < 0 ? waiting.length : index] = {
+    ask: request,
+    kept: request.kept,
+    calls,
+    answerBy,
+    wakeAt: answerBy,
+  };
 }
 
-/** Takes what an isolate reports. Returns what it has spent since its last Ask, within the last window. */
-function learn(account: Account, ask: Ask, known: Share | undefined, now: EpochMs): number {
+/**
+ * Records the usage that an isolate reports. Returns the cost that it has spent since its last lease request,
+ * within the last window.
+ */
+function applyUsageReport(
+  account: Account,
+  request: LeaseRequest,
+  previous: LeaseRecord | undefined,
+  now: EpochMs,
+): number {
   const { shares, policy } = account;
-  const unheard = shares.unheard(ask, now);
-  let left = unheard;
-  let lateMs = known?.lateMs ?? durationMs(0);
-  for (const { agoMs, cost } of ask.recent) {
-    if (left <= 0) break;
+  const newCost = shares.getNewUsage(request, now);
+  let remaining = newCost;
+  let lateMs = previous?.lateMs ?? durationMs(0);
+  for (const { agoMs, cost } of request.recent) {
+    if (remaining <= 0) break;
     const at = after(now, durationMs(-agoMs));
-    charge(account, { at, cost: Math.min(cost, left) }, now);
-    left -= cost;
-    // Spending much later than the grant was paid by a loan, or waited for another rule.
-    if (known?.paid !== undefined && at >= known.paid.at)
-      lateMs = durationMs(Math.min(RECALL_MAX, between(known.paid.at, at)));
+    chargeAccount(account, { at, cost: Math.min(cost, remaining) }, now);
+    remaining -= cost;
+    // The delay is capped: usage long after the grant was paid from a lease, or waited for another rule.
+    if (previous?.paid !== undefined && at >= previous.paid.at)
+      lateMs = durationMs(Math.min(REVOKE_TIMEOUT, between(previous.paid.at, at)));
   }
-  // `recent` covers one window, and a bucket is to be charged for older spending, too: at the time of the isolate's last Ask.
-  const given = known === undefined ? 0 : Math.min(left, heldBy(known));
-  if (known !== undefined && given > 0) charge(account, { at: known.seenAt, cost: given }, now);
-  if (known === undefined) shares.lose(isolateOf(ask.source));
-  const isAsked = known !== undefined && (known.isTelling || known.recalledAt !== NEVER);
-  shares.all.set(ask.source, {
-    ...{ seq: ask.seq, spent: ask.spent, seenAt: now, until: lentUntil(policy, now), lateMs },
-    paid: grantedAt(now, ask.kept, ask.keptOpen),
-    // Credit that cannot pay for the requests that wait comes back with them.
-    unused: ask.want.length > 0 ? 0 : Math.max(0, ask.credit - ask.spent - ask.kept),
-    ...{ recalledAt: NEVER, isLost: false, isTelling: ask.keptOpen !== undefined && isAsked },
+  // `recent` covers only one window, but a token bucket must be charged for older usage too. That usage is
+  // dated to the isolate's previous lease request.
+  const olderCost = previous === undefined ? 0 : Math.min(remaining, getHeldCost(previous));
+  if (previous !== undefined && olderCost > 0)
+    chargeAccount(account, { at: previous.seenAt, cost: olderCost }, now);
+  if (previous === undefined) shares.markLost(getIsolateId(request.source));
+  const wasRevoked = previous !== undefined && (previous.isTelling || previous.recalledAt !== NEVER);
+  shares.all.set(request.source, {
+    ...{ seq: request.seq, spent: request.spent, seenAt: now, until: getLeaseExpiry(policy, now), lateMs },
+    paid: toGrantedCost(now, request.kept, request.keptOpen),
+    // If requests are waiting, the isolate's lease is too small for them, and the isolate returns it with
+    // this message.
+    unused: request.want.length > 0 ? 0 : Math.max(0, request.credit - request.spent - request.kept),
+    ...{ recalledAt: NEVER, isLost: false, isTelling: request.keptOpen !== undefined && wasRevoked },
   });
-  // Spending without a time is from long ago: an owner that forgot the client need not store it.
-  return unheard - left;
+  // Usage without a timestamp is old. An owner that has forgotten the client need not store it.
+  return newCost - remaining;
 }
 
-const grantedAt = (at: EpochMs, cost: number, open = 0): GrantedCost | undefined =>
+const toGrantedCost = (at: EpochMs, cost: number, open = 0): GrantedCost | undefined =>
   cost > 0 ? { at, cost, ...(open > 0 && { open }) } : undefined;
 
-/** Until when credit that is given now may be used. A place is held for as long as its rule says. */
-function lentUntil(policy: RulePolicy, now: EpochMs): EpochMs {
-  const mostMs = algorithmOf(policy).lendMs(policy, now);
-  return after(now, policy.atOnce === true ? mostMs : loanLife(policy.grid.lengthMs, mostMs));
+/**
+ * Returns when a lease that is granted now expires. A concurrency slot is held for as long as its rule
+ * specifies.
+ */
+function getLeaseExpiry(policy: RulePolicy, now: EpochMs): EpochMs {
+  const maxMs = getAlgorithm(policy).getLeaseMs(policy, now);
+  return after(now, policy.atOnce === true ? maxMs : getLeaseTtl(policy.grid.lengthMs, maxMs));
 }
 
-/** @param carries what goes beyond the limit is owed */
-export function charge(account: Account, spending: Spending, now: EpochMs, carries = false): void {
-  const quota = quotaOf(account);
+/**
+ * Adds usage to the account's usage log.
+ * @param carries if true, cost above the limit is carried over to later windows as debt
+ */
+export function chargeAccount(account: Account, spending: Spending, now: EpochMs, carries = false): void {
+  const quota = getQuota(account);
   if (spending.at < account.forgivenUntil) return;
   const { slots } = account;
-  const { isFlow, add } = algorithmOf(quota);
-  const isOwed = (carries && !isFlow) || quota.carries === true;
-  for (const part of isOwed ? inTurn(slots, spending, quota) : [spending]) add(slots, part, quota, now);
+  const { isFlow, add } = getAlgorithm(quota);
+  const carriesDebt = (carries && !isFlow) || quota.carries === true;
+  for (const part of carriesDebt ? splitIntoInstallments(slots, spending, quota) : [spending])
+    add(slots, part, quota, now);
 }
 
-interface Serving {
-  /** The source whose last answer is given again. */
+interface ServePendingOptions {
+  /** The source (isolate) whose last grant is repeated. */
   readonly again?: string;
   readonly isFound?: boolean;
 }
 
-/** An Ask that is answered now. */
-interface DecidedAsk {
-  readonly one: WaitingAsk;
-  /** Undefined if a later Ask of the same isolate has come. */
+/** A pending lease request (`one`) that gets its reply in this step. */
+interface DecidedRequest {
+  readonly one: PendingRequest;
+  /** The decision. Undefined if a newer lease request from the same isolate has replaced this one. */
   readonly said: Grant | undefined;
 }
 
-/** Answers every Ask that can be answered. Called after each Ask, and at `nextAt`. */
-export function serve(account: Account, now: EpochMs, serving: Serving = {}): Step {
-  bringTo(account, now);
+/**
+ * Replies to every lease request that can be decided. Runs after each lease request, and at `getNextWakeAt`.
+ */
+export function servePending(account: Account, now: EpochMs, options: ServePendingOptions = {}): AccountStep {
+  advanceAccount(account, now);
   account.version += 1;
   const { shares } = account;
-  const { tickets, needsRecall } = shares.turns.give(
-    (limit) => roomOf(limit === undefined ? account : viewAccount(account, limit, now), now),
+  const { tickets, needsRecall } = shares.turns.grantWaiting(
+    (limit) => createQuotaProbe(limit === undefined ? account : viewAccount(account, limit, now), now),
     now,
   );
-  // Isolates that need credit of others; an empty name where the account itself does.
-  const needy = new Set<string>(needsRecall ? [""] : []);
-  const decided = decide(account, needy, serving.again, now);
-  // Hundreds of spendings are looked through for that: once for all that is said now.
-  const full = fullUntil(account, now);
-  // Isolates silently admitted more than the limit: each has to return its credit.
-  if (full > now && isExceeded(account, now)) needy.add("");
-  const isRecall = needy.size > 0 && shares.recall(needy.size === 1 ? [...needy].join() : "", now);
-  const fullFor = (view: Account): EpochMs => (view === account ? full : fullUntil(view, now));
+  // The isolates that need quota which others hold. An empty string stands for the account itself.
+  const revokeFor = new Set<string>(needsRecall ? [""] : []);
+  const decided = decidePending(account, revokeFor, options.again, now);
+  // This scans hundreds of usage entries, so it is computed once for all messages of this step.
+  const overLimitUntil = getOverLimitUntil(account, now);
+  // Local allowances have exceeded the limit, so every isolate has to return its lease.
+  if (overLimitUntil > now && hasUnannouncedOvershoot(account, now)) revokeFor.add("");
+  const hasRevoked =
+    revokeFor.size > 0 && shares.revoke(revokeFor.size === 1 ? [...revokeFor].join() : "", now);
+  const getViewOverLimitUntil = (view: Account): EpochMs =>
+    view === account ? overLimitUntil : getOverLimitUntil(view, now);
   const denied = decided.find(({ said }) => said?.retryMs.some((ms) => ms > 0));
   const isDenied = denied !== undefined;
   const deniedView = denied && viewAccount(account, denied.one.ask, now);
-  const penalty = deniedView && penaltyOf(deniedView, fullFor(deniedView), now);
+  const penalty = deniedView && computeAutoBan(deniedView, getViewOverLimitUntil(deniedView), now);
   if (penalty !== undefined) Object.assign(account, { penalty, barredUntil: penalty.until });
-  const news = newsOf(account, { isDenied, isRecall, isFound: serving.isFound === true }, now, full);
-  if (decided.length > 0 && full > account.announced.saidFullUntil)
-    account.announced = { ...account.announced, saidFullUntil: full };
-  const answers = decided.map(({ one: { ask, calls }, said }): AnsweredAsk => {
-    if (said === undefined) return { calls, answer: { kind: "replaced", seq: ask.seq } };
-    const view = viewAccount(account, ask, now);
-    return { calls, answer: answerOf(view, ask, said, now, fullFor(view)) };
+  const news = announceIfNeeded(
+    account,
+    { isDenied, isRecall: hasRevoked, isFound: options.isFound === true },
+    now,
+    overLimitUntil,
+  );
+  if (decided.length > 0 && overLimitUntil > account.announced.saidFullUntil)
+    account.announced = { ...account.announced, saidFullUntil: overLimitUntil };
+  const answers = decided.map(({ one: { ask: request, calls }, said }): AddressedReply => {
+    if (said === undefined) return { calls, answer: { kind: "replaced", seq: request.seq } };
+    const view = viewAccount(account, request, now);
+    return { calls, answer: buildReply(view, request, said, now, getViewOverLimitUntil(view)) };
   });
   const isGranted = decided.some(({ said }) => said !== undefined && said.paid + said.lent > 0);
-  const isBarred = penalty !== undefined;
-  const store = isGranted || isBarred || tickets.length > 0 || account.epochUnwritten;
+  const isBanned = penalty !== undefined;
+  const store = isGranted || isBanned || tickets.length > 0 || account.epochUnwritten;
   return { answers, store, news, turns: tickets };
 }
 
-/** Looks at each Ask that waits, in order. Those that are not decided wait on. */
-function decide(account: Account, needy: Set<string>, again: string | undefined, now: EpochMs): DecidedAsk[] {
+/** Evaluates the pending lease requests in order. Undecided requests stay in the queue. */
+function decidePending(
+  account: Account,
+  revokeFor: Set<string>,
+  again: string | undefined,
+  now: EpochMs,
+): DecidedRequest[] {
   const { shares, policy } = account;
-  const awaited: Awaited = new Map();
-  const decided: DecidedAsk[] = [];
-  const waiting: WaitingAsk[] = [];
-  for (const one of account.waiting) {
-    const { ask, kept, calls, answerBy } = one;
-    const share = shares.all.get(ask.source);
-    if (share?.seq !== ask.seq) {
-      decided.push({ one, said: undefined });
+  const awaited: PendingCosts = new Map();
+  const decided: DecidedRequest[] = [];
+  const waiting: PendingRequest[] = [];
+  for (const pending of account.waiting) {
+    const { ask: request, kept, calls, answerBy } = pending;
+    const record = shares.all.get(request.source);
+    if (record?.seq !== request.seq) {
+      decided.push({ one: pending, said: undefined });
       continue;
     }
-    const given = ask.source === again ? (share.paid?.cost ?? 0) - ask.kept : undefined;
-    // An Ask without an answer, or told to ask again, is judged anew: its isolate has not heard of any earlier grant.
-    const keptOpen = Math.min(kept, ask.keptOpen ?? 0);
-    if (given === undefined) share.paid = grantedAt(now, kept, keptOpen);
+    const priorGrant = request.source === again ? (record.paid?.cost ?? 0) - request.kept : undefined;
+    // A request that has no reply yet, or was told to retry, is evaluated from scratch: its isolate knows of
+    // no earlier grant.
+    const keptOpen = Math.min(kept, request.keptOpen ?? 0);
+    if (priorGrant === undefined) record.paid = toGrantedCost(now, kept, keptOpen);
     if (calls.length === 0 && answerBy <= now) continue;
-    const view = viewAccount(account, ask, now);
-    const said = grant(view, ask, { mayLend: waiting.length === 0, given, awaited }, now);
-    if (said.needsRecall) needy.add(ask.source);
-    if (given === undefined) share.paid = grantedAt(now, kept + said.paid, keptOpen + said.open);
-    const isPending = said.retryMs.includes(AGAIN);
-    // An isolate can return what its own requests kept only once it has its answer, so that is not put off.
-    const isAnswered = calls.length > 0 && (!isPending || said.paid + keptOpen > 0 || answerBy <= now);
-    if (isAnswered) decided.push({ one, said });
-    if (isAnswered && given === undefined) {
-      share.unused += said.lent;
-      share.until = lentUntil(policy, now);
-      if (ask.once === true) takeForSpent(share, now);
+    const view = viewAccount(account, request, now);
+    const decision = computeGrant(
+      view,
+      request,
+      { mayLend: waiting.length === 0, given: priorGrant, awaited },
+      now,
+    );
+    if (decision.needsRecall) revokeFor.add(request.source);
+    if (priorGrant === undefined)
+      record.paid = toGrantedCost(now, kept + decision.paid, keptOpen + decision.open);
+    const isPending = decision.retryMs.includes(RETRY_NOW);
+    // An isolate can release what its own requests have reserved only after it gets the reply, so that reply
+    // is not delayed.
+    const shouldReply = calls.length > 0 && (!isPending || decision.paid + keptOpen > 0 || answerBy <= now);
+    if (shouldReply) decided.push({ one: pending, said: decision });
+    if (shouldReply && priorGrant === undefined) {
+      record.unused += decision.lent;
+      record.until = getLeaseExpiry(policy, now);
+      if (request.once === true) assumeSpent(record, now);
     }
-    const { wakeAt } = said;
-    if (!isAnswered) waiting.push({ ...one, wakeAt: earlier(answerBy, wakeAt) });
-    // An isolate that is told to ask again keeps its place until it does; unless it may have been told something else before.
-    else if (isPending && said.paid === 0 && given === undefined)
-      waiting.push({ ...one, calls: [], answerBy: after(now, RECALL_MAX), wakeAt });
+    const { wakeAt } = decision;
+    if (!shouldReply) waiting.push({ ...pending, wakeAt: earlier(answerBy, wakeAt) });
+    // An isolate that is told to retry keeps its queue position until it does, unless it may have received a
+    // different reply before.
+    else if (isPending && decision.paid === 0 && priorGrant === undefined)
+      waiting.push({ ...pending, calls: [], answerBy: after(now, REVOKE_TIMEOUT), wakeAt });
   }
   account.waiting = waiting;
   return decided;
 }
 
-/** The isolate may never report again. So its grant ends soon, and counts as spent at that end unless a report says otherwise. */
-function takeForSpent(share: Share, now: EpochMs): void {
-  const { paid } = share;
+/**
+ * For a request with `once`, the isolate may never report again. The grant therefore expires soon, and counts
+ * as spent at its expiry unless a report says otherwise.
+ */
+function assumeSpent(record: LeaseRecord, now: EpochMs): void {
+  const { paid } = record;
   if (paid === undefined) return;
-  // Still in the window in which it was granted.
-  share.until = earlier(lastMoment(share), after(now, ONCE_LIFE));
-  share.paid = { ...paid, at: share.until };
+  // The expiry stays within the window of the grant.
+  record.until = earlier(getLastUsableAt(record), after(now, ONCE_GRANT_TTL));
+  record.paid = { ...paid, at: record.until };
 }
 
 /**
- * Ends what is over by now: an override, credit, turns that nobody has settled. That is not stored: an owner that restarts does the
- * same to its row.
+ * Expires the override, the leases and the unsettled reservations whose time is over. The result need not be
+ * stored, because a restarted owner derives the same from its row.
  */
-export function bringTo(account: Account, now: EpochMs): void {
-  expire(account, now);
+export function advanceAccount(account: Account, now: EpochMs): void {
+  expireOverdue(account, now);
   const { shares, policy } = account;
-  const isPlace = policy.atOnce === true;
-  // Places are never charged: they count only for as long as they may be held.
-  const forgotten = shares.review(isPlace ? durationMs(0) : policy.grid.lengthMs, now);
-  if (!isPlace) for (const spending of forgotten) charge(account, spending, now);
+  const isConcurrency = policy.atOnce === true;
+  // Concurrency slots are never charged. They count only while they may be held.
+  const toCharge = shares.advance(isConcurrency ? durationMs(0) : policy.grid.lengthMs, now);
+  if (!isConcurrency) for (const spending of toCharge) chargeAccount(account, spending, now);
 }
 
-/** Ends an override and turns whose time is over. Turns that nobody settled are charged, and places are free. */
-export function expire(account: Account, now: EpochMs): void {
-  endOverride(account, now);
+/**
+ * Expires an overdue override and overdue queue slots. Unsettled reservations are charged, and concurrency
+ * slots are freed.
+ */
+export function expireOverdue(account: Account, now: EpochMs): void {
+  expireTemporaryLimits(account, now);
   const overdue = account.shares.turns.expire(now);
-  if (account.policy.atOnce !== true) for (const spending of overdue) charge(account, spending, now);
+  if (account.policy.atOnce !== true) for (const spending of overdue) chargeAccount(account, spending, now);
 }
 
-/** When to serve again if no Ask comes before; NEVER if nobody waits. */
-export const nextAt = ({ waiting, shares }: Account): EpochMs =>
+/**
+ * Returns when to call `servePending` again if no lease request arrives first, or NEVER if nothing is
+ * pending.
+ */
+export const getNextWakeAt = ({ waiting, shares }: Account): EpochMs =>
   waiting.reduce((first, { wakeAt }) => soonest(first, wakeAt), shares.turns.wakeAt);
 
-function answerOf(
+function buildReply(
   account: Account,
-  ask: Ask,
+  request: LeaseRequest,
   { paid, retryMs }: Pick<Grant, "paid" | "retryMs">,
   now: EpochMs,
-  full: EpochMs = fullUntil(account, now),
-): Granted {
+  overLimitUntil: EpochMs = getOverLimitUntil(account, now),
+): GrantReply {
   const { policy, shares, barredUntil, override, change } = account;
-  const quota = quotaOf(account);
-  const share = shares.all.get(ask.source);
-  const unused = share?.unused ?? 0;
-  const used = usedOf(account, now, ask.source);
-  const isDry = ask.refill && unused === 0 && quota.lease !== undefined;
-  // With something for each isolate, so that they do not all ask for every unit that time frees. What was just granted will be spent.
-  const wanted = (): number => Math.min(capacity(quota), shares.isolates);
-  const fitsAt = isDry ? fitsFrom(account, wanted(), share?.paid?.open ?? 0, now) : NEVER;
-  const moreMs = Math.max(between(now, fitsAt), budgetOf(account) > 0 ? 0 : NO_LOANS);
-  // A lease under an override or a changed limit ends with it, whatever the isolate knows about that.
-  const until = share?.until ?? now;
+  const quota = getQuota(account);
+  const record = shares.all.get(request.source);
+  const unused = record?.unused ?? 0;
+  const used = getUsedQuota(account, now, request.source);
+  const isLeaseExhausted = request.refill && unused === 0 && quota.lease !== undefined;
+  // Wait for one unit per isolate. Otherwise all isolates would request every unit that becomes free. The
+  // grant that was just made is assumed to be spent.
+  const getRefillCost = (): number => Math.min(getCapacity(quota), shares.isolateCount);
+  const fitsAt = isLeaseExhausted
+    ? findEarliestFit(account, getRefillCost(), record?.paid?.open ?? 0, now)
+    : NEVER;
+  const moreMs = Math.max(between(now, fitsAt), getLeaseBudget(account) > 0 ? 0 : LEASE_RETRY_DELAY);
+  // A lease under an override or a temporary limit expires with that limit, whether or not the isolate knows
+  // of it.
+  const until = record?.until ?? now;
   const limitUntil = override?.until ?? (change?.limit === undefined ? until : change.until);
   const usableUntil = earlier(until, limitUntil);
-  // A denial that bars the client says for how long.
-  const barMs = between(now, later(now, barredUntil));
+  // If the client is banned, the retry delay covers the ban.
+  const banMs = between(now, later(now, barredUntil));
   return {
     kind: "granted",
-    seq: ask.seq,
-    ...noticeOf(account, now, full),
-    credit: ask.spent + ask.kept + paid + unused,
-    // No longer than the owner counts it: what a repeated Ask is given again may be of a window that is over.
+    seq: request.seq,
+    ...buildLimitStatus(account, now, overLimitUntil),
+    credit: request.spent + request.kept + paid + unused,
+    // The lease must not outlast the owner's record of it: a repeated grant may belong to a window that has
+    // ended.
     creditMs: durationMs(Math.max(0, between(now, usableUntil))),
-    retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, barMs)) : ms)),
-    ...(isDry && { moreMs: durationMs(moreMs) }),
-    remaining: Math.max(0, capacity(quota) - used.cost),
+    retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, banMs)) : ms)),
+    ...(isLeaseExhausted && { moreMs: durationMs(moreMs) }),
+    remaining: Math.max(0, getCapacity(quota) - used.cost),
     resetMs: between(now, used.overAt),
-    ...(ask.codeLimit === undefined && override?.byCode === true && { codeLimit: getRequestLimit(account) }),
-    ...(policy.tellSources === true && { sources: shares.isolates }),
+    ...(request.codeLimit === undefined &&
+      override?.byCode === true && { codeLimit: getRequestLimit(account) }),
+    ...(policy.tellSources === true && { sources: shares.isolateCount }),
     ...(account.isBusy && { busy: true }),
   };
 }
 
 /**
- * When nothing of the account is worth keeping any more. Isolates remember its epoch for two windows, and would take the
- * news of a new account for old.
+ * Returns when the account can be deleted. It is retained for two extra windows, because isolates remember
+ * its epoch for that long and would discard the announcements of a new account as outdated.
  */
-export function expiresAt(account: Account, now: EpochMs): EpochMs {
+export function getAccountExpiry(account: Account, now: EpochMs): EpochMs {
   const { policy, override, change, barredUntil, slots, shares, announced, commandedAt } = account;
-  const windowMs = longestWindow(policy);
-  const held = Array.from(shares.all.values(), ({ until }) => until).reduce(later, shares.turns.endsAt);
-  // Isolates may have spent all that they were given, and told nobody: a bucket takes its time to fill again after that, too.
-  const unreported = shares.unreported(held);
-  const emptyAt = (then: Account): EpochMs =>
-    algorithmOf(policy).fallsTo(0, slots, unreported, quotaOf(then), later(now, held));
-  // It may fill more slowly once a change is over.
-  const empty = later(emptyAt(account), change?.until ? emptyAt(asOf(account, change.until)) : NEVER);
-  // `fallsTo` never returns a time before now, and an account that nobody asks for must not be kept for good.
-  const counted = empty > now ? empty : NEVER;
-  const said = later(announced.claimedUntil, commandedAt);
-  const last = [counted, held, barredUntil, override?.until ?? NEVER, said].reduce(later);
-  const keptUntil = after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));
-  return later(keptUntil, account.penalty?.forgottenAt ?? NEVER);
+  const windowMs = getMaxWindowLength(policy);
+  const heldUntil = Array.from(shares.all.values(), ({ until }) => until).reduce(later, shares.turns.endsAt);
+  // Isolates may have spent their whole leases without reporting. A token bucket needs time to refill after
+  // that too.
+  const unreported = shares.getPotentialUsage(heldUntil);
+  const getEmptyAt = (state: Account): EpochMs =>
+    getAlgorithm(policy).whenAtMost(0, slots, unreported, getQuota(state), later(now, heldUntil));
+  // The bucket may refill more slowly after a temporary change ends.
+  const emptyAt = later(
+    getEmptyAt(account),
+    change?.until ? getEmptyAt(projectAccount(account, change.until)) : NEVER,
+  );
+  // `whenAtMost` never returns a time before `now`. Without this check, an idle account would be retained
+  // forever.
+  const countedUntil = emptyAt > now ? emptyAt : NEVER;
+  const announcedUntil = later(announced.claimedUntil, commandedAt);
+  const last = [countedUntil, heldUntil, barredUntil, override?.until ?? NEVER, announcedUntil].reduce(later);
+  const retainUntil = after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));
+  return later(retainUntil, account.penalty?.forgottenAt ?? NEVER);
 }

@@ -1,79 +1,110 @@
 /**
- * The clients of one owner object: one, unless a rule's clients share their owners. It says what of an Ask's effects comes
- * first; the shell carries that out.
+ * The accounts of one owner Durable Object. There is only one account, unless the rule's clients share
+ * owners. This class determines the effects of a lease request and their order. The runtime layer performs
+ * them.
  *
- *    missing? ──▶ the shell loads rows ──▶ take ──▶ write the rows ──▶ answer ──▶ announce
- *                                            └──▶ stale: end the object; nothing of this may leave
+ *     findUnloaded ──▶ the runtime loads rows ──▶ handleLeaseRequests ──▶ write rows ──▶ reply ──▶ announce
+ *                                                   └──▶ stale: shut the object down and send nothing
  *
- * An answer may come with a later step, as it waits for what other isolates return: call `serve` at `nextAt`.
+ * A reply may come in a later step, because it can wait for other isolates to return their leases. Call
+ * `servePending` at `nextWakeAt`.
  */
 
 import type { Command, CommandReply, CommandResult } from "../protocol/commands.ts";
-import type { Ask, News } from "../protocol/messages.ts";
+import type { Announcement, LeaseRequest } from "../protocol/messages.ts";
 import type { QuotaWarning } from "../protocol/quota-warning.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER, soonest } from "../time.ts";
-import { Account, type AnsweredAsk, expire, expiresAt, nextAt, type Step, serve, take } from "./account.ts";
-import { carryOut, inspect, inspectNone, needsSurvey, opens, survey } from "./commands.ts";
+import {
+  Account,
+  type AccountStep,
+  type AddressedReply,
+  expireOverdue,
+  getAccountExpiry,
+  getNextWakeAt,
+  handleLeaseRequest,
+  servePending,
+} from "./account.ts";
+import { type AccountEvent, getEventsSince } from "./announcements.ts";
+import {
+  applyCommand,
+  buildSurvey,
+  createsAccount,
+  inspectAccount,
+  inspectMissingAccount,
+  needsSurvey,
+} from "./commands.ts";
 import { OwnerLoad } from "./load.ts";
-import { type AccountEvent, eventsSince } from "./news.ts";
-import { decodeRow, encodeRow, keepUnreadableUntil, ROW_KEEP_MAX } from "./row.ts";
-import { warn } from "./warning.ts";
+import { decodeRow, encodeRow, getUnreadableRowExpiry, ROW_RETENTION_MAX } from "./row.ts";
+import { takeDueWarning } from "./warning.ts";
 
-/** Accounts a shared owner keeps in memory: about 1 KB each; an object has 128 MB. */
+/**
+ * The maximum number of accounts that a shared owner keeps in memory. Each takes about 1 KB, and a Durable
+ * Object has 128 MB.
+ */
 export const ACCOUNTS_MAX = 16_384;
 
-/** A shared owner looks through its rows for expired ones at most so often, however many keys it has. */
-export const SWEEP_PAUSE: DurationMs = durationMs(10_000);
+/** The minimum time between two scans for expired rows, however many keys a shared owner has. */
+export const SWEEP_INTERVAL: DurationMs = durationMs(10_000);
 
-/** Work for the shell. The rows must be durable before an answer or the news leave. */
-export interface Effects {
-  /** By account name. Empty when nothing was granted and nothing changed. */
+/**
+ * Work for the runtime layer. The rows must be durable before the replies (`answers`) or announcements
+ * (`news`) are sent.
+ */
+export interface OwnerEffects {
+  /** The rows to write, by account name. Empty when nothing was granted and nothing changed. */
   readonly rows: ReadonlyMap<string, Uint8Array>;
-  /** When the shell must have looked through its rows, if it has no alarm set: earlier does no harm. */
+  /** When the runtime layer must sweep its rows, if it has no alarm set yet. An earlier sweep is harmless. */
   readonly alarmAt: EpochMs | undefined;
-  readonly answers: readonly AnsweredAsk[];
-  readonly news: readonly News[];
-  /** Lines for the log. */
+  readonly answers: readonly AddressedReply[];
+  readonly news: readonly Announcement[];
+  /** Events to log. */
   readonly changes: readonly AccountEvent[];
-  /** Tickets of turns that have come: whoever stands there for one is to ask again. */
+  /**
+   * The tickets whose queue slots were just granted. A caller that waits for one of them should repeat its
+   * call.
+   */
   readonly turns: readonly string[];
-  /** By account name. They are to be stored with the rows. */
+  /** Quota warnings with their account names. They must be stored together with the rows. */
   readonly warnings: readonly (readonly [string, QuotaWarning])[];
 }
 
-/** An Ask, and the shell's name for the call that brought it. */
-export interface AskCall {
-  readonly ask: Ask;
+/** A lease request (`ask`), and the runtime layer's ID of the call that delivered it. */
+export interface LeaseCall {
+  readonly ask: LeaseRequest;
   readonly call: number;
 }
 
-/** The result of a look through all rows. */
-export interface Sweep {
-  /** Names of rows that are no longer worth keeping. */
+/** The result of a scan of all rows. */
+export interface SweepResult {
+  /** The names of the rows that can be deleted. */
   readonly expired: readonly string[];
-  /** One that could not be read, if any: worth a line in the log. */
+  /** The name of one unreadable row, if there is any. It should be logged. */
   readonly unreadable: string | undefined;
-  /** When to look again; undefined when no row is left. */
+  /** When to sweep again. Undefined when no row remains. */
   readonly nextAt: EpochMs | undefined;
 }
 
-/** Under which name an Ask's account is kept, in memory and storage. */
-export const accountName = ({ rule, key }: Pick<Ask, "rule" | "key">): string => `${rule.version}.${key}`;
+/** Returns the name under which an account is kept in memory and in storage. */
+export const getAccountName = ({ rule, key }: Pick<LeaseRequest, "rule" | "key">): string =>
+  `${rule.version}.${key}`;
 
 export class Accounts {
   readonly #accounts = new Map<string, Account>();
-  /** Those at which somebody waits. */
-  readonly #waited = new Map<string, Account>();
+  /** The accounts that have pending lease requests or queued callers. */
+  readonly #withPending = new Map<string, Account>();
   readonly #load = new OwnerLoad();
 
-  /** The names of accounts that Asks are for and that are not in memory: their rows have to be loaded first. */
-  missing(asks: readonly Pick<Ask, "rule" | "key">[]): readonly string[] {
-    return asks.map(accountName).filter((name) => !this.#accounts.has(name));
+  /**
+   * Returns the names of the accounts that these requests need and that are not in memory. Their rows must be
+   * loaded first.
+   */
+  findUnloaded(requests: readonly Pick<LeaseRequest, "rule" | "key">[]): readonly string[] {
+    return requests.map(getAccountName).filter((name) => !this.#accounts.has(name));
   }
 
   /**
-   * Brings an account into memory, one epoch above its row. False when the row cannot be read: then a fresh account takes
-   * its place, and isolates fill it again.
+   * Loads an account into memory, with an epoch one higher than its row's. Returns false if the row is
+   * unreadable. An empty account then replaces it, and the isolates' reports restore the usage.
    */
   load(name: string, row: unknown): boolean {
     if (this.#accounts.has(name)) return true;
@@ -82,122 +113,139 @@ export class Accounts {
     return account !== undefined;
   }
 
-  take(calls: readonly AskCall[], now: EpochMs): Effects | "stale" {
-    this.#load.note(calls.length, now);
-    const steps: Done[] = [];
-    for (const { ask, call } of calls) {
-      const name = accountName(ask);
-      const account = this.#accounts.get(name) ?? new Account(ask);
+  handleLeaseRequests(calls: readonly LeaseCall[], now: EpochMs): OwnerEffects | "stale" {
+    this.#load.record(calls.length, now);
+    const steps: CompletedStep[] = [];
+    for (const { ask: request, call } of calls) {
+      const name = getAccountName(request);
+      const account = this.#accounts.get(name) ?? new Account(request);
       this.#accounts.set(name, account);
-      const done = this.#begin(name, account, ask.pop, now);
-      const step = take(account, ask, call, now);
+      const finishStep = this.#beginStep(name, account, request.pop, now);
+      const step = handleLeaseRequest(account, request, call, now);
       if (step === "stale") return "stale";
-      steps.push(done(step));
+      steps.push(finishStep(step));
     }
-    this.#shrink();
-    return effectsOf(steps, now);
+    this.#evictOldest();
+    return collectEffects(steps, now);
   }
 
   /**
-   * Called before anything happens to an account. The function that it returns is called afterwards.
-   * @param pop the data centre whose request leads to the step
+   * Call this before changing an account, and call the returned function afterwards.
+   * @param pop the POP whose request causes the step
    */
-  #begin(name: string, account: Account, pop: string | undefined, now: EpochMs): (step: Step) => Done {
+  #beginStep(
+    name: string,
+    account: Account,
+    pop: string | undefined,
+    now: EpochMs,
+  ): (step: AccountStep) => CompletedStep {
     const { announced } = account;
     account.isBusy = this.isBusy(now);
     return (step) => {
-      if (nextAt(account) !== NEVER) this.#waited.set(name, account);
-      else this.#waited.delete(name);
-      return { name, account, step, changes: eventsSince(announced, account, pop, now) };
+      if (getNextWakeAt(account) !== NEVER) this.#withPending.set(name, account);
+      else this.#withPending.delete(name);
+      return { name, account, step, changes: getEventsSince(announced, account, pop, now) };
     };
   }
 
-  /** Whether isolates have to be asked before a command is carried out. */
+  /** Whether isolates must report their usage before the command is executed. */
   needsSurvey(command: Command, now: EpochMs): boolean {
-    return needsSurvey(command, this.#accounts.get(accountName(command)), now);
+    return needsSurvey(command, this.#accounts.get(getAccountName(command)), now);
   }
 
-  /** News that asks all isolates to report what they spent of a client, known here or not. */
-  survey(client: Pick<Command, "rule" | "key">, now: EpochMs): News {
-    // Of one that nobody has asked for there is no epoch to learn.
-    return survey(this.#accounts.get(accountName(client)) ?? { ...new Account(client), epoch: 0 }, now);
+  /**
+   * Builds an announcement that asks all isolates to report their usage for a client, whether or not the
+   * client has an account.
+   */
+  buildSurvey(client: Pick<Command, "rule" | "key">, now: EpochMs): Announcement {
+    // A client without an account has no epoch for isolates to learn.
+    return buildSurvey(
+      this.#accounts.get(getAccountName(client)) ?? { ...new Account(client), epoch: 0 },
+      now,
+    );
   }
 
-  /** Carries out a command. One that leaves nothing to be kept opens no account. */
-  command(command: Command, now: EpochMs): Effects & { readonly reply: CommandReply } {
-    const name = accountName(command);
-    const account = this.#accounts.get(name) ?? new Account(command);
-    const done = this.#begin(name, account, undefined, now);
-    if (!this.#accounts.has(name) && !opens(command))
-      return { ...effectsOf([], now), reply: { result: inspectNone(account, command, now) } };
-    const { reply, step } = carryOut(account, command, now);
+  /** Executes a command. A command that leaves nothing to store does not create an account. */
+  executeCommand(executeCommand: Command, now: EpochMs): OwnerEffects & { readonly reply: CommandReply } {
+    const name = getAccountName(executeCommand);
+    const account = this.#accounts.get(name) ?? new Account(executeCommand);
+    const finishStep = this.#beginStep(name, account, undefined, now);
+    if (!this.#accounts.has(name) && !createsAccount(executeCommand))
+      return {
+        ...collectEffects([], now),
+        reply: { result: inspectMissingAccount(account, executeCommand, now) },
+      };
+    const { reply, step } = applyCommand(account, executeCommand, now);
     if (step.store) this.#accounts.set(name, account);
-    const effects = effectsOf([done(step)], now);
-    this.#shrink();
+    const effects = collectEffects([finishStep(step)], now);
+    this.#evictOldest();
     return { ...effects, reply };
   }
 
-  /** Answers those whose time has come. */
-  serve(now: EpochMs): Effects {
-    const steps: Done[] = [];
-    for (const [name, account] of this.#waited) {
-      if (nextAt(account) > now) continue;
-      const done = this.#begin(name, account, account.waiting[0]?.ask.pop, now);
-      steps.push(done(serve(account, now)));
+  /** Serves the accounts whose wake time has come. */
+  servePending(now: EpochMs): OwnerEffects {
+    const steps: CompletedStep[] = [];
+    for (const [name, account] of this.#withPending) {
+      if (getNextWakeAt(account) > now) continue;
+      const finishStep = this.#beginStep(name, account, account.waiting[0]?.ask.pop, now);
+      steps.push(finishStep(servePending(account, now)));
     }
-    return effectsOf(steps, now);
+    return collectEffects(steps, now);
   }
 
-  /** When `serve` has something to do; NEVER for no need. */
-  get nextAt(): EpochMs {
-    return Array.from(this.#waited.values(), nextAt).reduce(soonest, NEVER);
+  /** When `servePending` next has work to do, or NEVER. */
+  get nextWakeAt(): EpochMs {
+    return Array.from(this.#withPending.values(), getNextWakeAt).reduce(soonest, NEVER);
   }
 
-  /** Past ACCOUNTS_MAX the accounts that came first leave memory; their rows stay, and bring them back one epoch higher. */
-  #shrink(): void {
+  /**
+   * Above ACCOUNTS_MAX, evicts the oldest idle accounts from memory. Their rows remain, and are loaded again
+   * with a higher epoch.
+   */
+  #evictOldest(): void {
     for (const [name, account] of this.#accounts) {
       if (this.#accounts.size <= ACCOUNTS_MAX) return;
-      if (nextAt(account) === NEVER) this.#accounts.delete(name);
+      if (getNextWakeAt(account) === NEVER) this.#accounts.delete(name);
     }
   }
 
-  /** Looks through all rows for what has expired, and forgets the accounts of those. */
-  sweep(rows: Iterable<readonly [name: string, row: unknown]>, now: EpochMs): Sweep {
+  /** Scans all rows for expired ones, and drops their accounts from memory. */
+  sweep(rows: Iterable<readonly [name: string, row: unknown]>, now: EpochMs): SweepResult {
     const expired: string[] = [];
     let unreadable: string | undefined;
     let next = NEVER;
     for (const [name, row] of rows) {
       const account = this.#accounts.get(name) ?? decodeRow(row);
       if (account === undefined) unreadable = name;
-      const until = account === undefined ? keepUnreadableUntil(row, now) : expiresAt(account, now);
+      const until = account === undefined ? getUnreadableRowExpiry(row, now) : getAccountExpiry(account, now);
       if (until > now) next = soonest(next, until);
       else {
         expired.push(name);
         this.#accounts.delete(name);
       }
     }
-    // Nothing is stored: whoever is in memory is known for nothing, unless somebody waits there.
+    // No rows remain: evict the cached accounts that have no pending request.
     if (next === NEVER)
-      for (const name of this.#accounts.keys()) if (!this.#waited.has(name)) this.#accounts.delete(name);
-    const sweepAt = next === NEVER ? undefined : notTooFar(later(next, after(now, SWEEP_PAUSE)), now);
+      for (const name of this.#accounts.keys()) if (!this.#withPending.has(name)) this.#accounts.delete(name);
+    const sweepAt = next === NEVER ? undefined : capAlarmTime(later(next, after(now, SWEEP_INTERVAL)), now);
     return { expired, unreadable, nextAt: sweepAt };
   }
 
-  /** The accounts in memory, as people are shown them. */
+  /** Returns the status of every account in memory, for display. */
   inspect(now: EpochMs): readonly CommandResult[] {
-    for (const account of this.#accounts.values()) expire(account, now);
+    for (const account of this.#accounts.values()) expireOverdue(account, now);
     return Array.from(this.#accounts.values(), (account) => ({
-      ...inspect(account, now),
+      ...inspectAccount(account, now),
       busy: this.isBusy(now),
     }));
   }
 
-  /** Whether so much comes that isolates should ask less often. */
+  /** Whether the load is so high that isolates should send fewer lease requests. */
   isBusy(now: EpochMs): boolean {
     return this.#load.isHigh(now);
   }
 
-  /** Those in memory. */
+  /** The accounts in memory. */
   values(): IterableIterator<Account> {
     return this.#accounts.values();
   }
@@ -207,34 +255,34 @@ export class Accounts {
   }
 }
 
-/** A step of one account, and its lines for the log. */
-interface Done {
+/** A step of one account, with its log events. */
+interface CompletedStep {
   readonly name: string;
   readonly account: Account;
-  readonly step: Step;
+  readonly step: AccountStep;
   readonly changes: readonly AccountEvent[];
 }
 
-function effectsOf(steps: readonly Done[], now: EpochMs): Effects {
+function collectEffects(steps: readonly CompletedStep[], now: EpochMs): OwnerEffects {
   const rows = new Map<string, Uint8Array>();
   let alarmAt = NEVER;
-  const stored = new Map<string, Account>();
+  const toStore = new Map<string, Account>();
   const warnings: [string, QuotaWarning][] = [];
   for (const { name, account, step } of steps) {
-    const warning = warn(account, now);
+    const warning = takeDueWarning(account, now);
     if (warning !== undefined) warnings.push([name, warning]);
-    if (step.store || warning !== undefined) stored.set(name, account);
+    if (step.store || warning !== undefined) toStore.set(name, account);
   }
-  // Once for all that was done to it.
-  for (const [name, account] of stored) {
-    const keptUntil = expiresAt(account, now);
-    rows.set(name, encodeRow(account, now, keptUntil));
+  // Encode each row once, however many steps changed its account.
+  for (const [name, account] of toStore) {
+    const retainUntil = getAccountExpiry(account, now);
+    rows.set(name, encodeRow(account, now, retainUntil));
     account.epochUnwritten = false;
-    alarmAt = later(alarmAt, keptUntil);
+    alarmAt = later(alarmAt, retainUntil);
   }
   return {
     rows,
-    alarmAt: alarmAt === NEVER ? undefined : notTooFar(alarmAt, now),
+    alarmAt: alarmAt === NEVER ? undefined : capAlarmTime(alarmAt, now),
     answers: steps.flatMap(({ step }) => step.answers),
     news: steps.flatMap(({ step }) => step.news ?? []),
     changes: steps.flatMap(({ changes }) => changes),
@@ -243,4 +291,4 @@ function effectsOf(steps: readonly Done[], now: EpochMs): Effects {
   };
 }
 
-const notTooFar = (time: EpochMs, now: EpochMs): EpochMs => earlier(time, after(now, ROW_KEEP_MAX));
+const capAlarmTime = (time: EpochMs, now: EpochMs): EpochMs => earlier(time, after(now, ROW_RETENTION_MAX));

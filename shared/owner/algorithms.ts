@@ -1,14 +1,16 @@
 /**
- * The algorithms: what of a client's spending counts, and until when. For owners another algorithm is another entry in
- * `ALGORITHMS`, and its capacity in `rules/capacity.ts`. Isolates tell quotas by it in `isolate/shown.ts`.
+ * The rate limiting algorithms. Each decides which of a client's usage counts, and until when. To add an
+ * algorithm for owners, add an entry to `ALGORITHMS` and define its capacity in `rules/capacity.ts`. Isolates
+ * estimate the remaining quota per algorithm in `isolate/quota-estimate.ts`.
  *
- * An owner is asked seldom, so it can afford to remember when each unit was spent instead of estimating: up to
- * SLOTS moments are exact. Beyond that two neighbours are merged, and then count too long, never too short.
+ * An owner gets few requests, so it can afford to log when each unit was spent instead of estimating. Up to
+ * USAGE_ENTRIES_MAX timestamps are exact. Beyond that, two neighbouring entries are merged. Merged usage may
+ * count for too long, but never for too short a time.
  */
-import { calendarWindow } from "../calendar.ts";
+import { getCalendarWindow } from "../calendar.ts";
 import type { Algorithm, RulePolicy } from "../protocol/policy.ts";
-import { OWED_MAX } from "../rules/answers.ts";
-import { insert, mergeLeast, type Spending } from "../spending.ts";
+import { DEBT_FACTOR_MAX } from "../rules/response-cost.ts";
+import { insertSpending, mergeSmallestPair, type Spending } from "../spending.ts";
 import {
   after,
   between,
@@ -23,141 +25,160 @@ import {
 } from "../time.ts";
 
 /**
- * Up to so many admissions that count are known one by one. They take half of a row of 4 KB; with 64 a client at 95 % of a
- * limit of 300 was denied with 7 units left.
+ * The maximum number of entries in a usage log. They take half of a 4 KB row. With 64 entries, a client at 95
+ * % of a limit of 300 was rejected with 7 units remaining.
  */
-export const SLOTS = 512;
+export const USAGE_ENTRIES_MAX = 512;
 
-/** Another limit that a client had before, until that time. */
+/** A limit that applied to the client earlier, up to `until`. */
 export interface FormerLimit {
   readonly limit: number;
   readonly burst: number;
   readonly until: EpochMs;
 }
 
-/** The client's limit now, and the limits that held before, oldest first. */
+/** The client's current limit, and its earlier limits, oldest first. */
 export interface ClientQuota extends RulePolicy {
   readonly former?: readonly FormerLimit[];
-  /** The limit is that of a change, and a higher one may follow. */
+  /** The limit comes from a temporary change, so a higher limit may follow. */
   readonly isChanged?: true;
 }
 
-export interface CountingMethod {
-  /** Quota flows in evenly, by the limit that holds at the time. Debts are paid by that, and slots are in cost × window. */
+export interface CountingAlgorithm {
+  /**
+   * True for a token bucket: quota refills evenly, at the rate of the limit in force at the time. The refill
+   * pays off debt, and log entries are in units of cost × window.
+   */
   readonly isFlow: boolean;
-  /** Takes what was spent; it may come late. `slots` is the owner's memory, by time, and this algorithm's alone. */
+  /**
+   * Records usage, which may be reported late. `slots` is the owner's usage log, sorted by time. Its format
+   * belongs to this algorithm.
+   */
   add(slots: Spending[], spending: Spending, policy: ClientQuota, now: EpochMs): void;
-  /** Cost that counts now. `others` counts as well. */
-  counted(slots: readonly Spending[], others: readonly Spending[], policy: ClientQuota, now: EpochMs): number;
-  /** The first moment, not before `now`, at which no more than `most` counts if nobody spends anything more. */
-  fallsTo(
-    most: number,
+  /** Returns the cost that counts now, from both `slots` and `others`. */
+  count(slots: readonly Spending[], others: readonly Spending[], policy: ClientQuota, now: EpochMs): number;
+  /**
+   * Returns the earliest time, not before `now`, at which at most `maxCost` counts if there is no further
+   * usage.
+   */
+  whenAtMost(
+    maxCost: number,
     slots: readonly Spending[],
     others: readonly Spending[],
     policy: ClientQuota,
     now: EpochMs,
   ): EpochMs;
-  /** How long credit that is lent now may be used. */
-  lendMs(policy: RulePolicy, now: EpochMs): DurationMs;
-  /** Remembers no more than so many moments. */
-  shrink(slots: Spending[], most: number, policy: ClientQuota): void;
+  /** Returns how long a lease that is granted now may be used. */
+  getLeaseMs(policy: RulePolicy, now: EpochMs): DurationMs;
+  /** Merges log entries until at most `maxEntries` remain. */
+  shrink(slots: Spending[], maxEntries: number, policy: ClientQuota): void;
 }
 
-/** An algorithm under which all of a spending counts until one moment. */
-function untilEnd(endOf: (at: EpochMs, policy: RulePolicy) => EpochMs): CountingMethod {
+/** Creates an algorithm in which each usage entry counts in full until it expires. */
+function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => EpochMs): CountingAlgorithm {
   return {
     isFlow: false,
     add(slots, spending, policy, now) {
-      const ends = (at: EpochMs): EpochMs => endOf(at, policy);
-      insert(slots, spending, ends);
-      while (slots.length > 0 && ends((slots[0] as Spending).at) <= now) slots.shift();
-      if (slots.length <= SLOTS) return;
-      // Under this limit nothing depends on what came before the last `limit`. It is joined and not dropped, as the limit may rise.
-      let newer = -(slots[0] as Spending).cost;
-      for (const { cost } of slots) newer += cost;
-      mergeLeast(slots, newer >= policy.limit && !policy.isChanged ? 2 : slots.length);
+      const expiryFor = (at: EpochMs): EpochMs => getExpiry(at, policy);
+      insertSpending(slots, spending, expiryFor);
+      while (slots.length > 0 && expiryFor((slots[0] as Spending).at) <= now) slots.shift();
+      if (slots.length <= USAGE_ENTRIES_MAX) return;
+      // Under this limit, only the newest `limit` units affect decisions. Older usage is merged instead of
+      // dropped, because the limit may rise.
+      let newerCost = -(slots[0] as Spending).cost;
+      for (const { cost } of slots) newerCost += cost;
+      mergeSmallestPair(slots, newerCost >= policy.limit && !policy.isChanged ? 2 : slots.length);
     },
-    counted(slots, others, policy, now) {
+    count(slots, others, policy, now) {
       let sum = 0;
       let first = 0;
-      while (first < slots.length && endOf((slots[first] as Spending).at, policy) <= now) first += 1;
-      for (let place = first; place < slots.length; place += 1) sum += (slots[place] as Spending).cost;
-      for (const { at, cost } of others) if (endOf(at, policy) > now) sum += cost;
+      while (first < slots.length && getExpiry((slots[first] as Spending).at, policy) <= now) first += 1;
+      for (let index = first; index < slots.length; index += 1) sum += (slots[index] as Spending).cost;
+      for (const { at, cost } of others) if (getExpiry(at, policy) > now) sum += cost;
       return sum;
     },
-    fallsTo(most, slots, others, policy, now) {
+    whenAtMost(maxCost, slots, others, policy, now) {
       const rest = others.length < 2 ? others : [...others].sort((a, b) => a.at - b.at);
       let [slot, other, sum] = [slots.length - 1, rest.length - 1, 0];
-      // Newest first: what counts for longest has to go last.
+      // Iterate from newest to oldest, because the newest usage expires last.
       while (slot >= 0 || other >= 0) {
         const isOther =
           slot < 0 || (other >= 0 && (rest[other] as Spending).at > (slots[slot] as Spending).at);
         const { at, cost } = (isOther ? rest[other--] : slots[slot--]) as Spending;
         sum += cost;
-        if (sum > most) return later(now, endOf(at, policy));
+        if (sum > maxCost) return later(now, getExpiry(at, policy));
       }
       return now;
     },
-    lendMs: (policy, now) => between(now, endOf(now, policy)),
-    shrink(slots, most) {
-      while (slots.length > most) mergeLeast(slots);
+    getLeaseMs: (policy, now) => between(now, getExpiry(now, policy)),
+    shrink(slots, maxEntries) {
+      while (slots.length > maxEntries) mergeSmallestPair(slots);
     },
   };
 }
 
 /**
- * Spending in the parts that fit, each when there is room for it: what goes beyond the limit is owed, and is paid out of the windows
- * to come, of OWED_MAX at most. Each part is to be added before the next is asked for.
+ * Splits usage into parts, each dated to the time at which it fits. Cost above the limit is debt, which is
+ * paid from at most DEBT_FACTOR_MAX later windows. The caller must add each part to `slots` before it reads the
+ * next.
  */
-export function* inTurn(
+export function* splitIntoInstallments(
   slots: readonly Spending[],
   { at, cost }: Spending,
   quota: ClientQuota,
 ): Iterable<Spending> {
-  const { counted, fallsTo } = algorithmOf(quota);
-  const now = Math.min(cost, Math.max(0, quota.limit - counted(slots, [], quota, at)));
-  if (now > 0) yield { at, cost: now };
-  for (let left = Math.min(cost - now, OWED_MAX * quota.limit); left > 0; left -= quota.limit) {
-    const part = Math.min(left, quota.limit);
+  const { count: counted, whenAtMost: fallsTo } = getAlgorithm(quota);
+  const immediate = Math.min(cost, Math.max(0, quota.limit - counted(slots, [], quota, at)));
+  if (immediate > 0) yield { at, cost: immediate };
+  for (
+    let remaining = Math.min(cost - immediate, DEBT_FACTOR_MAX * quota.limit);
+    remaining > 0;
+    remaining -= quota.limit
+  ) {
+    const part = Math.min(remaining, quota.limit);
     yield { at: fallsTo(quota.limit - part, slots, [], quota, at), cost: part };
   }
 }
 
 /**
- * Token bucket: it holds up to `burst`, and `limit` flows in per window, evenly. Entries are in cost × window (ms), so
- * that all is in whole numbers: a millisecond brings `limit`. Rules keep the product below 2^51.
+ * Token bucket: it holds up to `burst` tokens, and refills evenly with `limit` tokens per window. Entries are
+ * in units of cost × window (ms), so that all values are integers: one millisecond refills `limit`. Rule
+ * validation keeps the product below 2^51.
  *
- * What was admitted without asking may take more out than there is. Such a debt is paid off in one window; what goes
- * beyond it is forgiven.
+ * Requests that isolates allowed locally may take more tokens than the bucket holds. The debt is capped at
+ * what one window refills, and the rest is forgiven.
  */
-const bucket: CountingMethod = {
+const tokenBucket: CountingAlgorithm = {
   isFlow: true,
   add(slots, spending, policy) {
-    // In a full list the first entry sums up all before it, and has used the tokens that flowed in until then.
-    const at = slots.length < SLOTS ? spending.at : later(spending.at, (slots[0] as Spending).at);
-    insert(slots, { ...spending, at, cost: spending.cost * policy.grid.lengthMs });
-    bucket.shrink(slots, SLOTS, policy);
+    // In a full log, the first entry summarizes all earlier usage and has consumed the refill up to its time.
+    const at = slots.length < USAGE_ENTRIES_MAX ? spending.at : later(spending.at, (slots[0] as Spending).at);
+    insertSpending(slots, { ...spending, at, cost: spending.cost * policy.grid.lengthMs });
+    tokenBucket.shrink(slots, USAGE_ENTRIES_MAX, policy);
   },
-  shrink(slots, most, policy) {
-    // The oldest two become one at the later's time, which says the same of all that follows.
-    while (slots.length > most) {
+  shrink(slots, maxEntries, policy) {
+    // Merge the two oldest entries at the time of the later one. This does not change any later result.
+    while (slots.length > maxEntries) {
       const { at } = slots[1] as Spending;
-      slots.splice(0, 2, { at, cost: missing(slots.slice(0, 2), policy, at) });
+      slots.splice(0, 2, { at, cost: computeDeficit(slots.slice(0, 2), policy, at) });
     }
   },
-  counted: (slots, others, policy, now) =>
-    Math.ceil(missing(withOthers(slots, others, policy, now), policy, now) / policy.grid.lengthMs),
-  fallsTo(most, slots, others, policy, now) {
-    const all = withOthers(slots, others, policy, now);
+  count: (slots, others, policy, now) =>
+    Math.ceil(computeDeficit(mergeUsage(slots, others, policy, now), policy, now) / policy.grid.lengthMs),
+  whenAtMost(maxCost, slots, others, policy, now) {
+    const all = mergeUsage(slots, others, policy, now);
     const from = later(now, all.at(-1)?.at ?? now);
-    const tooMuch = missing(all, policy, from) - most * policy.grid.lengthMs;
-    return tooMuch <= 0 ? now : after(from, durationMs(Math.ceil(tooMuch / policy.limit)));
+    const excess = computeDeficit(all, policy, from) - maxCost * policy.grid.lengthMs;
+    return excess <= 0 ? now : after(from, durationMs(Math.ceil(excess / policy.limit)));
   },
-  lendMs: (policy) => policy.grid.lengthMs,
+  getLeaseMs: (policy) => policy.grid.lengthMs,
 };
 
-/** Credit that may be spent later counts as spent now: or there would be room at a time when there is none. */
-const withOthers = (
+/**
+ * Adds `others` to the log. A lease that may be spent later counts as spent now. Otherwise the bucket would
+ * appear to have tokens when it has none.
+ */
+const mergeUsage = (
   slots: readonly Spending[],
   others: readonly Spending[],
   { grid }: RulePolicy,
@@ -173,55 +194,55 @@ const withOthers = (
 type BucketLimit = Pick<RulePolicy, "limit" | "burst">;
 
 /**
- * What is missing from a full bucket then. It filled at the pace of the limit that held at the time. A lower limit forgives
- * more of a debt, but only for as long as it holds.
+ * Returns how far the bucket is from full at `time`. The bucket refills at the rate of the limit that applied
+ * in each period. A lower limit forgives more debt, but only while it applies.
  */
-function missing(slots: readonly Spending[], quota: ClientQuota, then: EpochMs): number {
+function computeDeficit(slots: readonly Spending[], quota: ClientQuota, time: EpochMs): number {
   const { grid, former = [] } = quota;
-  let [sum, last, place] = [0, NEVER, 0];
-  const mostOf = ({ limit, burst = limit }: BucketLimit): number => (burst + limit) * grid.lengthMs;
-  const fill = ({ limit }: BucketLimit, until: EpochMs): void => {
+  let [sum, last, index] = [0, NEVER, 0];
+  const getMaxDeficit = ({ limit, burst = limit }: BucketLimit): number => (burst + limit) * grid.lengthMs;
+  const refill = ({ limit }: BucketLimit, until: EpochMs): void => {
     sum = Math.max(0, sum - limit * Math.max(0, until - last));
     last = later(last, until);
   };
-  const now: BucketLimit = former.find(({ until }) => until > then) ?? quota;
-  const spend = (held: BucketLimit, until: number): void => {
-    const most = Math.max(sum, mostOf(held), mostOf(now));
-    for (; place < slots.length; place += 1) {
-      const { at, cost } = slots[place] as Spending;
+  const currentLimit: BucketLimit = former.find(({ until }) => until > time) ?? quota;
+  const spend = (bucketLimit: BucketLimit, until: number): void => {
+    const maxDeficit = Math.max(sum, getMaxDeficit(bucketLimit), getMaxDeficit(currentLimit));
+    for (; index < slots.length; index += 1) {
+      const { at, cost } = slots[index] as Spending;
       if (at >= until) return;
-      fill(held, at);
-      sum = Math.min(most, sum + cost);
+      refill(bucketLimit, at);
+      sum = Math.min(maxDeficit, sum + cost);
     }
   };
-  for (const before of former) {
-    if (before === now) break;
-    spend(before, before.until);
-    fill(before, before.until);
+  for (const formerLimit of former) {
+    if (formerLimit === currentLimit) break;
+    spend(formerLimit, formerLimit.until);
+    refill(formerLimit, formerLimit.until);
   }
-  sum = Math.min(sum, mostOf(now));
-  spend(now, Number.POSITIVE_INFINITY);
-  fill(now, then);
+  sum = Math.min(sum, getMaxDeficit(currentLimit));
+  spend(currentLimit, Number.POSITIVE_INFINITY);
+  refill(currentLimit, time);
   return sum;
 }
 
-const ALGORITHMS: Readonly<Record<Algorithm, CountingMethod>> = {
-  "sliding-window": untilEnd((at, { grid }) => after(at, grid.lengthMs)),
-  "fixed-window": untilEnd((at, { grid, calendar }) =>
-    calendar === undefined ? windowEnd(grid, windowAt(grid, at)) : calendarWindow(calendar, at).end,
+const ALGORITHMS: Readonly<Record<Algorithm, CountingAlgorithm>> = {
+  "sliding-window": createWindowAlgorithm((at, { grid }) => after(at, grid.lengthMs)),
+  "fixed-window": createWindowAlgorithm((at, { grid, calendar }) =>
+    calendar === undefined ? windowEnd(grid, windowAt(grid, at)) : getCalendarWindow(calendar, at).end,
   ),
-  "token-bucket": bucket,
+  "token-bucket": tokenBucket,
 };
 
-export const algorithmOf = ({ algorithm }: RulePolicy): CountingMethod => ALGORITHMS[algorithm];
+export const getAlgorithm = ({ algorithm }: RulePolicy): CountingAlgorithm => ALGORITHMS[algorithm];
 
-/** Forgets so much of what was spent last. */
-export function takeBack(slots: Spending[], cost: number, policy: RulePolicy): void {
-  let left = algorithmOf(policy).isFlow ? cost * policy.grid.lengthMs : cost;
-  while (left > 0) {
+/** Removes `cost` from the newest usage entries. */
+export function refundUsage(slots: Spending[], cost: number, policy: RulePolicy): void {
+  let remaining = getAlgorithm(policy).isFlow ? cost * policy.grid.lengthMs : cost;
+  while (remaining > 0) {
     const last = slots.pop();
     if (last === undefined) return;
-    if (last.cost > left) slots.push({ ...last, cost: last.cost - left });
-    left -= last.cost;
+    if (last.cost > remaining) slots.push({ ...last, cost: last.cost - remaining });
+    remaining -= last.cost;
   }
 }

@@ -1,27 +1,30 @@
-/** How an owner comes to go by a change of its client's rule (`protocol/change.ts`): Asks and commands bring it. */
-import { madeAt, type Terms } from "../protocol/change.ts";
-import { capacity } from "../rules/capacity.ts";
+/**
+ * Applies a temporary rule change (`protocol/change.ts`) to an account. Changes arrive with lease requests
+ * and commands.
+ */
+import { type ChangeTerms, getChangeTime } from "../protocol/change.ts";
+import { getCapacity } from "../rules/capacity.ts";
 import { type EpochMs, earlier } from "../time.ts";
 import type { Account } from "./account.ts";
-import { exceedsPenalty, pardon } from "./penalty.ts";
-import { endOverride, keepFormer, quotaOf } from "./quota.ts";
+import { clearAutoBan, exceedsPenalty } from "./auto-ban.ts";
+import { expireTemporaryLimits, getQuota, recordFormerLimit } from "./quota.ts";
 
 /**
- * Goes by a change from now on, if it is newer than the account's. An isolate that has yet to hear of it, or is of an older release,
- * undoes nothing. True if it was newer.
+ * Applies a change if it is newer than the account's, and returns true in that case. An isolate that has not
+ * received the change yet, or runs an older release, therefore cannot undo it.
  */
-export function adopt(account: Account, change: Terms | undefined, now: EpochMs): boolean {
+export function adoptRuleChange(account: Account, change: ChangeTerms | undefined, now: EpochMs): boolean {
   if (change === undefined || change.id <= (account.change?.id ?? 0)) return false;
-  // A bucket has filled at the new pace since the change was made, however late its owner hears of it.
-  const since = earlier(madeAt(change), now);
-  endOverride(account, since);
-  const before = { most: capacity(quotaOf(account)), blockForMs: account.change?.blockForMs ?? 0 };
-  keepFormer(account, since);
+  // A token bucket refills at the new rate from the time of the change, however late the owner receives it.
+  const since = earlier(getChangeTime(change), now);
+  expireTemporaryLimits(account, since);
+  const before = { most: getCapacity(getQuota(account)), blockForMs: account.change?.blockForMs ?? 0 };
+  recordFormerLimit(account, since);
   account.change = change;
-  endOverride(account, now);
-  // A penalty from a stricter rule holds no more.
+  expireTemporaryLimits(account, now);
+  // Relaxing the rule lifts an automatic ban that was imposed under the stricter rule.
   const isRaised =
-    capacity(quotaOf(account)) > before.most && exceedsPenalty(account, quotaOf(account).limit);
-  if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) pardon(account);
+    getCapacity(getQuota(account)) > before.most && exceedsPenalty(account, getQuota(account).limit);
+  if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) clearAutoBan(account);
   return true;
 }

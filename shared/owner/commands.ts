@@ -1,231 +1,289 @@
 /**
- * What people may do to a client's account by hand: look at it, reset its count, block and unblock the client, give it
- * another limit. The shell stores the row before it acknowledges, and announces.
+ * Commands on a client's account: inspect it, reset its counter, block or unblock the client, or override its
+ * limit. The runtime layer stores the row before it acknowledges the command and sends the announcement.
  */
 
-import { gridAt } from "../calendar.ts";
+import { getAlignmentAt } from "../calendar.ts";
 import type { CommandResult } from "../protocol/command-result.ts";
-import type { ActionOf, Command, CommandAction, CommandReply, Refusal } from "../protocol/commands.ts";
-import type { News } from "../protocol/messages.ts";
-import { capacity, isCountable } from "../rules/capacity.ts";
+import type {
+  ActionByKind,
+  Command,
+  CommandAction,
+  CommandRefusal,
+  CommandReply,
+} from "../protocol/commands.ts";
+import type { Announcement } from "../protocol/messages.ts";
+import { getCapacity, isLimitInRange } from "../rules/capacity.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, epochMs, later, NEVER, windowAt } from "../time.ts";
-import { type Account, charge, expire, NO_STEP, nextAt, type Step, serve } from "./account.ts";
-import { takeBack } from "./algorithms.ts";
-import { adopt } from "./change.ts";
-import { AGAIN, type Circumstances, grant } from "./grant.ts";
-import { newsOf, toldToAll } from "./news.ts";
-import { pardon, penaltyOf } from "./penalty.ts";
-import { asOf, countedOf, fullUntil, keepFormer, quotaOf, usedOf } from "./quota.ts";
+import {
+  type Account,
+  type AccountStep,
+  chargeAccount,
+  EMPTY_STEP,
+  expireOverdue,
+  getNextWakeAt,
+  servePending,
+} from "./account.ts";
+import { refundUsage } from "./algorithms.ts";
+import { announceIfNeeded, buildAnnouncement } from "./announcements.ts";
+import { clearAutoBan, computeAutoBan } from "./auto-ban.ts";
+import { adoptRuleChange } from "./change.ts";
+import { computeGrant, type GrantContext, RETRY_NOW } from "./grant.ts";
+import { isAssumedSpent, settleGrant } from "./leases.ts";
+import { acquireSlot, isQueueAction, settleSlot } from "./queue-commands.ts";
+import {
+  countUsage,
+  getOverLimitUntil,
+  getQuota,
+  getUsedQuota,
+  projectAccount,
+  recordFormerLimit,
+} from "./quota.ts";
 import { applyRequestLimit, viewAccount } from "./request-limit.ts";
-import { chargeGranted, isTakenForSpent } from "./shares.ts";
-import { acquire, isOfTurns, settle } from "./turn-commands.ts";
 
-/** How far ahead a block or an override that is given by hand may end. With the two windows that follow it, 150 days. */
+/**
+ * How far in the future a manual block or override may end. With the two windows that follow, the row lives
+ * up to 150 days.
+ */
 export const BLOCK_MAX: DurationMs = durationMs(90 * 86_400_000);
 export const OVERRIDE_MAX: DurationMs = durationMs(90 * 86_400_000);
 
-/** The reply to a command, and the work before it: the row must be durable before the reply or the news leaves. */
-export interface Commanded {
+/**
+ * The reply to a command, and the work that precedes it. The row must be durable before the reply or the
+ * announcement is sent.
+ */
+export interface CommandOutcome {
   readonly reply: CommandReply;
-  readonly step: Step;
+  readonly step: AccountStep;
 }
 
-/** Whether a command opens an account for a client without one: it does, unless there is nothing to be kept. */
-export function opens({ action }: Command): boolean {
+/**
+ * Whether a command creates an account for a client that has none. It does unless it leaves nothing to store.
+ */
+export function createsAccount({ action }: Command): boolean {
   const { kind } = action;
   if (kind === "override") return action.limit !== null;
-  return kind !== "peek" && kind !== "settle" && kind !== "refund" && !isForgetting(action);
+  return kind !== "peek" && kind !== "settle" && kind !== "refund" && !isForgetAction(action);
 }
 
-const isForgetting = (action: CommandAction): boolean => action.kind === "reset" && action.forget === true;
+const isForgetAction = (action: CommandAction): boolean => action.kind === "reset" && action.forget === true;
 
-/** A client without an account, as people are shown it. @param fresh an account that is not kept */
-export function inspectNone(fresh: Account, command: Command, now: EpochMs): CommandResult {
+/**
+ * Returns the status of a client that has no account.
+ * @param fresh a temporary account that is not stored
+ */
+export function inspectMissingAccount(fresh: Account, command: Command, now: EpochMs): CommandResult {
   const { action } = command;
   applyRequestLimit(fresh, command, now);
   return {
     ...peek(fresh, "cost" in action ? action.cost : undefined, now),
     epoch: 0,
-    ...((action.kind === "override" || isForgetting(action)) && { found: false }),
+    ...((action.kind === "override" || isForgetAction(action)) && { found: false }),
     ...(action.kind === "settle" && { turn: { state: "none" as const } }),
   };
 }
 
-/** Carries out a command. It may be repeated: done twice, it leaves the account as it was after the first time. */
-export function carryOut(account: Account, command: Command, now: EpochMs): Commanded {
+/**
+ * Executes a command. Every command except `refund` is idempotent: a repeat leaves the account as the first
+ * execution did.
+ */
+export function applyCommand(account: Account, command: Command, now: EpochMs): CommandOutcome {
   const { action, label } = command;
-  const error = refusalOf(account, action, now);
-  if (error !== undefined) return { reply: { error }, step: NO_STEP };
-  // A command that is no request does not know the client's plan, so it must not replace it.
+  const error = validateAction(account, action, now);
+  if (error !== undefined) return { reply: { error }, step: EMPTY_STEP };
+  // A command that does not stand for a request does not know the client's plan, so it must not replace the
+  // plan.
   const isRequest = action.kind === "acquire" || (action.kind === "peek" && action.cost !== undefined);
   const request =
     isRequest || command.rule.plan === account.policy.plan ? command : { ...command, keepsLimit: true };
   if (action.kind === "peek") {
-    if (command.rule.plan === account.policy.plan) adopt(account, command.change, now);
-    // Or a turn that nobody settled would be shown as held until the next Ask.
-    expire(account, now);
-    return { reply: { result: peek(viewAccount(account, request, now), action.cost, now) }, step: NO_STEP };
+    if (command.rule.plan === account.policy.plan) adoptRuleChange(account, command.change, now);
+    // Otherwise an expired reservation would be shown as held until the next lease request.
+    expireOverdue(account, now);
+    return {
+      reply: { result: peek(viewAccount(account, request, now), action.cost, now) },
+      step: EMPTY_STEP,
+    };
   }
   const isChanged = applyRequestLimit(account, request, now);
-  if (isOfTurns(action)) {
+  if (isQueueAction(action)) {
     const { step, turn } =
-      action.kind === "acquire" ? acquire(account, action, request, now) : settle(account, action, now);
+      action.kind === "acquire"
+        ? acquireSlot(account, action, request, now)
+        : settleSlot(account, action, now);
     return {
-      reply: { result: { ...inspect(account, now), turn } },
+      reply: { result: { ...inspectAccount(account, now), turn } },
       step: { ...step, store: step.store || isChanged },
     };
   }
-  expire(account, now);
-  const wasFull = fullUntil(account, now) > now;
-  const wasBarred = account.barredUntil > now;
-  const found = foundBy(account, action, now);
-  const replyOf = (): CommandReply => {
-    const shown = peek(account, action.kind === "refund" ? 1 : undefined, now);
-    return { result: { ...shown, ...(found !== undefined && { found }) } };
+  expireOverdue(account, now);
+  const wasOverLimit = getOverLimitUntil(account, now) > now;
+  const wasBanned = account.barredUntil > now;
+  const found = hasStateToUndo(account, action, now);
+  const buildReply = (): CommandReply => {
+    const status = peek(account, action.kind === "refund" ? 1 : undefined, now);
+    return { result: { ...status, ...(found !== undefined && { found }) } };
   };
-  if (!change(account, action, now)) return { reply: replyOf(), step: NO_STEP };
-  account.label = isForgetting(action) ? undefined : (account.label ?? label);
+  if (!applyAction(account, action, now)) return { reply: buildReply(), step: EMPTY_STEP };
+  account.label = isForgetAction(action) ? undefined : (account.label ?? label);
   account.version += 1;
   account.commandedAt = now;
-  const wasOut = wasFull || (wasBarred && account.barredUntil <= now);
-  const isReleased = letsIn(action) || (wasOut && fullUntil(account, now) <= now);
-  const what = isReleased ? "releases" : action.kind === "block" ? "blocks" : "other";
-  // Nobody denies a client for what was given back, unless nothing was left before.
+  const wasBlocked = wasOverLimit || (wasBanned && account.barredUntil <= now);
+  const isReleased = isReleaseAction(action) || (wasBlocked && getOverLimitUntil(account, now) <= now);
+  const effect = isReleased ? "releases" : action.kind === "block" ? "blocks" : "other";
+  // A refund needs no announcement unless the client was over the limit, because only then are isolates
+  // rejecting it.
   const isSilent = action.kind === "refund" && !isReleased;
-  const news = isSilent ? undefined : newsOf(account, { command: what }, now);
-  const reply = replyOf();
-  // Asks that wait may fit by now, or can be denied.
-  const served = nextAt(account) === NEVER ? NO_STEP : serve(account, now);
+  const news = isSilent ? undefined : announceIfNeeded(account, { command: effect }, now);
+  const reply = buildReply();
+  // Pending lease requests may now fit, or can now be rejected.
+  const served = getNextWakeAt(account) === NEVER ? EMPTY_STEP : servePending(account, now);
   return { reply, step: { ...served, store: true, news: served.news ?? news } };
 }
 
-/** Whether after an action nothing keeps the client out, whatever did before. */
-export const letsIn = ({ kind }: CommandAction): boolean => kind === "reset" || kind === "unblock";
+/** Whether an action lets the client in again, whatever blocked it before. */
+export const isReleaseAction = ({ kind }: CommandAction): boolean => kind === "reset" || kind === "unblock";
 
-/** Whether there is what an action takes back; `undefined` for one that takes nothing back. */
-function foundBy(account: Account, action: CommandAction, now: EpochMs): boolean | undefined {
+/** Whether the state that an action undoes exists. Returns `undefined` for an action that undoes nothing. */
+function hasStateToUndo(account: Account, action: CommandAction, now: EpochMs): boolean | undefined {
   if (action.kind === "override") return action.limit === null ? account.override !== undefined : undefined;
-  if (!letsIn(action)) return undefined;
-  if (isForgetting(action)) return true;
-  const { blockedUntil, count } = inspect(account, now);
+  if (!isReleaseAction(action)) return undefined;
+  if (isForgetAction(action)) return true;
+  const { blockedUntil, count } = inspectAccount(account, now);
   return blockedUntil !== null || (action.kind === "reset" && count > 0);
 }
 
-function refusalOf({ policy }: Account, action: CommandAction, now: EpochMs): Refusal | undefined {
+function validateAction(
+  { policy }: Account,
+  action: CommandAction,
+  now: EpochMs,
+): CommandRefusal | undefined {
   if (!("until" in action)) return undefined;
-  // One that comes so late would end what was commanded after it.
+  // A command that arrives this late would cancel commands that were issued after it.
   if (action.until <= now) return "until-passed";
   if (action.until > after(now, action.kind === "block" ? BLOCK_MAX : OVERRIDE_MAX)) return "until-too-far";
   const isTooLarge =
-    action.kind === "override" && !isCountable(action.limit, policy.grid.lengthMs, policy.calendar);
+    action.kind === "override" && !isLimitInRange(action.limit, policy.grid.lengthMs, policy.calendar);
   return isTooLarge ? "limit-too-large" : undefined;
 }
 
-/** False when everything is as it was. */
-function change(
+/** Applies an action to the account. Returns false if nothing changed. */
+function applyAction(
   account: Account,
-  action: ActionOf<"reset" | "unblock" | "refund" | "block" | "override">,
+  action: ActionByKind<"reset" | "unblock" | "refund" | "block" | "override">,
   now: EpochMs,
 ): boolean {
   switch (action.kind) {
     case "reset":
     case "unblock":
-      if (isForgetting(action)) override(account, { kind: "override", limit: null }, now);
+      if (isForgetAction(action)) applyOverride(account, { kind: "override", limit: null }, now);
       account.slots.length = 0;
-      // Spending that isolates have yet to report is forgiven, too. Their credit stays.
+      // Usage that isolates have not reported yet is forgiven too. Their leases stay valid.
       account.forgivenUntil = epochMs(now + 1);
-      // A request that was just granted may be let in after this, and no isolate will report it.
-      for (const share of account.shares.all.values())
-        if (!isTakenForSpent(share) || share.until <= now) share.paid = undefined;
-      account.shares.turns.forgive();
-      for (const one of account.waiting) one.kept = 0;
+      // Keep unexpired `once` grants: their requests may be allowed after the reset, and no isolate will
+      // report them.
+      for (const record of account.shares.all.values())
+        if (!isAssumedSpent(record) || record.until <= now) record.paid = undefined;
+      account.shares.turns.clearReservations();
+      for (const pending of account.waiting) pending.kept = 0;
       account.barredUntil = NEVER;
       account.penalty = undefined;
       return true;
     case "refund":
-      // Of these no isolate speaks again.
-      for (const share of account.shares.all.values())
-        if (isTakenForSpent(share))
-          for (const spending of chargeGranted(share)) charge(account, spending, now);
-      takeBack(account.slots, action.cost, account.policy);
+      // No isolate will report these grants, so charge them before the refund.
+      for (const record of account.shares.all.values())
+        if (isAssumedSpent(record))
+          for (const spending of settleGrant(record)) chargeAccount(account, spending, now);
+      refundUsage(account.slots, action.cost, account.policy);
       return true;
     case "block":
       account.barredUntil = action.until;
       return true;
     case "override":
-      return override(account, action, now);
+      return applyOverride(account, action, now);
   }
 }
 
-function override(account: Account, action: ActionOf<"override">, now: EpochMs): boolean {
+function applyOverride(account: Account, action: ActionByKind<"override">, now: EpochMs): boolean {
   if (action.limit === null && account.override === undefined) return false;
-  if (action.byCode === true && stands(account, action, now)) return false;
-  const { kind: _, ...said } = action;
-  const before = quotaOf(account).limit;
-  keepFormer(account, now);
-  account.override = said.limit === null ? undefined : said;
-  // A penalty is for going over a limit that no longer holds.
-  if (quotaOf(account).limit > before) pardon(account);
+  if (action.byCode === true && keepsCurrentOverride(account, action, now)) return false;
+  const { kind: _, ...requested } = action;
+  const before = getQuota(account).limit;
+  recordFormerLimit(account, now);
+  account.override = requested.limit === null ? undefined : requested;
+  // The automatic ban was for exceeding a limit that no longer applies.
+  if (getQuota(account).limit > before) clearAutoBan(account);
   return true;
 }
 
-/** Whether the override stays as it is, whatever a site's code says: it was given by hand, or says the same and has most of its time left. */
-function stands({ override }: Account, said: ActionOf<"override">, now: EpochMs): boolean {
+/**
+ * Whether the current override stays although the Worker's code sets one. It stays if it is manual, or if it
+ * has the same limit and most of its lifetime remains.
+ */
+function keepsCurrentOverride(
+  { override }: Account,
+  requested: ActionByKind<"override">,
+  now: EpochMs,
+): boolean {
   if (override?.byCode !== true) return override !== undefined;
   return (
     override.unannounced !== true &&
-    said.limit !== null &&
-    said.limit === override.limit &&
-    override.until - now > 0.75 * (said.until - now)
+    requested.limit !== null &&
+    requested.limit === override.limit &&
+    override.until - now > 0.75 * (requested.until - now)
   );
 }
 
 /**
- * Asks every isolate what it has spent. Somebody is about to look at the account, or to forgive what was spent before: for both
- * it has to be known. It claims nobody.
+ * Builds an announcement that asks every isolate to report its usage. Both inspecting and resetting an
+ * account need the complete usage. The announcement does not claim the client.
  */
-export function survey(account: Account, now: EpochMs): News {
+export function buildSurvey(account: Account, now: EpochMs): Announcement {
   account.version += 1;
-  return { ...toldToAll(account, now), tell: true };
+  return { ...buildAnnouncement(account, now), tell: true };
 }
 
 /**
- * Whether what isolates have not told matters to a command.
- * @param account the client's, if there is one
+ * Whether a command depends on usage that isolates have not reported yet.
+ * @param account the client's account, if it has one
  */
 export function needsSurvey({ action }: Command, account: Account | undefined, now: EpochMs): boolean {
   if (action.kind !== "refund") return action.kind === "peek" || action.kind === "reset";
-  return account === undefined || countedOf(account, [], now) < action.cost;
+  return account === undefined || countUsage(account, [], now) < action.cost;
 }
 
-/** The answer that a request of this cost would get now, from an isolate without credit. Charges nothing. */
+/**
+ * Returns the decision that a request of this cost would get now at an isolate without a lease. Charges
+ * nothing.
+ */
 function peek(account: Account, cost: number | undefined, now: EpochMs): CommandResult {
-  const shown = inspect(account, now);
-  if (cost === undefined) return shown;
-  const ask = { source: "", want: [cost], refill: false };
-  const circumstances: Circumstances = { mayLend: false, given: undefined, awaited: new Map() };
-  // Those who wait go first. What they wait for is added to `awaited`.
+  const status = inspectAccount(account, now);
+  if (cost === undefined) return status;
+  const request = { source: "", want: [cost], refill: false };
+  const context: GrantContext = { mayLend: false, given: undefined, awaited: new Map() };
+  // Pending requests go first. The cost that they wait for is added to `awaited`.
   for (const waiting of account.waiting)
-    grant(viewAccount(account, waiting.ask, now), waiting.ask, circumstances, now);
-  // AGAIN means that the request would be let in after a recall, or in a moment.
-  const [retryMs = AGAIN] = grant(account, ask, circumstances, now).retryMs;
-  const isBarred = account.barredUntil > now;
-  const barredUntil = penaltyOf(account, fullUntil(account, now), now)?.until ?? account.barredUntil;
+    computeGrant(viewAccount(account, waiting.ask, now), waiting.ask, context, now);
+  // RETRY_NOW means that the request would be allowed after a revocation, or in a moment.
+  const [retryMs = RETRY_NOW] = computeGrant(account, request, context, now).retryMs;
+  const isBanned = account.barredUntil > now;
+  const barredUntil =
+    computeAutoBan(account, getOverLimitUntil(account, now), now)?.until ?? account.barredUntil;
   return {
-    ...shown,
-    remaining: isBarred ? 0 : Math.max(0, capacity(quotaOf(account)) - shown.count),
+    ...status,
+    remaining: isBanned ? 0 : Math.max(0, getCapacity(getQuota(account)) - status.count),
     retryAt: retryMs > 0 ? later(after(now, retryMs), barredUntil) : null,
   };
 }
 
-/** The account as people are shown it. Looking changes nothing. */
-export function inspect(kept: Account, now: EpochMs): CommandResult {
-  const account = asOf(kept, now);
+/** Returns the account's status for display, without changing the account. */
+export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
+  const account = projectAccount(stored, now);
   const { policy, label, key, epoch, claimedBy, shares, barredUntil, announced, override } = account;
-  const quota = quotaOf(account);
-  const used = usedOf(account, now);
-  const blockedUntil = later(barredUntil, fullUntil(account, now));
+  const quota = getQuota(account);
+  const used = getUsedQuota(account, now);
+  const blockedUntil = later(barredUntil, getOverLimitUntil(account, now));
   let lent = 0;
   for (const { unused, until, isLost } of shares.all.values()) if (!isLost && until > now) lent += unused;
   return {
@@ -233,7 +291,7 @@ export function inspect(kept: Account, now: EpochMs): CommandResult {
     key: label ?? key,
     ...(policy.plan !== undefined && { plan: policy.plan }),
     epoch,
-    window: windowAt(gridAt(policy, now), now),
+    window: windowAt(getAlignmentAt(policy, now), now),
     count: used.cost,
     lent,
     reserved: 0,

@@ -1,171 +1,205 @@
-/** The answer to an Ask: credit for the requests that wait, the word on each of the others, and a loan for those to come. */
+/**
+ * Decides a lease request: quota for the waiting requests that fit, a retry delay for each of the others, and
+ * a lease for future requests.
+ */
 
-import { type Ask, SOON } from "../protocol/messages.ts";
-import { capacity } from "../rules/capacity.ts";
-import { isLongWindow, loansMax } from "../rules/loans.ts";
-import { LEASE_AUTO } from "../rules/policy.ts";
+import { type LeaseRequest, SHORT_WAIT_MAX } from "../protocol/messages.ts";
+import { getCapacity } from "../rules/capacity.ts";
+import { getMaxLeased, isLongWindow } from "../rules/lease-limits.ts";
+import { AUTO_LEASE_FRACTION } from "../rules/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier } from "../time.ts";
 import type { Account } from "./account.ts";
-import { countedOf, fitsFrom, OPEN_RETRY, quotaOf } from "./quota.ts";
-import type { Room } from "./turns.ts";
+import { countUsage, findEarliestFit, getQuota, SLOT_RETRY_DELAY } from "./quota.ts";
+import type { QuotaProbe } from "./slot-queue.ts";
 
 /**
- * A loan takes this part of what the budget for loans has left: with more of it, requests at other isolates wait; with less, isolates ask
- * more often.
+ * The fraction of the remaining lease budget that one lease takes. A larger fraction makes requests at other
+ * isolates wait. A smaller one makes isolates request leases more often.
  */
-export const LOAN_SHARE: number = 1 / 3;
+export const LEASE_FRACTION: number = 1 / 3;
 /**
- * In long windows the budget is small, and few clients need a second loan. An owner that has much to do lends as much, so that isolates
- * ask seldom. If it lent all, the other isolates would ask for each request, and keep it busy for good.
+ * The fraction for long windows, where the budget is small and few clients need a second lease. An owner
+ * under high load uses it too, so that isolates send fewer requests. If the owner leased the whole budget,
+ * the other isolates would contact it for every request and keep it overloaded.
  */
-export const LOAN_SHARE_LONG: number = 1 / 2;
+export const LEASE_FRACTION_LONG: number = 1 / 2;
 
 /**
- * Credit that was taken back for one isolate is lent to no other for about as long as a recall takes: or requests would wait for one
- * recall after the other.
+ * After leases are revoked for one isolate, no new lease is granted for about as long as a revocation takes.
+ * Otherwise requests would wait for one revocation after another.
  */
-export const SCARCE: DurationMs = durationMs(300);
+export const REVOKE_COOLDOWN: DurationMs = durationMs(300);
 
-/** Of a request that may fit once others have returned what they hold, or in a moment: the isolate is to ask again. */
-export const AGAIN = durationMs(0);
+/**
+ * The retry delay for a request that may fit once others return their leases, or in a moment. It tells the
+ * isolate to send another lease request.
+ */
+export const RETRY_NOW = durationMs(0);
 
 export interface Grant {
-  /** Cost of the waiting requests that are granted: in order, each whole or not at all. */
+  /**
+   * The total cost of the waiting requests that are granted. They are granted in order, each in full or not
+   * at all.
+   */
   readonly paid: number;
-  /** The part of it that comes back if another rule denies its request. */
+  /** The part of `paid` that is released if another rule rejects its request. */
   readonly open: number;
-  /** For each of the others, in order, when it would fit; or AGAIN. */
+  /** For each request that is not granted, in order: the time until it would fit, or RETRY_NOW. */
   readonly retryMs: readonly DurationMs[];
-  /** Credit for requests to come. */
+  /** The size of the lease for future requests. */
   readonly lent: number;
-  /** Whether somebody else's credit is needed. */
+  /** Whether the leases of other isolates must be revoked. */
   readonly needsRecall: boolean;
-  /** If one is told AGAIN: when there is more to say at the latest. */
+  /** If a request gets RETRY_NOW: the latest time at which to evaluate it again. */
   readonly wakeAt: EpochMs;
 }
 
-/** Cost that was told AGAIN, by the cost of each request. */
-export type Awaited = Map<number, number>;
+/** The total cost of the requests that got RETRY_NOW, keyed by the cost of a single request. */
+export type PendingCosts = Map<number, number>;
 
-export interface Circumstances {
-  /** False while other Asks wait: what is left is theirs. */
+export interface GrantContext {
+  /**
+   * Whether a lease for future requests may be granted. False while other lease requests are pending, because
+   * they have priority.
+   */
   readonly mayLend: boolean;
-  /** What the same Ask was given before: its answer may have been lost, so it is given again, and no more. */
+  /**
+   * What the same lease request was granted before. That reply may have been lost, so the same amount is
+   * granted again, and no more.
+   */
   readonly given: number | undefined;
-  /** Cost that the Asks before this one wait for. What this one has to wait for is added. */
-  readonly awaited: Awaited;
+  /**
+   * The cost that earlier lease requests wait for. The cost that this request must wait for is added to it.
+   */
+  readonly awaited: PendingCosts;
 }
 
-/** The part of an Ask that decides what it is granted. */
-type Wish = Pick<Ask, "source" | "want" | "wantOpen" | "isLast" | "refill">;
+/** The fields of a lease request that determine its grant. */
+type LeaseDemand = Pick<LeaseRequest, "source" | "want" | "wantOpen" | "isLast" | "refill">;
 
-/** Decides what an Ask gets: credit for requests that wait, a loan for those to come, or the time when they would fit. */
-export function grant(account: Account, ask: Wish, circumstances: Circumstances, now: EpochMs): Grant {
-  const { mayLend, given, awaited } = circumstances;
+/**
+ * Decides what a lease request gets: quota for its waiting requests, a lease for future ones, or the time at
+ * which they would fit.
+ */
+export function computeGrant(
+  account: Account,
+  request: LeaseDemand,
+  context: GrantContext,
+  now: EpochMs,
+): Grant {
+  const { mayLend, given, awaited } = context;
   const { shares } = account;
-  const forTurns = shares.turns.awaited(now);
-  const free = freeOf(account, now) - forTurns;
-  const most = given ?? free;
+  const queuedCost = shares.turns.getWaitingCost(now);
+  const free = getFreeQuota(account, now) - queuedCost;
+  const available = given ?? free;
   let paid = 0;
   let open = 0;
   const unpaid: UnpaidRequest[] = [];
-  const openPlaces = new Set(ask.wantOpen);
-  for (const [place, cost] of ask.want.entries()) {
-    const isOpen = openPlaces.has(place);
-    if (paid + cost > most) unpaid.push({ cost, isOpen });
+  const openIndexes = new Set(request.wantOpen);
+  for (const [index, cost] of request.want.entries()) {
+    const isOpen = openIndexes.has(index);
+    if (paid + cost > available) unpaid.push({ cost, isOpen });
     else {
       paid += cost;
       if (isOpen) open += cost;
     }
   }
-  const isScarce = forTurns > 0 || after(shares.neededAt, SCARCE) > now;
-  const isLoan = ask.refill && mayLend && !isScarce && given === undefined && unpaid.length === 0;
-  const lent = isLoan ? loan(account, free - paid) : 0;
-  return { paid, open, lent, ...waitOf(account, ask, unpaid, { paid, open }, awaited, now) };
+  const isScarce = queuedCost > 0 || after(shares.neededAt, REVOKE_COOLDOWN) > now;
+  const shouldLease = request.refill && mayLend && !isScarce && given === undefined && unpaid.length === 0;
+  const lent = shouldLease ? computeLeaseSize(account, free - paid) : 0;
+  return { paid, open, lent, ...computeRetryDelays(account, request, unpaid, { paid, open }, awaited, now) };
 }
 
-/** Cost that fits beside all that is spent, lent and held; negative beyond the limit. */
-function freeOf(account: Account, now: EpochMs): number {
+/** Returns the quota that is not spent, leased or reserved. It is negative if the limit is exceeded. */
+function getFreeQuota(account: Account, now: EpochMs): number {
   if (account.barredUntil > now) return 0;
-  return capacity(quotaOf(account)) - countedOf(account, account.shares.unreported(now), now);
+  return getCapacity(getQuota(account)) - countUsage(account, account.shares.getPotentialUsage(now), now);
 }
 
 interface UnpaidRequest {
   readonly cost: number;
-  /** Another rule may yet deny the request. */
+  /** Another rule may still reject the request. */
   readonly isOpen: boolean;
 }
 
 /**
- * The word on each request that is not paid for. It is denied where the limit is spent, and is to ask again where others
- * merely hold what it needs, or may yet not be charged for it, or where it fits in a moment.
+ * Computes a retry delay for each request that is not granted. A request is rejected if the quota is used up.
+ * It gets RETRY_NOW if others only hold the quota that it needs, if they may still release that quota, or if
+ * it fits in a moment.
  */
-function waitOf(
+function computeRetryDelays(
   account: Account,
-  { source, isLast }: Wish,
+  { source, isLast }: LeaseDemand,
   unpaid: readonly UnpaidRequest[],
   { paid, open }: Pick<Grant, "paid" | "open">,
-  awaited: Awaited,
+  awaited: PendingCosts,
   now: EpochMs,
 ): Pick<Grant, "retryMs" | "needsRecall" | "wakeAt"> {
   const { policy, shares, barredUntil } = account;
-  const isHeld = shares.holders(source).length > 0;
-  const isKept = open > 0 || shares.all.get(source)?.paid?.open !== undefined || shares.turns.held > 0;
-  // A client comes back at the time that it was told. Requests reported since may have moved that by `lateMs`: it should wait, not be denied.
-  const soon = after(now, durationMs(Math.max(SOON, shares.lateMs)));
-  const before = paid - open + shares.turns.awaited(now);
-  let wakeAt = shares.nextLook(now);
+  const isHeld = shares.getHolders(source).length > 0;
+  const isReserved =
+    open > 0 || shares.all.get(source)?.paid?.open !== undefined || shares.turns.reservedCost > 0;
+  // A client retries at the time that it was given. Usage reported since then may have moved that time by
+  // `lateMs`. Such a request should wait instead of being rejected.
+  const soon = after(now, durationMs(Math.max(SHORT_WAIT_MAX, shares.lateMs)));
+  const costAhead = paid - open + shares.turns.getWaitingCost(now);
+  let wakeAt = shares.getNextCheckAt(now);
   let needsRecall = false;
   const retryMs = unpaid.map(({ cost, isOpen }) => {
-    const fitsAt = fitsFrom(account, cost, before + goesFirst(awaited, cost), now);
-    const isElsewhere = fitsAt <= now && (isHeld || isKept);
+    const fitsAt = findEarliestFit(account, cost, costAhead + getCostAhead(awaited, cost), now);
+    const isElsewhere = fitsAt <= now && (isHeld || isReserved);
     if (policy.waits === true || (!isElsewhere && (fitsAt > soon || barredUntil > now)))
       return durationMs(Math.max(1, between(now, fitsAt)));
-    if (isElsewhere && isLast === true && !shares.hasAnswers(source, now)) return OPEN_RETRY;
+    if (isElsewhere && isLast === true && !shares.hasRevocableLeases(source, now)) return SLOT_RETRY_DELAY;
     if (isElsewhere) needsRecall = isHeld;
-    // If it fits already, it lacks the room of a grant whose time nobody reported: that comes within ONCE_LIFE.
-    else wakeAt = earlier(wakeAt, fitsAt > now ? fitsAt : after(now, SOON));
-    // Requests behind this one may not count on its room, unless another rule may yet deny it.
+    // If the request fits already, it is blocked by a grant whose time of use was never reported. That quota
+    // is free within ONCE_GRANT_TTL.
+    else wakeAt = earlier(wakeAt, fitsAt > now ? fitsAt : after(now, SHORT_WAIT_MAX));
+    // Later requests cannot count on this request's quota, unless another rule may still reject this request.
     if (!isOpen) awaited.set(cost, (awaited.get(cost) ?? 0) + cost);
-    return AGAIN;
+    return RETRY_NOW;
   });
   return { retryMs, needsRecall, wakeAt };
 }
 
 /**
- * Cost that was told AGAIN before a request and gets its room first: or requests that cannot fit would wait for one recall after the
- * other. A larger cost may turn out not to fit, and then leaves room for a smaller one.
+ * Returns the cost of the earlier requests that got RETRY_NOW and have priority over this one. Without it,
+ * requests that cannot fit would wait for one revocation after another. Requests with a larger cost are left
+ * out: they may turn out not to fit, which leaves quota for a smaller one.
  */
-function goesFirst(awaited: Awaited, cost: number): number {
+function getCostAhead(awaited: PendingCosts, cost: number): number {
   let sum = 0;
-  for (const [each, all] of awaited) if (each <= cost) sum += all;
+  for (const [requestCost, total] of awaited) if (requestCost <= cost) sum += total;
   return sum;
 }
 
-/** The account's room, as turns need to know it. */
-export const roomOf = (account: Account, now: EpochMs): Room => {
+/** Returns the view of the account's remaining quota that the slot queue needs. */
+export const createQuotaProbe = (account: Account, now: EpochMs): QuotaProbe => {
   const { shares } = account;
-  const fitsAt = (cost: number): EpochMs => fitsFrom(account, cost, shares.turns.held, now);
-  const fits = (cost: number): boolean => cost <= freeOf(account, now);
-  const isHeld = (cost: number): boolean => shares.holders("").length > 0 || !fits(cost);
+  const fitsAt = (cost: number): EpochMs => findEarliestFit(account, cost, shares.turns.reservedCost, now);
+  const fits = (cost: number): boolean => cost <= getFreeQuota(account, now);
+  const isHeld = (cost: number): boolean => shares.getHolders("").length > 0 || !fits(cost);
   return { fits, fitsAt, wouldFit: (cost) => fitsAt(cost) <= now && isHeld(cost) };
 };
 
-/** Credit that may be lent in addition to all that is lent. */
-export const budgetOf = (account: Account): number =>
-  loansMax(quotaOf(account).limit, account.policy.grid.lengthMs) - account.shares.lent;
+/** Returns how much may be leased in addition to the current leases. */
+export const getLeaseBudget = (account: Account): number =>
+  getMaxLeased(getQuota(account).limit, account.policy.grid.lengthMs) - account.shares.totalLeased;
 
 /**
- * Credit for requests to come, which then need not wait. A loan is a part of what the budget for loans has left (LOAN_SHARE). Nor is it
- * more than the client has left, of which several isolates share half.
+ * Returns the size of a lease for future requests, which then need no round trip. A lease is a fraction of
+ * the remaining lease budget (LEASE_FRACTION). It never exceeds the client's remaining quota. With several
+ * isolates, each gets at most an equal share of half of that quota.
  */
-function loan(account: Account, left: number): number {
+function computeLeaseSize(account: Account, remaining: number): number {
   const { lease = 0, grid } = account.policy;
-  const budget = budgetOf(account);
-  if (lease === 0 || left <= 0 || budget <= 0) return 0;
+  const budget = getLeaseBudget(account);
+  if (lease === 0 || remaining <= 0 || budget <= 0) return 0;
   const isolates = Math.max(1, account.shares.all.size);
-  const part = isolates === 1 ? 1 : 1 / (2 * isolates);
-  const most = Math.ceil(left * Math.min(part, lease === LEASE_AUTO ? 1 : lease));
-  const share = account.isBusy || isLongWindow(grid.lengthMs) ? LOAN_SHARE_LONG : LOAN_SHARE;
-  return Math.min(most, Math.ceil(budget * share));
+  const isolateFraction = isolates === 1 ? 1 : 1 / (2 * isolates);
+  const maxLease = Math.ceil(
+    remaining * Math.min(isolateFraction, lease === AUTO_LEASE_FRACTION ? 1 : lease),
+  );
+  const budgetFraction = account.isBusy || isLongWindow(grid.lengthMs) ? LEASE_FRACTION_LONG : LEASE_FRACTION;
+  return Math.min(maxLease, Math.ceil(budget * budgetFraction));
 }

@@ -1,42 +1,42 @@
-/** How much an owner object has to do: Asks a second, of all its accounts. */
+/** Measures the load on an owner Durable Object, in lease requests per second over all its accounts. */
 
 import type { EpochMs } from "../time.ts";
 
 /**
- * Asks a second from which on an owner object lends more: an object that writes takes 200 to 500
- * requests a second.
+ * Above this many lease requests per second, an owner grants larger leases. A Durable Object that writes to
+ * storage handles 200 to 500 requests per second.
  */
-export const OWNER_ASKS_HIGH = 150;
+export const HIGH_LOAD_PER_SECOND = 150;
 
 const SECOND_MS = 1_000;
 
 export class OwnerLoad {
   #second = -1;
   #count = 0;
-  /** What the second before had. */
-  #before = 0;
+  /** The count of the previous second. */
+  #previousCount = 0;
 
-  /** Takes note of so many Asks. */
-  note(asks: number, now: EpochMs): void {
-    this.#moveTo(now);
-    this.#count += asks;
+  /** Counts this many lease requests. */
+  record(requests: number, now: EpochMs): void {
+    this.#advanceTo(now);
+    this.#count += requests;
   }
 
   /**
-   * Whether so much comes that sources should ask less often: what came within the last second, the one before fading out
-   * as in a sliding window.
+   * Whether the load is so high that isolates should send fewer lease requests. The rate is a sliding window
+   * estimate: the current second plus a weighted share of the previous one.
    */
   isHigh(now: EpochMs): boolean {
-    this.#moveTo(now);
-    const left = 1 - (now % SECOND_MS) / SECOND_MS;
-    return this.#before * left + this.#count > OWNER_ASKS_HIGH;
+    this.#advanceTo(now);
+    const previousWeight = 1 - (now % SECOND_MS) / SECOND_MS;
+    return this.#previousCount * previousWeight + this.#count > HIGH_LOAD_PER_SECOND;
   }
 
-  /** Seconds never go back: a clock that is put back changes nothing. */
-  #moveTo(now: EpochMs): void {
+  /** Only moves forward, so a clock that is set back has no effect. */
+  #advanceTo(now: EpochMs): void {
     const second = Math.floor(now / SECOND_MS);
     if (second <= this.#second) return;
-    this.#before = second === this.#second + 1 ? this.#count : 0;
+    this.#previousCount = second === this.#second + 1 ? this.#count : 0;
     this.#count = 0;
     this.#second = second;
   }

@@ -1,25 +1,32 @@
-/** A client's quota: the limit that holds for it now, how much of it is used, and when a cost fits. */
+/** A client's quota: the limit in force, how much of it is used, and when a given cost fits. */
 import { type LimitValue, resolveLimit } from "../protocol/limit.ts";
-import { ONCE_LIFE } from "../protocol/messages.ts";
-import { capacity } from "../rules/capacity.ts";
+import { ONCE_GRANT_TTL } from "../protocol/messages.ts";
+import { getCapacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { after, durationMs, earlier, epochMs, later, NEVER, soonest } from "../time.ts";
 import type { Account } from "./account.ts";
-import { algorithmOf, type ClientQuota } from "./algorithms.ts";
+import { type ClientQuota, getAlgorithm } from "./algorithms.ts";
 
-/** So many limits that held before are known; what came before them is taken for one. */
-const FORMER_MAX = 16;
+/**
+ * The number of earlier limits that are remembered. The oldest of them stands in for all limits before it.
+ */
+const FORMER_LIMITS_MAX = 16;
 
-/** Places that are held now may be given back at any moment: a request that lacks one is to come again after this. */
-export const OPEN_RETRY: DurationMs = durationMs(1_000);
+/**
+ * The retry delay for a request that needs a concurrency slot or reserved quota, which may be released at any
+ * moment.
+ */
+export const SLOT_RETRY_DELAY: DurationMs = durationMs(1_000);
 
 /** The policy with the limit that is in force. */
-export function quotaOf({ policy, override, change, former }: Account): ClientQuota {
+export function getQuota({ policy, override, change, former }: Account): ClientQuota {
   const quota = former.length === 0 ? policy : { ...policy, former };
   if (override === undefined && change?.limit === undefined) return quota;
-  const own = override && { [override.byCode === true ? "fromCode" : "override"]: readLimit(override) };
-  const resolved = resolveLimit(quota, policy.grid.lengthMs, { ...own, change: change?.limit });
+  const overrideSource = override && {
+    [override.byCode === true ? "fromCode" : "override"]: readLimit(override),
+  };
+  const resolved = resolveLimit(quota, policy.grid.lengthMs, { ...overrideSource, change: change?.limit });
   return override === undefined ? { ...resolved, isChanged: true } : resolved;
 }
 
@@ -32,95 +39,120 @@ export const getRequestLimit = ({ policy, override }: Pick<Account, "policy" | "
 
 /** The limit in force, as messages carry it. */
 export function getLimitValue(account: Account): LimitValue {
-  const quota = quotaOf(account);
-  return { limit: readLimit(quota), capacity: capacity(quota) };
+  const quota = getQuota(account);
+  return { limit: readLimit(quota), capacity: getCapacity(quota) };
 }
 
-/** Notes that the limit of now has held until then. */
-export function keepFormer(account: Account, at: EpochMs): void {
+/** Records that the current limit applied until `at`. */
+export function recordFormerLimit(account: Account, at: EpochMs): void {
   const { former } = account;
-  const quota = quotaOf(account);
-  // In windows all counts until its time is over, whatever the limit was.
+  const quota = getQuota(account);
+  // Only a token bucket needs this. In a window algorithm, usage counts until it expires, whatever the limit
+  // was.
   const { limit, burst = limit } = quota;
-  if (algorithmOf(quota).isFlow && (former.at(-1)?.until ?? NEVER) < at)
-    account.former = [...former, { limit, burst, until: at }].slice(-FORMER_MAX);
+  if (getAlgorithm(quota).isFlow && (former.at(-1)?.until ?? NEVER) < at)
+    account.former = [...former, { limit, burst, until: at }].slice(-FORMER_LIMITS_MAX);
 }
 
-/** When the client's override or the rule's change ends, whichever is first; NEVER if there is neither. */
-const nextEnd = ({ override, change }: Account): EpochMs =>
+/**
+ * Returns when the client's override or the temporary rule change ends, whichever is first, or NEVER if there
+ * is neither.
+ */
+const getNextLimitExpiry = ({ override, change }: Account): EpochMs =>
   soonest(override?.until ?? NEVER, change?.until ?? NEVER);
 
-/** Ends an override and a change whose time is over, each as of that time. Of the change its `id` stays, so that no older one returns. */
-export function endOverride(account: Account, now: EpochMs): void {
-  for (let until = nextEnd(account); until !== NEVER && until <= now; until = nextEnd(account)) {
-    keepFormer(account, until);
+/**
+ * Removes an expired override and an expired rule change, each as of its own end time. The change's `id` is
+ * kept, so that an older change cannot be applied again.
+ */
+export function expireTemporaryLimits(account: Account, now: EpochMs): void {
+  for (
+    let until = getNextLimitExpiry(account);
+    until !== NEVER && until <= now;
+    until = getNextLimitExpiry(account)
+  ) {
+    recordFormerLimit(account, until);
     if (account.change?.until === until) account.change = { id: account.change.id, until: NEVER };
     else account.override = undefined;
   }
 }
 
-/** The account as it is then if nobody does anything until then. */
-export function asOf(account: Account, then: EpochMs): Account {
-  const later = { ...account };
-  endOverride(later, then);
-  return later;
+/** Returns a copy of the account with the limit that will apply at `time` if nothing else happens. */
+export function projectAccount(account: Account, time: EpochMs): Account {
+  const projected = { ...account };
+  expireTemporaryLimits(projected, time);
+  return projected;
 }
 
-/** Cost that counts now of what isolates have reported, and of `others`. */
-export function countedOf(account: Account, others: readonly Spending[], now: EpochMs): number {
-  const quota = quotaOf(account);
-  return algorithmOf(quota).counted(account.slots, others, quota, now);
+/** Returns the cost that counts now, from the reported usage and from `others`. */
+export function countUsage(account: Account, others: readonly Spending[], now: EpochMs): number {
+  const quota = getQuota(account);
+  return getAlgorithm(quota).count(account.slots, others, quota, now);
 }
 
 /**
- * The used part of the quota, as isolates, callers and people are told it. Loans do not count: they come back when somebody needs them.
- * @param except an isolate that knows itself what it has spent of its share
+ * Returns the used quota as it is shown to isolates, callers and operators, and when all of it is free again
+ * (`overAt`). Unused leases do not count, because they are revoked when they are needed.
+ * @param except an isolate to leave out, because it knows itself how much of its lease it has spent
  */
-export function usedOf(account: Account, now: EpochMs, except?: string): { cost: number; overAt: EpochMs } {
+export function getUsedQuota(
+  account: Account,
+  now: EpochMs,
+  except?: string,
+): { cost: number; overAt: EpochMs } {
   const { shares, slots } = account;
-  const quota = quotaOf(account);
-  const others = [...shares.gone(now, true, except), ...shares.turns.spent(now)];
-  const overAt = algorithmOf(quota).fallsTo(0, slots, others, quota, now);
-  return { cost: countedOf(account, others, now), overAt };
+  const quota = getQuota(account);
+  const others = [...shares.getAssumedUsage(now, true, except), ...shares.turns.getReservedUsage(now)];
+  const overAt = getAlgorithm(quota).whenAtMost(0, slots, others, quota, now);
+  return { cost: countUsage(account, others, now), overAt };
 }
 
-/** Slots have the end of a grant that nobody reported, which keeps the bound. A denial has to go by its beginning. */
-function atEarliest(slots: readonly Spending[]): readonly Spending[] {
-  if (!slots.some(({ spanMs }) => spanMs === ONCE_LIFE)) return slots;
+/**
+ * The log dates an unreported `once` grant to its expiry, which preserves the maximum overshoot. A rejection
+ * must be based on the start of the grant instead.
+ */
+function backdateOnceGrants(slots: readonly Spending[]): readonly Spending[] {
+  if (!slots.some(({ spanMs }) => spanMs === ONCE_GRANT_TTL)) return slots;
   return slots
-    .map((one) => (one.spanMs === ONCE_LIFE ? { ...one, at: epochMs(one.at - ONCE_LIFE) } : one))
+    .map((entry) =>
+      entry.spanMs === ONCE_GRANT_TTL ? { ...entry, at: epochMs(entry.at - ONCE_GRANT_TTL) } : entry,
+    )
     .sort((a, b) => a.at - b.at);
 }
 
 /**
- * When a cost fits at the earliest, if nobody spends anything more and all that others hold comes back. Never before a bar ends.
- * @param paid cost that is spent before it
+ * Returns the earliest time at which a cost fits, assuming no further usage and that all leases are returned.
+ * The result is never before the end of a ban.
+ * @param paid cost that is spent ahead of this one
  */
-export function fitsFrom(account: Account, cost: number, paid: number, now: EpochMs): EpochMs {
+export function findEarliestFit(account: Account, cost: number, paid: number, now: EpochMs): EpochMs {
   const { policy, shares, barredUntil } = account;
-  const slots = atEarliest(account.slots);
-  const others = shares.gone(now);
+  const slots = backdateOnceGrants(account.slots);
+  const others = shares.getAssumedUsage(now);
   if (paid > 0) others.push({ at: now, cost: paid });
-  const fitsIn = (quota: ClientQuota, from: EpochMs): EpochMs =>
-    algorithmOf(quota).fallsTo(capacity(quota) - cost, slots, others, quota, from);
-  const quota = quotaOf(account);
-  const isNever = cost > capacity(quota);
-  let fitsAt = fitsIn(quota, now);
-  // If it does not fit while an override or a change lasts, the limit that follows decides.
-  let then = account;
-  for (let end = nextEnd(then); end !== NEVER; end = nextEnd(then)) {
-    if (fitsAt <= end && cost <= capacity(quotaOf(then))) break;
-    then = asOf(then, end);
-    fitsAt = fitsIn(quotaOf(then), end);
+  const findFitUnder = (quota: ClientQuota, from: EpochMs): EpochMs =>
+    getAlgorithm(quota).whenAtMost(getCapacity(quota) - cost, slots, others, quota, from);
+  const quota = getQuota(account);
+  const exceedsCapacity = cost > getCapacity(quota);
+  let fitsAt = findFitUnder(quota, now);
+  // If the cost does not fit during an override or a temporary change, the limit after it decides.
+  let projected = account;
+  for (let end = getNextLimitExpiry(projected); end !== NEVER; end = getNextLimitExpiry(projected)) {
+    if (fitsAt <= end && cost <= getCapacity(getQuota(projected))) break;
+    projected = projectAccount(projected, end);
+    fitsAt = findFitUnder(getQuota(projected), end);
   }
-  if (isNever && then === account) fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
-  // Places are given back long before they have to be.
-  else if (!isNever && policy.atOnce === true) fitsAt = earlier(fitsAt, after(now, OPEN_RETRY));
+  if (exceedsCapacity && projected === account) fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
+  // Concurrency slots are usually released long before they expire.
+  else if (!exceedsCapacity && policy.atOnce === true) fitsAt = earlier(fitsAt, after(now, SLOT_RETRY_DELAY));
   return later(barredUntil, fitsAt);
 }
 
-/** Until when not even a cost of 1 fits, because the limit is spent; NEVER if one does. */
-export function fullUntil(account: Account, now: EpochMs): EpochMs {
-  const until = fitsFrom({ ...account, barredUntil: NEVER }, 1, 0, now);
+/**
+ * Returns until when the quota is used up, so that not even a cost of 1 fits. Returns NEVER if a cost of 1
+ * fits now.
+ */
+export function getOverLimitUntil(account: Account, now: EpochMs): EpochMs {
+  const until = findEarliestFit({ ...account, barredUntil: NEVER }, 1, 0, now);
   return until > now ? until : NEVER;
 }

@@ -1,37 +1,42 @@
 /**
- * The row: one client's account as it is kept in a Durable Object's storage. What is not in it is found out again: an
- * isolate that was asked to return credit is asked anew, and claims and blocks are announced under the higher epoch.
+ * The row: one client's account as it is stored in a Durable Object. State that is not in the row is rebuilt
+ * after a restart: revocations are sent again, and claims and blocks are announced under the higher epoch.
  *
- * A row without `slots` is one of an older release (`older-row.ts`).
+ * A row without `slots` comes from an older release (`legacy-row.ts`).
  *
- * Behind the row stands until when it is worth keeping, for older code that an object is rolled back to: it may not be able
- * to read the row, and must neither delete it too early nor keep it for good.
+ * The row's expiry time follows the row in the envelope. Older code needs it after a rollback: that code may
+ * be unable to read the row, and must neither delete it too early nor keep it forever.
  */
 import * as v from "valibot";
-import { termsSchema } from "../protocol/change-fields.ts";
-import { decode, encode, openEnvelope, seal } from "../protocol/codec.ts";
+import { changeTermsSchema } from "../protocol/change-fields.ts";
+import { decode, decodeEnvelope, encode, encodeEnvelope } from "../protocol/codec.ts";
 import { overrideSchema } from "../protocol/commands.ts";
 import { count, flag, hex, length, positive, time } from "../protocol/fields.ts";
 import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
-import { Account, expiresAt } from "./account.ts";
-import { FOR_ROLLBACK, meterSchema, slotsOf, toldUntil } from "./older-row.ts";
+import { Account, getAccountExpiry } from "./account.ts";
+import { type LeaseRecord, SOURCES_HARD_MAX } from "./leases.ts";
+import { convertLegacyCounters, getLegacyReportExpiry, meterSchema, ROLLBACK_FIELDS } from "./legacy-row.ts";
 import { getRequestLimit } from "./quota.ts";
-import { type Share, SOURCES_HARD_MAX } from "./shares.ts";
-import { TURNS_MAX, type Turn } from "./turns.ts";
+import { QUEUE_SLOTS_MAX, type QueueSlot } from "./slot-queue.ts";
 
 /**
- * How far ahead an alarm is set, and how long a row that this code cannot read may ask to be kept. No account is
- * kept for longer than five windows of 30 days: a token bucket in debt is full for two, claimed for one more, and
- * one idle window follows. A block or an override of 90 days is followed by two of them. A later time is damage: the platform refuses alarms after the year 2189, and a row
- * that nobody can read would stay for good.
+ * The maximum time until an alarm, and the longest retention that an unreadable row may request.
+ *
+ * No account is retained for more than five windows of 30 days: a token bucket in debt is over the limit for
+ * two windows and claimed for one more, and an idle window follows. A block or an override of 90 days is
+ * followed by two windows. A later time means that the row is corrupt. Without this cap an unreadable row
+ * could stay forever, and the platform refuses alarms after the year 2189.
  */
-export const ROW_KEEP_MAX: DurationMs = durationMs(200 * 86_400_000);
+export const ROW_RETENTION_MAX: DurationMs = durationMs(200 * 86_400_000);
 
-/** What was spent, oldest first: how long after the one before, the first since 1970; cost; and within how long, if that is known. */
-const spendings = v.object({
+/**
+ * The usage log, oldest first. Each entry has the time since the previous entry (Unix time in milliseconds
+ * for the first), its cost, and the time span that it covers, if known.
+ */
+const usageLogSchema = v.object({
   afterMs: v.array(count),
   costs: v.array(positive),
   spansMs: v.optional(v.array(count)),
@@ -54,11 +59,14 @@ const rowSchema = v.object({
     }),
   ),
   override: v.exactOptional(overrideSchema),
-  change: v.exactOptional(termsSchema),
+  change: v.exactOptional(changeTermsSchema),
   former: v.exactOptional(v.array(v.object({ limit: positive, burst: positive, until: time })), []),
   meter: meterSchema,
-  slots: v.exactOptional(spendings),
-  /** Source, seq, spent, unused, until, last seen; paid, if anything was. */
+  slots: v.exactOptional(usageLogSchema),
+  /**
+   * Lease records: source, seq, spent, unused, until, seenAt. If there is a grant (`paid`), its time and cost
+   * follow.
+   */
   shares: v.exactOptional(
     v.pipe(
       v.array(
@@ -71,11 +79,14 @@ const rowSchema = v.object({
     ),
     [],
   ),
-  /** Ticket, cost, when it was asked for, for how long it may be held, since when it is, and whether somebody knows of that. */
+  /**
+   * Queue slots: ticket, cost, time of the request, maximum reservation time, start of the reservation, and
+   * whether the caller was notified.
+   */
   turns: v.exactOptional(
     v.pipe(
       v.array(v.strictTuple([hex(16), positive, time, length, time, v.boolean()])),
-      v.maxLength(TURNS_MAX),
+      v.maxLength(QUEUE_SLOTS_MAX),
     ),
     [],
   ),
@@ -86,66 +97,77 @@ const rowSchema = v.object({
 });
 
 /**
- * Writes the account's row. A denial needs none, unless it bars the client, or its Ask has told something new.
- * @param keptUntil until when it is worth keeping
+ * Encodes the account's row. A rejection needs no write, unless it bans the client or its lease request
+ * reported something new.
+ * @param retainUntil when the row may be deleted
  */
-export function encodeRow(account: Account, now: EpochMs, keptUntil = expiresAt(account, now)): Uint8Array {
+export function encodeRow(
+  account: Account,
+  now: EpochMs,
+  retainUntil = getAccountExpiry(account, now),
+): Uint8Array {
   const { key, policy, label, claimedBy, epoch, slots, shares, override, former } = account;
   const { barredUntil, penalty, forgivenUntil, commandedAt, change } = account;
   const row = {
-    ...FOR_ROLLBACK,
+    ...ROLLBACK_FIELDS,
     ...{ key, policy, label, claimedBy, epoch, former, override },
     penalty,
     penaltyUntil: barredUntil > now ? barredUntil : NEVER,
     change,
-    slots: writeSpendings(slots),
+    slots: encodeUsageLog(slots),
     shares: Array.from(shares.all, ([source, { seq, spent, unused, until, seenAt, paid }]) => [
       ...[source, seq, spent, unused, until, seenAt],
       ...(paid === undefined ? [] : [paid.at, paid.cost]),
     ]),
-    turns: shares.turns.all.map(writtenTurn),
+    turns: shares.turns.all.map(encodeQueueSlot),
     foldedUntil: shares.foldedUntil > now ? shares.foldedUntil : undefined,
     forgivenUntil: forgivenUntil || undefined,
     warnedUntil: account.warnedUntil || undefined,
     commandedAt: commandedAt || undefined,
   };
-  return encode(row, SCHEMA, keptUntil);
+  return encode(row, SCHEMA, retainUntil);
 }
 
-/** Reads a row as a new incarnation: one epoch higher. `undefined` when it is no row that this code can read. */
+/**
+ * Decodes a row into an account whose epoch is one higher. Returns `undefined` if this code cannot read the
+ * row.
+ */
 export function decodeRow(bytes: unknown): Account | undefined {
   const row = decode(rowSchema, bytes);
   if (!row.ok) return undefined;
   // The other fields have the same names and shapes in an account.
-  const { epoch, penaltyUntil, penalty, meter, slots, shares, turns, foldedUntil, ...same } = row.value;
-  const { key, policy } = same;
-  const account: Account = Object.assign(new Account({ rule: policy, key, epochSeen: epoch }), same);
+  const { epoch, penaltyUntil, penalty, meter, slots, shares, turns, foldedUntil, ...commonFields } =
+    row.value;
+  const { key, policy } = commonFields;
+  const account: Account = Object.assign(new Account({ rule: policy, key, epochSeen: epoch }), commonFields);
   account.barredUntil = penaltyUntil;
-  // Older releases did not store the limit of a penalty.
+  // Older releases did not store the limit of an automatic ban.
   const changedLimit = penalty?.limit === undefined ? account.change?.limit : undefined;
   account.penalty = penalty && {
     limit: getRequestLimit(account),
     ...(changedLimit !== undefined && { changedLimit }),
     ...penalty,
   };
-  account.slots = slots === undefined ? slotsOf(meter, policy) : readSpendings(slots);
-  account.shares.foldedUntil = slots === undefined ? toldUntil(meter, policy) : foldedUntil;
-  for (const share of shares) account.shares.all.set(share[0], shareOf(share, policy));
-  account.shares.turns.all = turns.map(turnOf);
+  account.slots = slots === undefined ? convertLegacyCounters(meter, policy) : decodeUsageLog(slots);
+  account.shares.foldedUntil = slots === undefined ? getLegacyReportExpiry(meter, policy) : foldedUntil;
+  for (const tuple of shares) account.shares.all.set(tuple[0], decodeLeaseRecord(tuple, policy));
+  account.shares.turns.all = turns.map(decodeQueueSlot);
   return account;
 }
 
-const writtenTurn = ({ ticket, cost, askedAt, holdMs, heldAt, isTold }: Turn) =>
+const encodeQueueSlot = ({ ticket, cost, askedAt, holdMs, heldAt, isTold }: QueueSlot) =>
   [ticket, cost, askedAt, holdMs, heldAt, isTold] as const;
 
-const turnOf = ([ticket, cost, askedAt, holdMs, heldAt, isTold]: ReturnType<typeof writtenTurn>): Turn => ({
+const decodeQueueSlot = ([ticket, cost, askedAt, holdMs, heldAt, isTold]: ReturnType<
+  typeof encodeQueueSlot
+>): QueueSlot => ({
   ...{ ticket, cost, askedAt, holdMs, heldAt, isTold },
   presentUntil: NEVER,
 });
 
-function writeSpendings(slots: readonly Spending[]): v.InferInput<typeof spendings> {
+function encodeUsageLog(slots: readonly Spending[]): v.InferInput<typeof usageLogSchema> {
   return {
-    afterMs: slots.map(({ at }, place) => at - (slots[place - 1]?.at ?? 0)),
+    afterMs: slots.map(({ at }, index) => at - (slots[index - 1]?.at ?? 0)),
     costs: slots.map(({ cost }) => cost),
     spansMs: slots.some(({ spanMs }) => spanMs !== undefined)
       ? slots.map(({ spanMs = 0 }) => spanMs)
@@ -153,25 +175,27 @@ function writeSpendings(slots: readonly Spending[]): v.InferInput<typeof spendin
   };
 }
 
-function readSpendings({ afterMs, costs, spansMs }: v.InferOutput<typeof spendings>): Spending[] {
+function decodeUsageLog({ afterMs, costs, spansMs }: v.InferOutput<typeof usageLogSchema>): Spending[] {
   let at = 0;
-  return costs.map((cost, place) => {
-    at += afterMs[place] ?? 0;
-    const spanMs = spansMs?.[place] ?? 0;
+  return costs.map((cost, index) => {
+    at += afterMs[index] ?? 0;
+    const spanMs = spansMs?.[index] ?? 0;
     return { at: epochMs(at), cost, ...(spanMs > 0 && { spanMs: durationMs(spanMs) }) };
   });
 }
 
-type Written = readonly [string, number, number, number, EpochMs, EpochMs, EpochMs?, number?];
+type LeaseTuple = readonly [string, number, number, number, EpochMs, EpochMs, EpochMs?, number?];
 
-const shareOf = (
-  [source, seq, spent, unused, until, seenAt, at, cost]: Written,
+const decodeLeaseRecord = (
+  [source, seq, spent, unused, until, seenAt, at, cost]: LeaseTuple,
   { atOnce }: RulePolicy,
-): Share => ({
+): LeaseRecord => ({
   ...{ seq, spent, unused, seenAt },
-  // Isolates of commit 314bc4d spent at once what they were granted, and say no more of it. Their shares have a colon in the name.
+  // Isolates of commit 314bc4d spent their grants immediately and never report them. Their source names
+  // contain a colon.
   until: at !== undefined && source.includes(":") ? at : until,
-  // What of it may come back is not in the row. A place always does: so isolates are asked before anybody is denied for it.
+  // The row does not store which part of a grant may be released. A concurrency slot is always released, so
+  // the owner checks with the isolates before it rejects a request for lack of one.
   paid: at === undefined || cost === undefined ? undefined : { at, cost, ...(atOnce && { open: cost }) },
   recalledAt: NEVER,
   isTelling: false,
@@ -179,17 +203,17 @@ const shareOf = (
   isLost: false,
 });
 
-/** A row that no release reads, and each leaves alone for so long. */
-export const rowKeptFor = (ms: DurationMs, now: EpochMs): Uint8Array =>
-  seal(2 ** 31 - 1, null, after(now, ms));
+/** Creates a row that no release can read, and that every release retains for `ms`. */
+export const createPlaceholderRow = (ms: DurationMs, now: EpochMs): Uint8Array =>
+  encodeEnvelope(2 ** 31 - 1, null, after(now, ms));
 
 /**
- * Until when to keep a row that `decodeRow` cannot read: newer code may come back to it, unless this object replaces it
- * with a row of its own before. NEVER for one that nobody can read, because it is damaged.
+ * Returns until when to retain a row that `decodeRow` cannot read. Newer code may need the row again, unless
+ * this object overwrites it first. Returns NEVER for a corrupt row, which no release can read.
  */
-export function keepUnreadableUntil(bytes: unknown, now: EpochMs): EpochMs {
-  const envelope = openEnvelope(bytes);
+export function getUnreadableRowExpiry(bytes: unknown, now: EpochMs): EpochMs {
+  const envelope = decodeEnvelope(bytes);
   if (envelope === undefined || envelope.schema <= SCHEMA) return NEVER;
   const [until] = envelope.rest;
-  return typeof until === "number" && until <= after(now, ROW_KEEP_MAX) ? epochMs(until) : NEVER;
+  return typeof until === "number" && until <= after(now, ROW_RETENTION_MAX) ? epochMs(until) : NEVER;
 }

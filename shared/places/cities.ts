@@ -1,6 +1,6 @@
 /**
- * Cities with data centres, by the IATA codes that Cloudflare uses. Coordinates are rounded to a hundredth of
- * a degree, which is more than the distance model needs.
+ * Cities with data centres, by the IATA codes that Cloudflare uses. Coordinates are rounded to 0.01 degrees,
+ * which is more precise than the distance model needs.
  */
 
 import type { Region } from "./region.ts";
@@ -144,4 +144,4 @@ export const HUB_CITIES: Readonly<Record<Region, string>> = {
 };
 
 /** Finds a city by its code or alias. */
-export const cityOf = (code: string): City | undefined => CITIES.get(CITY_ALIASES[code] ?? code);
+export const findCity = (code: string): City | undefined => CITIES.get(CITY_ALIASES[code] ?? code);

@@ -13,13 +13,16 @@ type Coordinates = Pick<City, "latitude" | "longitude">;
 
 /** Kilometres along the great circle between two points (haversine formula). */
 export function greatCircleKm(a: Coordinates, b: Coordinates): number {
-  const radians = (degrees: number) => (degrees * Math.PI) / 180;
-  const north = Math.sin(radians(b.latitude - a.latitude) / 2) ** 2;
-  const east = Math.sin(radians(b.longitude - a.longitude) / 2) ** 2;
-  const chord = north + Math.cos(radians(a.latitude)) * Math.cos(radians(b.latitude)) * east;
+  const toRadians = (degrees: number) => (degrees * Math.PI) / 180;
+  const north = Math.sin(toRadians(b.latitude - a.latitude) / 2) ** 2;
+  const east = Math.sin(toRadians(b.longitude - a.longitude) / 2) ** 2;
+  const chord = north + Math.cos(toRadians(a.latitude)) * Math.cos(toRadians(b.latitude)) * east;
   return 2 * EARTH_RADIUS_KM * Math.asin(Math.min(1, Math.sqrt(chord)));
 }
 
-/** The round trip between two places in ms, multiplied by `factor`. Within a city it is 5 ms × factor. */
-export const roundTripMs = (a: Coordinates, b: Coordinates, factor = 1): number =>
+/**
+ * Estimates the round-trip time between two locations in ms, multiplied by `factor`. Within a city it is 5 ms
+ * × factor.
+ */
+export const estimateRoundTripMs = (a: Coordinates, b: Coordinates, factor = 1): number =>
   factor * (ROUND_TRIP_BASE_MS + ROUND_TRIP_MS_PER_KM * greatCircleKm(a, b));

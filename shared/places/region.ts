@@ -13,14 +13,14 @@ const ASIA_SPLIT = 60;
  * @param continent `AF`, `AN`, `AS`, `EU`, `NA`, `OC` or `SA`; anything else counts as `NA`
  * @param longitude degrees east; if unknown, the more populous part of the continent is assumed
  */
-export function regionOf(continent: string | undefined, longitude: number | undefined): Region {
-  const east = (split: number, fallback: boolean): boolean =>
+export function getRegion(continent: string | undefined, longitude: number | undefined): Region {
+  const isEastOf = (split: number, fallback: boolean): boolean =>
     longitude === undefined || Number.isNaN(longitude) ? fallback : longitude >= split;
   switch (continent) {
     case "EU":
-      return east(EUROPE_SPLIT, false) ? "eeur" : "weur";
+      return isEastOf(EUROPE_SPLIT, false) ? "eeur" : "weur";
     case "AS":
-      return east(ASIA_SPLIT, true) ? "apac" : "me";
+      return isEastOf(ASIA_SPLIT, true) ? "apac" : "me";
     case "AF":
       return "afr";
     case "OC":
@@ -29,6 +29,6 @@ export function regionOf(continent: string | undefined, longitude: number | unde
     case "AN":
       return "sam";
     default:
-      return east(NORTH_AMERICA_SPLIT, true) ? "enam" : "wnam";
+      return isEastOf(NORTH_AMERICA_SPLIT, true) ? "enam" : "wnam";
   }
 }

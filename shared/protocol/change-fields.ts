@@ -1,8 +1,8 @@
-/** How messages and rows have a change of a rule (`change.ts`). */
+/** The schemas of a temporary rule change (`change.ts`) in messages and rows. */
 import * as v from "valibot";
 import { count, hex, length, positive, time } from "./fields.ts";
 
-export const termsSchema = v.object({
+export const changeTermsSchema = v.object({
   id: positive,
   until: time,
   limit: v.optional(count),
@@ -10,7 +10,7 @@ export const termsSchema = v.object({
 });
 
 export const changeSchema = v.object({
-  ...termsSchema.entries,
+  ...changeTermsSchema.entries,
   ruleVersion: hex(16),
   keptUntil: time,
   mode: v.optional(v.picklist(["shadow", "off"])),

@@ -1,58 +1,66 @@
 /**
- * A rule that somebody changed for a time. The rule keeps its version, so it keeps its owners and its counts.
+ * A temporary change of a rule. The rule keeps its version, and therefore its owners and its counters.
  *
- *    a call of the API ──▶ every hub, which stores it ──FeedFrame──▶ isolates ──Ask──▶ owners
+ *     API call ──▶ every hub, which stores it ──FeedFrame──▶ isolates ──LeaseRequest──▶ owners
  *
- * Everybody keeps the change with the highest `id`, so one that comes late or twice does no harm. Everybody ends it by their own clock,
- * so nothing has to be awake then. To end it early is another change, whose time is over already.
+ * Every component keeps the change with the highest `id`, so late or duplicate delivery is harmless. Every
+ * component expires the change by its own clock, so nothing has to be running at that time. To end a change
+ * early, send a newer change that has already expired.
  */
 import { after, type DurationMs, type EpochMs, epochMs, later, NEVER } from "../time.ts";
 
-/** The part of a change that owners go by. */
-export interface Terms {
-  /** When the change was made, in ms, and three more digits that set apart two of one moment. */
+/** The fields of a change that owners apply. */
+export interface ChangeTerms {
+  /**
+   * When the change was made, as Unix time in milliseconds, followed by three digits that distinguish
+   * simultaneous changes.
+   */
   readonly id: number;
-  /** NEVER for a change that only ends the one before. */
+  /** When the change ends. NEVER for a change that only cancels the previous one. */
   readonly until: EpochMs;
   readonly limit?: number | undefined;
   readonly blockForMs?: DurationMs | undefined;
 }
 
-export interface RuleChange extends Terms {
+export interface RuleChange extends ChangeTerms {
   readonly ruleVersion: string;
-  /** The last end of this change and of those that it replaced. Until then somebody may still go by one of them, and has to be told. */
+  /**
+   * The latest end of this change and of those that it replaced. The change is retained until then, because a
+   * component may still apply one of them and needs the update.
+   */
   readonly keptUntil: EpochMs;
   readonly mode?: "shadow" | "off" | undefined;
 }
 
 const IDS_PER_MS = 1_000;
 
-export const madeAt = ({ id }: Terms): EpochMs => epochMs(Math.floor(id / IDS_PER_MS));
+export const getChangeTime = ({ id }: ChangeTerms): EpochMs => epochMs(Math.floor(id / IDS_PER_MS));
 
 /**
- * The times of a change that follows these. It is newer than they are, whatever the clock says.
- * @param lastsMs 0 to end them
+ * Returns the ID and the times of a change that supersedes the `known` ones. Its ID is higher than theirs,
+ * whatever the clock says.
+ * @param ttlMs how long the change lasts; 0 to cancel the known changes
  * @param jitter in [0, 1)
  */
-export function following(
+export function stampNextChange(
   known: readonly RuleChange[],
-  lastsMs: DurationMs,
+  ttlMs: DurationMs,
   now: EpochMs,
   jitter: number,
 ): Pick<RuleChange, "id" | "until" | "keptUntil"> {
-  const at = Math.max(now, ...known.map((one) => madeAt(one) + 1));
-  const until = lastsMs > 0 ? after(now, lastsMs) : NEVER;
-  const keptUntil = known.reduce((last, one) => later(last, one.keptUntil), until);
+  const at = Math.max(now, ...known.map((change) => getChangeTime(change) + 1));
+  const until = ttlMs > 0 ? after(now, ttlMs) : NEVER;
+  const keptUntil = known.reduce((last, change) => later(last, change.keptUntil), until);
   return { id: at * IDS_PER_MS + Math.floor(jitter * IDS_PER_MS), until, keptUntil };
 }
 
-/** The newest change of each rule, kept for as long as any of that rule's. */
-export function newest<Change extends RuleChange>(changes: readonly Change[]): readonly Change[] {
+/** Returns the newest change of each rule, with the latest `keptUntil` of all that rule's changes. */
+export function keepNewestChanges<Change extends RuleChange>(changes: readonly Change[]): readonly Change[] {
   const byRule = new Map<string, Change>();
-  for (const one of changes) {
-    const known = byRule.get(one.ruleVersion) ?? one;
-    const keptUntil = later(known.keptUntil, one.keptUntil);
-    byRule.set(one.ruleVersion, { ...(one.id > known.id ? one : known), keptUntil });
+  for (const change of changes) {
+    const known = byRule.get(change.ruleVersion) ?? change;
+    const keptUntil = later(known.keptUntil, change.keptUntil);
+    byRule.set(change.ruleVersion, { ...(change.id > known.id ? change : known), keptUntil });
   }
   return [...byRule.values()];
 }

@@ -1,14 +1,17 @@
 /**
- * Messages and rows as bytes: msgpack of `[schema, value]`, the one thing that no schema changes. Fields go by name, and
- * a reader leaves out what it does not know. A reader that meets a number it does not know, or a frame that is no
- * message, says so instead of guessing. `schema.ts` lists the numbers.
+ * Encodes messages and rows as MessagePack of `[schema, value]`. This envelope is the same in every schema.
+ * Fields are stored by name, and a reader ignores those that it does not know. For an unknown schema number
+ * or a malformed frame, a reader returns an error instead of guessing. `schema.ts` lists the schema numbers.
  */
 import { Packr } from "msgpackr/pack";
 import * as v from "valibot";
 import { assert } from "../assert.ts";
 import { SCHEMA, SCHEMA_MIN } from "./schema.ts";
 
-/** What was read, and the schema it was written in; 0 when the bytes do not even say that. */
+/**
+ * The decoded value or an error, with the schema number of the frame. The number is 0 if even the envelope is
+ * unreadable.
+ */
 export type Decoded<T> =
   | { readonly ok: true; readonly schema: number; readonly value: T }
   | { readonly ok: false; readonly schema: number; readonly error: "unknown-schema" | "malformed" };
@@ -21,17 +24,21 @@ const OPTIONS = { useRecords: false, skipValues: [undefined], encodeUndefinedAsN
 const packr = new Packr(OPTIONS);
 
 /**
- * Writes what is not of the conversation between isolates, owners and hubs: rows, commands and reports.
+ * Encodes a row, a command or a report. The lease protocol between isolates, owners and hubs has its own
+ * schema number.
  * @param schema from SCHEMA_MIN to SCHEMA
- * @param rest what follows the value; readers of any schema find it there
+ * @param rest items that follow the value, where readers of any schema can find them
  */
 export function encode(value: unknown, schema: number = SCHEMA, ...rest: readonly unknown[]): Uint8Array {
   assert(schema >= SCHEMA_MIN && schema <= SCHEMA, `this code writes no schema ${schema}`);
-  return seal(schema, value, ...rest);
+  return encodeEnvelope(schema, value, ...rest);
 }
 
-/** The envelope that every schema has. The bytes have a buffer of their own, as storage would keep all of a shared one. */
-export const seal = (schema: number, value: unknown, ...rest: readonly unknown[]): Uint8Array =>
+/**
+ * Encodes the envelope that all schemas share. The bytes are copied into their own buffer, because storage
+ * would persist the whole of a shared buffer.
+ */
+export const encodeEnvelope = (schema: number, value: unknown, ...rest: readonly unknown[]): Uint8Array =>
   new Uint8Array(packr.pack([schema, value, ...rest]));
 
 interface Envelope {
@@ -40,11 +47,14 @@ interface Envelope {
   readonly rest: readonly unknown[];
 }
 
-/** What holds in every schema. `undefined` when the bytes are none of ours. Never throws, whatever it is given. */
-export function openEnvelope(bytes: unknown): Envelope | undefined {
+/**
+ * Decodes the envelope that all schemas share. Returns `undefined` if the input is not such an envelope.
+ * Never throws.
+ */
+export function decodeEnvelope(bytes: unknown): Envelope | undefined {
   if (!(bytes instanceof Uint8Array)) return undefined;
   try {
-    // msgpackr adds a property to the array that it reads, so it gets a view of its own.
+    // msgpackr adds a property to the array that it reads, so it gets a separate view.
     const frame: unknown = packr.unpack(bytes.subarray());
     if (!Array.isArray(frame)) return undefined;
     const [schema, value, ...rest] = frame as readonly unknown[];
@@ -55,9 +65,9 @@ export function openEnvelope(bytes: unknown): Envelope | undefined {
 }
 
 /**
- * Reads a frame: its schema number, and the value if `shape` describes it. Never throws.
- * @param oldest the oldest schema that is read
- * @param newest and the newest
+ * Decodes a frame, and validates its value against `shape`. Never throws.
+ * @param oldest the oldest schema number to accept
+ * @param newest the newest schema number to accept
  */
 export function decode<S extends v.GenericSchema>(
   shape: S,
@@ -65,7 +75,7 @@ export function decode<S extends v.GenericSchema>(
   oldest: number = SCHEMA_MIN,
   newest: number = SCHEMA,
 ): Decoded<v.InferOutput<S>> {
-  const envelope = openEnvelope(bytes);
+  const envelope = decodeEnvelope(bytes);
   if (envelope === undefined) return { ok: false, schema: 0, error: "malformed" };
   const { schema, value } = envelope;
   if (schema < oldest || schema > newest) return { ok: false, schema, error: "unknown-schema" };

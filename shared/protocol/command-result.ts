@@ -1,64 +1,88 @@
 /**
- * What people are shown of an account. It is an interface of its own, not made of its schema: the package's API answers with it,
- * and declarations of the package need no types of valibot.
+ * The status of an account, as commands return it. The interface is written out instead of inferred from its
+ * schema, because the package's API returns it and the package's type declarations must not depend on
+ * valibot.
  */
 import type { EpochMs } from "../time.ts";
 
-/** What became of a turn. `none`: nobody waits for it, or it was settled before, or its time was over. */
-export interface TurnResult {
+/**
+ * The state of a queue slot. `none` means that the ticket is not queued, was already settled, or has expired.
+ */
+export interface QueueSlotResult {
   readonly state: "held" | "waits" | "settled" | "none";
-  /** When there may be room; left out for what never fits. */
+  /** When quota may be available. Omitted if the cost can never fit. */
   readonly retryAt?: EpochMs;
 }
 
-/** The account as people are shown it. */
+/** The status of a client's account. */
 export interface CommandResult {
   /** The rule's name. */
   readonly rule: string;
-  /** The readable key where it was told, else its hash. */
+  /** The readable key if the owner knows it, otherwise its hash. */
   readonly key: string;
   /** The plan of the client's latest request, if the rule's plans share one counter. */
   readonly plan?: string;
-  /** 0 for a key that no account is kept of. */
+  /** Increases each time the owner loads the account. 0 if the key has no account. */
   readonly epoch: number;
   readonly window: number;
-  /** Cost that weighs against the limit now. */
+  /** The cost that currently counts against the limit. */
   readonly count: number;
-  /** Besides `count`, what isolates held ahead after their last Asks: they may have used it since, or hand it back. */
+  /**
+   * Quota leased to isolates as of their last reports, in addition to `count`. They may have used it since,
+   * or may return it.
+   */
   readonly lent?: number;
-  /** Cost that a strict rule keeps back for sources that have not reported in this window. */
+  /**
+   * Always 0 from current owners. Older releases reported the quota that a strict rule reserved for isolates
+   * that had not reported in this window.
+   */
   readonly reserved?: number;
-  /** Whether the owner has so much to do that it lends more at a time. Owners of older releases say none of the three. */
+  /**
+   * Whether the owner is under high load and grants larger leases. Owners of older releases omit `lent`,
+   * `reserved` and `busy`.
+   */
   readonly busy?: boolean;
-  /** The key's limit: the override's if it has one. */
+  /** The key's limit, or its override if it has one. */
   readonly limit: number;
-  /** Only in a message, as a policy has it. Who reads it gets a `limit` of 0. */
+  /** Marks a limit of 0 on the wire, as in a policy. The decoded result has a `limit` of 0 instead. */
   readonly none?: boolean;
-  /** Cost that fits now: of a token bucket it may be more than `limit`. Only of a `refund`, and if a cost was asked about, as `retryAt`. */
+  /**
+   * The remaining quota. For a token bucket it may exceed `limit`. Like `retryAt`, it is only set for a
+   * `refund`, or if the command specifies a cost.
+   */
   readonly remaining?: number;
   /**
-   * Null if a request of that cost would be admitted now, else when it would be told to come back. Owners of older releases
-   * say neither of the two.
+   * Null if a request of that cost would be allowed now, otherwise the time at which it could be retried.
+   * Owners of older releases omit `remaining` and `retryAt`.
    */
   readonly retryAt?: EpochMs | null;
-  /** When quota comes back. */
+  /** When the quota resets. */
   readonly resetAt: EpochMs;
-  /** Whether sources that know it have no credit of their own for the key. */
+  /**
+   * Whether the owner counts the key: it has announced a claim, the key has an override, or an isolate has
+   * reported usage.
+   */
   readonly claimed: boolean;
-  /** The data centre that asked first; empty if none did. */
+  /** The POP that contacted the owner first. Empty if none has. */
   readonly claimedBy: string;
-  /** How many sources it knows. */
+  /** The number of isolates for which the owner has a lease record. */
   readonly sources: number;
-  /** The end of a block, of a penalty, or of being full. */
+  /**
+   * When the manual block, the automatic ban or the time over the limit ends. Null if the key is not blocked.
+   */
   readonly blockedUntil: EpochMs | null;
   readonly override: { readonly limit: number; readonly until: EpochMs } | null;
   /**
-   * Of a command that takes something back, whether there was anything: a block, a penalty or a used-up limit; for a `reset` also a
-   * count, and for an override that one. Owners of older releases do not say it, nor the next.
+   * For a command that undoes something: whether there was anything to undo. That is a block, an automatic
+   * ban or a used-up quota; for `reset` also a counter above 0; and for removing an override, the override.
+   * Owners of older releases omit `found` and `everywhereBy`.
    */
   readonly found?: boolean;
-  /** Of `reset` and `unblock`: from then on every isolate that listens lets the key in. It is past, unless a hub was not reached in time. */
+  /**
+   * For `reset` and `unblock`: the time from which every isolate that is connected to a hub allows the key
+   * again. It is in the past, unless a hub was not reached in time.
+   */
   readonly everywhereBy?: EpochMs;
-  /** Of what is said about a turn. */
-  readonly turn?: TurnResult;
+  /** For `acquire` and `settle`: the state of the queue slot. */
+  readonly turn?: QueueSlotResult;
 }

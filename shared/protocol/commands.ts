@@ -1,28 +1,31 @@
 /**
- * Commands: what people may tell an owner by hand, and what they are answered. A command may be repeated: done twice, it leaves
- * the account as it was after the first time, unless somebody was counted in between.
+ * The commands that an owner accepts, and their replies. Every command except `refund` is idempotent: a
+ * repeat leaves the account as the first execution did, unless requests were counted in between.
  */
 import * as v from "valibot";
 import { type DurationMs, durationMs } from "../time.ts";
-import { refusalSchema } from "./asks.ts";
-import { termsSchema } from "./change-fields.ts";
+import { changeTermsSchema } from "./change-fields.ts";
 import { type Decoded, decode, encode } from "./codec.ts";
 import type { CommandResult } from "./command-result.ts";
 import { count, flag, hex, length, positive, time } from "./fields.ts";
+import { refusalSchema } from "./lease-codec.ts";
 import { policySchema } from "./policy.ts";
 
 export type { CommandResult } from "./command-result.ts";
 
 /**
- * How long a call by hand (a command to an owner, a look at a hub's claims) waits: longer than an object takes that
- * starts far away, shorter than a person gives up after.
+ * The timeout of a manual call, such as a command to an owner or a query for a hub's claims. It is longer
+ * than the cold start of a distant Durable Object, and shorter than a person is willing to wait.
  */
-export const COMMAND_MAX: DurationMs = durationMs(5_000);
+export const COMMAND_TIMEOUT: DurationMs = durationMs(5_000);
 
 /**
- * Another limit for one client, until it ends or is taken back. Spending stays. `none` is as in a policy. With `byCode` a site's code gave
- * it, and it never replaces a manual override. Workers up to `a346ff38` set such a number by a command, and expect it to be announced.
- * Later ones send it with each Ask, and it is then `unannounced`.
+ * A different limit for one client, until it expires or is removed. The client's usage is kept. `none` marks
+ * a limit of 0, as in a policy.
+ *
+ * `byCode` marks a limit from the Worker's code, which never replaces a manual override. Workers up to
+ * `a346ff38` set such a limit with a command, and expect it to be announced. Later releases send it with each
+ * lease request, and it is then marked `unannounced`.
  */
 export const overrideSchema = v.object({
   limit: positive,
@@ -34,51 +37,74 @@ export const overrideSchema = v.object({
 export type Override = Readonly<v.InferOutput<typeof overrideSchema>>;
 
 const actionSchema = v.union([
-  /** Tells, and changes nothing. With a cost it tells as well what became of a request of so much. */
+  /**
+   * Returns the status and changes nothing. With a cost, it also returns the decision that a request of that
+   * cost would get.
+   */
   v.object({ kind: v.literal("peek"), cost: v.optional(positive) }),
   v.object({
-    /** A new count: nothing that was granted or told before weighs any more, no block stands. */
+    /** Resets the counter: earlier grants and reported usage no longer count, and any block is lifted. */
     kind: v.literal("reset"),
-    /** Its override and its readable key go, too. Nothing is kept of it but the hash, for as long as late messages may come. */
+    /**
+     * Also removes the override and the readable key. Only the hash is retained, for as long as late messages
+     * may arrive.
+     */
     forget: v.optional(v.literal(true)),
   }),
-  /** Lets the key in again, whatever kept it out: as `reset`, at once, without asking isolates first what they have spent. */
+  /**
+   * Allows the key again, whatever blocked it. Works like `reset`, but immediately, without first collecting
+   * usage from the isolates.
+   */
   v.object({ kind: v.literal("unblock") }),
-  /** So much less was used than was charged: never less than nothing. Done twice, it gives back twice. */
+  /** Subtracts this cost from the usage, but not below 0. Not idempotent: a repeat refunds the cost again. */
   v.object({ kind: v.literal("refund"), cost: positive }),
-  /** Bars the key until then, whatever its count. It replaces a penalty or block that stands, also by a shorter one. */
+  /**
+   * Bans the key until this time, whatever its counter. Replaces a current ban or block, even a longer one.
+   */
   v.object({ kind: v.literal("block"), until: time }),
-  /** Another limit for this key until then. A token bucket's burst changes in proportion. */
+  /** Overrides the key's limit until `until`. A token bucket's burst changes in proportion. */
   v.object({ kind: v.literal("override"), ...overrideSchema.entries }),
-  /** The rule's limit again. */
+  /** Removes the override, so that the rule's limit applies again. */
   v.object({ kind: v.literal("override"), limit: v.null(), byCode: flag }),
   v.object({
-    /** Somebody asks for a turn, or comes again for it. What he is given is held until it is settled, or for `holdMs`. */
+    /**
+     * Requests a queue slot, or polls for it. A granted slot is reserved until it is settled, or for
+     * `holdMs`.
+     */
     kind: v.literal("acquire"),
-    /** 16 hex digits of his own. */
+    /** 16 hex digits, chosen by the caller. */
     ticket: hex(16),
     cost: positive,
-    /** Since he first asked. */
+    /** The time since the caller's first attempt. */
     waitedMs: length,
-    /** So long he stands there now; 0: he does not wait. */
+    /** How long the caller waits in this call. 0 means that it does not wait. */
     waitMs: length,
     holdMs: length,
-    /** There is no place for a new ticket while so many wait. Owners of the release before do not know that. */
+    /**
+     * The maximum queue length: a new ticket is refused while this many callers wait. Owners of the previous
+     * release ignore it.
+     */
     places: v.optional(positive),
-    /** When a request came, by its isolate's clock. It only orders the line: clocks differ by less than the ways of two calls do. */
+    /**
+     * When the request arrived, by its isolate's clock. It is only used to order the queue: clocks differ by
+     * less than the latencies of two calls do.
+     */
     cameAt: v.optional(time),
   }),
-  /** What became of a turn: so much is charged; left out, what it held. */
+  /** Settles a queue slot and charges `cost`, which defaults to the reserved cost. */
   v.object({ kind: v.literal("settle"), ticket: hex(16), cost: v.optional(count) }),
 ]);
 export type CommandAction = Readonly<v.InferOutput<typeof actionSchema>>;
-export type ActionOf<Kind extends CommandAction["kind"]> = Extract<CommandAction, { readonly kind: Kind }>;
+export type ActionByKind<Kind extends CommandAction["kind"]> = Extract<
+  CommandAction,
+  { readonly kind: Kind }
+>;
 
 const commandSchema = v.object({
-  /** Opens the account if there is none. */
+  /** The policy from which the account is created if there is none. */
   rule: policySchema,
-  change: v.optional(termsSchema),
-  /** As in an Ask. */
+  change: v.optional(changeTermsSchema),
+  /** The same as in a lease request. */
   codeLimit: v.optional(v.nullable(count)),
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
@@ -125,14 +151,14 @@ const resultSchema = v.pipe(
   }),
 );
 
-/** Why a command was not carried out. */
+/** Why a command was refused. */
 const reasonSchema = v.picklist(["until-passed", "until-too-far", "limit-too-large"]);
-export type Refusal = v.InferOutput<typeof reasonSchema>;
+export type CommandRefusal = v.InferOutput<typeof reasonSchema>;
 
 const replySchema = v.union([
   v.object({ result: resultSchema }),
   v.object({ error: reasonSchema }),
-  /** It could not be read. */
+  /** The command could not be decoded. */
   refusalSchema,
 ]);
 export type CommandReply = Readonly<v.InferOutput<typeof replySchema>>;

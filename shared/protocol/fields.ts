@@ -1,21 +1,25 @@
-/** The fields that messages and rows have in common, as they are read: above all numbers that can be counted with. */
+/** The field schemas that messages and rows share. Most of them check for safe, non-negative integers. */
 import * as v from "valibot";
 import type { DurationMs, EpochMs } from "../time.ts";
 
-export const isCount = (said: unknown): said is number => Number.isSafeInteger(said) && (said as number) >= 0;
-export const isPositive = (said: unknown): said is number => isCount(said) && said > 0;
+export const isCount = (value: unknown): value is number =>
+  Number.isSafeInteger(value) && (value as number) >= 0;
+export const isPositive = (value: unknown): value is number => isCount(value) && value > 0;
 
-// Each is one check: an owner reads thirty of them with each Ask, and a pipe of several takes as much longer.
+// Each schema is a single check. An owner validates thirty of them per lease request, and a pipe of several
+// checks would take several times as long.
 export const count = v.custom<number>(isCount);
 export const positive = v.custom<number>(isPositive);
 export const time = v.custom<EpochMs>(isCount);
 export const length = v.custom<DurationMs>(isCount);
 export const hex = (digits: number) =>
-  v.custom<string>((said) => typeof said === "string" && said.length === digits && /^[\da-f]*$/i.test(said));
-/** Left out for false. */
+  v.custom<string>(
+    (value) => typeof value === "string" && value.length === digits && /^[\da-f]*$/i.test(value),
+  );
+/** A boolean that is omitted when false. */
 export const flag = v.optional(v.boolean());
 
-/** A list that its readers leave as it is. */
+/** A read-only array. */
 export const list = <S extends v.GenericSchema>(
   item: S,
 ): v.GenericSchema<readonly v.InferInput<S>[], readonly v.InferOutput<S>[]> => v.array(item);

@@ -1,11 +1,12 @@
 /**
- * A limit is a value that each request brings along. It is not part of a counter's identity, so requests with different limits
- * can share one counter, and each is judged by its own limit. The first of these that exists is the limit in force:
+ * Each request carries its limit as a value. The limit is not part of a counter's identity, so requests with
+ * different limits can share one counter, and each is evaluated against its own limit. The first of these
+ * that exists is the limit in force:
  *
- *    1. a manual override of the client
- *    2. a number that the Worker's code returned for this request
- *    3. a temporary change of the rule or plan
- *    4. the limit of the plan, or else of the rule
+ *     1. a manual override of the client
+ *     2. a number that the Worker's code returned for this request
+ *     3. a temporary change of the rule or plan
+ *     4. the limit of the plan, or else of the rule
  *
  * `resolveLimit` is the only place that knows this order. Isolates, owners and the API all call it.
  */
@@ -18,20 +19,20 @@ export const limitValueSchema = v.object({ limit: count, capacity: count });
 export type LimitValue = Readonly<v.InferOutput<typeof limitValueSchema>>;
 
 /** True if `a` allows no more than `b`. A client that is over `b` is then over `a`, and a lease under `a` is valid under `b`. */
-export const isWithin = (a: LimitValue, b: LimitValue): boolean =>
+export const isWithinLimit = (a: LimitValue, b: LimitValue): boolean =>
   a.limit <= b.limit && a.capacity <= b.capacity;
 
 export const maxLimit = (a: LimitValue, b: LimitValue): LimitValue =>
-  isWithin(a, b) ? b : { limit: Math.max(a.limit, b.limit), capacity: Math.max(a.capacity, b.capacity) };
+  isWithinLimit(a, b) ? b : { limit: Math.max(a.limit, b.limit), capacity: Math.max(a.capacity, b.capacity) };
 
 /**
- * What a request says about its limit: a number from code, `rule` for the limit of its rule or plan, or `unknown` if the code
- * failed or was not involved. With `unknown`, the client keeps the number that it had last.
+ * The limit that a request states: a number from code, `rule` for the limit of its rule or plan, or `unknown`
+ * if the code failed or was not involved. With `unknown`, the client keeps its last limit from code.
  */
 export type RequestLimit = number | "rule" | "unknown";
 
 /** A rule or a policy. */
-interface Limited {
+interface LimitFields {
   readonly limit: number;
   readonly burst?: number | undefined;
   readonly burstRatio?: number | undefined;
@@ -45,7 +46,7 @@ export interface LimitSources {
 }
 
 /** Returns the rule with the limit that is in force, or the rule itself if no source has a limit. */
-export function resolveLimit<Rule extends Limited>(
+export function resolveLimit<Rule extends LimitFields>(
   rule: Rule,
   windowMs: number,
   { override, fromCode, change }: LimitSources,
@@ -59,13 +60,13 @@ export function resolveLimit<Rule extends Limited>(
  * so 0 becomes 1 with `none`.
  * @param windowMs caps the burst at what an owner can count exactly
  */
-export function withLimit<Rule extends Limited>(
+export function withLimit<Rule extends LimitFields>(
   rule: Rule,
-  wanted: number,
+  requested: number,
   windowMs = 1,
 ): Rule & { readonly none: boolean } {
-  const limit = Math.max(1, wanted);
-  const limited = { ...rule, limit, none: wanted === 0 };
+  const limit = Math.max(1, requested);
+  const limited = { ...rule, limit, none: requested === 0 };
   if (rule.burst === undefined) return limited;
   const scaled = rule.burst === 0 ? limit : Math.round((rule.burstRatio ?? rule.burst / rule.limit) * limit);
   const burstMax = Math.max(limit, Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs));

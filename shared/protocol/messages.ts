@@ -1,55 +1,65 @@
 /**
- * What isolates, the owner of a client and hubs tell each other. To read the core, go on with `isolate/request.ts`, where a
- * request comes in, and `owner/account.ts`, where an Ask does.
+ * The messages between isolates, a client's owner and hubs. To read the core, continue with
+ * `isolate/request-decider.ts`, which handles an incoming request, and `owner/account.ts`, which handles a lease
+ * request.
  *
- *    isolate ── Ask ──▶ owner          isolate ◀── Answer ── owner ── News ──▶ hubs ── FeedFrame ──▶ all isolates
+ *     isolate ── LeaseRequest ──▶ owner ── Announcement ──▶ hubs ── FeedFrame ──▶ all isolates
+ *     isolate ◀── LeaseReply ──── owner
  *
- * A client is one key under one rule, and has one owner. A hub is a region's object that passes News on to isolates.
+ * A client is one key under one rule, and has one owner. A hub is a region's Durable Object, which forwards
+ * announcements to isolates.
  *
- * `spent`, `confirmed` and `credit` are totals since the isolate came to know the client, so a message may be lost,
- * repeated or overtaken. Messages say how long ago or for how long, never when, so no two clocks need to agree.
+ * `spent`, `confirmed` and `credit` are running totals since the isolate began to track the client, so a
+ * message may be lost, duplicated or reordered. Messages carry durations instead of timestamps, so clocks
+ * need not agree.
  *
- * To add a field, add it to its schema here. Make it optional: the release before leaves it out, and does not read it.
+ * To add a field, add it to its schema here. Make it optional, because the previous release neither sends nor
+ * reads it.
  */
 
 import * as v from "valibot";
 import { type DurationMs, durationMs } from "../time.ts";
-import { changeSchema, termsSchema } from "./change-fields.ts";
+import { changeSchema, changeTermsSchema } from "./change-fields.ts";
 import { count, flag, hex, isCount, isPositive, length, list, positive } from "./fields.ts";
 import { limitValueSchema } from "./limit.ts";
 import { policySchema } from "./policy.ts";
 
 /**
- * How long an owner waits for what other isolates hold. They answer within 350 ms from the far side of the world; one
- * that has ended never does, and its client must not wait for it again and again.
+ * How long an owner waits for isolates to return revoked leases. They respond within 350 ms even from the
+ * other side of the world. An evicted isolate never responds, and the client must not wait for it repeatedly.
  */
-export const RECALL_MAX: DurationMs = durationMs(600);
-
-/** A request that fits so soon waits for that. What an owner knows is about so old, so a denial that close to the end would often be wrong. */
-export const SOON: DurationMs = durationMs(150);
+export const REVOKE_TIMEOUT: DurationMs = durationMs(600);
 
 /**
- * How long a grant for an Ask with `once` may be used. A slower answer costs a second Ask. One window later, a request that needs the
- * same room waits for about this long, as the owner does not know when the grant was used.
+ * A request that fits within this time waits instead of being rejected. The owner's data is about this old,
+ * so a rejection this close to the reset would often be wrong.
  */
-export const ONCE_LIFE: DurationMs = durationMs(600);
+export const SHORT_WAIT_MAX: DurationMs = durationMs(150);
 
-/** Cost that was admitted at one moment. */
-export interface SpentAgo {
+/**
+ * How long the grant for a lease request with `once` may be used. A slower reply costs a second lease
+ * request. One window later, a request that needs the same quota waits for about this long, because the owner
+ * does not know when the grant was used.
+ */
+export const ONCE_GRANT_TTL: DurationMs = durationMs(600);
+
+/** Cost that was allowed at one moment, `agoMs` ago. */
+export interface RecentUsage {
   readonly agoMs: DurationMs;
   readonly cost: number;
 }
 
 /**
- * Written as one row of numbers, how long ago and cost in turn. An Ask has dozens of them, and an owner reads all: a schema for
- * each would take longer than the rest of its work.
+ * Encoded as a flat array of numbers that alternates between age and cost. A lease request has dozens of
+ * entries and the owner reads them all. A schema per entry would take longer than the rest of the owner's
+ * work.
  */
 const recent = v.pipe(
   v.custom<readonly unknown[]>(Array.isArray),
-  v.rawTransform(({ dataset: { value: said }, addIssue, NEVER }): readonly SpentAgo[] => {
-    const spent: SpentAgo[] = [];
-    for (let place = 0; place < said.length; place += 2) {
-      const [agoMs, cost] = [said[place], said[place + 1]];
+  v.rawTransform(({ dataset: { value: numbers }, addIssue, NEVER }): readonly RecentUsage[] => {
+    const spent: RecentUsage[] = [];
+    for (let index = 0; index < numbers.length; index += 2) {
+      const [agoMs, cost] = [numbers[index], numbers[index + 1]];
       if (!isCount(agoMs) || !isPositive(cost)) {
         addIssue();
         return NEVER;
@@ -60,177 +70,227 @@ const recent = v.pipe(
   }),
 );
 
-const askSchema = v.object({
-  /** The isolate's id, a dot, and a number that is new whenever it forgot the client in between. */
+const leaseRequestSchema = v.object({
+  /**
+   * The isolate's ID, a dot, and a number that changes whenever the isolate has forgotten the client and
+   * tracks it again.
+   */
   source: v.pipe(v.string(), v.minLength(1)),
-  /** The data centre, an IATA code. */
+  /** The POP, as an IATA code. */
   pop: v.string(),
   rule: policySchema,
-  /** The newest change of the rule that the isolate has heard of. */
-  change: v.optional(termsSchema),
+  /** The newest temporary rule change that the isolate has received. */
+  change: v.optional(changeTermsSchema),
   /**
-   * The number that the Worker's code gave as the limit, which `rule` has as well. With `null` the code gave none. If the field is
-   * missing, the client keeps the number that it had last.
+   * The limit that the Worker's code returned, which `rule` contains as well. `null` means that the code
+   * returned none. If the field is missing, the client keeps its last limit from code.
    */
   codeLimit: v.optional(v.nullable(count)),
   /**
-   * No recent request is behind this Ask, so the limit that it states may be outdated or a default. The owner keeps the limit of the
-   * client's latest request. Otherwise a mere report could lift a penalty, or replace the client's number.
+   * No recent request is behind this message, so the limit that it states may be outdated or a default. The
+   * owner keeps the limit of the client's latest request. Otherwise a mere usage report could lift an
+   * automatic ban, or replace the client's limit from code.
    */
   keepsLimit: flag,
   key: hex(32),
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),
-  /** Increases with every new content. A repetition differs in its times alone. */
+  /**
+   * Increases whenever the content changes. A retry has the same number, and differs only in its durations.
+   */
   seq: count,
-  /** The highest epoch of the owner that this isolate has heard of for the client, 0 for none. */
+  /** The highest owner epoch that this isolate has seen for the client, or 0. */
   epochSeen: count,
-  /** Cost that the isolate has admitted. */
+  /** The total cost that the isolate has allowed. */
   spent: count,
-  /** The part of `spent` that an answer has confirmed. */
+  /** The part of `spent` that a reply has acknowledged. */
   confirmed: count,
   /**
-   * When the last of `spent` was admitted, newest first: all of the last window, and of a bucket what the owner has yet to
-   * hear of. The owner takes from it what is new to it.
+   * The times of the latest usage in `spent`, newest first. It covers the last window, and for a token bucket
+   * the usage that the owner has not received yet. The owner reads only the part that is new to it.
    */
   recent,
-  /** Cost set aside for requests that have credit here and are not decided yet, as when another rule has yet to. */
+  /**
+   * Cost that is reserved for requests that have quota here but are not decided yet, for example because
+   * another rule is pending.
+   */
   kept: count,
-  /** The part of `kept` that comes back if another rule denies its request, or its answer does not count. Left out for 0. */
+  /**
+   * The part of `kept` that is released if another rule rejects its request, or if its response does not
+   * count. Omitted for 0.
+   */
   keptOpen: v.optional(count),
-  /** `spent` will not go beyond this before the answer is here. `credit − spent − kept` is unused. */
+  /**
+   * The total that `spent` will not exceed before the reply arrives. The unused lease is
+   * `credit − spent − kept`.
+   */
   credit: count,
-  /** Costs of the requests that wait, oldest first. */
+  /** The costs of the waiting requests, oldest first. */
   want: list(positive),
-  /** The places in `want` of requests that another rule may yet deny. Left out for none. */
+  /** The indexes in `want` of the requests that another rule may still reject. Omitted if there are none. */
   wantOpen: v.optional(list(count)),
-  /** Whether it wants a loan for requests to come. */
+  /** Whether the isolate wants a lease for future requests. */
   refill: v.boolean(),
   /**
-   * No report may follow. In return the isolate lets the requests in within the answer's `creditMs` or asks again, so the owner can count
-   * its grant as spent by then.
+   * The isolate may send no usage report after this. In return it allows the requests within the reply's
+   * `creditMs` or sends a new lease request, so the owner can count the grant as spent by then.
    */
   once: flag,
-  /** A request has waited as long as it may for credit that is reserved for others: the owner should deny rather than wait for credit that others may return. */
+  /**
+   * A request has waited as long as it may for quota that is reserved for others. The owner should reject it
+   * instead of waiting for that quota to be released.
+   */
   isLast: flag,
-  /** The owner may hold back its answer for so long, to recall credit that `want` needs. */
+  /** How long the owner may delay its reply in order to revoke the leases that `want` needs. */
   patienceMs: length,
 });
-export const asksSchema = list(askSchema);
-/** An isolate says what was spent there, and asks for more credit. */
-export type Ask = Readonly<v.InferOutput<typeof askSchema>>;
+export const leaseRequestsSchema = list(leaseRequestSchema);
+/** An isolate reports its usage and requests more quota. */
+export type LeaseRequest = Readonly<v.InferOutput<typeof leaseRequestSchema>>;
 
-const notice = {
-  /** Rises whenever the owner is loaded anew. */
+const limitStatusFields = {
+  /** Increases each time the owner loads the account. */
   epoch: count,
-  /** Rises with all that the owner says: the newer word replaces the older. */
+  /** Increases with the owner's messages. A newer version replaces an older one. */
   version: count,
-  /** The limit is used up for so long: spent, not merely lent. */
+  /** How long the client is over the limit. This means that the quota is spent, not merely leased. */
   fullMs: v.optional(length),
-  /** Barred for so long, whatever the count. */
+  /** How long the client is banned, whatever its counter. */
   barredMs: v.optional(length),
-  /** Under a rule with `block_for`: this bar is no penalty, as somebody set it by hand. For display only. */
+  /** Under a rule with `block_for`: this ban is manual, not automatic. For display only. */
   ordered: flag,
-  /** For so long nobody admits anything without asking. */
+  /**
+   * How long isolates must contact the owner before they allow a request, instead of using their local
+   * allowance.
+   */
   askFirstMs: v.optional(length),
   /** The limit under which this was decided. `fullMs` says nothing about a request with a higher limit. Older releases omit it. */
   quota: v.optional(limitValueSchema),
-  /** Set if the ban is a penalty. A request with a higher limit lifts it, and so does an enforced rule if it was earned in shadow mode. */
+  /**
+   * Set if the ban is automatic. A request with a higher limit lifts it, and so does an enforced rule if the
+   * ban was imposed in shadow mode.
+   */
   penalty: v.optional(v.object({ limit: count, shadow: flag })),
   /** The limit of the client's override, if it has one. */
   limit: v.optional(positive),
   /** How long a manual override lasts; 0 if `limit` is a number from code. Older releases omit this field: then `askFirstMs` is an upper bound. */
   overrideMs: v.optional(length),
-  /** The newest change of the rule that the owner knew of when it said this. */
+  /** The ID of the newest temporary rule change that the owner knew when it sent this message. */
   changeId: v.optional(positive),
 };
-/** Whether the client is over its limit. */
-export type Notice = Readonly<v.InferOutput<v.ObjectSchema<typeof notice, undefined>>>;
+/** Whether the client is over its limit or banned. Replies and announcements share these fields. */
+export type LimitStatus = Readonly<v.InferOutput<v.ObjectSchema<typeof limitStatusFields, undefined>>>;
 
-/** The usual answer. It carries denials, too: see `retryMs`. */
-const grantedSchema = v.object({
+/** The normal reply. It carries rejections too: see `retryMs`. */
+const grantReplySchema = v.object({
   kind: v.literal("granted"),
-  ...notice,
+  ...limitStatusFields,
   seq: count,
-  /** `spent` may go up to this from now on. It pays for `want` in order, each whole or not at all. */
+  /**
+   * The new total that `spent` may reach. It pays for the requests in `want` in order, each in full or not at
+   * all.
+   */
   credit: count,
-  /** How long that may be used, from when the Ask left. */
+  /** How long `credit` may be used, measured from when the lease request was sent. */
   creditMs: length,
   /**
-   * For each of `want` that it does not pay for, in order: denied, and when it would fit if nobody spends anything more.
-   * 0: others hold what it needs and were asked for it, or another rule may yet deny them, or it fits in a moment. Ask again.
+   * One entry for each request in `want` that is not granted, in order. A positive value is a rejection, and
+   * is the time until the request would fit if there is no further usage.
+   *
+   * 0 tells the isolate to send another lease request: the quota is being revoked from others, or is reserved
+   * for requests that another rule may still reject, or becomes free in a moment.
    */
   retryMs: list(length),
-  /** Nothing was left to lend. After so long there may be something. */
+  /** Set if no quota was available to lease: the time after which there may be some. */
   moreMs: v.optional(length),
-  /** What is left for everyone, and when all of the quota is back if nobody spends anything more. For display only. */
+  /**
+   * The remaining quota across all isolates, and the time until it is fully restored if there is no further
+   * usage. For display only.
+   */
   remaining: count,
   resetMs: length,
-  /** The client's last number from code, in reply to an Ask without `codeLimit`. */
+  /** The client's last limit from code, in reply to a lease request without `codeLimit`. */
   codeLimit: v.optional(count),
-  /** How many isolates the owner knows to have seen the client; only if the policy says `tellSources`. */
+  /** How many isolates the owner knows to have seen the client. Only sent if the policy has `tellSources`. */
   sources: v.optional(count),
-  /** The owner has much to do, and lends more. For display only. */
+  /** The owner is under high load and grants larger leases. For display only. */
   busy: flag,
 });
-/** The owner has taken the Ask into account. */
-export type Granted = Readonly<v.InferOutput<typeof grantedSchema>>;
+/** The reply to a lease request that the owner has processed. */
+export type GrantReply = Readonly<v.InferOutput<typeof grantReplySchema>>;
 
-const passedSchema = v.object({ kind: v.picklist(["replaced", "crowded"]), seq: count });
+const skippedReplySchema = v.object({ kind: v.picklist(["replaced", "crowded"]), seq: count });
 /**
- * `replaced`: a later Ask of the same isolate has come, and that one is answered. `crowded`: too many isolates see the client
- * to list one more.
+ * The reply to a lease request that the owner has skipped. `replaced`: a newer request from the same isolate
+ * has arrived, and gets the reply. `crowded`: the owner already tracks the maximum number of isolates for
+ * this client.
  */
-export type Passed = Readonly<v.InferOutput<typeof passedSchema>>;
+export type SkippedReply = Readonly<v.InferOutput<typeof skippedReplySchema>>;
 
-export type Answer = Granted | Passed;
-export const replySchema = v.object({ answers: list(v.variant("kind", [grantedSchema, passedSchema])) });
+export type LeaseReply = GrantReply | SkippedReply;
+export const replySchema = v.object({
+  answers: list(v.variant("kind", [grantReplySchema, skippedReplySchema])),
+});
 
-const newsItemSchema = v.object({
+const announcementSchema = v.object({
   key: hex(32),
   ruleVersion: hex(16),
   label: v.optional(v.string()),
-  /** The data centre whose Ask came first, for display only. */
+  /** The POP that sent the first lease request. For display only. */
   claimedBy: v.optional(v.string()),
-  ...notice,
-  /** The client is claimed for so long: isolates report at once what they admit silently. */
+  ...limitStatusFields,
+  /**
+   * How long the client is claimed. During that time isolates immediately report what they allow from their
+   * local allowance.
+   */
   claimedMs: length,
   /**
-   * These sources are asked to say what they have spent and to return the rest: a request waits for it, or more than the limit
-   * was spent.
+   * The sources whose leases are revoked. They must report their usage and return the rest, because a request
+   * waits for that quota or the limit was exceeded.
    */
   recall: list(v.string()),
   /**
-   * The limit is used up, but nobody was denied yet. Isolates go on asking: a client that keeps to its limit would otherwise be denied
-   * where this news arrives late.
+   * The quota is used up, but no request has been rejected yet. Isolates keep contacting the owner. Otherwise
+   * a client that stays within its limit would be rejected wherever this announcement arrives late.
    */
   undenied: flag,
-  /** Somebody looks at the client: every isolate says what it has spent. */
+  /** Asks every isolate to report its usage, for example because an operator is inspecting the client. */
   tell: flag,
   sources: v.optional(count),
-  /** Somebody lifted a block by hand, or began the count anew. */
+  /** A command has lifted a block or reset the counter. */
   released: flag,
-  /** A hub claimed the client, which it saw at many isolates. For display only. */
+  /** A hub claimed the client because it saw the client at many isolates. For display only. */
   found: flag,
-  /** Somebody has just barred the client by hand: hubs store that. */
+  /** The client has just been blocked manually. Hubs store such blocks. */
   byHand: flag,
 });
-export const newsSchema = list(newsItemSchema);
-/** What an owner tells all isolates. */
-export type News = Readonly<v.InferOutput<typeof newsItemSchema>>;
+export const announcementsSchema = list(announcementSchema);
+/** An owner's broadcast to all isolates. */
+export type Announcement = Readonly<v.InferOutput<typeof announcementSchema>>;
 
 export const feedSchema = v.object({
-  /** The hub's incarnation; a hub that restarts numbers its feed anew under another one. */
+  /**
+   * Identifies this run of the hub. After a restart the hub has a new ID, and restarts its sequence numbers.
+   */
   feed: v.string(),
-  /** The number before the first news here: a watcher that is not there yet has missed some. */
+  /**
+   * The sequence number before the first announcement in this frame. A subscriber that has not reached it has
+   * missed announcements.
+   */
   after: count,
-  /** The number of the last news here. */
+  /** The sequence number of the last announcement in this frame. */
   upTo: count,
-  news: newsSchema,
-  /** All changes of rules that the hub keeps: in the first frame of a connection, and whenever there is a new one. */
+  news: announcementsSchema,
+  /**
+   * All temporary rule changes that the hub has. Sent in the first frame of a connection, and whenever there
+   * is a new change.
+   */
   changes: v.optional(list(changeSchema)),
-  /** Somebody looks at this region: for how long, and which clients are wanted, as rule version, dot, tag. */
+  /**
+   * Set while an operator watches this region: for how long, and which clients, each as
+   * `<rule version>.<tag>`.
+   */
   watched: v.optional(v.object({ forMs: length, keys: list(v.string()) })),
 });
-/** What a hub tells each isolate that watches it. */
+/** A message from a hub to each subscribed isolate. `news` holds the announcements. */
 export type FeedFrame = Readonly<v.InferOutput<typeof feedSchema>>;

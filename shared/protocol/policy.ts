@@ -1,4 +1,6 @@
-/** What an owner must know of a rule. It travels in every Ask, so that an owner needs no configuration. */
+/**
+ * The part of a rule that an owner needs. Every lease request carries it, so an owner needs no configuration.
+ */
 import * as v from "valibot";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import { ALGORITHM_NAMES } from "../rules/algorithm-names.ts";
@@ -9,64 +11,97 @@ export type { KeyHash } from "../keys/hash.ts";
 export type { Algorithm } from "../rules/capacity.ts";
 
 const fields = v.object({
-  /** 16 hex digits that name the rule's counters. */
+  /** 16 hex digits that identify the rule's counters. */
   version: hex(16),
   /** The rule's name, for display only. */
   name: v.string(),
   /** The request's plan, if the rule's plans share one counter. */
   plan: v.optional(v.string()),
-  /** The rule rejects nobody. A penalty that is earned under it ends when the rule is enforced. */
+  /**
+   * The rule is in shadow mode and rejects nothing. An automatic ban from this mode ends when the rule is
+   * enforced.
+   */
   shadow: flag,
   algorithm: v.picklist(ALGORITHM_NAMES),
-  /** Cost admitted per window, worldwide. A limit of 0 would have no one to admit: see `none`. */
+  /** The cost allowed per window, worldwide. It is always positive: `none` expresses a limit of 0. */
   limit: positive,
-  /** Nothing is admitted. Owners of the release before do not know that, and go by `limit`, which is 1 then. */
+  /** The limit is 0. Owners of the previous release ignore this flag and apply `limit`, which is then 1. */
   none: flag,
-  /** This key's windows. One of no length would have no end. */
+  /** The length and offset of this key's windows. The length must be positive. */
   grid: v.object({ lengthMs: v.custom<DurationMs>(isPositive), offsetMs: length }),
-  /** Fixed windows of the calendar. `grid` is right for the one in which this was said. */
-  calendar: v.optional(v.object({ unit: v.picklist(CALENDAR_UNITS), timeZone: v.string() })),
-  /** The cost at one isolate from which on the owner hears of the client. */
-  threshold: v.optional(positive),
-  /** Whether answers and announcements say how many sources see the key: sources set their threshold by it. */
-  tellSources: flag,
-  /** The largest share of what is left that may be granted ahead of being asked for; left out, nothing. */
-  lease: v.optional(v.pipe(v.number(), v.gtValue(0), v.maxValue(1))),
-  /** Cost that a source may admit beyond `threshold − 1` before an owner has answered; for figures only. */
-  grace: v.optional(positive),
-  /** What a full token bucket holds; left out, the limit. */
-  burst: v.optional(positive),
-  /** The rule's ratio of burst to limit, if both come from a number from code. They are rounded then, so an override cannot scale them. */
-  burstRatio: v.optional(v.pipe(v.number(), v.finite(), v.gtValue(0))),
   /**
-   * Marks a strict rule in what the first release stored. Nothing else of it is read.
+   * Fixed windows that follow the calendar. `grid` is only correct for the window in which the message was
+   * sent.
    */
+  calendar: v.optional(v.object({ unit: v.picklist(CALENDAR_UNITS), timeZone: v.string() })),
+  /** The cost at one isolate at which the isolate starts to report the client to its owner. */
+  threshold: v.optional(positive),
+  /**
+   * Whether replies and announcements include the number of isolates that see the key. Isolates adapt their
+   * threshold to it.
+   */
+  tellSources: flag,
+  /**
+   * The largest fraction of the remaining quota that may be leased for future requests. If omitted, nothing
+   * is leased.
+   */
+  lease: v.optional(v.pipe(v.number(), v.gtValue(0), v.maxValue(1))),
+  /**
+   * The cost that an isolate may allow beyond `threshold − 1` before the owner has replied. For statistics
+   * only.
+   */
+  grace: v.optional(positive),
+  /** The capacity of a token bucket. Defaults to the limit. */
+  burst: v.optional(positive),
+  /**
+   * The rule's ratio of burst to limit, set if both were derived from a limit from code. They are rounded in
+   * that case, so an override cannot be scaled from them.
+   */
+  burstRatio: v.optional(v.pipe(v.number(), v.finite(), v.gtValue(0))),
+  /** Marks a strict rule in data that the first release stored. Only its presence is read. */
   reserve: v.optional(v.object({ sources: positive, each: positive, claimed: count })),
-  /** What costs more than is left is owed, and counts once there is room for it. */
+  /** Cost above the remaining quota is carried over as debt, and counts once quota is available. */
   carries: v.optional(v.literal(true)),
-  /** Nothing is charged: it counts what requests hold, for a window at most. */
+  /**
+   * A concurrency limit. Nothing is charged: only the slots that requests hold count, for one window at most.
+   */
   atOnce: v.optional(v.literal(true)),
-  /** How long a denied key stays barred; left out, no longer than it is full. */
+  /** How long a rejected key is banned. If omitted, the key is only rejected while it is over the limit. */
   blockForMs: v.optional(length),
-  /** The same for the second time, the third, and so on. Owners of the release before go by `blockForMs` each time. */
+  /**
+   * The ban durations for the second violation, the third, and so on. Owners of the previous release always
+   * use `blockForMs`.
+   */
   blockAgainMs: v.optional(list(length)),
-  /** The share of the limit at which the owner warns. Owners of the release before warn of nothing. */
+  /**
+   * The fraction of the limit at which the owner sends a warning. Owners of the previous release send no
+   * warnings.
+   */
   warnAt: v.optional(v.number()),
-  /** Requests without room wait for turns, so they are denied at once, and wait in no Ask. */
+  /**
+   * Requests over the limit wait in the slot queue. The owner therefore rejects them at once instead of
+   * delaying its reply to the lease request.
+   */
   waits: flag,
 });
 export type RulePolicy = Readonly<v.InferOutput<typeof fields>>;
 
 export const policySchema = v.pipe(fields, v.transform(withKnownZone));
 
-/** On an older platform a zone may have no name yet. Then the grid has to do, which is right for now. */
+/**
+ * An older runtime may not know the time zone. The owner then falls back to `grid`, which is correct for the
+ * current window.
+ */
 function withKnownZone({ calendar, ...policy }: RulePolicy): RulePolicy {
   return calendar === undefined || !isTimeZone(calendar.timeZone) ? policy : { ...policy, calendar };
 }
 
-/** What stands in the place of an isolate's id where a hub asks: it claims what others saw, and admits nothing. */
+/**
+ * Replaces the isolate ID in a lease request from a hub. A hub claims clients that isolates have seen, and
+ * allows no requests itself.
+ */
 export const HUB_SOURCE = "hub";
-export const isolateOf = (source: string): string => source.slice(0, source.lastIndexOf("."));
+export const getIsolateId = (source: string): string => source.slice(0, source.lastIndexOf("."));
 
-/** Whether a hub asks for a client that it saw at many isolates. It admits nothing. */
-export const isHub = (source: string): boolean => isolateOf(source) === HUB_SOURCE;
+/** Whether a lease request comes from a hub, which claims a client that it saw at many isolates. */
+export const isHubSource = (source: string): boolean => getIsolateId(source) === HUB_SOURCE;

@@ -1,15 +1,18 @@
-// The package declares this type, so its file imports nothing.
+// The package exports this type, so this file has no imports.
 
-/** A client has used the share of its limit that the rule's `warn_at` names. The body of the webhook or the queue's message. */
+/**
+ * Sent when a client has used the fraction of its limit that the rule's `warn_at` specifies. This is the body
+ * of the webhook or of the queue message.
+ */
 export interface QuotaWarning {
-  /** The same in every repeat of this warning. */
+  /** Stays the same when this warning is delivered again, so it can be used for deduplication. */
   readonly id: string;
   /** The rule's name. */
   readonly rule: string;
-  /** The readable key where `KEY_DISPLAY` allows it, else its hash. */
+  /** The readable key if `KEY_DISPLAY` allows it, otherwise its hash. */
   readonly key: string;
   readonly used: number;
   readonly limit: number;
-  /** When the owner learnt of it, in ms since 1970. */
+  /** When the owner detected the usage, as Unix time in milliseconds. */
   readonly at: number;
 }

@@ -1,28 +1,29 @@
 /**
- * Brings client addresses to one canonical form. Two spellings of an address must not give a client two
- * quotas, and two clients must not share one, or one could block the other. IPv4 inside IPv6 counts as that
- * IPv4 address. IPv6 addresses count by their /64 network, as a customer usually gets a whole one and can use
+ * Normalizes client IP addresses. Two spellings of an address must not give a client two quotas. Two clients
+ * must not share one quota, or one could block the other. An IPv4-mapped IPv6 address counts as its IPv4
+ * address. IPv6 addresses count by their /64 network, because a customer usually gets a whole /64 and can use
  * every address in it.
  */
 import type { Message } from "../keys/hash.ts";
 import type { KeyMessage } from "../keys/key.ts";
-import { isMapped, readIPv6 } from "./ipv6.ts";
+import { isIPv4Mapped, readIPv6 } from "./ipv6.ts";
 
-/** The longest possible header: 45 characters of IPv6 with a dotted tail, a zone id and some blanks. */
+/** The longest possible header: 45 characters of IPv6 with a dotted tail, a zone ID and some whitespace. */
 const ADDRESS_TEXT_MAX = 128;
 const DOT = 0x2e;
 const ZERO = 0x30;
 const NINE = 0x39;
 
-/** Receives the groups of an IPv6 address while it is read. */
+/** Scratch buffer for the groups of the IPv6 address that is being parsed. */
 const groups = new Uint16Array(8);
-/** Receives an IPv4 address, with the first octet in the lowest byte. */
-let dotted = 0;
+/** The result of `parseIPv4`, with the first octet in the lowest byte. */
+let parsedIPv4 = 0;
 
 /**
- * Reads four decimal numbers below 256 without leading zeros into `dotted`. Returns false for anything else.
+ * Parses four decimal numbers below 256 without leading zeros into `parsedIPv4`. Returns false for anything
+ * else.
  */
-function readDotted(text: string, start: number): boolean {
+function parseIPv4(text: string, start: number): boolean {
   let address = 0;
   let shift = 0;
   let digits = 0;
@@ -42,12 +43,12 @@ function readDotted(text: string, start: number): boolean {
     }
   }
   if (!isOctet(octet, digits) || shift !== 24) return false;
-  dotted = address | (octet << 24);
+  parsedIPv4 = address | (octet << 24);
   return true;
 }
 
 /** True for an IPv4 address in its usual form. */
-export const isDottedIPv4 = (text: string): boolean => readDotted(text, 0);
+export const isDottedIPv4 = (text: string): boolean => parseIPv4(text, 0);
 
 /**
  * Reads an IPv6 address in any form, without a zone id, into `into`. A dotted tail has to be a normal IPv4
@@ -57,21 +58,21 @@ export const isDottedIPv4 = (text: string): boolean => readDotted(text, 0);
 export function readDottedIPv6(text: string, into: Uint16Array): boolean {
   if (!text.includes(".")) return readIPv6(text, into);
   const tail = text.lastIndexOf(":") + 1;
-  if (tail === 0 || !readDotted(text, tail)) return false;
-  const hex = (half: number): string => swapped(half).toString(16);
-  return readIPv6(`${text.slice(0, tail)}${hex(dotted & 0xffff)}:${hex(dotted >>> 16)}`, into);
+  if (tail === 0 || !parseIPv4(text, tail)) return false;
+  const hex = (half: number): string => swapBytes(half).toString(16);
+  return readIPv6(`${text.slice(0, tail)}${hex(parsedIPv4 & 0xffff)}:${hex(parsedIPv4 >>> 16)}`, into);
 }
 
 /** Swaps the two bytes of a group. */
-const swapped = (group: number): number => ((group & 0xff) << 8) | (group >>> 8);
+const swapBytes = (group: number): number => ((group & 0xff) << 8) | (group >>> 8);
 
 /** True for a number below 256 without leading zeros. `digits` is at most 3. */
 const isOctet = (value: number, digits: number): boolean =>
   digits === 1 || (digits === 2 && value >= 10) || (digits === 3 && value >= 100 && value < 256);
 
 /**
- * A client's address, as the few bytes that identify the client. One object serves all requests and reads the
- * header's characters directly, so an address in its usual form causes no allocation.
+ * A client's IP address, as the few bytes that identify the client. One object is reused for all requests and
+ * reads the header's characters directly, so an address in its usual form causes no allocation.
  */
 export class ClientAddress implements Message {
   readonly words: Int32Array<ArrayBuffer> = new Int32Array(4);
@@ -80,48 +81,48 @@ export class ClientAddress implements Message {
    * never collide.
    */
   bytes: 0 | 4 | 8 = 0;
-  /** Identifies the client instead, if several clients share the address. */
+  /** Identifies the client instead of the IP address, if several clients share that address. */
   alias: string | undefined;
 
   /**
-   * Reads a `CF-Connecting-IP` header. A missing header, a list, a port, brackets, and IPv4 in octal, hex or
-   * short form give no address, as programs read them in different ways. Never throws.
+   * Parses a `CF-Connecting-IP` header. A missing header, a list, a port, brackets, and IPv4 in octal, hex or
+   * short form give no address, because programs interpret them differently. Never throws.
    */
   read(header: string | null): this {
     this.alias = undefined;
     if (header !== null && header.length <= ADDRESS_TEXT_MAX) {
-      if (readDotted(header, 0)) return this.#set4(dotted);
-      if (readIPv6(header, groups) && !isMapped(groups)) return this.#set6(groups);
-      if (this.#readOther(header.trim())) return this;
+      if (parseIPv4(header, 0)) return this.#set4(parsedIPv4);
+      if (readIPv6(header, groups) && !isIPv4Mapped(groups)) return this.#set6(groups);
+      if (this.#readUnusualForm(header.trim())) return this;
     }
     this.bytes = 0;
     return this;
   }
 
   /**
-   * The key of the client.
-   * @param prefix bits of an IPv6 address that identify a client, from 32 to 128
+   * Returns the client's key.
+   * @param prefix the number of bits of an IPv6 address that identify a client, from 32 to 128
    */
-  under(prefix: number): KeyMessage {
+  toKey(prefix: number): KeyMessage {
     if (this.alias !== undefined) return this.alias;
-    return prefix === 64 || this.bytes !== 8 ? this : this.#masked(prefix);
+    return prefix === 64 || this.bytes !== 8 ? this : this.#applyMask(prefix);
   }
 
-  #masked(prefix: number): Message {
-    const words = this.words.map((word, at) => word & maskOf(prefix - 32 * at));
+  #applyMask(prefix: number): Message {
+    const words = this.words.map((word, at) => word & getWordMask(prefix - 32 * at));
     return { words, bytes: prefix <= 64 ? 8 : 16 };
   }
 
   /** `203.0.113.9`, or `2001:db8:1:2::/64` in the form of RFC 5952; `undefined` without an address. */
-  textUnder(prefix: number): string | undefined {
+  format(prefix: number): string | undefined {
     if (this.alias !== undefined) return this.alias;
     const low = this.words[0] as number;
     switch (this.bytes) {
       case 4:
         return `${low & 0xff}.${(low >>> 8) & 0xff}.${(low >>> 16) & 0xff}.${low >>> 24}`;
       case 8: {
-        const words = prefix === 64 ? [low, this.words[1] as number, 0, 0] : this.#masked(prefix).words;
-        return `${writtenV6(words)}${prefix === 128 ? "" : `/${prefix}`}`;
+        const words = prefix === 64 ? [low, this.words[1] as number, 0, 0] : this.#applyMask(prefix).words;
+        return `${formatIPv6(words)}${prefix === 128 ? "" : `/${prefix}`}`;
       }
       default:
         return undefined;
@@ -163,21 +164,21 @@ export class ClientAddress implements Message {
   }
 
   /** Reads forms that the platform itself does not use. */
-  #readOther(text: string): boolean {
+  #readUnusualForm(text: string): boolean {
     if (!text.includes(":")) {
-      if (!readDotted(text, 0)) return false;
-      this.#set4(dotted);
+      if (!parseIPv4(text, 0)) return false;
+      this.#set4(parsedIPv4);
       return true;
     }
     // The zone id names a network interface of the sending host and does not identify the client.
     const zone = text.indexOf("%");
-    return this.#readOther6(zone === -1 ? text : text.slice(0, zone));
+    return this.#readUnusualIPv6(zone === -1 ? text : text.slice(0, zone));
   }
 
-  #readOther6(text: string): boolean {
+  #readUnusualIPv6(text: string): boolean {
     if (!readDottedIPv6(text, groups)) return false;
-    if (!isMapped(groups)) this.#set6(groups);
-    else this.#set4(swapped(groups[6] as number) | (swapped(groups[7] as number) << 16));
+    if (!isIPv4Mapped(groups)) this.#set6(groups);
+    else this.#set4(swapBytes(groups[6] as number) | (swapBytes(groups[7] as number) << 16));
     return true;
   }
 }
@@ -186,7 +187,7 @@ export class ClientAddress implements Message {
  * Writes an address in the form of RFC 5952, which shortens the first of the longest runs of zeros. The lower
  * half of each word holds the earlier group.
  */
-function writtenV6(words: ArrayLike<number>): string {
+function formatIPv6(words: ArrayLike<number>): string {
   const groups: string[] = [];
   let zeros = 0;
   let end = 0;
@@ -207,7 +208,7 @@ function writtenV6(words: ArrayLike<number>): string {
  * A mask for the first `bits` of the address that lie in this word. The lower half of a word holds the
  * earlier group.
  */
-function maskOf(bits: number): number {
+function getWordMask(bits: number): number {
   if (bits >= 32) return -1;
   if (bits <= 0) return 0;
   const first = bits >= 16 ? 0xffff : (0xffff << (16 - bits)) & 0xffff;
@@ -215,6 +216,9 @@ function maskOf(bits: number): number {
   return first | (second << 16);
 }
 
-/** The canonical form of the address in a `CF-Connecting-IP` header; `undefined` if there is none. */
-export const canonicalAddress = (header: string | null): string | undefined =>
-  new ClientAddress().read(header).textUnder(64);
+/**
+ * Returns the canonical form of the IP address in a `CF-Connecting-IP` header, or `undefined` if there is
+ * none.
+ */
+export const normalizeIpAddress = (header: string | null): string | undefined =>
+  new ClientAddress().read(header).format(64);

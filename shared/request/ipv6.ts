@@ -57,19 +57,19 @@ export function readIPv6(text: string, groups: Uint16Array): boolean {
   if (gap < 0) return count === GROUPS;
   // `::` stands for at least one group.
   if (count === GROUPS) return false;
-  spread(groups, gap, count);
+  expandZeros(groups, gap, count);
   return true;
 }
 
 /** Inserts the zeros that `::` stands for, after the first `gap` of `count` groups. */
-function spread(groups: Uint16Array, gap: number, count: number): void {
+function expandZeros(groups: Uint16Array, gap: number, count: number): void {
   const zeros = GROUPS - count;
   for (let at = GROUPS - 1; at >= gap + zeros; at--) groups[at] = groups[at - zeros] as number;
   for (let at = gap; at < gap + zeros; at++) groups[at] = 0;
 }
 
 /** True for an IPv4 address inside IPv6: `::ffff:a.b.c.d`. */
-export const isMapped = (groups: Uint16Array): boolean =>
+export const isIPv4Mapped = (groups: Uint16Array): boolean =>
   groups[5] === 0xffff &&
   ((groups[0] as number) |
     (groups[1] as number) |

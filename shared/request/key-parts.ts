@@ -1,16 +1,19 @@
 /**
  * The parts that a rule can count by: `ip`, `header:x-api-key`, `country`, …
  *
- * Each value has one canonical form, and in doubt two forms are counted together. Otherwise a client could
- * get another quota with `/Login/` for `/login`, `"v"` or `%76` for a cookie `v`, or `example.com.` for
- * `example.com`. If a name has several values, origins may use the first or the last one, so neither is
- * counted. The same holds for paths that origins read in more than two ways, and for several lines of a
- * header; see header-value.ts.
+ * Each value has one canonical form, and in doubt two forms share a counter. Otherwise a client could get
+ * another quota with `/Login/` for `/login`, `"v"` or `%76` for a cookie `v`, or `example.com.` for
+ * `example.com`.
+ *
+ * If a name has several values, origins may use the first or the last one, so neither is used as the key. The
+ * same applies to paths that origins interpret in more than two ways, and to repeated headers (see
+ * `header-value.ts`).
  */
-import { headerValue, headerValues } from "./header-value.ts";
-import { lenientReading, strictReading, trimmedReadingsOf } from "./path.ts";
-import type { Traits } from "./traits.ts";
-import { withoutDot } from "./url.ts";
+
+import type { RequestAttributes } from "./attributes.ts";
+import { normalizeHeaderValue, parseHeaderValues } from "./header-value.ts";
+import { getTrimmedPathVariants, normalizePathLenient, normalizePathStrict } from "./path.ts";
+import { stripTrailingDot } from "./url.ts";
 
 const PLAIN_PARTS = ["ip", "path", "host", "method", "country", "asn", "all"] as const;
 const NAMED_PARTS = ["header", "cookie", "query"] as const;
@@ -27,95 +30,99 @@ export type KeyPart =
   | { readonly kind: PlainPartKind; readonly text: string }
   | { readonly kind: NamedPartKind; readonly name: string; readonly text: string };
 
-/** Reads a part; `undefined` if it is invalid. Header names are put in lower case. */
-export function readKeyPart(written: string): KeyPart | undefined {
-  const plain = PLAIN_PARTS.find((part) => part === written);
+/** Parses a key part. Returns `undefined` if it is invalid. Header names are converted to lower case. */
+export function parseKeyPart(raw: string): KeyPart | undefined {
+  const plain = PLAIN_PARTS.find((part) => part === raw);
   if (plain !== undefined) return { kind: plain, text: plain };
-  const colon = written.indexOf(":");
-  const kind = NAMED_PARTS.find((part) => part === written.slice(0, Math.max(0, colon)));
-  const name = written.slice(colon + 1);
+  const colon = raw.indexOf(":");
+  const kind = NAMED_PARTS.find((part) => part === raw.slice(0, Math.max(0, colon)));
+  const name = raw.slice(colon + 1);
   if (kind === undefined || name === "" || name.length > NAME_MAX) return undefined;
-  if (kind === "query") return /[\p{C}]/u.test(name) ? undefined : { kind, name, text: written };
+  if (kind === "query") return /[\p{C}]/u.test(name) ? undefined : { kind, name, text: raw };
   if (!TOKEN.test(name)) return undefined;
-  return kind === "header" ? headerPart(name) : { kind, name, text: written };
+  return kind === "header" ? createHeaderPart(name) : { kind, name, text: raw };
 }
 
-export function headerPart(written: string): Extract<KeyPart, { name: string }> {
-  const name = written.toLowerCase();
+export function createHeaderPart(raw: string): Extract<KeyPart, { name: string }> {
+  const name = raw.toLowerCase();
   return { kind: "header", name, text: `header:${name}` };
 }
 
-type OtherPart = Exclude<KeyPart, { kind: "ip" }>;
+type NonIpPart = Exclude<KeyPart, { kind: "ip" }>;
 
 /**
  * The request's value of a part; `undefined` if it is missing or empty, or if there are several different
  * values.
  */
-export function partOf(part: OtherPart, traits: Traits): string | undefined {
-  const values = valuesOf(part, traits);
+export function getPartValue(part: NonIpPart, attributes: RequestAttributes): string | undefined {
+  const values = getPartValues(part, attributes);
   return values.length > 1 || values[0] === "" ? undefined : values[0];
 }
 
 /**
- * The canonical form of a part's value. Cookies already have it: an escape that is left in one is a literal
- * text.
+ * Returns the canonical form of a part's value. Cookie values are already canonical: any escape that remains
+ * in one is literal text.
  */
-export function canonicalValue(part: OtherPart, value: string): string {
+export function normalizePartValue(part: NonIpPart, value: string): string {
   switch (part.kind) {
     case "header":
-      return headerValue(part.name, value);
+      return normalizeHeaderValue(part.name, value);
     case "path":
-      return lenientReading(strictReading(value));
+      return normalizePathLenient(normalizePathStrict(value));
     case "host":
-      return withoutDot(value);
+      return stripTrailingDot(value);
     default:
       return value;
   }
 }
 
 /** True if the request has several different values of a part. */
-export const isTorn = (part: KeyPart, traits: Traits): boolean =>
-  part.kind !== "ip" && valuesOf(part, traits).length > 1;
+export const hasConflictingValues = (part: KeyPart, attributes: RequestAttributes): boolean =>
+  part.kind !== "ip" && getPartValues(part, attributes).length > 1;
 
 /** The different values of a part, in canonical form. */
-export function valuesOf(part: OtherPart, traits: Traits): readonly string[] {
+export function getPartValues(part: NonIpPart, attributes: RequestAttributes): readonly string[] {
   if (part.kind !== "path" && !("name" in part)) {
-    const value = given(part.kind, traits);
+    const value = readSinglePart(part.kind, attributes);
     return value === undefined ? [] : [value];
   }
-  traits.known ??= new Map();
-  const before = traits.known.get(part.text);
-  if (before !== undefined) return before;
-  const values = "name" in part ? once(read(part, traits)) : pathsOf(traits.pathname);
-  traits.known.set(part.text, values);
+  attributes.known ??= new Map();
+  const cached = attributes.known.get(part.text);
+  if (cached !== undefined) return cached;
+  const values =
+    "name" in part ? dedupe(readNamedPart(part, attributes)) : getPathValues(attributes.pathname);
+  attributes.known.set(part.text, values);
   return values;
 }
 
-const once = (values: readonly string[]): readonly string[] =>
+const dedupe = (values: readonly string[]): readonly string[] =>
   values.length < 2 ? values : Array.from(new Set(values));
 
-/** The path to count by, or all readings if origins may read it in more than two ways. */
-function pathsOf(path: string): readonly string[] {
-  const readings = trimmedReadingsOf(strictReading(path));
-  return readings.length > 2 ? readings : readings.slice(0, 1);
+/** Returns the path to count by, or all variants if origins may interpret the path in more than two ways. */
+function getPathValues(path: string): readonly string[] {
+  const variants = getTrimmedPathVariants(normalizePathStrict(path));
+  return variants.length > 2 ? variants : variants.slice(0, 1);
 }
 
-function read({ kind, name }: Extract<KeyPart, { name: string }>, traits: Traits): readonly string[] {
-  if (kind === "header") return headerValues(name, traits.header(name) ?? "");
-  return kind === "cookie" ? traits.cookie(name).map(plainCookie) : traits.query(name);
+function readNamedPart(
+  { kind, name }: Extract<KeyPart, { name: string }>,
+  attributes: RequestAttributes,
+): readonly string[] {
+  if (kind === "header") return parseHeaderValues(name, attributes.header(name) ?? "");
+  return kind === "cookie" ? attributes.cookie(name).map(decodeCookie) : attributes.query(name);
 }
 
-/** Traits of which every request has at most one value. */
-function given(kind: PlainPartKind, traits: Traits): string | undefined {
+/** Reads an attribute of which every request has at most one value. */
+function readSinglePart(kind: PlainPartKind, attributes: RequestAttributes): string | undefined {
   switch (kind) {
     case "host":
-      return withoutDot(traits.hostname);
+      return stripTrailingDot(attributes.hostname);
     case "method":
-      return traits.method;
+      return attributes.method;
     case "country":
-      return traits.country;
+      return attributes.country;
     case "asn":
-      return traits.asn?.toString();
+      return attributes.asn?.toString();
     case "all":
       return "1";
     default:
@@ -127,8 +134,8 @@ function given(kind: PlainPartKind, traits: Traits): string | undefined {
 const QUOTED_PAIR = /\\(?:([0-3][0-7]{2})|(.))/gs;
 
 /** A cookie's value as most origins read it: without quotes, and with escapes decoded. */
-function plainCookie(value: string): string {
-  const plain = value.length > 1 && value.startsWith('"') && value.endsWith('"') ? unquoted(value) : value;
+function decodeCookie(value: string): string {
+  const plain = value.length > 1 && value.startsWith('"') && value.endsWith('"') ? unquote(value) : value;
   if (!plain.includes("%")) return plain;
   try {
     return decodeURIComponent(plain);
@@ -137,7 +144,7 @@ function plainCookie(value: string): string {
   }
 }
 
-const unquoted = (value: string): string =>
+const unquote = (value: string): string =>
   value
     .slice(1, -1)
     .replace(QUOTED_PAIR, (_, octal: string | undefined, character: string) =>

@@ -1,68 +1,68 @@
-/** Keys as readable text, and the way back from what people type. */
-import { canonicalValue, type KeyPart } from "./key-parts.ts";
+/** Formats keys as readable text, and parses the keys that users type. */
+import { type KeyPart, normalizePartValue } from "./key-parts.ts";
 
 /**
- * Escapes `&`, so that a value cannot look like the next part, and control characters, which could move a
- * cursor.
+ * Escapes `%`, `&` and control characters. An `&` could make a value look like the next part, and control
+ * characters could move a terminal's cursor.
  */
-export const escaped = (value: string): string =>
+export const escapeKeyValue = (value: string): string =>
   value.replace(
     /[%&\p{Cc}\p{Cs}]/gu,
     (character) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`,
   );
 
-/** The escapes written by `escaped`. */
+/** The escapes that `escapeKeyValue` writes. */
 const ESCAPES = /%(?:2[56]|[01][\da-f]|7f|[89][\da-f]|d[89a-f][\da-f]{2})/g;
 /**
  * Paths and hosts keep the escapes of their URL. There `%25` is part of the value, unless another escape
  * follows.
  */
 const URL_ESCAPES = /%(?:26|25(?=[\da-f]{2}))/gi;
-/** Characters that `escaped` never leaves in a value. */
-const UNWRITTEN = /[&\p{Cc}\p{Cs}]/u;
+/** Characters that `escapeKeyValue` never leaves in a value. */
+const ALWAYS_ESCAPED = /[&\p{Cc}\p{Cs}]/u;
 
-/**
- * The original value for a displayed one. A text that `escaped` could not have written is taken literally.
- */
-export function valueMeant(written: string, escapes = ESCAPES): string {
-  const isShown = !UNWRITTEN.test(written) && !written.replace(escapes, "").includes("%");
-  if (!isShown) return written;
-  return written.replace(escapes, (one) => String.fromCharCode(Number.parseInt(one.slice(1), 16)));
+/** Reverses `escapeKeyValue`. A text that `escapeKeyValue` could not have produced is taken literally. */
+export function unescapeKeyValue(text: string, escapes = ESCAPES): string {
+  const isEscaped = !ALWAYS_ESCAPED.test(text) && !text.replace(escapes, "").includes("%");
+  if (!isEscaped) return text;
+  return text.replace(escapes, (sequence) => String.fromCharCode(Number.parseInt(sequence.slice(1), 16)));
 }
 
 /**
- * The values in a text such as `ip=203.0.113.9&path=/a`, one for each part. Returns `undefined` if the text
- * does not match, or if it has two readings because a value contains an `&`.
+ * Parses a text such as `ip=203.0.113.9&path=/a` into one value for each part. Returns `undefined` if the
+ * text does not match, or if it is ambiguous because a value contains an `&`.
  */
-export function valuesIn(text: string, parts: readonly KeyPart[]): readonly string[] | undefined {
+export function parseKeyValues(text: string, parts: readonly KeyPart[]): readonly string[] | undefined {
   const values: string[] = [];
   let rest = `&${text}`;
-  for (let place = parts.length - 1; place >= 0; place -= 1) {
-    const name = `&${parts[place]?.text}=`;
-    const at = place === 0 && rest.startsWith(name) ? 0 : rest.lastIndexOf(name);
-    const isOnly = place === 0 ? at === 0 : at > 0 && rest.indexOf(name) === at;
-    if (!isOnly || rest.length === at + name.length) return undefined;
+  for (let index = parts.length - 1; index >= 0; index -= 1) {
+    const name = `&${parts[index]?.text}=`;
+    const at = index === 0 && rest.startsWith(name) ? 0 : rest.lastIndexOf(name);
+    const isUnambiguous = index === 0 ? at === 0 : at > 0 && rest.indexOf(name) === at;
+    if (!isUnambiguous || rest.length === at + name.length) return undefined;
     values.unshift(rest.slice(at + name.length));
     rest = rest.slice(0, at);
   }
   return values;
 }
 
-/** A part with its value in canonical form. */
-export function partText(part: Exclude<KeyPart, { kind: "ip" }>, written: string): string {
-  const isOfUrl = part.kind === "path" || part.kind === "host";
-  const value = valueMeant(written, isOfUrl ? URL_ESCAPES : ESCAPES);
+/** Formats a part as `name=value`, with the value in canonical form. */
+export function formatKeyPart(part: Exclude<KeyPart, { kind: "ip" }>, raw: string): string {
+  const isUrlPart = part.kind === "path" || part.kind === "host";
+  const value = unescapeKeyValue(raw, isUrlPart ? URL_ESCAPES : ESCAPES);
   // Escaping a header's value first is safe, because escaped characters do not take part in its canonical
   // form.
   const text =
-    part.kind === "header" ? canonicalValue(part, escaped(value)) : escaped(canonicalValue(part, value));
+    part.kind === "header"
+      ? normalizePartValue(part, escapeKeyValue(value))
+      : escapeKeyValue(normalizePartValue(part, value));
   return `${part.text}=${text}`;
 }
 
 /** True if a text begins like the readable key of a request, under any rule. */
-export const isLikeParts = (text: string): boolean =>
+export const looksLikeRequestKey = (text: string): boolean =>
   /^(?:ip|path|host|method|country|asn|all|(?:header|cookie|query):[^=]+)=/.test(text);
 
-/** True for a text that looks like an address or a network. */
-export const isLikeAddress = (text: string): boolean =>
+/** True for a text that looks like an IP address or a CIDR range. */
+export const looksLikeIpAddress = (text: string): boolean =>
   /^(?:\d+(?:\.\d+){2,}|[\da-f]*:[\da-f]*:[\da-f:.]*)(?:\/\d+)?$/i.test(text);

@@ -1,37 +1,37 @@
 /**
- * Brings paths to one canonical form, so that a rule for `/login` also covers `/login/`, `//login`,
- * `/%6cogin` and `/LOGIN`, for which some origins serve the same page.
+ * Normalizes paths, so that a rule for `/login` also covers `/login/`, `//login`, `/%6cogin` and `/LOGIN`,
+ * for which some origins serve the same page.
  *
- * Where origins disagree, a path has several readings, and a rule covers it if any of them matches. With a
- * single reading, clients could avoid a rule. An origin that drops `;…` serves `/login;x` as /login. Another
- * one serves `/user/;x` as a user, which `/user/:id` must cover.
+ * Where origins disagree, a path has several variants, and a rule covers the path if any of them matches.
+ * With a single variant, clients could bypass a rule. An origin that drops `;…` serves `/login;x` as /login.
+ * Another one serves `/user/;x` as a user, which `/user/:id` must cover.
  *
- *   strict    escapes of ASCII decoded (not `%2F`, `%25`), lower case, slashes merged, trailing slash dropped
- *   lenient   also `%2F` and `\` taken as slashes, `;parameters` dropped, blanks and control characters around a
- *             segment and dots after it dropped, then `.` and `..` resolved
- *   others    only one or two of these: `/login;%5c..` is /login if parameters are dropped and `\` is a
- *             character, and `/api%2f..;` is a page below /api if `;` is a character
+ *    strict    escapes of ASCII decoded (not `%2F`, `%25`), lower case, slashes merged, trailing slash dropped
+ *    lenient   also `%2F` and `\` taken as slashes, `;parameters` dropped, blanks and control characters around a
+ *              segment and dots after it dropped, then `.` and `..` resolved
+ *    others    only one or two of these: `/login;%5c..` is /login if parameters are dropped and `\` is a
+ *              character, and `/api%2f..;` is a page below /api if `;` is a character
  *
  * Blanks are dropped by trim() in Java and JavaScript, by regular expressions whose `$` matches before a
  * final line feed, and by Windows file systems, which also drop dots. Spring treated `/login.` as /login
- * until 5.3. Another format, `/login.json`, is another path.
+ * until 5.3. A path with an extension, such as `/login.json`, is a different path.
  *
- * In doubt a rule matches, because the only cost is that it counts a few requests more.
+ * In doubt a rule matches, because the only cost is that it counts a few more requests.
  */
 
 /**
- * `URL` has already resolved dots and escaped non-ASCII characters. This checks the rest without building a
- * text.
+ * `URL` has already resolved dot segments and escaped non-ASCII characters. This checks the rest without
+ * allocating a string.
  */
-function isPlain(path: string): boolean {
-  let before = 0;
+function isNormalized(path: string): boolean {
+  let previous = 0;
   for (let i = 0; i < path.length; i++) {
     const code = path.charCodeAt(i);
     if (code === 0x25 || code > 0x7e || (code >= 0x41 && code <= 0x5a)) return false;
-    if (code === 0x2f && before === 0x2f) return false;
-    before = code;
+    if (code === 0x2f && previous === 0x2f) return false;
+    previous = code;
   }
-  return path.startsWith("/") && (before !== 0x2f || path.length === 1);
+  return path.startsWith("/") && (previous !== 0x2f || path.length === 1);
 }
 
 /**
@@ -47,25 +47,28 @@ const decodeAscii = (path: string): string =>
   });
 
 /** The non-empty segments. This merges slashes and drops a trailing one. */
-const segmentsOf = (path: string): string[] => path.split("/").filter((segment) => segment !== "");
+const splitSegments = (path: string): string[] => path.split("/").filter((segment) => segment !== "");
 
-/** The strict reading of a path. Returns the same string if it is plain already. Never throws. */
-export function strictReading(path: string): string {
-  if (isPlain(path)) return path;
-  return `/${segmentsOf(decodeAscii(escapeNonAscii(path)).toLowerCase()).join("/")}`;
+/**
+ * Returns the strict variant of a path, which is the same string if the path is already normalized. Never
+ * throws.
+ */
+export function normalizePathStrict(path: string): string {
+  if (isNormalized(path)) return path;
+  return `/${splitSegments(decodeAscii(escapeNonAscii(path)).toLowerCase()).join("/")}`;
 }
 
-const DISPUTED = /[;\\]|%2f|[\0-\x20\x7f.](?:\/|$)|\/[\0-\x20\x7f]/;
+const AMBIGUOUS = /[;\\]|%2f|[\0-\x20\x7f.](?:\/|$)|\/[\0-\x20\x7f]/;
 const TRIMMABLE = /[\0-\x20\x7f.]/;
 
 /**
- * True if origins may read a path differently.
- * @param strict the strict reading
+ * True if origins may interpret a path in different ways.
+ * @param strict the strict variant
  */
-export const isDisputed = (strict: string): boolean => DISPUTED.test(strict);
+export const isAmbiguousPath = (strict: string): boolean => AMBIGUOUS.test(strict);
 
 /** The transformations that some origins apply. */
-interface Lenience {
+interface PathTransforms {
   readonly slashes: boolean;
   readonly parameters: boolean;
   /** Drops blanks and dots around a segment. */
@@ -73,45 +76,50 @@ interface Lenience {
 }
 
 /**
- * The lenient reading. Returns the same string if there is no other reading.
- * @param strict the strict reading
+ * Returns the lenient variant, which is the same string if the path is unambiguous.
+ * @param strict the strict variant
  */
-export const lenientReading = (strict: string): string =>
-  isDisputed(strict) ? leniently(strict, { slashes: true, parameters: true, trims: true }) : strict;
+export const normalizePathLenient = (strict: string): string =>
+  isAmbiguousPath(strict)
+    ? applyTransforms(strict, { slashes: true, parameters: true, trims: true })
+    : strict;
 
-/** All different readings: first the strict one, then the lenient one. */
-export function readingsOf(strict: string): readonly string[] {
-  if (!isDisputed(strict)) return [strict];
-  const untrimmed = TRIMMABLE.test(strict) ? halvesOf(strict, false) : [];
-  return [...new Set([strict, ...trimmedReadingsOf(strict), ...untrimmed])];
+/** Returns all distinct variants: first the strict one, then the lenient one, then the others. */
+export function getPathVariants(strict: string): readonly string[] {
+  if (!isAmbiguousPath(strict)) return [strict];
+  const untrimmed = TRIMMABLE.test(strict) ? combineTransforms(strict, false) : [];
+  return [...new Set([strict, ...getTrimmedPathVariants(strict), ...untrimmed])];
 }
 
-/** Readings that drop blanks, the lenient one first. For counting, blanks must not make another path. */
-export const trimmedReadingsOf = (strict: string): readonly string[] =>
-  isDisputed(strict) ? [...new Set(halvesOf(strict, true))] : [strict];
+/**
+ * Returns the variants that drop blanks, the lenient one first. Blanks must not give a path a separate
+ * counter.
+ */
+export const getTrimmedPathVariants = (strict: string): readonly string[] =>
+  isAmbiguousPath(strict) ? [...new Set(combineTransforms(strict, true))] : [strict];
 
-const halvesOf = (strict: string, trims: boolean): readonly string[] =>
+const combineTransforms = (strict: string, trims: boolean): readonly string[] =>
   [true, false].flatMap((slashes) =>
-    [true, false].map((parameters) => leniently(strict, { slashes, parameters, trims })),
+    [true, false].map((parameters) => applyTransforms(strict, { slashes, parameters, trims })),
   );
 
-function leniently(strict: string, { slashes, parameters, trims }: Lenience): string {
-  const kept: string[] = [];
+function applyTransforms(strict: string, { slashes, parameters, trims }: PathTransforms): string {
+  const segments: string[] = [];
   for (const segment of (slashes ? strict.replace(/%2f|\\/g, "/") : strict).split("/")) {
     const end = parameters ? segment.indexOf(";") : -1;
     const whole = end === -1 ? segment : segment.slice(0, end);
-    const name = trims ? withoutBlanks(whole) : whole;
-    const plain = trims && name !== ".." ? withoutDots(name) : name;
-    if (plain === "..") kept.pop();
-    else if (plain !== "" && plain !== ".") kept.push(plain);
+    const name = trims ? trimBlanks(whole) : whole;
+    const plain = trims && name !== ".." ? trimTrailingDots(name) : name;
+    if (plain === "..") segments.pop();
+    else if (plain !== "" && plain !== ".") segments.push(plain);
   }
-  return `/${kept.join("/")}`;
+  return `/${segments.join("/")}`;
 }
 
 const isBlank = (code: number): boolean => code <= 0x20 || code === 0x7f;
 
 /** A loop, because a regular expression would scan a long run of blanks again from each position. */
-function withoutBlanks(segment: string): string {
+function trimBlanks(segment: string): string {
   let start = 0;
   let end = segment.length;
   while (start < end && isBlank(segment.charCodeAt(start))) start++;
@@ -119,7 +127,7 @@ function withoutBlanks(segment: string): string {
   return segment.slice(start, end);
 }
 
-function withoutDots(name: string): string {
+function trimTrailingDots(name: string): string {
   let end = name.length;
   while (end > 0 && (name.charCodeAt(end - 1) === 0x2e || isBlank(name.charCodeAt(end - 1)))) end--;
   return name.slice(0, end);

@@ -1,8 +1,8 @@
-import type { Traits } from "./traits.ts";
+import type { RequestAttributes } from "./attributes.ts";
 
 /**
- * True for a browser's question whether a page of another origin may send a request. Such a preflight lacks
- * the headers and cookies of that request. Preflights are counted separately, or each request would cost two.
+ * True for a CORS preflight request. A preflight lacks the headers and cookies of the actual request.
+ * Preflights have separate counters, because each cross-origin request would otherwise count twice.
  */
-export const isPreflight = (traits: Traits): boolean =>
-  traits.method === "OPTIONS" && traits.header("access-control-request-method") !== undefined;
+export const isPreflight = (attributes: RequestAttributes): boolean =>
+  attributes.method === "OPTIONS" && attributes.header("access-control-request-method") !== undefined;

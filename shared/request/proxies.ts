@@ -1,51 +1,54 @@
 /**
- * Finds the client behind a proxy that the site's owner trusts: `TRUSTED_PROXIES`.
+ * Finds the client's IP address behind the proxies that are listed in `TRUSTED_PROXIES`.
  *
- *   X-Forwarded-For: 192.0.2.66, 203.0.113.9, 10.0.0.7      connecting address: 10.0.0.8
- *                    invented    the client   a trusted proxy                   a trusted proxy
+ *    X-Forwarded-For: 192.0.2.66, 203.0.113.9, 10.0.0.7      connecting address: 10.0.0.8
+ *                     forged      the client   a trusted proxy                   a trusted proxy
  *
- * Each proxy appends the address that connected to it, so the list is read from the right. The first address
- * that is no proxy's is the client. The client may have written everything further left.
+ * Each proxy appends the IP address that connected to it, so the list is read from the right. The first
+ * address that is not a trusted proxy is the client. The client may have forged everything further left.
  */
-import { type IpRange, IpRanges, readIpRange } from "../rules/ip-ranges.ts";
+import { type IpRange, IpRanges, parseIpRange } from "../rules/ip-ranges.ts";
 import type { VariableProblem } from "../rules/variables.ts";
 import { ClientAddress } from "./address.ts";
-import { type Connection, isOfWorkers, readCaller } from "./caller.ts";
+import { type Connection, isWorkersIp, readCaller } from "./caller.ts";
 
 export interface TrustedProxies {
   readonly networks: IpRanges;
   /** Workers of other zones, as `worker:example.com`. */
   readonly workers: readonly string[];
-  /** A request with one of these headers and values comes from a proxy, whatever its address. */
+  /** A request with one of these headers and values comes from a proxy, whatever its IP address. */
   readonly secrets: readonly (readonly [header: string, value: string])[];
-  /** The header in which proxies name the client, in lower case. */
+  /** The header in which proxies pass the client's IP address, in lower case. */
   readonly header: string;
 }
 
 const FORWARDED_FOR = "x-forwarded-for";
 
-/** `Forwarded` is refused: its entries are no plain addresses, and they may contain a client's text. */
+/**
+ * `Forwarded` is refused: its entries are not plain IP addresses, and they may contain text from the client.
+ */
 const ENTRY = /^(?:header:([\w-]+)=(.{16,})|client:(?!forwarded$)([\w-]+)|(worker:[a-z\d][a-z\d.-]*))$/i;
 const ALLOWED =
   "a list of networks, worker:ZONE or header:NAME=SECRET (16 characters or more), and one client:HEADER of plain addresses";
 
 /**
- * Reads `TRUSTED_PROXIES`, a list or a text with commas. One wrong entry makes nobody trusted: with a mistyped
- * `client:`, clients could name themselves in the default header.
+ * Parses `TRUSTED_PROXIES`, an array or a comma-separated string. If one entry is invalid, no proxy is
+ * trusted. Otherwise a mistyped `client:` would let clients choose their own IP address in the default
+ * header.
  */
-export function readProxies(said: unknown): {
+export function parseTrustedProxies(value: unknown): {
   readonly proxies?: TrustedProxies;
   readonly problems: readonly VariableProblem[];
 } {
   const entries: readonly unknown[] =
-    typeof said === "string" ? (said.match(/[^\s,]+/g) ?? []) : [said ?? []].flat();
+    typeof value === "string" ? (value.match(/[^\s,]+/g) ?? []) : [value ?? []].flat();
   const ranges: IpRange[] = [];
   const workers: string[] = [];
   const secrets: [string, string][] = [];
   let header: string | undefined;
   for (const [at, entry] of entries.entries()) {
     const text = typeof entry === "string" ? entry : "";
-    const range = readIpRange(text);
+    const range = parseIpRange(text);
     const [, name, secret, client, worker] = ENTRY.exec(text) ?? [];
     if (range) ranges.push(range);
     else if (worker) workers.push(worker.toLowerCase());
@@ -60,41 +63,42 @@ export function readProxies(said: unknown): {
   return { proxies: { networks: new IpRanges(ranges), workers, secrets, header }, problems: [] };
 }
 
-/** Receives each address while it is looked at. */
+/** Scratch object for the IP address that is being checked. */
 const address = new ClientAddress();
 /** `203.0.113.9:51554` or `[2001:db8::1]:443`, as some load balancers write a client. */
 const WITH_PORT = /^(?:\[(.*)\]|([\d.]+))(?::\d+)?$/;
 
 /**
- * The address of the client that sent a request: the one that trusted proxies name, or else the connecting
- * one. An entry that is no address ends the search, and the request counts as that of the proxy which wrote it.
+ * Returns the client's IP address: the one that trusted proxies forward, or else the connecting one. An entry
+ * that is not an IP address ends the search, and the request is attributed to the proxy that wrote the entry.
  */
-export function senderOf(connection: Connection, proxies: TrustedProxies): string | null {
-  let sender = connection.client;
+export function resolveClientIp(connection: Connection, proxies: TrustedProxies): string | null {
+  let clientIp = connection.client;
   readCaller(address, connection);
   const isTrusted =
     isProxy(proxies) ||
     proxies.workers.includes(address.alias ?? "") ||
-    proxies.secrets.some(([header, secret]) => isSecret(connection.header(header) ?? "", secret));
-  if (!isTrusted) return sender;
-  // Cloudflare appends the connecting address, which is in no network if a secret or a zone made it trusted.
-  // Further left the same address is a client's: all Workers have one.
-  let appended = proxies.header === FORWARDED_FOR ? sender : null;
+    proxies.secrets.some(([header, secret]) => matchesSecret(connection.header(header) ?? "", secret));
+  if (!isTrusted) return clientIp;
+  // Cloudflare appends the connecting address, which is not in a trusted network if a secret or a zone made
+  // it trusted. That entry is skipped only once: further left the same address is a client, because all
+  // Workers share one.
+  let appended = proxies.header === FORWARDED_FOR ? clientIp : null;
   for (const entry of (connection.header(proxies.header) ?? "").split(",").reverse()) {
-    const named = entry.trim().replace(WITH_PORT, "$1$2");
-    if (address.read(named).bytes === 0) break;
-    sender = named;
-    if (named !== appended && !isProxy(proxies)) break;
+    const forwardedIp = entry.trim().replace(WITH_PORT, "$1$2");
+    if (address.read(forwardedIp).bytes === 0) break;
+    clientIp = forwardedIp;
+    if (forwardedIp !== appended && !isProxy(proxies)) break;
     appended = null;
   }
-  return sender;
+  return clientIp;
 }
 
-/** Anybody can deploy a Worker, so no network makes their common address trusted. */
-const isProxy = ({ networks }: TrustedProxies): boolean => networks.has(address) && !isOfWorkers(address);
+/** Anyone can deploy a Worker, so the IP address that Workers share is never trusted by network. */
+const isProxy = ({ networks }: TrustedProxies): boolean => networks.has(address) && !isWorkersIp(address);
 
-/** Compares in a time that does not depend on where the texts differ. */
-function isSecret(sent: string, secret: string): boolean {
+/** Compares in constant time, wherever the strings differ. */
+function matchesSecret(sent: string, secret: string): boolean {
   let difference = sent.length ^ secret.length;
   for (let at = 0; at < secret.length; at++) difference |= sent.charCodeAt(at) ^ secret.charCodeAt(at);
   return difference === 0;

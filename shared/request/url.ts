@@ -12,31 +12,39 @@ export interface HostAndPath {
 const PORT = "[0-5]?\\d{0,4}|6[0-4]\\d{3}|65[0-4]\\d\\d|655[0-2]\\d|6553[0-5]";
 /** A segment that begins with a dot is left to `URL`, which may resolve it. */
 const SEGMENT = "/(?!\\.)[\\w.~!$&'()*+,;=:@-]*";
-/** All before the path, and its first slash. This and PATH take only characters that `URL` leaves unchanged. */
+/**
+ * Matches the origin and the path's first slash. This and PATH accept only characters that `URL` leaves
+ * unchanged.
+ */
 const START = new RegExp(`^https?://([a-z\\d.-]*)(?::(?:${PORT}))?/`);
 const PATH = new RegExp(`(?:${SEGMENT})+(?=[?#]|$)`, "y");
 
-/** The last plain start of a URL, and its host. Most sites have one, so nearly all requests skip its checks. */
-let last: { readonly start: string; readonly hostname: string } | undefined;
+/**
+ * The last origin that passed the checks, and its host. Most Workers serve one origin, so nearly all requests
+ * skip those checks.
+ */
+let cachedOrigin: { readonly start: string; readonly hostname: string } | undefined;
 
 /**
  * Reads `https://host:port/path?query` if `URL` would leave host and path unchanged. Returns `undefined` for
  * all other URLs, valid or not, which need `URL`.
  */
-export function hostAndPath(url: string): HostAndPath | undefined {
-  if (last === undefined || !url.startsWith(last.start)) {
+export function parseHostAndPath(url: string): HostAndPath | undefined {
+  if (cachedOrigin === undefined || !url.startsWith(cachedOrigin.start)) {
     const [start = "", hostname = ""] = START.exec(url) ?? [];
     if (!isPlainHost(hostname)) return undefined;
-    last = { start, hostname };
+    cachedOrigin = { start, hostname };
   }
-  const from = last.start.length - 1;
+  const from = cachedOrigin.start.length - 1;
   PATH.lastIndex = from;
-  return PATH.test(url) ? { hostname: last.hostname, pathname: url.slice(from, PATH.lastIndex) } : undefined;
+  return PATH.test(url)
+    ? { hostname: cachedOrigin.hostname, pathname: url.slice(from, PATH.lastIndex) }
+    : undefined;
 }
 
 /**
  * True if `URL` leaves the name unchanged. `URL` validates `xn--` names, and reads names that end in a number
- * as addresses: `0x7f.1` becomes 127.0.0.1.
+ * as IP addresses: `0x7f.1` becomes 127.0.0.1.
  */
 function isPlainHost(host: string): boolean {
   const code = host.charCodeAt(host.lastIndexOf(".") + 1);
@@ -45,4 +53,4 @@ function isPlainHost(host: string): boolean {
 }
 
 /** Removes the dot after a fully qualified name: `example.com.` */
-export const withoutDot = (host: string): string => (host.endsWith(".") ? host.slice(0, -1) : host);
+export const stripTrailingDot = (host: string): string => (host.endsWith(".") ? host.slice(0, -1) : host);

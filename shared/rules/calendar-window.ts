@@ -1,48 +1,49 @@
 /**
- * Rules with calendar windows (`window = "month"`). They become rules with fixed windows that begin on the
- * clock, with the length of the longest possible one.
+ * Rules with calendar windows (`window = "month"`). Such a rule is rewritten to a fixed-window rule that is
+ * aligned to the clock. Its window length is that of the longest possible day or month.
  */
-import { CALENDAR_UNITS, type Calendar, type CalendarUnit, LONGEST } from "../calendar.ts";
+import { CALENDAR_UNITS, type Calendar, type CalendarUnit, MAX_WINDOW_LENGTH } from "../calendar.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
-import { bad, type RuleProblem } from "./rule-problem.ts";
-import { ALLOWED, isTable, type WrittenRule } from "./rule-schema.ts";
+import { createProblem, type RuleProblem } from "./rule-problem.ts";
+import { EXPECTED_VALUES, isTable, type RuleConfig } from "./rule-schema.ts";
 
-type WrittenFields = Readonly<Record<string, unknown>>;
+type RawFields = Readonly<Record<string, unknown>>;
 
-const isUnit = (window: unknown): window is CalendarUnit => CALENDAR_UNITS.some((unit) => unit === window);
+const isCalendarUnit = (window: unknown): window is CalendarUnit =>
+  CALENDAR_UNITS.some((unit) => unit === window);
 
-/** Fields that contradict calendar windows, or need them. */
-export function calendarProblems(written: WrittenFields, label: string): readonly RuleProblem[] {
-  const { window, candidate, algorithm, align, hold_max: holdMax, time_zone: timeZone } = written;
-  const report = (name: string, allowed: string): RuleProblem =>
-    bad(label, name, quote(written[name]), allowed, [name]);
-  if (isUnit(holdMax)) return [report("hold_max", ALLOWED.hold_max)];
-  const isOnCalendar = algorithm !== "concurrent" && isUnit(window);
-  const isNamed = isOnCalendar || (isTable(candidate) && isUnit(candidate.window));
+/** Finds fields that conflict with a calendar window, or that require one. */
+export function findCalendarProblems(raw: RawFields, label: string): readonly RuleProblem[] {
+  const { window, candidate, algorithm, align, hold_max: holdMax, time_zone: timeZone } = raw;
+  const report = (name: string, expected: string): RuleProblem =>
+    createProblem(label, name, quote(raw[name]), expected, [name]);
+  if (isCalendarUnit(holdMax)) return [report("hold_max", EXPECTED_VALUES.hold_max)];
+  const isOnCalendar = algorithm !== "concurrent" && isCalendarUnit(window);
+  const usesCalendar = isOnCalendar || (isTable(candidate) && isCalendarUnit(candidate.window));
   const problems: RuleProblem[] = [];
-  if (timeZone !== undefined && !isNamed)
+  if (timeZone !== undefined && !usesCalendar)
     problems.push(report("time_zone", 'nothing without window = "day" or "month", which begin at midnight'));
   if (!isOnCalendar) return problems;
-  const why = `with window = "${window}": all of the limit is back when the ${window} ends`;
+  const reason = `with window = "${window}": all of the limit is back when the ${window} ends`;
   if (algorithm === "sliding-window" || algorithm === "token-bucket")
-    problems.push(report("algorithm", `"fixed-window" ${why}`));
-  if (align === "key") problems.push(report("align", `"clock" ${why}, for every client`));
+    problems.push(report("algorithm", `"fixed-window" ${reason}`));
+  if (align === "key") problems.push(report("align", `"clock" ${reason}, for every client`));
   return problems;
 }
 
-type OnCalendar = Omit<WrittenRule, "window"> & {
+type RuleWithResolvedWindow = Omit<RuleConfig, "window"> & {
   readonly window: DurationMs;
   readonly calendar?: Calendar;
 };
 
 /** Replaces a calendar unit with the window that owners count. */
-export function onCalendar(written: WrittenRule): OnCalendar {
-  const { window, time_zone: timeZone } = written;
-  if (typeof window === "number") return { ...written, window };
+export function resolveCalendarWindow(raw: RuleConfig): RuleWithResolvedWindow {
+  const { window, time_zone: timeZone } = raw;
+  if (typeof window === "number") return { ...raw, window };
   return {
-    ...written,
-    window: LONGEST[window],
+    ...raw,
+    window: MAX_WINDOW_LENGTH[window],
     calendar: { unit: window, timeZone },
     algorithm: "fixed-window",
     align: "clock",

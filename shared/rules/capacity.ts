@@ -4,14 +4,14 @@ import type { DurationMs } from "../time.ts";
 import type { ALGORITHM_NAMES } from "./algorithm-names.ts";
 import { LIMIT_TIMES_WINDOW_MAX } from "./rule-schema.ts";
 
-/** The algorithms an owner can meter with. */
+/** The rate limiting algorithms that an owner supports. */
 export type Algorithm = (typeof ALGORITHM_NAMES)[number];
 
 /**
- * The largest cost that can ever be granted: a full bucket, or the limit. Requests above it are always
- * denied.
+ * Returns the largest cost that can ever be granted: the size of the token bucket, or the limit. A request
+ * that costs more is always rejected.
  */
-export const capacity = (rule: {
+export const getCapacity = (rule: {
   readonly algorithm: Algorithm;
   readonly limit: number;
   readonly burst?: number | undefined;
@@ -20,8 +20,8 @@ export const capacity = (rule: {
   rule.none === true ? 0 : rule.algorithm === "token-bucket" ? (rule.burst ?? rule.limit) : rule.limit;
 
 /**
- * True if owners can count the limit over this window exactly. Calendar windows need no multiplication, so
- * any limit fits.
+ * True if limit × window is small enough for owners to compute exactly. Calendar windows need no such
+ * multiplication, so any limit is in range.
  */
-export const isCountable = (limit: number, window: DurationMs, calendar: Calendar | undefined): boolean =>
+export const isLimitInRange = (limit: number, window: DurationMs, calendar: Calendar | undefined): boolean =>
   calendar !== undefined || limit * window <= LIMIT_TIMES_WINDOW_MAX;

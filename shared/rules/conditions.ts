@@ -1,121 +1,143 @@
-/** A rule's conditions on a request, except path and method, prepared for many requests. */
+/** Compiles a rule's request conditions, other than path and method, into predicates. */
 import type { ClientAddress } from "../request/address.ts";
-import { headerValues } from "../request/header-value.ts";
-import { canonicalValue, headerPart, partOf, readKeyPart, valuesOf } from "../request/key-parts.ts";
-import type { Traits } from "../request/traits.ts";
-import { withoutDot } from "../request/url.ts";
-import { type IpRange, IpRanges, readIpRange } from "./ip-ranges.ts";
+import type { RequestAttributes } from "../request/attributes.ts";
+import { parseHeaderValues } from "../request/header-value.ts";
+import {
+  createHeaderPart,
+  getPartValue,
+  getPartValues,
+  normalizePartValue,
+  parseKeyPart,
+} from "../request/key-parts.ts";
+import { stripTrailingDot } from "../request/url.ts";
+import { type IpRange, IpRanges, parseIpRange } from "./ip-ranges.ts";
 import type { Conditions, Rule } from "./rule.ts";
-import { readHeaderValue } from "./rule-schema.ts";
-import { isPattern, valueTest } from "./value-pattern.ts";
+import { parseHeaderEntry } from "./rule-schema.ts";
+import { compileValuePattern, isPattern } from "./value-pattern.ts";
 
 /** Returns true if the request meets the condition. */
-export type Condition = (traits: Traits) => boolean;
+export type Condition = (attributes: RequestAttributes) => boolean;
 
 /** Matches any value of a header or parameter. */
 const ANY = "*";
 
 /**
- * Prepares all conditions of a table, except paths and methods.
- * @param narrow if a header or parameter has several values, all have to match, because an origin may use any
- *   of them
+ * Compiles all conditions except paths and methods.
+ * @param requireAll if a header or parameter has several values, all of them must match, because an origin
+ *   may use any one
  */
-export function conditionsOf(
+export function compileConditions(
   { hosts, headers, query, country, asn }: Conditions,
-  narrow = false,
+  requireAll = false,
 ): readonly Condition[] {
   const conditions: Condition[] = [];
-  if (hosts !== undefined) conditions.push(hostIn(hosts));
+  if (hosts !== undefined) conditions.push(compileHostCondition(hosts));
   for (const [name, values] of Object.entries(headers ?? {}))
     conditions.push(
-      values.includes(ANY) ? (traits) => traits.header(name) !== undefined : headerIn(name, values, narrow),
+      values.includes(ANY)
+        ? (attributes) => attributes.header(name) !== undefined
+        : compileHeaderCondition(name, values, requireAll),
     );
   for (const [name, values] of Object.entries(query ?? {}))
-    conditions.push(parameterIn(name, values, narrow));
-  if (country !== undefined) conditions.push((traits) => includes(country, traits.country));
-  if (asn !== undefined) conditions.push((traits) => includes(asn, traits.asn));
+    conditions.push(compileQueryCondition(name, values, requireAll));
+  if (country !== undefined) conditions.push((attributes) => includes(country, attributes.country));
+  if (asn !== undefined) conditions.push((attributes) => includes(asn, attributes.asn));
   return conditions;
 }
 
 const includes = <T>(values: readonly T[], value: T | undefined): boolean =>
   value !== undefined && values.includes(value);
 
-/** A single value in the rule can stand for several lines, `a, b`. Then the request must have all of them. */
-function headerIn(name: string, values: readonly string[], all: boolean): Condition {
-  const part = headerPart(name);
-  const isWanted = oneOf(values, (value) => together(headerValues(name, value)));
-  return (traits) => {
-    const lines = valuesOf(part, traits);
-    if (lines.length === 0) return isWanted("") && traits.header(name) !== undefined;
-    if (lines.length > 1 && isWanted(together(lines), true)) return true;
-    return all ? lines.every((line) => isWanted(line)) : lines.some((line) => isWanted(line));
+/**
+ * One value in the rule, such as `a, b`, can stand for several header lines. The request must then have all
+ * of them.
+ */
+function compileHeaderCondition(name: string, values: readonly string[], requireAll: boolean): Condition {
+  const part = createHeaderPart(name);
+  const matches = compileValueMatcher(values, (value) => joinValues(parseHeaderValues(name, value)));
+  return (attributes) => {
+    const lines = getPartValues(part, attributes);
+    if (lines.length === 0) return matches("") && attributes.header(name) !== undefined;
+    if (lines.length > 1 && matches(joinValues(lines), true)) return true;
+    return requireAll ? lines.every((line) => matches(line)) : lines.some((line) => matches(line));
   };
 }
 
 /**
- * True if the text is one of these values or matches one of the patterns.
- * @param spell brings plain values to their canonical form
+ * Returns a predicate that is true if a string equals one of the values or matches one of the patterns.
+ * @param normalize converts literal values to their canonical form
  */
-function oneOf(
+function compileValueMatcher(
   values: readonly string[],
-  spell: (value: string) => string = (value) => value,
-): (said: string, isExact?: boolean) => boolean {
-  const exact = new Set(values.filter((value) => !isPattern(value)).map(spell));
-  const patterns = values.filter(isPattern).map(valueTest);
-  return (said, isExact = false) => exact.has(said) || (!isExact && patterns.some((holds) => holds(said)));
+  normalize: (value: string) => string = (value) => value,
+): (actual: string, exactOnly?: boolean) => boolean {
+  const exact = new Set(values.filter((value) => !isPattern(value)).map(normalize));
+  const patterns = values.filter(isPattern).map(compileValuePattern);
+  return (actual, exactOnly = false) =>
+    exact.has(actual) || (!exactOnly && patterns.some((matchesPattern) => matchesPattern(actual)));
 }
 
-const together = (lines: readonly string[]): string => Array.from(new Set(lines)).join(", ");
+const joinValues = (lines: readonly string[]): string => Array.from(new Set(lines)).join(", ");
 
-function parameterIn(name: string, values: readonly string[], all: boolean): Condition {
-  const isWanted = oneOf(values);
-  const isRight = (value: string): boolean => values.includes(ANY) || isWanted(value);
-  return (traits) => {
-    const said = traits.query(name);
-    return said.some(isRight) && (!all || said.every(isRight));
+function compileQueryCondition(name: string, values: readonly string[], requireAll: boolean): Condition {
+  const matches = compileValueMatcher(values);
+  const isAccepted = (value: string): boolean => values.includes(ANY) || matches(value);
+  return (attributes) => {
+    const actual = attributes.query(name);
+    return actual.some(isAccepted) && (!requireAll || actual.every(isAccepted));
   };
 }
 
-function hostIn(hosts: readonly string[]): Condition {
+function compileHostCondition(hosts: readonly string[]): Condition {
   const exact = new Set(hosts.filter((host) => !host.startsWith("*.")));
-  const endings = hosts.filter((host) => host.startsWith("*.")).map((host) => host.slice(1));
+  const suffixes = hosts.filter((host) => host.startsWith("*.")).map((host) => host.slice(1));
   return ({ hostname }) => {
-    const host = withoutDot(hostname);
-    return exact.has(host) || endings.some((ending) => host.endsWith(ending));
+    const host = stripTrailingDot(hostname);
+    return exact.has(host) || suffixes.some((suffix) => host.endsWith(suffix));
   };
 }
 
-/** Tests whether a request belongs to the rule's plan; `undefined` for rules without plans. */
-export function planOf({ plan }: Rule): Condition | undefined {
+/**
+ * Returns a condition that is true if a request belongs to the rule's plan, or `undefined` if the rule has no
+ * plans.
+ */
+export function compilePlanCondition({ plan }: Rule): Condition | undefined {
   if (plan === undefined) return undefined;
-  const part = readKeyPart(plan.by);
-  const isMeant = planTest(plan);
-  return (traits) => isMeant(part === undefined || part.kind === "ip" ? undefined : partOf(part, traits));
+  const part = parseKeyPart(plan.by);
+  const matchesPlan = compilePlanMatcher(plan);
+  return (attributes) =>
+    matchesPlan(part === undefined || part.kind === "ip" ? undefined : getPartValue(part, attributes));
 }
 
-/** Tests whether a name means this plan. Names that mean no plan belong to the rule's own limit. */
-export function planTest(plan: NonNullable<Rule["plan"]>): (said: string | undefined) => boolean {
-  const part = readKeyPart(plan.by);
+/**
+ * Returns a predicate that is true if a plan name selects this plan. A name that matches no plan selects the
+ * rule's default limit.
+ */
+export function compilePlanMatcher(plan: NonNullable<Rule["plan"]>): (actual: string | undefined) => boolean {
+  const part = parseKeyPart(plan.by);
   const { name, like = name, others } = plan;
-  const spell = (value: string): string =>
-    part === undefined || part.kind === "ip" ? value : canonicalValue(part, value);
-  const isOwn = like === undefined ? undefined : oneOf([like], spell);
-  const isOther = oneOf(others, spell);
-  return (said) => (said === undefined ? isOwn === undefined : isOwn?.(said) !== false && !isOther(said));
+  const normalize = (value: string): string =>
+    part === undefined || part.kind === "ip" ? value : normalizePartValue(part, value);
+  const matchesThisPlan = like === undefined ? undefined : compileValueMatcher([like], normalize);
+  const matchesOtherPlan = compileValueMatcher(others, normalize);
+  return (actual) =>
+    actual === undefined
+      ? matchesThisPlan === undefined
+      : matchesThisPlan?.(actual) !== false && !matchesOtherPlan(actual);
 }
 
-/** A list of addresses, address ranges and header values. */
+/** A list of IP addresses, CIDR ranges and header values. */
 export class AccessList {
   readonly #ranges: IpRanges;
   readonly #headers: readonly Condition[];
 
-  /** @param narrow true if all lines of a header have to be listed, not just one */
-  constructor(written: readonly string[], narrow: boolean) {
+  /** @param requireAll true if every value of a header must be listed, not just one */
+  constructor(entries: readonly string[], requireAll: boolean) {
     const ranges: IpRange[] = [];
     const headers = new Map<string, string[]>();
-    for (const item of written) {
-      const range = readIpRange(item);
-      const header = readHeaderValue(item);
+    for (const item of entries) {
+      const range = parseIpRange(item);
+      const header = parseHeaderEntry(item);
       if (range !== undefined) ranges.push(range);
       else if (header !== undefined) {
         const values = headers.get(header.name) ?? [];
@@ -124,12 +146,12 @@ export class AccessList {
       }
     }
     this.#ranges = new IpRanges(ranges);
-    this.#headers = Array.from(headers, ([name, values]) => headerIn(name, values, narrow));
+    this.#headers = Array.from(headers, ([name, values]) => compileHeaderCondition(name, values, requireAll));
   }
 
-  /** True if the client's address or one of the request's headers is listed. */
-  has(traits: Traits, client: ClientAddress): boolean {
+  /** True if the client's IP address or one of the request's headers is listed. */
+  has(attributes: RequestAttributes, client: ClientAddress): boolean {
     if (!this.#ranges.isEmpty && this.#ranges.has(client)) return true;
-    return this.#headers.some((isListed) => isListed(traits));
+    return this.#headers.some((isListed) => isListed(attributes));
   }
 }

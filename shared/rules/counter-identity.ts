@@ -1,8 +1,11 @@
-/** Where a rule's counters are stored. `GET /v1/rules?details` reports this, and the command line compares it with a project. */
+/**
+ * Identifies where a rule's counters are stored. `GET /v1/rules?details` reports this, and the CLI compares
+ * it with the project's rules.
+ */
 import { parseRules, type Rule } from "./rule.ts";
 import { type CounterShape, collectPlanVersions, isEmptyBucket, RuleIds } from "./rule-ids.ts";
 
-/** A rule with its plans, or a candidate. */
+/** Identifies the counters of a rule with its plans, or of a candidate. */
 export interface CounterIdentity {
   readonly name: string;
   readonly version: string;
@@ -40,17 +43,19 @@ export interface DeploymentDetails {
 }
 
 /**
- * @param written a list of rules, in any form that `parseRules` accepts
+ * @param raw a list of rules, in any form that `parseRules` accepts
  * @param rules the same list, parsed as the Worker parses it
  */
-export function identifyCounters(written: unknown, rules: readonly Rule[]): readonly CounterIdentity[] {
-  const withIds = parseRules(written, undefined, new RuleIds()).rules;
+export function identifyCounters(raw: unknown, rules: readonly Rule[]): readonly CounterIdentity[] {
+  const withIds = parseRules(raw, undefined, new RuleIds()).rules;
   const isMiscounted = (rule: Rule, index: number): boolean =>
     rule.stableId !== true && isEmptyBucket(withIds[index] ?? rule);
   return rules.flatMap((rule, index) => {
     if (rule.plan?.name !== undefined) return [];
     const { name, version, key, ipv6Prefix, window, calendar, algorithm, atOnce, align, owners } = rule;
-    const variants = rules.filter((other, at) => other.name === name && !isMiscounted(other, at));
+    const variants = rules.filter(
+      (other, otherIndex) => other.name === name && !isMiscounted(other, otherIndex),
+    );
     const shape = { key, ipv6Prefix, window, algorithm, align, owners };
     return {
       name,

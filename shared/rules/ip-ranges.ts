@@ -1,16 +1,16 @@
 /**
- * Sorted lists of address ranges, searched by bisection. An address consists of its family and 128 bits. IPv4
- * addresses are written as `::ffff:a.b.c.d`, so that one order covers both families. Adjacent ranges are
- * merged.
+ * Sorted lists of IP ranges, with binary search. An IP address is stored as its family and 128 bits. IPv4
+ * addresses are stored as `::ffff:a.b.c.d`, so that one sort order covers both families. Overlapping ranges
+ * are merged.
  *
- * Without the family, `::/0` and `::/8`, which is common in lists of bogus networks, would contain every IPv4
- * client.
+ * The family is needed because `::/0` and `::/8` would otherwise contain every IPv4 client. `::/8` is common
+ * in bogon lists.
  */
 import type { ClientAddress } from "../request/address.ts";
 import { isDottedIPv4, readDottedIPv6 } from "../request/address.ts";
-import { isMapped } from "../request/ipv6.ts";
+import { isIPv4Mapped } from "../request/ipv6.ts";
 
-/** An address takes five 32-bit words: the family, then the 128 bits from the highest word on. */
+/** An IP address takes five 32-bit words: the family, then the 128 bits, most significant word first. */
 const WORDS = 5;
 const IPV4 = 4;
 const IPV6 = 6;
@@ -24,41 +24,44 @@ export interface IpRange {
 }
 
 /**
- * Reads `192.0.2.7`, `192.0.2.0/24`, `2001:db8::1` or `2001:db8::/32`, and ignores the bits after the prefix.
- * Returns `undefined` for anything else, including octal and short forms of IPv4, which programs read in
- * different ways.
+ * Parses `192.0.2.7`, `192.0.2.0/24`, `2001:db8::1` or `2001:db8::/32`, and ignores the bits after the
+ * prefix. Returns `undefined` for anything else, including octal and short forms of IPv4, which programs
+ * interpret in different ways.
  */
-export function readIpRange(written: string): IpRange | undefined {
-  const slash = written.indexOf("/");
-  const text = slash < 0 ? written : written.slice(0, slash);
+export function parseIpRange(entry: string): IpRange | undefined {
+  const slash = entry.indexOf("/");
+  const text = slash < 0 ? entry : entry.slice(0, slash);
   const isIPv4 = isDottedIPv4(text);
   const groups = new Uint16Array(8);
   if (!readDottedIPv6(isIPv4 ? `::ffff:${text}` : text, groups)) return undefined;
   const bits = isIPv4 ? 32 : 128;
-  const prefix = slash < 0 ? bits : readPrefix(written.slice(slash + 1), bits);
+  const prefix = slash < 0 ? bits : parsePrefixLength(entry.slice(slash + 1), bits);
   if (prefix === undefined) return undefined;
-  const words = wordsOf(groups);
-  const kept = 128 - bits + prefix;
-  const family = isMapped(groups) && kept >= MAPPED_BITS ? IPV4 : IPV6;
-  const masks = words.map((_, at) => maskOf(kept - 32 * at));
+  const words = toWords(groups);
+  const prefixBits = 128 - bits + prefix;
+  const family = isIPv4Mapped(groups) && prefixBits >= MAPPED_BITS ? IPV4 : IPV6;
+  const masks = words.map((_, index) => buildMask(prefixBits - 32 * index));
   return {
-    first: [family, ...words.map((word, at) => (word & (masks[at] ?? 0)) >>> 0)],
-    last: [family, ...words.map((word, at) => (word | ~(masks[at] ?? 0)) >>> 0)],
+    first: [family, ...words.map((word, index) => (word & (masks[index] ?? 0)) >>> 0)],
+    last: [family, ...words.map((word, index) => (word | ~(masks[index] ?? 0)) >>> 0)],
   };
 }
 
-const readPrefix = (text: string, bits: number): number | undefined =>
+const parsePrefixLength = (text: string, bits: number): number | undefined =>
   /^(0|[1-9]\d{0,2})$/.test(text) && Number(text) <= bits ? Number(text) : undefined;
 
-const wordsOf = (groups: ArrayLike<number>): number[] =>
-  Array.from({ length: 4 }, (_, at) => (((groups[2 * at] ?? 0) << 16) | (groups[2 * at + 1] ?? 0)) >>> 0);
+const toWords = (groups: ArrayLike<number>): number[] =>
+  Array.from(
+    { length: 4 },
+    (_, index) => (((groups[2 * index] ?? 0) << 16) | (groups[2 * index + 1] ?? 0)) >>> 0,
+  );
 
-/** A word with its upper `bits` set. */
-const maskOf = (bits: number): number => (bits <= 0 ? 0 : bits >= 32 ? -1 : -1 << (32 - bits));
+/** Returns a 32-bit mask whose upper `bits` bits are set. */
+const buildMask = (bits: number): number => (bits <= 0 ? 0 : bits >= 32 ? -1 : -1 << (32 - bits));
 
-function compare(a: ArrayLike<number>, aAt: number, b: ArrayLike<number>, bAt: number): number {
+function compare(a: ArrayLike<number>, aOffset: number, b: ArrayLike<number>, bOffset: number): number {
   for (let word = 0; word < WORDS; word++) {
-    const difference = (a[aAt + word] ?? 0) - (b[bAt + word] ?? 0);
+    const difference = (a[aOffset + word] ?? 0) - (b[bOffset + word] ?? 0);
     if (difference !== 0) return difference;
   }
   return 0;
@@ -68,9 +71,9 @@ export class IpRanges {
   /** The first and last addresses of the ranges, in order and without overlaps. */
   readonly #first: Uint32Array;
   readonly #last: Uint32Array;
-  readonly #wanted = new Uint32Array(WORDS);
-  /** The part of `#wanted` after the family. */
-  readonly #address = this.#wanted.subarray(1);
+  readonly #needle = new Uint32Array(WORDS);
+  /** A view of `#needle`, the address being looked up, without the family. */
+  readonly #address = this.#needle.subarray(1);
 
   constructor(ranges: readonly IpRange[]) {
     const merged = merge(ranges);
@@ -82,18 +85,21 @@ export class IpRanges {
     return this.#first.length === 0;
   }
 
-  /** True if one of the ranges contains the client's address. Clients without an address are in none. */
+  /**
+   * True if one of the ranges contains the client's IP address. A client without an IP address is in no
+   * range.
+   */
   has(client: ClientAddress): boolean {
     if (!client.writeInto(this.#address)) return false;
-    this.#wanted[0] = client.bytes === 4 ? IPV4 : IPV6;
+    this.#needle[0] = client.bytes === 4 ? IPV4 : IPV6;
     let low = 0;
     let high = this.#first.length / WORDS;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (compare(this.#first, middle * WORDS, this.#wanted, 0) <= 0) low = middle + 1;
+      if (compare(this.#first, middle * WORDS, this.#needle, 0) <= 0) low = middle + 1;
       else high = middle;
     }
-    return low > 0 && compare(this.#wanted, 0, this.#last, (low - 1) * WORDS) <= 0;
+    return low > 0 && compare(this.#needle, 0, this.#last, (low - 1) * WORDS) <= 0;
   }
 }
 
@@ -101,10 +107,10 @@ export class IpRanges {
 function merge(ranges: readonly IpRange[]): readonly IpRange[] {
   const merged: IpRange[] = [];
   for (const range of ranges.slice().sort((a, b) => compare(a.first, 0, b.first, 0))) {
-    const before = merged.at(-1);
-    if (before === undefined || compare(range.first, 0, before.last, 0) > 0) merged.push(range);
-    else if (compare(range.last, 0, before.last, 0) > 0)
-      merged[merged.length - 1] = { first: before.first, last: range.last };
+    const previous = merged.at(-1);
+    if (previous === undefined || compare(range.first, 0, previous.last, 0) > 0) merged.push(range);
+    else if (compare(range.last, 0, previous.last, 0) > 0)
+      merged[merged.length - 1] = { first: previous.first, last: range.last };
   }
   return merged;
 }

@@ -1,26 +1,26 @@
 /**
- * Finds the rules that cover a request: by path and method, then by the other conditions.
+ * Finds the rules that cover a request: first by path and method, then by the other conditions.
  *
- * Paths are URLPattern patterns, see path-pattern.ts. Methods match exactly: a rule for GET does not cover
+ * Paths are URLPattern patterns; see path-pattern.ts. Methods match exactly, so a rule for GET does not cover
  * HEAD.
  *
- * All spellings of a path are compared in one form, and in doubt a rule matches, so that clients cannot avoid
- * a rule by another spelling. See path.ts.
+ * Paths are normalised before they are compared, and a rule matches if any reading of an ambiguous path
+ * matches. Otherwise a client could bypass a rule by spelling the path differently. See `path.ts`.
  */
 import type { ClientAddress } from "../request/address.ts";
-import { isDisputed, readingsOf, strictReading } from "../request/path.ts";
+import type { RequestAttributes } from "../request/attributes.ts";
+import { getPathVariants, isAmbiguousPath, normalizePathStrict } from "../request/path.ts";
 import { isPreflight } from "../request/preflight.ts";
-import type { Traits } from "../request/traits.ts";
-import { type Condition, conditionsOf, planOf } from "./conditions.ts";
-import { type Lists, listsOf } from "./lists.ts";
-import { alternativesOf, GLOBSTAR, isLiteral, isOneSegment } from "./path-pattern.ts";
-import { type PathTest, pathTest } from "./path-test.ts";
-import { Counting } from "./requested.ts";
+import { type AccessCheck, compileAccessCheck } from "./allow-deny.ts";
+import { type Condition, compileConditions, compilePlanCondition } from "./conditions.ts";
+import { compilePathMatcher, type PathMatcher } from "./path-matcher.ts";
+import { expandPattern, GLOBSTAR, isLiteral, isOneSegment } from "./path-pattern.ts";
+import { KeyExtractor } from "./request-key.ts";
 import type { Conditions, Rule } from "./rule.ts";
 import { type ChangedModes, RuleSet } from "./rule-set.ts";
 
-/** Segments are short: a loop takes less time than a call of `indexOf`. */
-function segmentEnd(path: string, start: number): number {
+/** Segments are short, so a loop is faster than calling `indexOf`. */
+function findSegmentEnd(path: string, start: number): number {
   let end = start;
   while (end < path.length && path.charCodeAt(end) !== SLASH) end += 1;
   return end;
@@ -28,46 +28,49 @@ function segmentEnd(path: string, start: number): number {
 
 const SLASH = 0x2f;
 
-/** Values by a segment of a path. Most segments that are not here are told by their first character, without being cut out and hashed. */
-class BySegment<Value> {
+/**
+ * A map keyed by path segment. Most misses are detected from the first character, without slicing and hashing
+ * the segment.
+ */
+class SegmentMap<Value> {
   readonly all = new Map<string, Value>();
   /** One bit for each first character, modulo 32. */
-  #firsts = 0;
+  #firstCharMask = 0;
 
   set(segment: string, value: Value): void {
     this.all.set(segment, value);
-    this.#firsts |= 1 << segment.charCodeAt(0);
+    this.#firstCharMask |= 1 << segment.charCodeAt(0);
   }
 
   get(path: string, start: number, end: number): Value | undefined {
-    const mayBeHere = start === end || (this.#firsts & (1 << path.charCodeAt(start))) !== 0;
-    return mayBeHere ? this.all.get(path.slice(start, end)) : undefined;
+    const mayExist = start === end || (this.#firstCharMask & (1 << path.charCodeAt(start))) !== 0;
+    return mayExist ? this.all.get(path.slice(start, end)) : undefined;
   }
 }
 
-/** One path pattern of a rule, prepared for matching. */
-interface Candidate {
+/** One path pattern of a rule, compiled for matching. */
+interface CompiledPattern {
   readonly index: number;
   readonly methods: readonly string[] | undefined;
   /** The pattern's segments. */
   readonly globs: readonly string[];
   /** `undefined` if the pattern matches every path. */
-  readonly test: PathTest | undefined;
+  readonly test: PathMatcher | undefined;
   /** The last segment, if it has no wildcards. */
   readonly last: string | undefined;
 }
 
-const NONE: readonly Candidate[] = [];
-const inOrder = (a: Candidate, b: Candidate): number => a.index - b.index;
+const NONE: readonly CompiledPattern[] = [];
+const compareRuleOrder = (a: CompiledPattern, b: CompiledPattern): number => a.index - b.index;
 
-/** Candidates by the last segment of the requested path, in the order of the rules. */
-class ByLast {
-  readonly #others: readonly Candidate[];
-  readonly #byLast = new BySegment<readonly Candidate[]>();
+/** Indexes patterns by their last segment. Each list is in rule order. */
+class LastSegmentIndex {
+  readonly #wildcardEndings: readonly CompiledPattern[];
+  readonly #byLast = new SegmentMap<readonly CompiledPattern[]>();
 
-  constructor(candidates: readonly Candidate[] = []) {
-    const ordered = [...candidates].sort(inOrder);
-    this.#others = ordered.filter(({ last }) => last === undefined);
+  constructor(candidates: readonly CompiledPattern[] = []) {
+    const ordered = [...candidates].sort(compareRuleOrder);
+    this.#wildcardEndings = ordered.filter(({ last }) => last === undefined);
     for (const { last } of ordered)
       if (last !== undefined)
         this.#byLast.set(
@@ -76,211 +79,254 @@ class ByLast {
         );
   }
 
-  of(path: string): readonly Candidate[] {
-    if (this.#byLast.all.size === 0) return this.#others;
+  lookup(path: string): readonly CompiledPattern[] {
+    if (this.#byLast.all.size === 0) return this.#wildcardEndings;
     let start = path.length;
     while (start > 0 && path.charCodeAt(start - 1) !== SLASH) start -= 1;
-    return this.#byLast.get(path, start, path.length) ?? this.#others;
+    return this.#byLast.get(path, start, path.length) ?? this.#wildcardEndings;
   }
 }
 
 /** Merges two lists and keeps the order of the rules. */
-function merged(some: readonly Candidate[], others: readonly Candidate[]): readonly Candidate[] {
-  if (others.length === 0) return some;
-  if (some.length === 0) return others;
-  const all: Candidate[] = [];
-  let at = 0;
-  for (const one of some) {
-    for (let other = others[at]; other !== undefined && other.index < one.index; other = others[++at])
+function mergeSorted(
+  left: readonly CompiledPattern[],
+  right: readonly CompiledPattern[],
+): readonly CompiledPattern[] {
+  if (right.length === 0) return left;
+  if (left.length === 0) return right;
+  const all: CompiledPattern[] = [];
+  let position = 0;
+  for (const candidate of left) {
+    for (
+      let other = right[position];
+      other !== undefined && other.index < candidate.index;
+      other = right[++position]
+    )
       all.push(other);
-    all.push(one);
+    all.push(candidate);
   }
-  for (; at < others.length; at++) all.push(others[at] as Candidate);
+  for (; position < right.length; position++) all.push(right[position] as CompiledPattern);
   return all;
 }
 
 /**
- * A tree of all patterns by their leading literal segments, with each list then divided by the last segment.
- * Rules that cannot match a path cost nothing. A lookup follows the path as far as the tree goes and returns
- * a prepared list. One more list is merged for each `:name` segment on the way.
+ * A trie of all patterns, keyed by their leading literal segments. Each node's patterns are then indexed by
+ * their last segment. Rules that cannot match a path therefore cost nothing.
+ *
+ * A lookup follows the path as far as the trie goes and returns a precomputed list. It merges one more list
+ * for each `:name` segment on the way.
  */
-class Branch {
-  readonly #longer = new BySegment<Branch>();
-  /** Patterns that continue with a single non-literal segment. Its lists contain only its own candidates. */
-  #any: Branch | undefined;
-  /** Patterns that end here. */
-  readonly #own: Candidate[] = [];
-  /** Patterns that continue with any number of segments. */
-  readonly #wild: Candidate[] = [];
-  /** Candidates for paths that end here, and for those that continue outside the tree. */
-  #here = new ByLast();
-  #below = new ByLast();
-
-  grow(candidate: Candidate, from = 0): void {
-    const glob = candidate.globs[from];
-    if (glob === undefined) this.#own.push(candidate);
-    else if (isLiteral(glob)) {
-      const branch = this.#longer.all.get(glob) ?? new Branch();
-      this.#longer.set(glob, branch);
-      branch.grow(candidate, from + 1);
-    } else if (isOneSegment(glob)) {
-      this.#any ??= new Branch();
-      this.#any.grow(candidate, from + 1);
-    } else this.#wild.push(candidate);
-  }
-
+class PathTrie {
+  readonly #literalChildren = new SegmentMap<PathTrie>();
   /**
-   * Builds the lists once all patterns are added. Each branch also lists the wildcards of the branches above
-   * it.
+   * The child for patterns that continue with one non-literal segment. It does not inherit the wildcards of
+   * its ancestors.
    */
-  ripen(before: readonly Candidate[] = []): void {
-    const wild = [...before, ...this.#wild];
-    this.#below = new ByLast(wild);
-    this.#here = new ByLast([...wild, ...this.#own]);
-    for (const branch of this.#longer.all.values()) branch.ripen(wild);
-    this.#any?.ripen();
+  #paramChild: PathTrie | undefined;
+  /** Patterns that end here. */
+  readonly #endingHere: CompiledPattern[] = [];
+  /** Patterns that continue with any number of segments. */
+  readonly #wildcardTails: CompiledPattern[] = [];
+  /**
+   * The candidates for paths that end at this node, and (`#fallbackIndex`) for paths that continue with no
+   * matching child.
+   */
+  #exactIndex = new LastSegmentIndex();
+  #fallbackIndex = new LastSegmentIndex();
+
+  insert(candidate: CompiledPattern, from = 0): void {
+    const glob = candidate.globs[from];
+    if (glob === undefined) this.#endingHere.push(candidate);
+    else if (isLiteral(glob)) {
+      const node = this.#literalChildren.all.get(glob) ?? new PathTrie();
+      this.#literalChildren.set(glob, node);
+      node.insert(candidate, from + 1);
+    } else if (isOneSegment(glob)) {
+      this.#paramChild ??= new PathTrie();
+      this.#paramChild.insert(candidate, from + 1);
+    } else this.#wildcardTails.push(candidate);
   }
 
   /**
-   * All candidates for one reading of a path, in the order of the rules. No other pattern matches.
+   * Builds the lists after all patterns have been inserted. Each node also lists the wildcard patterns of its
+   * ancestors.
+   */
+  finalize(inherited: readonly CompiledPattern[] = []): void {
+    const wildcards = [...inherited, ...this.#wildcardTails];
+    this.#fallbackIndex = new LastSegmentIndex(wildcards);
+    this.#exactIndex = new LastSegmentIndex([...wildcards, ...this.#endingHere]);
+    for (const node of this.#literalChildren.all.values()) node.finalize(wildcards);
+    this.#paramChild?.finalize();
+  }
+
+  /**
+   * Returns all candidates for one reading of a path, in rule order. No other pattern can match.
    * @param from the start of the next segment
    */
-  candidates(path: string, from = path === "/" ? path.length : 1): readonly Candidate[] {
-    let branch: Branch = this;
-    let others: readonly Candidate[] = NONE;
-    for (let at = from; at < path.length; ) {
-      if (branch.#longer.all.size === 0 && branch.#any === undefined)
-        return merged(branch.#below.of(path), others);
-      const end = segmentEnd(path, at);
-      if (branch.#any !== undefined) others = merged(others, branch.#any.candidates(path, end + 1));
-      const longer = branch.#longer.get(path, at, end);
-      if (longer === undefined) return merged(branch.#below.of(path), others);
-      branch = longer;
-      at = end + 1;
+  findCandidates(path: string, from = path === "/" ? path.length : 1): readonly CompiledPattern[] {
+    let node: PathTrie = this;
+    let paramCandidates: readonly CompiledPattern[] = NONE;
+    for (let position = from; position < path.length; ) {
+      if (node.#literalChildren.all.size === 0 && node.#paramChild === undefined)
+        return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
+      const end = findSegmentEnd(path, position);
+      if (node.#paramChild !== undefined)
+        paramCandidates = mergeSorted(paramCandidates, node.#paramChild.findCandidates(path, end + 1));
+      const child = node.#literalChildren.get(path, position, end);
+      if (child === undefined) return mergeSorted(node.#fallbackIndex.lookup(path), paramCandidates);
+      node = child;
+      position = end + 1;
     }
-    return merged(branch.#here.of(path), others);
+    return mergeSorted(node.#exactIndex.lookup(path), paramCandidates);
   }
 }
 
 /** Methods are case-sensitive. */
-const covers = ({ methods, test }: Candidate, traits: Traits, path: string): boolean =>
-  (methods === undefined || methods.includes(traits.method)) && (test === undefined || test(path));
+const matchesRequest = (
+  { methods, test }: CompiledPattern,
+  attributes: RequestAttributes,
+  path: string,
+): boolean =>
+  (methods === undefined || methods.includes(attributes.method)) && (test === undefined || test(path));
 
 /** True if the candidate covers every request. */
-const isForAll = ({ methods, test }: Candidate): boolean => methods === undefined && test === undefined;
+const matchesEveryRequest = ({ methods, test }: CompiledPattern): boolean =>
+  methods === undefined && test === undefined;
 
-/** The rest of a rule, tested once method and path match. */
-interface Prepared {
+/** The remaining conditions of a rule, which are tested once method and path match. */
+interface CompiledRule {
   /** Most rules have no further conditions. */
   readonly conditions: readonly Condition[];
-  readonly except: ((traits: Traits, readings: readonly string[]) => boolean) | undefined;
-  readonly lists: Lists | undefined;
-  readonly counting: Counting;
+  readonly except: ((attributes: RequestAttributes, readings: readonly string[]) => boolean) | undefined;
+  readonly lists: AccessCheck | undefined;
+  readonly counting: KeyExtractor;
   readonly missing: Rule["missing"];
   /** True if the rule covers every request with a matching method and path. */
   readonly isBare: boolean;
 }
 
-function prepare(rule: Rule): Prepared {
-  const plan = planOf(rule);
-  const conditions = [...conditionsOf(rule.match), ...(plan === undefined ? [] : [plan])];
+function compileRule(rule: Rule): CompiledRule {
+  const plan = compilePlanCondition(rule);
+  const conditions = [...compileConditions(rule.match), ...(plan === undefined ? [] : [plan])];
   const { not } = rule.match;
-  const except = not === undefined ? undefined : exceptionOf(not);
-  const lists = listsOf(rule);
+  const except = not === undefined ? undefined : compileException(not);
+  const lists = compileAccessCheck(rule);
   const isBare = conditions.length === 0 && except === undefined && lists === undefined;
   return {
     conditions,
     except,
     lists,
-    counting: new Counting(rule),
+    counting: new KeyExtractor(rule),
     missing: rule.missing,
     isBare: isBare && rule.missing === "ip",
   };
 }
 
-/** A request is excepted only if all readings of its path match. In doubt, the rule covers it. */
-function exceptionOf(not: Conditions): Exclude<Prepared["except"], undefined> {
-  const conditions = conditionsOf(not, true);
-  const tests = not.paths?.flatMap((path) => alternativesOf(path, true).map(pathTest));
-  return (traits, readings) => {
-    if (not.methods !== undefined && !not.methods.includes(traits.method)) return false;
-    if (!conditions.every((holds) => holds(traits))) return false;
+/**
+ * `match.not` excludes a request only if all readings of its path match. When in doubt, the rule covers the
+ * request.
+ */
+function compileException(not: Conditions): Exclude<CompiledRule["except"], undefined> {
+  const conditions = compileConditions(not, true);
+  const tests = not.paths?.flatMap((path) => expandPattern(path, true).map(compilePathMatcher));
+  return (attributes, readings) => {
+    if (not.methods !== undefined && !not.methods.includes(attributes.method)) return false;
+    if (!conditions.every((condition) => condition(attributes))) return false;
     if (tests === undefined) return true;
     return readings.every((path) => tests.some((test) => test(path)));
   };
 }
 
-/** Adds a rule to the set, if the rest of its conditions hold. */
-function extend(set: RuleSet, index: number, rule: Prepared, traits: Traits, client: ClientAddress): RuleSet {
-  if (rule.isBare) return set.and(index);
-  for (const holds of rule.conditions) if (!holds(traits)) return set;
-  const admits = rule.lists?.(traits, client);
-  if (admits !== undefined) return admits ? set : set.refusing(index);
-  if (rule.missing === "ip" || !rule.counting.lacks(traits)) return set.and(index);
-  // A preflight request carries nothing but its address, so a missing part is no reason to refuse it.
-  if (rule.missing === "deny") return isPreflight(traits) ? set.and(index) : set.refusing(index);
-  // A client must not avoid the rule by sending two different values.
-  return rule.counting.isTorn(traits) ? set.and(index) : set;
+/** Adds a rule to the set if the request meets its remaining conditions. */
+function addIfMatching(
+  set: RuleSet,
+  index: number,
+  rule: CompiledRule,
+  attributes: RequestAttributes,
+  client: ClientAddress,
+): RuleSet {
+  if (rule.isBare) return set.withRule(index);
+  for (const condition of rule.conditions) if (!condition(attributes)) return set;
+  const isAllowListed = rule.lists?.(attributes, client);
+  if (isAllowListed !== undefined) return isAllowListed ? set : set.withRejection(index);
+  if (rule.missing === "ip" || !rule.counting.isMissingPart(attributes)) return set.withRule(index);
+  // A CORS preflight carries no credentials, so it is counted by IP address instead of being rejected for a
+  // missing key part.
+  if (rule.missing === "deny")
+    return isPreflight(attributes) ? set.withRule(index) : set.withRejection(index);
+  // A client must not bypass the rule by sending two different values for a key part.
+  return rule.counting.hasConflictingValues(attributes) ? set.withRule(index) : set;
 }
 
 /**
  * Returns the rules that cover a request.
- * @param client the request's address
+ * @param client the client's IP address
  */
-export type Matcher = (traits: Traits, client: ClientAddress) => RuleSet;
+export type Matcher = (attributes: RequestAttributes, client: ClientAddress) => RuleSet;
 
 /**
- * Prepares the rules for many requests. The matcher never throws. Nothing is allocated for a normally spelled
- * path outside all rules.
- * @param enforce false makes every rule act as shadow
+ * Compiles the rules into a matcher. The matcher never throws. It allocates nothing for an already normalised
+ * path that no rule covers.
+ * @param enforce false puts every rule into shadow mode
  */
 export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: ChangedModes): Matcher {
-  const none = RuleSet.none(rules, enforce, modes);
-  const prepared = rules.map(prepare);
-  const all = rules.flatMap(({ match }, index) =>
+  const none = RuleSet.empty(rules, enforce, modes);
+  const compiledRules = rules.map(compileRule);
+  const patterns = rules.flatMap(({ match }, index) =>
     match.paths
-      .flatMap((path) => alternativesOf(path))
-      .map((globs): Candidate => {
-        const every = globs.length === 1 && globs[0] === GLOBSTAR;
+      .flatMap((path) => expandPattern(path))
+      .map((globs): CompiledPattern => {
+        const matchesAllPaths = globs.length === 1 && globs[0] === GLOBSTAR;
         const last = globs.at(-1);
         return {
           index,
           methods: match.methods,
           globs,
-          test: every ? undefined : pathTest(globs),
+          test: matchesAllPaths ? undefined : compilePathMatcher(globs),
           last: last !== undefined && isLiteral(last) ? last : undefined,
         };
       }),
   );
-  if (prepared.every(({ isBare }) => isBare) && all.every(isForAll)) {
-    const every = [...new Set(all.map(({ index }) => index))].reduce((set, index) => set.and(index), none);
-    return () => every;
+  if (compiledRules.every(({ isBare }) => isBare) && patterns.every(matchesEveryRequest)) {
+    const allRules = [...new Set(patterns.map(({ index }) => index))].reduce(
+      (set, index) => set.withRule(index),
+      none,
+    );
+    return () => allRules;
   }
-  const tree = new Branch();
-  for (const candidate of all) tree.grow(candidate);
-  tree.ripen();
+  const trie = new PathTrie();
+  for (const candidate of patterns) trie.insert(candidate);
+  trie.finalize();
   const needsPath =
-    all.some(({ test }) => test !== undefined) || rules.some(({ match }) => match.not?.paths !== undefined);
-  /** For paths that origins read in several ways, each reading is looked up separately. */
-  const covering = (readings: readonly string[], traits: Traits): readonly Candidate[] =>
+    patterns.some(({ test }) => test !== undefined) ||
+    rules.some(({ match }) => match.not?.paths !== undefined);
+  /** Origins can interpret some paths in several ways. Each such reading is looked up separately. */
+  const matchReadings = (
+    readings: readonly string[],
+    attributes: RequestAttributes,
+  ): readonly CompiledPattern[] =>
     readings
-      .flatMap((path) => tree.candidates(path).filter((candidate) => covers(candidate, traits, path)))
-      .sort(inOrder);
-  return (traits, client) => {
+      .flatMap((path) =>
+        trie.findCandidates(path).filter((candidate) => matchesRequest(candidate, attributes, path)),
+      )
+      .sort(compareRuleOrder);
+  return (attributes, client) => {
     // If all rules cover every path, the path is not read at all.
-    const strict = needsPath ? strictReading(traits.pathname) : "/";
-    const readings = needsPath && isDisputed(strict) ? readingsOf(strict) : undefined;
+    const strict = needsPath ? normalizePathStrict(attributes.pathname) : "/";
+    const readings = needsPath && isAmbiguousPath(strict) ? getPathVariants(strict) : undefined;
     let found = none;
     /** A rule with several paths can occur several times in a row. */
-    let before = -1;
-    for (const candidate of readings === undefined ? tree.candidates(strict) : covering(readings, traits)) {
+    let previousIndex = -1;
+    for (const candidate of readings === undefined
+      ? trie.findCandidates(strict)
+      : matchReadings(readings, attributes)) {
       const { index } = candidate;
-      if (index === before) continue;
-      if (readings === undefined && !covers(candidate, traits, strict)) continue;
-      before = index;
-      const rule = prepared[index] as Prepared;
-      if (rule.except?.(traits, readings ?? [strict]) === true) continue;
-      found = extend(found, index, rule, traits, client);
+      if (index === previousIndex) continue;
+      if (readings === undefined && !matchesRequest(candidate, attributes, strict)) continue;
+      previousIndex = index;
+      const rule = compiledRules[index] as CompiledRule;
+      if (rule.except?.(attributes, readings ?? [strict]) === true) continue;
+      found = addIfMatching(found, index, rule, attributes, client);
     }
     return found;
   };

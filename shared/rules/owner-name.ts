@@ -1,22 +1,22 @@
 /**
- * The name of the owner object that counts a key. Only rule and key determine it, so all isolates reach the
- * same owner.
+ * The name of the Durable Object that owns a key's counter. It depends only on the rule and the key, so all
+ * isolates reach the same owner.
  */
 import type { KeyHash } from "../protocol/policy.ts";
 import type { Rule } from "./rule.ts";
 
 /**
- * The hex digits of the key's hash that select a shared owner: 32 bits from the end, as the tag at the start
- * already places windows.
+ * The number of hex digits of the key's hash that select a shared owner. They are the last 32 bits, because
+ * the start of the hash (the tag) already determines the window offset.
  */
-const CHOOSING_DIGITS = 8;
+const SHARD_HEX_DIGITS = 8;
 
 /**
- * The owner of `key`: an object of its own, or with `owners = N` one of N shared ones. The name includes the
- * rule's version, so a changed rule starts with new counts.
+ * Returns the name of the owner of `key`: a dedicated object, or with `owners = N` one of N shared objects.
+ * The name includes the rule's version, so a new version starts with new counters.
  */
-export function ownerName(rule: Pick<Rule, "version" | "owners">, key: KeyHash): string {
+export function getOwnerName(rule: Pick<Rule, "version" | "owners">, key: KeyHash): string {
   if (rule.owners === 0) return `${rule.version}.${key}`;
-  const n = Number.parseInt(key.slice(-CHOOSING_DIGITS), 16) % rule.owners;
-  return `${rule.version}.shared-${n}`;
+  const shard = Number.parseInt(key.slice(-SHARD_HEX_DIGITS), 16) % rule.owners;
+  return `${rule.version}.shared-${shard}`;
 }

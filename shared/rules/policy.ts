@@ -1,32 +1,36 @@
-/** The rule as an owner needs it. Owners have no configuration, so every Ask and command carries it. */
+/**
+ * Builds the policy: the part of a rule that an owner needs. Owners have no configuration, so every lease
+ * request and command carries the policy.
+ */
 
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
-import type { Ask } from "../protocol/messages.ts";
+import type { LeaseRequest } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
-import type { WindowGrid } from "../time.ts";
-import { silentMost } from "./bound.ts";
-import { denies, type Rule } from "./rule.ts";
+import type { WindowAlignment } from "../time.ts";
+import { getLocalAllowance } from "./bound.ts";
+import { isEnforced, type Rule } from "./rule.ts";
 
 /**
- * With `lease = "auto"`, isolates ask for the credit they use and get at most this share of what is left. The
- * same amount then remains for others.
+ * With `lease = "auto"`, an isolate requests as much as it uses, and gets at most this fraction of the
+ * remaining quota. The same amount then remains for other isolates.
  */
-export const LEASE_AUTO = 0.5;
+export const AUTO_LEASE_FRACTION = 0.5;
 
-/** @param grid the key's windows */
-export const policyOf = (rule: Rule, grid: WindowGrid): RulePolicy => ({
+/** @param alignment the length and offset of the key's windows */
+export const buildPolicy = (rule: Rule, alignment: WindowAlignment): RulePolicy => ({
   version: rule.version,
   name: rule.name,
   ...(rule.sharesId === true && { plan: rule.plan?.name }),
-  ...(rule.stableId === true && !denies(rule) && { shadow: true }),
+  ...(rule.stableId === true && !isEnforced(rule) && { shadow: true }),
   algorithm: rule.algorithm,
   limit: Math.max(1, rule.limit),
   ...(rule.limit === 0 && { none: true }),
-  // For an automatic threshold, its initial value. All isolates send the same one, so owners see one rule.
+  // For an automatic threshold, this is its initial value. All isolates send the same value, so that owners
+  // see a single policy.
   threshold: rule.threshold,
-  ...(rule.excessMax !== undefined && silentMost(rule) > 0 && { tellSources: true }),
+  ...(rule.excessMax !== undefined && getLocalAllowance(rule) > 0 && { tellSources: true }),
   ...(rule.grace > 0 && { grace: rule.grace }),
-  ...(rule.lease !== 0 && { lease: rule.lease === "auto" ? LEASE_AUTO : rule.lease }),
+  ...(rule.lease !== 0 && { lease: rule.lease === "auto" ? AUTO_LEASE_FRACTION : rule.lease }),
   ...(rule.algorithm === "token-bucket" && { burst: Math.max(1, rule.burst) }),
   ...(rule.blockFor !== undefined && { blockForMs: rule.blockFor }),
   ...(rule.blockAgain !== undefined && { blockAgainMs: rule.blockAgain }),
@@ -34,20 +38,20 @@ export const policyOf = (rule: Rule, grid: WindowGrid): RulePolicy => ({
   ...(rule.waitMax !== undefined && { waits: true }),
   ...(rule.costAfter !== undefined && { carries: true as const }),
   ...(rule.atOnce === true && { atOnce: true as const }),
-  grid,
+  grid: alignment,
   ...(rule.calendar !== undefined && { calendar: rule.calendar }),
 });
 
 /**
- * The fields of an Ask or a command that state the rule and the request's limit. A number from code is in the policy too, because
- * owners of older releases read only that.
+ * Builds the fields of a lease request or command that state the rule and the request's limit. A numeric
+ * limit from code is also written into the policy, because owners of older releases read only the policy.
  */
-export function describeLimit(
+export function buildLimitFields(
   rule: Rule,
-  grid: WindowGrid,
+  alignment: WindowAlignment,
   limit: RequestLimit,
-): Pick<Ask, "rule" | "codeLimit"> {
-  const policy = policyOf(rule, grid);
+): Pick<LeaseRequest, "rule" | "codeLimit"> {
+  const policy = buildPolicy(rule, alignment);
   if (limit === "unknown") return { rule: policy };
   if (limit === "rule") return { rule: policy, codeLimit: null };
   const ratio = policy.burst !== undefined && { burstRatio: policy.burst / policy.limit };

@@ -1,26 +1,28 @@
 /**
- * Stable rule ids, which the variable RULE_IDS switches on.
+ * Stable rule ids, which the variable RULE_IDS enables.
  *
- * A rule's `version` names its counters, bans and overrides. It is chosen like this:
+ * A rule's counters, bans and overrides are stored under its `version`, which is chosen like this:
  *
- *    without RULE_IDS                                a hash of almost all fields, so nearly every edit resets the counters
- *    RULE_IDS[name] = "<version>.<shape>", same shape   that version, which the rule had before the project opted in
- *    otherwise                                       a hash of the rule's name and its shape
+ *     without RULE_IDS                                   a hash of almost all fields, so most edits reset the counters
+ *     RULE_IDS[name] = "<version>.<shape>", same shape   that version, which the rule had before the project opted in
+ *     otherwise                                          a hash of the rule's name and its shape
  *
- * The shape is a hash of how the rule counts. It is part of the id because a stored row is misread under another window or
- * algorithm. All plans of a rule share one id, so a client keeps its counter when its plan changes. Only plans by
- * method, path or host have an id each.
+ * The shape is a hash of the fields that define how the rule counts. It is part of the id because a stored
+ * row would be misread under another window or algorithm. All plans of a rule share one id, so a client keeps
+ * its counter when its plan changes. The exception is plans by method, path or host, which have one id each.
  *
- * Before a project opted in, each plan had its own counters. The entry lists their versions under `plans`, and they stay in use until
- * `merge_at` or until the list is deleted. Moving the counts instead would exceed the bound beside older Workers.
+ * Before a project opted in, each plan had its own counters. The entry lists their versions under `plans`,
+ * and they stay in use until `merge_at` or until the list is deleted. Migrating the counters instead would
+ * exceed the maximum overshoot while older Workers are still running.
  *
- * Invariant: the same name and shape give the same id in every release. Otherwise an upgrade would reset all counters.
+ * Invariant: the same name and shape give the same id in every release. Otherwise an upgrade would reset all
+ * counters.
  */
 import { quote } from "../quote.ts";
 import { type EpochMs, epochMs } from "../time.ts";
 import type { Rule } from "./rule.ts";
 import { isTable } from "./rule-schema.ts";
-import { versionHash } from "./rule-versions.ts";
+import { hashVersion } from "./rule-versions.ts";
 import type { VariableProblem } from "./variables.ts";
 
 /** The fields that decide where a counter is stored and what its row means. */
@@ -33,10 +35,13 @@ export type CounterShape = Pick<
 export function hashShape(rule: CounterShape): string {
   const { key, ipv6Prefix, window, calendar, algorithm, atOnce = false, align, owners } = rule;
   const period = calendar === undefined ? window : [calendar.unit, calendar.timeZone];
-  return versionHash(JSON.stringify([key, ipv6Prefix, period, algorithm, atOnce, align, owners])).slice(0, 8);
+  return hashVersion(JSON.stringify([key, ipv6Prefix, period, algorithm, atOnce, align, owners])).slice(0, 8);
 }
 
-/** A plan's key in an entry of RULE_IDS; `undefined` for clients without a plan. A pattern may read like another plan's name. */
+/**
+ * Returns a plan's key in an entry of RULE_IDS, or `undefined` for clients without a plan. A pattern gets the
+ * prefix `like:`, because its text may equal another plan's name.
+ */
 export const getPlanKey = ({ plan }: Pick<Rule, "plan">): string | undefined =>
   plan?.like === undefined ? plan?.name : `like:${plan.name}`;
 
@@ -54,31 +59,42 @@ const ID = /^([0-9a-f]{16})\.([0-9a-f]{8})$/;
 const VERSION = /^[0-9a-f]{16}$/;
 const TIME = /^(2\d{3})-(\d\d)-\d\dT\d\d:\d\d:\d\dZ$/;
 
-function parseEntry(written: unknown): RuleIdEntry | undefined {
-  const { id, plans = {}, merge_at: time, ...unknown } = isTable(written) ? written : { id: written };
+function parseEntry(raw: unknown): RuleIdEntry | undefined {
+  const { id, plans = {}, merge_at: time, ...unknownFields } = isTable(raw) ? raw : { id: raw };
   const [, version, shape] = (typeof id === "string" && ID.exec(id)) || [];
-  if (version === undefined || shape === undefined || !isTable(plans) || Object.keys(unknown).length > 0)
+  if (
+    version === undefined ||
+    shape === undefined ||
+    !isTable(plans) ||
+    Object.keys(unknownFields).length > 0
+  )
     return undefined;
-  if (!Object.values(plans).every((own) => typeof own === "string" && VERSION.test(own))) return undefined;
+  if (
+    !Object.values(plans).every((planVersion) => typeof planVersion === "string" && VERSION.test(planVersion))
+  )
+    return undefined;
   const entry = { version, shape, plans: new Map(Object.entries(plans as Record<string, string>)) };
   if (time === undefined) return entry;
   const mergeAt = parseTime(time);
   return mergeAt === undefined ? undefined : { ...entry, mergeAt };
 }
 
-function parseTime(written: unknown): EpochMs | undefined {
-  const [text, year, month] = (typeof written === "string" && TIME.exec(written)) || [];
+function parseTime(raw: unknown): EpochMs | undefined {
+  const [text, year, month] = (typeof raw === "string" && TIME.exec(raw)) || [];
   const time = Date.parse(text ?? "");
   // `Date.parse` moves 31 February into March.
   return time < Date.UTC(Number(year), Number(month), 1) ? epochMs(time) : undefined;
 }
 
-/** Identifies the content of a rule with its plans. Equal rules of one name share their counters, as they do without ids. */
+/**
+ * Identifies the content of a rule with its plans. Identical rules with the same name share their counters,
+ * as they do without ids.
+ */
 const getSignature = (variants: readonly Rule[]): string => variants.map(({ version }) => version).join();
 
 /**
- * True if this part of a request, as `limits.by`, gives one client several plans at the same time. On a shared counter, the client's
- * requests with one method, path or host would use up its limit for another.
+ * True if this value of `limits.by` can put one client into several plans at the same time. On a shared
+ * counter, the client's requests with one method, path or host would use up its limit for another.
  */
 export const variesPerRequest = (plansBy: string | undefined): boolean =>
   plansBy === "method" || plansBy === "path" || plansBy === "host";
@@ -87,16 +103,16 @@ function assignId(rule: Rule, id: string): Rule {
   const plan = getPlanKey(rule);
   if (plan === undefined) return { ...rule, version: id, stableId: true };
   if (variesPerRequest(rule.plan?.by))
-    return { ...rule, version: versionHash(`${id}.${plan}`), stableId: true };
+    return { ...rule, version: hashVersion(`${id}.${plan}`), stableId: true };
   return { ...rule, version: id, stableId: true, sharesId: true };
 }
 
 /** Assigns ids to the rules of one Worker. Pass one instance to `parseRules` for all of the Worker's lists, in order. */
 export class RuleIds {
-  /** By rule name; `undefined` for an entry that cannot be read. */
+  /** The entries by rule name. A malformed entry is `undefined`. */
   readonly entries: ReadonlyMap<string, RuleIdEntry | undefined>;
   /** The first rule that has each id. */
-  readonly #holders = new Map<string, { readonly name: string; readonly signature: string }>();
+  readonly #ruleById = new Map<string, { readonly name: string; readonly signature: string }>();
 
   readonly #now: EpochMs;
 
@@ -113,8 +129,9 @@ export class RuleIds {
   }
 
   /**
-   * @param variants a rule without a plan followed by its plans, with the versions that they have without ids
-   * @returns the variants with their id, and the name of an earlier rule if that one has the id already
+   * @param variants a rule without a plan, followed by its plans, with the versions that they have without
+   *   ids
+   * @returns the variants with their id. `takenBy` is the name of an earlier rule that already has the id.
    */
   assign(variants: readonly [Rule, ...Rule[]]): {
     readonly rules: readonly Rule[];
@@ -126,18 +143,20 @@ export class RuleIds {
     const entry = this.#findEntry(variants, shape);
     const id = entry?.version ?? this.deriveId(name, shape);
     const signature = getSignature(variants);
-    const holder = this.#holders.get(id) ?? { name, signature };
-    this.#holders.set(id, holder);
-    if (holder.name !== name || holder.signature !== signature) {
+    const firstRule = this.#ruleById.get(id) ?? { name, signature };
+    this.#ruleById.set(id, firstRule);
+    if (firstRule.name !== name || firstRule.signature !== signature) {
       // On a shared counter, the traffic of one rule would use up the limit of the other.
-      const version = versionHash(`${id}.${name}.${signature}`);
-      return { rules: variants.map((rule) => assignId(rule, version)), takenBy: holder.name };
+      const version = hashVersion(`${id}.${name}.${signature}`);
+      return { rules: variants.map((rule) => assignId(rule, version)), takenBy: firstRule.name };
     }
     const isMerged = entry?.mergeAt !== undefined && entry.mergeAt <= this.#now;
     const rules = variants.map((rule): Rule => {
       const plan = getPlanKey(rule);
-      const own = plan === undefined || isMerged ? undefined : entry?.plans.get(plan);
-      return own === undefined ? assignId(rule, id) : { ...rule, version: own, stableId: true };
+      const planVersion = plan === undefined || isMerged ? undefined : entry?.plans.get(plan);
+      return planVersion === undefined
+        ? assignId(rule, id)
+        : { ...rule, version: planVersion, stableId: true };
     });
     return { rules };
   }
@@ -147,7 +166,8 @@ export class RuleIds {
     if (!this.entries.has(name)) return undefined;
     const entry = this.entries.get(name);
     if (entry !== undefined) return entry.shape === shape ? entry : undefined;
-    // The entry is damaged, which is reported. Unless the rule was edited since it was written, it held these versions.
+    // The entry is malformed, which `parseRuleIds` reports. Fall back to the versions without ids, which the
+    // entry held unless the rule has been edited since.
     const plans = collectPlanVersions(variants.filter((rule) => !isEmptyBucket(rule)));
     return isEmptyBucket(variants[0]) ? undefined : { version, shape, plans };
   }
@@ -156,13 +176,16 @@ export class RuleIds {
   deriveId(name: string, shape: string): string {
     // A renamed rule keeps its id through an entry. A new rule that takes the old name must not get that id too.
     const pinned = new Set(Array.from(this.entries.values(), (entry) => entry?.version));
-    let id = versionHash(`id.${name}.${shape}`);
-    while (pinned.has(id)) id = versionHash(id);
+    let id = hashVersion(`id.${name}.${shape}`);
+    while (pinned.has(id)) id = hashVersion(id);
     return id;
   }
 }
 
-/** Without ids, such a rule is counted in a sliding window. A bucket would misread those rows, so its version cannot be kept. */
+/**
+ * True for a token bucket with a limit of 0. Without ids, such a rule is counted in a sliding window. A
+ * bucket would misread those rows, so the rule cannot keep its version.
+ */
 export const isEmptyBucket = ({ algorithm, limit }: Rule): boolean =>
   algorithm === "token-bucket" && limit === 0;
 
@@ -185,10 +208,10 @@ export interface ParsedRuleIds {
 export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
   if (value === undefined) return { ids: undefined, problems: [] };
   const table = typeof value === "string" ? parseJson(value) : value;
-  if (!isPlainTable(table)) {
-    const allowed =
+  if (!isPlainObject(table)) {
+    const expected =
       'a table, or the same as JSON text: {} in a new project, and otherwise what "onecount ids" writes. Until this is fixed, rules may use other counters than before';
-    return { ids: undefined, problems: [{ name: "RULE_IDS", found: quote(value), allowed }] };
+    return { ids: undefined, problems: [{ name: "RULE_IDS", found: quote(value), allowed: expected }] };
   }
   const entries = new Map(Object.entries(table).map(([name, entry]) => [name, parseEntry(entry)]));
   const problems = [...entries]
@@ -202,8 +225,8 @@ export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
   return { ids: new RuleIds(entries, now), problems };
 }
 
-/** A binding is an object without fields of its own, and must not be mistaken for `{}`. */
-const isPlainTable = (value: unknown): value is Record<string, unknown> =>
+/** A binding is an object without own fields, so the prototype is checked to tell it from `{}`. */
+const isPlainObject = (value: unknown): value is Record<string, unknown> =>
   isTable(value) && [null, Object.prototype].includes(Object.getPrototypeOf(value));
 
 function parseJson(text: string): unknown {

@@ -1,22 +1,22 @@
 /**
- * The fields of a rule in `[[vars.RULES]]`, with their limits and defaults. `rule.ts` reads rules with this
+ * The fields of a rule in `[[vars.RULES]]`, with their ranges and defaults. `rule.ts` parses rules with this
  * schema.
  */
 import * as v from "valibot";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
-import { readKeyPart } from "../request/key-parts.ts";
+import { parseKeyPart } from "../request/key-parts.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../time.ts";
 import { ALGORITHM_NAMES } from "./algorithm-names.ts";
-import { readIpRange } from "./ip-ranges.ts";
-import { patternProblem, RULE_PATH_MAX } from "./path-pattern.ts";
-import { isPattern, patternOf } from "./value-pattern.ts";
+import { parseIpRange } from "./ip-ranges.ts";
+import { findPatternError, RULE_PATH_MAX } from "./path-pattern.ts";
+import { isPattern, parseValuePattern } from "./value-pattern.ts";
 
-/** Isolates that an owner lists individually for one client. */
+/** The maximum number of isolates that an owner tracks individually for one client. */
 export const SOURCES_MAX = 512;
 
 /**
- * Rules in one deployment. Every request is matched against all of them, and a variable of 5 KB holds about
- * 40.
+ * The maximum number of rules in one deployment. Every request is matched against all of them, and a 5 KB
+ * variable holds about 40.
  */
 export const RULES_MAX = 64;
 /** The name appears in two headers of every response. */
@@ -25,60 +25,78 @@ export const RULE_NAME_MAX = 64;
 export const WINDOW_MIN: DurationMs = durationMs(1_000);
 /** With a longer window, a client's objects and rows would be kept for months. */
 export const WINDOW_MAX: DurationMs = durationMs(30 * 86_400_000);
-/** Isolates count in 32 bits, and an entry may hold twice the limit. */
+/** Isolates use 32-bit counters, and an entry may hold twice the limit. */
 export const LIMIT_MAX = 1_000_000_000;
 /**
- * Owners compute `2 × limit × window` and `(limit + burst) × window` (in ms) with whole numbers, which are
- * exact below 2^53. The rest is headroom.
+ * Owners compute `2 × limit × window` and `(limit + burst) × window` (in ms) with integers, which are exact
+ * below 2^53. The rest is headroom.
  */
 export const LIMIT_TIMES_WINDOW_MAX = 2 ** 51;
-/** The longest time in which an empty bucket may fill. Its row is kept that long. */
+/** The longest time that an empty token bucket may take to refill. Its row is stored that long. */
 export const REFILL_MAX: DurationMs = durationMs(90 * 86_400_000);
-/** A shorter block would end before an announcement has reached all isolates. */
+/** A shorter ban would end before its announcement has reached all isolates. */
 export const BLOCK_FOR_MIN: DurationMs = durationMs(1_000);
-/** With a longer block, objects and rows of clients that have left would be kept for months. */
+/** With a longer ban, the objects and rows of inactive clients would be kept for months. */
 export const BLOCK_FOR_MAX: DurationMs = durationMs(30 * 86_400_000);
-/** Lengths of blocks that grow. A client's row is kept until it has come down all the steps. */
+/**
+ * The maximum number of steps of an escalating ban. A client's row is stored until the client has dropped
+ * back through all steps.
+ */
 export const BLOCK_STEPS_MAX = 5;
-/** Callers give up long before this, and each request that waits calls its owner every few seconds. */
+/**
+ * The upper limit of `wait_max`. Callers time out long before this, and each queued request calls its owner
+ * every few seconds.
+ */
 export const WAIT_FOR_MAX: DurationMs = durationMs(60_000);
-/** Shared owner objects of one rule. With more of them, sharing saves nothing. */
+/** The maximum number of shared owners for one rule. With more of them, sharing saves nothing. */
 export const OWNERS_MAX = 4_096;
-/** Owners on other continents cannot answer faster than this. */
+/** An owner on another continent cannot reply faster than this. */
 export const DEADLINE_MIN: DurationMs = durationMs(10);
-/** Clients give up after about this time. */
+/** Clients time out after about this long. */
 export const DEADLINE_MAX: DurationMs = durationMs(10_000);
 /** The default threshold. A lower limit reduces it. */
 export const THRESHOLD_DEFAULT = 4;
-/** The default excess with an automatic threshold, as a share of the limit. */
+/**
+ * The default `excess_max`: the overshoot that an automatic threshold accepts, as a fraction of the limit.
+ */
 export const EXCESS_DEFAULT = 0.05;
-/** The largest share of the remaining quota that may be lent at once. At least half stays for others. */
+/**
+ * The largest fraction of the remaining quota that may be leased at once. At least half stays available to
+ * other isolates.
+ */
 export const LEASE_MAX = 0.5;
-/** Parts of one key. Each is read from every request that the rule covers. */
+/** The maximum number of parts in one key. Each part is read from every request that the rule covers. */
 export const KEY_PARTS_MAX = 8;
-/** Values in one list of `match`. */
+/** The maximum number of values in one list of `match`. */
 export const MATCH_LIST_MAX = 256;
 /** The longest value to compare headers and parameters with. */
 export const MATCH_VALUE_MAX = 512;
-/** Entries of an `allow` or `deny` list. Addresses are found by bisection, header values by one lookup. */
+/**
+ * The maximum number of entries in an `allow` or `deny` list. IP addresses are found by binary search, and
+ * header values by one lookup.
+ */
 export const ACCESS_LIST_MAX = 2_000;
-/** Plans of one rule. Each is counted like a separate rule. */
+/** The maximum number of plans in one rule. Each plan is compiled as a separate rule. */
 export const PLANS_MAX = 16;
-/** Rules with all their plans and candidates. Every isolate keeps a compiled form of each. */
+/**
+ * The maximum number of rules, counting all their plans and candidates. Every isolate keeps a compiled form
+ * of each.
+ */
 export const VARIANTS_MAX = 256;
 /**
- * Limits of the IPv6 prefix that identifies a client. Providers assign a /48 to a /64, or a single address.
+ * The range of the IPv6 prefix length that identifies a client. Providers assign between a /48 and a /64, or
+ * a single address.
  */
 export const IPV6_PREFIX_MIN = 32;
 export const IPV6_PREFIX_MAX = 128;
-/** The usual prefix of homes and servers. */
+/** The usual prefix length for a home or a server. */
 export const IPV6_PREFIX_DEFAULT = 64;
-/** The largest body of a denial, in bytes. Rules have to fit into a variable of 5 KB. */
+/** The maximum length of `action.body`, in characters. Rules have to fit into a 5 KB variable. */
 export const BODY_MAX = 4_096;
 /** The field in `limits` that selects the plan. All other fields are plans. */
-export const PLAN_PART = "by";
+export const PLAN_SELECTOR_FIELD = "by";
 /** The field in `limits` for plans whose names are patterns. */
-export const PLANS_ALIKE = "like";
+export const PLAN_PATTERNS_FIELD = "like";
 
 const ALGORITHMS = [...ALGORITHM_NAMES, "concurrent"] as const;
 const ON_FAILURE = ["local", "open", "closed"] as const;
@@ -92,31 +110,34 @@ const ACTIONS = ["deny", "tag"] as const;
 /** A token (RFC 9110 §5.6.2). Tokens need no escapes in a string of RFC 9651. */
 const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 
-const listed = (values: readonly string[]): string => {
+const formatChoices = (values: readonly string[]): string => {
   const quoted = values.map((value) => `"${value}"`);
   return quoted.length === 1 ? `${quoted[0]}` : `${quoted.slice(0, -1).join(", ")} or ${quoted.at(-1)}`;
 };
-const span = (min: DurationMs, max: DurationMs, examples: string): string =>
+const describeDurationRange = (min: DurationMs, max: DurationMs, examples: string): string =>
   `a duration from "${formatDuration(min)}" to "${formatDuration(max)}", such as ${examples}`;
 
-const accessList = (which: string): string =>
-  `a list of at most ${ACCESS_LIST_MAX} addresses, ranges such as "192.0.2.0/24" or "2001:db8::/32", and "header:NAME=VALUE", ${which}`;
+const describeAccessList = (effect: string): string =>
+  `a list of at most ${ACCESS_LIST_MAX} addresses, ranges such as "192.0.2.0/24" or "2001:db8::/32", and "header:NAME=VALUE", ${effect}`;
 
-const valueTable = (what: string): string =>
-  `a table of ${what} names and the value each must have, or a list of values, or "*" for any, or { like = "acme-*" }`;
+const describeValueTable = (noun: string): string =>
+  `a table of ${noun} names and the value each must have, or a list of values, or "*" for any, or { like = "acme-*" }`;
 
-const CALENDAR_WINDOW = `${span(WINDOW_MIN, WINDOW_MAX, '"10s", "1m" or "1.5h"')}; or "day" or "month", which begin at midnight`;
+const CALENDAR_WINDOW = `${describeDurationRange(WINDOW_MIN, WINDOW_MAX, '"10s", "1m" or "1.5h"')}; or "day" or "month", which begin at midnight`;
 
-/** Every field by its dotted path, with its allowed values in words. */
-export const ALLOWED = {
+/**
+ * A description of each field's valid values, by the field's dotted path. Error messages and the JSON Schema
+ * use these texts.
+ */
+export const EXPECTED_VALUES = {
   name: `a token of 1 to ${RULE_NAME_MAX} characters (letters, digits, !#$%&'*+-.^_\`|~), for it goes into headers`,
   match:
     'a table such as { path = "/login", methods = ["POST"] }, with path, methods, hosts, headers, query, country, asn and not; or false for no requests, only callers by name',
   "match.path": `a path from "/" on, at most ${RULE_PATH_MAX} characters, as URLPattern has it: "*" for any characters, ":name" for those up to the next "/", "{…}?" for what may be left out, "\\" before what is meant as it stands; written plainly (no %, # or dot segments), without regular expressions "(…)" and groups that repeat, and without a query, which belongs in match.query`,
   "match.methods": "a list of methods in upper case, without repetition; left out, all methods",
   "match.hosts": `a list of 1 to ${MATCH_LIST_MAX} host names in lower case without a port, such as "example.com", or "*.example.com" for all below it`,
-  "match.headers": valueTable("header"),
-  "match.query": valueTable("parameter"),
+  "match.headers": describeValueTable("header"),
+  "match.query": describeValueTable("parameter"),
   "match.country": `a list of 1 to ${MATCH_LIST_MAX} countries, two upper-case letters each, such as ["DE", "FR"]`,
   "match.asn": `a list of 1 to ${MATCH_LIST_MAX} network numbers, such as [13335]`,
   "match.not": "a table of the same fields: requests that it matches are not covered",
@@ -129,8 +150,8 @@ export const ALLOWED = {
   excess_max: 'a share of the limit above 0 and up to 1, only with threshold = "auto"',
   lease: `"auto", 0, or a share of what is left, up to ${LEASE_MAX}; 0 with algorithm = "token-bucket"`,
   grace: '"auto", or a whole number from 0 to what is left of the limit above threshold - 1',
-  algorithm: listed(ALGORITHMS),
-  hold_max: `${span(WINDOW_MIN, WINDOW_MAX, '"30s" or "10m"')}, only with algorithm = "concurrent"`,
+  algorithm: formatChoices(ALGORITHMS),
+  hold_max: `${describeDurationRange(WINDOW_MIN, WINDOW_MAX, '"30s" or "10m"')}, only with algorithm = "concurrent"`,
   burst: `a whole number from 1 to ${LIMIT_MAX}, only with algorithm = "token-bucket"`,
   cost: 'a whole number from 1 to the limit, or to the burst of a token bucket; or a table such as { by = "header:x-cost", max = 10 }',
   "cost.by":
@@ -142,40 +163,40 @@ export const ALLOWED = {
     'a table such as { status = [401, 403] } or { headers = { x-login = "failed" } }: what an answer has to be, with one of them at least',
   "count.status": `a status from 200 to 599, a class such as "4xx", or a list of 1 to ${MATCH_LIST_MAX} of them`,
   "count.headers": `a table of headers and what each has to be, a text of at most ${MATCH_VALUE_MAX} characters or a list of them; "*" for any value`,
-  missing: listed(MISSING),
+  missing: formatChoices(MISSING),
   limits: `a table such as { by = "header:x-plan", free = 100, pro = 1000 }, with 1 to ${PLANS_MAX} plans`,
   "limits.like": 'a table such as { "acme-*" = 500 }',
   "limits.by":
     '"code", "header:NAME", "country", "asn", "host", "path" or "method": what a client writes at will, a cookie or a parameter, may not choose its limit',
-  allow: accessList("that the rule does not cover"),
-  deny: accessList("that are refused"),
+  allow: describeAccessList("that the rule does not cover"),
+  deny: describeAccessList("that are refused"),
   candidate:
     'a table such as { limit = 10, window = "1m" }: another limit that is counted beside the rule\'s own and denies nothing',
   "candidate.limit": `a whole number from 1 to ${LIMIT_MAX}`,
   "candidate.window": CALENDAR_WINDOW,
   action:
     'a table such as { kind = "deny", status = 429, body = "…", content_type = "text/plain" } or { kind = "tag", header = "x-over-limit" }',
-  "action.kind": listed(ACTIONS),
+  "action.kind": formatChoices(ACTIONS),
   "action.status": 'a whole number from 400 to 599, with kind = "deny"',
   "action.body": `a text of at most ${BODY_MAX} characters, with kind = "deny"`,
   "action.content_type": 'a media type such as "text/html", with kind = "deny" and a body',
   "action.header": 'the name of a header, with kind = "tag"; it is taken off requests that come with it',
-  block_for: `${span(BLOCK_FOR_MIN, BLOCK_FOR_MAX, '"30s" or "10m"')}; or a list of 1 to ${BLOCK_STEPS_MAX} of them`,
+  block_for: `${describeDurationRange(BLOCK_FOR_MIN, BLOCK_FOR_MAX, '"30s" or "10m"')}; or a list of 1 to ${BLOCK_STEPS_MAX} of them`,
   warn_at: "a share of the limit above 0 and up to 1",
-  over: listed(OVER),
-  wait_max: span(WINDOW_MIN, WAIT_FOR_MAX, '"10s"'),
+  over: formatChoices(OVER),
+  wait_max: describeDurationRange(WINDOW_MIN, WAIT_FOR_MAX, '"10s"'),
   owners: `a power of two from 1 to ${OWNERS_MAX}; left out, an owner for each key`,
-  on_failure: listed(ON_FAILURE),
-  deadline: `"auto", or ${span(DEADLINE_MIN, DEADLINE_MAX, '"250ms" or "1s"')}`,
-  align: listed(ALIGN),
+  on_failure: formatChoices(ON_FAILURE),
+  deadline: `"auto", or ${describeDurationRange(DEADLINE_MIN, DEADLINE_MAX, '"250ms" or "1s"')}`,
+  align: formatChoices(ALIGN),
   strict: `true, false, or how many isolates from 1 to ${SOURCES_MAX}: all mean threshold = 1; not with algorithm = "token-bucket", not with threshold = "auto"`,
-  spread: listed(SPREAD),
-  mode: listed(MODES),
+  spread: formatChoices(SPREAD),
+  mode: formatChoices(MODES),
   usage: "true or false",
 } as const;
 
 /** The dotted path of a field. */
-export type Field = keyof typeof ALLOWED;
+export type Field = keyof typeof EXPECTED_VALUES;
 
 /** True for a TOML table. */
 export const isTable = (value: unknown): value is Record<string, unknown> =>
@@ -185,9 +206,9 @@ const positive = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
 
 const isPowerOfTwo = (value: number): boolean => (value & (value - 1)) === 0;
 
-const isPathPattern = (path: string): boolean => patternProblem(path) === undefined;
+const isPathPattern = (path: string): boolean => findPatternError(path) === undefined;
 
-export const duration = (min: DurationMs, max: DurationMs) =>
+export const durationSchema = (min: DurationMs, max: DurationMs) =>
   v.pipe(
     v.string(),
     v.transform(parseDuration),
@@ -196,8 +217,8 @@ export const duration = (min: DurationMs, max: DurationMs) =>
     v.transform((length) => length ?? min),
   );
 
-/** A list of 1 to `max` different items. */
-const distinct = <const S extends v.GenericSchema>(item: S, max: number) =>
+/** A list of 1 to `max` unique items. */
+const uniqueList = <const S extends v.GenericSchema>(item: S, max: number) =>
   v.pipe(
     v.array(item),
     v.minLength(1),
@@ -219,17 +240,20 @@ const value = v.pipe(v.string(), v.maxLength(MATCH_VALUE_MAX));
 const values = v.union([
   v.pipe(
     value,
-    v.transform((one) => [one]),
+    v.transform((item) => [item]),
   ),
-  distinct(value, MATCH_LIST_MAX),
+  uniqueList(value, MATCH_LIST_MAX),
 ]);
 
-/** Accepted values of a header or parameter: plain ones, or `{ like = "acme-*" }`. */
-const wantedValues = v.union([
+/**
+ * The accepted values of a header or query parameter: literal values, or patterns such as
+ * `{ like = "acme-*" }`.
+ */
+const valueCondition = v.union([
   values,
   v.pipe(
     v.strictObject({ like: values }),
-    v.transform(({ like }) => like.map(patternOf)),
+    v.transform(({ like }) => like.map(parseValuePattern)),
     v.check((patterns) => patterns.every(isPattern)),
   ),
 ]);
@@ -238,29 +262,29 @@ const wantedValues = v.union([
 const table = v.custom<Record<string, unknown>>(isTable);
 
 /**
- * A table whose field names are chosen by people. valibot's own record type ignores `constructor` and
- * `__proto__`, and a rule without its condition would cover everything.
+ * A table with user-defined field names. valibot's `record` is not used, because it silently drops
+ * `constructor` and `__proto__`. A rule that lost its condition in that way would cover every request.
  */
-const tableOf = <N extends v.GenericSchema<unknown, string>, V extends v.GenericSchema>(
+const record = <N extends v.GenericSchema<unknown, string>, V extends v.GenericSchema>(
   name: N,
-  valueNamed: (name: string) => V,
+  getValueSchema: (name: string) => V,
 ) =>
   v.pipe(
     table,
-    v.rawTransform(({ dataset: { value: written }, addIssue, NEVER }) => {
-      const read: [string, v.InferOutput<V>][] = [];
-      for (const [key, value] of Object.entries(written)) {
-        const named = v.safeParse(name, key);
-        const parsed = v.safeParse(valueNamed(key), value);
-        // If two spellings gave the same name, one value would be lost.
-        const isNamed = named.success && !read.some(([other]) => other === named.output);
-        if (isNamed && parsed.success) read.push([named.output, parsed.output]);
+    v.rawTransform(({ dataset: { value: raw }, addIssue, NEVER }) => {
+      const entries: [string, v.InferOutput<V>][] = [];
+      for (const [key, value] of Object.entries(raw)) {
+        const parsedName = v.safeParse(name, key);
+        const parsed = v.safeParse(getValueSchema(key), value);
+        // Reject two spellings that normalise to the same name, because one value would be lost.
+        const isValidName = parsedName.success && !entries.some(([other]) => other === parsedName.output);
+        if (isValidName && parsed.success) entries.push([parsedName.output, parsed.output]);
         else
           addIssue({
-            path: [{ type: "object", origin: isNamed ? "value" : "key", input: written, key, value }],
+            path: [{ type: "object", origin: isValidName ? "value" : "key", input: raw, key, value }],
           });
       }
-      return read.length === Object.keys(written).length ? Object.fromEntries(read) : NEVER;
+      return entries.length === Object.keys(raw).length ? Object.fromEntries(entries) : NEVER;
     }),
   );
 
@@ -269,33 +293,33 @@ const conditions = {
     v.union([
       v.pipe(
         path,
-        v.transform((one) => [one]),
+        v.transform((item) => [item]),
       ),
-      distinct(path, MATCH_LIST_MAX),
+      uniqueList(path, MATCH_LIST_MAX),
     ]),
   ),
-  methods: v.optional(distinct(method, MATCH_LIST_MAX)),
-  hosts: v.optional(distinct(host, MATCH_LIST_MAX)),
-  headers: v.optional(tableOf(headerName, () => wantedValues)),
-  query: v.optional(tableOf(v.pipe(v.string(), v.minLength(1), v.maxLength(128)), () => wantedValues)),
-  country: v.optional(distinct(v.pipe(v.string(), v.regex(/^[A-Z][A-Z0-9]$/)), MATCH_LIST_MAX)),
+  methods: v.optional(uniqueList(method, MATCH_LIST_MAX)),
+  hosts: v.optional(uniqueList(host, MATCH_LIST_MAX)),
+  headers: v.optional(record(headerName, () => valueCondition)),
+  query: v.optional(record(v.pipe(v.string(), v.minLength(1), v.maxLength(128)), () => valueCondition)),
+  country: v.optional(uniqueList(v.pipe(v.string(), v.regex(/^[A-Z][A-Z0-9]$/)), MATCH_LIST_MAX)),
   asn: v.optional(
-    distinct(v.pipe(v.number(), v.safeInteger(), v.minValue(1), v.maxValue(2 ** 32 - 1)), MATCH_LIST_MAX),
+    uniqueList(v.pipe(v.number(), v.safeInteger(), v.minValue(1), v.maxValue(2 ** 32 - 1)), MATCH_LIST_MAX),
   ),
 };
 
 /** A part of a key, in canonical form. */
 const keyPart = v.pipe(
   v.string(),
-  v.check((written) => readKeyPart(written) !== undefined),
-  v.transform((written) => {
-    const part = readKeyPart(written);
-    return part === undefined ? written : part.text;
+  v.check((raw) => parseKeyPart(raw) !== undefined),
+  v.transform((raw) => {
+    const part = parseKeyPart(raw);
+    return part === undefined ? raw : part.text;
   }),
 );
 
 const key = v.pipe(
-  distinct(keyPart, KEY_PARTS_MAX),
+  uniqueList(keyPart, KEY_PARTS_MAX),
   v.check((parts) => new Set(parts).size === parts.length && (parts.length === 1 || !parts.includes("all"))),
 );
 
@@ -303,24 +327,24 @@ const headerPart = v.pipe(
   keyPart,
   v.check((part) => part.startsWith("header:")),
 );
-const RESPONSE = "response-";
-/** Begins the name of a field in a JSON response. */
-export const RESPONSE_JSON = `${RESPONSE}json:`;
+const RESPONSE_PREFIX = "response-";
+/** The prefix of a `cost.by` that names a field in a JSON response. */
+export const RESPONSE_JSON_PREFIX = `${RESPONSE_PREFIX}json:`;
 /** `response-json:usage.total_tokens`: the path to a field in nested objects. */
-export const ANSWER_FIELD = /^response-json:[^.\s"\\]{1,64}(\.[^.\s"\\]{1,64}){0,7}$/;
+export const RESPONSE_FIELD_PATTERN = /^response-json:[^.\s"\\]{1,64}(\.[^.\s"\\]{1,64}){0,7}$/;
 /** `header:NAME` of the request, or `response-header:NAME` of its response, with the name in lower case. */
 const costPart = v.union([
   headerPart,
   v.pipe(
     v.string(),
-    v.startsWith(RESPONSE),
-    v.transform((written) => written.slice(RESPONSE.length)),
+    v.startsWith(RESPONSE_PREFIX),
+    v.transform((raw) => raw.slice(RESPONSE_PREFIX.length)),
     headerPart,
-    v.transform((part) => `${RESPONSE}${part}`),
+    v.transform((part) => `${RESPONSE_PREFIX}${part}`),
   ),
-  v.pipe(v.string(), v.regex(ANSWER_FIELD)),
+  v.pipe(v.string(), v.regex(RESPONSE_FIELD_PATTERN)),
 ]);
-/** Selects a plan. Clients must not be able to choose the value freely. */
+/** The part of a request that selects a plan. Clients must not be able to choose its value freely. */
 const planPart = v.union([
   v.literal("code"),
   v.pipe(
@@ -331,22 +355,20 @@ const planPart = v.union([
   ),
 ]);
 
-/** `192.0.2.7`, `2001:db8::/32`, `header:x-api-key=secret`. */
-const access = v.pipe(
+/** An entry of `allow` or `deny`, such as `192.0.2.7`, `2001:db8::/32` or `header:x-api-key=secret`. */
+const accessEntry = v.pipe(
   v.string(),
   v.maxLength(MATCH_VALUE_MAX),
-  v.check((written) => readIpRange(written) !== undefined || readHeaderValue(written) !== undefined),
+  v.check((raw) => parseIpRange(raw) !== undefined || parseHeaderEntry(raw) !== undefined),
 );
-const accessListOf = v.pipe(v.array(access), v.maxLength(ACCESS_LIST_MAX));
+const accessList = v.pipe(v.array(accessEntry), v.maxLength(ACCESS_LIST_MAX));
 
-/** Reads `header:NAME=VALUE` and puts the name in lower case; `undefined` for anything else. */
-export function readHeaderValue(
-  written: string,
-): { readonly name: string; readonly value: string } | undefined {
-  const equals = written.indexOf("=");
-  const part = readKeyPart(written.slice(0, Math.max(0, equals)));
-  const wanted = written.slice(equals + 1);
-  return part?.kind === "header" && wanted !== "" ? { name: part.name, value: wanted } : undefined;
+/** Parses `header:NAME=VALUE` and lower-cases the name. Returns `undefined` for anything else. */
+export function parseHeaderEntry(raw: string): { readonly name: string; readonly value: string } | undefined {
+  const equals = raw.indexOf("=");
+  const part = parseKeyPart(raw.slice(0, Math.max(0, equals)));
+  const headerValue = raw.slice(equals + 1);
+  return part?.kind === "header" && headerValue !== "" ? { name: part.name, value: headerValue } : undefined;
 }
 
 const limit = v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(LIMIT_MAX));
@@ -355,22 +377,25 @@ const limitAbove0 = v.pipe(positive, v.maxValue(LIMIT_MAX));
 type Plans = Readonly<Record<string, number>>;
 
 /** Plans whose names are patterns, in the form of value-pattern.ts. */
-const alike = tableOf(v.pipe(v.string(), v.transform(patternOf), v.check(isPattern)), () => limit);
+const patternPlans = record(
+  v.pipe(v.string(), v.transform(parseValuePattern), v.check(isPattern)),
+  () => limit,
+);
 
 /**
  * Plans, and the part of a request that selects them. A plan can have any name except `by`, and except `like`
  * if that is a table.
  */
 const limits = v.pipe(
-  tableOf(v.string(), (name): v.GenericSchema<unknown, string | number | Plans> => {
-    if (name === PLAN_PART) return planPart;
-    return name === PLANS_ALIKE ? v.union([limit, alike]) : limit;
+  record(v.string(), (name): v.GenericSchema<unknown, string | number | Plans> => {
+    if (name === PLAN_SELECTOR_FIELD) return planPart;
+    return name === PLAN_PATTERNS_FIELD ? v.union([limit, patternPlans]) : limit;
   }),
   v.check(({ by }) => by !== undefined),
-  v.transform(({ by, like, ...named }) => {
+  v.transform(({ by, like, ...exactPlans }) => {
     // The first matching plan applies, so patterns come after exact names.
-    const more = typeof like === "object" ? like : like === undefined ? {} : { like };
-    return { by: by as string, plans: { ...named, ...more } as Plans };
+    const likePlans = typeof like === "object" ? like : like === undefined ? {} : { like };
+    return { by: by as string, plans: { ...exactPlans, ...likePlans } as Plans };
   }),
   v.check(({ plans }) => {
     const { length } = Object.keys(plans);
@@ -403,43 +428,43 @@ const status = v.union([
   v.pipe(
     v.string(),
     v.regex(/^[2-5]xx$/i),
-    v.transform((written) => Number(written[0])),
+    v.transform((raw) => Number(raw[0])),
   ),
 ]);
 
 /**
- * The responses that a rule charges. At least one condition is needed, as without any the field would have no
- * effect.
+ * The responses that a rule charges. At least one condition is required, because the field would otherwise
+ * have no effect.
  */
-const answers = v.pipe(
+const responseCondition = v.pipe(
   table,
   v.object({
     status: v.optional(
       v.union([
         v.pipe(
           status,
-          v.transform((one) => [one]),
+          v.transform((item) => [item]),
         ),
-        distinct(status, MATCH_LIST_MAX),
+        uniqueList(status, MATCH_LIST_MAX),
       ]),
     ),
     headers: v.optional(
       v.pipe(
-        tableOf(headerName, () => values),
-        v.check((wanted) => Object.keys(wanted).length > 0),
+        record(headerName, () => values),
+        v.check((headers) => Object.keys(headers).length > 0),
       ),
     ),
   }),
-  v.check((test) => test.status !== undefined || test.headers !== undefined),
+  v.check((condition) => condition.status !== undefined || condition.headers !== undefined),
 );
 
-const block = duration(BLOCK_FOR_MIN, BLOCK_FOR_MAX);
+const banDuration = durationSchema(BLOCK_FOR_MIN, BLOCK_FOR_MAX);
 
-const window = v.union([duration(WINDOW_MIN, WINDOW_MAX), v.picklist(CALENDAR_UNITS)]);
+const window = v.union([durationSchema(WINDOW_MIN, WINDOW_MAX), v.picklist(CALENDAR_UNITS)]);
 
 /**
- * A rule as written, with fields in snake_case. Unknown fields pass here, and `rule.ts` reports all of them
- * together.
+ * A rule as configured, with fields in snake_case. This schema ignores unknown fields, and `rule.ts` reports
+ * all of them together.
  */
 export const ruleSchema = v.object({
   name: v.pipe(v.string(), v.maxLength(RULE_NAME_MAX), v.regex(TOKEN)),
@@ -467,35 +492,35 @@ export const ruleSchema = v.object({
     v.union([v.literal("auto"), v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(LIMIT_MAX))]),
   ),
   algorithm: v.optional(v.picklist(ALGORITHMS), "sliding-window"),
-  hold_max: v.optional(duration(WINDOW_MIN, WINDOW_MAX)),
+  hold_max: v.optional(durationSchema(WINDOW_MIN, WINDOW_MAX)),
   burst: v.optional(limitAbove0),
   cost: v.optional(
     v.union([positive, v.pipe(table, v.object({ by: costPart, max: positive, hold: v.optional(positive) }))]),
     1,
   ),
-  count: v.optional(answers),
+  count: v.optional(responseCondition),
   block_for: v.optional(
-    v.union([block, v.pipe(v.array(block), v.minLength(1), v.maxLength(BLOCK_STEPS_MAX))]),
+    v.union([banDuration, v.pipe(v.array(banDuration), v.minLength(1), v.maxLength(BLOCK_STEPS_MAX))]),
   ),
   warn_at: v.optional(v.pipe(v.number(), v.gtValue(0), v.maxValue(1))),
   over: v.optional(v.picklist(OVER), "deny"),
-  wait_max: v.optional(duration(WINDOW_MIN, WAIT_FOR_MAX), "10s"),
+  wait_max: v.optional(durationSchema(WINDOW_MIN, WAIT_FOR_MAX), "10s"),
   owners: v.optional(v.pipe(positive, v.maxValue(OWNERS_MAX), v.check(isPowerOfTwo))),
   on_failure: v.optional(v.picklist(ON_FAILURE), "local"),
-  deadline: v.optional(v.union([v.literal("auto"), duration(DEADLINE_MIN, DEADLINE_MAX)]), "auto"),
+  deadline: v.optional(v.union([v.literal("auto"), durationSchema(DEADLINE_MIN, DEADLINE_MAX)]), "auto"),
   align: v.optional(v.picklist(ALIGN), "key"),
   strict: v.optional(v.union([v.boolean(), v.pipe(positive, v.maxValue(SOURCES_MAX))]), false),
   spread: v.optional(v.picklist(SPREAD), "off"),
   mode: v.optional(v.picklist(MODES), "enforce"),
   usage: v.optional(v.boolean(), false),
-  allow: v.optional(accessListOf, []),
-  deny: v.optional(accessListOf, []),
+  allow: v.optional(accessList, []),
+  deny: v.optional(accessList, []),
   candidate: v.optional(v.pipe(table, v.object({ limit: limitAbove0, window }))),
   action: v.optional(action, { kind: "deny" }),
 });
 
 /** The result of `ruleSchema`: defaults are filled in, durations are in milliseconds. */
-export type WrittenRule = v.InferOutput<typeof ruleSchema>;
+export type RuleConfig = v.InferOutput<typeof ruleSchema>;
 
 /** The conditions in `match`, or in its `not`. */
-export type WrittenConditions = Omit<WrittenRule["match"], "not">;
+export type ConditionsConfig = Omit<RuleConfig["match"], "not">;

@@ -1,74 +1,78 @@
-/** The set of rules that cover a request, with everything that follows from it. */
+/** The set of rules that cover a request, with precomputed data about them. */
 
 import type { RuleChange } from "../protocol/change.ts";
-import { denies, type Rule } from "./rule.ts";
-
-/** Sets that an isolate remembers, about 500 bytes each. Further ones are built for each request. */
-export const RULE_SETS_MAX = 1_024;
-
-/** By rule: `shadow` or `off` while a change says so. */
-export type ChangedModes = readonly RuleChange["mode"][];
+import { isEnforced, type Rule } from "./rule.ts";
 
 /**
- * A set of rules in the order of the deployment. Equal sets are the same object, so most requests build none.
+ * The maximum number of sets that an isolate caches, at about 500 bytes each. Further sets are rebuilt for
+ * each request.
  */
+export const RULE_SETS_MAX = 1_024;
+
+/** By rule index: the mode (`shadow` or `off`) that a temporary change currently sets. */
+export type ChangedModes = readonly RuleChange["mode"][];
+
+/** An immutable set of rules, in configuration order. Sets are interned, so most requests allocate none. */
 export class RuleSet {
   /** Indexes into the deployment's rules, ascending. */
   readonly indexes: readonly number[];
   /**
-   * Rules that deny requests and are reported to clients. Shadow rules and rules with `action.kind = "tag"`
-   * are not.
+   * The rules that reject requests and report their quota to clients. Shadow rules and rules with
+   * `action.kind = "tag"` are not included.
    */
   readonly enforced: readonly Rule[];
-  /** The rule that refuses these requests regardless of any count; `undefined` for none. */
+  /** The rule that rejects these requests regardless of any counter, or `undefined` if there is none. */
   readonly refusedBy: Rule | undefined;
-  #refused: Map<number, RuleSet> | undefined;
-  readonly #family: RuleFamily;
-  readonly #larger = new Map<number, RuleSet>();
+  #rejectingSets: Map<number, RuleSet> | undefined;
+  readonly #context: RuleSetContext;
+  readonly #extendedSets = new Map<number, RuleSet>();
 
-  private constructor(family: RuleFamily, indexes: readonly number[], refusedBy?: Rule) {
+  private constructor(context: RuleSetContext, indexes: readonly number[], refusedBy?: Rule) {
     this.refusedBy = refusedBy;
-    this.#family = family;
+    this.#context = context;
     this.indexes = indexes;
     this.enforced = indexes
-      .filter((index) => !family.modes[index])
-      .map((index) => family.rules[index] as Rule)
-      .filter((rule) => family.enforce && denies(rule));
+      .filter((index) => !context.modes[index])
+      .map((index) => context.rules[index] as Rule)
+      .filter((rule) => context.enforce && isEnforced(rule));
   }
 
   /**
-   * The empty set, which other sets are built from with `and`.
-   * @param enforce false makes every rule act as shadow
+   * Returns the empty set. Other sets are built from it with `withRule`.
+   * @param enforce false puts every rule into shadow mode
    */
-  static none(rules: readonly Rule[], enforce = true, modes: ChangedModes = []): RuleSet {
+  static empty(rules: readonly Rule[], enforce = true, modes: ChangedModes = []): RuleSet {
     return new RuleSet({ rules, enforce, modes, made: 0 }, []);
   }
 
-  /** This set with another rule, whose index must be higher than all others. */
-  and(index: number): RuleSet {
-    const known = this.#larger.get(index);
-    if (known !== undefined) return known;
-    if (this.#family.modes[index] === "off") return this;
-    const larger = new RuleSet(this.#family, [...this.indexes, index], this.refusedBy);
-    // Clients choose their paths and thereby the sets, so the number of remembered ones is limited.
-    if (this.#family.made < RULE_SETS_MAX) {
-      this.#family.made += 1;
-      this.#larger.set(index, larger);
+  /** Returns this set plus one rule, whose index must be higher than all others in the set. */
+  withRule(index: number): RuleSet {
+    const cached = this.#extendedSets.get(index);
+    if (cached !== undefined) return cached;
+    if (this.#context.modes[index] === "off") return this;
+    const extended = new RuleSet(this.#context, [...this.indexes, index], this.refusedBy);
+    // The cache is bounded, because clients choose their paths and can thereby produce many different sets.
+    if (this.#context.made < RULE_SETS_MAX) {
+      this.#context.made += 1;
+      this.#extendedSets.set(index, extended);
     }
-    return larger;
+    return extended;
   }
 
-  /** This set with a refusal by the given rule. If the set is already refused, it stays the same. */
-  refusing(index: number): RuleSet {
-    const rule = this.#family.rules[index] as Rule;
-    if (this.refusedBy !== undefined || !this.#family.enforce || !denies(rule)) return this;
-    if (this.#family.modes[index]) return this;
-    this.#refused ??= new Map();
-    const known = this.#refused.get(index);
-    if (known !== undefined) return known;
-    const refused = new RuleSet(this.#family, this.indexes, rule);
-    this.#refused.set(index, refused);
-    return refused;
+  /**
+   * Returns this set, marked as rejected by the given rule. Returns the set unchanged if it is already
+   * rejected or the rule is not enforced.
+   */
+  withRejection(index: number): RuleSet {
+    const rule = this.#context.rules[index] as Rule;
+    if (this.refusedBy !== undefined || !this.#context.enforce || !isEnforced(rule)) return this;
+    if (this.#context.modes[index]) return this;
+    this.#rejectingSets ??= new Map();
+    const cached = this.#rejectingSets.get(index);
+    if (cached !== undefined) return cached;
+    const rejecting = new RuleSet(this.#context, this.indexes, rule);
+    this.#rejectingSets.set(index, rejecting);
+    return rejecting;
   }
 
   get isEmpty(): boolean {
@@ -76,15 +80,15 @@ export class RuleSet {
   }
 
   get rules(): readonly Rule[] {
-    return this.indexes.map((index) => this.#family.rules[index] as Rule);
+    return this.indexes.map((index) => this.#context.rules[index] as Rule);
   }
 }
 
 /** Shared by all sets of a deployment. */
-interface RuleFamily {
+interface RuleSetContext {
   readonly rules: readonly Rule[];
   readonly enforce: boolean;
   readonly modes: ChangedModes;
-  /** The number of remembered sets. */
+  /** The number of cached sets. */
   made: number;
 }

@@ -1,58 +1,59 @@
 /**
- * Reads the rules in `[[vars.RULES]]`.
+ * Parses the rules in `[[vars.RULES]]`.
  *
- *    text ──rulesOf──▶ list ──ruleSchema──▶ written rules ──variantsOf──▶ `Rule`s ──compileMatcher──▶ rules of a request
+ *     text ──extractRuleList──▶ list ──ruleSchema──▶ RuleConfig[] ──buildVariants──▶ Rule[]
+ *          ──compileMatcher──▶ the rules that cover a request
  *
- * If a rule is wrong, all problems are reported together, so that nobody has to deploy again for each. The
- * rule stays in force without its wrong fields if that is safe (see rule-usable.ts). Otherwise it is left
- * out, and all others apply.
+ * All problems are reported together, so that one deploy can fix them all. An invalid rule stays in force
+ * without its invalid fields if that is safe (see rule-recovery.ts). Otherwise the rule is skipped, and all
+ * other rules still apply.
  *
  * Invariant: the same text gives the same versions in every isolate and after every upgrade. A rule's version
- * names its owners, so a different one would lose the counts.
+ * is part of its owners' names, so a different version would reset the counters.
  */
 import * as v from "valibot";
 import type { Calendar } from "../calendar.ts";
 import { withLimit } from "../protocol/limit.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
-import type { AnswerCost, AnswerTest } from "./answers.ts";
-import { asWindowed } from "./at-once.ts";
-import { calendarProblems, onCalendar } from "./calendar-window.ts";
+import { findCalendarProblems, resolveCalendarWindow } from "./calendar-window.ts";
 import type { Algorithm } from "./capacity.ts";
-import { EVERY_PATH, patternMeaning } from "./path-pattern.ts";
+import { rewriteConcurrentRule } from "./concurrency.ts";
+import { assignDisplayNames } from "./display-names.ts";
+import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";
+import type { ResponseCondition, ResponseCost } from "./response-cost.ts";
 import type { RuleIds } from "./rule-ids.ts";
 import {
-  allowedFor,
-  bad,
-  fieldOf,
-  foundIn,
+  createProblem,
+  describeExpected,
+  describeFound,
+  findFieldConflicts,
+  findUnknownFields,
+  formatFieldPath,
   type ProblemPath,
   type RuleProblem,
   STRICT_SOURCES,
-  sizeProblems,
-  unknownFields,
 } from "./rule-problem.ts";
+import { removeInvalidFields } from "./rule-recovery.ts";
 import {
+  type ConditionsConfig,
   EXCESS_DEFAULT,
   IPV6_PREFIX_DEFAULT,
   isTable,
   LIMIT_MAX,
   LIMIT_TIMES_WINDOW_MAX,
-  RESPONSE_JSON,
+  RESPONSE_JSON_PREFIX,
   RULES_MAX,
+  type RuleConfig,
   ruleSchema,
   VARIANTS_MAX,
-  type WrittenConditions,
-  type WrittenRule,
 } from "./rule-schema.ts";
-import { withoutBad } from "./rule-usable.ts";
-import { type Versions, versionHash, versionsApart } from "./rule-versions.ts";
-import { rulesOf } from "./rules-text.ts";
-import { automaticSilence, graceAuto, thresholdDefault } from "./threshold.ts";
-import { toldApart } from "./told-names.ts";
-import { isPattern, patternText } from "./value-pattern.ts";
+import { createVersionResolver, hashVersion, type VersionResolver } from "./rule-versions.ts";
+import { extractRuleList } from "./rules-text.ts";
+import { getAutoThresholdAndGrace, getDefaultGrace, getDefaultThreshold } from "./threshold.ts";
+import { formatValuePattern, isPattern } from "./value-pattern.ts";
 
-export { capacity } from "./capacity.ts";
+export { getCapacity } from "./capacity.ts";
 export { formatProblem, type ProblemPath, type RuleProblem } from "./rule-problem.ts";
 
 /** Conditions on a request. All given fields have to match. */
@@ -62,7 +63,7 @@ export interface Conditions {
   readonly methods?: readonly string[];
   /** Host names in the form of `URL.hostname`, or `*.` and a name for all its subdomains. */
   readonly hosts?: readonly string[];
-  /** By lower-case header name: any of these values, or `*` for all. */
+  /** Maps lower-case header names to their accepted values. `*` accepts any value. */
   readonly headers?: Readonly<Record<string, readonly string[]>>;
   /** The same for query parameters. */
   readonly query?: Readonly<Record<string, readonly string[]>>;
@@ -76,24 +77,31 @@ export interface Match extends Conditions {
   readonly not?: Conditions;
 }
 
-/** The effect of exceeding the limit: the request is denied, or passed to the origin with a header. */
+/** What happens to a request over the limit: it is rejected, or passed to the origin with an added header. */
 export type RuleAction =
   | { readonly kind: "deny"; readonly status: number; readonly body?: string; readonly contentType?: string }
   | { readonly kind: "tag"; readonly header: string };
 
 /**
- * A complete rule with all defaults. A written rule with plans becomes several of these: one for each plan,
- * and one for requests without a plan. A candidate becomes another one. They have different limits. Without
- * RULE_IDS they also have different versions, and separate counters. With it, only the candidate has.
+ * A parsed rule with all defaults applied. A configured rule with plans becomes several of these variants:
+ * one for each plan, and one for requests without a plan. A candidate becomes another variant.
+ *
+ * The variants have different limits. Without RULE_IDS they also have different versions, and therefore
+ * separate counters. With RULE_IDS, plans normally share the rule's counters (see `sharesId`), and the
+ * candidate has its own.
  */
 export interface Rule {
-  /** A token, unique among the written rules. The name of a candidate ends in `.candidate`. */
+  /** An HTTP token, unique among the configured rules. The name of a candidate ends in `.candidate`. */
   readonly name: string;
-  /** The name shown to clients, if another rule's name differs only in case; see told-names.ts. */
+  /**
+   * The name that clients see. It is set only if an earlier rule's name differs just in case; see
+   * display-names.ts.
+   */
   readonly toldAs?: string;
   /**
-   * 16 hex digits that name the rule's counters. With RULE_IDS this is the rule's id; see rule-ids.ts. Without it, this is a
-   * hash of all other fields, and equal rules get different versions; see rule-versions.ts.
+   * 16 hex digits that identify the rule's counters. With RULE_IDS this is the rule's id; see rule-ids.ts.
+   * Without it, this is a hash of almost all other fields, and identical rules get different versions; see
+   * rule-versions.ts.
    */
   readonly version: string;
   /** Set with RULE_IDS: the version survives edits, and plans share it unless their entry says otherwise. */
@@ -104,50 +112,58 @@ export interface Rule {
   readonly match: Match;
   /** The parts that identify a client, in order; see key-parts.ts. */
   readonly key: readonly string[];
-  /** For requests that lack a part of the key: count by address, do not cover, or deny. */
+  /**
+   * What happens to a request that lacks a part of the key: it is counted by IP address, skipped, or
+   * rejected.
+   */
   readonly missing: "ip" | "skip" | "deny";
   /** The prefix length that identifies an IPv6 client. */
   readonly ipv6Prefix: number;
-  /** The cost admitted per window, worldwide; 0 admits nothing. */
+  /** The cost allowed per window, worldwide. A limit of 0 rejects every request. */
   readonly limit: number;
   readonly window: DurationMs;
-  /** Only for calendar windows, of which `window` is the longest. */
+  /** Set only for calendar windows. `window` is then the length of the longest possible day or month. */
   readonly calendar?: Calendar;
   /**
-   * An isolate asks the client's owner once the client has spent this there within a window, from 1 to `limit`.
-   * With 1, nothing is admitted without credit from the owner. For an automatic threshold, this is its initial and highest value.
+   * The cost, from 1 to `limit`, that a client must spend at one isolate within a window before that isolate
+   * contacts the owner. With a threshold of 1 and no grace, every request needs a lease from the owner. For
+   * an automatic threshold, this is its initial and highest value.
    */
   readonly threshold: number;
-  /** Only for an automatic threshold: the share of the limit that may be admitted beyond it. */
+  /** Set only for an automatic threshold: the accepted overshoot, as a fraction of the limit. */
   readonly excessMax?: number;
   /**
-   * Credit that an owner lends in advance: at most this share of what is left, `auto` for a useful amount, 0
-   * for none.
+   * How much an owner leases to an isolate in advance: at most this fraction of the remaining quota. `auto`
+   * follows the isolate's demand, and 0 disables advance leases.
    */
   readonly lease: "auto" | number;
-  /** Cost that an isolate may admit beyond `threshold − 1` in a window while the owner has not answered. */
+  /**
+   * The cost that an isolate may allow beyond `threshold − 1` in a window while it waits for the owner's
+   * reply.
+   */
   readonly grace: number;
   readonly algorithm: Algorithm;
   /**
-   * Set if the rule limits concurrent requests. Each holds its cost while it runs, at most for a window, and
-   * is then charged nothing.
+   * Set if the rule is a concurrency limit. Each request reserves its cost while it runs, for at most one
+   * window, and is charged nothing when it ends.
    */
   readonly atOnce?: true;
-  /** The content of a full token bucket; for other algorithms, the limit. */
+  /** The capacity of the token bucket. For other algorithms, this equals the limit. */
   readonly burst: number;
   /**
-   * The cost of each request, from 1 to `capacity`. With `costBy`, the cost of requests without that header.
+   * The cost of each request, from 1 to `getCapacity(rule)`. With `costBy`, this is the cost of requests
+   * without that header.
    */
   readonly cost: number;
   /** The request header that states the cost, and the highest value it may have. */
   readonly costBy?: { readonly header: string; readonly max: number };
   /** Where the response states the cost. Until then, `cost` is reserved. */
-  readonly costAfter?: AnswerCost;
-  /** The responses that are charged; missing if all are. */
-  readonly count?: AnswerTest;
+  readonly costAfter?: ResponseCost;
+  /** The responses that are charged. If this is absent, all are charged. */
+  readonly count?: ResponseCondition;
   /**
-   * Only in rules with plans: the plan that this rule is for. Its name is `undefined` for requests without a
-   * plan.
+   * Set only in rules with plans: the plan that this variant is for. Its name is `undefined` in the variant
+   * for requests without a plan.
    */
   readonly plan?: {
     readonly by: string;
@@ -157,49 +173,58 @@ export interface Rule {
     /** Plans that take precedence over this one. */
     readonly others: readonly string[];
   };
-  /** Set for candidates, which are counted beside a rule to test another limit. */
+  /** Set for a candidate: a trial limit that is counted alongside a rule and never rejects a request. */
   readonly isCandidate?: true;
   /**
-   * How long a client stays barred after its first denial; `undefined` to admit it as soon as there is room.
+   * The length of the automatic ban that starts with a client's first rejection. If it is `undefined`, the
+   * client is allowed again as soon as it has quota.
    */
   readonly blockFor: DurationMs | undefined;
-  /** The same for the second time, the third, and so on, if these differ; see owner/penalty.ts. */
+  /** The lengths of the second, third and later bans, if they escalate; see `owner/auto-ban.ts`. */
   readonly blockAgain?: readonly DurationMs[];
-  /** The share of the limit at which a client is warned. Not part of the version, so adding it keeps the counts. */
+  /**
+   * The fraction of the limit at which a warning about a client is sent. It is not part of the version, so
+   * adding it keeps the counters.
+   */
   readonly warnAt?: number;
-  /** Only with `over = "wait"`: how long a request beyond the limit may wait for its turn. */
+  /** Set only with `over = "wait"`: how long a request over the limit may wait in the queue. */
   readonly waitMax?: DurationMs;
   /** The number of owner objects that share the rule's keys, a power of two; 0 if each key has its own. */
   readonly owners: number;
-  /** Decides requests while the owner cannot be reached in time. */
+  /**
+   * What happens while the owner is unreachable: limit locally in each isolate, fail open, or fail closed.
+   */
   readonly onFailure: "local" | "open" | "closed";
   /** How long a request waits for the owner. */
   readonly deadline: DurationMs | "auto";
-  /** `key` shifts windows for each client, `clock` begins them all at the same time. */
+  /** `key` offsets the windows for each client. `clock` starts all clients' windows at the same time. */
   readonly align: "key" | "clock";
   /**
-   * As written in the rule, 0 if not strict. All strict rules have a threshold of 1 and are exact for any
-   * number of isolates; the number is only part of the version.
+   * The configured value of `strict`, or 0 if the rule is not strict. Every strict rule has a threshold of 1
+   * and is exact for any number of isolates. The number only affects the version.
    */
   readonly strict: number;
   /** `auto` finds clients that stay below the threshold at every isolate; see spread-plan.ts. */
   readonly spread: "auto" | "off";
-  /** `shadow` counts and reports, but denies nothing. */
+  /** `shadow` counts and reports, but never rejects a request. */
   readonly mode: "enforce" | "shadow";
-  /** Records each client's usage by the hour. Not part of the version, so switching it keeps the counts. */
+  /**
+   * Records each client's usage by the hour. It is not part of the version, so changing it keeps the
+   * counters.
+   */
   readonly usage?: true;
-  /** Clients that the rule does not cover: addresses, ranges and `header:NAME=VALUE`. */
+  /** Clients that the rule does not cover: IP addresses, CIDR ranges and `header:NAME=VALUE`. */
   readonly allow: readonly string[];
-  /** Clients that are always refused, in the same form. */
+  /** Clients that are always rejected, in the same format. */
   readonly deny: readonly string[];
   readonly action: RuleAction;
 }
 
 /**
- * True if a rule denies requests and reports its quota to clients. Shadow rules and rules with `action.kind =
- * "tag"` do neither.
+ * True if a rule rejects requests and reports its quota to clients. Shadow rules and rules with
+ * `action.kind = "tag"` do neither.
  */
-export const denies = ({ mode, action }: Pick<Rule, "mode" | "action">): boolean =>
+export const isEnforced = ({ mode, action }: Pick<Rule, "mode" | "action">): boolean =>
   mode === "enforce" && action.kind === "deny";
 
 export type ParsedRules =
@@ -207,68 +232,81 @@ export type ParsedRules =
   | {
       readonly ok: false;
       readonly problems: readonly RuleProblem[];
-      /** The rules that are valid, or still useful without the wrong fields. */
+      /** The rules that are valid, or still usable without their invalid fields. */
       readonly rules: readonly Rule[];
-      /** The other rules, by the names used in `problems`; `RULES` for the whole list. */
+      /** The skipped rules, by the names used in `problems`. `RULES` stands for the whole list. */
       readonly leftOut: readonly string[];
     };
 
-const AS_LIST = `a list of 1 to ${RULES_MAX} rules, each a [[vars.RULES]] table`;
+const EXPECTED_LIST = `a list of 1 to ${RULES_MAX} rules, each a [[vars.RULES]] table`;
 
 /**
- * Reads the rules of a deployment, in any form that `rulesOf` accepts. Never throws on data from JSON or
- * TOML.
- * @param versions gives equal rules different versions; needed if there are several lists
+ * Parses the rules of a deployment, in any form that `extractRuleList` accepts. Never throws on data from
+ * JSON or TOML.
+ * @param versions gives identical rules different versions. Pass one resolver for all lists if there are
+ *   several.
  * @param ids the variable RULE_IDS, as `parseRuleIds` returns it
  */
-export function parseRules(input: unknown, versions: Versions = versionsApart(), ids?: RuleIds): ParsedRules {
-  const list = rulesOf(input);
+export function parseRules(
+  input: unknown,
+  versions: VersionResolver = createVersionResolver(),
+  ids?: RuleIds,
+): ParsedRules {
+  const list = extractRuleList(input);
   const problems: RuleProblem[] = [];
   if (!Array.isArray(list) || list.length === 0 || list.length > RULES_MAX)
-    problems.push(bad("RULES", "", quote(list), AS_LIST));
+    problems.push(createProblem("RULES", "", quote(list), EXPECTED_LIST));
   if (!Array.isArray(list) || list.length === 0)
     return { ok: false, problems, rules: [], leftOut: ["RULES"] };
   const rules: Rule[] = [];
   const leftOut: string[] = [];
   const names = new Map<string, number>();
-  let variants = 0;
+  let variantCount = 0;
   // Limits the work for an oversized list.
-  list.slice(0, RULES_MAX).forEach((written: unknown, at) => {
-    const number = `#${at + 1}`;
-    const before = nameTakenBy(names, written, at);
-    const label = before === undefined ? labelOf(written, number) : number;
-    if (before !== undefined) {
-      const found = `${quote(labelOf(written, number))}, which rule #${before + 1} has too`;
-      problems.push(bad(number, "name", found, "a name of its own", [at, "name"]));
+  list.slice(0, RULES_MAX).forEach((raw: unknown, index) => {
+    const positionLabel = `#${index + 1}`;
+    const earlierIndex = registerName(names, raw, index);
+    const label = earlierIndex === undefined ? getRuleLabel(raw, positionLabel) : positionLabel;
+    if (earlierIndex !== undefined) {
+      const found = `${quote(getRuleLabel(raw, positionLabel))}, which rule #${earlierIndex + 1} has too`;
+      problems.push(createProblem(positionLabel, "name", found, "a name of its own", [index, "name"]));
     }
-    const parsed = parseRule(written, label, ids !== undefined);
-    problems.push(...parsed.problems.map((problem) => ({ ...problem, at: [at, ...problem.at] })));
-    const own =
-      before === undefined && parsed.rules !== undefined
+    const parsed = parseRule(raw, label, ids !== undefined);
+    problems.push(...parsed.problems.map((problem) => ({ ...problem, at: [index, ...problem.at] })));
+    const ruleVariants =
+      earlierIndex === undefined && parsed.rules !== undefined
         ? parsed.rules
-        : usableRules(written, label, parsed.problems, ids !== undefined);
-    variants += own.length;
-    if (own.length === 0 || variants > VARIANTS_MAX) leftOut.push(label);
+        : recoverRule(raw, label, parsed.problems, ids !== undefined);
+    variantCount += ruleVariants.length;
+    if (ruleVariants.length === 0 || variantCount > VARIANTS_MAX) leftOut.push(label);
     else {
-      const versioned = own.map((rule) => ({ ...rule, version: versions(rule.version, rule.name) }));
+      const versioned = ruleVariants.map((rule) => ({ ...rule, version: versions(rule.version, rule.name) }));
       const assigned = ids && assignIds(versioned, ids);
       rules.push(...(assigned?.rules ?? versioned));
-      if (assigned?.takenBy !== undefined) problems.push(reportTakenId(label, assigned.takenBy, at));
+      if (assigned?.takenBy !== undefined)
+        problems.push(createTakenIdProblem(label, assigned.takenBy, index));
     }
   });
   if (list.length > RULES_MAX) leftOut.push(`#${RULES_MAX + 1} and all after it`);
   for (const { name, isCandidate } of rules) {
-    const at = isCandidate ? names.get(name) : undefined;
-    if (at === undefined) continue;
+    const index = isCandidate ? names.get(name) : undefined;
+    if (index === undefined) continue;
     const found = `${quote(name)}, the name of another rule's candidate`;
-    problems.push(bad(`#${at + 1}`, "name", found, "a name of its own", [at, "name"]));
+    problems.push(createProblem(`#${index + 1}`, "name", found, "a name of its own", [index, "name"]));
   }
-  if (variants > VARIANTS_MAX)
+  if (variantCount > VARIANTS_MAX)
     problems.push(
-      bad("RULES", "", `${variants} rules, plans and candidates`, `at most ${VARIANTS_MAX} in all`),
+      createProblem(
+        "RULES",
+        "",
+        `${variantCount} rules, plans and candidates`,
+        `at most ${VARIANTS_MAX} in all`,
+      ),
     );
-  const told = toldApart(rules);
-  return problems.length > 0 ? { ok: false, problems, rules: told, leftOut } : { ok: true, rules: told };
+  const finalRules = assignDisplayNames(rules);
+  return problems.length > 0
+    ? { ok: false, problems, rules: finalRules, leftOut }
+    : { ok: true, rules: finalRules };
 }
 
 /** Gives one id to a rule with all its plans, and another one to its candidate. */
@@ -279,274 +317,299 @@ function assignIds(variants: readonly Rule[], ids: RuleIds): ReturnType<RuleIds[
   return { ...assigned, rules: [...assigned.rules, ...candidates] };
 }
 
-function reportTakenId(name: string, takenBy: string, at: number): RuleProblem {
-  const [found, allowed] =
+function createTakenIdProblem(name: string, takenBy: string, index: number): RuleProblem {
+  const [found, expected] =
     takenBy === name
       ? [`${quote(name)}, which a different rule of another limiter has too`, "a unique name"]
       : [
           `${quote(name)}, whose entry in RULE_IDS has the id of the rule ${quote(takenBy)}`,
           "one rule per id",
         ];
-  return bad(name, "name", found, `${allowed}. Until then, every edit of this rule resets its counters`, [
-    at,
+  return createProblem(
+    name,
     "name",
-  ]);
+    found,
+    `${expected}. Until then, every edit of this rule resets its counters`,
+    [index, "name"],
+  );
 }
 
 /**
- * A wrong rule without its wrong fields, if it is still useful. Each turn removes the problems found by the
- * previous one.
+ * Parses an invalid rule again without its invalid fields. Each attempt removes the fields that the previous
+ * attempt reported. Returns an empty list if the rule cannot be recovered.
  */
-function usableRules(
-  written: unknown,
+function recoverRule(
+  raw: unknown,
   label: string,
   problems: readonly RuleProblem[],
   hasIds: boolean,
-  turns = 3,
+  attemptsLeft = 3,
 ): readonly Rule[] {
-  const rest = turns > 0 && isTable(written) ? withoutBad(written, problems) : undefined;
+  const rest = attemptsLeft > 0 && isTable(raw) ? removeInvalidFields(raw, problems) : undefined;
   if (rest === undefined) return [];
   const parsed = parseRule({ ...rest, name: label }, label, hasIds);
-  return parsed.rules ?? usableRules(rest, label, parsed.problems, hasIds, turns - 1);
+  return parsed.rules ?? recoverRule(rest, label, parsed.problems, hasIds, attemptsLeft - 1);
 }
 
-/** The rule's name in problems: its own if that is valid, otherwise its number. */
-function labelOf(written: unknown, number: string): string {
-  const name = isTable(written) ? written.name : undefined;
-  return v.is(ruleSchema.entries.name, name) ? name : number;
+/** Returns the label for a rule in problems: its name if that is valid, otherwise its position. */
+function getRuleLabel(raw: unknown, positionLabel: string): string {
+  const name = isTable(raw) ? raw.name : undefined;
+  return v.is(ruleSchema.entries.name, name) ? name : positionLabel;
 }
 
-/** Registers the name of rule `at`. Returns the earlier rule with the same name, if there is one. */
-function nameTakenBy(names: Map<string, number>, written: unknown, at: number): number | undefined {
-  const name = labelOf(written, "");
-  const before = names.get(name);
-  if (name !== "" && before === undefined) names.set(name, at);
-  return before;
+/**
+ * Registers the name of the rule at `index`. Returns the index of an earlier rule with the same name, if
+ * there is one.
+ */
+function registerName(names: Map<string, number>, raw: unknown, index: number): number | undefined {
+  const name = getRuleLabel(raw, "");
+  const earlierIndex = names.get(name);
+  if (name !== "" && earlierIndex === undefined) names.set(name, index);
+  return earlierIndex;
 }
 
-/** Reads one rule. Places in its problems are relative to the rule. */
+/** Parses one rule. The paths in its problems are relative to the rule. */
 function parseRule(
-  written: unknown,
+  raw: unknown,
   label: string,
   hasIds: boolean,
 ): { rules?: readonly Rule[]; problems: readonly RuleProblem[] } {
-  if (!isTable(written)) {
-    return { problems: [bad(label, "", quote(written), `a table with name, limit and window at least`)] };
+  if (!isTable(raw)) {
+    return {
+      problems: [createProblem(label, "", quote(raw), `a table with name, limit and window at least`)],
+    };
   }
-  // Credit that isolates spend without asking would go past the requests that wait.
-  const inOrder = written.over === "wait" && written.hold_max === undefined && { threshold: 1, lease: 0 };
-  const reread = asWindowed({ ...inOrder, ...written }, label);
-  const sizes = sizeProblems(reread.written, label).map((problem) => moved(problem, reread.placeOf));
+  // A queueing rule has no local allowance and no advance leases by default. Otherwise new requests would
+  // overtake queued ones.
+  const queueDefaults = raw.over === "wait" && raw.hold_max === undefined && { threshold: 1, lease: 0 };
+  const rewritten = rewriteConcurrentRule({ ...queueDefaults, ...raw }, label);
+  const conflicts = findFieldConflicts(rewritten.written, label).map((problem) =>
+    relocateProblem(problem, rewritten.toOriginalPath),
+  );
   const problems = [
-    ...unknownFields(written, label),
-    ...reread.problems,
-    ...calendarProblems(written, label),
-    ...sizes,
+    ...findUnknownFields(raw, label),
+    ...rewritten.problems,
+    ...findCalendarProblems(raw, label),
+    ...conflicts,
   ];
-  // `match = false` means no requests. Internally this is an empty list of paths, which cannot be written
-  // directly.
-  const isByName = written.match === false;
-  const parsed = v.safeParse(ruleSchema, isByName ? { ...reread.written, match: {} } : reread.written);
+  // `match = false` covers no requests, so only API calls count. Internally this is an empty list of paths,
+  // which users cannot configure directly.
+  const isApiOnly = raw.match === false;
+  const parsed = v.safeParse(ruleSchema, isApiOnly ? { ...rewritten.written, match: {} } : rewritten.written);
   if (parsed.success) {
-    const rule = isByName ? { ...parsed.output, match: { path: [] } } : parsed.output;
+    const rule = isApiOnly ? { ...parsed.output, match: { path: [] } } : parsed.output;
     return problems.length > 0
       ? { problems }
-      : { rules: hasIds ? buildSharedVariants(rule) : variantsOf(rule), problems };
+      : { rules: hasIds ? buildSharedVariants(rule) : buildVariants(rule), problems };
   }
-  // One problem for each place: a limit of -1.5 is wrong in two ways, but one message is enough.
-  const found = new Map<string, RuleProblem>();
+  // Report one problem for each path. A limit of -1.5 is invalid in two ways, but one message is enough.
+  const problemsByPath = new Map<string, RuleProblem>();
   for (const issue of parsed.issues) {
-    const path = pathOf(issue);
-    const at = reread.placeOf(
+    const path = getIssuePath(issue);
+    const at = rewritten.toOriginalPath(
       path.map(({ key }) => key).filter((key) => typeof key === "string" || typeof key === "number"),
     );
-    const place = JSON.stringify(at);
-    const field = fieldOf(at);
+    const pathKey = JSON.stringify(at);
+    const field = formatFieldPath(at);
     const last = path.at(-1);
-    // For a wrong name, show the name; a missing one has no value.
+    // If a table's key is invalid, display the key. A missing field also has the origin "key", but it has no
+    // value.
     const isName = last?.origin === "key" && last.value !== undefined;
-    const value = foundIn(field, isName ? last.key : last?.value);
-    if (!found.has(place)) found.set(place, bad(label, field, value, allowedFor(field), at));
+    const value = describeFound(field, isName ? last.key : last?.value);
+    if (!problemsByPath.has(pathKey))
+      problemsByPath.set(pathKey, createProblem(label, field, value, describeExpected(field), at));
   }
-  return { problems: [...problems, ...found.values()] };
+  return { problems: [...problems, ...problemsByPath.values()] };
 }
 
-const moved = (problem: RuleProblem, placeOf: (at: ProblemPath) => ProblemPath): RuleProblem => {
-  const at = placeOf(problem.at);
-  return { ...problem, at, field: fieldOf(at) };
+const relocateProblem = (problem: RuleProblem, mapPath: (at: ProblemPath) => ProblemPath): RuleProblem => {
+  const at = mapPath(problem.at);
+  return { ...problem, at, field: formatFieldPath(at) };
 };
 
 /**
- * The path to the wrong value. Where a list or a single item is allowed, it leads to the item in the list.
+ * Returns the path to the invalid value. Where a list or a single item is allowed, the path leads to the item
+ * in the list.
  */
-function pathOf({ path, issues }: v.BaseIssue<unknown>): readonly v.IssuePathItem[] {
-  const within = issues?.find((issue) => issue.path !== undefined);
-  return [...(path ?? []), ...(within === undefined ? [] : pathOf(within))];
+function getIssuePath({ path, issues }: v.BaseIssue<unknown>): readonly v.IssuePathItem[] {
+  const nested = issues?.find((issue) => issue.path !== undefined);
+  return [...(path ?? []), ...(nested === undefined ? [] : getIssuePath(nested))];
 }
 
-/** The end of a candidate's name. */
-const CANDIDATE = ".candidate";
+/** The suffix of a candidate's name. */
+const CANDIDATE_SUFFIX = ".candidate";
 
-/** Splits a written rule into one without a plan, one for each plan, and the candidate. */
-function variantsOf(written: WrittenRule, build = complete): readonly Rule[] {
-  const { limits, candidate } = written;
+/** Splits a configured rule into its variants: one without a plan, one for each plan, and the candidate. */
+function buildVariants(config: RuleConfig, build = buildRule): readonly Rule[] {
+  const { limits, candidate } = config;
   const rules: Rule[] = [];
-  if (limits === undefined) rules.push(build(written));
+  if (limits === undefined) rules.push(build(config));
   else {
     const { by, plans } = limits;
     const names = Object.keys(plans);
-    rules.push(build(written, { plan: { by, name: undefined, others: names } }));
-    names.forEach((plan, at) => {
-      const own = isPattern(plan) ? { like: plan, others: names.slice(0, at) } : { others: [] };
-      const named = { by, name: patternText(plan), ...own };
-      rules.push(build({ ...written, limit: plans[plan] as number }, { plan: named }));
+    rules.push(build(config, { plan: { by, name: undefined, others: names } }));
+    names.forEach((plan, index) => {
+      const matching = isPattern(plan) ? { like: plan, others: names.slice(0, index) } : { others: [] };
+      const planInfo = { by, name: formatValuePattern(plan), ...matching };
+      rules.push(build({ ...config, limit: plans[plan] as number }, { plan: planInfo }));
     });
   }
   if (candidate !== undefined) {
     const { limit, window } = candidate;
-    const name = written.name + CANDIDATE;
+    const name = config.name + CANDIDATE_SUFFIX;
     rules.push(
-      complete({ ...written, name, limit, window, mode: "shadow", deny: [] }, { isCandidate: true }),
+      buildRule({ ...config, name, limit, window, mode: "shadow", deny: [] }, { isCandidate: true }),
     );
   }
   return rules;
 }
 
 /**
- * The variants of a rule with a stable id. All limits of a token bucket then work on the same row, so the bucket stays a bucket
- * with a limit of 0, and a plan's burst follows its limit. Each variant still has the version that it has without ids.
+ * Builds the variants of a rule with a stable id. All limits of a token bucket then share one row. A bucket
+ * with a limit of 0 therefore stays a bucket, and a plan's burst scales with its limit. Each variant still
+ * has the version that it has without ids.
  */
-function buildSharedVariants(written: WrittenRule): readonly Rule[] {
-  return variantsOf(written, (variant, own) => {
-    const rule = complete(variant, own);
-    if (written.algorithm !== "token-bucket") return rule;
+function buildSharedVariants(config: RuleConfig): readonly Rule[] {
+  return buildVariants(config, (variant, variantFields) => {
+    const rule = buildRule(variant, variantFields);
+    if (config.algorithm !== "token-bucket") return rule;
     if (rule.limit === 0) return { ...rule, algorithm: "token-bucket" };
-    if (written.burst === undefined || written.limit === 0) return rule;
-    const scaled = withLimit({ limit: written.limit, burst: written.burst }, rule.limit).burst;
+    if (config.burst === undefined || config.limit === 0) return rule;
+    const scaled = withLimit({ limit: config.limit, burst: config.burst }, rule.limit).burst;
     const burst = Math.min(scaled, LIMIT_MAX, Math.floor(LIMIT_TIMES_WINDOW_MAX / rule.window));
-    return { ...complete({ ...variant, burst }, own), version: rule.version };
+    return { ...buildRule({ ...variant, burst }, variantFields), version: rule.version };
   });
 }
 
 /**
- * The owner's algorithm. Concurrent requests are counted in a window that is as long as a request may take.
+ * Returns the algorithm that the owner uses. A concurrency limit uses a sliding window that is as long as a
+ * request may take.
  */
-const windowedAs = (algorithm: WrittenRule["algorithm"]): Algorithm =>
+const toOwnerAlgorithm = (algorithm: RuleConfig["algorithm"]): Algorithm =>
   algorithm === "concurrent" ? "sliding-window" : algorithm;
 
-/** With a limit of 0, no bucket can fill, and no isolate may admit anything silently. */
-const withoutAny = (written: WrittenRule): WrittenRule => ({
-  ...written,
-  algorithm: written.algorithm === "token-bucket" ? "sliding-window" : written.algorithm,
+/** With a limit of 0, a token bucket cannot refill, and isolates must have no local allowance. */
+const applyZeroLimit = (config: RuleConfig): RuleConfig => ({
+  ...config,
+  algorithm: config.algorithm === "token-bucket" ? "sliding-window" : config.algorithm,
   burst: 0,
   threshold: 1,
   lease: 0,
 });
 
-function complete(said: WrittenRule, own: Pick<Rule, "plan" | "isCandidate"> = {}): Rule {
-  const written = onCalendar(said.limit > 0 ? said : withoutAny(said));
+function buildRule(input: RuleConfig, variantFields: Pick<Rule, "plan" | "isCandidate"> = {}): Rule {
+  const config = resolveCalendarWindow(input.limit > 0 ? input : applyZeroLimit(input));
   const { name, limit, window, calendar, algorithm, deadline, align, spread, mode, missing, allow, deny } =
-    written;
-  const burst = written.burst ?? limit;
-  const { not, ...match } = written.match;
-  const [blockFor, ...blockAgain] = [written.block_for].flat();
+    config;
+  const burst = config.burst ?? limit;
+  const { not, ...match } = config.match;
+  const [blockFor, ...blockAgain] = [config.block_for].flat();
   const rule = {
     match: {
-      ...conditionsOf(match),
-      paths: written.match.path ?? [EVERY_PATH],
-      ...(not !== undefined && { not: conditionsOf(not) }),
+      ...toConditions(match),
+      paths: config.match.path ?? [EVERY_PATH],
+      ...(not !== undefined && { not: toConditions(not) }),
     },
-    key: written.key,
+    key: config.key,
     missing,
-    ipv6Prefix: written.ipv6_prefix,
+    ipv6Prefix: config.ipv6_prefix,
     limit,
     window,
     ...(calendar !== undefined && { calendar }),
-    ...(written.strict === false ? silenceOf(written) : { threshold: 1, grace: 0 }),
-    ...(written.threshold === "auto" && { excessMax: written.excess_max ?? EXCESS_DEFAULT }),
-    lease: algorithm === "token-bucket" ? 0 : written.lease,
-    algorithm: windowedAs(algorithm),
+    ...(config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 }),
+    ...(config.threshold === "auto" && { excessMax: config.excess_max ?? EXCESS_DEFAULT }),
+    lease: algorithm === "token-bucket" ? 0 : config.lease,
+    algorithm: toOwnerAlgorithm(algorithm),
     ...(algorithm === "concurrent" && { atOnce: true as const }),
     burst,
-    ...costOf(written.cost),
-    ...(written.count !== undefined && { count: present(written.count) }),
-    ...own,
+    ...toCostFields(config.cost),
+    ...(config.count !== undefined && { count: omitUndefined(config.count) }),
+    ...variantFields,
     blockFor,
     ...(blockAgain.length > 0 && { blockAgain: blockAgain as DurationMs[] }),
-    ...(written.warn_at !== undefined && { warnAt: written.warn_at }),
-    ...(written.over === "wait" && { waitMax: written.wait_max }),
-    owners: written.owners ?? 0,
-    onFailure: written.on_failure,
+    ...(config.warn_at !== undefined && { warnAt: config.warn_at }),
+    ...(config.over === "wait" && { waitMax: config.wait_max }),
+    owners: config.owners ?? 0,
+    onFailure: config.on_failure,
     deadline,
     align,
-    strict: written.strict === true ? STRICT_SOURCES : Number(written.strict),
+    strict: config.strict === true ? STRICT_SOURCES : Number(config.strict),
     spread,
     mode,
     allow,
     deny,
-    action: actionOf(written.action),
-    ...(written.usage && { usage: true as const }),
+    action: toAction(config.action),
+    ...(config.usage && { usage: true as const }),
   };
-  // Strict rules have always been hashed with their written threshold. Changing that would change the version
-  // and lose the counts.
-  const version = versionOf(written.strict === false ? rule : { ...rule, ...silenceOf(written) });
+  // A strict rule is hashed with its configured threshold, not with 1. Changing that would change the
+  // versions of existing rules and reset their counters.
+  const version = computeVersion(
+    config.strict === false ? rule : { ...rule, ...resolveThresholdAndGrace(config) },
+  );
   return { name, version, ...rule };
 }
 
-// The limit of a plan or candidate may be below the written threshold, so it is capped here. By default, an
-// isolate should also not admit more at once than a full bucket holds.
-function silenceOf(written: Omit<WrittenRule, "window">): Pick<Rule, "threshold" | "grace"> {
-  const { algorithm, limit, burst = limit, excess_max: excessMax = EXCESS_DEFAULT } = written;
-  const { grace = written.strict === false ? "auto" : 0 } = written;
-  const most = Math.min(limit, burst);
-  if (written.threshold === "auto")
-    return automaticSilence({ algorithm: windowedAs(algorithm), limit, excessMax }, most, grace);
-  const threshold = Math.max(1, Math.min(written.threshold ?? thresholdDefault(most), limit));
-  // The guarantee requires that an isolate never admits more by itself than an owner could grant.
-  const left = Math.max(0, most - (threshold - 1));
-  return { threshold, grace: Math.min(left, grace === "auto" ? graceAuto(threshold) : grace) };
+// The limit of a plan or candidate may be below the configured threshold, so the threshold is capped here.
+// The default threshold is also capped at the burst, so that an isolate allows no more at once than a full
+// bucket holds.
+function resolveThresholdAndGrace(config: Omit<RuleConfig, "window">): Pick<Rule, "threshold" | "grace"> {
+  const { algorithm, limit, burst = limit, excess_max: excessMax = EXCESS_DEFAULT } = config;
+  const { grace = config.strict === false ? "auto" : 0 } = config;
+  const maxCost = Math.min(limit, burst);
+  if (config.threshold === "auto")
+    return getAutoThresholdAndGrace(
+      { algorithm: toOwnerAlgorithm(algorithm), limit, excessMax },
+      maxCost,
+      grace,
+    );
+  const threshold = Math.max(1, Math.min(config.threshold ?? getDefaultThreshold(maxCost), limit));
+  // The guarantee requires that an isolate's local allowance never exceeds what an owner could grant.
+  const graceHeadroom = Math.max(0, maxCost - (threshold - 1));
+  return { threshold, grace: Math.min(graceHeadroom, grace === "auto" ? getDefaultGrace(threshold) : grace) };
 }
 
-/** Removes missing fields and keeps the order, because the version is a hash of the fields. */
-const present = <T extends object>(fields: T): { [Field in keyof T]?: Exclude<T[Field], undefined> } =>
+/**
+ * Removes `undefined` fields and keeps the order of the others, because the version is a hash of the fields.
+ */
+const omitUndefined = <T extends object>(fields: T): { [Field in keyof T]?: Exclude<T[Field], undefined> } =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T;
 
-const conditionsOf = ({ path: paths, ...others }: WrittenConditions): Conditions =>
-  present({ paths, ...others });
+const toConditions = ({ path: paths, ...others }: ConditionsConfig): Conditions =>
+  omitUndefined({ paths, ...others });
 
-function costOf(cost: WrittenRule["cost"]): Pick<Rule, "cost" | "costBy" | "costAfter"> {
+function toCostFields(cost: RuleConfig["cost"]): Pick<Rule, "cost" | "costBy" | "costAfter"> {
   if (typeof cost === "number") return { cost };
   const { by, max, hold = 1 } = cost;
-  if (by.startsWith(RESPONSE_JSON))
-    return { cost: hold, costAfter: { field: by.slice(RESPONSE_JSON.length), max } };
-  const said = { header: by.slice(by.indexOf(":") + 1), max };
-  return by.startsWith("header:") ? { cost: 1, costBy: said } : { cost: hold, costAfter: said };
+  if (by.startsWith(RESPONSE_JSON_PREFIX))
+    return { cost: hold, costAfter: { field: by.slice(RESPONSE_JSON_PREFIX.length), max } };
+  const headerCost = { header: by.slice(by.indexOf(":") + 1), max };
+  return by.startsWith("header:") ? { cost: 1, costBy: headerCost } : { cost: hold, costAfter: headerCost };
 }
 
-function actionOf(action: WrittenRule["action"]): RuleAction {
+function toAction(action: RuleConfig["action"]): RuleAction {
   if (action.kind === "tag") return action;
   const { status, body, content_type: contentType } = action;
-  return { kind: "deny", status, ...present({ body, contentType }) };
+  return { kind: "deny", status, ...omitUndefined({ body, contentType }) };
 }
 
 /**
- * Different spellings of the same rule get the same version: methods in any order, a path with a trailing
- * slash.
+ * Hashes a rule into its version. Equivalent spellings get the same version, such as methods in another
+ * order, or a path with a trailing slash.
  */
-function versionOf(rule: Omit<Rule, "name" | "version">): string {
+function computeVersion(rule: Omit<Rule, "name" | "version">): string {
   const { paths, methods } = rule.match;
   const [path = EVERY_PATH] = paths;
-  const match = [patternMeaning(path), methods === undefined ? null : [...methods].sort()];
+  const match = [canonicalizePattern(path), methods === undefined ? null : [...methods].sort()];
   const { key, limit, window, threshold, algorithm, onFailure, deadline, align, mode } = rule;
-  const meaning = [match, key, limit, window, threshold, algorithm, onFailure, deadline, align, mode];
-  return versionHash(JSON.stringify([...meaning, ...laterMeaning(rule)]));
+  const baseFields = [match, key, limit, window, threshold, algorithm, onFailure, deadline, align, mode];
+  return hashVersion(JSON.stringify([...baseFields, ...getOptionalHashFields(rule)]));
 }
 
 /**
- * Fields added by later releases are included only if a rule uses them. Otherwise an upgrade would change the
- * version of existing rules and lose their counts.
+ * Returns the fields that are hashed only if a rule uses them. Every newly added field belongs here.
+ * Otherwise an upgrade would change the versions of existing rules and reset their counters.
  */
-function laterMeaning(rule: Omit<Rule, "name" | "version">): unknown[] {
+function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] {
   const { limit, burst, lease, grace, cost, costBy, blockFor, owners, missing, ipv6Prefix, plan } = rule;
   const { isCandidate, action } = rule;
   const { paths, methods: _, ...conditions } = rule.match;
@@ -563,7 +626,7 @@ function laterMeaning(rule: Omit<Rule, "name" | "version">): unknown[] {
     ...(rule.strict !== 0 && { strict: rule.strict }),
     ...(rule.spread !== "off" && { spread: rule.spread }),
     ...(paths.length === 0 && { byName: true }),
-    ...(paths.length > 1 && { paths: paths.slice(1).map(patternMeaning) }),
+    ...(paths.length > 1 && { paths: paths.slice(1).map(canonicalizePattern) }),
     ...(Object.keys(conditions).length > 0 && { conditions }),
     ...(missing !== "ip" && { missing }),
     ...(ipv6Prefix !== IPV6_PREFIX_DEFAULT && { ipv6Prefix }),

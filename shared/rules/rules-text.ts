@@ -3,16 +3,16 @@ import { isTable } from "./rule-schema.ts";
 
 /**
  * Accepts a list, `{ rules: […] }`, `{ RULES: […] }`, or one of these as JSON text. Anything else is returned
- * unchanged, so that `parseRules` can describe the problem.
+ * unchanged, so that `parseRules` can report the problem.
  */
-export function rulesOf(written: unknown): unknown {
-  const read = typeof written === "string" ? fromJson(written) : written;
-  if (!isTable(read)) return read;
-  const { rules = read.RULES } = read;
-  return rules ?? read;
+export function extractRuleList(raw: unknown): unknown {
+  const parsed = typeof raw === "string" ? parseJsonOrKeep(raw) : raw;
+  if (!isTable(parsed)) return parsed;
+  const { rules = parsed.RULES } = parsed;
+  return rules ?? parsed;
 }
 
-function fromJson(text: string): unknown {
+function parseJsonOrKeep(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

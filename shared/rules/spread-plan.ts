@@ -1,38 +1,47 @@
 /**
- * Finds clients that stay below the threshold because they are spread over many isolates. Each silently
- * admitted unit of cost is reported with a certain probability, and enough reports within a window claim the
- * client. The number of isolates does not matter.
+ * Detects clients that stay below the threshold because their requests are spread over many isolates. Each
+ * unit of cost that an isolate allows locally is sampled with a fixed probability. Enough samples within one
+ * window cause the client to be claimed. The number of isolates does not matter.
  */
 import type { Rule } from "./rule.ts";
 
 export interface SpreadPlan {
-  /** The number of reports that claims a client. */
+  /** The number of spread samples after which a client is claimed. */
   readonly reports: number;
-  /** The probability that a silently admitted unit of cost is reported. */
+  /** The probability that a locally allowed unit of cost is sampled. */
   readonly probability: number;
 }
 
 /**
- * With a single report, every twelfth client of a rule with limit 100 would be claimed on its first request.
- * With more than three, hubs would have to collect more reports for each client.
+ * With a single sample, 1 in 12 clients of a rule with a limit of 100 would be claimed on their first
+ * request. With more than three, hubs would have to collect more samples for each client.
  */
-const REPORTS = 3;
-/** A client that uses its whole limit causes this many times the needed reports on average. */
-const MARGIN = 4;
+const SAMPLES_TO_CLAIM = 3;
+/** A client that uses its whole limit produces, on average, this many times the required samples. */
+const SAMPLING_MARGIN = 4;
 
-/** The plan for a rule; `undefined` if the rule does not look for such clients or admits nothing silently. */
-export function spreadPlan({
+/**
+ * Returns the sampling parameters for a rule, or `undefined` if spread detection is off or the threshold is
+ * 1.
+ */
+export function getSpreadPlan({
   spread,
   limit,
   threshold,
 }: Pick<Rule, "spread" | "limit" | "threshold">): SpreadPlan | undefined {
-  // An automatic threshold never rises above its initial value, so 1 means that nothing is admitted silently.
+  // An automatic threshold never rises above its initial value, so a threshold of 1 leaves nothing to detect.
   if (spread !== "auto" || threshold <= 1) return undefined;
-  return { reports: REPORTS, probability: Math.min(1, (MARGIN * REPORTS) / limit) };
+  return {
+    reports: SAMPLES_TO_CLAIM,
+    probability: Math.min(1, (SAMPLING_MARGIN * SAMPLES_TO_CLAIM) / limit),
+  };
 }
 
-/** The probability that a client has not been found after this much silently admitted cost. */
-export function missProbability({ reports, probability }: SpreadPlan, admitted: number): number {
+/**
+ * Returns the probability that a client is still undetected after isolates have allowed this much cost
+ * locally.
+ */
+export function getMissProbability({ reports, probability }: SpreadPlan, admitted: number): number {
   if (probability >= 1) return admitted < reports ? 1 : 0;
   const odds = probability / (1 - probability);
   let term = (1 - probability) ** admitted;

@@ -1,7 +1,9 @@
 /**
- * The automatic threshold: the highest one that keeps the allowed excess. Before an owner answers, k isolates
- * can admit (k − 1)(T − 1 + N) beyond the limit, where T is the threshold and N the grace. With T − 1 + N =
- * ⌊excess · L / (k̂ − 1)⌋ this stays within excess · L for every k up to the estimate k̂.
+ * The automatic threshold: the highest threshold that keeps the overshoot within `excess_max`.
+ *
+ * Before an owner replies, k isolates can allow (k − 1)(T − 1 + N) beyond the limit L, where T is the
+ * threshold and N the grace. With T − 1 + N = ⌊excess_max · L / (k̂ − 1)⌋, the overshoot stays within
+ * excess_max · L for every k up to the estimate k̂.
  */
 
 import type { Algorithm } from "../protocol/policy.ts";
@@ -9,55 +11,59 @@ import type { Rule } from "./rule.ts";
 import { THRESHOLD_DEFAULT } from "./rule-schema.ts";
 
 /**
- * The initial estimate of how many isolates see a busy client: about as many as for a client that stays in
- * one region.
+ * The initial and lowest estimate of how many isolates see a hot client. It is about the number for a client
+ * that stays in one region.
  */
-export const SOURCES_FLOOR = 4;
+export const MIN_ISOLATE_ESTIMATE = 4;
 
 /** The values that an automatic threshold depends on. */
-export interface ThresholdBasis {
+export interface AutoThresholdInputs {
   readonly algorithm: Algorithm;
   readonly limit: number;
-  /** The allowed excess, as a share of the limit. */
+  /** The accepted overshoot, as a fraction of the limit. */
   readonly excessMax: number;
 }
 
 /**
- * The cost that one isolate may admit before the owner answers, if this many isolates (at least 2) see the
- * client.
+ * Returns the local allowance: the cost that one isolate may allow before the owner replies, if this many
+ * isolates (at least 2) see the client.
  */
-export function silentFor({ algorithm, limit, excessMax }: ThresholdBasis, sources: number): number {
-  // With windows, the first isolate's silent spending is part of the limit. A bucket may be empty at the
-  // start, so there all of it is excess.
-  const beyond = algorithm === "token-bucket" ? sources : sources - 1;
-  return Math.min(limit - 1, Math.floor((excessMax * limit) / beyond));
+export function getAutoLocalAllowance(
+  { algorithm, limit, excessMax }: AutoThresholdInputs,
+  isolateCount: number,
+): number {
+  // With windows, the first isolate's local allowance is part of the limit. A token bucket may be empty at
+  // the start, so there every isolate's allowance is overshoot.
+  const overshootingIsolates = algorithm === "token-bucket" ? isolateCount : isolateCount - 1;
+  return Math.min(limit - 1, Math.floor((excessMax * limit) / overshootingIsolates));
 }
 
 /**
- * The initial values, for SOURCES_FLOOR isolates. Later ones are never higher.
- * @param most another upper limit, such as a bucket's burst
- * @param grace as in the rule. `auto` takes half: with more, isolates would ask for clients that stop anyway,
- *   and with less, more requests would wait
+ * Returns the initial threshold and grace, for `MIN_ISOLATE_ESTIMATE` isolates. Later values are never
+ * higher.
+ * @param maxCost another upper limit, such as a bucket's burst
+ * @param grace as in the rule. `auto` takes half of the local allowance. With more, isolates would contact
+ *   the owner for clients that stop anyway. With less, more requests would wait for the owner.
  */
-export function automaticSilence(
-  allowance: ThresholdBasis,
-  most: number,
+export function getAutoThresholdAndGrace(
+  inputs: AutoThresholdInputs,
+  maxCost: number,
   grace: "auto" | number,
 ): Pick<Rule, "threshold" | "grace"> {
-  const silent = Math.min(silentFor(allowance, SOURCES_FLOOR), most - 1);
-  const own = Math.min(silent, grace === "auto" ? Math.ceil(silent / 2) : grace);
-  return { threshold: 1 + silent - own, grace: own };
+  const localAllowance = Math.min(getAutoLocalAllowance(inputs, MIN_ISOLATE_ESTIMATE), maxCost - 1);
+  const cappedGrace = Math.min(localAllowance, grace === "auto" ? Math.ceil(localAllowance / 2) : grace);
+  return { threshold: 1 + localAllowance - cappedGrace, grace: cappedGrace };
 }
 
 /**
- * The default threshold.
- * @param most the largest cost that can be granted to one isolate
+ * Returns the default threshold.
+ * @param maxCost the largest cost that can be granted to one isolate
  */
-export const thresholdDefault = (most: number): number => Math.min(THRESHOLD_DEFAULT, most);
+export const getDefaultThreshold = (maxCost: number): number => Math.min(THRESHOLD_DEFAULT, maxCost);
 
-/** The default grace: half the threshold. A rule without silent credit gets 0 and stays exact. */
-export const graceAuto = (threshold: number): number => Math.floor(threshold / 2);
+/** Returns the default grace: half the threshold. A rule with a threshold of 1 gets 0 and stays exact. */
+export const getDefaultGrace = (threshold: number): number => Math.floor(threshold / 2);
 
-/** The allowed excess of an automatic threshold, in units of cost. */
-export const excessOf = ({ limit, excessMax = 0 }: Pick<Rule, "limit" | "excessMax">): number =>
+/** Returns the overshoot that an automatic threshold accepts, in units of cost. */
+export const getTargetOvershoot = ({ limit, excessMax = 0 }: Pick<Rule, "limit" | "excessMax">): number =>
   Math.floor(excessMax * limit);

@@ -3,25 +3,25 @@
  * paths. Matching takes a single pass, whatever a client sends.
  */
 import { escapeNonAscii } from "../request/path.ts";
+import { compilePathMatcher } from "./path-matcher.ts";
 import { ANY } from "./path-pattern.ts";
-import { pathTest } from "./path-test.ts";
 
 /**
- * The stored form of a pattern, which can stand among plain values: each `*` becomes ANY, which no header can
- * contain. `\*` and `\\` are literal characters.
+ * Converts a pattern to its stored form, which can be listed among literal values. Each `*` becomes `ANY`, a
+ * control character that no header can contain. `\*` and `\\` are literal characters.
  */
-export const patternOf = (written: string): string =>
-  written.replace(/\\([*\\])|\*/g, (_, character: string | undefined) => character ?? ANY);
+export const parseValuePattern = (raw: string): string =>
+  raw.replace(/\\([*\\])|\*/g, (_, character: string | undefined) => character ?? ANY);
 
-/** The pattern as people write it. */
-export const patternText = (pattern: string): string => pattern.replaceAll(ANY, "*");
+/** Converts a stored pattern back to its readable form. */
+export const formatValuePattern = (pattern: string): string => pattern.replaceAll(ANY, "*");
 
 export const isPattern = (value: string): boolean => value.includes(ANY);
 
-const plain = (text: string): string => `/${escapeNonAscii(text).toLowerCase()}`;
+const toNormalizedPath = (text: string): string => `/${escapeNonAscii(text).toLowerCase()}`;
 
-/** A test for values. */
-export function valueTest(pattern: string): (value: string) => boolean {
-  const test = pathTest([plain(pattern).slice(1)]);
-  return (value) => test(plain(value));
+/** Compiles a pattern into a predicate on values. */
+export function compileValuePattern(pattern: string): (value: string) => boolean {
+  const matches = compilePathMatcher([toNormalizedPath(pattern).slice(1)]);
+  return (value) => matches(toNormalizedPath(value));
 }

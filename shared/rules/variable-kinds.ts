@@ -1,11 +1,12 @@
 /**
- * The type of value that each variable accepts. A Worker's configuration can give any name a string, JSON or a binding, and a
- * binding that is used as a string becomes a public text such as `[object Fetcher]`. So values are checked here before they are used.
+ * The types of value that variables accept. A Worker's configuration can give any name a string, JSON or a
+ * binding. A binding that is used as a string becomes a publicly known text such as `[object Fetcher]`, so
+ * values are checked here before they are used.
  */
 
 export interface VariableKind {
   readonly accepts: (value: unknown) => boolean;
-  /** Completes the sentence "allowed is …". */
+  /** Describes the expected value, for error messages. */
   readonly allowed: string;
 }
 
@@ -25,7 +26,7 @@ export const isSecretBinding = (value: unknown): value is SecretBinding =>
   hasMethod(value, "get") &&
   (isFetcher(value) || !(hasMethod(value, "put") || hasMethod(value, "idFromName")));
 
-/** The variable has a parser of its own, which is given any value and reports the wrong ones. */
+/** The variable has its own parser, which accepts any value and reports the invalid ones. */
 export const PARSED: VariableKind = { accepts: () => true, allowed: "" };
 
 export const TEXT: VariableKind = { accepts: (value) => typeof value === "string", allowed: "a string" };
@@ -36,7 +37,7 @@ export const SECRET: VariableKind = {
   allowed: "a string or a Secrets Store binding",
 };
 
-export const OBJECTS: VariableKind = {
+export const DURABLE_OBJECT: VariableKind = {
   accepts: (value) => hasMethod(value, "getByName") && !isFetcher(value),
   allowed: "a Durable Object binding",
 };
@@ -56,7 +57,10 @@ export const QUEUE: VariableKind = {
   allowed: "a queue producer binding",
 };
 
-/** Names a value's type. The value itself may be a secret, also one of the host Worker. */
+/**
+ * Describes a value's type without revealing the value, which may be a secret of the limiter or of the host
+ * Worker.
+ */
 export function describeType(value: unknown): string {
   if (Array.isArray(value)) return "a list";
   if (value === null) return "null";

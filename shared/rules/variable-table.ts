@@ -1,9 +1,9 @@
 /** The type of value that each variable accepts. The Worker and the command line both check values against this table. */
-import { DATASET, OBJECTS, PARSED, QUEUE, SECRET, SERVICE, TEXT } from "./variable-kinds.ts";
+import { DATASET, DURABLE_OBJECT, PARSED, QUEUE, SECRET, SERVICE, TEXT } from "./variable-kinds.ts";
 
 export const VARIABLE_TABLE = {
-  KEY_OWNER: OBJECTS,
-  REGION_HUB: OBJECTS,
+  KEY_OWNER: DURABLE_OBJECT,
+  REGION_HUB: DURABLE_OBJECT,
   RULES: PARSED,
   RULE_IDS: PARSED,
   ORIGIN: SERVICE,

@@ -1,37 +1,37 @@
 /**
- * Variables with a fixed set of values. Any other value leaves the default in force, so that a typing error
- * cannot switch anything off.
+ * Variables with a fixed set of values. Any other value leaves the default in force, so that a typo cannot
+ * disable anything.
  */
 
 import { HEADER_STYLES } from "../headers.ts";
 import { KEY_DISPLAYS } from "../keys/display.ts";
 import { quote } from "../quote.ts";
 
-/** Reads common spellings of on and off, in any case; `undefined` for anything else. */
-export function readSwitch(value: unknown): boolean | undefined {
+/** Parses common spellings of true and false, ignoring case. Returns `undefined` for anything else. */
+export function parseBoolean(value: unknown): boolean | undefined {
   if (typeof value === "boolean") return value;
   if (typeof value !== "string" && typeof value !== "number") return undefined;
-  const word = String(value);
-  if (/^(true|on|yes|1)$/i.test(word)) return true;
-  return /^(false|off|no|0)$/i.test(word) ? false : undefined;
+  const text = String(value);
+  if (/^(true|on|yes|1)$/i.test(text)) return true;
+  return /^(false|off|no|0)$/i.test(text) ? false : undefined;
 }
 
-const SWITCH = ["true", "false"];
+const BOOLEAN_VALUES = ["true", "false"];
 
-/** Jurisdictions that can hold all objects, by Cloudflare's names. */
+/** The jurisdictions to which all Durable Objects can be restricted, as Cloudflare names them. */
 export const JURISDICTIONS = ["eu", "us", "fedramp", "fedramp-high"] as const;
 export type Jurisdiction = (typeof JURISDICTIONS)[number];
 
 /** The allowed values of each variable. */
-export const VARIABLES: Readonly<Record<string, readonly string[]>> = {
+export const ENUM_VARIABLES: Readonly<Record<string, readonly string[]>> = {
   HEADERS: HEADER_STYLES,
   KEY_DISPLAY: KEY_DISPLAYS,
   JURISDICTION: JURISDICTIONS,
-  DENIED_DETAILS: SWITCH,
-  ENFORCE: SWITCH,
-  DEBUG_HEADERS: SWITCH,
-  SERVER_TIMING: SWITCH,
-  FAIL_CLOSED_ON_BAD_CONFIG: SWITCH,
+  DENIED_DETAILS: BOOLEAN_VALUES,
+  ENFORCE: BOOLEAN_VALUES,
+  DEBUG_HEADERS: BOOLEAN_VALUES,
+  SERVER_TIMING: BOOLEAN_VALUES,
+  FAIL_CLOSED_ON_BAD_CONFIG: BOOLEAN_VALUES,
 };
 
 export interface VariableProblem {
@@ -40,14 +40,16 @@ export interface VariableProblem {
   readonly allowed: string;
 }
 
-export const variableProblems = (vars: Readonly<Record<string, unknown>>): readonly VariableProblem[] =>
-  Object.entries(VARIABLES).flatMap(([name, words]) => {
+export const findVariableProblems = (vars: Readonly<Record<string, unknown>>): readonly VariableProblem[] =>
+  Object.entries(ENUM_VARIABLES).flatMap(([name, validValues]) => {
     const value = vars[name];
-    const isRight =
+    const isValid =
       value === undefined ||
-      (words === SWITCH ? readSwitch(value) !== undefined : words.includes(value as string));
-    return isRight ? [] : [{ name, found: quote(value), allowed: `one of ${words.join(", ")}` }];
+      (validValues === BOOLEAN_VALUES
+        ? parseBoolean(value) !== undefined
+        : validValues.includes(value as string));
+    return isValid ? [] : [{ name, found: quote(value), allowed: `one of ${validValues.join(", ")}` }];
   });
 
-export const formatVariable = ({ name, found, allowed }: VariableProblem): string =>
+export const formatVariableProblem = ({ name, found, allowed }: VariableProblem): string =>
   `${name}: found ${found}; allowed is ${allowed}`;

@@ -1,119 +1,121 @@
 /**
- * Counts sightings of clients that are spread thinly over isolates. All sightings of a client go to one of the hubs, which its hash
- * chooses. That hub claims the client once there are enough in one window. Isolates call their own hub, which passes the others' on.
+ * Detects clients whose requests are spread thinly over many isolates, by counting spread samples. A client's
+ * hash selects the one hub that counts all its samples. That hub claims the client once it has enough samples
+ * in one window. Isolates send samples to their own hub, which forwards those that belong to other hubs.
  */
 
-import { claimBudget } from "../isolate/fair-claims.ts";
+import { createClaimBudget } from "../isolate/fair-claims.ts";
 import { REGIONS, type Region } from "../places/region.ts";
-import type { Ask } from "../protocol/messages.ts";
+import type { LeaseRequest } from "../protocol/messages.ts";
 import { HUB_SOURCE } from "../protocol/policy.ts";
-import { type Sighting, sightingName } from "../spread/sightings.ts";
 import { RULES_REPORTED_MAX } from "../telemetry/report.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER, windowEnd } from "../time.ts";
+import { getSampleId, type SpreadSample } from "./samples.ts";
 
-/** The most entries that a hub counts, about 150 bytes each. The oldest go first. */
-export const SIGHTED_MAX = 16_384;
+/** The maximum number of counters in a hub, about 150 bytes each. The oldest are evicted first. */
+export const SPREAD_COUNTERS_MAX = 16_384;
 
-/** The least time between two searches for ended windows, as each goes through all entries. */
-export const TIDY_PAUSE: DurationMs = durationMs(1_000);
+/** The minimum interval between scans for ended windows. Each scan visits all counters. */
+export const PRUNE_INTERVAL: DurationMs = durationMs(1_000);
 
-/** A claim of a client: an Ask without a request, and the owner that gets it. */
+/** A claim of a client: an empty lease request (`ask`), and the owner to send it to. */
 export interface SpreadClaim {
   readonly owner: string;
-  readonly ask: Ask;
-  /** The client and its window, by `sightingName`. */
+  readonly ask: LeaseRequest;
+  /** The key of the counter for the client and its window, from `getSampleId`. */
   readonly seen: string;
-  /** The number of sightings that led to the claim. */
+  /** The number of samples that triggered the claim. */
   readonly needed: number;
 }
 
-export interface Sighted {
+export interface SpreadResult {
   readonly claims: readonly SpreadClaim[];
-  /** Sightings that other hubs count. */
-  readonly forward: ReadonlyMap<Region, readonly Sighting[]>;
+  /** Samples to forward to other hubs, by region. */
+  readonly forward: ReadonlyMap<Region, readonly SpreadSample[]>;
 }
 
-export class Spread {
+export class SpreadDetector {
   readonly #region: Region;
-  /** Sightings by client and window, the oldest entry first. */
-  readonly #seen = new Map<string, { count: number; readonly until: EpochMs }>();
-  readonly #budget = claimBudget();
-  /** When ended windows were last searched for. */
-  #tidiedAt: EpochMs = NEVER;
-  #asks = 0;
+  /** Sample counters by client and window, oldest first. */
+  readonly #counters = new Map<string, { count: number; readonly until: EpochMs }>();
+  readonly #budget = createClaimBudget();
+  /** When the counters were last scanned for ended windows. */
+  #prunedAt: EpochMs = NEVER;
+  #claimCount = 0;
   /** The number of clients that were claimed, by rule name. */
   readonly found: Map<string, number>;
 
-  /** @param found the numbers from before a restart */
+  /** @param found the counts from before a restart */
   constructor(region: Region, found = new Map<string, number>()) {
     this.#region = region;
     this.found = found;
   }
 
   /**
-   * Takes sightings of an isolate or of another hub.
-   * @param isPassedOn true if another hub sent them. They are counted here in any case: hubs of two releases could disagree on a key's
-   *   hub, and would send its sightings to and fro.
+   * Counts samples from an isolate or from another hub.
+   * @param isForwarded true if another hub sent the samples. They are then always counted here. Otherwise
+   *   hubs of two releases that disagree on a key's hub would forward its samples back and forth.
    */
-  take(sightings: readonly Sighting[], now: EpochMs, isPassedOn = false): Sighted {
+  addSamples(samples: readonly SpreadSample[], now: EpochMs, isForwarded = false): SpreadResult {
     const claims: SpreadClaim[] = [];
-    const forward = new Map<Region, Sighting[]>();
-    for (const sighting of sightings) {
-      const home = homeOf(sighting.key);
-      if (home !== this.#region && !isPassedOn) forward.set(home, [...(forward.get(home) ?? []), sighting]);
-      else if (this.#isEnough(sighting, now)) claims.push(this.#claim(sighting, now));
+    const forward = new Map<Region, SpreadSample[]>();
+    for (const sample of samples) {
+      const home = getHomeRegion(sample.key);
+      if (home !== this.#region && !isForwarded) forward.set(home, [...(forward.get(home) ?? []), sample]);
+      else if (this.#shouldClaim(sample, now)) claims.push(this.#buildClaim(sample, now));
     }
     return { claims, forward };
   }
 
-  /** Returns true once for each client and window. */
-  #isEnough(sighting: Sighting, now: EpochMs): boolean {
-    const name = sightingName(sighting);
-    const until = windowEnd(sighting.rule.grid, sighting.window);
+  /** Counts a sample. Returns true once per client and window, when there are enough samples. */
+  #shouldClaim(sample: SpreadSample, now: EpochMs): boolean {
+    const name = getSampleId(sample);
+    const until = windowEnd(sample.rule.grid, sample.window);
     if (until <= now) return false;
-    const known = this.#seen.get(name) ?? { count: 0, until };
-    const before = known.count;
-    known.count += sighting.seen;
-    this.#seen.set(name, known);
-    this.#tidy(now);
-    if (before >= sighting.needed || known.count < sighting.needed) return false;
+    const counter = this.#counters.get(name) ?? { count: 0, until };
+    const before = counter.count;
+    counter.count += sample.seen;
+    this.#counters.set(name, counter);
+    this.#prune(now);
+    if (before >= sample.needed || counter.count < sample.needed) return false;
     if (this.#budget.take(now)) return true;
-    // A flood of clients must not become a flood of objects. The next sighting claims this one.
-    known.count = sighting.needed - 1;
+    // A flood of clients must not create a flood of Durable Objects. The client's next sample retries the
+    // claim.
+    counter.count = sample.needed - 1;
     return false;
   }
 
   /** Counts a claim that its owner has received. */
-  claimed({ ask }: SpreadClaim): void {
+  onClaimDelivered({ ask }: SpreadClaim): void {
     const { name } = ask.rule;
     const before = this.found.get(name) ?? 0;
     if (before > 0 || this.found.size < RULES_REPORTED_MAX) this.found.set(name, before + 1);
   }
 
-  /** Takes back a claim whose Ask was lost, so that the client's next sighting repeats it. */
-  failed({ seen, needed }: SpreadClaim): void {
-    const known = this.#seen.get(seen);
-    if (known !== undefined) known.count = Math.min(known.count, needed - 1);
+  /** Rolls back a claim whose lease request was lost, so that the client's next sample retries it. */
+  onClaimFailed({ seen, needed }: SpreadClaim): void {
+    const counter = this.#counters.get(seen);
+    if (counter !== undefined) counter.count = Math.min(counter.count, needed - 1);
   }
 
-  #tidy(now: EpochMs): void {
-    if (this.#seen.size <= SIGHTED_MAX) return;
-    if (after(this.#tidiedAt, TIDY_PAUSE) <= now) {
-      this.#tidiedAt = now;
-      for (const [name, { until }] of this.#seen) if (until <= now) this.#seen.delete(name);
+  #prune(now: EpochMs): void {
+    if (this.#counters.size <= SPREAD_COUNTERS_MAX) return;
+    if (after(this.#prunedAt, PRUNE_INTERVAL) <= now) {
+      this.#prunedAt = now;
+      for (const [name, { until }] of this.#counters) if (until <= now) this.#counters.delete(name);
     }
-    for (const name of this.#seen.keys()) {
-      if (this.#seen.size <= SIGHTED_MAX) break;
-      this.#seen.delete(name);
+    for (const name of this.#counters.keys()) {
+      if (this.#counters.size <= SPREAD_COUNTERS_MAX) break;
+      this.#counters.delete(name);
     }
   }
 
-  /** An Ask alone claims a client, even if it wants no credit and reports no spending. */
-  #claim(sighting: Sighting, now: EpochMs): SpreadClaim {
-    const { owner, rule, key, label, pop, needed } = sighting;
-    this.#asks += 1;
-    const ask: Ask = {
-      source: `${HUB_SOURCE}.${this.#region}-${now}-${this.#asks}`,
+  /** Any lease request claims a client, even one that requests no quota and reports no usage. */
+  #buildClaim(sample: SpreadSample, now: EpochMs): SpreadClaim {
+    const { owner, rule, key, label, pop, needed } = sample;
+    this.#claimCount += 1;
+    const ask: LeaseRequest = {
+      source: `${HUB_SOURCE}.${this.#region}-${now}-${this.#claimCount}`,
       pop,
       rule,
       key,
@@ -121,14 +123,17 @@ export class Spread {
       ...{ seq: 1, epochSeen: 0, spent: 0, confirmed: 0, recent: [], kept: 0, credit: 0 },
       ...{ want: [], refill: false, patienceMs: durationMs(0) },
     };
-    return { owner, ask, seen: sightingName(sighting), needed };
+    return { owner, ask, seen: getSampleId(sample), needed };
   }
 
   get size(): number {
-    return this.#seen.size;
+    return this.#counters.size;
   }
 }
 
-/** Returns the hub that counts a key's sightings. It uses the end of the hash, as the beginning already places the key's windows. */
-export const homeOf = (key: string): Region =>
+/**
+ * Returns the region whose hub counts a key's samples. It uses the end of the hash, because the beginning
+ * already determines the key's window offset.
+ */
+export const getHomeRegion = (key: string): Region =>
   REGIONS[Number.parseInt(key.slice(-6), 16) % REGIONS.length] ?? REGIONS[0];

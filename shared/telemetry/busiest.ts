@@ -1,68 +1,74 @@
-import type { Clients } from "../isolate/clients.ts";
-import { isOver, ruleAt, tagAt, usedAt, windowNow } from "../isolate/view.ts";
+import type { ClientStore } from "../isolate/clients.ts";
+import { getCurrentWindow, getRuleAt, getTagAt, getUsedAt, isEntryExpired } from "../isolate/view.ts";
 import type { EpochMs } from "../time.ts";
 import { NEVER } from "../time.ts";
 import type { ReportedKey } from "./report.ts";
 import { KEYS_REPORTED_MAX } from "./report.ts";
 
 /**
- * The clients that spent most, and all wanted ones, busiest first. Reads the whole client table.
- * @param wanted rule version, dot, tag
- * @param labelOf the readable key, where it may be shown
+ * Returns all subscribed clients, followed by the clients with the highest usage. Scans the whole client
+ * table.
+ * @param subscribed entries of the form `<rule version>.<tag>`
+ * @param getLabel returns the readable key, if it may be displayed
  */
-export function busiest(
-  clients: Clients,
-  wanted: ReadonlySet<string>,
-  labelOf: (slot: number) => string | undefined,
+export function findBusiestClients(
+  clients: ClientStore,
+  subscribed: ReadonlySet<string>,
+  getLabel: (slot: number) => string | undefined,
   now: EpochMs,
 ): ReportedKey[] {
-  const chosen: Seen[] = [];
-  const named: Seen[] = [];
-  let least = 0;
+  const top: SlotUsage[] = [];
+  const pinned: SlotUsage[] = [];
+  let minUsed = 0;
   for (const slot of clients.table.slots()) {
-    const used = usedAt(clients, slot, now);
-    const isNamed = wanted.size > 0 && wanted.has(`${ruleAt(clients, slot).version}.${tagAt(clients, slot)}`);
-    // Clients that spent nothing here are listed only if this isolate has a record of them.
-    if (!isNamed && (used < least || (used === 0 && clients.at(slot) === undefined))) continue;
-    if (isOver(clients, slot, now)) continue;
-    (isNamed ? named : chosen).push({ slot, used });
-    if (chosen.length >= 4 * KEYS_REPORTED_MAX) least = cut(chosen, KEYS_REPORTED_MAX);
+    const used = getUsedAt(clients, slot, now);
+    const isPinned =
+      subscribed.size > 0 && subscribed.has(`${getRuleAt(clients, slot).version}.${getTagAt(clients, slot)}`);
+    // A client with no usage here is listed only if this isolate has a record of it.
+    if (!isPinned && (used < minUsed || (used === 0 && clients.getRecordAt(slot) === undefined))) continue;
+    if (isEntryExpired(clients, slot, now)) continue;
+    (isPinned ? pinned : top).push({ slot, used });
+    if (top.length >= 4 * KEYS_REPORTED_MAX) minUsed = keepTop(top, KEYS_REPORTED_MAX);
   }
-  cut(chosen, Math.max(0, KEYS_REPORTED_MAX - named.length));
-  return [...named.slice(0, KEYS_REPORTED_MAX), ...chosen].map((seen) => keyAt(clients, seen, labelOf, now));
+  keepTop(top, Math.max(0, KEYS_REPORTED_MAX - pinned.length));
+  return [...pinned.slice(0, KEYS_REPORTED_MAX), ...top].map((usage) =>
+    buildReportedKey(clients, usage, getLabel, now),
+  );
 }
 
-interface Seen {
+interface SlotUsage {
   readonly slot: number;
   readonly used: number;
 }
 
-/** Keeps the busiest clients. Returns the spending of the last one kept. */
-function cut(seen: Seen[], most: number): number {
-  seen.sort((a, b) => b.used - a.used);
-  seen.length = Math.min(seen.length, most);
-  return seen.at(-1)?.used ?? 0;
+/** Truncates the list to the busiest clients. Returns the usage of the last one that remains. */
+function keepTop(usages: SlotUsage[], max: number): number {
+  usages.sort((a, b) => b.used - a.used);
+  usages.length = Math.min(usages.length, max);
+  return usages.at(-1)?.used ?? 0;
 }
 
-function keyAt(
-  clients: Clients,
-  { slot, used }: Seen,
-  labelOf: (slot: number) => string | undefined,
+function buildReportedKey(
+  clients: ClientStore,
+  { slot, used }: SlotUsage,
+  getLabel: (slot: number) => string | undefined,
   now: EpochMs,
 ): ReportedKey {
-  const client = clients.at(slot);
-  const until = client?.credit.blocks.until(now) ?? NEVER;
-  const { version, excessMax } = ruleAt(clients, slot);
-  const lent = client?.credit.lent(now) ?? 0;
+  const client = clients.getRecordAt(slot);
+  const until = client?.credit.blocks.getBlockedUntil(now) ?? NEVER;
+  const { version, excessMax } = getRuleAt(clients, slot);
+  const leased = client?.credit.getLeased(now) ?? 0;
   return {
     rule: version,
-    tag: tagAt(clients, slot),
+    tag: getTagAt(clients, slot),
     hash: client?.key ?? null,
-    label: labelOf(slot) ?? null,
-    window: windowNow(clients, slot, now),
+    label: getLabel(slot) ?? null,
+    window: getCurrentWindow(clients, slot, now),
     used,
-    ...(lent > 0 && { ahead: lent }),
-    ...(excessMax !== undefined && { threshold: clients.thresholdAt(clients.table.ruleOf(slot), now) }),
+    ...(leased > 0 && { ahead: leased }),
+    ...(excessMax !== undefined && {
+      threshold: clients.getThreshold(clients.table.getRuleIndex(slot), now),
+    }),
     claimed: (client?.credit.claimedUntil ?? NEVER) > now,
     blockedUntil: until > now ? until : null,
     blockedSince: until > now ? (client?.credit.blocks.since ?? null) : null,

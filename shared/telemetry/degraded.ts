@@ -1,22 +1,23 @@
 /**
- * When an isolate lost the owners of a rule, and when it reached them again.
+ * Tracks when an isolate lost contact with the owners of a rule, and when it recovered.
  *
- *    reached ──a degraded decision──▶ degraded ──a decision by an owner, or DEGRADED_QUIET without a degraded one──▶ reached
+ *    healthy ──a degraded decision──▶ degraded
+ *    degraded ──a decision by an owner, or DEGRADED_RECOVERY without a degraded decision──▶ healthy
  */
 
-import type { How } from "../isolate/how.ts";
-import type { Cause } from "../isolate/sender.ts";
+import type { DecisionSource } from "../isolate/decision-source.ts";
+import type { FailureCause } from "../isolate/sender.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs } from "../time.ts";
 
 /** A rule counts as recovered after this time without a degraded decision. */
-export const DEGRADED_QUIET: DurationMs = durationMs(10_000);
+export const DEGRADED_RECOVERY: DurationMs = durationMs(10_000);
 
 /** The rule's current degraded period. */
-interface Spell {
+interface DegradedPeriod {
   /**
-   * The first time an owner could not be reached; `undefined` if none was asked, as with too many new
-   * clients.
+   * When an owner was first unreachable. `undefined` if no owner was contacted, for example because there
+   * were too many new clients.
    */
   readonly adriftAt: EpochMs | undefined;
   readonly lastAt: EpochMs;
@@ -27,43 +28,54 @@ export type DegradedChange =
   | { readonly kind: "start"; readonly ruleIndex: number }
   | { readonly kind: "end"; readonly ruleIndex: number; readonly decisions: number };
 
-export class Degraded {
-  readonly #spells = new Map<number, Spell>();
+export class DegradedTracker {
+  readonly #periods = new Map<number, DegradedPeriod>();
 
-  /** True if any rule is degraded. Otherwise requests that asked no owner need no look here. */
-  get isOn(): boolean {
-    return this.#spells.size > 0;
+  /** True if any rule is degraded. Otherwise, requests that contacted no owner can skip this tracker. */
+  get isActive(): boolean {
+    return this.#periods.size > 0;
   }
 
   /** Records a decision. Returns the periods that begin or end with it. */
-  decided(ruleIndex: number, how: How, now: EpochMs, cause?: Cause): readonly DegradedChange[] {
-    const ended = this.over(now);
-    const spell = this.#spells.get(ruleIndex);
-    if (how === "owner" && spell !== undefined) return [...ended, this.#end(ruleIndex, spell)];
-    if (how !== "degraded") return ended;
-    const isAdrift = cause === "deadline" || cause === "unreachable" || cause === "overloaded";
-    const adriftAt = spell?.adriftAt ?? (isAdrift ? now : undefined);
-    this.#spells.set(ruleIndex, { adriftAt, lastAt: now, decisions: (spell?.decisions ?? 0) + 1 });
-    return spell === undefined ? [...ended, { kind: "start", ruleIndex }] : ended;
+  recordDecision(
+    ruleIndex: number,
+    source: DecisionSource,
+    now: EpochMs,
+    cause?: FailureCause,
+  ): readonly DegradedChange[] {
+    const ended = this.endRecovered(now);
+    const period = this.#periods.get(ruleIndex);
+    if (source === "owner" && period !== undefined) return [...ended, this.#end(ruleIndex, period)];
+    if (source !== "degraded") return ended;
+    const isUnreachable = cause === "deadline" || cause === "unreachable" || cause === "overloaded";
+    const unreachableAt = period?.adriftAt ?? (isUnreachable ? now : undefined);
+    this.#periods.set(ruleIndex, {
+      adriftAt: unreachableAt,
+      lastAt: now,
+      decisions: (period?.decisions ?? 0) + 1,
+    });
+    return period === undefined ? [...ended, { kind: "start", ruleIndex }] : ended;
   }
 
-  /** Rules whose owners are out of reach, and since when. */
-  adrift(now: EpochMs): readonly (readonly [ruleIndex: number, since: EpochMs])[] {
-    return Array.from(this.#spells).flatMap(([ruleIndex, { adriftAt, lastAt }]) =>
-      adriftAt === undefined || after(lastAt, DEGRADED_QUIET) <= now ? [] : [[ruleIndex, adriftAt] as const],
+  /** Returns the rules whose owners are unreachable, and since when. */
+  listUnreachable(now: EpochMs): readonly (readonly [ruleIndex: number, since: EpochMs])[] {
+    return Array.from(this.#periods).flatMap(([ruleIndex, { adriftAt, lastAt }]) =>
+      adriftAt === undefined || after(lastAt, DEGRADED_RECOVERY) <= now
+        ? []
+        : [[ruleIndex, adriftAt] as const],
     );
   }
 
   /** Ends the periods without a recent degraded decision, and returns them. */
-  over(now: EpochMs): readonly DegradedChange[] {
+  endRecovered(now: EpochMs): readonly DegradedChange[] {
     const ended: DegradedChange[] = [];
-    for (const [ruleIndex, spell] of this.#spells)
-      if (after(spell.lastAt, DEGRADED_QUIET) <= now) ended.push(this.#end(ruleIndex, spell));
+    for (const [ruleIndex, period] of this.#periods)
+      if (after(period.lastAt, DEGRADED_RECOVERY) <= now) ended.push(this.#end(ruleIndex, period));
     return ended;
   }
 
-  #end(ruleIndex: number, { decisions }: Spell): DegradedChange {
-    this.#spells.delete(ruleIndex);
+  #end(ruleIndex: number, { decisions }: DegradedPeriod): DegradedChange {
+    this.#periods.delete(ruleIndex);
     return { kind: "end", ruleIndex, decisions };
   }
 }

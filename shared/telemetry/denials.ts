@@ -1,44 +1,52 @@
 /**
- * The clients that one isolate denies: since when, how often, and what they asked for. Counts only grow
- * during an episode, so the hub keeps the largest number it has heard.
+ * Tracks the clients that one isolate rejects: since when, how often, and what they requested. Counts only
+ * grow during a denial period, so the hub keeps the largest count that it has received.
  *
- *    admitted ──denied──▶ episode ──EPISODE_GAP without a denial──▶ over; the next denial begins another
+ *    allowed ──rejected──▶ denial period ──DENIAL_PERIOD_GAP without a denial──▶ ended
+ *    (the next denial begins a new period)
  */
 import type { KeyHash } from "../protocol/policy.ts";
 import { after, type DurationMs, durationMs, type EpochMs } from "../time.ts";
-import { nameIn, nameOf, type Tag } from "./roster.ts";
-
-/** Longer than most retry times: a client that waits a minute and is denied again is in the same episode. */
-export const EPISODE_GAP: DurationMs = durationMs(300_000);
+import { hashToId, type Tag, tagToId } from "./limited-client-set.ts";
 
 /**
- * Clients tracked at once, about 400 bytes each. Beyond that, the one with the oldest denial is forgotten.
+ * The gap that ends a denial period. It is longer than most retry delays, so a client that waits a minute and
+ * is rejected again stays in the same period.
  */
-export const DENIED_KEPT_MAX = 512;
+export const DENIAL_PERIOD_GAP: DurationMs = durationMs(300_000);
 
-/** Clients in one report, most denied first: about 150 bytes each. */
+/**
+ * The maximum number of tracked clients, about 400 bytes each. Above it, the least recently rejected client
+ * is evicted.
+ */
+export const DENIED_TRACKED_MAX = 512;
+
+/**
+ * The maximum number of clients in one report, about 150 bytes each. The most rejected clients come first.
+ */
 export const DENIED_REPORTED_MAX = 100;
 
 /**
- * Other rules under which a client is also named, so that a person can block or admit it under all of them.
+ * The maximum number of other rules for which a client's key hash is also reported, so that an operator can
+ * ban or unblock the client under all of them.
  */
 export const OTHER_RULES_MAX = 16;
 
-/** Longest path or user agent, in characters. */
-export const ABOUT_MAX = 200;
+/** The maximum length of a path or user agent, in characters. */
+export const DETAIL_LENGTH_MAX = 200;
 
 /**
- * Details of one denied request. They are personal data, so they are kept only where DENIED_DETAILS allows
+ * Details of one rejected request. They are personal data, so they are recorded only if DENIED_DETAILS allows
  * it.
  */
-export interface About {
+export interface DeniedRequestDetails {
   readonly path: string;
   readonly country: string;
   readonly agent: string;
 }
 
 /** Identifies a denied client. */
-export interface DeniedWho {
+export interface DeniedIdentity {
   /** The rule's version. */
   readonly rule: string;
   readonly hash: KeyHash;
@@ -48,70 +56,76 @@ export interface DeniedWho {
   readonly others: [version: string, hash: KeyHash][];
 }
 
-export interface DeniedClient extends DeniedWho {
+export interface DeniedClient extends DeniedIdentity {
   readonly since: EpochMs;
   readonly last: EpochMs;
   readonly denied: number;
   /** The limit of the latest rejected request, if that was not the rule's own. */
   readonly limit?: number | undefined;
-  readonly about?: About;
+  readonly about?: DeniedRequestDetails;
 }
 
-interface OpenEpisode extends DeniedWho {
+interface OpenDenialPeriod extends DeniedIdentity {
   readonly since: EpochMs;
   last: EpochMs;
   denied: number;
   limit?: number | undefined;
-  about?: About;
+  about?: DeniedRequestDetails;
 }
 
-export class Denials {
-  /** By 53 bits of the tag; the client with the oldest denial comes first. */
-  readonly #episodes = new Map<number, OpenEpisode>();
-  #newest: OpenEpisode | undefined;
+export class DenialTracker {
+  /** Keyed by 53 bits of the tag, least recently rejected first. */
+  readonly #periods = new Map<number, OpenDenialPeriod>();
+  #newest: OpenDenialPeriod | undefined;
 
   /**
-   * Counts a denied request.
-   * @param who called once per episode
-   * @param about called for the 1st, 2nd, 4th, 8th … denial; returns `undefined` where details are not
+   * Counts a rejected request.
+   * @param getIdentity called once per denial period
+   * @param getDetails called for the 1st, 2nd, 4th, 8th … denial; returns `undefined` if details are not
    *   allowed
    * @param limit the request's limit, if it is not the rule's own
    */
-  note(tag: Tag, now: EpochMs, who: () => DeniedWho, about: () => About | undefined, limit?: number): void {
-    const name = nameOf(tag);
-    const known = this.#episodes.get(name);
-    const isOn = known !== undefined && after(known.last, EPISODE_GAP) > now;
-    const episode = isOn ? known : { ...who(), since: now, last: now, denied: 0 };
-    // A client that fires on stands at the end already.
-    if (episode !== this.#newest) this.#putLast(name, episode);
-    episode.last = now;
-    episode.denied += 1;
-    if (limit !== episode.limit) episode.limit = limit;
+  record(
+    tag: Tag,
+    now: EpochMs,
+    getIdentity: () => DeniedIdentity,
+    getDetails: () => DeniedRequestDetails | undefined,
+    limit?: number,
+  ): void {
+    const id = tagToId(tag);
+    const known = this.#periods.get(id);
+    const isOpen = known !== undefined && after(known.last, DENIAL_PERIOD_GAP) > now;
+    const period = isOpen ? known : { ...getIdentity(), since: now, last: now, denied: 0 };
+    // A client that is rejected repeatedly is already at the end of the map.
+    if (period !== this.#newest) this.#moveToEnd(id, period);
+    period.last = now;
+    period.denied += 1;
+    if (limit !== period.limit) period.limit = limit;
     // Scrapers change their path with each request. Reading the details at powers of two keeps them recent at
     // little cost.
-    const shown = (episode.denied & (episode.denied - 1)) === 0 ? about() : undefined;
-    if (shown !== undefined) episode.about = shown;
+    const details = (period.denied & (period.denied - 1)) === 0 ? getDetails() : undefined;
+    if (details !== undefined) period.about = details;
   }
 
-  #putLast(name: number, episode: OpenEpisode): void {
-    this.#newest = episode;
-    this.#episodes.delete(name);
-    this.#episodes.set(name, episode);
-    for (const oldest of this.#episodes.keys()) {
-      if (this.#episodes.size <= DENIED_KEPT_MAX) break;
-      this.#episodes.delete(oldest);
+  #moveToEnd(id: number, period: OpenDenialPeriod): void {
+    this.#newest = period;
+    this.#periods.delete(id);
+    this.#periods.set(id, period);
+    for (const oldest of this.#periods.keys()) {
+      if (this.#periods.size <= DENIED_TRACKED_MAX) break;
+      this.#periods.delete(oldest);
     }
   }
 
-  /** A person admitted the client: a later denial begins a new episode. */
-  letIn(hash: KeyHash): void {
-    this.#episodes.delete(nameIn(hash));
+  /** Called when an operator unblocks the client. A later denial begins a new period. */
+  endOnUnblock(hash: KeyHash): void {
+    this.#periods.delete(hashToId(hash));
   }
 
-  /** Current episodes, most denied first. */
-  read(now: EpochMs): readonly DeniedClient[] {
-    for (const [name, { last }] of this.#episodes)
-      if (after(last, EPISODE_GAP) <= now) this.#episodes.delete(name);
-    return [...this.#episodes.values()].sort((a, b) => b.denied - a.denied).slice(0, DENIED_REPORTED_MAX);
+  /** Returns the open denial periods, most denials first. */
+  listOpen(now: EpochMs): readonly DeniedClient[] {
+    for (const [id, { last }] of this.#periods)
+      if (after(last, DENIAL_PERIOD_GAP) <= now) this.#periods.delete(id);
+    return [...this.#periods.values()].sort((a, b) => b.denied - a.denied).slice(0, DENIED_REPORTED_MAX);
   }
 }

@@ -1,39 +1,45 @@
 /**
- * Summarises all limited clients for the live page: how many there are, which of them are alike, and which
- * stand out.
+ * Summarises all limited clients for the dashboard: how many there are, which are similar, and which are
+ * outliers.
  */
 import type { EpochMs } from "../time.ts";
-import type { SharedTraits } from "./live.ts";
-import { type Member, TRAITS } from "./roster.ts";
+import { GROUP_ATTRIBUTES, type LimitedSetEntry } from "./limited-client-set.ts";
+import type { CommonAttributes } from "./live.ts";
 
-/** The most groups, and the most clients with their own line. */
-const GROUPS_TOLD_MAX = 20;
-const ALONE_MAX = 30;
+/** The maximum number of groups listed, and the maximum number of clients listed individually. */
+const GROUPS_LISTED_MAX = 20;
+const INDIVIDUALS_MAX = 30;
 
-/** The smallest group. */
+/** The minimum size of a group. */
 const GROUP_MIN = 5;
 
-/** A trait that this share of a group has in common is named for it. The rest form another group. */
-const NEARLY_ALL = 0.9;
+/**
+ * If this fraction of a group shares an attribute, the attribute becomes part of the group's description. The
+ * other members form another group.
+ */
+const COMMON_FRACTION = 0.9;
 
-/** Groups for each rule. All remaining clients form one more. */
-const GROUPS_MAX = 8;
+/** The maximum number of groups per rule. All remaining clients form one additional group. */
+const GROUPS_PER_RULE_MAX = 8;
 
-/** The most clients that stand out for the same reason. */
-const STAND_OUT_MAX = 10;
+/** The maximum number of outliers listed for the same reason. */
+const OUTLIERS_MAX = 10;
 
-/** A client stands out with this many times the median's denials, or duration. */
-const MUCH = 8;
+/** A client is an outlier if its denial count, or its time spent limited, is this many times the median. */
+const OUTLIER_FACTOR = 8;
 
-const weightOf = ({ level }: Member): number => 2 ** level;
-const sizeOf = (members: readonly Member[]): number =>
-  members.reduce((sum, member) => sum + weightOf(member), 0);
+const getWeight = ({ level }: LimitedSetEntry): number => 2 ** level;
+const estimateCount = (members: readonly LimitedSetEntry[]): number =>
+  members.reduce((sum, member) => sum + getWeight(member), 0);
 
-/** @param place index in `Member.texts` */
-function groupedBy(members: readonly Member[], place: number): ReadonlyMap<string, readonly Member[]> {
-  const groups = new Map<string, Member[]>();
+/** @param place index in `LimitedSetEntry.texts` */
+function groupByText(
+  members: readonly LimitedSetEntry[],
+  index: number,
+): ReadonlyMap<string, readonly LimitedSetEntry[]> {
+  const groups = new Map<string, LimitedSetEntry[]>();
   for (const member of members) {
-    const text = member.texts[place] ?? "";
+    const text = member.texts[index] ?? "";
     const group = groups.get(text);
     if (group === undefined) groups.set(text, [member]);
     else group.push(member);
@@ -42,17 +48,17 @@ function groupedBy(members: readonly Member[], place: number): ReadonlyMap<strin
 }
 
 /**
- * Limited clients of one rule that share traits, shown as one line. Clients with their own line are not
- * included.
+ * Limited clients of one rule that share attributes, displayed as one row. Clients that are listed
+ * individually are not included.
  */
 export interface ClientGroup {
   /** The rule's name. */
   readonly rule: string;
-  readonly common: SharedTraits;
+  readonly common: CommonAttributes;
   readonly clients: number;
   /**
-   * Members that were admitted for a long time before their first denial: probably customers, and a sign that
-   * the limit is too low.
+   * The number of members that were allowed for a long time before their first denial. They are probably
+   * legitimate clients, and a sign that the limit is too low.
    */
   readonly regulars: number;
   /** The first denial of any member. */
@@ -60,128 +66,139 @@ export interface ClientGroup {
 }
 
 /**
- * Why a client has its own line: admitted for a long time before its first denial, denied for the longest
- * time, or denied most often.
+ * Why a client is listed individually: it was allowed for a long time before its first denial (`regular`), it
+ * has been limited the longest (`longest`), or it was rejected most often (`most`).
  */
-export type StandOutReason = "regular" | "longest" | "most";
+export type OutlierReason = "regular" | "longest" | "most";
 
-/** A limited client with its own line. */
+/** A limited client that is listed individually. */
 export interface ListedClient {
   /** The rule's name. */
   readonly rule: string;
   readonly hash: string;
   readonly since: number;
-  /** A lower bound. The client's episode in `LimitedClients` has the exact number, if it is listed there. */
+  /** A lower bound. If `LimitedClients` lists the client's denial period, that has the exact count. */
   readonly denied: number;
   /** Missing if there are few enough clients to list all of them. */
-  readonly why?: StandOutReason;
+  readonly why?: OutlierReason;
 }
 
-/** The clients that are limited now: denied within the last minute, or told to come back later. */
+/**
+ * The clients that are limited now: they were rejected within the last minute, or their retry time has not
+ * passed yet.
+ */
 export interface LimitedSummary {
-  /** Each client counts once, however many data centres and rules deny it. */
+  /** Each client counts once, however many POPs and rules reject it. */
   readonly clients: number;
-  /** True above ROSTER_MAX clients. 19 of 20 estimates are within 5 %. */
+  /**
+   * True if there are more than LIMITED_SET_MAX clients. 95 % of estimates are within 5 % of the true count.
+   */
   readonly isEstimate: boolean;
-  /** The limited clients of each rule, most first. */
+  /** The number of limited clients under each rule, highest first. */
   readonly rules: readonly { readonly rule: string; readonly clients: number }[];
   /** Largest first. */
   readonly groups: readonly ClientGroup[];
-  /** Most important first. */
+  /** The clients that are listed individually, most important first. */
   readonly alone: readonly ListedClient[];
-  /** The clients in groups that are not listed. */
+  /** The number of clients in groups that are not listed. */
   readonly more: number;
 }
 
-export function summaryOf(members: readonly Member[], now: EpochMs): LimitedSummary {
-  const clients = new Map(members.map((member) => [member.id, weightOf(member)]));
-  const byRule = groupedBy(members, 0);
-  const standing = standOut(members, byRule, now);
-  const alike = Array.from(byRule.values()).flatMap((all) =>
-    groupsOf(all.filter((one) => !standing.has(one))),
+export function summarizeLimited(members: readonly LimitedSetEntry[], now: EpochMs): LimitedSummary {
+  const clients = new Map(members.map((member) => [member.id, getWeight(member)]));
+  const byRule = groupByText(members, 0);
+  const individuals = selectIndividuals(members, byRule, now);
+  const unsorted = Array.from(byRule.values()).flatMap((ruleMembers) =>
+    buildGroups(ruleMembers.filter((member) => !individuals.has(member))),
   );
-  const groups = alike.sort((a, b) => b.clients - a.clients);
+  const groups = unsorted.sort((a, b) => b.clients - a.clients);
   return {
     clients: Array.from(clients.values()).reduce((sum, weight) => sum + weight, 0),
     isEstimate: members.some(({ level }) => level > 0),
-    rules: Array.from(byRule, ([rule, all]) => ({ rule, clients: sizeOf(all) })).sort(
+    rules: Array.from(byRule, ([rule, ruleMembers]) => ({ rule, clients: estimateCount(ruleMembers) })).sort(
       (a, b) => b.clients - a.clients,
     ),
-    groups: groups.slice(0, GROUPS_TOLD_MAX),
-    alone: Array.from(standing, ([{ texts, hash, since, denied }, why]) => ({
+    groups: groups.slice(0, GROUPS_LISTED_MAX),
+    alone: Array.from(individuals, ([{ texts, hash, since, denied }, reason]) => ({
       ...{ rule: texts[0] ?? "", hash, since, denied },
-      ...(why && { why }),
+      ...(reason && { why: reason }),
     })),
-    more: groups.slice(GROUPS_TOLD_MAX).reduce((sum, group) => sum + group.clients, 0),
+    more: groups.slice(GROUPS_LISTED_MAX).reduce((sum, group) => sum + group.clients, 0),
   };
 }
 
-/** Clients with their own line, most important first. */
-function standOut(
-  members: readonly Member[],
-  byRule: ReadonlyMap<string, readonly Member[]>,
+/** Selects the clients to list individually, most important first. */
+function selectIndividuals(
+  members: readonly LimitedSetEntry[],
+  byRule: ReadonlyMap<string, readonly LimitedSetEntry[]>,
   now: EpochMs,
-): ReadonlyMap<Member, StandOutReason | undefined> {
+): ReadonlyMap<LimitedSetEntry, OutlierReason | undefined> {
   const byDenied = members.toSorted((a, b) => b.denied - a.denied);
-  if (members.length <= ALONE_MAX) return new Map(byDenied.map((member) => [member, undefined]));
+  if (members.length <= INDIVIDUALS_MAX) return new Map(byDenied.map((member) => [member, undefined]));
   const bySince = members.toSorted((a, b) => a.since - b.since);
   const middle = members.length >> 1;
-  const usual = byDenied[middle]?.denied ?? 0;
-  const usualMs = now - (bySince[middle]?.since ?? now);
+  const medianDenied = byDenied[middle]?.denied ?? 0;
+  const medianMs = now - (bySince[middle]?.since ?? now);
   const regulars = byDenied.filter(({ regular }) => regular > 0);
-  const reasons: readonly (readonly [StandOutReason, readonly Member[]])[] = [
-    // If there are many regular clients, the limit stands out, not they.
-    ["regular", regulars.length > STAND_OUT_MAX ? [] : regulars],
-    ["most", byDenied.filter(({ denied }) => denied >= MUCH * usual)],
-    ["longest", bySince.filter(({ since }) => now - since >= MUCH * usualMs)],
+  const reasons: readonly (readonly [OutlierReason, readonly LimitedSetEntry[]])[] = [
+    // Many regular clients point to a problem with the limit, so they are not outliers.
+    ["regular", regulars.length > OUTLIERS_MAX ? [] : regulars],
+    ["most", byDenied.filter(({ denied }) => denied >= OUTLIER_FACTOR * medianDenied)],
+    ["longest", bySince.filter(({ since }) => now - since >= OUTLIER_FACTOR * medianMs)],
   ];
-  const found = new Map<Member, StandOutReason | undefined>();
-  for (const [why, some] of reasons)
-    for (const member of some.slice(0, STAND_OUT_MAX)) if (!found.has(member)) found.set(member, why);
-  // Rules with only a few limited clients list them instead of grouping.
-  for (const few of byRule.values())
-    if (few.length < GROUP_MIN)
-      for (const member of few)
-        if (found.size < ALONE_MAX && !found.has(member)) found.set(member, undefined);
-  return found;
+  const selected = new Map<LimitedSetEntry, OutlierReason | undefined>();
+  for (const [reason, candidates] of reasons)
+    for (const member of candidates.slice(0, OUTLIERS_MAX))
+      if (!selected.has(member)) selected.set(member, reason);
+  // If a rule has only a few limited clients, list them instead of grouping them.
+  for (const ruleMembers of byRule.values())
+    if (ruleMembers.length < GROUP_MIN)
+      for (const member of ruleMembers)
+        if (selected.size < INDIVIDUALS_MAX && !selected.has(member)) selected.set(member, undefined);
+  return selected;
 }
 
-/** Groups of one rule's clients by common traits, largest first. */
-function groupsOf(members: readonly Member[]): readonly ClientGroup[] {
+/** Groups one rule's clients by common attributes, largest group first. */
+function buildGroups(members: readonly LimitedSetEntry[]): readonly ClientGroup[] {
   const groups: ClientGroup[] = [];
-  for (let left = members; left.length > 0; ) {
+  for (let remaining = members; remaining.length > 0; ) {
     const common: Record<string, string> = {};
-    let group = left;
+    let group = remaining;
     for (;;) {
-      const [trait, value, sharing] = groups.length < GROUPS_MAX ? mostShared(group, common) : NOTHING_SHARED;
-      const wanted = group === left ? GROUP_MIN : NEARLY_ALL * group.length;
-      if (trait === undefined || sharing.length < wanted) break;
-      common[trait] = value;
+      const [attribute, value, sharing] =
+        groups.length < GROUPS_PER_RULE_MAX ? findMostCommon(group, common) : NO_MATCH;
+      const minSize = group === remaining ? GROUP_MIN : COMMON_FRACTION * group.length;
+      if (attribute === undefined || sharing.length < minSize) break;
+      common[attribute] = value;
       group = sharing;
     }
     groups.push({
       rule: group[0]?.texts[0] ?? "",
       common,
-      clients: sizeOf(group),
-      regulars: sizeOf(group.filter(({ regular }) => regular > 0)),
+      clients: estimateCount(group),
+      regulars: estimateCount(group.filter(({ regular }) => regular > 0)),
       since: Math.min(...group.map(({ since }) => since)),
     });
     const inGroup = new Set(group);
-    left = left.filter((member) => !inGroup.has(member));
+    remaining = remaining.filter((member) => !inGroup.has(member));
   }
   return groups;
 }
 
-type Shared = readonly [trait: keyof SharedTraits | undefined, value: string, sharing: readonly Member[]];
-const NOTHING_SHARED: Shared = [undefined, "", []];
+type AttributeMatch = readonly [
+  trait: keyof CommonAttributes | undefined,
+  value: string,
+  sharing: readonly LimitedSetEntry[],
+];
+const NO_MATCH: AttributeMatch = [undefined, "", []];
 
-function mostShared(members: readonly Member[], known: SharedTraits): Shared {
-  let most = NOTHING_SHARED;
-  // On a tie, the first trait wins.
-  for (const [index, trait] of TRAITS.entries()) {
-    if (known[trait] !== undefined) continue;
-    for (const [value, sharing] of groupedBy(members, 1 + index))
-      if (value !== "" && sharing.length > most[2].length) most = [trait, value, sharing];
+function findMostCommon(members: readonly LimitedSetEntry[], known: CommonAttributes): AttributeMatch {
+  let best = NO_MATCH;
+  // On a tie, the first attribute wins.
+  for (const [index, attribute] of GROUP_ATTRIBUTES.entries()) {
+    if (known[attribute] !== undefined) continue;
+    for (const [value, sharing] of groupByText(members, 1 + index))
+      if (value !== "" && sharing.length > best[2].length) best = [attribute, value, sharing];
   }
-  return most;
+  return best;
 }

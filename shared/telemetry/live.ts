@@ -1,9 +1,9 @@
 /**
- * The messages of the live page's stream, as JSON. Times are ms since 1970. `rule` is a rule's version (16
- * hex digits), which refers to the rules in `hello`.
+ * The JSON messages of the dashboard's stream. Times are Unix time in milliseconds. `rule` is a rule's
+ * version (16 hex digits), which refers to the rules in `hello`.
  *
- *    isolates ──reports──▶ RegionHub ──counts, keys, news──▶ the Worker ──one stream of these──▶ the page
- *                          KeyOwner ──────client──────────▶
+ *    isolates ──reports──▶ RegionHub ──counts, keys, announcements──▶ Worker ──one stream──▶ dashboard
+ *                          KeyOwner ──────client────────────────────▶
  */
 
 import type { Calendar } from "../calendar.ts";
@@ -13,33 +13,42 @@ import type { CommandResult } from "../protocol/command-result.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { durationMs } from "../time.ts";
 
-/** A hub tells its isolates that a live page is open for this long, and renews it at half time. */
+/**
+ * A hub notifies its isolates that a dashboard is open. The notice lasts this long, and is renewed halfway
+ * through.
+ */
 export const WATCHED_FOR: DurationMs = durationMs(30_000);
 
-/** The shortest time between two updates of a live page. News of claims and blocks is sent at once. */
-export const LIVE_PAUSE: DurationMs = durationMs(1_000);
+/**
+ * The minimum interval between two dashboard updates. Announcements of claims and blocks are sent
+ * immediately.
+ */
+export const LIVE_UPDATE_INTERVAL: DurationMs = durationMs(1_000);
 
 /**
- * Clients per call that changes several. Each client has an owner for each plan of its rule, and a request
- * may make at most 1,000 calls.
+ * The maximum number of clients in one bulk change. Each client has an owner for each plan of its rule, and a
+ * request may make at most 1,000 calls.
  */
-export const TOGETHER_MAX = 50;
+export const BULK_CHANGE_MAX = 50;
 
-/** The settings of a rule that change its guarantee or who waits. Missing, 0 and `off` mean off. */
-export interface Switches {
-  /** With an automatic threshold: the share of the limit that may be admitted beyond it. */
+/**
+ * The settings of a rule that affect its guarantee or its latency. A setting is disabled if it is missing, 0
+ * or `off`.
+ */
+export interface RuleSettings {
+  /** With an automatic threshold: the maximum overshoot, as a fraction of the limit. */
   readonly excessMax?: number | undefined;
   readonly lease?: "auto" | number;
   readonly grace?: number;
-  /** As written in the rule. A strict rule's threshold is 1, whatever this number is. */
+  /** The value as configured in the rule. A strict rule's threshold is 1, whatever this number is. */
   readonly strict?: number;
   readonly spread?: "auto" | "off";
-  /** Only where windows follow the calendar. */
+  /** Set only for calendar windows. */
   readonly calendar?: Calendar | undefined;
 }
 
-/** A rule of the Worker that serves the page. */
-export interface LiveRule extends Switches {
+/** A rule of the Worker that serves the dashboard. */
+export interface LiveRule extends RuleSettings {
   readonly version: string;
   /** Only for a plan that shares `version` with its rule: the id that a temporary change of this plan has as `ruleVersion`. */
   readonly variantId?: string;
@@ -50,9 +59,9 @@ export interface LiveRule extends Switches {
   readonly threshold: number;
   readonly algorithm: string;
   readonly mode: "enforce" | "shadow";
-  /** The published bound, in words. */
+  /** A description of the maximum overshoot. */
   readonly guarantee: string;
-  /** Decides while an owner is out of reach. Workers of older releases leave it out. */
+  /** Decides requests while an owner is unreachable. Workers of older releases omit it. */
   readonly onFailure?: "local" | "open" | "closed";
   /** True if the rule records usage. */
   readonly usage?: true;
@@ -62,16 +71,16 @@ export interface LiveRule extends Switches {
 export interface Hello {
   readonly kind: "hello";
   readonly now: number;
-  /** The data centre of the Worker that serves the stream. */
+  /** The POP of the Worker that serves the stream. */
   readonly pop: string;
   readonly rules: readonly LiveRule[];
   /**
-   * False for `VIEW_TOKEN`: changes are refused. Workers of older releases leave it out and allow changes.
+   * False for `VIEW_TOKEN`, which cannot make changes. Workers of older releases omit it and allow changes.
    */
   readonly mayChange?: boolean;
 }
 
-/** Decisions at one data centre since its isolates started. The numbers only grow. */
+/** The decisions at one POP since its isolates started. The counters only grow. */
 export interface PopCounts {
   readonly pop: string;
   /** Isolates that reported within the last minute. */
@@ -101,11 +110,11 @@ export interface KeyCount {
   /** 32 hex digits, known once the key has been claimed. */
   readonly hash: string | null;
   readonly window: number;
-  /** Cost admitted here in the window. */
+  /** The cost that this isolate allowed in the window. */
   readonly used: number;
-  /** Unused credit that the owner has lent to this isolate; missing for none. */
+  /** The unused part of this isolate's lease. Omitted if there is none. */
   readonly ahead?: number;
-  /** The threshold in force at this isolate, if the rule's threshold is automatic. */
+  /** The threshold in effect at this isolate, if the rule's threshold is automatic. */
   readonly threshold?: number;
   readonly claimed: boolean;
   readonly blockedUntil: number | null;
@@ -121,37 +130,40 @@ export interface Keys {
   readonly keys: readonly KeyCount[];
 }
 
-/** An owner's announcement to all data centres. */
-export interface LiveNews {
+/** An owner's announcement to all POPs. */
+export interface LiveAnnouncement {
   readonly rule: string;
   readonly key: string;
   readonly hash: string;
   readonly epoch: number;
   readonly version: number;
-  /** The data centre that sent the first Ask. */
+  /** The POP that sent the first lease request. */
   readonly claimedBy: string | null;
   readonly claimedUntil: number | null;
   readonly blockedUntil: number | null;
-  /** True if a block was lifted by hand. */
+  /** True if a block was lifted manually. */
   readonly released: boolean;
 }
 
-/** Begins with everything in force (`standing` is true), then follows with each announcement as it comes. */
-export interface NewsBatch {
+/**
+ * The first batch has all active announcements (`standing` is true). Later batches have new announcements as
+ * they arrive.
+ */
+export interface AnnouncementBatch {
   readonly kind: "news";
   readonly at: number;
   readonly standing: boolean;
-  readonly news: readonly LiveNews[];
+  readonly news: readonly LiveAnnouncement[];
 }
 
-export interface StoryEvent {
+export interface TimelineEvent {
   readonly at: number;
   /**
-   * `found`: claimed by a hub, because many isolates saw the client. `moved`: the owner's object restarted
-   * and counts on.
+   * `found`: a hub claimed the client, because many isolates saw it. `moved`: the owner's Durable Object
+   * restarted and continues counting.
    */
   readonly what: "seen" | "claimed" | "found" | "moved" | "blocked" | "released";
-  /** The data centre that saw the client, or whose Ask claimed it. */
+  /** The POP that saw the client, or whose lease request claimed it. */
   readonly pop: string | null;
   readonly epoch: number;
   /** The end of the block or claim. */
@@ -159,7 +171,8 @@ export interface StoryEvent {
 }
 
 /**
- * The selected client: its owners' accounts, one for each plan of the rule, and its history, oldest first.
+ * The selected client: its owners' accounts, one for each plan of the rule, and its timeline (`story`),
+ * oldest first.
  */
 export interface LiveClient {
   readonly kind: "client";
@@ -167,54 +180,55 @@ export interface LiveClient {
   /** The rule's name and the key, as requested. */
   readonly rule: string;
   readonly key: string;
-  /** The key's hash. Workers of older releases leave it out. */
+  /** The key's hash. Workers of older releases omit it. */
   readonly hash?: string;
   readonly accounts: readonly (CommandResult & { readonly plan?: string })[];
-  readonly story: readonly StoryEvent[];
-  /** A sentence that says why the accounts are missing. */
+  readonly story: readonly TimelineEvent[];
+  /** A sentence that explains why the accounts are missing. */
   readonly problem: string | null;
 }
 
 /**
- * The accuracy of one rule, from the hundredth of its keys that are also counted exactly. Whole windows only.
+ * The accuracy of one rule, measured on the 1 % of its keys that are also counted exactly. Only complete
+ * windows are included.
  */
-export interface AccuracyFigures {
+export interface AccuracyStats {
   /** The rule's name. */
   readonly rule: string;
-  /** All admitted cost. */
+  /** The total allowed cost. */
   readonly admitted: number;
-  /** Admitted cost that an exact count of the same requests would have denied. */
+  /** Allowed cost that an exact count of the same requests would have rejected. */
   readonly over: number;
-  /** Denied cost that the exact count would have admitted. */
+  /** Rejected cost that the exact count would have allowed. */
   readonly under: number;
-  /** The largest excess of one key in one window, and the published bound for that window. */
+  /** The largest overshoot of one key in one window, and the documented maximum overshoot for that window. */
   readonly worst: number;
   readonly bound: number;
   /**
-   * Left out by older releases, and for token buckets, where no single number tells which clients a limit
-   * denies.
+   * Omitted by older releases. Also omitted for token buckets, where no single number determines which
+   * clients a limit rejects.
    */
-  readonly demand?: DemandTold;
+  readonly demand?: DemandSummary;
 }
 
-/** How much clients asked for within the last day. */
-export interface DemandTold {
-  /** The share of all clients that was counted. */
+/** The demand of clients within the last day. */
+export interface DemandSummary {
+  /** The fraction of all clients that was sampled. */
   readonly share: number;
   /** The number of clients in that sample. */
   readonly clients: number;
-  /** Each client's highest demand in one window, largest first. The smallest may be missing. */
+  /** Each client's peak demand in one window, largest first. The smallest may be missing. */
   readonly peaks: readonly number[];
 }
 
 export interface Accuracy {
   readonly kind: "accuracy";
   readonly at: number;
-  readonly rules: readonly AccuracyFigures[];
+  readonly rules: readonly AccuracyStats[];
 }
 
-/** One episode in which a region denied a client. */
-export interface EpisodeTold {
+/** One denial period: a run of rejections of one client in one region. */
+export interface DenialPeriodView {
   readonly rule: string;
   /** The rule's name. */
   readonly name: string;
@@ -228,27 +242,27 @@ export interface EpisodeTold {
   readonly since: number;
   readonly last: number;
   readonly denied: number;
-  /** The current rate; 0 once the episode is over. */
+  /** The current denial rate, or 0 once the period has ended. */
   readonly perSecond: number;
-  /** Denials by data centre. */
+  /** Denials by POP. */
   readonly pops: Readonly<Record<string, number>>;
-  /** One of the denied requests, where DENIED_DETAILS allows it. */
+  /** Details of one rejected request, if DENIED_DETAILS allows them. */
   readonly about: { readonly path: string; readonly country: string; readonly agent: string } | null;
-  /** When a person admitted the client, which ended the episode. A later denial begins another one. */
+  /** When an operator unblocked the client, which ended the period. A later denial begins a new period. */
   readonly letInAt?: number;
 }
 
-/** A data centre that cannot reach the owners of a rule. */
-export interface OwnersOutOfReach {
+/** A POP that cannot reach the owners of a rule. */
+export interface UnreachableOwners {
   readonly pop: string;
   readonly rule: string;
   readonly since: number;
 }
 
 /** A manual change. */
-export interface ChangeTold {
+export interface ManualChangeView {
   readonly at: number;
-  /** `by` is the token's name or `service-binding`; `who` is the name that the person gave. */
+  /** `by` is the token's name or `service-binding`. `who` is the name that the operator entered. */
   readonly by: string;
   readonly who?: string;
   readonly what: string;
@@ -258,44 +272,47 @@ export interface ChangeTold {
   readonly key: string;
   readonly seconds?: number;
   readonly limit?: number | null;
-  /** For a group of clients: how many were reached. `hash` then holds their common traits as JSON. */
+  /** For a group of clients: how many were changed. `hash` then holds their common attributes as JSON. */
   readonly clients?: number;
-  /** True if the change was ended or replaced. Hubs of older releases leave it out. */
+  /** True if the change was ended or replaced. Hubs of older releases omit it. */
   readonly isOver?: boolean;
 }
 
 /** A change of a rule or of one of its plans, and who made it. */
-export interface SignedChange extends RuleChange, Pick<ChangeTold, "by" | "who" | "rule"> {
+export interface AttributedRuleChange extends RuleChange, Pick<ManualChangeView, "by" | "who" | "rule"> {
   readonly plan?: string | undefined;
 }
 
-/** Traits that a group of clients shares. A missing trait differs among them, or may not be shown. */
-export interface SharedTraits {
+/**
+ * The attributes that a group of clients has in common. An attribute is missing if it differs among them, or
+ * must not be displayed.
+ */
+export interface CommonAttributes {
   /** Method and path, user agent and country, where DENIED_DETAILS allows them. */
   readonly path?: string;
   readonly agent?: string;
   readonly country?: string;
-  /** The beginning of their addresses, `ip=203.0.113.*`, where KEY_DISPLAY allows it. */
+  /** The common prefix of their IP addresses, such as `ip=203.0.113.*`, if KEY_DISPLAY allows it. */
   readonly network?: string;
 }
 
 /**
- * The clients that one region denies, worst first and at most 100; `Everywhere` knows their full number.
- * Replaces the region's previous message.
+ * The clients that one region rejects, worst first and at most 100. `GlobalView` has the total number.
+ * `adrift` lists unreachable owners. Replaces the region's previous message.
  */
 export interface LimitedClients {
   readonly kind: "limited";
   readonly at: number;
   readonly region: Region;
-  readonly clients: readonly EpisodeTold[];
-  readonly adrift: readonly OwnersOutOfReach[];
-  readonly changes: readonly ChangeTold[];
-  /** Also those that are over. Hubs of older releases leave it out. */
-  readonly ruleChanges?: readonly SignedChange[];
+  readonly clients: readonly DenialPeriodView[];
+  readonly adrift: readonly UnreachableOwners[];
+  readonly changes: readonly ManualChangeView[];
+  /** Includes changes that have ended. Hubs of older releases omit it. */
+  readonly ruleChanges?: readonly AttributedRuleChange[];
 }
 
-/** The message from one `Roster` to another. */
-export interface RosterTold {
+/** The changes that one `LimitedClientSet` sends to another. */
+export interface LimitedSetDelta {
   readonly at: EpochMs;
   readonly texts: string[];
   readonly hashes: string[];
@@ -304,58 +321,58 @@ export interface RosterTold {
 }
 
 /**
- * Changes among the clients that are limited in one region: denied within the last minute, or told to come
- * back later. `Everywhere` joins those of all regions.
+ * Changes to the set of clients that are limited in one region: they were rejected within the last minute, or
+ * their retry time has not passed yet. `GlobalView` merges the sets of all regions.
  */
-export interface RosterNews extends RosterTold {
+export interface LimitedSetMessage extends LimitedSetDelta {
   readonly kind: "roster";
   readonly region: Region;
 }
 
-/** An answer to `POST /v1/find`: the client with that key under one rule. */
+/** A result of `POST /v1/find`: the client with that key under one rule. */
 export interface FoundClient {
   /** The rule's name. */
   readonly rule: string;
   readonly hash: string;
-  /** One account for each plan; empty while the owners are out of reach. */
+  /** One account for each plan. Empty while the owners are unreachable. */
   readonly accounts: readonly (CommandResult & { readonly plan?: string })[];
   /**
-   * How the rule reads the given text, as in `header:x-api-key=acme-prod`. Workers of older releases leave it
-   * out.
+   * How the rule interprets the given text, such as `header:x-api-key=acme-prod`. Workers of older releases
+   * omit it.
    */
   readonly key?: string;
 }
 
 /**
- * The answer of `POST /v1/block`, `unblock` and `override` for several clients, whose hashes are in `keys`.
+ * The response of `POST /v1/block`, `unblock` and `override` for several clients, whose hashes are in `keys`.
  */
-export interface ChangedTogether {
+export interface BulkChangeResult {
   /**
-   * `reached` clients were changed. The owners of `failed` ones did not answer, so their state is unknown.
+   * `reached` clients were changed. The owners of the `failed` clients did not reply, so their state is
+   * unknown.
    */
   readonly reached: number;
   readonly failed: number;
 }
 
 /**
- * The history kept by one region's hub. Each minute and hour has its start, its requests, and how many of
- * them were denied.
+ * The history stored by one region's hub. Each minute and hour has its start, its number of requests, and how
+ * many of them were rejected.
  */
-export interface HistoryTold {
+export interface HistoryView {
   readonly minutes: readonly (readonly [at: number, requests: number, denied: number])[];
   readonly hours: readonly (readonly [at: number, requests: number, denied: number])[];
-  /** Past episodes. */
-  readonly episodes: readonly EpisodeTold[];
+  /** Past denial periods. */
+  readonly episodes: readonly DenialPeriodView[];
   /**
-   * The rule that was asked for, if all this is about one rule. Hubs of older releases always report all
-   * rules.
+   * The requested rule, if this history covers only one rule. Hubs of older releases always report all rules.
    */
   readonly rule?: string;
 }
 
 /**
- * The decisions under one rule at one data centre within a minute or an hour: by credit, by an owner, by a
- * known block and by `on_failure`; then the number denied.
+ * The decisions under one rule at one POP within a minute or an hour. The counts are of requests decided
+ * locally (`credit`), by an owner, by a cached block and by `on_failure`, followed by the number rejected.
  */
 export type Cell = [
   pop: string,
@@ -368,10 +385,10 @@ export type Cell = [
 ];
 
 /**
- * The region's hub is out of reach, so its earlier messages are out of date. Any later message of the region
- * ends this.
+ * The region's hub is unreachable, so its earlier messages are stale. Any later message from the region
+ * clears this state.
  */
-export interface Silent {
+export interface HubUnreachable {
   readonly kind: "silent";
   readonly at: number;
   readonly region: Region;
@@ -380,7 +397,7 @@ export interface Silent {
 }
 
 /** Sent after a few seconds without any other message. */
-export interface Beat {
+export interface HeartbeatMessage {
   readonly kind: "beat";
   readonly at: number;
 }
@@ -390,16 +407,16 @@ export type LiveMessage =
   | Counts
   | Keys
   | LimitedClients
-  | RosterNews
-  | NewsBatch
+  | LimitedSetMessage
+  | AnnouncementBatch
   | LiveClient
   | Accuracy
-  | Silent
-  | Beat;
+  | HubUnreachable
+  | HeartbeatMessage;
 
 /**
- * The ways in which a request can be decided, and whether it was admitted. A shadow rule admits requests that
- * it would deny.
+ * The ways in which a request can be decided, and whether it was allowed. A shadow rule allows requests that
+ * it would otherwise reject.
  */
 export const OUTCOMES = [
   { decision: "credit", admitted: false },

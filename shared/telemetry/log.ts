@@ -1,16 +1,16 @@
 /**
- * Log events, one JSON line each, with a limit on the number of lines. Keys appear as hashes: addresses and
- * readable keys are never logged.
+ * Log events, written as one JSON line each, with a rate limit on the lines. Keys appear as hashes: IP
+ * addresses and readable keys are never logged.
  */
 import { Budget } from "../budget.ts";
-import type { Cause } from "../isolate/sender.ts";
-import type { AccountEventName } from "../owner/news.ts";
+import type { FailureCause } from "../isolate/sender.ts";
+import type { AccountEventName } from "../owner/announcements.ts";
 import type { KeyHash } from "../protocol/policy.ts";
 import type { EpochMs } from "../time.ts";
 
 /**
- * Log lines that one isolate or object may write at once, and then per second. In a flood every key causes an
- * event, and logs are billed by the line.
+ * The burst size and the sustained rate of log lines for one isolate or Durable Object. In a flood, every key
+ * causes an event, and logs are billed by the line.
  */
 export const LOG_BURST = 20;
 export const LOG_PER_SECOND = 2;
@@ -19,22 +19,22 @@ export interface OwnerEvent {
   readonly event: AccountEventName;
   /** The rule's name. */
   readonly rule: string;
-  /** The data centre whose request caused the event; missing for manual changes. */
+  /** The POP whose request caused the event. Omitted for manual changes. */
   readonly pop?: string;
   readonly key: KeyHash;
   /** The planned end of a claim or block. */
   readonly until?: EpochMs;
 }
 
-/** An isolate lost the owners of a rule, or reached them again. */
+/** An isolate lost contact with the owners of a rule, or reached them again. */
 export interface DegradedEvent {
   readonly event: "degraded-start" | "degraded-end";
   readonly rule: string;
   readonly pop: string;
-  /** The key of the request that showed it; missing if that request falls under another rule. */
+  /** The key of the request that triggered the event. Omitted if that request falls under another rule. */
   readonly key?: KeyHash;
   /** At the start: why the owner did not decide, and the platform's error message, if any. */
-  readonly cause?: Cause | undefined;
+  readonly cause?: FailureCause | undefined;
   readonly error?: string | undefined;
   /** At the end: the number of decisions made without an owner. */
   readonly decisions?: number;
@@ -45,7 +45,7 @@ export interface BadConfigEvent {
   readonly event: "bad-config";
   /** One sentence for each problem. */
   readonly problems: readonly string[];
-  /** The names of the invalid rules, if all others are in force. */
+  /** The names of the invalid rules, if all other rules are in effect. */
   readonly leftOut?: readonly string[];
 }
 
@@ -63,10 +63,10 @@ export interface WeakSecretEvent {
   readonly problems: readonly string[];
 }
 
-/** A setting of the zone hides client addresses from the limiter. */
+/** A setting of the zone hides clients' IP addresses from the limiter. */
 export interface HiddenAddressEvent {
   readonly event: "hidden-address";
-  /** Names the setting and the remedy. */
+  /** Names the setting and the fix. */
   readonly problem: string;
 }
 
@@ -78,10 +78,10 @@ export interface WrongTokenEvent {
   readonly guesses: number;
 }
 
-/** A limiter is placed where it has no effect, or the wrong one. */
+/** A limiter is installed where it has no effect, or the wrong effect. */
 export interface MisplacedLimiterEvent {
   readonly event: "misplaced-limiter";
-  /** Explains the reason and the remedy. */
+  /** Explains the cause and the fix. */
   readonly problem: string;
 }
 
@@ -89,14 +89,11 @@ export interface MisplacedLimiterEvent {
 export interface UnreadCostEvent {
   readonly event: "unread-cost";
   readonly rule: string;
-  /** Says what was found and what is charged. */
+  /** States the value that was found and the cost that is charged instead. */
   readonly problem: string;
 }
 
-/**
- * A fault in the limiter itself: a request passed without a limit, or a hub could not read an isolate's
- * counts.
- */
+/** A fault in the limiter itself: a request failed open, or a hub could not decode an isolate's report. */
 export interface FaultEvent {
   readonly event: "limiter-fault" | "report-refused";
   readonly error: string;
@@ -123,38 +120,40 @@ export type LogEvent =
 
 const ROUTINE = /"event":"(?:claim|block|release|weak-secret)"/;
 
-/** True for events of normal operation, and for weak secrets, which a local cluster uses on purpose. */
+/**
+ * Returns true for events of normal operation, and for weak secrets, which a local cluster uses on purpose.
+ */
 export const isRoutine = (line: string): boolean => ROUTINE.test(line);
 
-/** Limits the log lines of one isolate or object. */
+/** Rate-limits the log lines of one isolate or Durable Object. */
 export class EventLog {
   readonly #budget = new Budget(LOG_BURST, LOG_PER_SECOND);
-  readonly #iso: (time: EpochMs) => string;
+  readonly #formatTime: (time: EpochMs) => string;
   #suppressed = 0;
 
-  /** @param iso formats a time as ISO 8601 */
-  constructor(iso: (time: EpochMs) => string) {
-    this.#iso = iso;
+  /** @param formatTime formats a time as ISO 8601 */
+  constructor(formatTime: (time: EpochMs) => string) {
+    this.#formatTime = formatTime;
   }
 
   /**
-   * The log line for an event, or `undefined` above the limit. The next line reports the number of dropped
-   * ones as `suppressed`.
-   * @param event called only if the line is written
+   * Returns the log line for an event, or `undefined` above the rate limit. The next line reports the number
+   * of dropped lines as `suppressed`.
+   * @param getEvent called only if the line is written
    */
-  line(event: () => LogEvent, now: EpochMs): string | undefined {
+  formatLine(getEvent: () => LogEvent, now: EpochMs): string | undefined {
     if (!this.#budget.take(now)) {
       this.#suppressed += 1;
       return undefined;
     }
-    const { event: name, ...fields } = event();
+    const { event: name, ...fields } = getEvent();
     const suppressed = this.#suppressed;
     this.#suppressed = 0;
     return JSON.stringify({
       event: name,
-      at: this.#iso(now),
+      at: this.#formatTime(now),
       ...fields,
-      ...("until" in fields && fields.until !== undefined && { until: this.#iso(fields.until) }),
+      ...("until" in fields && fields.until !== undefined && { until: this.#formatTime(fields.until) }),
       ...(suppressed > 0 && { suppressed }),
     });
   }

@@ -6,8 +6,14 @@ import type { RegionMetrics } from "../hub/region-metrics.ts";
 import type { Region } from "../places/region.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import { VERSION } from "../version.ts";
-import { type AccuracyFigures, OUTCOMES, type SignedChange } from "./live.ts";
-import { ASK_BUCKETS_MS, BY_LOAN, DEGRADED_CAUSES, failureCause, KEPT_BACK } from "./outcomes.ts";
+import { type AccuracyStats, type AttributedRuleChange, OUTCOMES } from "./live.ts";
+import {
+  classifyFailure,
+  DEGRADED_CAUSES,
+  DENIED_BY_RESERVE,
+  LATENCY_BUCKETS_MS,
+  PAID_BY_LEASE,
+} from "./outcomes.ts";
 
 export const OPENMETRICS_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -130,7 +136,7 @@ interface Sample {
   readonly value: number;
 }
 
-/** The answer of one region's hub; `undefined` if it was out of reach. */
+/** The metrics of one region's hub, or `undefined` if it was unreachable. */
 export type RegionScrape = readonly [
   region: Region,
   metrics: RegionMetrics | undefined,
@@ -138,10 +144,10 @@ export type RegionScrape = readonly [
   error?: string,
 ];
 
-export function openMetrics(
+export function formatOpenMetrics(
   regions: readonly RegionScrape[],
-  accuracy: readonly AccuracyFigures[],
-  changes: readonly SignedChange[] = [],
+  accuracy: readonly AccuracyStats[],
+  changes: readonly AttributedRuleChange[] = [],
 ): string {
   const samples = new Map<MetricName, Sample[]>();
   const add = (name: MetricName, suffix: string, labels: MetricLabels, value: number): void => {
@@ -150,48 +156,48 @@ export function openMetrics(
     samples.set(name, known);
   };
   for (const [region, metrics, error] of regions) {
-    if (metrics === undefined) add("onecount_hub_up", "", { region, cause: failureCause(error) }, 0);
+    if (metrics === undefined) add("onecount_hub_up", "", { region, cause: classifyFailure(error) }, 0);
     else {
       add("onecount_hub_up", "", { region }, 1);
       addRegion(add, region, metrics);
     }
   }
-  for (const figures of accuracy) addAccuracy(add, figures);
+  for (const stats of accuracy) addAccuracy(add, stats);
   for (const { rule, plan = "", limit = "", mode = "", until } of changes)
     add("onecount_rule_changed_until_seconds", "", { rule, plan, limit: `${limit}`, mode }, until / 1_000);
   add("onecount_build", "_info", { version: VERSION, schema: String(SCHEMA) }, 1);
-  const written = METRICS.flatMap((family) => write(family, samples.get(family.name) ?? []));
-  return `${[...written, "# EOF"].join("\n")}\n`;
+  const lines = METRICS.flatMap((family) => formatFamily(family, samples.get(family.name) ?? []));
+  return `${[...lines, "# EOF"].join("\n")}\n`;
 }
 
-type Add = (name: MetricName, suffix: string, labels: MetricLabels, value: number) => void;
+type AddSample = (name: MetricName, suffix: string, labels: MetricLabels, value: number) => void;
 
-function addRegion(add: Add, region: Region, metrics: RegionMetrics): void {
+function addRegion(add: AddSample, region: Region, metrics: RegionMetrics): void {
   // Most combinations never occur, so zero counters are left out.
-  const some = (name: MetricName, labels: MetricLabels, value = 0): void => {
+  const addNonZero = (name: MetricName, labels: MetricLabels, value = 0): void => {
     if (value > 0) add(name, "_total", labels, value);
   };
   for (const { name: rule, mode, counts, degraded, further = [] } of metrics.rules) {
     OUTCOMES.forEach(({ decision, admitted }, index) => {
       const labels = { rule, mode, decision, admitted: String(admitted), region };
-      some("onecount_decisions", labels, counts[index]);
+      addNonZero("onecount_decisions", labels, counts[index]);
     });
     DEGRADED_CAUSES.forEach((cause, index) => {
-      some("onecount_degraded", { rule, mode, cause, region }, degraded[index]);
+      addNonZero("onecount_degraded", { rule, mode, cause, region }, degraded[index]);
     });
-    some("onecount_ahead", { rule, mode, region }, further[BY_LOAN]);
+    addNonZero("onecount_ahead", { rule, mode, region }, further[PAID_BY_LEASE]);
     // Existing dashboards read this counter, so it is written even at 0.
-    add("onecount_kept_back", "_total", { rule, mode, region }, further[KEPT_BACK] ?? 0);
+    add("onecount_kept_back", "_total", { rule, mode, region }, further[DENIED_BY_RESERVE] ?? 0);
   }
   for (const [rule, threshold] of metrics.thresholds ?? [])
     add("onecount_threshold", "", { rule, region }, threshold);
-  for (const [rule, found] of metrics.found ?? []) some("onecount_found", { rule, region }, found);
+  for (const [rule, found] of metrics.found ?? []) addNonZero("onecount_found", { rule, region }, found);
   add("onecount_unlimited", "_total", { region }, metrics.unlimited);
   add("onecount_faults", "_total", { region }, metrics.faults);
   add("onecount_announcements_heard", "_total", { region }, metrics.heard);
   add("onecount_owner_busy", "_total", { region }, metrics.busy);
   add("onecount_table_replacements", "_total", { region }, metrics.replacements);
-  addAsks(add, region, metrics);
+  addLatencyHistogram(add, region, metrics);
   for (const { pop, isolates, watchAgeMs, entries, capacity } of metrics.pops) {
     add("onecount_isolates", "", { pop, region }, isolates);
     add("onecount_watch_age_seconds", "", { pop, region }, watchAgeMs / 1_000);
@@ -200,19 +206,19 @@ function addRegion(add: Add, region: Region, metrics: RegionMetrics): void {
   }
 }
 
-function addAsks(add: Add, region: Region, { asks, askMs }: RegionMetrics): void {
-  let below = 0;
+function addLatencyHistogram(add: AddSample, region: Region, { asks, askMs }: RegionMetrics): void {
+  let cumulative = 0;
   asks.forEach((count, index) => {
-    below += count;
-    const end = ASK_BUCKETS_MS[index];
+    cumulative += count;
+    const end = LATENCY_BUCKETS_MS[index];
     const le = end === undefined ? "+Inf" : (end / 1_000).toFixed(3).replace(/0+$/, "").replace(/\.$/, ".0");
-    add("onecount_owner_ask_seconds", "_bucket", { region, le }, below);
+    add("onecount_owner_ask_seconds", "_bucket", { region, le }, cumulative);
   });
-  add("onecount_owner_ask_seconds", "_count", { region }, below);
+  add("onecount_owner_ask_seconds", "_count", { region }, cumulative);
   add("onecount_owner_ask_seconds", "_sum", { region }, askMs / 1_000);
 }
 
-function addAccuracy(add: Add, { rule, admitted, over, under, worst, bound }: AccuracyFigures): void {
+function addAccuracy(add: AddSample, { rule, admitted, over, under, worst, bound }: AccuracyStats): void {
   add("onecount_accuracy_admitted", "_total", { rule }, admitted);
   add("onecount_accuracy_over", "_total", { rule }, over);
   add("onecount_accuracy_under", "_total", { rule }, under);
@@ -220,21 +226,21 @@ function addAccuracy(add: Add, { rule, admitted, over, under, worst, bound }: Ac
   add("onecount_accuracy_bound", "", { rule }, bound);
 }
 
-function write(family: MetricFamily, samples: readonly Sample[]): readonly string[] {
+function formatFamily(family: MetricFamily, samples: readonly Sample[]): readonly string[] {
   const { name, type, unit, help } = family;
   return [
     `# TYPE ${name} ${type}`,
     ...(unit === undefined ? [] : [`# UNIT ${name} ${unit}`]),
-    `# HELP ${name} ${escaped(help)}`,
-    ...samples.map(({ suffix, labels, value }) => `${name}${suffix}${labelled(labels)} ${value}`),
+    `# HELP ${name} ${escapeText(help)}`,
+    ...samples.map(({ suffix, labels, value }) => `${name}${suffix}${formatLabels(labels)} ${value}`),
   ];
 }
 
-const labelled = (labels: MetricLabels): string =>
+const formatLabels = (labels: MetricLabels): string =>
   `{${Object.entries(labels)
-    .map(([name, value]) => `${name}="${escaped(value)}"`)
+    .map(([name, value]) => `${name}="${escapeText(value)}"`)
     .join(",")}}`;
 
 /** Rule names may contain quotes. */
-const escaped = (text: string): string =>
+const escapeText = (text: string): string =>
   text.replace(/\\/g, "\\\\").replace(/\n/g, "\\n").replace(/"/g, '\\"');

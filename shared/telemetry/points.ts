@@ -1,16 +1,16 @@
 /**
- * Data points for Analytics Engine about denials and claims. Their number is limited, so each has a weight:
- * the weights add up to the number of events, by event and rule.
+ * Analytics Engine data points for denials and claims. Data points are rate-limited, so each has a weight.
+ * For each event type and rule, the weights add up to the number of events.
  */
 import { Budget } from "../budget.ts";
-import type { How } from "../isolate/how.ts";
+import type { DecisionSource } from "../isolate/decision-source.ts";
 
 import type { KeyHash } from "../protocol/policy.ts";
 import type { EpochMs } from "../time.ts";
 
 /**
- * Data points that one isolate or object may write at once, and per second. Analytics Engine is billed by the
- * point.
+ * The burst size and the per-second rate of data points for one isolate or Durable Object. Analytics Engine
+ * is billed by the data point.
  */
 export const POINTS_PER_SECOND = 10;
 
@@ -18,9 +18,8 @@ export interface PointEvent {
   readonly event: "denial" | "claim";
   /** The rule's name. */
   readonly rule: string;
-  /** The data centre. */
   readonly pop: string;
-  readonly how: How;
+  readonly how: DecisionSource;
   /** The cost of the denied request; for a claim, the cost that its owner has counted. */
   readonly cost: number;
   /** Called only if the point is written. */
@@ -29,7 +28,7 @@ export interface PointEvent {
 
 /** The argument of `writeDataPoint`. */
 export interface DataPoint {
-  /** Event, rule, data centre, kind of decision, key hash. */
+  /** Event, rule, POP, decision source, key hash. */
   readonly blobs: [string, string, string, string, string];
   /** Cost, and the number of events that the point represents. */
   readonly doubles: [number, number];
@@ -37,24 +36,24 @@ export interface DataPoint {
   readonly indexes: [string];
 }
 
-/** Limits the data points of one isolate or object. */
-export class Points {
+/** Rate-limits the data points of one isolate or Durable Object. */
+export class DataPointSampler {
   readonly #budget = new Budget(POINTS_PER_SECOND, POINTS_PER_SECOND);
   /** Events since the last written point, by event and rule. */
-  readonly #waiting = new Map<string, number>();
+  readonly #skipped = new Map<string, number>();
 
   /**
-   * The data point for an event, or `undefined` above the limit. Skipped events add to the weight of the next
-   * point.
+   * Returns the data point for an event, or `undefined` above the rate limit. Skipped events add to the
+   * weight of the next data point.
    */
-  of({ event, rule, pop, how, cost, key }: PointEvent, now: EpochMs): DataPoint | undefined {
+  sample({ event, rule, pop, how, cost, key }: PointEvent, now: EpochMs): DataPoint | undefined {
     const kind = `${event} ${rule}`;
-    const weight = (this.#waiting.get(kind) ?? 0) + 1;
+    const weight = (this.#skipped.get(kind) ?? 0) + 1;
     if (!this.#budget.take(now)) {
-      this.#waiting.set(kind, weight);
+      this.#skipped.set(kind, weight);
       return undefined;
     }
-    this.#waiting.delete(kind);
+    this.#skipped.delete(kind);
     return {
       blobs: [event, rule, pop, how, key()],
       doubles: [cost, weight],

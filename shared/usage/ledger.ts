@@ -1,52 +1,60 @@
-/** Counts parts at a collector, each once and in the order of its source. Two collectors with the same parts have the same counts. */
-import type { Through, UsagePart } from "./parts.ts";
+/**
+ * Counts usage parts at a collector, each exactly once and in its source's order. Two collectors with the
+ * same parts have the same counts.
+ */
+import type { AckedSeqs, UsagePart } from "./parts.ts";
 
-export type Sources = Readonly<Record<string, readonly [seq: number, hour: number]>>;
+export type SourcePositions = Readonly<Record<string, readonly [seq: number, hour: number]>>;
 
-export interface UsedInHour {
+export interface HourlyUsage {
   readonly key: string;
   label: string | undefined;
-  /** Hours since 1970. */
+  /** Hours since the Unix epoch. */
   readonly hour: number;
   admitted: number;
   denied: number;
 }
 
-/** Hours after which a source is forgotten. Older usage is refused, as it might count twice. */
+/**
+ * The number of hours after which a source is dropped. Older usage is refused, because it might be counted
+ * twice.
+ */
 export const SOURCE_HOURS = 48;
 
 export class Ledger {
-  /** The last part of each source, and its hour. */
+  /** The sequence number and the hour of each source's last part. */
   readonly #sources: Map<string, readonly [seq: number, hour: number]>;
   /** Counts that are not in the final table yet, by hour and key. */
-  #used = new Map<string, UsedInHour>();
+  #pending = new Map<string, HourlyUsage>();
 
-  constructor(sources: Sources = {}) {
+  constructor(sources: SourcePositions = {}) {
     this.#sources = new Map(Object.entries(sources));
   }
 
-  /** The sources as they are stored. */
-  get sources(): Sources {
+  /** The sources in their stored format. */
+  get sources(): SourcePositions {
     return Object.fromEntries(this.#sources);
   }
 
-  get through(): Through {
+  get ackedSeqs(): AckedSeqs {
     return Object.fromEntries(Array.from(this.#sources, ([source, [seq]]) => [source, seq]));
   }
 
-  throughOf(source: string): number {
+  getAckedSeq(source: string): number {
     return this.#sources.get(source)?.[0] ?? 0;
   }
 
   /**
-   * Returns the new parts, which are to be counted. A part without its predecessor is left out, as the other collector may have both.
-   * @param now the current hour
+   * Accepts and returns the new parts, which the caller must then count. A part whose predecessor is missing
+   * is skipped, because the other collector may have both.
    */
-  news(parts: readonly UsagePart[], now: number): readonly UsagePart[] {
-    for (const [source, [, hour]] of this.#sources) if (isOver(hour, now)) this.#sources.delete(source);
+  acceptNewParts(parts: readonly UsagePart[], currentHour: number): readonly UsagePart[] {
+    for (const [source, [, hour]] of this.#sources)
+      if (isHourExpired(hour, currentHour)) this.#sources.delete(source);
     const inOrder = [...parts].sort((a, b) => a.seq - b.seq);
     return inOrder.filter((part) => {
-      if (part.seq !== this.throughOf(part.source) + 1 || isOver(part.hour, now)) return false;
+      if (part.seq !== this.getAckedSeq(part.source) + 1 || isHourExpired(part.hour, currentHour))
+        return false;
       this.#sources.set(part.source, [part.seq, part.hour]);
       return true;
     });
@@ -58,14 +66,14 @@ export class Ledger {
 
   /** True if a client has counts of that hour that are not in the final table yet. */
   has(hour: number, key: string): boolean {
-    return this.#used.has(`${hour} ${key}`);
+    return this.#pending.has(`${hour} ${key}`);
   }
 
   #add(hour: number, key: string, admitted: number, denied: number, label: string | undefined): void {
     const name = `${hour} ${key}`;
-    const known = this.#used.get(name);
+    const known = this.#pending.get(name);
     if (known === undefined) {
-      this.#used.set(name, { key, label, hour, admitted, denied });
+      this.#pending.set(name, { key, label, hour, admitted, denied });
       return;
     }
     known.admitted += admitted;
@@ -74,18 +82,19 @@ export class Ledger {
   }
 
   /** Counts that are not in the final table yet. */
-  get used(): Iterable<Readonly<UsedInHour>> {
-    return this.#used.values();
+  get pending(): Iterable<Readonly<HourlyUsage>> {
+    return this.#pending.values();
   }
 
   get size(): number {
-    return this.#used.size;
+    return this.#pending.size;
   }
 
-  writtenDown(): void {
-    this.#used = new Map();
+  clearPending(): void {
+    this.#pending = new Map();
   }
 }
 
-/** True if usage of that hour is refused by now. */
-export const isOver = (hour: number, now: number): boolean => hour + SOURCE_HOURS <= now;
+/** Returns true if usage from that hour is too old to accept. */
+export const isHourExpired = (hour: number, currentHour: number): boolean =>
+  hour + SOURCE_HOURS <= currentHour;

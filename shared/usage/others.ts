@@ -1,17 +1,23 @@
-/** Sums up clients beyond a bound, as clients can make up any number of keys. The total stays exact. */
-import type { UsedRow } from "./parts.ts";
+/**
+ * Aggregates the clients beyond a cap into one row, because clients can invent any number of keys. The total
+ * stays exact.
+ */
+import type { UsagePartRow } from "./parts.ts";
 
-/** The name of the sum. No hash looks like this. */
+/** The key of the aggregate row. It cannot collide with a hash. */
 export const OTHERS = "others";
 
-/** Returns the rows of named clients, and one row for all others. */
-export function folded(rows: readonly UsedRow[], isNamed: (key: string) => boolean): readonly UsedRow[] {
-  const named: UsedRow[] = [];
+/** Returns the rows of the clients that keep their own row, and one row for all others. */
+export function foldIntoOthers(
+  rows: readonly UsagePartRow[],
+  keepsOwnRow: (key: string) => boolean,
+): readonly UsagePartRow[] {
+  const result: UsagePartRow[] = [];
   let [admitted, denied] = [0, 0];
   for (const row of rows) {
-    if (row[0] !== OTHERS && isNamed(row[0])) named.push(row);
+    if (row[0] !== OTHERS && keepsOwnRow(row[0])) result.push(row);
     else [admitted, denied] = [admitted + row[1], denied + row[2]];
   }
-  if (admitted + denied > 0) named.push([OTHERS, admitted, denied]);
-  return named;
+  if (admitted + denied > 0) result.push([OTHERS, admitted, denied]);
+  return result;
 }

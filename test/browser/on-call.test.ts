@@ -277,7 +277,7 @@ describeInBrowser("what clients used", AT_ONCE, () => {
   it("stands on the page for rules that keep it, also on a phone", async (test) => {
     const here = await startFor(test, {
       rules: [{ name: "api", match: { path: "/**" }, limit: 5, window: "1h", threshold: 1, usage: true }],
-      limits: { USAGE_PAUSE: 1_000 },
+      limits: { USAGE_INTERVAL: 1_000 },
     });
     const statuses = await Promise.all(
       [1, 2, 3, 4].map(() => ask(here, EVERYWHERE.slice(0, 2), "/", SCRAPER)),

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
-import type { Sent } from "../../worker/page/cluster-info.ts";
+import type { SendTrafficResult } from "../../worker/page/cluster-info.ts";
 import { describeInBrowser, openPage, serveHtml, useBrowser } from "./browser.ts";
 
 let cluster: Cluster;
@@ -16,10 +16,11 @@ afterAll(async () => {
 });
 
 /** How the owner's answers come to a client of LHR: `degraded` is what a cut link leaves of them. */
-async function decisionsAtLondon(ip: string): Promise<Sent["decisions"]> {
+async function decisionsAtLondon(ip: string): Promise<SendTrafficResult["decisions"]> {
   const body = JSON.stringify({ pop: "LHR", ip, path: "/slide", method: "GET", count: 6 });
-  return ((await (await fetch(`${cluster.url}/api/send`, { method: "POST", body })).json()) as Sent)
-    .decisions;
+  return (
+    (await (await fetch(`${cluster.url}/api/send`, { method: "POST", body })).json()) as SendTrafficResult
+  ).decisions;
 }
 
 describeInBrowser("a page of another local port", () => {

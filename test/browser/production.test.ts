@@ -8,7 +8,7 @@ import { PAGE_TOKEN, type PageServer, servePage } from "../../loadtest/bench/pag
 import { buildOnce } from "../../loadtest/cluster/kept-build.ts";
 import { buildPage } from "../../package/page.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import type { LiveMessage, LiveNews } from "../../shared/telemetry/live.ts";
+import type { LiveAnnouncement, LiveMessage } from "../../shared/telemetry/live.ts";
 import { PAGE_HEADERS } from "../../worker/api/page-headers.ts";
 import {
   closePages,
@@ -58,7 +58,7 @@ async function ownServer(claims: number, everyMs = EVERY_MS): Promise<PageServer
 }
 
 /** What a hub tells of a client that was claimed. */
-const claimOf = (key: string, index = 0): LiveNews => ({
+const claimOf = (key: string, index = 0): LiveAnnouncement => ({
   rule: "made-up",
   key,
   hash: `${index}`.repeat(32),

@@ -21,7 +21,7 @@ const cluster = await ownCluster({
   ],
   ...{ pops, distance: 0.1 },
   // Everybody instead of one in a hundred clients: the rest is as it is in production, only sooner.
-  limits: { SAMPLED_SHARE: 1, OBSERVE_PAUSE: 200, OBSERVED_LIFE: 2_000, AUDIT_WAIT: 4_000 },
+  limits: { AUDIT_SAMPLE_RATE: 1, OBSERVE_INTERVAL: 200, OBSERVED_TTL: 2_000, AUDIT_WAIT: 4_000 },
 });
 
 const windowAt = (time: number): number => Math.floor(time / WINDOW_MS);

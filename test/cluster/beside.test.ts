@@ -83,7 +83,11 @@ const urls = await startWorkers(
       ...apart("RegionHub"),
     }),
   },
-  { plugins: [limiting({ USAGE_PAUSE: 1_000 }, new Set())], onOutput: (line) => lines.push(line) },
+  // Earlier releases call the interval USAGE_PAUSE.
+  {
+    plugins: [limiting({ USAGE_INTERVAL: 1_000, USAGE_PAUSE: 1_000 }, new Set())],
+    onOutput: (line) => lines.push(line),
+  },
 );
 
 describe("a request", () => {

@@ -63,7 +63,7 @@ const RULES = [
 ];
 
 /** A POP believes in a block for so long that whoever is free sooner was told of it. */
-const LIMITS = { BLOCK_TRUST: 120_000 };
+const LIMITS = { BLOCK_TTL: 120_000 };
 let shared: Promise<Cluster> | undefined;
 
 /**

@@ -1,8 +1,8 @@
 /** What the scenarios do not show of owners and hubs out of reach: many requests at once, clients that hang up, and the API. */
 import { setTimeout as pause } from "node:timers/promises";
 import { afterEach, describe, expect, it } from "vitest";
-import { COMMAND_MAX } from "../../shared/protocol/commands.ts";
-import { bound } from "../../shared/rules/bound.ts";
+import { COMMAND_TIMEOUT } from "../../shared/protocol/commands.ts";
+import { getWindowBound } from "../../shared/rules/bound.ts";
 import { cases } from "../length.ts";
 import { callApi, keyPath } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
@@ -53,7 +53,7 @@ it("hubs that are cut off cost accuracy, never the bound", async () => {
   let admitted = 0;
   for (let sent = 0; sent < 100; sent += 1)
     if ((await send(cluster, POPS[sent % 4] ?? "", "/quiet", ip)).status === 200) admitted += 1;
-  expect(admitted).toBeLessThanOrEqual(bound({ limit: 50, threshold: 10, sources: 4 }));
+  expect(admitted).toBeLessThanOrEqual(getWindowBound({ limit: 50, threshold: 10, sources: 4 }));
   expect(admitted).toBeGreaterThanOrEqual(50);
 });
 
@@ -93,7 +93,7 @@ describe("the API of a POP that is cut off from owners and hub", () => {
       const startedAt = performance.now();
       const answer = await callApi(cluster, method, path, body, { pop: "LHR" });
       // A slow machine may take a little longer.
-      expect(performance.now() - startedAt).toBeLessThan(COMMAND_MAX + 3_000);
+      expect(performance.now() - startedAt).toBeLessThan(COMMAND_TIMEOUT + 3_000);
       return answer;
     };
     const block = () => call("PUT", keyPath("blocks", "closed", ip), { seconds: 600 });

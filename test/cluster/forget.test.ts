@@ -20,7 +20,7 @@ const urls = await startWorkers(
     edge: { code, variables, objects: { KeyOwner: "admin", RegionHub: "admin" } },
   },
   // Long enough for usage from before and after the erasure to fall into one reporting interval.
-  { plugins: [limiting({ USAGE_PAUSE: 2_500 }, new Set())] },
+  { plugins: [limiting({ USAGE_INTERVAL: 2_500 }, new Set())] },
 );
 
 async function call(path: string, body: object): Promise<Record<string, unknown>> {

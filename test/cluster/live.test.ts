@@ -1,7 +1,7 @@
 /** The live stream over HTTP, as a page reads it: a client that somebody looks at, an attack, and hubs out of reach. */
 import { describe, expect, it } from "vitest";
-import { Everywhere } from "../../shared/telemetry/everywhere.ts";
-import { type ChangedTogether, TOGETHER_MAX } from "../../shared/telemetry/live.ts";
+import { GlobalView } from "../../shared/telemetry/global-view.ts";
+import { BULK_CHANGE_MAX, type BulkChangeResult } from "../../shared/telemetry/live.ts";
 import { callApi } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { ownCluster, POPS } from "./clusters.ts";
@@ -80,14 +80,14 @@ const BOTS = 120;
 /** A page: what it is told, put together. */
 async function openPage() {
   const stream = await follow(cluster);
-  const everywhere = new Everywhere();
+  const everywhere = new GlobalView();
   let read = 0;
-  const told = (): Everywhere => {
-    for (const message of stream.messages.slice(read)) everywhere.take(message);
+  const told = (): GlobalView => {
+    for (const message of stream.messages.slice(read)) everywhere.onMessage(message);
     read = stream.messages.length;
     return everywhere;
   };
-  return { stop: stream.stop, told, totals: () => told().totals(Date.now()) };
+  return { stop: stream.stop, told, totals: () => told().getTotals(Date.now()) };
 }
 
 /** Each is admitted once, and denied at two POPs in different regions. */
@@ -126,12 +126,12 @@ describe("an attack", () => {
     const { rule = "", common = {} } = groups[0] ?? {};
     const apart = new Set(alone.map(({ hash }) => hash));
     const together = async (order: object): Promise<number> => {
-      const keys = page.told().membersOf(rule, common, apart, Date.now());
+      const keys = page.told().listGroupHashes(rule, common, apart, Date.now());
       let all = 0;
-      for (let from = 0; from < keys.length; from += TOGETHER_MAX) {
-        const part = { ...order, keys: keys.slice(from, from + TOGETHER_MAX) };
+      for (let from = 0; from < keys.length; from += BULK_CHANGE_MAX) {
+        const part = { ...order, keys: keys.slice(from, from + BULK_CHANGE_MAX) };
         const { status, body } = await callApi(cluster, "POST", "/v1/together", part);
-        const { failed, reached } = body as ChangedTogether;
+        const { failed, reached } = body as BulkChangeResult;
         expect([status, failed]).toEqual([200, 0]);
         all += reached;
       }
@@ -139,13 +139,13 @@ describe("an attack", () => {
     };
     expect(await together({ what: "block", seconds: 7_200, who: "Anna", rule, common })).toBe(BOTS);
     const blocked = await until("what Anna did", async () => {
-      const [change] = page.told().inForce(Date.now());
+      const [change] = page.told().listActiveChanges(Date.now());
       return change?.clients === BOTS && change;
     });
     expect(blocked).toMatchObject({ what: "block", who: "Anna", rule, common, end: { call: "together" } });
     expect(await together(blocked.end.body)).toBe(BOTS);
     await until("nobody of them", async () => page.totals().groups.length === 0);
-    expect(page.told().inForce(Date.now())).toEqual([]);
+    expect(page.told().listActiveChanges(Date.now())).toEqual([]);
     expect((await send(cluster, "LHR", "/search", "198.18.0.1")).status).toBe(200);
     await page.stop();
   });

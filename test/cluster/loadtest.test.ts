@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import type { LimiterReport } from "../../loadtest/k6/report.ts";
-import { bound } from "../../shared/rules/bound.ts";
+import { getWindowBound } from "../../shared/rules/bound.ts";
 import { isFull } from "../length.ts";
 
 const MAIN = fileURLToPath(new URL("../../loadtest/k6/main.ts", import.meta.url));
@@ -26,7 +26,7 @@ test("the slide passes all its checks, and says that it was not k6", async () =>
   expect({ code, stdout }).toMatchObject({ code: 0, stdout: expect.stringContaining("✓ then TYO denies") });
   expect(stdout).not.toContain("✗");
   // The scripts cannot import the bound from the core, for k6 to read it.
-  expect(stdout).toContain(`count<=${bound({ limit: 10, threshold: 4, sources: 4 })} `);
+  expect(stdout).toContain(`count<=${getWindowBound({ limit: 10, threshold: 4, sources: 4 })} `);
   expect(stdout).toMatch(/^requests +10 admitted, 4 denied$/m);
   expect(stdout).toMatch(/^claims +1 client with an owner$/m);
   expect(stderr).toMatch(

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Cluster, startCluster } from "../../loadtest/cluster/cluster.ts";
 import { LATEST_RELEASE, NO_HISTORY, RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
-import { bound } from "../../shared/rules/bound.ts";
+import { getWindowBound } from "../../shared/rules/bound.ts";
 import { isFull } from "../length.ts";
 import { callApi, heardEverywhere, keyPath, metricsOf } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
@@ -70,7 +70,7 @@ function workTogether(): void {
     ["/leased", 2],
   ])("%s: what POPs admit by themselves keeps the bound", AT_ONCE, async (path, grace) => {
     const admitted = await round(path, newAddress(), 2 * LIMIT);
-    expect(admitted).toBeLessThanOrEqual(bound({ limit: LIMIT, threshold: 4, grace, sources: 4 }));
+    expect(admitted).toBeLessThanOrEqual(getWindowBound({ limit: LIMIT, threshold: 4, grace, sources: 4 }));
     expect(admitted).toBeGreaterThanOrEqual(LIMIT - grace);
   });
 
@@ -124,7 +124,7 @@ async function command(pop: string): Promise<void> {
   const ask = (method: string, path: string, body?: object) => callApi(cluster, method, path, body, { pop });
   const done = (account: object) => ({ status: 200, body: { accounts: [account] } });
   const block = keyPath("blocks", "exact", ip);
-  // A request that was granted within RECALL_MAX still counts after `unblock`, so these come first.
+  // A request that was granted within REVOKE_TIMEOUT still counts after `unblock`, so these come first.
   expect([await round("/exact", ip, 4), await round("/exact", reset, 4)]).toEqual([4, 4]);
   const decision = { admitted: true, remaining: LIMIT - 4 };
   const peek = await ask("POST", "/v1/peek", { rule: "exact", key: ip });

@@ -9,7 +9,7 @@ import { schedule } from "../../loadtest/replay/schedule.ts";
 import { sendAll } from "../../loadtest/replay/sender.ts";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
 import { findRules } from "../../package/replay/rules.ts";
-import { run } from "../../package/replay/run.ts";
+import { runReplay } from "../../package/replay/run.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { isFull } from "../length.ts";
 
@@ -107,7 +107,7 @@ it.runIf(isFull)(
       logs: [file("sent.json", logged.join(""))],
       ...{ fields: {}, from: undefined, length: undefined, quotas: [], rule: undefined },
     };
-    const { tallies } = await run(findRules(rules, undefined), wish);
+    const { tallies } = await runReplay(findRules(rules, undefined), wish);
     // Once this machine has stood still for that long, all that comes after depends on it.
     const stoodStill = sent.findIndex(({ tookMs, lateMs }) => Math.max(tookMs, lateMs) > NEAR_MS);
     const compared = stoodStill < 0 ? sent.length : stoodStill;

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
 import { findRules } from "../../package/replay/rules.ts";
-import { run } from "../../package/replay/run.ts";
+import { runReplay } from "../../package/replay/run.ts";
 import { send } from "./client.ts";
 import { ownCluster } from "./clusters.ts";
 
@@ -39,7 +39,7 @@ it.each([
   writeFileSync(log, lines.join(""));
   writeFileSync(config, JSON.stringify({ vars: { ...vars, RULES: rules } }));
   const wish = { logs: [log], fields: {}, from: undefined, length: undefined, quotas: [], rule: undefined };
-  const { tallies, seen } = await run(findRules(config, undefined), wish);
+  const { tallies, seen } = await runReplay(findRules(config, undefined), wish);
   expect(turns.map((at) => tallies[0]?.denied.has(at))).toEqual(live);
   expect([seen.clients.size, live.filter(Boolean).length]).toEqual([clients, denied]);
 });

@@ -12,7 +12,7 @@ import type { Report } from "../../loadtest/replay/report.ts";
 import { loadRules } from "../../loadtest/replay/rules.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
-import { secretWords } from "../../worker/secret.ts";
+import { deriveSecret } from "../../worker/secret.ts";
 
 const MAIN = fileURLToPath(new URL("../../loadtest/replay/main.ts", import.meta.url));
 const BASE = Date.parse("2026-01-12T07:27:00Z");
@@ -122,7 +122,7 @@ describe("a replay", { concurrent: false }, () => {
       expect(found.decisions.map(({ decision }) => decision)).not.toContain("credit");
       const { now, owners } = await cluster.state();
       const { tables } = loadRules({ rules, env: undefined, speed: 1 });
-      const secret = await secretWords("keys", undefined);
+      const secret = await deriveSecret("keys", undefined);
       const chargesOf = chargesUnder({ rules: parseRules(tables).rules, secret });
       const expected = clients.flatMap((client) => {
         const at = epochMs(now);

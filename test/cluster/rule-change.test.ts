@@ -37,7 +37,7 @@ const start = (more: ClusterOptions = {}) =>
   startCluster({
     ...{ rules: RULES, storage, onOutput: (line) => lines.push(line), ...more },
     // No block ends by itself in a test, and no machine is too slow for a hub's first frame.
-    limits: { BLOCK_TRUST: 120_000, FIRST_FRAME_MAX: 9_000 },
+    limits: { BLOCK_TTL: 120_000, FIRST_FRAME_MAX: 9_000 },
   });
 let cluster = await start();
 afterAll(async () => {

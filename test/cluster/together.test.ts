@@ -1,7 +1,7 @@
 /** Many requests at once, at four POPs: owners admit the limit exactly, and POPs by themselves no more than the published bound. */
 import { expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
-import { bound } from "../../shared/rules/bound.ts";
+import { getWindowBound } from "../../shared/rules/bound.ts";
 import { cases } from "../length.ts";
 import { newAddress, send, until } from "./client.ts";
 import { BOUNDED, POPS, sharedCluster } from "./clusters.ts";
@@ -32,7 +32,9 @@ it(`admits no less than the limit and no more than the bound in ${runs} random r
     const size = BOUNDED[rule] ?? { limit: 0, threshold: 0 };
     const [requests, together, sources] = [whole(1, 3 * size.limit), whole(1, 8), whole(1, 4)];
     const admitted = await flood(`/bounded-${rule}`, newAddress(), requests, together, sources);
-    const [least, most] = [size.limit, bound({ ...size, sources })].map((one) => Math.min(requests, one));
+    const [least, most] = [size.limit, getWindowBound({ ...size, sources })].map((one) =>
+      Math.min(requests, one),
+    );
     if (admitted < (least ?? 0) || admitted > (most ?? 0))
       wrong.push({ ...size, requests, together, sources, admitted });
   };

@@ -30,7 +30,7 @@ const RULES = [
 ];
 const lines: string[] = [];
 const cluster = await ownCluster({
-  ...{ rules: RULES, distance: 0.2, limits: { USAGE_PAUSE: 1_000 } },
+  ...{ rules: RULES, distance: 0.2, limits: { USAGE_INTERVAL: 1_000 } },
   onOutput: (line) => lines.push(line),
 });
 const headers = { Authorization: `Bearer ${LOCAL_TOKEN}` };

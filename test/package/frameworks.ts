@@ -6,7 +6,7 @@
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { fail, messageOf, options, runCli } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage, parseOptions, runCli } from "../../package/cli/cli.ts";
 import { quote } from "../../shared/quote.ts";
 import { changed, ROOT, run, serve } from "./tools.ts";
 
@@ -140,10 +140,10 @@ async function outcomeOf(folder: string, name: string, project: Project): Promis
     try {
       for (const line of [project.build ?? "true", ...project.checks]) await typed(before, line);
     } catch (own) {
-      console.log(`SKIPPED: ${name} (it fails without the limiter, too): ${messageOf(own)}`);
+      console.log(`SKIPPED: ${name} (it fails without the limiter, too): ${getErrorMessage(own)}`);
       return "skipped";
     }
-    console.error(`FAILED: ${name}: ${messageOf(error)}`);
+    console.error(`FAILED: ${name}: ${getErrorMessage(error)}`);
     return "failed";
   }
 }
@@ -188,7 +188,7 @@ Limits new projects of several frameworks, or only those that are named. It need
 
 await runCli(async () => {
   const names = Object.keys(PROJECTS);
-  const { positionals } = options({}, HELP, names.length);
+  const { positionals } = parseOptions({}, HELP, names.length);
   const unknown = positionals.find((name) => !names.includes(name));
   if (unknown !== undefined) fail(`there is no project ${quote(unknown)}; there are ${names.join(", ")}`);
   const folder = mkdtempSync(join(tmpdir(), "onecount-frameworks-"));

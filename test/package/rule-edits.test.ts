@@ -3,12 +3,12 @@
  * the rollback of that edit. Each field has its own rules, so that three starts of the Worker test all fields.
  */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { ALLOWED, type Field } from "../../shared/rules/rule-schema.ts";
+import { EXPECTED_VALUES, type Field } from "../../shared/rules/rule-schema.ts";
 import { EDITS, type Table } from "../unit/rules/edits.ts";
 import { ADMIN_TOKEN, command, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./rule-ids.ts";
 import { bin, configOf, type Dev, dev, projectOf } from "./tools.ts";
 
-const FIELDS = (Object.keys(ALLOWED) as Field[]).filter((field) => EDITS[field].resets !== true);
+const FIELDS = (Object.keys(EXPECTED_VALUES) as Field[]).filter((field) => EDITS[field].resets !== true);
 const [COUNTED, BANNED, OVERRIDDEN, REPEATING] = ["192.0.3.1", "192.0.3.2", "192.0.3.3", "192.0.3.4"];
 
 /** A full month would hide the end of a ban, so bans escalate under a second rule with a shorter window. */

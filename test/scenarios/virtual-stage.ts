@@ -6,12 +6,12 @@ import type { Request } from "../../loadtest/simulator/request.ts";
 import { Witness } from "../../loadtest/simulator/witness.ts";
 import { World, type WorldPlace } from "../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../loadtest/tools/random.ts";
-import { clientStates } from "../../shared/isolate/view.ts";
+import { listClientStates } from "../../shared/isolate/view.ts";
 import { Accounts } from "../../shared/owner/accounts.ts";
-import { cityOf } from "../../shared/places/cities.ts";
-import { regionOf } from "../../shared/places/region.ts";
+import { findCity } from "../../shared/places/cities.ts";
+import { getRegion } from "../../shared/places/region.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
-import { denialStatus, statusWithoutRules } from "../../shared/status.ts";
+import { getBadConfigStatus, getDenialStatus } from "../../shared/status.ts";
 import { RULE, type Scenario } from "./scenarios.ts";
 import { type OwnerSeen, POPS, type PopName, type Stage, type StageFault } from "./stage.ts";
 
@@ -60,8 +60,9 @@ export class VirtualStage implements Stage {
   }
 
   #answerOf({ decision }: Request): string {
-    if (decision !== undefined) return `${decision.admitted ? 200 : denialStatus(decision)} ${decision.how}`;
-    const status = statusWithoutRules(this.#scenario.unreadable?.failClosed === true);
+    if (decision !== undefined)
+      return `${decision.admitted ? 200 : getDenialStatus(decision)} ${decision.how}`;
+    const status = getBadConfigStatus(this.#scenario.unreadable?.failClosed === true);
     return status === undefined ? "200 unlimited" : `${status} none`;
   }
 
@@ -76,7 +77,7 @@ export class VirtualStage implements Stage {
 
   async knowsOfClaim(pop: PopName): Promise<boolean> {
     const { clients, clock } = this.#isolate(pop);
-    return Array.from(clientStates(clients, clock.now())).some(([, { claimed }]) => claimed);
+    return Array.from(listClientStates(clients, clock.now())).some(([, { claimed }]) => claimed);
   }
 
   async fault(fault: StageFault): Promise<void> {
@@ -170,10 +171,10 @@ function ruleOf({ rule }: Scenario): Rule {
 }
 
 function placeOf(code: string): WorldPlace {
-  const city = cityOf(code);
+  const city = findCity(code);
   if (city === undefined) throw new Error(`no city ${code}`);
   const { latitude, longitude, continent } = city;
-  return { code, latitude, longitude, region: regionOf(continent, longitude) };
+  return { code, latitude, longitude, region: getRegion(continent, longitude) };
 }
 
 /** Whether a promise is settled, at the next turn of the event loop. */

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { describe, expect, it } from "vitest";
 import { admittedOr, type Outcome, RateLimiterClient } from "../../package/client/index.ts";
-import { NOTHING } from "../../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../../shared/status.ts";
 import { serve } from "./server.ts";
 
 type Answer = (response: ServerResponse, request: IncomingMessage, body: string) => void;
@@ -119,7 +119,7 @@ describe("a failure is a value, and says why", () => {
   const rows: [what: string, answer: Answer, reason: string, message: RegExp][] = [
     ["an error of the server", problem(500, "broken"), "server", /^status 500: broken$/],
     ["an owner out of reach", problem(503, "out of reach"), "server", /^status 503: out of reach$/],
-    ["a wrong token", problem(404, NOTHING), "unauthorized", /token is wrong/],
+    ["a wrong token", problem(404, NOT_FOUND_MESSAGE), "unauthorized", /token is wrong/],
     ["a token refused", (response) => response.writeHead(401).end(), "unauthorized", /^status 401$/],
     ["an unknown rule", problem(404, "there is no such rule"), "bad-request", /no such rule/],
     ["a wrong request", problem(400, "cost: found 0"), "bad-request", /cost: found 0/],

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from "vitest";
-import { sleep, within } from "../../coordinator/timer.ts";
+import { sleep, withTimeout } from "../../coordinator/timer.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -15,7 +15,7 @@ it.each([
   "a wait of %d ms sets a timer of %d ms, which moves Cloudflare's clock past the deadline",
   async (ms, wholeMs) => {
     const timers = vi.spyOn(globalThis, "setTimeout");
-    await Promise.all([sleep(ms), within(new Promise(() => {}), ms)]);
+    await Promise.all([sleep(ms), withTimeout(new Promise(() => {}), ms)]);
     expect(timers.mock.calls.map(([, delay]) => delay)).toEqual([wholeMs, wholeMs]);
   },
 );

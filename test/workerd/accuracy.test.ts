@@ -2,22 +2,22 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { AUDIT_KEEP, AUDIT_REPORTS_MAX } from "../../coordinator/audit.ts";
+import { AUDIT_REPORTS_MAX, AUDIT_RETENTION } from "../../coordinator/audit.ts";
 import { AUDIT_WAIT } from "../../shared/accuracy/auditor.ts";
 import { KeySample } from "../../shared/accuracy/key-sample.ts";
-import { OBSERVE_PAUSE } from "../../shared/accuracy/observations.ts";
+import { OBSERVE_INTERVAL } from "../../shared/accuracy/observations.ts";
 import {
   type AccuracyReport,
-  auditorName,
   decodeReport,
   encodeReport,
+  getAuditorName,
 } from "../../shared/accuracy/report.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { durationMs } from "../../shared/time.ts";
-import { accuracyOf } from "../../worker/api/accuracy.ts";
-import { secretWords } from "../../worker/secret.ts";
+import { fetchAccuracy } from "../../worker/api/accuracy.ts";
+import { deriveSecret } from "../../worker/secret.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 
 const MINUTE = 60_000;
@@ -42,7 +42,7 @@ async function newAuditor() {
     threshold: 4,
     grid: { lengthMs: durationMs(MINUTE), offsetMs: durationMs(0) },
   };
-  const auditor = env.KEY_OWNER.getByName(auditorName(version));
+  const auditor = env.KEY_OWNER.getByName(getAuditorName(version));
   const report = (part: Partial<AccuracyReport>) =>
     auditor.observe(
       encodeReport({ source: "a", seq: 1, rule, stepMs: durationMs(1_000), windows: [], ...part }),
@@ -104,7 +104,7 @@ describe("the object that audits a rule", () => {
   );
 
   it("has no figures before the first report, and takes none that it cannot read", async () => {
-    const fresh = env.KEY_OWNER.getByName(auditorName("never-heard-of"));
+    const fresh = env.KEY_OWNER.getByName(getAuditorName("never-heard-of"));
     expect(await fresh.accuracy()).toBeNull();
     expect(await fresh.observe(new Uint8Array([1, 2, 3]))).toBe(false);
   });
@@ -122,10 +122,10 @@ describe("the object that audits a rule", () => {
   it("forgets a rule of which nobody reports any more, and leaves nothing behind", async () => {
     const { auditor, report } = await newAuditor();
     await report({ windows: [saw(1)] });
-    vi.setSystemTime(T0 + AUDIT_KEEP - 1);
+    vi.setSystemTime(T0 + AUDIT_RETENTION - 1);
     await runDurableObjectAlarm(auditor);
     expect(await auditor.accuracy()).not.toBeNull();
-    vi.setSystemTime(T0 + AUDIT_KEEP + 1);
+    vi.setSystemTime(T0 + AUDIT_RETENTION + 1);
     await runDurableObjectAlarm(auditor);
     const left = await runInDurableObject(auditor, (_, { storage }) => [...storage.kv.list()].length);
     expect([left, await auditor.accuracy()]).toEqual([0, null]);
@@ -134,12 +134,12 @@ describe("the object that audits a rule", () => {
 
 /** Addresses, those that are in the sample under a secret and a rule, and those that are not. */
 async function addressesOf(secret: string, rule: Rule) {
-  const sample = new KeySample(await secretWords("sample", secret));
-  const hasher = new KeyHasher(await secretWords("keys", secret), rule.version);
+  const sample = new KeySample(await deriveSecret("sample", secret));
+  const hasher = new KeyHasher(await deriveSecret("keys", secret), rule.version);
   const found = { sampled: [] as string[], others: [] as string[] };
   for (let n = 0; n < 5_000; n += 1) {
     const ip = `10.0.${n >> 8}.${n & 255}`;
-    hasher.tag(new ClientAddress().read(ip).under(rule.ipv6Prefix));
+    hasher.tag(new ClientAddress().read(ip).toKey(rule.ipv6Prefix));
     (sample.has(hasher.hi, hasher.lo) ? found.sampled : found.others).push(ip);
   }
   return found;
@@ -170,7 +170,7 @@ describe("an isolate", () => {
     return { worker: await freshWorker(vars), reports };
   }
 
-  it("reports what became of sampled keys, OBSERVE_PAUSE later, in the background, and of no others", async () => {
+  it("reports what became of sampled keys, OBSERVE_INTERVAL later, in the background, and of no others", async () => {
     const { sampled, others } = await addressesOf(secret, rule);
     const { worker, reports } = await reporting();
     const [ip] = sampled as [string];
@@ -180,7 +180,7 @@ describe("an isolate", () => {
       await worker.fetch("/", { ip: others[0] as string });
     }
     expect(seen).toEqual([200, 200, 200, 429, 429]);
-    await vi.advanceTimersByTimeAsync(OBSERVE_PAUSE - 1);
+    await vi.advanceTimersByTimeAsync(OBSERVE_INTERVAL - 1);
     expect(reports).toEqual([]);
     await vi.advanceTimersByTimeAsync(1);
     expect(reports).toMatchObject([
@@ -198,9 +198,9 @@ describe("an isolate", () => {
       return calls > 1;
     });
     await worker.fetch("/", { ip: sampled[1] as string });
-    await vi.advanceTimersByTimeAsync(OBSERVE_PAUSE);
+    await vi.advanceTimersByTimeAsync(OBSERVE_INTERVAL);
     await worker.fetch("/", { ip: sampled[2] as string });
-    await vi.advanceTimersByTimeAsync(2 * OBSERVE_PAUSE);
+    await vi.advanceTimersByTimeAsync(2 * OBSERVE_INTERVAL);
     expect(reports.map(({ seq, windows }) => [seq, windows.length])).toEqual([
       [1, 1],
       [1, 1],
@@ -224,7 +224,7 @@ describe("an isolate", () => {
     const post = { ip, method: "POST", headers: { "x-all": "1" } };
     const seen = [await worker.fetch("/", post), await worker.fetch("/", post)];
     expect(seen.map(({ status }) => status)).toEqual([200, 429]);
-    await vi.advanceTimersByTimeAsync(OBSERVE_PAUSE);
+    await vi.advanceTimersByTimeAsync(OBSERVE_INTERVAL);
     const rows = reports
       .filter(({ rule }) => rule.name === "test")
       .flatMap(({ windows }) => windows.flatMap((window) => window.rows.map(([, ...row]) => row)));
@@ -239,20 +239,20 @@ describe("accuracyOf", () => {
     await report({ windows: [saw(11)] });
     whenWindowIsJudged();
     const rules = [{ version }, { version: "ffffffffffffffff" }];
-    expect(await accuracyOf(env, rules)).toMatchObject([{ rule: "login", admitted: 11, over: 1 }]);
+    expect(await fetchAccuracy(env, rules)).toMatchObject([{ rule: "login", admitted: 11, over: 1 }]);
     const plan = await newAuditor();
     vi.setSystemTime(T0 + 4 * MINUTE);
     await plan.report({ windows: [saw(12, W0 + 5)] });
     vi.setSystemTime(T0 + 10 * MINUTE);
-    expect(await accuracyOf(env, [...rules, { version: plan.version }])).toMatchObject([
+    expect(await fetchAccuracy(env, [...rules, { version: plan.version }])).toMatchObject([
       { rule: "login", admitted: 23, over: 3, worst: 2 },
     ]);
     const gone = { getByName: () => ({ accuracy: () => Promise.reject(new Error("gone")) }) };
-    expect(await accuracyOf({ KEY_OWNER: gone } as never, rules)).toEqual([]);
+    expect(await fetchAccuracy({ KEY_OWNER: gone } as never, rules)).toEqual([]);
     const old = { getByName: () => ({}) };
-    expect(await accuracyOf({ KEY_OWNER: old } as never, rules)).toEqual([]);
+    expect(await fetchAccuracy({ KEY_OWNER: old } as never, rules)).toEqual([]);
     const hanging = { getByName: () => ({ accuracy: () => new Promise(() => undefined) }) };
-    const waited = accuracyOf({ KEY_OWNER: hanging } as never, rules);
+    const waited = fetchAccuracy({ KEY_OWNER: hanging } as never, rules);
     await vi.advanceTimersByTimeAsync(MINUTE);
     expect(await waited).toEqual([]);
   });

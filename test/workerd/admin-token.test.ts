@@ -1,7 +1,7 @@
 /** Who may use the HTTP API, and what everyone else sees of it: nothing. */
 
 import { describe, expect, it, vi } from "vitest";
-import { tokenOf } from "../../worker/api/admin-token.ts";
+import { verifyToken } from "../../worker/api/admin-token.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { wholeOf } from "./seen.ts";
 
@@ -141,7 +141,7 @@ describe("with the token", () => {
     const request = new Request("https://example.com", { headers: right });
     const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(TOKEN)));
     const name = Array.from(hash.slice(0, 4), (byte) => byte.toString(16).padStart(2, "0")).join("");
-    expect(await tokenOf(request, TOKEN)).toBe(name);
+    expect(await verifyToken(request, TOKEN)).toBe(name);
   });
 
   it("who counts by name hears of blocks as every other isolate does", async () => {
@@ -165,7 +165,7 @@ describe("the comparison", () => {
   ])("takes as long whatever is carried: %s", async (_what, token, headers) => {
     const compare = vi.spyOn(crypto.subtle, "timingSafeEqual");
     const hash = vi.spyOn(crypto.subtle, "digest");
-    await tokenOf(new Request("https://example.com", { headers }), token);
+    await verifyToken(new Request("https://example.com", { headers }), token);
     // Both are hashed and compared, so that neither a length nor where they differ shows.
     expect(hash.mock.calls.map(([algorithm]) => algorithm)).toEqual(["SHA-256", "SHA-256"]);
     expect(compare.mock.calls.map((buffers) => buffers.map(({ byteLength }) => byteLength))).toEqual([

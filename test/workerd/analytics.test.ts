@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { Journal } from "../../coordinator/journal.ts";
 import { epochMs, NEVER } from "../../shared/time.ts";
-import { popHere } from "../../worker/place.ts";
+import { getCurrentPop } from "../../worker/location.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { statusesOf } from "./seen.ts";
 
@@ -15,7 +15,7 @@ function dataset() {
 }
 
 /** Another test may have told this isolate where it is. */
-const here = (): string => popHere(new Request("https://site/"));
+const here = (): string => getCurrentPop(new Request("https://site/"));
 const hash = expect.stringMatching(/^[0-9a-f]{32}$/);
 
 describe("a point for each denial", () => {

@@ -2,14 +2,14 @@
 import { evictDurableObject, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { CALL_MAX, ending } from "../../coordinator/calls.ts";
+import { CALL_TIMEOUT, withCallTimeout } from "../../coordinator/calls.ts";
 import { KeyOwner } from "../../coordinator/key-owner.ts";
 import { RegionHub } from "../../coordinator/region-hub.ts";
 import { sleep } from "../../coordinator/timer.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import { encodeNews } from "../../shared/protocol/news.ts";
-import { CREDIT_SCHEMA } from "../../shared/protocol/schema.ts";
-import { ASK_CALL_MAX, Courier } from "../../worker/owners/courier.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
+import { LEASE_CALL_TIMEOUT, OwnerTransport } from "../../worker/owners/owner-transport.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { ask, askOf, newOwner } from "./owners.ts";
 
@@ -43,7 +43,7 @@ it("an owner that fails is asked once more, and then `on_failure` decides at onc
 
 it("an owner that never answers is given up, so that nothing holds the request's context that asked", async () => {
   const silent = { getByName: () => ({ ask: () => new Promise(() => {}) }) };
-  const asked = new Courier({ KEY_OWNER: silent } as never).send(
+  const asked = new OwnerTransport({ KEY_OWNER: silent } as never).send(
     "silent",
     {
       ask: askOf(),
@@ -51,7 +51,7 @@ it("an owner that never answers is given up, so that nothing holds the request's
     } as never,
     { waitUntil: () => {} },
   );
-  await vi.advanceTimersByTimeAsync(ASK_CALL_MAX);
+  await vi.advanceTimersByTimeAsync(LEASE_CALL_TIMEOUT);
   expect(await asked).toEqual({ kind: "failed" });
 });
 
@@ -64,9 +64,9 @@ it("a hub that never answers keeps no owner in memory once the time for a call i
   const gone = evictDurableObject(owner).then(() => {
     isGone = true;
   });
-  await runInDurableObject(owner, () => vi.advanceTimersByTime(CALL_MAX / 2));
+  await runInDurableObject(owner, () => vi.advanceTimersByTime(CALL_TIMEOUT / 2));
   expect(isGone).toBe(false);
-  await runInDurableObject(owner, () => vi.advanceTimersByTime(CALL_MAX / 2));
+  await runInDurableObject(owner, () => vi.advanceTimersByTime(CALL_TIMEOUT / 2));
   await gone;
 });
 
@@ -83,16 +83,13 @@ describe("an object of the release before", () => {
     ["an owner", () => Promise.reject(new Error("Handler does not export a fetch() function."))],
   ])("is called as it knows it, and left alone if it never answers: %s", async (_what, answer) => {
     const fetched = vi.spyOn(RegionHub.prototype, "fetch").mockImplementation(answer);
-    const older = ending(env.REGION_HUB.getByName("older"));
-    const frame = encodeNews([]);
-    expect([await older.announce(frame), await older.announce(frame)]).toEqual([
-      CREDIT_SCHEMA,
-      CREDIT_SCHEMA,
-    ]);
+    const older = withCallTimeout(env.REGION_HUB.getByName("older"));
+    const frame = encodeAnnouncements([]);
+    expect([await older.announce(frame), await older.announce(frame)]).toEqual([LEASE_SCHEMA, LEASE_SCHEMA]);
     expect(fetched).toHaveBeenCalledTimes(1);
     vi.spyOn(RegionHub.prototype, "announce").mockReturnValue(new Promise(() => {}) as never);
     const silent = expect(older.announce(frame)).rejects.toThrow("aborted");
-    await vi.advanceTimersByTimeAsync(CALL_MAX);
+    await vi.advanceTimersByTimeAsync(CALL_TIMEOUT);
     await silent;
   });
 });

@@ -4,18 +4,18 @@
  */
 import { env } from "cloudflare:workers";
 import { beforeEach, expect, it, vi } from "vitest";
-import { ROUTE_PAUSE } from "../../shared/isolate/route.ts";
+import { BATCH_WAIT_MAX } from "../../shared/isolate/lease-batcher.ts";
 import { WAIT_MAX } from "../../shared/isolate/sender.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { Tally } from "../../shared/telemetry/tally.ts";
 import { epochMs } from "../../shared/time.ts";
-import { USAGE_PAUSE } from "../../shared/usage/parts.ts";
-import { GUESS_PAUSE, GUESSES_PAUSED_MAX } from "../../worker/api/guesses.ts";
-import { Watch } from "../../worker/hub/connection.ts";
+import { USAGE_INTERVAL } from "../../shared/usage/parts.ts";
+import { DELAYED_GUESSES_MAX, GUESS_DELAY } from "../../worker/api/guesses.ts";
+import { HubConnection } from "../../worker/hub/connection.ts";
 import { Outbox } from "../../worker/hub/outbox.ts";
 import { messageLimiter } from "../../worker/middleware/messages.ts";
-import { Usage } from "../../worker/observe/usage.ts";
-import { Courier } from "../../worker/owners/courier.ts";
+import { UsageMeter } from "../../worker/observe/usage.ts";
+import { OwnerTransport } from "../../worker/owners/owner-transport.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf } from "./owners.ts";
 import { passing } from "./passing.ts";
@@ -41,25 +41,25 @@ beforeEach(() => {
 });
 
 async function connectToHub() {
-  const clients = { doubt: vi.fn(), records: vi.fn(() => []) };
+  const clients = { invalidateBlocks: vi.fn(), records: vi.fn(() => []) };
   const outbox = new Outbox(env, new Tally([]), undefined, { isolate: "isolate" } as never);
-  const hearing = { letIn: vi.fn(), heard: vi.fn(), changes: vi.fn() };
-  const watch = new Watch(clients as never, {} as never, env, outbox, hearing);
-  watch.keep("weur", now(), BACKGROUND);
-  await vi.waitUntil(() => watch.ageMs(now()) === 0, { interval: 1 });
+  const hearing = { onUnblock: vi.fn(), onAnnouncements: vi.fn(), onRuleChanges: vi.fn() };
+  const watch = new HubConnection(clients as never, {} as never, env, outbox, hearing);
+  watch.ensureConnected("weur", now(), BACKGROUND);
+  await vi.waitUntil(() => watch.getDisconnectedMs(now()) === 0, { interval: 1 });
   return { watch, clients };
 }
 
-it("an isolate whose hub connection was cancelled reports the gap, doubts its blocks and reconnects", async () => {
+it("an isolate whose hub connection was cancelled reports the gap, invalidates its blocks and reconnects", async () => {
   const { watch, clients } = await connectToHub();
   await cancelRequests();
   await vi.advanceTimersByTimeAsync(SILENCE_MS);
-  expect(watch.ageMs(now())).toBeGreaterThanOrEqual(SILENCE_MS);
+  expect(watch.getDisconnectedMs(now())).toBeGreaterThanOrEqual(SILENCE_MS);
   expect(watch.isDue(now())).toBe(true);
-  watch.keep("weur", now(), BACKGROUND);
-  expect(clients.doubt).toHaveBeenCalledOnce();
+  watch.ensureConnected("weur", now(), BACKGROUND);
+  expect(clients.invalidateBlocks).toHaveBeenCalledOnce();
   expect(watch.catchesUpBy).toBeGreaterThan(now());
-  await vi.waitUntil(() => watch.ageMs(now()) === 0, { interval: 1 });
+  await vi.waitUntil(() => watch.getDisconnectedMs(now()) === 0, { interval: 1 });
   expect(watch.isDue(now())).toBe(false);
   // The isolate returns its leases when the new connection ends without a successor.
   await vi.advanceTimersByTimeAsync(30_000);
@@ -70,29 +70,29 @@ it("a connection whose request keeps running is not replaced early", async () =>
   const { watch } = await connectToHub();
   for (let second = 0; second < 24; second += 1) {
     await vi.advanceTimersByTimeAsync(1_000);
-    expect([watch.ageMs(now()), watch.isDue(now())]).toEqual([0, false]);
+    expect([watch.getDisconnectedMs(now()), watch.isDue(now())]).toEqual([0, false]);
   }
   await vi.advanceTimersByTimeAsync(5_000);
 });
 
 it("the next request sends the usage that a cancelled request left behind", async () => {
   const [rule] = parseRules([{ name: "api", limit: 5, window: "1m", usage: true }]).rules as [Rule];
-  const usage = new Usage([rule], "isolate", new Uint32Array(8));
+  const usage = new UsageMeter([rule], "isolate", new Uint32Array(8));
   const hub = { usage: vi.fn(async () => "") };
   const objects = { REGION_HUB: { getByName: () => hub } };
   const outbox = new Outbox(objects as never, new Tally([rule]), usage, { isolate: "isolate" } as never);
   usage.add(0, { hi: 1, lo: 2, key: "0000000100000002" }, 7, now());
-  outbox.keep("weur", now(), BACKGROUND);
+  outbox.ensureFlushing("weur", now(), BACKGROUND);
   await cancelRequests();
   await vi.advanceTimersByTimeAsync(SILENCE_MS);
-  outbox.keep("weur", now(), BACKGROUND);
-  await vi.advanceTimersByTimeAsync(USAGE_PAUSE + 1_000);
+  outbox.ensureFlushing("weur", now(), BACKGROUND);
+  await vi.advanceTimersByTimeAsync(USAGE_INTERVAL + 1_000);
   expect(hub.usage).toHaveBeenCalledOnce();
 });
 
 it("a shared owner gets further lease requests after the request that called it was cancelled", async () => {
   const ask = vi.fn(() => new Promise(() => {}));
-  const courier = new Courier({ KEY_OWNER: { getByName: () => ({ ask }) } } as never);
+  const courier = new OwnerTransport({ KEY_OWNER: { getByName: () => ({ ask }) } } as never);
   const send = (): void => {
     const call = { ask: askOf(), sentAt: now(), giveUpAt: now() + 1_000 };
     courier.sendShared("shared", { call: call as never, deliver: () => {} }, BACKGROUND);
@@ -101,7 +101,7 @@ it("a shared owner gets further lease requests after the request that called it 
   await vi.advanceTimersByTimeAsync(1);
   await cancelRequests();
   send();
-  await vi.advanceTimersByTimeAsync(ROUTE_PAUSE);
+  await vi.advanceTimersByTimeAsync(BATCH_WAIT_MAX);
   expect(ask).toHaveBeenCalledTimes(2);
 });
 
@@ -110,19 +110,19 @@ it("guesses at the admin token are still delayed after many delayed ones were ca
   const guess = () => worker.fetch("/_onecount/v1/rules", { headers: { Authorization: "Bearer wrong" } });
   for (let sent = 0; sent < 30; sent += 1) await passing(guess());
   const timers = vi.spyOn(globalThis, "setTimeout");
-  const countDelays = (): number => timers.mock.calls.filter(([, ms]) => ms === GUESS_PAUSE).length;
+  const countDelays = (): number => timers.mock.calls.filter(([, ms]) => ms === GUESS_DELAY).length;
   void guess();
   await vi.waitUntil(() => countDelays() === 1, { interval: 1 });
-  await vi.advanceTimersByTimeAsync(GUESS_PAUSE);
+  await vi.advanceTimersByTimeAsync(GUESS_DELAY);
   timers.mockClear();
-  for (let sent = 0; sent < GUESSES_PAUSED_MAX; sent += 1) void guess();
-  await vi.waitUntil(() => countDelays() === GUESSES_PAUSED_MAX, { interval: 1 });
+  for (let sent = 0; sent < DELAYED_GUESSES_MAX; sent += 1) void guess();
+  await vi.waitUntil(() => countDelays() === DELAYED_GUESSES_MAX, { interval: 1 });
   // The cap holds while they wait.
   await guess();
   await cancelRequests();
-  await vi.advanceTimersByTimeAsync(GUESS_PAUSE);
+  await vi.advanceTimersByTimeAsync(GUESS_DELAY);
   void guess();
-  await vi.waitFor(() => expect(countDelays()).toBe(GUESSES_PAUSED_MAX + 1), { interval: 1 });
+  await vi.waitFor(() => expect(countDelays()).toBe(DELAYED_GUESSES_MAX + 1), { interval: 1 });
 });
 
 it("a cancelled message holds up later messages of its connection only until it expires", async () => {

@@ -4,7 +4,7 @@ import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import type { KeyOwner } from "../../coordinator/key-owner.ts";
 import { RegionHub } from "../../coordinator/region-hub.ts";
-import { BLOCK_TRUST } from "../../shared/isolate/blocks.ts";
+import { BLOCK_TTL } from "../../shared/isolate/blocks.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encode } from "../../shared/protocol/codec.ts";
 import {
@@ -70,7 +70,7 @@ describe("whoever lets a client in is told when that holds everywhere", () => {
       const announce = vi.spyOn(RegionHub.prototype, "announce").mockRejectedValue(new Error("out of reach"));
       const late = await done(owner, { kind });
       expect(announce).toHaveBeenCalled();
-      expect(late.everywhereBy).toBeGreaterThanOrEqual(before + BLOCK_TRUST);
+      expect(late.everywhereBy).toBeGreaterThanOrEqual(before + BLOCK_TTL);
     },
   );
 });

@@ -4,7 +4,7 @@ import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { AutoRouter, cors as ittyCors } from "itty-router";
 import { describe, expect, it } from "vitest";
-import { configure } from "../../worker/config.ts";
+import { buildConfig } from "../../worker/config.ts";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
@@ -114,7 +114,7 @@ it("an admitted answer exposes the quotas where the site lets a page read it, an
 it.each(["https://a.example/path", "example.com", "https://*.example.com", 7, [7]])(
   "CORS_ORIGINS = %j is a problem, and says what is allowed",
   async (CORS_ORIGINS) => {
-    const { problems } = (await configure({ ...env, RULES, CORS_ORIGINS } as never)) as never;
+    const { problems } = (await buildConfig({ ...env, RULES, CORS_ORIGINS } as never)) as never;
     expect(problems).toEqual([expect.stringMatching(/^CORS_ORIGINS: found .*; allowed is \*, none, or/)]);
   },
 );

@@ -5,7 +5,7 @@ import { Hono } from "hono";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
-import { configure, deployed } from "../../worker/config.ts";
+import { buildConfig, deployedConfig } from "../../worker/config.ts";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import type { Customer, Options } from "../../worker/middleware/options.ts";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
@@ -39,7 +39,7 @@ function faults(): () => readonly string[] {
 async function deployment(bindings: Record<string, unknown> = {}, options: Options = {}) {
   const variables = { KEY_SECRET: crypto.randomUUID(), RULES };
   const all = { ...env, ...variables } as unknown as Env;
-  vi.spyOn(deployed, "for").mockReturnValue(await configure(all));
+  vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(all));
   const ann: { limit: Customer["limit"] } = { limit: undefined };
   const customerOf = () => ({ key: "ann", ...ann });
   // The limiters of one isolate know each other by their bindings.

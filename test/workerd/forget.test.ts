@@ -2,10 +2,10 @@
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { expect, it } from "vitest";
-import { auditorName } from "../../shared/accuracy/report.ts";
+import { getAuditorName } from "../../shared/accuracy/report.ts";
 import type { Report } from "../../shared/telemetry/report.ts";
 import { after, durationMs, epochMs } from "../../shared/time.ts";
-import { hourAt, type UsageAnswer } from "../../shared/usage/parts.ts";
+import { toEpochHour, type UsageResultRow } from "../../shared/usage/parts.ts";
 import { RULE, reportOf } from "./reports.ts";
 
 const [ANN, BOB] = ["00112233445566778899aabbccddeeff", "ffeeddccbbaa99887766554433221100"];
@@ -44,7 +44,7 @@ it("a hub forgets denials, changes and stories of a client, and not those of oth
 it("both collectors forget what a client used, and do not learn it from each other or from what comes late", async () => {
   const [a, b] = ["a", "b"].map((which) => env.KEY_OWNER.getByName(`usage:${which}:forgetting`));
   if (a === undefined || b === undefined) throw new Error("no collectors");
-  const now = hourAt(epochMs(Date.now()));
+  const now = toEpochHour(epochMs(Date.now()));
   const part = (seq: number, hour: number) => ({
     ...{ source: "isolate", seq, hour },
     rows: [
@@ -56,7 +56,7 @@ it("both collectors forget what a client used, and do not learn it from each oth
   await a.used(JSON.stringify(parts));
   const query = { from: now - 31, to: now + 1, by: "month" } as const;
   const used = async (collector: typeof a): Promise<readonly string[]> => {
-    const answers = (await collector.usage(query)) as unknown as readonly UsageAnswer[];
+    const answers = (await collector.usage(query)) as unknown as readonly UsageResultRow[];
     return answers.map(([key, , admitted, , label]) => `${key} ${admitted} ${label}`);
   };
   expect(await a.forget(["ann"])).toBe(
@@ -76,5 +76,5 @@ it("both collectors forget what a client used, and do not learn it from each oth
 });
 
 it("an auditor has nothing to forget of a client that it never saw", async () => {
-  expect(await env.KEY_OWNER.getByName(auditorName(RULE)).forget([ANN.slice(0, 16)])).toBe(0);
+  expect(await env.KEY_OWNER.getByName(getAuditorName(RULE)).forget([ANN.slice(0, 16)])).toBe(0);
 });

@@ -3,8 +3,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { LiveMessage } from "../../shared/telemetry/live.ts";
-import { refusals } from "../../worker/page/refusals.ts";
-import { emptyState, fold } from "../../worker/page/state.ts";
+import { describeHubErrors } from "../../worker/page/refusals.ts";
+import { applyMessage, createState } from "../../worker/page/state.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { type Line, logged, statusesOf } from "./seen.ts";
 
@@ -69,7 +69,7 @@ describe("when the Free plan's day is used up", () => {
     const worker = await site();
     const stream = await worker.fetch("/_onecount/v1/live", { headers });
     const reader = (stream.body as ReadableStream).pipeThrough(new TextDecoderStream()).getReader();
-    const state = emptyState();
+    const state = createState();
     let text = "";
     while (Array.from(state.silent.values()).filter((error) => error !== undefined).length < REGIONS.length) {
       const { value, done } = await reader.read();
@@ -77,10 +77,10 @@ describe("when the Free plan's day is used up", () => {
       text += value;
       const events = text.split("\n\n");
       text = events.pop() ?? "";
-      for (const event of events) fold(state, JSON.parse(event.replace("data: ", "")) as LiveMessage);
+      for (const event of events) applyMessage(state, JSON.parse(event.replace("data: ", "")) as LiveMessage);
     }
     await reader.cancel();
-    const [sentence, ...others] = refusals(state);
+    const [sentence, ...others] = describeHubErrors(state);
     expect(sentence).toContain(WORDS);
     expect(sentence).toMatch(/ Until midnight UTC .* on_failure decides\.$/);
     expect(others).toEqual([]);

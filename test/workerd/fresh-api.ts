@@ -5,13 +5,13 @@ import { vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { RateLimiterClient } from "../../package/client/index.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
-import { configure, deployed } from "../../worker/config.ts";
+import { buildConfig, deployedConfig } from "../../worker/config.ts";
 import type { FreshWorker } from "./fresh-worker.ts";
 
 /** The service binding as a new isolate would have it, with bindings of the test's choice. */
 export async function freshBinding(overrides: object): Promise<RateLimiter> {
   const bindings = { ...env, ...overrides } as unknown as Env;
-  vi.spyOn(deployed, "for").mockReturnValue(await configure(bindings));
+  vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(bindings));
   return new RateLimiter(createExecutionContext(), bindings);
 }
 

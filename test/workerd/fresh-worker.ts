@@ -2,8 +2,8 @@
 import { createExecutionContext, waitOnExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import type { Env } from "../../coordinator/env.ts";
-import { configure } from "../../worker/config.ts";
-import { handle } from "../../worker/front.ts";
+import { buildConfig } from "../../worker/config.ts";
+import { handleRequest } from "../../worker/front.ts";
 
 export interface FreshWorker {
   /** Sends one request and waits for its answer; background work goes on. */
@@ -41,7 +41,7 @@ export async function freshWorker(overrides: Partial<Record<keyof Env, unknown>>
     KEY_SECRET: crypto.randomUUID(),
     ...overrides,
   } as unknown as Env;
-  const config = await configure(bindings);
+  const config = await buildConfig(bindings);
   const contexts: ExecutionContext[] = [];
   return {
     async fetch(path, { ip = "203.0.113.9", ...init } = {}) {
@@ -50,7 +50,7 @@ export async function freshWorker(overrides: Partial<Record<keyof Env, unknown>>
       const headers = new Headers(init.headers);
       if (ip !== null) headers.set("CF-Connecting-IP", ip);
       const request = new Request(`http://localhost${path}`, { ...init, headers } as RequestInit);
-      return handle(request, bindings, ctx, config);
+      return handleRequest(request, bindings, ctx, config);
     },
     async settle() {
       await Promise.all(contexts.splice(0).map((ctx) => waitOnExecutionContext(ctx)));

@@ -1,7 +1,7 @@
 /** Whoever guesses the admin token is slowed and stands in the log; whoever has it notices nothing. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { GUESS_PAUSE, GUESSES_APART, GUESSES_VERSION } from "../../worker/api/guesses.ts";
+import { GUESS_DELAY, GUESS_LOG_RESET_AFTER, GUESS_RULE_VERSION } from "../../worker/api/guesses.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
 import { wholeOf } from "./seen.ts";
 
@@ -17,8 +17,8 @@ beforeEach(() => {
   const { setTimeout } = globalThis;
   // Pauses are counted, and nobody waits for them.
   vi.spyOn(globalThis, "setTimeout").mockImplementation(((run: () => void, ms?: number) => {
-    if (ms === GUESS_PAUSE) pauses += 1;
-    return setTimeout(run, ms === GUESS_PAUSE ? 0 : ms);
+    if (ms === GUESS_DELAY) pauses += 1;
+    return setTimeout(run, ms === GUESS_DELAY ? 0 : ms);
   }) as typeof globalThis.setTimeout);
   for (const how of ["info", "warn", "error", "log"] as const)
     vi.spyOn(console, how).mockImplementation((line: string) => void lines.push(line));
@@ -53,7 +53,7 @@ describe.each([
 let aheadMs = 0;
 /** Stops the clock later than any test before has seen it: the isolate's log has room for all its lines again. */
 function withRoomInTheLog(): void {
-  aheadMs += 3 * GUESSES_APART;
+  aheadMs += 3 * GUESS_LOG_RESET_AFTER;
   vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + aheadMs });
 }
 
@@ -103,10 +103,10 @@ describe("a guesser", () => {
       lines.splice(0).flatMap((line) => (JSON.parse(line) as { guesses?: number }).guesses ?? []);
     await guess(worker, 12);
     expect(logged()).toEqual([1, 10]);
-    vi.setSystemTime(Date.now() + GUESSES_APART);
+    vi.setSystemTime(Date.now() + GUESS_LOG_RESET_AFTER);
     await guess(worker, 1);
     expect(logged()).toEqual([]);
-    vi.setSystemTime(Date.now() + GUESSES_APART + 1);
+    vi.setSystemTime(Date.now() + GUESS_LOG_RESET_AFTER + 1);
     await guess(worker, 12);
     expect(logged()).toEqual([1, 10]);
   });
@@ -122,7 +122,7 @@ describe("a guesser", () => {
       // A hub first says all that holds, in one message.
       if (/"news":\[\{/.test(told)) break;
     }
-    expect(told).not.toContain(GUESSES_VERSION);
+    expect(told).not.toContain(GUESS_RULE_VERSION);
   });
 
   it("is none in what hubs count either", async () => {

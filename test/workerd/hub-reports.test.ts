@@ -3,13 +3,18 @@
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
-import { OWNER_ASKS_HIGH } from "../../shared/owner/load.ts";
-import { encodeNews } from "../../shared/protocol/news.ts";
+import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
-import { encodeSightings } from "../../shared/spread/sightings.ts";
+import { encodeSpreadSamples } from "../../shared/spread/samples.ts";
 import type { LiveMessage } from "../../shared/telemetry/live.ts";
-import { decodeReceipt, type Report, readReceipt, TAKES_REPORTS } from "../../shared/telemetry/report.ts";
-import { REPORT_PAUSE_MAX } from "../../shared/telemetry/reporting.ts";
+import {
+  ACCEPTS_REPORTS_HEADER,
+  decodeReceipt,
+  parseReceipt,
+  type Report,
+} from "../../shared/telemetry/report.ts";
+import { REPORT_INTERVAL_MAX } from "../../shared/telemetry/reporter.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";
@@ -78,7 +83,7 @@ describe("reports", () => {
     const grid = { lengthMs: durationMs(30 * 86_400_000), offsetMs: durationMs(0) };
     const rule = { version: RULE, name: "api", algorithm: "fixed-window", limit: 12, grid } as const;
     const seen = { pop: "LHR", owner: "found", window: Math.floor(now / grid.lengthMs), seen: 3, needed: 3 };
-    await hub.sighted(encodeSightings([{ rule, key: HASH, ...seen }]), true);
+    await hub.sighted(encodeSpreadSamples([{ rule, key: HASH, ...seen }]), true);
     await vi.waitFor(async () => expect((await hub.metrics()).found).toEqual(new Map([["api", 1]])));
     await evictDurableObject(hub);
     expect((await hub.metrics()).found).toEqual(new Map([["api", 1]]));
@@ -88,11 +93,11 @@ describe("reports", () => {
     const hub = newHub();
     const { headers, socket: webSocket, next } = await connect(hub, "/watch?schema=3", (data) => data);
     // Hubs of the first release take none.
-    expect(headers.get(TAKES_REPORTS)).toBe("1");
+    expect(headers.get(ACCEPTS_REPORTS_HEADER)).toBe("1");
     webSocket.send(reportOf(1, 10));
     // Bytes are news.
     const receipt = await next((data) => typeof data === "string");
-    expect(readReceipt(String(receipt))).toEqual({ source: "isolate.1", seq: 1 });
+    expect(parseReceipt(String(receipt))).toEqual({ source: "isolate.1", seq: 1 });
     expect((await hub.metrics()).unlimited).toBe(10);
     const closed = new Promise((resolve) => webSocket.addEventListener("close", ({ code }) => resolve(code)));
     webSocket.send("hello");
@@ -112,14 +117,14 @@ describe("an isolate", () => {
     const rule = ruleOf({ match: { path: "/api" }, limit: 1_000, threshold: 1 });
     const worker = await freshWorker({ RULES: [rule] });
     await worker.fetch("/");
-    for (let sent = 0; sent <= OWNER_ASKS_HIGH; sent += 1) await worker.fetch("/api");
+    for (let sent = 0; sent <= HIGH_LOAD_PER_SECOND; sent += 1) await worker.fetch("/api");
     // Where a request from nowhere in particular is counted.
     const hub = env.REGION_HUB.getByName("enam");
-    await vi.advanceTimersByTimeAsync(REPORT_PAUSE_MAX);
+    await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
     await vi.waitUntil(async () => (await hub.metrics()).unlimited > 0);
     const { unlimited, busy, asks, rules, pops } = await hub.metrics();
     const sum = (numbers: readonly number[] = []) => numbers.reduce((all, one) => all + one, 0);
-    const decided = OWNER_ASKS_HIGH + 1;
+    const decided = HIGH_LOAD_PER_SECOND + 1;
     // One more Ask says that what the last one was granted is spent.
     expect([unlimited, busy, sum(asks), sum(rules[0]?.counts)]).toEqual([1, 1, decided + 1, decided]);
     // One client, of the many that there is room for.
@@ -127,7 +132,7 @@ describe("an isolate", () => {
       { pop: "local", isolates: 1, watchAgeMs: 0, entries: 1, capacity: expect.any(Number) },
     ]);
     expect(pops[0]?.capacity).toBeGreaterThan(1);
-    await vi.advanceTimersByTimeAsync(REPORT_PAUSE_MAX);
+    await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
     await passing(worker.settle());
   });
 
@@ -147,7 +152,7 @@ describe("an isolate", () => {
       await worker.fetch("/", { cf: { continent } });
       // The connection opens before time goes on.
       await new Promise((resolve) => setImmediate(resolve));
-      await vi.advanceTimersByTimeAsync(REPORT_PAUSE_MAX);
+      await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
       await passing(worker.settle());
     }
     const counted = await Promise.all(
@@ -173,7 +178,7 @@ describe("an isolate without a connection", () => {
     const worker = await freshWorker({ RULES: [ruleOf()], REGION_HUB });
     for (const continent of ["OC", "AF", "SA"] as const) {
       await worker.fetch("/", { cf: { continent } });
-      await vi.advanceTimersByTimeAsync(REPORT_PAUSE_MAX);
+      await vi.advanceTimersByTimeAsync(REPORT_INTERVAL_MAX);
     }
     await passing(worker.settle());
     expect([told.length > 1, new Set(told)]).toEqual([true, new Set(["oc"])]);
@@ -188,7 +193,7 @@ describe("a live page", () => {
     const news = { ...said, claimedMs };
     const time = expect.any(Number);
     await hub.report(reportOf(1, 10, { keys: [key] }));
-    await hub.announce(encodeNews([{ ...news, label: "ip=203.0.113.9" }]));
+    await hub.announce(encodeAnnouncements([{ ...news, label: "ip=203.0.113.9" }]));
     const page = await look(hub, "news=1");
     expect((await page.next("counts")).pops).toEqual([
       { pop: "LHR", isolates: 1, rules: { [RULE]: [0, 1, 2, 3, 4, 5, 6, 7] }, unlimited: 10 },
@@ -210,12 +215,14 @@ describe("a live page", () => {
     };
     const standing = await page.next("news");
     expect([standing.standing, standing.news]).toEqual([true, [told]]);
-    await hub.announce(encodeNews([{ ...news, version: 2, label: "ip=203.0.113.9", fullMs: claimedMs }]));
+    await hub.announce(
+      encodeAnnouncements([{ ...news, version: 2, label: "ip=203.0.113.9", fullMs: claimedMs }]),
+    );
     let news2 = await page.next("news");
     // What the first announcement set off may come once more.
     if (news2.news[0]?.version === 1) news2 = await page.next("news");
     expect([news2.standing, news2.news]).toEqual([false, [{ ...told, version: 2, blockedUntil: time }]]);
-    await hub.announce(encodeNews([{ ...news, version: 3, released: true }]));
+    await hub.announce(encodeAnnouncements([{ ...news, version: 3, released: true }]));
     const released = await page.next("news");
     expect(released.news).toMatchObject([{ version: 3, key: HASH, blockedUntil: null, released: true }]);
     await hub.report(reportOf(2, 20));

@@ -2,11 +2,11 @@
 
 import { env } from "cloudflare:workers";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { objectsOf } from "../../coordinator/objects.ts";
+import { resolveNamespaces } from "../../coordinator/objects.ts";
 import { UsageRelay } from "../../coordinator/usage-relay.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
-import { hourAt } from "../../shared/usage/parts.ts";
+import { toEpochHour } from "../../shared/usage/parts.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { statusesOf } from "./seen.ts";
 
@@ -73,11 +73,11 @@ it.each([
   ];
   expect(answers).toEqual(answers.map(() => 200));
   // What an object asks for: a hub both collectors, and those each other.
-  const objects = objectsOf(env, undefined) as typeof env;
-  const hour = hourAt(epochMs(Date.now()));
+  const objects = resolveNamespaces(env, undefined) as typeof env;
+  const hour = toEpochHour(epochMs(Date.now()));
   const parts = [{ source: "isolate", seq: 1, hour, rows: [["a", 1, 0]] as const }];
   await new Promise<unknown>((heard) => {
-    new UsageRelay(objects).take({ rule: JURISDICTION, parts }, heard, durationMs(0));
+    new UsageRelay(objects).enqueue({ rule: JURISDICTION, parts }, heard, durationMs(0));
   });
   const wanted = [...REGIONS, "accuracy:", `usage:a:${JURISDICTION}`, `usage:b:${JURISDICTION}`];
   await vi.waitFor(() => {

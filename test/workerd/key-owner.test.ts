@@ -1,10 +1,10 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
 import type { KeyOwner } from "../../coordinator/key-owner.ts";
-import { OWNER_ASKS_HIGH } from "../../shared/owner/load.ts";
-import { decodeReply } from "../../shared/protocol/asks.ts";
-import { openEnvelope, seal } from "../../shared/protocol/codec.ts";
-import { CREDIT_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../shared/protocol/codec.ts";
+import { decodeReply } from "../../shared/protocol/lease-codec.ts";
+import { LEASE_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { durationMs } from "../../shared/time.ts";
 import { ask, askOf, frameOf, newOwner, type Owner, policy, spent } from "./owners.ts";
 
@@ -40,7 +40,10 @@ describe("KeyOwner", () => {
   describe("that has much to do", () => {
     /** Asks of one client by so many isolates that come at once, behind more than an owner gets that has time. */
     const rush = (instance: KeyOwner, isolates: number): Promise<PromiseSettledResult<Uint8Array>[]> => {
-      const others = Array.from({ length: 2 * OWNER_ASKS_HIGH }, (_, at) => ({ source: "a.1", seq: at + 1 }));
+      const others = Array.from({ length: 2 * HIGH_LOAD_PER_SECOND }, (_, at) => ({
+        source: "a.1",
+        seq: at + 1,
+      }));
       const first = instance.ask(frameOf(...others));
       const asks = Array.from({ length: isolates }, (_, at) => frameOf({ source: `b${at}.1`, want: [1] }));
       return Promise.allSettled([first, ...asks.map((frame) => instance.ask(frame))]);
@@ -94,17 +97,17 @@ describe("KeyOwner", () => {
   it("answers a frame of an unknown schema with the schema it speaks", async () => {
     const owner = newOwner();
     const newer = frameOf({}).slice();
-    newer[1] = CREDIT_SCHEMA + 1;
-    expect(openEnvelope(await owner.ask(newer))).toMatchObject({
+    newer[1] = LEASE_SCHEMA + 1;
+    expect(decodeEnvelope(await owner.ask(newer))).toMatchObject({
       schema: SCHEMA_MIN,
-      value: { error: "unknown-schema", speaks: CREDIT_SCHEMA },
+      value: { error: "unknown-schema", speaks: LEASE_SCHEMA },
     });
   });
 
   it.each([
     ["garbage", new Uint8Array([0xc1, 0xff, 0x00])],
     ["nothing", new Uint8Array()],
-    ["a negative count", seal(CREDIT_SCHEMA, [{ ...askOf(), spent: -1 }])],
+    ["a negative count", encodeEnvelope(LEASE_SCHEMA, [{ ...askOf(), spent: -1 }])],
     ["a truncated frame", frameOf({}).slice(0, 20)],
   ])("answers %s with `malformed` and counts nothing", async (_what, frame) => {
     const owner = newOwner();

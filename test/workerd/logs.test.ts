@@ -3,8 +3,8 @@
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
-import { DEGRADED_QUIET } from "../../shared/telemetry/degraded.ts";
-import { Configuration } from "../../worker/config.ts";
+import { DEGRADED_RECOVERY } from "../../shared/telemetry/degraded.ts";
+import { ConfigLoader } from "../../worker/config.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { type Line, logged } from "./seen.ts";
 
@@ -63,14 +63,14 @@ describe("the log", () => {
     for (let sent = 0; sent < 2; sent += 1) await worker.fetch("/", { ip: IP });
     await worker.fetch("/", { ip: "203.0.113.20" });
     expect(lines).toMatchObject([{ event: "degraded-start" }]);
-    ahead = DEGRADED_QUIET;
+    ahead = DEGRADED_RECOVERY;
     await worker.fetch("/", { ip: "203.0.113.21" });
     expect(lines.slice(1)).toMatchObject([{ event: "degraded-end", decisions: 1 }]);
   });
 
   it("has every problem of a configuration in one line", async () => {
     const broken = { ...env, RULES: [{ name: "bad", limit: -1, window: "0s" }] } as unknown as Env;
-    const configuration = new Configuration();
+    const configuration = new ConfigLoader();
     for (let request = 0; request < 3; request += 1) await configuration.for(broken);
     expect(lines).toEqual([
       {
@@ -83,7 +83,7 @@ describe("the log", () => {
 
   it("has what is wrong with the secrets in one line, once for an isolate", async () => {
     const weak = { ...env, KEY_SECRET: "", ADMIN_TOKEN: "x" } as unknown as Env;
-    const isolate = new Configuration({ hasApi: true });
+    const isolate = new ConfigLoader({ hasApi: true });
     for (let request = 0; request < 3; request += 1) await isolate.for(weak);
     const problems = [
       expect.stringMatching(/^KEY_SECRET is not set: /),
@@ -91,10 +91,10 @@ describe("the log", () => {
     ];
     expect(lines).toEqual([{ event: "weak-secret", at: common.at, problems }]);
     // The token is none of a middleware's business: it has no API.
-    await new Configuration().for(weak);
+    await new ConfigLoader().for(weak);
     expect(lines.slice(1)).toEqual([{ event: "weak-secret", at: common.at, problems: problems.slice(0, 1) }]);
     const strong = { KEY_SECRET: "0123456789abcdef", ADMIN_TOKEN: "0123456789abcdef" };
-    await new Configuration({ hasApi: true }).for({ ...weak, ...strong });
+    await new ConfigLoader({ hasApi: true }).for({ ...weak, ...strong });
     expect(lines).toHaveLength(2);
   });
 });

@@ -6,7 +6,7 @@ import { AutoRouter, type IRequest } from "itty-router";
 import { describe, expect, it } from "vitest";
 import { rateLimiter } from "../../worker/middleware/hono.ts";
 import { rateLimit } from "../../worker/middleware/itty.ts";
-import { configurationFor } from "../../worker/middleware/kept.ts";
+import { createLoaderResolver } from "../../worker/middleware/limiter-cache.ts";
 import type { Options } from "../../worker/middleware/options.ts";
 import { rateLimitOf, withRateLimit } from "../../worker/middleware/plain.ts";
 import { fetchOf, freshSite, SITES } from "./fresh-site.ts";
@@ -153,7 +153,7 @@ it("of the limiters that requests make, the first alone has the table of a whole
   const bindings = { ...env, KEY_SECRET: crypto.randomUUID() };
   const rooms = [];
   for (const limit of [1, 2]) {
-    const config = await configurationFor({ rules: [ruleOf({ limit, threshold: 1 })] })(bindings).for(
+    const config = await createLoaderResolver({ rules: [ruleOf({ limit, threshold: 1 })] })(bindings).for(
       bindings,
     );
     rooms.push(config.ok && config.limiter.clients.table.capacity);

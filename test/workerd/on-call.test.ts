@@ -1,7 +1,7 @@
 /** What the API tells and takes of somebody who is on call: who is meant by an address, who changed what, what happened. */
 import { expect, it, vi } from "vitest";
-import type { ChangeTold, HistoryTold, LiveMessage } from "../../shared/telemetry/live.ts";
-import { Roster } from "../../shared/telemetry/roster.ts";
+import { LimitedClientSet } from "../../shared/telemetry/limited-client-set.ts";
+import type { HistoryView, LiveMessage, ManualChangeView } from "../../shared/telemetry/live.ts";
 import { epochMs } from "../../shared/time.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
 
@@ -122,10 +122,10 @@ it("tells a customer, who was admitted for long before he was denied, from who c
   await ask("newcomer", "203.0.113.32", 3);
   vi.useRealTimers();
   const regulars = new Map<string | undefined, number>();
-  const roster = new Roster();
+  const roster = new LimitedClientSet();
   await toldOf(worker, "roster", (message) => {
-    roster.take(message, epochMs(Date.now()));
-    for (const { texts, regular } of roster.members(epochMs(Date.now()))) regulars.set(texts[2], regular);
+    roster.merge(message, epochMs(Date.now()));
+    for (const { texts, regular } of roster.listLimited(epochMs(Date.now()))) regulars.set(texts[2], regular);
     return regulars.has("customer") && regulars.has("newcomer");
   });
   expect([regulars.get("customer"), regulars.get("newcomer")]).toEqual([1, 0]);
@@ -139,7 +139,7 @@ it("tells who changed something, in the log and to the live page", async () => {
   const lines = info.mock.calls.map(([line]) => String(line));
   info.mockRestore();
   expect(lines.find((line) => line.includes('"audit"'))).toContain('"who":"Anna"');
-  const isHers = ({ who }: ChangeTold): boolean => who === "Anna";
+  const isHers = ({ who }: ManualChangeView): boolean => who === "Anna";
   const { changes } = await limited(worker, (message) => message.changes.some(isHers));
   expect(changes.find(isHers)).toMatchObject({ what: "block", rule: "login", seconds: 60 });
   const nobody = await call(worker, "unblock", { rule: "login", key: "a", who: "" });
@@ -154,9 +154,9 @@ it("remembers how many requests there were, and how they were decided where", as
   const told = async <T>(query: string): Promise<Readonly<Record<string, T>>> =>
     ((await (await call(worker, `history?${query}`)).json()) as { regions: Record<string, T> }).regions;
   const sum = async (): Promise<number> =>
-    (await told<HistoryTold>("from=0")).sam?.minutes.reduce((all, [, requests]) => all + requests, 0) ?? 0;
+    (await told<HistoryView>("from=0")).sam?.minutes.reduce((all, [, requests]) => all + requests, 0) ?? 0;
   await vi.waitUntil(async () => (await sum()) >= 40, { timeout: 30_000, interval: 500 });
-  const [[at] = [0]] = (await told<HistoryTold>("from=0")).sam?.minutes ?? [];
+  const [[at] = [0]] = (await told<HistoryView>("from=0")).sam?.minutes ?? [];
   const cells = (await told<readonly (readonly unknown[])[]>(`at=${at}`)).sam ?? [];
   expect(cells.map(([pop, rule]) => `${pop} ${rule}`)).toContain("ZRH login");
   expect((await call(worker, "history?at=yesterday")).status).toBe(400);

@@ -1,8 +1,8 @@
 /** Owner objects, and what an isolate would ask of them. */
 import { env } from "cloudflare:workers";
 import type { KeyOwner } from "../../coordinator/key-owner.ts";
-import { decodeReply, encodeAsks } from "../../shared/protocol/asks.ts";
-import type { Answer, Ask, Granted } from "../../shared/protocol/messages.ts";
+import { decodeReply, encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
+import type { GrantReply, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../shared/protocol/policy.ts";
 import { durationMs } from "../../shared/time.ts";
 import { askWith } from "../unit/core/credit-asks.ts";
@@ -24,27 +24,29 @@ export const policy: RulePolicy = {
   grid: { lengthMs: durationMs(30 * 86_400_000), offsetMs: durationMs(0) },
 };
 
-export const askOf = (fields: Partial<Ask> = {}): Ask => askWith({ source: "a.1", rule: policy, ...fields });
+export const askOf = (fields: Partial<LeaseRequest> = {}): LeaseRequest =>
+  askWith({ source: "a.1", rule: policy, ...fields });
 
 /** The same as bytes. */
-export const frameOf = (...fields: readonly Partial<Ask>[]): Uint8Array => encodeAsks(fields.map(askOf));
+export const frameOf = (...fields: readonly Partial<LeaseRequest>[]): Uint8Array =>
+  encodeLeaseRequests(fields.map(askOf));
 
 /** What was spent so long ago. */
-export const spent = (cost: number, agoMs = 0): Pick<Ask, "spent" | "credit" | "recent"> => ({
+export const spent = (cost: number, agoMs = 0): Pick<LeaseRequest, "spent" | "credit" | "recent"> => ({
   spent: cost,
   credit: cost,
   recent: [{ agoMs: durationMs(agoMs), cost }],
 });
 
-export async function answerOf(owner: Owner, fields: Partial<Ask>): Promise<Answer> {
+export async function answerOf(owner: Owner, fields: Partial<LeaseRequest>): Promise<LeaseReply> {
   const asks = [askOf(fields)];
   const reply = decodeReply(await owner.ask(frameOf(fields)), asks);
   if (!reply.ok) throw new Error(`no answer: ${JSON.stringify(reply)}`);
-  return reply.answers[0] as Answer;
+  return reply.answers[0] as LeaseReply;
 }
 
 /** Sends an Ask that is granted something, or nothing. */
-export async function ask(owner: Owner, fields: Partial<Ask>): Promise<Granted> {
+export async function ask(owner: Owner, fields: Partial<LeaseRequest>): Promise<GrantReply> {
   const answer = await answerOf(owner, fields);
   if (answer.kind !== "granted") throw new Error(answer.kind);
   return answer;

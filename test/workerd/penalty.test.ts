@@ -4,9 +4,9 @@ import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
-import { ownerName } from "../../shared/rules/owner-name.ts";
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import { secretWords } from "../../worker/secret.ts";
+import { deriveSecret } from "../../worker/secret.ts";
 import { type FreshWorker, freshWorker } from "./fresh-worker.ts";
 
 const BLOCK_MS = 30_000;
@@ -32,8 +32,8 @@ async function deployment() {
   const parsed = parseRules([RULE]);
   const rule = parsed.ok ? parsed.rules[0] : undefined;
   if (rule === undefined) throw new Error("the rule is bad");
-  const hasher = new KeyHasher(await secretWords("keys", KEY_SECRET), rule.version);
-  const owner = env.KEY_OWNER.getByName(ownerName(rule, hasher.hash(new ClientAddress().read(IP))));
+  const hasher = new KeyHasher(await deriveSecret("keys", KEY_SECRET), rule.version);
+  const owner = env.KEY_OWNER.getByName(getOwnerName(rule, hasher.hash(new ClientAddress().read(IP))));
   /** Until when the owner has the client blocked. */
   const blockedUntil = async () => (await owner.inspect())[0]?.blockedUntil;
   return { isolates, owner, blockedUntil };

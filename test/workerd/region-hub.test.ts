@@ -1,9 +1,9 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { News } from "../../shared/protocol/messages.ts";
-import { encodeNews } from "../../shared/protocol/news.ts";
-import { CREDIT_SCHEMA } from "../../shared/protocol/schema.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
+import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
 import { durationMs } from "../../shared/time.ts";
 import { reportOf } from "./reports.ts";
 import { connect, feedFrame } from "./seen.ts";
@@ -19,7 +19,7 @@ const newHub = () => {
   return hubs.getByName(`hub-${names}`);
 };
 
-const news = (key: number, version: number): News => ({
+const news = (key: number, version: number): Announcement => ({
   key: key.toString(16).padStart(32, "0"),
   ruleVersion: "00112233445566aa",
   epoch: 1,
@@ -29,7 +29,7 @@ const news = (key: number, version: number): News => ({
 });
 
 /** What an owner says of a client that is blocked for so long, by hand or by its rule; 0 lifts the block. */
-const blocked = (key: number, version: number, forMs: number, byHand = true): News => ({
+const blocked = (key: number, version: number, forMs: number, byHand = true): Announcement => ({
   key: key.toString(16).padStart(32, "0"),
   ruleVersion: "00112233445566aa",
   epoch: 1,
@@ -42,7 +42,7 @@ const blocked = (key: number, version: number, forMs: number, byHand = true): Ne
 type Hub = ReturnType<typeof newHub>;
 
 const watch = (hub: Hub, feed = "", number = 0) =>
-  connect(hub, `/watch?feed=${feed}&number=${number}&schema=${CREDIT_SCHEMA}`, feedFrame);
+  connect(hub, `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}`, feedFrame);
 
 describe.each([
   ["RegionHub", HUBS],
@@ -54,10 +54,10 @@ describe.each([
 
   it("tells a new watcher what holds, then every announcement once", async () => {
     const hub = newHub();
-    await hub.announce(encodeNews([news(1, 1)]));
+    await hub.announce(encodeAnnouncements([news(1, 1)]));
     const watcher = await watch(hub);
     expect((await watcher.next()).news).toEqual([expect.objectContaining({ version: 1 })]);
-    await hub.announce(encodeNews([news(1, 2)]));
+    await hub.announce(encodeAnnouncements([news(1, 2)]));
     let frame = await watcher.next();
     // The flush of what the snapshot held already may come first: repetition does no harm.
     if (frame.news[0]?.version === 1) frame = await watcher.next();
@@ -67,11 +67,11 @@ describe.each([
 
   it("gives a returning watcher the delta, and a stranger the snapshot", async () => {
     const hub = newHub();
-    await hub.announce(encodeNews([news(1, 1)]));
+    await hub.announce(encodeAnnouncements([news(1, 1)]));
     const first = await watch(hub);
     const { feed, upTo } = await first.next();
     first.socket.close();
-    await hub.announce(encodeNews([news(2, 1)]));
+    await hub.announce(encodeAnnouncements([news(2, 1)]));
     const returning = await watch(hub, feed, upTo);
     expect((await returning.next()).news.map((item) => item.key.at(-1))).toEqual(["2"]);
     const stranger = await watch(hub, "another-feed", 7);
@@ -85,7 +85,7 @@ describe.each([
     const watcher = await watch(hub);
     const before = await watcher.next();
     await evictDurableObject(hub);
-    await hub.announce(encodeNews([news(3, 1)]));
+    await hub.announce(encodeAnnouncements([news(3, 1)]));
     const after = await watcher.next();
     expect(after.feed).not.toBe(before.feed);
     expect(after).toMatchObject({ after: 0, upTo: 1 });
@@ -96,8 +96,8 @@ describe.each([
     const hub = newHub();
     const watcher = await watch(hub);
     await watcher.next();
-    const tell = async (...said: News[]) => {
-      await hub.announce(encodeNews(said));
+    const tell = async (...said: Announcement[]) => {
+      await hub.announce(encodeAnnouncements(said));
       await watcher.next();
     };
     const HOUR = 3_600_000;
@@ -122,7 +122,7 @@ describe.each([
 
   it("remembers them also where no isolate has reported yet, when its alarm has looked", async () => {
     const hub = hubs.getByName("oc");
-    await hub.announce(encodeNews([blocked(1, 1, 3_600_000)]));
+    await hub.announce(encodeAnnouncements([blocked(1, 1, 3_600_000)]));
     await vi.waitUntil(() => runDurableObjectAlarm(hub));
     await evictDurableObject(hub);
     const watcher = await watch(hub);
@@ -133,7 +133,7 @@ describe.each([
   it("shows what is claimed under the rules that are asked for, newest first", async () => {
     const hub = newHub();
     const other = { ...news(2, 1), ruleVersion: "f".repeat(16) };
-    await hub.announce(encodeNews([{ ...news(1, 1), label: "ip=203.0.113.*" }, other, news(3, 1)]));
+    await hub.announce(encodeAnnouncements([{ ...news(1, 1), label: "ip=203.0.113.*" }, other, news(3, 1)]));
     expect(await hub.claims(["00112233445566aa"], 9)).toEqual([
       { key: news(3, 1).key, ruleVersion: "00112233445566aa", claimedUntil: expect.any(Number) },
       {
@@ -147,7 +147,7 @@ describe.each([
 
   it("shows a client that has room again as claimed, and no longer as blocked", async () => {
     const hub = newHub();
-    await hub.announce(encodeNews([{ ...news(1, 1), fullMs: durationMs(1) }]));
+    await hub.announce(encodeAnnouncements([{ ...news(1, 1), fullMs: durationMs(1) }]));
     await expect
       .poll(() => hub.claims(["00112233445566aa"], 9))
       .toEqual([{ key: news(1, 1).key, ruleVersion: "00112233445566aa", claimedUntil: expect.any(Number) }]);
@@ -171,7 +171,7 @@ describe.each([
 
   it("is none without a name, says so in the log, and is one as soon as it is called by its name", async () => {
     const log = vi.spyOn(console, "error").mockImplementation(() => {});
-    const said = encodeNews([news(1, 1)]);
+    const said = encodeAnnouncements([news(1, 1)]);
     // Nobody has called it yet.
     const name = newHub().name ?? "";
     const error: unknown = await byId(name)

@@ -5,11 +5,11 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
 import { SYNC_PERIOD } from "../../shared/hub/change-sync.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import { api } from "../../worker/api/api.ts";
-import { Configuration } from "../../worker/config.ts";
+import { handleApiRequest } from "../../worker/api/api.ts";
+import { ConfigLoader } from "../../worker/config.ts";
 import { Callbacks } from "../../worker/middleware/callbacks.ts";
 import type { Customer } from "../../worker/middleware/options.ts";
-import { Visit } from "../../worker/request.ts";
+import { RequestContext } from "../../worker/request-context.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -27,7 +27,7 @@ function createProject() {
   async function startIsolate(rule: object, bindings: object = {}) {
     const RULES = [{ name, match: { path: `/${name}` }, ...rule }];
     const all = { ...env, ...shared, RULES, ...bindings } as unknown as Env;
-    const config = await new Configuration({ hasApi: true }).for(all);
+    const config = await new ConfigLoader({ hasApi: true }).for(all);
     if (!config.ok) throw new Error(config.problems.join("; "));
     const { limiter } = config;
 
@@ -36,10 +36,10 @@ function createProject() {
       const url = new URL(`https://site.example/${name}`);
       const request = new Request(url, { headers: { "CF-Connecting-IP": "203.0.113.9" } });
       const callbacks = new Callbacks({ customerOf: () => ({ key, limit }) });
-      const visit = new Visit(request, all, config, createExecutionContext(), callbacks);
-      const question = callbacks.questionOf(request, all, request) as never;
-      const rejection = await visit.enter(url, await callbacks.countedAs(question, visit, limiter));
-      return rejection ?? visit.answered(new Response("ok"));
+      const visit = new RequestContext(request, all, config, createExecutionContext(), callbacks);
+      const question = callbacks.buildArgs(request, all, request) as never;
+      const rejection = await visit.enter(url, await callbacks.getOverrides(question, visit, limiter));
+      return rejection ?? visit.finishResponse(new Response("ok"));
     }
 
     async function callApi(path: string, body?: object) {
@@ -48,7 +48,7 @@ function createProject() {
         headers: { Authorization: `Bearer ${ADMIN_TOKEN}` },
         ...(body && { method: "POST", body: JSON.stringify(body) }),
       });
-      const response = await api(request, url, all, config, createExecutionContext());
+      const response = await handleApiRequest(request, url, all, config, createExecutionContext());
       const json = (await response.json()) as Record<string, unknown>;
       expect(response.status, JSON.stringify(json)).toBe(200);
       return json;
@@ -126,7 +126,7 @@ describe("when a limit of 40,000 falls, leases are revoked", () => {
 
   async function takeLeases(isolates: readonly Isolate[], limit?: number): Promise<void> {
     const getLease = ({ limiter }: Isolate) =>
-      sum(Array.from(limiter.clients.records(), ({ credit }) => credit.lent(Date.now() as never)));
+      sum(Array.from(limiter.clients.records(), ({ credit }) => credit.getLeased(Date.now() as never)));
     for (const isolate of isolates)
       await vi.waitFor(async () => {
         await isolate.countAllowed(10, limit);

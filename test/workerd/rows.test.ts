@@ -5,11 +5,11 @@ import { env } from "cloudflare:workers";
 import { Packr } from "msgpackr/pack";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { Accounts } from "../../shared/owner/accounts.ts";
-import { ROW_KEEP_MAX } from "../../shared/owner/row.ts";
-import { encodeAsks } from "../../shared/protocol/asks.ts";
+import { ROW_RETENTION_MAX } from "../../shared/owner/row.ts";
+import { encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { epochMs } from "../../shared/time.ts";
-import { hourAt } from "../../shared/usage/parts.ts";
+import { toEpochHour } from "../../shared/usage/parts.ts";
 import { releaseBefore } from "../unit/protocol/release-before.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf, policy, ask as send, spent } from "./owners.ts";
@@ -88,7 +88,7 @@ describe.each<[string, () => unknown]>([
   ["of a schema to come", newerRow],
   ["of a schema to come, without a time", () => packr.pack([99, {}])],
   ["that is cut short", () => firstRow().slice(0, 40)],
-  ["of another kind", () => encodeAsks([askOf()])],
+  ["of another kind", () => encodeLeaseRequests([askOf()])],
   ["of a message of the release before", () => releaseBefore.asks],
   ["of garbage", () => new Uint8Array([0xc1, 0xff])],
   ["of text", () => "row"],
@@ -161,7 +161,7 @@ describe("the alarm", () => {
       const owner = await ownerWith({ [ROW]: firstRow(part) });
       await runDurableObjectAlarm(owner);
       const alarm = await runInDurableObject(owner, (_instance, { storage }) => storage.getAlarm());
-      expect(alarm).toBe(Date.now() + ROW_KEEP_MAX);
+      expect(alarm).toBe(Date.now() + ROW_RETENTION_MAX);
     },
   );
 
@@ -228,7 +228,7 @@ it("an owner rolled back to older code gets every count back from a Worker that 
 
 it("a collector rolled back to older code, which knows of accounts alone, keeps what clients used", async () => {
   const collector = env.KEY_OWNER.getByName("usage:a:rows");
-  const hour = hourAt(epochMs(Date.now()));
+  const hour = toEpochHour(epochMs(Date.now()));
   /** When the older alarm would look again; it deletes all if it says nothing. */
   const looksAgainAt = () =>
     runInDurableObject(collector, (_instance, { storage }) => {

@@ -7,10 +7,10 @@ import { describe, expect, it, vi } from "vitest";
 import { Announcer } from "../../coordinator/announcer.ts";
 import type { Env } from "../../coordinator/env.ts";
 import { REGIONS } from "../../shared/places/region.ts";
+import { decodeAnnouncements, encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import { encode } from "../../shared/protocol/codec.ts";
-import type { News } from "../../shared/protocol/messages.ts";
-import { decodeNews, encodeNews } from "../../shared/protocol/news.ts";
-import { CREDIT_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
+import { LEASE_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { durationMs } from "../../shared/time.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf } from "./owners.ts";
@@ -19,16 +19,16 @@ import { connect, logged } from "./seen.ts";
 const packr = new Packr({ useRecords: false });
 /** The schema a frame is written in. */
 const schemaOf = (frame: Uint8Array): number => frame[1] ?? 0;
-const newsOf = (version: number): News => ({
+const newsOf = (version: number): Announcement => ({
   ...{ key: askOf().key, ruleVersion: askOf().rule.version },
   ...{ epoch: 1, version, claimedMs: durationMs(60_000), recall: [] },
 });
-const frameOf = (version: number): Uint8Array => encodeNews([newsOf(version)]);
+const frameOf = (version: number): Uint8Array => encodeAnnouncements([newsOf(version)]);
 /** News as a release to come would write it. */
-const newerNews = (): Uint8Array => packr.pack([CREDIT_SCHEMA + 1, []]);
+const newerNews = (): Uint8Array => packr.pack([LEASE_SCHEMA + 1, []]);
 
 describe("a Worker whose owners are of another release", () => {
-  it.each([1, SCHEMA, CREDIT_SCHEMA + 1])(
+  it.each([1, SCHEMA, LEASE_SCHEMA + 1])(
     "that speaks %d: `on_failure` decides, and nobody waits longer for it",
     async (speaks) => {
       const warned = logged("warn");
@@ -73,7 +73,7 @@ describe("an owner's news", () => {
     const heard = { calls: 0 };
     const getByName = (region: string) => ({
       async announce(frame: Uint8Array): Promise<number | undefined> {
-        expect(decodeNews(frame).ok).toBe(true);
+        expect(decodeAnnouncements(frame).ok).toBe(true);
         if (region === REGIONS[0]) heard.calls += 1;
         return answer();
       },
@@ -84,8 +84,8 @@ describe("an owner's news", () => {
   it.each([
     ["of the first release, which say nothing", undefined, false],
     ["that speak an older schema", SCHEMA, false],
-    ["of today", CREDIT_SCHEMA, true],
-    ["of a release to come", CREDIT_SCHEMA + 1, true],
+    ["of today", LEASE_SCHEMA, true],
+    ["of a release to come", LEASE_SCHEMA + 1, true],
   ])("is said once to hubs %s", async (_what, speaks, isHeard) => {
     const { heard, announcer } = hubs(() => speaks);
     expect(await announcer.announce([newsOf(1)])).toBe(isHeard);
@@ -97,7 +97,7 @@ describe("an owner's news", () => {
     const { announcer } = hubs(() => {
       calls += 1;
       if (calls === 1) throw new Error("no hub");
-      return CREDIT_SCHEMA;
+      return LEASE_SCHEMA;
     });
     expect(await announcer.announce([newsOf(1)])).toBe(false);
     expect(calls).toBe(REGIONS.length);
@@ -109,12 +109,12 @@ describe("a hub", () => {
     const log = vi.spyOn(console, "error").mockImplementation(() => {});
     const hub = env.REGION_HUB.getByName("newer-owners");
     const said = [await hub.announce(newerNews()), await hub.announce(newerNews())];
-    expect(said).toEqual([CREDIT_SCHEMA, CREDIT_SCHEMA]);
+    expect(said).toEqual([LEASE_SCHEMA, LEASE_SCHEMA]);
     expect(log).toHaveBeenCalledTimes(1);
-    expect(await hub.announce(frameOf(1))).toBe(CREDIT_SCHEMA);
+    expect(await hub.announce(frameOf(1))).toBe(LEASE_SCHEMA);
   });
 
-  it.each([`${CREDIT_SCHEMA}`, "99"])(
+  it.each([`${LEASE_SCHEMA}`, "99"])(
     "goes on telling a watcher that reads schema %s, also after it has slept",
     async (schema) => {
       const hub = env.REGION_HUB.getByName(`watched-${schema}`);
@@ -125,7 +125,7 @@ describe("a hub", () => {
       frames.push(await next());
       await evictDurableObject(hub);
       await hub.announce(frameOf(2));
-      expect([...frames, await next()]).toEqual([CREDIT_SCHEMA, CREDIT_SCHEMA, CREDIT_SCHEMA]);
+      expect([...frames, await next()]).toEqual([LEASE_SCHEMA, LEASE_SCHEMA, LEASE_SCHEMA]);
       socket.close();
     },
   );

@@ -1,8 +1,8 @@
 /** What can be seen of a Worker from outside: its answers, its log, and what its site gets. */
 
 import { vi } from "vitest";
+import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { FeedFrame } from "../../shared/protocol/messages.ts";
-import { decodeFeed } from "../../shared/protocol/news.ts";
 
 interface Asked<Init> {
   fetch(path: string, init?: Init): Promise<Response>;

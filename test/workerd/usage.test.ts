@@ -4,27 +4,27 @@ import { expect, it, vi } from "vitest";
 import { sleep } from "../../coordinator/timer.ts";
 import { UsageRelay } from "../../coordinator/usage-relay.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
-import { Counting } from "../../shared/rules/requested.ts";
+import { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { Tally } from "../../shared/telemetry/tally.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import {
   HOUR_MS,
-  hourAt,
+  parseRuleParts,
+  parseUsageParts,
   type RuleParts,
-  readParts,
-  readTold,
-  writeThrough,
+  stringifyUsageAck,
+  toEpochHour,
 } from "../../shared/usage/parts.ts";
-import { readPeriod, usageOf } from "../../worker/api/usage.ts";
+import { fetchUsageReport, parsePeriod } from "../../worker/api/usage.ts";
 import { Outbox } from "../../worker/hub/outbox.ts";
-import { Usage } from "../../worker/observe/usage.ts";
+import { UsageMeter } from "../../worker/observe/usage.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";
 
 /** An isolate's usage under a rule, and what tells it. @param hub its methods */
 function telling(rule: Rule, hub: object = {}) {
-  const usage = new Usage([rule], "isolate", new Uint32Array(8));
+  const usage = new UsageMeter([rule], "isolate", new Uint32Array(8));
   const env = { REGION_HUB: { getByName: () => hub } };
   // It has no counts to report, so nobody asks for the rest.
   return {
@@ -37,22 +37,24 @@ it("an isolate without a connection hears of its hub what is stored, though that
   vi.useFakeTimers();
   const used = async (parts: string) => {
     await sleep(50);
-    return writeThrough(Object.fromEntries(readParts(parts).map(({ source, seq }) => [source, seq])));
+    return stringifyUsageAck(
+      Object.fromEntries(parseUsageParts(parts).map(({ source, seq }) => [source, seq])),
+    );
   };
   const relay = new UsageRelay({ KEY_OWNER: { getByName: () => ({ used }) } } as never);
   const told: number[] = [];
   const tell = (text: string) =>
     new Promise<string>((resolve) => {
-      const said = readTold(text) as RuleParts;
+      const said = parseRuleParts(text) as RuleParts;
       told.push(said.parts.length);
-      relay.take(said, resolve);
+      relay.enqueue(said, resolve);
     });
   const [rule] = parseRules([{ name: "api", limit: 5, window: "1m", usage: true }]).rules as [Rule];
   const { usage, outbox } = telling(rule, { usage: tell });
-  const key = new Counting(rule).keyNamed("ann")?.key as KeyMessage;
+  const key = new KeyExtractor(rule).resolveSuppliedKey("ann")?.key as KeyMessage;
   for (let times = 0; times < 3; times += 1) {
     usage.record(0, key, undefined, 1, epochMs(Date.now()));
-    outbox.keep("weur", epochMs(Date.now()), { waitUntil: () => undefined });
+    outbox.ensureFlushing("weur", epochMs(Date.now()), { waitUntil: () => undefined });
     await vi.advanceTimersByTimeAsync(30_000);
   }
   vi.useRealTimers();
@@ -63,7 +65,7 @@ it("an answer that comes after all connections have ended is told of, though no 
   vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"] });
   let told = 0;
   const usage = async (text: string) => {
-    const { parts } = readTold(text) as RuleParts;
+    const { parts } = parseRuleParts(text) as RuleParts;
     told = parts.flatMap(({ rows }) => rows).reduce((sum, [, admitted]) => sum + admitted, 0);
     return "";
   };
@@ -90,24 +92,26 @@ it("an answer that comes after all connections have ended is told of, though no 
 it("an isolate hears when no collector could be reached, and does not wait for one", async () => {
   const used = () => Promise.reject(new Error("gone"));
   const relay = new UsageRelay({ KEY_OWNER: { getByName: () => ({ used }) } } as never);
-  const parts = [{ source: "isolate", seq: 1, hour: hourAt(epochMs(Date.now())), rows: [] }];
-  const heard = new Promise<string>((resolve) => relay.take({ rule: "api", parts }, resolve, durationMs(0)));
+  const parts = [{ source: "isolate", seq: 1, hour: toEpochHour(epochMs(Date.now())), rows: [] }];
+  const heard = new Promise<string>((resolve) =>
+    relay.enqueue({ rule: "api", parts }, resolve, durationMs(0)),
+  );
   expect(await heard).toBe("");
 });
 
 it("a hub holds no more than it has room for: an isolate says the rest again", async () => {
   const heard: string[] = [];
-  const used = () => Promise.resolve(writeThrough({}));
+  const used = () => Promise.resolve(stringifyUsageAck({}));
   const relay = new UsageRelay({ KEY_OWNER: { getByName: () => ({ used }) } } as never);
   const told = (source: string, length: number): RuleParts => {
     const rows = Array.from({ length }, (_, at) => [String(at), 1, 0] as const);
     return { rule: "api", parts: [{ source, seq: 1, hour: 500_000, rows }] };
   };
-  const passed = relay.take(told("a", 200_001), () => heard.push("a"), durationMs(0));
-  expect(relay.take(told("b", 1), () => heard.push("b"))).toBe(undefined);
+  const passed = relay.enqueue(told("a", 200_001), () => heard.push("a"), durationMs(0));
+  expect(relay.enqueue(told("b", 1), () => heard.push("b"))).toBe(undefined);
   expect(heard).toEqual(["b"]);
   await passed;
-  await relay.take(told("b", 1), () => heard.push("b again"), durationMs(0));
+  await relay.enqueue(told("b", 1), () => heard.push("b again"), durationMs(0));
   expect(heard).toEqual(["b", "a", "b again"]);
 });
 
@@ -130,7 +134,7 @@ it("where there were too many clients, the collector that has taken more is righ
   const ask = async (said: Record<string, readonly unknown[]>) => {
     const getByName = (name: string) => ({ usage: () => Promise.resolve(said[name.split(":")[1] ?? ""]) });
     const period = { from: hour, to: hour + 2, by: "hour" } as const;
-    const { usage, differs } = await usageOf({ KEY_OWNER: { getByName } } as never, "api", period);
+    const { usage, differs } = await fetchUsageReport({ KEY_OWNER: { getByName } } as never, "api", period);
     return [usage.map(({ key, admitted }) => `${key} ${admitted}`).sort(), differs?.length];
   };
   expect(await ask(answers)).toEqual([["k1 2", "k1 5", "new-1 1", "others 9"], 0]);
@@ -142,15 +146,15 @@ it("over a connection all is told that was counted more than ten seconds ago", a
   vi.useFakeTimers();
   const [rule] = parseRules([{ name: "api", limit: 5, window: "1m", usage: true }]).rules as [Rule];
   const { usage, outbox } = telling(rule);
-  const key = new Counting(rule).keyNamed("ann")?.key as KeyMessage;
+  const key = new KeyExtractor(rule).resolveSuppliedKey("ann")?.key as KeyMessage;
   let told = 0;
   const since = Date.now();
   const send = (text: string): void => {
-    const { parts } = readTold(text) as RuleParts;
+    const { parts } = parseRuleParts(text) as RuleParts;
     told = parts.flatMap(({ rows }) => rows).reduce((sum, [, admitted]) => sum + admitted, 0);
   };
   const now = epochMs(since);
-  const context = outbox.begin("weur", epochMs(since + 65_000), now, { waitUntil: () => undefined });
+  const context = outbox.startSession("weur", epochMs(since + 65_000), now, { waitUntil: () => undefined });
   context.socket = { send } as WebSocket;
   const lags: number[] = [];
   for (let second = 1; second <= 60; second += 1) {
@@ -167,12 +171,12 @@ it("a year is that year, and no moment in 1970; seconds are refused", () => {
   const year = now.getUTCFullYear();
   const asked = [String(year), `${year}-01-01`, String(Date.UTC(year, 0))];
   const wanted = Date.UTC(year, 0) / HOUR_MS;
-  expect(asked.map((from) => readPeriod({ from }).from)).toEqual([wanted, wanted, wanted]);
-  expect(() => readPeriod({ from: String(Math.floor(now.getTime() / 1_000)) })).toThrow("2026-12-01");
+  expect(asked.map((from) => parsePeriod({ from }).from)).toEqual([wanted, wanted, wanted]);
+  expect(() => parsePeriod({ from: String(Math.floor(now.getTime() / 1_000)) })).toThrow("2026-12-01");
 });
 
 it("more than there is memory for is refused in words, and not looked for", async () => {
-  const last = hourAt(epochMs(Date.now()));
+  const last = toEpochHour(epochMs(Date.now()));
   const rows = Array.from({ length: 30_000 }, (_, at) => [at.toString(16), 1, 0]);
   for (const which of ["a", "b"])
     for (let seq = 1; seq <= 4; seq += 1) {
@@ -180,8 +184,8 @@ it("more than there is memory for is refused in words, and not looked for", asyn
       await env.KEY_OWNER.getByName(`usage:${which}:large`).used(JSON.stringify([part]));
     }
   const period = { from: last - 4, to: last + 1 };
-  await expect(usageOf(env, "large", { ...period, by: "hour" })).rejects.toThrow("a shorter time");
-  const { usage } = await usageOf(env, "large", { from: last, to: last + 1, by: "hour" });
+  await expect(fetchUsageReport(env, "large", { ...period, by: "hour" })).rejects.toThrow("a shorter time");
+  const { usage } = await fetchUsageReport(env, "large", { from: last, to: last + 1, by: "hour" });
   expect(usage).toHaveLength(rows.length);
 });
 

@@ -3,9 +3,9 @@ import { createExecutionContext } from "cloudflare:test";
 import { env, exports } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { type Env, VARIABLE_KINDS } from "../../coordinator/env.ts";
-import { Configuration, configure, deployed } from "../../worker/config.ts";
+import { buildConfig, ConfigLoader, deployedConfig } from "../../worker/config.ts";
 import worker from "../../worker/index.ts";
-import { configurationFor } from "../../worker/middleware/kept.ts";
+import { createLoaderResolver } from "../../worker/middleware/limiter-cache.ts";
 import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { fetchOf, freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
@@ -36,14 +36,14 @@ describe.each(Object.keys(VARIABLE_KINDS))("%s", (name) => {
 
   it.each(VALUES)("works with %s or reports it", async (_what, value, worksFor) => {
     const bindings = createEnv({ [name]: value });
-    const config = await configure(bindings);
+    const config = await buildConfig(bindings);
     const problems = config.problems.join("\n");
     if (worksFor.includes(name)) expect(problems).toBe("");
     else expect(problems).toMatch(name === "RULES" ? /^(RULES|rule #1)/ : new RegExp(`^${name}\\b`));
     // These two name the rule that a problem is about.
     if (name !== "RULES" && name !== "RULE_IDS") expect(problems).not.toMatch(/secret-text|\[object/);
 
-    vi.spyOn(deployed, "for").mockReturnValue(config);
+    vi.spyOn(deployedConfig, "for").mockReturnValue(config);
     const send = async (path: string, token = "") => {
       const request = new Request(`http://localhost${path}`, {
         headers: { Authorization: `Bearer ${token}` },
@@ -67,7 +67,7 @@ describe.each(Object.keys(VARIABLE_KINDS))("%s", (name) => {
       "ADMIN_TOKEN",
       "VIEW_TOKEN",
     ];
-    const { problems } = await configure(createEnv({ [name]: exports.RateLimiter }));
+    const { problems } = await buildConfig(createEnv({ [name]: exports.RateLimiter }));
     expect(problems.some((problem) => problem.includes(name))).toBe(!checkedOnUse.includes(name));
   });
 });
@@ -82,7 +82,7 @@ describe("a middleware", () => {
       ADMIN_TOKEN: { get },
     };
     const bindings = createEnv({ ...host, RULES: env.KEY_OWNER, HEADERS: { "x-a": "b" } });
-    const config = await configurationFor({ rules: RULES, headers: "legacy" })(bindings).for(bindings);
+    const config = await createLoaderResolver({ rules: RULES, headers: "legacy" })(bindings).for(bindings);
     expect([config.ok, config.problems, get.mock.calls]).toEqual([true, [], []]);
   });
 
@@ -96,7 +96,9 @@ describe("a middleware", () => {
 
   it("keeps its limiter if each request has another wrapper of the same secret binding", () => {
     const wrap = () => ({ ...env, KEY_SECRET: { get: async () => TOKEN } }) as unknown as Env;
-    expect(configurationFor({ rules: RULES })(wrap())).toBe(configurationFor({ rules: RULES })(wrap()));
+    expect(createLoaderResolver({ rules: RULES })(wrap())).toBe(
+      createLoaderResolver({ rules: RULES })(wrap()),
+    );
   });
 });
 
@@ -114,7 +116,7 @@ describe("a secret binding", () => {
   it.each([[""], [null], [{}]])("that returns %j does not select the default key", async (value) => {
     const overrides = { RULES, KEY_SECRET: { get: async () => value } };
     const problems = [expect.stringMatching(/^KEY_SECRET could not be read.*not a string/)];
-    expect(await configure(createEnv(overrides))).toMatchObject({ ok: false, problems });
+    expect(await buildConfig(createEnv(overrides))).toMatchObject({ ok: false, problems });
     const closed = await freshWorker({ ...overrides, FAIL_CLOSED_ON_BAD_CONFIG: true });
     expect((await closed.fetch("/")).status).toBe(503);
   });
@@ -122,7 +124,7 @@ describe("a secret binding", () => {
   it("that hangs delays only an isolate's first requests, and is read again in the background", async () => {
     const get = vi.fn(() => new Promise<string>(() => {}));
     const bindings = createEnv({ KEY_SECRET: { get } });
-    const configuration = new Configuration();
+    const configuration = new ConfigLoader();
     const ctx = createExecutionContext();
     const failed = await configuration.for(bindings, ctx);
     expect(failed).toMatchObject({ ok: false, problems: [expect.stringContaining("no reply within")] });

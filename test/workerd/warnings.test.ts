@@ -3,8 +3,8 @@ import { runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
-import { Warnings } from "../../coordinator/warnings.ts";
-import { accountName } from "../../shared/owner/accounts.ts";
+import { WarningSender } from "../../coordinator/warnings.ts";
+import { getAccountName } from "../../shared/owner/accounts.ts";
 import { encodeCommand } from "../../shared/protocol/commands.ts";
 import { epochMs } from "../../shared/time.ts";
 import { askWith } from "../unit/core/credit-asks.ts";
@@ -37,10 +37,10 @@ it("a queue that fails gets the warning again after pauses that double, for a da
     };
     const bindings = { WARN_QUEUE: { send } } as unknown as Env;
     expect(
-      new Warnings(state, { ...bindings, ENFORCE: false }).add("account", warning, epochMs(now)),
+      new WarningSender(state, { ...bindings, ENFORCE: false }).add("account", warning, epochMs(now)),
     ).toBeUndefined();
-    now = new Warnings(state, bindings).add("account", warning, epochMs(now));
-    while (now !== undefined) now = new Warnings(state, bindings).repeat(epochMs(now));
+    now = new WarningSender(state, bindings).add("account", warning, epochMs(now));
+    while (now !== undefined) now = new WarningSender(state, bindings).retryDue(epochMs(now));
     return tries;
   });
   expect(seconds).toEqual([0, ...Array.from({ length: 15 }, (_, doubled) => 10 * 2 ** doubled)]);
@@ -52,7 +52,7 @@ it("an owner keeps a warning that is not taken yet beyond its client's row, unle
   const owner = env.KEY_OWNER.getByName(crypto.randomUUID());
   const repeatAt = Date.now() + 3_600_000;
   await runInDurableObject(owner, async (_owner, { storage }) => {
-    storage.kv.put(`warning:${accountName(askWith())}`, [{ id: "one", at: Date.now() }, repeatAt]);
+    storage.kv.put(`warning:${getAccountName(askWith())}`, [{ id: "one", at: Date.now() }, repeatAt]);
     await storage.setAlarm(repeatAt);
   });
   await runDurableObjectAlarm(owner);
@@ -71,7 +71,7 @@ it("a warning that is taken is deleted, but not the client's next one", async ()
     async (_owner, state) => {
       const takers: (() => void)[] = [];
       const send = () => new Promise<void>((resolve) => takers.push(resolve));
-      const warnings = new Warnings(state, { WARN_QUEUE: { send } } as unknown as Env);
+      const warnings = new WarningSender(state, { WARN_QUEUE: { send } } as unknown as Env);
       const now = epochMs(Date.now());
       for (const id of ["one", "two"])
         warnings.add("account", { id, rule: "api", key: "k", used: 4, limit: 5, at: now }, now);
@@ -79,7 +79,7 @@ it("a warning that is taken is deleted, but not the client's next one", async ()
       for (const take of takers) {
         take();
         await scheduler.wait(0);
-        stored.push(warnings.repeat(now) !== undefined);
+        stored.push(warnings.retryDue(now) !== undefined);
       }
       return stored;
     },

@@ -1,7 +1,7 @@
 import { env, withExports } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
 import type { Env } from "../../coordinator/env.ts";
-import { type Configured, configure } from "../../worker/config.ts";
+import { buildConfig, type ResolvedConfig } from "../../worker/config.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 
 const decision = (response: Response): string => response.headers.get("x-onecount") ?? "";
@@ -200,7 +200,7 @@ describe("a Worker that is not configured", () => {
     const worker = await freshWorker(overrides);
     expect((await worker.fetch("/")).status).toBe(200);
     const bindings = { ...env, ...overrides } as unknown as Env;
-    const config = (await withExports({}, () => configure(bindings))) as Configured;
+    const config = (await withExports({}, () => buildConfig(bindings))) as ResolvedConfig;
     expect(config.ok ? [] : config.problems).toEqual([
       expect.stringContaining("the class KeyOwner is not declared"),
       expect.stringContaining('rule "bad", limit: found -1; allowed is'),

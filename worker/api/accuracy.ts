@@ -1,39 +1,40 @@
-/** The figures of live accuracy, as the auditors of rules have them. */
+/** Fetches live accuracy statistics from the auditor of each rule. */
 
 import type { Env } from "../../coordinator/env.ts";
-import { within } from "../../coordinator/timer.ts";
-import { auditorName } from "../../shared/accuracy/report.ts";
-import { together } from "../../shared/accuracy/totals.ts";
+import { withTimeout } from "../../coordinator/timer.ts";
+import { getAuditorName } from "../../shared/accuracy/report.ts";
+import { mergeTotals } from "../../shared/accuracy/totals.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import type { AccuracyFigures } from "../../shared/telemetry/live.ts";
+import type { AccuracyStats } from "../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 
-/** Longest wait for an auditor's figures. Those of an object out of reach are left out. */
+/** The timeout for a call to an auditor. An unreachable auditor's statistics are omitted. */
 export const ACCURACY_CALL_MAX: DurationMs = durationMs(1_000);
 
 /**
- * Gives the figures of each rule, by name, as one hundredth of the keys shows them. A rule with plans is one. A rule of which nothing was seen
- * yet, or whose auditor is out of reach within ACCURACY_CALL_MAX, is left out. Never rejects.
+ * Returns the statistics for each rule name, measured on a 1 % sample of keys. The plans of a rule are merged
+ * into one entry. A rule is omitted if it has no observations yet, or if its auditor does not reply within
+ * ACCURACY_CALL_MAX. Never rejects.
  */
-export async function accuracyOf(
+export async function fetchAccuracy(
   env: Pick<Env, "KEY_OWNER">,
   rules: readonly Pick<Rule, "version">[],
-): Promise<readonly AccuracyFigures[]> {
+): Promise<readonly AccuracyStats[]> {
   const versions = new Set(rules.map(({ version }) => version));
-  const answers = await Promise.all(Array.from(versions, (version) => ask(env, version)));
-  const byName = new Map<string, AccuracyFigures>();
-  for (const figures of answers) {
-    if (figures === undefined || figures === null) continue;
-    const known = byName.get(figures.rule);
-    byName.set(figures.rule, known === undefined ? figures : { ...figures, ...together(known, figures) });
+  const replies = await Promise.all(Array.from(versions, (version) => fetchFromAuditor(env, version)));
+  const byName = new Map<string, AccuracyStats>();
+  for (const stats of replies) {
+    if (stats === undefined || stats === null) continue;
+    const existing = byName.get(stats.rule);
+    byName.set(stats.rule, existing === undefined ? stats : { ...stats, ...mergeTotals(existing, stats) });
   }
   return [...byName.values()];
 }
 
-async function ask({ KEY_OWNER }: Pick<Env, "KEY_OWNER">, version: string) {
+async function fetchFromAuditor({ KEY_OWNER }: Pick<Env, "KEY_OWNER">, version: string) {
   try {
-    return await within(KEY_OWNER.getByName(auditorName(version)).accuracy(), ACCURACY_CALL_MAX);
+    return await withTimeout(KEY_OWNER.getByName(getAuditorName(version)).accuracy(), ACCURACY_CALL_MAX);
   } catch {
     return undefined;
   }

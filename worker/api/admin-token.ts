@@ -1,31 +1,43 @@
-/** The tokens of the HTTP API: ADMIN_TOKEN may do everything, VIEW_TOKEN may look. */
+/** Verifies the tokens of the HTTP API. ADMIN_TOKEN allows everything, and VIEW_TOKEN is read-only. */
 import { hex32 } from "../../shared/keys/hash.ts";
 
-/** The token as it is compared. One that is empty or blank is none; a variable may be a number. */
-export const usable = (token: unknown): string | undefined =>
+/**
+ * Returns the token in the form that is compared. An empty or blank token counts as unset. A variable may
+ * also be a number.
+ */
+export const normalizeToken = (token: unknown): string | undefined =>
   (typeof token === "string" || typeof token === "number" ? String(token).trim() : "") || undefined;
 
-const carriedBy = (request: Request): string | undefined =>
+const getBearerToken = (request: Request): string | undefined =>
   /^Bearer +(\S.*)$/i.exec(request.headers.get("Authorization") ?? "")?.[1];
 
-/** Whether a refused request carried a token at all. Guesses count as such even where no token is set, or their sender could tell. */
-export const isGuess = (request: Request): boolean => carriedBy(request) !== undefined;
+/**
+ * Whether the request has a bearer token at all. A wrong token counts as a guess even if no token is
+ * configured. Otherwise an attacker could tell whether one is.
+ */
+export const hasBearerToken = (request: Request): boolean => getBearerToken(request) !== undefined;
 
 /**
- * The token's name for logs, the beginning of its hash, if a request carries ADMIN_TOKEN as `Authorization: Bearer …`;
- * `undefined` if it does not, or none is set. Both are hashed, so that they are of one length, and compared in a time
- * that does not depend on where they differ.
+ * Checks the request's `Authorization: Bearer …` header against a configured token. On a match, returns the
+ * token's id for logs, which is the start of its hash. Returns `undefined` if they differ or no token is
+ * configured. Both tokens are hashed to equal length and compared in constant time.
  */
-export async function tokenOf(request: Request, adminToken: string | undefined): Promise<string | undefined> {
-  const expected = usable(adminToken);
-  const carried = carriedBy(request);
-  // Compared even where no token is set, so that the answer takes as long.
-  const [right, said] = await Promise.all([sha256(expected ?? ""), sha256(carried?.trim() ?? "")]);
-  const isRight = crypto.subtle.timingSafeEqual(right, said);
-  return expected !== undefined && carried !== undefined && isRight ? nameOf(right) : undefined;
+export async function verifyToken(
+  request: Request,
+  adminToken: string | undefined,
+): Promise<string | undefined> {
+  const expected = normalizeToken(adminToken);
+  const provided = getBearerToken(request);
+  // Compare even if no token is configured, so that the response takes equally long.
+  const [expectedHash, providedHash] = await Promise.all([
+    sha256(expected ?? ""),
+    sha256(provided?.trim() ?? ""),
+  ]);
+  const isMatch = crypto.subtle.timingSafeEqual(expectedHash, providedHash);
+  return expected !== undefined && provided !== undefined && isMatch ? toTokenId(expectedHash) : undefined;
 }
 
 const sha256 = (text: string): Promise<ArrayBuffer> =>
   crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
 
-const nameOf = (hash: ArrayBuffer): string => hex32(new DataView(hash).getUint32(0));
+const toTokenId = (hash: ArrayBuffer): string => hex32(new DataView(hash).getUint32(0));

@@ -1,113 +1,123 @@
 /**
- * The HTTP API, under a prefix of its own on every host that the Worker serves. Without the token, or where none is
- * set, each of its paths answers like one that does not exist. `routes.ts` has the calls.
+ * The HTTP API. It is served under its own path prefix on every host of the Worker. If the request has no
+ * valid token, or no token is configured, every path responds as if it did not exist. The routes are in
+ * `routes.ts`.
  */
 import type { IRequest } from "itty-router";
 import type { Env } from "../../coordinator/env.ts";
-import { UNAVAILABLE_RETRY } from "../../shared/isolate/request.ts";
-import { regionOf } from "../../shared/places/region.ts";
-import { quote, visible } from "../../shared/quote.ts";
+import { UNAVAILABLE_RETRY } from "../../shared/isolate/request-decider.ts";
+import { getRegion } from "../../shared/places/region.ts";
+import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
-import { NOTHING } from "../../shared/status.ts";
+import { NOT_FOUND_MESSAGE } from "../../shared/status.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Configured } from "../config.ts";
-import type { Background } from "../owners/courier.ts";
-import { placeOf, popHere } from "../place.ts";
-import { isGuess, tokenOf } from "./admin-token.ts";
-import { ByName } from "./by-name.ts";
+import type { ResolvedConfig } from "../config.ts";
+import { getCurrentPop, readLocation } from "../location.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { hasBearerToken, verifyToken } from "./admin-token.ts";
 import { toUnavailable } from "./faults.ts";
 import { BadRequest, Unavailable } from "./limit-request.ts";
-import { type ApiCall, known, ONLY_LOOKS, router } from "./routes.ts";
+import { LimiterApi } from "./limiter-api.ts";
+import { type ApiCall, knownRoutes, READ_ONLY_POST_PATHS, router } from "./routes.ts";
 
-/** Where the API is unless API_PREFIX says otherwise. */
+/** The API's path prefix, unless API_PREFIX overrides it. */
 export const API_PREFIX_DEFAULT = "/_onecount";
 
-let prefixed: { readonly env: Env; readonly prefix: string } | undefined;
+let cachedPrefix: { readonly env: Env; readonly prefix: string } | undefined;
 
-/** The prefix of the API's paths: begins with a slash, ends without one. Looked at for every request, so it is kept. */
-export function apiPrefix(env: Env): string {
-  if (prefixed?.env === env) return prefixed.prefix;
-  const written = (env.API_PREFIX ?? API_PREFIX_DEFAULT).trim().replace(/^\/+/, "");
-  // As paths of requests are written: an é is escaped there.
-  const trimmed = new URL(`https://api/${written}`).pathname.replace(/^\/+|\/+$/g, "");
-  prefixed = { env, prefix: trimmed === "" ? "" : `/${trimmed}` };
-  return prefixed.prefix;
+/**
+ * Returns the API's path prefix, with a leading slash and no trailing slash, or an empty string. It is cached
+ * because every request needs it.
+ */
+export function getApiPrefix(env: Env): string {
+  if (cachedPrefix?.env === env) return cachedPrefix.prefix;
+  const raw = (env.API_PREFIX ?? API_PREFIX_DEFAULT).trim().replace(/^\/+/, "");
+  // Percent-encode characters such as é, as they are in request paths.
+  const trimmed = new URL(`https://api/${raw}`).pathname.replace(/^\/+|\/+$/g, "");
+  cachedPrefix = { env, prefix: trimmed === "" ? "" : `/${trimmed}` };
+  return cachedPrefix.prefix;
 }
 
-/** Whether a path is the API's. Nothing below its prefix goes to the origin. */
-export function isApi({ pathname }: HostAndPath, env: Env): boolean {
-  const prefix = apiPrefix(env);
+/** Whether a path belongs to the API. No path under the prefix is forwarded to the origin. */
+export function isApiPath({ pathname }: HostAndPath, env: Env): boolean {
+  const prefix = getApiPrefix(env);
   if (prefix === "") return pathname.startsWith("/v1/") || ["/healthz", "/metrics"].includes(pathname);
   return (
     pathname.startsWith(prefix) && (pathname.length === prefix.length || pathname[prefix.length] === "/")
   );
 }
 
-/** Answers a call, whatever it is; never throws. */
-export async function api(
+/** Handles any request to the API. Never throws. */
+export async function handleApiRequest(
   request: Request,
-  where: HostAndPath,
+  url: HostAndPath,
   bindings: Env,
-  config: Configured,
-  background: Background,
+  config: ResolvedConfig,
+  background: WaitUntilContext,
 ): Promise<Response> {
-  if (!isGuess(request)) return notFound();
+  if (!hasBearerToken(request)) return notFound();
   const [adminToken, viewToken] = await Promise.all([
     config.tokens.read(bindings, "ADMIN_TOKEN"),
     config.tokens.read(bindings, "VIEW_TOKEN"),
   ]);
-  const admin = await tokenOf(request, adminToken.value);
-  const by = admin ?? (await tokenOf(request, viewToken.value));
+  const admin = await verifyToken(request, adminToken.value);
+  const by = admin ?? (await verifyToken(request, viewToken.value));
   if (by === undefined) {
-    await config.guesses.count(request, where, background);
+    await config.guesses.count(request, url, background);
     // A 404 would tell a caller with the right token that it is wrong.
     return adminToken.hasFailed || viewToken.hasFailed
-      ? failure(new Unavailable("the token could not be checked, so nothing was done; the log says why"))
+      ? toErrorResponse(
+          new Unavailable("the token could not be checked, so nothing was done; the log says why"),
+        )
       : notFound();
   }
-  if (!config.ok) return problem(503, config.problems.join("; "));
-  // A caller that counts by name alone has to hear of blocks, too.
-  config.limiter.listen(request, epochMs(Date.now()), background);
-  const { continent, longitude } = placeOf(request);
-  const region = regionOf(continent, longitude);
+  if (!config.ok) return buildProblemResponse(503, config.problems.join("; "));
+  // An isolate that serves only API calls must also receive announcements of blocks.
+  config.limiter.keepHubConnected(request, epochMs(Date.now()), background);
+  const { continent, longitude } = readLocation(request);
+  const region = getRegion(continent, longitude);
   const env = { ...bindings, ...config.objects };
-  const byName = new ByName(config.limiter, env, background, region, request);
-  const path = where.pathname.slice(apiPrefix(bindings).length);
+  const byName = new LimiterApi(config.limiter, env, background, region, request);
+  const path = url.pathname.slice(getApiPrefix(bindings).length);
   const mayChange = admin !== undefined;
-  if (!mayChange && request.method !== "GET" && !ONLY_LOOKS.test(path))
-    return problem(403, "found VIEW_TOKEN, which only looks; allowed is ADMIN_TOKEN");
+  if (!mayChange && request.method !== "GET" && !READ_ONLY_POST_PATHS.test(path))
+    return buildProblemResponse(403, "found VIEW_TOKEN, which only looks; allowed is ADMIN_TOKEN");
   try {
-    const answer: unknown = await router.fetch(routed(request, path), {
+    const result: unknown = await router.fetch(toRouterRequest(request, path), {
       byName,
       config,
       by,
       mayChange,
-      pop: popHere(request),
+      pop: getCurrentPop(request),
       region,
       env,
       background,
     } satisfies ApiCall);
-    if (answer === undefined) return noSuchPath(request.method, path);
-    return noStore(answer instanceof Response ? answer : answered(answer));
+    if (result === undefined) return unknownRoute(request.method, path);
+    return withNoStore(result instanceof Response ? result : toJsonResponse(result));
   } catch (error) {
-    return failure(error);
+    return toErrorResponse(error);
   }
 }
 
-/** As JSON that people can read as well: a key may have characters that turn it into another one on a screen. */
-const answered = (answer: unknown): Response =>
-  new Response(visible(JSON.stringify(answer)), { headers: { "Content-Type": "application/json" } });
+/**
+ * Escapes invisible and directional characters in the JSON. They could make one key look like another on
+ * screen.
+ */
+const toJsonResponse = (result: unknown): Response =>
+  new Response(escapeUnsafe(JSON.stringify(result)), { headers: { "Content-Type": "application/json" } });
 
-/** The request as router and handlers see it, without the prefix. The router writes into the copy. */
-const routed = ({ method, url, body }: Request, path: string): IRequest =>
+/** Copies the request for the router and the handlers, without the prefix. The router mutates the copy. */
+const toRouterRequest = ({ method, url, body }: Request, path: string): IRequest =>
   ({ method, url: `https://api${path}${new URL(url).search}`, body }) as unknown as IRequest;
 
-function failure(error: unknown): Response {
-  if (error instanceof BadRequest) return problem(error.code === "unknown-rule" ? 404 : 400, error.message);
+function toErrorResponse(error: unknown): Response {
+  if (error instanceof BadRequest)
+    return buildProblemResponse(error.code === "unknown-rule" ? 404 : 400, error.message);
   const { message, repeatable } = toUnavailable(error);
   // Many HTTP libraries retry by themselves when they see Retry-After.
-  if (!repeatable) return problem(503, message, { repeatable });
-  const response = problem(503, message);
+  if (!repeatable) return buildProblemResponse(503, message, { repeatable });
+  const response = buildProblemResponse(503, message);
   response.headers.set("Retry-After", String(Math.ceil(UNAVAILABLE_RETRY / 1_000)));
   return response;
 }
@@ -119,21 +129,21 @@ const TITLES: Readonly<Record<number, string>> = {
   503: "Service Unavailable",
 };
 
-const problem = (status: number, detail: string, fields?: object): Response =>
-  noStore(
+const buildProblemResponse = (status: number, detail: string, fields?: object): Response =>
+  withNoStore(
     Response.json(
       { type: "about:blank", title: TITLES[status], status, detail, ...fields },
       { status, headers: { "Content-Type": "application/problem+json" } },
     ),
   );
 
-/** The same for every path, to whoever has no token. */
-const notFound = (): Response => problem(404, NOTHING);
+/** A caller without a valid token gets this response on every path. */
+const notFound = (): Response => buildProblemResponse(404, NOT_FOUND_MESSAGE);
 
-const noSuchPath = (method: string, path: string): Response =>
-  problem(404, `found ${method} ${quote(path)}; there is ${known.join(", ")}`);
+const unknownRoute = (method: string, path: string): Response =>
+  buildProblemResponse(404, `found ${method} ${quote(path)}; there is ${knownRoutes.join(", ")}`);
 
-function noStore(response: Response): Response {
+function withNoStore(response: Response): Response {
   response.headers.set("Cache-Control", "no-store");
   return response;
 }

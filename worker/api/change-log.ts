@@ -1,27 +1,31 @@
-/** Changes by hand leave one line in the log, where keys stand as hashes, and one on the live page. */
-import type { AccountState } from "./answers.ts";
+/**
+ * The audit log. Each manual change writes one log line, in which keys are hashed, and appears on the
+ * dashboard.
+ */
+
 import { BadRequest } from "./limit-request.ts";
+import type { AccountState } from "./results.ts";
 
 export interface ManualChange {
-  /** The caller: `service-binding`, or a token by the beginning of its hash. */
+  /** The caller: `service-binding`, or a token id (the start of the token's hash). */
   readonly by: string;
-  /** The person's name, if the call gives one. Nobody checks it. */
+  /** The operator's name, if the call includes one. It is not verified. */
   readonly who?: string;
   /** The kind of change: `reset`, `block`, `unblock`, `override`. */
   readonly what: string;
   readonly rule: string;
   /** The key's hash. */
   readonly key: string;
-  /** Of a block or an override: for how long. */
+  /** The duration of a block or an override. */
   readonly seconds?: number;
   readonly limit?: number | null;
-  /** Of several clients at once: how many were reached. Their key says what they have in common. */
+  /** For a bulk change: how many clients it reached. `key` then describes what they have in common. */
   readonly clients?: number;
 }
 
-/** The parts of an order that stand in the log: for how long, and which limit. */
-export function told(order: unknown): Pick<ManualChange, "seconds" | "limit"> {
-  const { seconds, limit } = (order ?? {}) as { seconds?: unknown; limit?: unknown };
+/** Picks the parameters of a change that are logged: its duration and its limit. */
+export function pickLoggedFields(params: unknown): Pick<ManualChange, "seconds" | "limit"> {
+  const { seconds, limit } = (params ?? {}) as { seconds?: unknown; limit?: unknown };
   return {
     ...(typeof seconds === "number" && { seconds }),
     ...(typeof limit === "number" && { limit }),
@@ -29,30 +33,29 @@ export function told(order: unknown): Pick<ManualChange, "seconds" | "limit"> {
 }
 
 /**
- * Makes a change and says so: also where nobody knows whether it was made, as when its owner does not answer. A call
- * that is refused as wrong changes nothing, and leaves no line.
- *
- * @param change its key is looked up only when there is something to say
- * @param tell told of the change, and how the client's key is shown
+ * Applies a change and logs it. It is also logged if its outcome is unknown, for example because the owner
+ * did not reply. An invalid call changes nothing and is not logged.
+ * @param getChange called only if there is something to log, because it looks up the key
+ * @param notify called after a successful change, with the key's display form
  */
-export async function logged(
-  change: () => ManualChange,
-  act: () => Promise<readonly AccountState[]>,
-  tell: (change: ManualChange, shown: string | undefined) => void,
+export async function runAudited(
+  getChange: () => ManualChange,
+  apply: () => Promise<readonly AccountState[]>,
+  notify: (change: ManualChange, displayKey: string | undefined) => void,
 ): Promise<readonly AccountState[]> {
   try {
-    const done = await act();
-    write(change(), "done");
-    tell(change(), done[0]?.key);
-    return done;
+    const accounts = await apply();
+    writeAuditLog(getChange(), "done");
+    notify(getChange(), accounts[0]?.key);
+    return accounts;
   } catch (error) {
-    if (!(error instanceof BadRequest)) write(change(), "unknown");
+    if (!(error instanceof BadRequest)) writeAuditLog(getChange(), "unknown");
     throw error;
   }
 }
 
-/** @param change of a rule it has no key, and fields of its own */
-export function write(
+/** @param change a change of a rule has no key, and may have additional fields */
+export function writeAuditLog(
   change: Omit<ManualChange, "key"> & { readonly plan?: string | undefined },
   outcome: "done" | "unknown",
 ): void {

@@ -1,77 +1,83 @@
-/** Deletes what is kept of one person: at owners first, as hubs hear of that, and then wherever else there may be something. */
+/**
+ * Erases all stored data about one person. Owners come first, because hubs are notified of that reset. The
+ * other Durable Objects that may hold data follow.
+ */
 import type { Env } from "../../coordinator/env.ts";
 import { sleep } from "../../coordinator/timer.ts";
-import { auditorName } from "../../shared/accuracy/report.ts";
-import { tagDigits } from "../../shared/keys/key.ts";
+import { getAuditorName } from "../../shared/accuracy/report.ts";
+import { getTagDigits } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { COLLECTOR_REGIONS, COLLECTORS, collectorName } from "../../shared/usage/collectors.ts";
-import { command, inTime } from "./command.ts";
+import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../../shared/usage/collectors.ts";
+import { callWithTimeout, sendCommand } from "./command.ts";
 import type { NamedKey } from "./named-keys.ts";
 
 /** Time for a hub's message to reach its isolates. With this wait, usage that follows the response is billed. */
 const CUT_DELIVERY_MS = 100;
 
-/** All keys that a person may be counted by under one rule. */
-export interface ForgottenClient {
+/** All keys under which one rule may count a person. */
+export interface ErasureTarget {
   readonly rule: Rule;
   readonly named: readonly NamedKey[];
-  /** The names that collectors of usage have for it, if they keep any. */
+  /** The person's keys at the usage collectors. Empty if the rule records no usage. */
   readonly usage: readonly string[];
 }
 
-/** How much there was. */
+/** What was found and erased. */
 export interface ForgetResult {
-  /** Rules under which an owner knew the client. */
+  /** The rules under which an owner had an account for the client. */
   readonly rules: readonly string[];
-  /** Denials and changes by hand that hubs remembered. */
+  /** The number of denials and manual changes in the hubs' history. */
   readonly history: number;
-  /** Days on which it used something, as one collector or both had them. */
+  /** The number of days with recorded usage, at one collector or both. */
   readonly usage: number;
-  /** Observations of the person that were kept to measure accuracy. */
+  /** The number of observations that were stored to measure accuracy. */
   readonly accuracy: number;
 }
 
-/** Deletes everything that is kept. Throws `Unavailable` if some of it is left: repeat the call then. */
-export async function forget(env: Env, clients: readonly ForgottenClient[]): Promise<ForgetResult> {
+/**
+ * Erases all stored data of these clients. Throws `Unavailable` if some may remain; repeat the call in that
+ * case.
+ */
+export async function eraseClients(env: Env, clients: readonly ErasureTarget[]): Promise<ForgetResult> {
   const rules = new Set<string>();
   const found = { history: 0, usage: 0, accuracy: 0 };
   await Promise.all(
     clients.flatMap(({ rule, named }) =>
       named.map(async (key) => {
-        const unnamed = { ...key, label: undefined };
-        const account = await command(env, rule, unnamed, { kind: "reset", forget: true });
+        const withoutLabel = { ...key, label: undefined };
+        const account = await sendCommand(env, rule, withoutLabel, { kind: "reset", forget: true });
         if (account.found) rules.add(rule.name);
       }),
     ),
   );
-  const at = async (
-    what: keyof typeof found,
+  const eraseAt = async (
+    category: keyof typeof found,
     name: string,
     names: readonly string[],
     locationHint?: DurableObjectLocationHint,
   ): Promise<void> => {
-    const objects = what === "history" ? env.REGION_HUB : env.KEY_OWNER;
+    const objects = category === "history" ? env.REGION_HUB : env.KEY_OWNER;
     const object = objects.getByName(name, { ...(locationHint && { locationHint }) });
-    const count = await inTime(name, () => object.forget(names));
-    found[what] += count;
+    const count = await callWithTimeout(name, () => object.forget(names));
+    found[category] += count;
   };
   await Promise.all(
     clients.flatMap(({ rule, usage }) =>
-      (usage.length === 0 ? [] : COLLECTORS).map((which) =>
-        at("usage", collectorName(rule.name, which), usage, COLLECTOR_REGIONS[which]),
+      (usage.length === 0 ? [] : COLLECTORS).map((collector) =>
+        eraseAt("usage", getCollectorName(rule.name, collector), usage, COLLECTOR_REGIONS[collector]),
       ),
     ),
   );
   // Hubs come after collectors: they make isolates start new usage parts, which must be dated after the erasure.
   const hashes = clients.flatMap(({ named }) => named.map(({ hash }) => hash));
   await Promise.all([
-    ...REGIONS.map((region) => at("history", region, hashes, region)),
+    ...REGIONS.map((region) => eraseAt("history", region, hashes, region)),
     ...clients.map(({ rule, named }) =>
-      at(
+      eraseAt(
         "accuracy",
-        auditorName(rule.version),
-        named.map(({ hash }) => tagDigits(hash)),
+        getAuditorName(rule.version),
+        named.map(({ hash }) => getTagDigits(hash)),
       ),
     ),
   ]);

@@ -1,7 +1,7 @@
 /**
- * Guesses at the admin token. A limiter of their own counts them by the client's address, as it would any requests, and
- * beyond the limit each answer comes late: the same answer as before. Requests with the right token are not counted
- * here, so nobody behind the same address can keep their sender out.
+ * Slows down brute-force attacks on the API tokens. A dedicated limiter counts wrong tokens by IP address.
+ * Over the limit, the response is the same but is delayed. Requests with a valid token are not counted, so an
+ * attacker behind the same IP address cannot lock out an operator.
  */
 
 import type { Env } from "../../coordinator/env.ts";
@@ -10,25 +10,31 @@ import type { HostAndPath } from "../../shared/request/url.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { after, between, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
-import { Limiter, type Secrets } from "../limiter.ts";
+import { type DerivedSecrets, Limiter } from "../limiter.ts";
+import { getCurrentPop } from "../location.ts";
 import { writeLog } from "../log.ts";
-import type { Background } from "../owners/courier.ts";
-import { popHere } from "../place.ts";
-import { RequestTraits } from "../request-traits.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { WorkerRequestAttributes } from "../request-attributes.ts";
 
-/** How late the answer to a guess is, once there were too many: nothing to a person, and half a guess a second to a program. */
-export const GUESS_PAUSE: DurationMs = durationMs(2_000);
+/**
+ * The delay of each response over the limit. A person barely notices it, but a sequential attacker gets only
+ * one guess every two seconds.
+ */
+export const GUESS_DELAY: DurationMs = durationMs(2_000);
 
-/** Answers that one isolate holds back: about 5 KB each. Past it they leave at once, or guessers would fill its memory. */
-export const GUESSES_PAUSED_MAX = 1_024;
+/**
+ * The maximum number of delayed responses per isolate, at about 5 KB each. Further responses are sent at
+ * once, so that an attacker cannot exhaust the isolate's memory.
+ */
+export const DELAYED_GUESSES_MAX = 1_024;
 
-/** Sets of the table that guessers are counted in: 2,048 addresses, 82 KB. */
-export const GUESSERS_SETS = 256;
+/** The number of sets in the counter table for guesses. It holds 2,048 IP addresses in 82 KB. */
+export const GUESS_TABLE_SETS = 256;
 
-/** After so long without a guess the next one is news, and stands in the log. */
-export const GUESSES_APART: DurationMs = durationMs(3_600_000);
+/** After this long without a guess, the next guess is logged again. */
+export const GUESS_LOG_RESET_AFTER: DurationMs = durationMs(3_600_000);
 
-/** The threshold is the limit: a few mistakes at one isolate ask no owner. */
+/** The threshold equals the limit, so that a few mistakes at one isolate cause no call to an owner. */
 const RULE = {
   name: "admin-token",
   limit: 30,
@@ -38,59 +44,71 @@ const RULE = {
   lease: 0,
   grace: 0,
 };
-/** Of no rule that somebody wrote: versions of those are hashes. */
-export const GUESSES_VERSION = "0000000000000001";
+/** This cannot be the version of a user's rule, because those versions are hashes. */
+export const GUESS_RULE_VERSION = "0000000000000001";
 
-const rules = (): readonly Rule[] => {
+const buildRules = (): readonly Rule[] => {
   const parsed = parseRules([RULE]);
-  return parsed.ok ? parsed.rules.map((rule) => ({ ...rule, version: GUESSES_VERSION })) : [];
+  return parsed.ok ? parsed.rules.map((rule) => ({ ...rule, version: GUESS_RULE_VERSION })) : [];
 };
 
-export class Guesses {
+export class TokenGuessThrottle {
   readonly #env: Env;
-  readonly #secrets: Secrets;
+  readonly #secrets: DerivedSecrets;
   #limiter: Limiter | undefined;
   /** When each delayed response is due, earliest first. A counter would never go down for a request that is cancelled. */
-  readonly #pausedUntil: EpochMs[] = [];
+  readonly #delayedUntil: EpochMs[] = [];
   #guesses = 0;
   #lastAt: EpochMs = NEVER;
   #nextLogged = 1;
 
-  constructor(env: Env, secrets: Secrets) {
+  constructor(env: Env, secrets: DerivedSecrets) {
     this.#env = env;
     this.#secrets = secrets;
   }
 
-  /** Counts a guess, and resolves when it may be answered. Never rejects. */
-  async count(request: Request, where: HostAndPath, background: Background): Promise<void> {
+  /** Counts a guess, and resolves when the response may be sent. Never rejects. */
+  async count(request: Request, url: HostAndPath, background: WaitUntilContext): Promise<void> {
     try {
       const now = epochMs(Date.now());
-      this.#log(popHere(request), now);
-      const decision = await this.#own().decide(new RequestTraits(request, where), now, background);
-      if (decision?.admitted === false) await this.#pause();
+      this.#log(getCurrentPop(request), now);
+      const decision = await this.#getLimiter().decide(
+        new WorkerRequestAttributes(request, url),
+        now,
+        background,
+      );
+      if (decision?.admitted === false) await this.#delay();
     } catch (error) {
       writeLog("error", () => ({ event: "limiter-fault", error: String(error) }));
     }
   }
 
-  /** Most isolates never see a guess. ENFORCE and the like are for the site's rules. */
-  #own(): Limiter {
+  /**
+   * Creates the limiter lazily, because most isolates never see a guess. It gets no variables: ENFORCE and
+   * the like apply only to the user's rules.
+   */
+  #getLimiter(): Limiter {
     const { KEY_OWNER, REGION_HUB } = this.#env;
-    this.#limiter ??= new Limiter({ KEY_OWNER, REGION_HUB }, rules(), this.#secrets, { sets: GUESSERS_SETS });
+    this.#limiter ??= new Limiter({ KEY_OWNER, REGION_HUB }, buildRules(), this.#secrets, {
+      sets: GUESS_TABLE_SETS,
+    });
     return this.#limiter;
   }
 
-  async #pause(): Promise<void> {
+  async #delay(): Promise<void> {
     const now = epochMs(Date.now());
-    while ((this.#pausedUntil[0] ?? Number.POSITIVE_INFINITY) <= now) this.#pausedUntil.shift();
-    if (this.#pausedUntil.length >= GUESSES_PAUSED_MAX) return;
-    this.#pausedUntil.push(after(now, GUESS_PAUSE));
-    await sleep(GUESS_PAUSE);
+    while ((this.#delayedUntil[0] ?? Number.POSITIVE_INFINITY) <= now) this.#delayedUntil.shift();
+    if (this.#delayedUntil.length >= DELAYED_GUESSES_MAX) return;
+    this.#delayedUntil.push(after(now, GUESS_DELAY));
+    await sleep(GUESS_DELAY);
   }
 
-  /** The first guess has a line, then the tenth, the hundredth and so on. After a long pause it begins anew. */
+  /**
+   * Logs the 1st, 10th, 100th guess and so on. The count restarts after GUESS_LOG_RESET_AFTER without a
+   * guess.
+   */
   #log(pop: string, now: EpochMs): void {
-    if (between(this.#lastAt, now) > GUESSES_APART) {
+    if (between(this.#lastAt, now) > GUESS_LOG_RESET_AFTER) {
       this.#guesses = 0;
       this.#nextLogged = 1;
     }

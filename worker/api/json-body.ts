@@ -1,22 +1,22 @@
-/** The JSON that a call of the HTTP API carries. */
+/** Reads the JSON body of a request to the HTTP API. */
 import { BadRequest } from "./limit-request.ts";
 
-/** Bytes of a body that is read: a batch of requests with long keys. */
+/** The maximum body size. It is enough for a batch of requests with long keys. */
 const BODY_BYTES_MAX = 256 * 1024;
 
-/** Throws `BadRequest` for what cannot be read. */
-export async function jsonOf({ body }: Pick<Request, "body">): Promise<unknown> {
+/** Throws `BadRequest` if the body is too large or is not valid JSON in UTF-8. */
+export async function readJsonBody({ body }: Pick<Request, "body">): Promise<unknown> {
   try {
-    return JSON.parse(await textOf(body));
+    return JSON.parse(await readText(body));
   } catch (error) {
     if (error instanceof BadRequest) throw error;
     throw new BadRequest("the body: found what is no JSON; allowed is JSON in UTF-8");
   }
 }
 
-/** A body as text, read no further than it may be long. */
-async function textOf(body: ReadableStream<Uint8Array> | null): Promise<string> {
-  // Read with marks in the place of what is no UTF-8, two keys could become one.
+/** Reads a body as text, and stops as soon as it exceeds the maximum size. */
+async function readText(body: ReadableStream<Uint8Array> | null): Promise<string> {
+  // Invalid UTF-8 is an error. With replacement characters, two different keys could become the same.
   const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: false });
   let text = "";
   let bytes = 0;

@@ -1,182 +1,207 @@
-/** Reads the calls that name a client. A call that is wrong is refused with its field, the value found, and the values allowed. */
+/**
+ * Validates the input of API calls. The error for an invalid call names the field, the value found and the
+ * allowed values.
+ */
 import * as v from "valibot";
 import { quote } from "../../shared/quote.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, duration, isTable } from "../../shared/rules/rule-schema.ts";
-import { type SharedTraits, TOGETHER_MAX } from "../../shared/telemetry/live.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema, isTable } from "../../shared/rules/rule-schema.ts";
+import { BULK_CHANGE_MAX, type CommonAttributes } from "../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../shared/time.ts";
 
-/** Longest key that can be named: it stands in a path of the HTTP API. */
+/** The maximum key length. A key must fit in a URL path of the HTTP API. */
 export const KEY_TEXT_MAX = 1_024;
-/** Requests of one batch: each may have to wait for its owner. */
+/** The maximum number of requests in a batch. Each may have to wait for its owner. */
 export const BATCH_REQUESTS_MAX = 100;
-/** Longest block, in seconds: 30 days, as a rule's `block_for`. */
+/** The maximum duration of a block: 30 days, the same as for a rule's `block_for`. */
 export const BLOCK_SECONDS_MAX: number = 30 * 86_400;
-/** Longest time for which one key has another limit, in seconds: 90 days. Its row is kept for so long. */
+/** The maximum duration of an override: 90 days. The key's row is stored for that long. */
 export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
-/** Longest time for which a turn is held, and for which one is waited for, in ms: an hour, and a quarter of one. */
+/** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
 export const HOLD_MS_MAX = 3_600_000;
 export const WAIT_MS_MAX = 900_000;
-/** So long a turn is held unless its caller says otherwise. */
-export const HOLD_MS = 120_000;
+/** The default duration of a reservation. */
+export const DEFAULT_HOLD_MS = 120_000;
 const COUNT_MAX = 1_000_000_000;
-/** Longest name of a person who changes something. */
+/** The maximum length of an operator's name. */
 const WHO_MAX = 64;
 
-/** A request that is counted under one rule by a key that the caller names. */
+/** A request to count under one rule, with a key that the caller supplies. */
 export interface LimitRequest {
   /** The rule's name. */
   readonly rule: string;
   /**
-   * The client: under a rule on `ip` an address is the same client as in its requests; of a rule on other
-   * parts, the text of its key, such as `header:x-api-key=k1`; anything else is a key of its own.
+   * Identifies the client. Under a rule with the key `ip`, an IP address shares its counter with that
+   * client's HTTP requests. Under a rule with other key parts, pass the text form of the key, such as
+   * `header:x-api-key=k1`. Any other string is a separate key.
    */
   readonly key: string;
-  /** How many requests it counts as; 1 unless given. Below 0, `limit` gives back so much of what was counted before. */
+  /**
+   * How many requests this one counts as. Defaults to 1. With a negative cost, `limit` refunds that much of
+   * the earlier usage.
+   */
   readonly cost?: number | undefined;
-  /** Of a rule with plans: the one that is meant. One that is not listed has the rule's own limit. */
+  /** The plan to use, for a rule with plans. An unlisted plan gets the rule's own limit. */
   readonly plan?: string | undefined;
   /**
-   * Holds the cost for so long, in ms, until `settle` says what it was. The decision has a receipt for that. Not together with
-   * other rules.
+   * Reserves the cost for this many milliseconds. The decision has a receipt; pass it to `settle` to report
+   * the actual cost. Cannot be combined with other rules.
    */
   readonly holdMs?: number | undefined;
-  /** If it is denied, what is left is used up, though it was too little. Only with `limit`, under one rule and without `holdMs`. */
+  /**
+   * If the request is rejected, it still uses up the remaining quota. Only for `limit`, under one rule and
+   * without `holdMs`.
+   */
   readonly drain?: boolean | undefined;
 }
 
-/** Somebody waits for his turn, and holds it until he settles it. */
+/** The input of `acquire`: waits in a queue for quota, and reserves it until `settle`. */
 export interface TurnRequest extends LimitRequest {
-  /** How long he waits, in ms; not at all unless given. */
+  /** The maximum time to wait, in milliseconds. By default, the call does not wait. */
   readonly waitMs?: number | undefined;
-  /** Of somebody who has waited before: he keeps his place. */
+  /** The ticket of an earlier decision. Pass it to keep the same position in the queue. */
   readonly ticket?: string | undefined;
 }
 
-/** Somebody says what a client used, beside any limit. */
+/** Usage to record for a client. It does not count against any limit. */
 export interface UsageRecord {
   readonly rule: string;
   readonly key: string;
   readonly amount: number;
 }
 
-/** A caller says how a turn has ended. */
+/** The input of `settle`: reports the actual cost of a reservation. */
 export interface Settlement {
-  /** The decision's. */
+  /** The receipt from the decision. */
   readonly receipt: string;
-  /** The turn's cost, from 0 on; as much as was held unless given. */
+  /** The actual cost, 0 or more. Defaults to the reserved cost. */
   readonly cost?: number | undefined;
 }
 
-/** A request that is counted under several rules, each named once: all of them admit it, or none counts it. */
+/**
+ * A request that counts against several rules, each named once. Either all rules allow it, or none counts it.
+ */
 export interface LimitTogether {
   readonly all: readonly LimitRequest[];
 }
 
-/** Several clients of a rule, named by their hashes, are blocked or let in. */
-export interface Together {
+/**
+ * Blocks or unblocks several clients of one rule. `keys` are their hashes, and `common` describes what they
+ * have in common.
+ */
+export interface BulkChange {
   readonly what: "block" | "unblock";
   readonly rule: string;
   readonly keys: readonly string[];
-  readonly common: SharedTraits;
+  readonly common: CommonAttributes;
   readonly seconds?: number;
   readonly who?: string;
 }
 
-/** A rule is changed for all its clients, or for those of one plan. */
-export interface ChangeAsked {
+/** A temporary change to a rule, for all of its clients or for those of one plan. */
+export interface RuleChangeRequest {
   readonly seconds: number;
   readonly limit?: number;
   readonly block_for?: DurationMs;
   readonly mode?: "shadow" | "off";
   readonly plan?: string;
   readonly who?: string;
-  /** The id of the last change that the caller knows of; `true` for any. */
+  /** The id of the latest change that the caller has seen. `true` confirms regardless of other changes. */
   readonly confirm?: boolean | number;
 }
 
-/** A client that somebody names. */
-export interface Chosen {
+/** Identifies one client under one rule. */
+export interface ClientSelector {
   readonly rule: string;
   readonly key: string;
-  /** Whether the key is the hash that it is shown by. */
+  /** Whether `key` is the displayed hash instead of the key itself. */
   readonly byHash: boolean;
-  /** The name of the person who changes something. */
+  /** The name of the operator who makes a change. */
   readonly who?: string | undefined;
 }
 
-const wholeTo = (max: number, min = 1) =>
+const integerUpTo = (max: number, min = 1) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(max));
-const text = (max: number) => v.pipe(v.string(), v.minLength(1), v.maxLength(max));
+const stringUpTo = (max: number) => v.pipe(v.string(), v.minLength(1), v.maxLength(max));
 
-const limitRequest = v.strictObject({
-  rule: text(128),
-  key: text(KEY_TEXT_MAX),
-  cost: v.exactOptional(wholeTo(COUNT_MAX)),
-  plan: v.exactOptional(text(256)),
-  holdMs: v.exactOptional(wholeTo(HOLD_MS_MAX)),
+const limitRequestSchema = v.strictObject({
+  rule: stringUpTo(128),
+  key: stringUpTo(KEY_TEXT_MAX),
+  cost: v.exactOptional(integerUpTo(COUNT_MAX)),
+  plan: v.exactOptional(stringUpTo(256)),
+  holdMs: v.exactOptional(integerUpTo(HOLD_MS_MAX)),
 });
 
-const anyCost = v.pipe(
-  wholeTo(COUNT_MAX, -COUNT_MAX),
+const nonZeroCost = v.pipe(
+  integerUpTo(COUNT_MAX, -COUNT_MAX),
   v.check((cost) => cost !== 0),
 );
-const countedRequest = v.strictObject({
-  ...limitRequest.entries,
-  cost: v.exactOptional(anyCost),
+const countedRequestSchema = v.strictObject({
+  ...limitRequestSchema.entries,
+  cost: v.exactOptional(nonZeroCost),
   drain: v.exactOptional(v.boolean()),
 });
 
-const turnRequest = v.strictObject({
-  ...limitRequest.entries,
+const acquireRequestSchema = v.strictObject({
+  ...limitRequestSchema.entries,
   waitMs: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(WAIT_MS_MAX))),
   ticket: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9a-f]{16}$/))),
 });
 
-const usageRecord = v.strictObject({ rule: text(128), key: text(KEY_TEXT_MAX), amount: wholeTo(COUNT_MAX) });
+const usageRecordSchema = v.strictObject({
+  rule: stringUpTo(128),
+  key: stringUpTo(KEY_TEXT_MAX),
+  amount: integerUpTo(COUNT_MAX),
+});
 
-/** As a key is shown by. */
-export const HASH: RegExp = /^[0-9a-f]{32}$/;
+/** The format of a key's displayed hash. */
+export const KEY_HASH_PATTERN: RegExp = /^[0-9a-f]{32}$/;
 
 /** A rule's version, a key's hash, and a ticket. */
 const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
-const settlement = v.strictObject({
+const settlementSchema = v.strictObject({
   receipt: v.pipe(v.string(), v.regex(RECEIPT)),
   cost: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(COUNT_MAX))),
 });
 
-/** One client, named by its key or by the hash that it is shown by. */
-const client = {
-  rule: text(128),
-  key: text(KEY_TEXT_MAX),
+/** The fields that identify one client, by its key or by its displayed hash. */
+const clientFields = {
+  rule: stringUpTo(128),
+  key: stringUpTo(KEY_TEXT_MAX),
   by: v.exactOptional(v.literal("hash")),
-  who: v.exactOptional(text(WHO_MAX)),
+  who: v.exactOptional(stringUpTo(WHO_MAX)),
 };
 
-/** Several of one rule are blocked or let in. */
-const together = {
-  ...{ what: v.picklist(["block", "unblock"]), rule: client.rule, who: client.who },
-  keys: v.pipe(v.array(v.pipe(v.string(), v.regex(HASH))), v.minLength(1), v.maxLength(TOGETHER_MAX)),
+/** The fields of a `BulkChange`. */
+const bulkChangeFields = {
+  ...{ what: v.picklist(["block", "unblock"]), rule: clientFields.rule, who: clientFields.who },
+  keys: v.pipe(
+    v.array(v.pipe(v.string(), v.regex(KEY_HASH_PATTERN))),
+    v.minLength(1),
+    v.maxLength(BULK_CHANGE_MAX),
+  ),
   common: v.record(v.string(), v.string()),
-  seconds: v.exactOptional(wholeTo(BLOCK_SECONDS_MAX)),
+  seconds: v.exactOptional(integerUpTo(BLOCK_SECONDS_MAX)),
 };
 
-const ruleChange = v.strictObject({
-  seconds: wholeTo(BLOCK_SECONDS_MAX, 0),
-  limit: v.exactOptional(wholeTo(COUNT_MAX, 0)),
-  block_for: v.exactOptional(duration(BLOCK_FOR_MIN, BLOCK_FOR_MAX)),
+const ruleChangeSchema = v.strictObject({
+  seconds: integerUpTo(BLOCK_SECONDS_MAX, 0),
+  limit: v.exactOptional(integerUpTo(COUNT_MAX, 0)),
+  block_for: v.exactOptional(durationSchema(BLOCK_FOR_MIN, BLOCK_FOR_MAX)),
   mode: v.exactOptional(v.picklist(["shadow", "off"])),
-  plan: limitRequest.entries.plan,
-  who: client.who,
+  plan: limitRequestSchema.entries.plan,
+  who: clientFields.who,
   confirm: v.exactOptional(v.union([v.boolean(), v.number()])),
 });
 
-/** The values allowed in each field. `seconds` is not here, as the longest time differs. */
+/**
+ * Describes the allowed values of each field. `seconds` is missing because its maximum depends on the call.
+ */
 const ALLOWED: Readonly<Record<string, string>> = {
   rule: "the name of a rule",
   key: `a text of 1 to ${KEY_TEXT_MAX} characters`,
   by: '"hash", or none',
   what: '"block" or "unblock"',
-  keys: `a list of 1 to ${TOGETHER_MAX} hashes`,
+  keys: `a list of 1 to ${BULK_CHANGE_MAX} hashes`,
   common: "an object of texts",
   who: `your name, of 1 to ${WHO_MAX} characters, or none`,
   cost: `a whole number from 1 to ${COUNT_MAX}; "limit" gives back one below 0`,
@@ -195,7 +220,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   amount: `a whole number from 1 to ${COUNT_MAX}`,
 };
 
-/** The call cannot be carried out, and trying again will not help. `code` for programs, `message` for people. */
+/** The call is invalid, so a retry will not help. `code` is machine-readable, and `message` is for people. */
 export class BadRequest extends Error {
   readonly code: "bad-request" | "unknown-rule";
 
@@ -219,7 +244,7 @@ export class Unavailable extends Error {
   }
 }
 
-const has = (input: unknown, field: string): boolean => isTable(input) && input[field] !== undefined;
+const hasField = (input: unknown, field: string): boolean => isTable(input) && input[field] !== undefined;
 
 /** Drops fields that are `undefined`, as JSON does, so that a call means the same over RPC as over HTTP. */
 export const dropUndefined = (input: unknown): unknown =>
@@ -227,102 +252,119 @@ export const dropUndefined = (input: unknown): unknown =>
     ? Object.fromEntries(Object.entries(input).filter(([, value]) => value !== undefined))
     : input;
 
-const list = v.pipe(v.array(v.unknown()), v.minLength(1), v.maxLength(BATCH_REQUESTS_MAX));
+const batchSchema = v.pipe(v.array(v.unknown()), v.minLength(1), v.maxLength(BATCH_REQUESTS_MAX));
 
 /**
- * Reads one request, or `{ all: […] }` as several. Throws `BadRequest`, which says what was wrong, where, and what is
- * allowed.
- * @param isCounted whether `limit` is asked, which a caller may also tell to give cost back, or to use up the rest
+ * Parses one request, or several from `{ all: […] }`. Throws `BadRequest` with the invalid field and its
+ * allowed values.
+ * @param allowsRefundAndDrain true for `limit`, which also accepts a negative cost and `drain`
  */
-export function readLimit(input: unknown, isCounted = false): readonly LimitRequest[] {
-  if (!has(input, "all")) return [read(isCounted ? countedRequest : limitRequest, input, "a request")];
-  const { all } = read(v.strictObject({ all: list }), input, "a request");
-  const requests = all.map((one) => read(limitRequest, one, 'a request of "all"'));
-  // Of several that are held one could be settled and another one lost.
-  const held = requests.find(({ holdMs }) => holdMs !== undefined);
-  if (held !== undefined)
+export function parseLimitRequest(input: unknown, allowsRefundAndDrain = false): readonly LimitRequest[] {
+  if (!hasField(input, "all"))
+    return [parseInput(allowsRefundAndDrain ? countedRequestSchema : limitRequestSchema, input, "a request")];
+  const { all } = parseInput(v.strictObject({ all: batchSchema }), input, "a request");
+  const requests = all.map((item) => parseInput(limitRequestSchema, item, 'a request of "all"'));
+  // With several reservations, one could be settled and another lost.
+  const reserving = requests.find(({ holdMs }) => holdMs !== undefined);
+  if (reserving !== undefined)
     throw new BadRequest(
-      `a request, "holdMs": found ${held.holdMs} under several rules; allowed is one rule`,
+      `a request, "holdMs": found ${reserving.holdMs} under several rules; allowed is one rule`,
     );
   const names = requests.map(({ rule }) => rule);
-  const twice = names.find((name, at) => names.indexOf(name) < at);
-  if (twice !== undefined)
-    throw new BadRequest(`a request, "all": found rule ${quote(twice)} twice; allowed is each rule once`);
+  const duplicate = names.find((name, index) => names.indexOf(name) < index);
+  if (duplicate !== undefined)
+    throw new BadRequest(`a request, "all": found rule ${quote(duplicate)} twice; allowed is each rule once`);
   return requests;
 }
 
-/** Reads the same where a cost may be below 0. A request that holds its cost gives it back by settling instead. */
-export const readCounted = (input: unknown): readonly LimitRequest[] =>
-  readLimit(input, !has(input, "holdMs"));
+/**
+ * Parses the input of `limit`, where the cost may be negative. That does not apply with `holdMs`, because a
+ * reservation is refunded by `settle`.
+ */
+export const parseCountedRequest = (input: unknown): readonly LimitRequest[] =>
+  parseLimitRequest(input, !hasField(input, "holdMs"));
 
-/** Reads `{ rule, key, waitMs, … }`. */
-export const readTurn = (input: unknown): TurnRequest => read(turnRequest, input, "a turn");
+/** Parses `{ rule, key, waitMs, … }`. */
+export const parseAcquireRequest = (input: unknown): TurnRequest =>
+  parseInput(acquireRequestSchema, input, "a turn");
 
-/** Reads `{ rule, key, amount }`. */
-export const readRecord = (input: unknown): UsageRecord => read(usageRecord, input, "a record");
+/** Parses `{ rule, key, amount }`. */
+export const parseUsageRecord = (input: unknown): UsageRecord =>
+  parseInput(usageRecordSchema, input, "a record");
 
-/** Reads `{ receipt, cost }`. */
-export const readSettlement = (input: unknown): Settlement => read(settlement, input, "a settlement");
+/** Parses `{ receipt, cost }`. */
+export const parseSettlement = (input: unknown): Settlement =>
+  parseInput(settlementSchema, input, "a settlement");
 
-/** The requests of a batch, `{ requests: […] }`, which are yet to be read one by one; `undefined` if it is no batch. */
-export const readBatch = (input: unknown): readonly unknown[] | undefined =>
-  has(input, "requests") ? read(v.strictObject({ requests: list }), input, "a batch").requests : undefined;
+/**
+ * Returns the unvalidated items of a batch, `{ requests: […] }`, or `undefined` if the input is not a batch.
+ */
+export const parseBatch = (input: unknown): readonly unknown[] | undefined =>
+  hasField(input, "requests")
+    ? parseInput(v.strictObject({ requests: batchSchema }), input, "a batch").requests
+    : undefined;
 
-/** Reads `{ rule, key, by?, who? }`. */
-export function readClient(input: unknown): Chosen {
-  const { by, ...chosen } = read(v.strictObject(client), input, "a call");
-  return { ...chosen, byHash: by === "hash" };
+/** Parses `{ rule, key, by?, who? }`. */
+export function parseClientSelector(input: unknown): ClientSelector {
+  const { by, ...selector } = parseInput(v.strictObject(clientFields), input, "a call");
+  return { ...selector, byHash: by === "hash" };
 }
 
-/** Reads the same with an order besides, such as `{ seconds }`, which is left to whoever carries it out. */
-export function readOrder(input: unknown): {
-  readonly client: Chosen;
+/**
+ * Parses a client selector. The remaining fields, such as `{ seconds }`, are returned unvalidated as `order`,
+ * for the command to parse.
+ */
+export function parseClientCommand(input: unknown): {
+  readonly client: ClientSelector;
   readonly order: Readonly<Record<string, unknown>>;
 } {
-  const { by, ...chosen } = read(v.object(client), input, "a call");
-  const others = Object.entries(input as object).filter(([name]) => !Object.hasOwn(client, name));
-  return { client: { ...chosen, byHash: by === "hash" }, order: Object.fromEntries(others) };
+  const { by, ...selector } = parseInput(v.object(clientFields), input, "a call");
+  const others = Object.entries(input as object).filter(([name]) => !Object.hasOwn(clientFields, name));
+  return { client: { ...selector, byHash: by === "hash" }, order: Object.fromEntries(others) };
 }
 
-/** Reads an order for several clients. */
-export const readTogether = (input: unknown): Together =>
-  read(v.strictObject(together), input, "a call", BLOCK_SECONDS_MAX);
+/** Parses the input of `POST /v1/together`. */
+export const parseBulkChange = (input: unknown): BulkChange =>
+  parseInput(v.strictObject(bulkChangeFields), input, "a call", BLOCK_SECONDS_MAX);
 
-/** Reads `{ key, who? }`. */
-export const readPerson = (input: unknown): { readonly key: string; readonly who?: string } =>
-  read(v.strictObject({ key: client.key, who: client.who }), input, "a call");
+/** Parses `{ key, who? }`. */
+export const parseForgetRequest = (input: unknown): { readonly key: string; readonly who?: string } =>
+  parseInput(v.strictObject({ key: clientFields.key, who: clientFields.who }), input, "a call");
 
-/** Reads a key that is named alone. */
-export const readKey = (key: unknown): string =>
-  read(v.strictObject({ key: text(KEY_TEXT_MAX) }), { key }, "a call").key;
+/** Validates a bare key. */
+export const parseKey = (key: unknown): string =>
+  parseInput(v.strictObject({ key: stringUpTo(KEY_TEXT_MAX) }), { key }, "a call").key;
 
-/** Reads `{ seconds }`, from 1 to 30 days. */
-export const readSeconds = (input: unknown): number =>
-  read(v.strictObject({ seconds: wholeTo(BLOCK_SECONDS_MAX) }), input, "a block", BLOCK_SECONDS_MAX).seconds;
+/** Parses `{ seconds }`, from 1 second to 30 days. */
+export const parseBlockSeconds = (input: unknown): number =>
+  parseInput(v.strictObject({ seconds: integerUpTo(BLOCK_SECONDS_MAX) }), input, "a block", BLOCK_SECONDS_MAX)
+    .seconds;
 
-/** Reads `{ limit, seconds }`. */
-export const readOverride = (input: unknown): { readonly limit: number; readonly seconds: number } =>
-  read(
-    v.strictObject({ limit: wholeTo(COUNT_MAX, 0), seconds: wholeTo(OVERRIDE_SECONDS_MAX) }),
+/** Parses `{ limit, seconds }`. */
+export const parseOverride = (input: unknown): { readonly limit: number; readonly seconds: number } =>
+  parseInput(
+    v.strictObject({ limit: integerUpTo(COUNT_MAX, 0), seconds: integerUpTo(OVERRIDE_SECONDS_MAX) }),
     input,
     "an override",
     OVERRIDE_SECONDS_MAX,
   );
 
-/** Reads a change of a rule. With `seconds: 0` it changes nothing, and so ends the one before. */
-export function readChange(input: unknown): ChangeAsked {
-  const change = read(ruleChange, input, "a change", BLOCK_SECONDS_MAX);
+/**
+ * Parses a temporary change to a rule. With `seconds: 0`, it changes nothing and so ends the previous change.
+ */
+export function parseRuleChange(input: unknown): RuleChangeRequest {
+  const change = parseInput(ruleChangeSchema, input, "a change", BLOCK_SECONDS_MAX);
   if (change.seconds > 0 === ((change.limit ?? change.block_for ?? change.mode) !== undefined)) return change;
   throw new BadRequest(
     `a change: found ${quote(input)}; allowed is "limit", "block_for" or "mode" with "seconds", or "seconds": 0 alone`,
   );
 }
 
-/** @param secondsMax the longest time that `seconds` may say */
-function read<S extends v.GenericSchema>(
+/** @param secondsMax the maximum of `seconds`, for the error message */
+function parseInput<S extends v.GenericSchema>(
   schema: S,
   input: unknown,
-  what: string,
+  subject: string,
   secondsMax = 0,
 ): v.InferOutput<S> {
   const parsed = v.safeParse(schema, dropUndefined(input));
@@ -330,11 +372,11 @@ function read<S extends v.GenericSchema>(
   const [issue] = parsed.issues ?? [];
   const field = issue?.path?.[0]?.key;
   if (typeof field !== "string" || Array.isArray(input))
-    throw new BadRequest(`${what}: found ${quote(input)}; allowed is an object`);
+    throw new BadRequest(`${subject}: found ${quote(input)}; allowed is an object`);
   const texts: Readonly<Record<string, string>> = {
     ...ALLOWED,
     seconds: `a whole number from 1 to ${secondsMax}`,
   };
   const allowed = issue?.expected === "never" ? "there is no such field" : `allowed is ${texts[field]}`;
-  throw new BadRequest(`${what}, ${quote(field)}: found ${quote(issue?.path?.[0]?.value)}; ${allowed}`);
+  throw new BadRequest(`${subject}, ${quote(field)}: found ${quote(issue?.path?.[0]?.value)}; ${allowed}`);
 }

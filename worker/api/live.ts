@@ -1,77 +1,85 @@
 /**
- * The stream that a live page follows, as Server-Sent Events of `shared/telemetry/live.ts`: what every region's hub has to
- * say as it comes, and what the owners know of the client that was chosen.
+ * The dashboard's Server-Sent Events stream. It forwards the messages of every region's hub as they arrive,
+ * and adds the owners' state for the selected client. The message types are in `shared/telemetry/live.ts`.
  */
 
 import type { Env } from "../../coordinator/env.ts";
 import { sleep } from "../../coordinator/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { LiveClient, LiveMessage } from "../../shared/telemetry/live.ts";
-import { LIVE_PAUSE } from "../../shared/telemetry/live.ts";
+import { LIVE_UPDATE_INTERVAL } from "../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
-import { hubSocket } from "../hub/socket.ts";
-import type { Background } from "../owners/courier.ts";
-import { accuracyOf } from "./accuracy.ts";
-import type { ByName } from "./by-name.ts";
-import { GUESSES_VERSION } from "./guesses.ts";
-import type { Chosen } from "./limit-request.ts";
-import { scrape } from "./metrics.ts";
+import { openHubSocket } from "../hub/socket.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { fetchAccuracy } from "./accuracy.ts";
+import { GUESS_RULE_VERSION } from "./guesses.ts";
+import type { ClientSelector } from "./limit-request.ts";
+import type { LimiterApi } from "./limiter-api.ts";
+import { scrapeHub } from "./metrics.ts";
 
-/** A live page's stream shows that it lives at least so often. */
-export const LIVE_BEAT: DurationMs = durationMs(5_000);
+/** The stream sends a heartbeat if it has sent nothing for this long. */
+export const LIVE_HEARTBEAT_INTERVAL: DurationMs = durationMs(5_000);
 
-/** The client that a live page looks at is asked after at least so often; sooner when something came. */
-export const LIVE_CLIENT_PAUSE: DurationMs = durationMs(5_000);
+/** The selected client is refreshed at least this often, and sooner after a message from a hub. */
+export const LIVE_CLIENT_INTERVAL: DurationMs = durationMs(5_000);
 
-/** Figures of accuracy change when windows have ended: a live page gets them so often. */
-export const LIVE_ACCURACY_PAUSE: DurationMs = durationMs(15_000);
+/** How often accuracy statistics are sent. They change only when a window ends. */
+export const LIVE_ACCURACY_INTERVAL: DurationMs = durationMs(15_000);
 
-/** A hub that a live page lost is tried again after so long. */
-export const LIVE_RETRY: DurationMs = durationMs(2_000);
+/** The delay before reconnecting to a hub. */
+export const LIVE_RETRY_DELAY: DurationMs = durationMs(2_000);
 
-/** A live page's stream ends by itself after so long, or so many calls: a request may make 1,000. The page opens another. */
-export const LIVE_FOR: DurationMs = durationMs(600_000);
+/**
+ * A stream ends after this time or this number of subrequests, because a request may make only 1,000. The
+ * dashboard then reconnects.
+ */
+export const LIVE_DURATION_MAX: DurationMs = durationMs(600_000);
 export const LIVE_CALLS_MAX = 900;
 
-/** Messages that a live page may be behind. */
+/** The maximum number of messages that a dashboard may fall behind. */
 export const LIVE_BUFFERED_MAX = 256;
 
 export interface LiveContext {
   readonly env: Env;
-  readonly byName: ByName;
-  readonly background: Background;
+  readonly byName: LimiterApi;
+  readonly background: WaitUntilContext;
   readonly mayChange: boolean;
   readonly pop: string;
-  /** Whose hub is asked for news. */
+  /** The region whose hub supplies the announcements. */
   readonly region: Region;
 }
 
-/** Throws `BadRequest` for a client under no rule of this Worker. */
-export function live(context: LiveContext, chosen: Chosen | undefined): Response {
-  const stream = new LiveStream(context, chosen);
+/** Throws `BadRequest` if the selected client's rule or key is not valid for this Worker. */
+export function openLiveStream(context: LiveContext, selected: ClientSelector | undefined): Response {
+  const stream = new LiveStream(context, selected);
   return new Response(stream.body, { headers: { "Content-Type": "text/event-stream; charset=utf-8" } });
 }
 
 class LiveStream {
   readonly body: ReadableStream<Uint8Array>;
   readonly #context: LiveContext;
-  readonly #chosen: Chosen | undefined;
-  /** Of the chosen client: rule version, dot, tag; one for each plan. */
-  readonly #wanted: readonly string[];
+  readonly #selected: ClientSelector | undefined;
+  /**
+   * The selected client's ids at the hubs, as `<rule version>.<tag>`. There is one for each of the rule's
+   * counters.
+   */
+  readonly #selectedTags: readonly string[];
   readonly #encoder = new TextEncoder();
   readonly #sockets = new Set<WebSocket>();
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #calls = 0;
-  #saidAt = 0;
-  /** Something came that may concern the chosen client. */
-  #stirred = true;
+  #lastSentAt = 0;
+  /** True if a message has arrived that may concern the selected client. */
+  #isClientStale = true;
 
-  constructor(context: LiveContext, chosen: Chosen | undefined) {
+  constructor(context: LiveContext, selected: ClientSelector | undefined) {
     this.#context = context;
-    this.#chosen = chosen;
-    this.#wanted =
-      chosen === undefined ? [] : context.byName.accounts.tagsOf(chosen.rule, chosen.key, chosen.byHash);
+    this.#selected = selected;
+    this.#selectedTags =
+      selected === undefined
+        ? []
+        : context.byName.accounts.getTags(selected.rule, selected.key, selected.byHash);
     this.body = new ReadableStream<Uint8Array>(
       {
         start: (controller) => {
@@ -90,62 +98,62 @@ class LiveStream {
 
   async #run(): Promise<void> {
     const { byName, pop, mayChange } = this.#context;
-    this.#say({ kind: "hello", now: Date.now(), pop, rules: byName.rules.summaries(), mayChange });
-    const endsAt = Date.now() + LIVE_FOR;
-    const hubs = REGIONS.map((region) => this.#follow(region));
-    await Promise.all([...hubs, this.#tick(endsAt), this.#measure()]);
+    this.#send({ kind: "hello", now: Date.now(), pop, rules: byName.rules.listSummaries(), mayChange });
+    const endsAt = Date.now() + LIVE_DURATION_MAX;
+    const hubs = REGIONS.map((region) => this.#followHub(region));
+    await Promise.all([...hubs, this.#tick(endsAt), this.#pollAccuracy()]);
   }
 
-  /** Tells the figures of accuracy now and then. */
-  async #measure(): Promise<void> {
+  /** Sends the accuracy statistics periodically. */
+  async #pollAccuracy(): Promise<void> {
     const { env, byName } = this.#context;
     while (this.#isOpen) {
-      const rules = byName.rules.summaries();
+      const rules = byName.rules.listSummaries();
       this.#calls += rules.length;
-      this.#say({ kind: "accuracy", at: Date.now(), rules: await accuracyOf(env, rules) });
-      await sleep(LIVE_ACCURACY_PAUSE);
+      this.#send({ kind: "accuracy", at: Date.now(), rules: await fetchAccuracy(env, rules) });
+      await sleep(LIVE_ACCURACY_INTERVAL);
     }
   }
 
-  /** One hub, over as many connections as it takes. */
-  async #follow(region: Region): Promise<void> {
-    let silent = false;
+  /** Follows one hub, and reconnects whenever the connection is lost. */
+  async #followHub(region: Region): Promise<void> {
+    let isFailureReported = false;
     while (this.#isOpen) {
       const socket = await this.#connect(region);
       if (socket !== undefined) {
-        silent = false;
-        await this.#listen(socket);
+        isFailureReported = false;
+        await this.#forwardMessages(socket);
       }
       if (!this.#isOpen) return;
-      if (!silent) await this.#sayWhy(region);
-      silent = true;
-      await sleep(LIVE_RETRY);
+      if (!isFailureReported) await this.#reportHubFailure(region);
+      isFailureReported = true;
+      await sleep(LIVE_RETRY_DELAY);
     }
   }
 
-  /** A connection that fails does not tell why; a call does. */
-  async #sayWhy(region: Region): Promise<void> {
-    this.#say({ kind: "silent", at: Date.now(), region });
+  /** A failed WebSocket connection gives no reason, so this makes an RPC call to get the error. */
+  async #reportHubFailure(region: Region): Promise<void> {
+    this.#send({ kind: "silent", at: Date.now(), region });
     this.#calls += 1;
-    const [, , error] = await scrape(this.#context.env, region);
-    if (error !== undefined) this.#say({ kind: "silent", at: Date.now(), region, error });
+    const [, , error] = await scrapeHub(this.#context.env, region);
+    if (error !== undefined) this.#send({ kind: "silent", at: Date.now(), region, error });
   }
 
   async #connect(region: Region): Promise<WebSocket | undefined> {
-    const query = new URLSearchParams(this.#wanted.map((name) => ["wanted", name]));
+    const query = new URLSearchParams(this.#selectedTags.map((name) => ["wanted", name]));
     if (region === this.#context.region) query.set("news", "1");
     this.#calls += 1;
-    return hubSocket(this.#context.env, region, `/live?${query}`, this.#context.background);
+    return openHubSocket(this.#context.env, region, `/live?${query}`, this.#context.background);
   }
 
-  /** Passes on what a hub says, until the connection ends. */
-  async #listen(socket: WebSocket): Promise<void> {
+  /** Forwards a hub's messages until the connection ends. */
+  async #forwardMessages(socket: WebSocket): Promise<void> {
     const ended = new Promise<void>((resolve) => {
       socket.addEventListener("message", ({ data }) => {
-        // Bytes are a hub's of an older release, which takes every connection for an isolate's.
+        // Binary messages come from a hub of an older release, which treats every connection as an isolate's.
         if (typeof data !== "string") return;
-        this.#stirred = true;
-        this.#write(withoutGuessers(data));
+        this.#isClientStale = true;
+        this.#write(omitTokenGuesses(data));
       });
       socket.addEventListener("close", () => resolve());
       socket.addEventListener("error", () => resolve());
@@ -157,49 +165,56 @@ class LiveStream {
     this.#sockets.delete(socket);
   }
 
-  /** Once a second: the chosen client if there may be news of it, and a sign of life if there was nothing else. */
+  /**
+   * Runs once a second. Sends the selected client if it may have changed, and a heartbeat if the stream has
+   * been idle.
+   */
   async #tick(endsAt: number): Promise<void> {
-    let toldAt = 0;
+    let clientSentAt = 0;
     while (this.#isOpen) {
       const now = Date.now();
-      // A request may make only so many calls: the page connects anew.
+      // A request may make only a limited number of subrequests. The dashboard will reconnect.
       if (now > endsAt || this.#calls > LIVE_CALLS_MAX) return this.#end();
-      if (this.#chosen !== undefined && (this.#stirred || now - toldAt >= LIVE_CLIENT_PAUSE)) {
-        this.#stirred = false;
-        toldAt = now;
-        this.#say(await this.#client(this.#chosen));
+      if (
+        this.#selected !== undefined &&
+        (this.#isClientStale || now - clientSentAt >= LIVE_CLIENT_INTERVAL)
+      ) {
+        this.#isClientStale = false;
+        clientSentAt = now;
+        this.#send(await this.#fetchClient(this.#selected));
       }
-      if (now - this.#saidAt >= LIVE_BEAT) this.#say({ kind: "beat", at: now });
-      await sleep(LIVE_PAUSE);
+      if (now - this.#lastSentAt >= LIVE_HEARTBEAT_INTERVAL) this.#send({ kind: "beat", at: now });
+      await sleep(LIVE_UPDATE_INTERVAL);
     }
   }
 
-  async #client(chosen: Chosen): Promise<LiveClient> {
+  async #fetchClient(selected: ClientSelector): Promise<LiveClient> {
     const { byName } = this.#context;
-    const { rule, key, byHash } = chosen;
-    const who = { rule, key, hash: byName.accounts.hashOf(rule, key, byHash) };
-    this.#calls += 2 * this.#wanted.length;
+    const { rule, key, byHash } = selected;
+    const identity = { rule, key, hash: byName.accounts.getHash(rule, key, byHash) };
+    this.#calls += 2 * this.#selectedTags.length;
     try {
       const [accounts, story] = await Promise.all([
         byName.accounts.inspect(rule, key, byHash),
-        byName.hubs.story(this.#wanted),
+        byName.hubs.fetchTimeline(this.#selectedTags),
       ]);
-      return { kind: "client", at: Date.now(), ...who, accounts, story, problem: null };
+      return { kind: "client", at: Date.now(), ...identity, accounts, story, problem: null };
     } catch (error) {
       const problem = error instanceof Error ? error.message : String(error);
-      return { kind: "client", at: Date.now(), ...who, accounts: [], story: [], problem };
+      return { kind: "client", at: Date.now(), ...identity, accounts: [], story: [], problem };
     }
   }
 
-  #say(message: LiveMessage): void {
+  #send(message: LiveMessage): void {
     this.#write(JSON.stringify(message));
   }
 
   #write(json: string): void {
     const controller = this.#controller;
     if (controller === undefined) return;
-    this.#saidAt = Date.now();
-    // A page that does not keep up begins anew, or what it has not read would fill the isolate's memory.
+    this.#lastSentAt = Date.now();
+    // Disconnect a dashboard that falls behind. Otherwise its unread messages would fill the isolate's
+    // memory.
     if ((controller.desiredSize ?? 0) < -LIVE_BUFFERED_MAX) {
       this.#end();
       return;
@@ -219,15 +234,18 @@ class LiveStream {
     try {
       controller?.close();
     } catch {
-      // Closed already, by the page.
+      // The dashboard has already closed the stream.
     }
   }
 }
 
-/** A hub's message without its news of clients that guess the admin token: the page does not know the rule that counts them. */
-function withoutGuessers(data: string): string {
-  if (!data.includes(GUESSES_VERSION)) return data;
+/**
+ * Removes announcements about clients that guess the admin token. The dashboard does not know the internal
+ * rule that counts them.
+ */
+function omitTokenGuesses(data: string): string {
+  if (!data.includes(GUESS_RULE_VERSION)) return data;
   const message = JSON.parse(data) as LiveMessage;
   if (message.kind !== "news") return data;
-  return JSON.stringify({ ...message, news: message.news.filter(({ rule }) => rule !== GUESSES_VERSION) });
+  return JSON.stringify({ ...message, news: message.news.filter(({ rule }) => rule !== GUESS_RULE_VERSION) });
 }

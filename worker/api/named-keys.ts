@@ -1,105 +1,115 @@
 /**
- * Keys that a caller names, instead of having them read from a request: finds the client of a rule that is meant, and counts
- * its requests in this isolate. `command.ts` asks the client's owner.
+ * Handles keys that a caller supplies, as opposed to keys that are read from an HTTP request. Resolves such a
+ * key to a client of a rule, and counts its requests in this isolate. Calls to the client's owner are in
+ * `command.ts`.
  */
-import { type Decision, type Quota, uncounted } from "../../shared/isolate/decision.ts";
-import { type KeyMessage, tagOf } from "../../shared/keys/key.ts";
+import { createUncountedDecision, type Decision, type Quota } from "../../shared/isolate/decision.ts";
+import { type KeyMessage, parseTag } from "../../shared/keys/key.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
-import { listed } from "../../shared/rules/lists.ts";
-import { type Counting, type KeyNamed, type NamedPart, named } from "../../shared/rules/requested.ts";
+import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
+import {
+  type ExplicitKey,
+  fromExplicitKeys,
+  type KeyExtractor,
+  type ResolvedKey,
+} from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { ClientConnection, Limiter } from "../limiter.ts";
-import type { Background } from "../owners/courier.ts";
-import { BadRequest, HASH } from "./limit-request.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { BadRequest, KEY_HASH_PATTERN } from "./limit-request.ts";
 
-/** A request of a key that a caller names. */
+/** A request with a key that the caller supplied. */
 export interface NamedRequest {
-  /** The rule's. */
+  /** The index of the rule. */
   readonly index: number;
-  /** Any text but the empty one. */
+  /** Any non-empty string. */
   readonly key: string;
   readonly cost: number;
 }
 
-/** A client that a caller named, as its owner knows it. */
+/** A caller-supplied key, resolved to the form in which its owner knows it. */
 export interface NamedKey {
   readonly hash: KeyHash;
-  /** The lower half of the key's tag: where the client's windows begin. */
+  /** The lower half of the key's tag. It determines where the client's windows begin. */
   readonly tagLo: number;
-  /** The key as people are shown it; `undefined` where only hashes are shown. */
+  /** The display form of the key. `undefined` if only hashes are displayed. */
   readonly label: string | undefined;
-  /** The newest change of its rule, of which its owner may not have heard. */
+  /** The latest temporary change of the rule, which the owner may not have received yet. */
   readonly change?: RuleChange | undefined;
   /** The limit of the request that the command is for; `unknown` if missing. */
   readonly limit?: RequestLimit;
 }
 
-/** The client of a hash as people are shown it. */
-export function keyOfHash(hash: string): NamedKey {
-  if (!HASH.test(hash))
+/** Resolves a key from its displayed hash. Throws `BadRequest` if the hash is malformed. */
+export function parseKeyHash(hash: string): NamedKey {
+  if (!KEY_HASH_PATTERN.test(hash))
     throw new BadRequest(`found hash ${quote(hash)}; allowed are 32 hex digits, as a key is shown by`);
-  return { hash, tagLo: tagOf(hash).lo, label: undefined };
+  return { hash, tagLo: parseTag(hash).lo, label: undefined };
 }
 
 export class NamedKeys {
   readonly #limiter: Limiter;
-  readonly #background: Background;
+  readonly #background: WaitUntilContext;
   readonly #connection: ClientConnection | undefined;
 
-  /** @param background of the call that names the keys */
-  constructor(limiter: Limiter, background: Background, connection?: ClientConnection) {
+  /** @param background the `waitUntil` context of the current call */
+  constructor(limiter: Limiter, background: WaitUntilContext, connection?: ClientConnection) {
     this.#connection = connection;
     this.#limiter = limiter;
     this.#background = background;
   }
 
   /**
-   * Whether a rule's lists admit a key or refuse it, whatever its count, as they do a client's requests. `undefined` if the
-   * count decides.
+   * Applies a rule's `allow` and `deny` lists to a key, as for an HTTP request. Returns true to allow and
+   * false to reject regardless of the counter, or `undefined` if the counter decides.
    */
-  admits(index: number, key: string): boolean | undefined {
+  checkAccessLists(index: number, key: string): boolean | undefined {
     const { rules, noRules } = this.#limiter;
-    const admits = listed(rules[index] as Rule, key);
-    return admits === false ? noRules.refusing(index).refusedBy === undefined : admits;
+    const isAllowed = checkKeyAccess(rules[index] as Rule, key);
+    return isAllowed === false ? noRules.withRejection(index).refusedBy === undefined : isAllowed;
   }
 
-  /** The same for calls that only an owner decides. Owners know of no modes, so a rule that was changed to deny nobody admits here. */
-  admitsUnasked(index: number, key: string): boolean | undefined {
-    return this.#limiter.clients.modes[index] ? true : this.admits(index, key);
+  /**
+   * Like `checkAccessLists`, for calls that would otherwise go straight to the owner. Owners do not know a
+   * rule's mode, so this also allows the request if the rule was temporarily set to `shadow` or `off`.
+   */
+  decideWithoutOwner(index: number, key: string): boolean | undefined {
+    return this.#limiter.clients.modes[index] ? true : this.checkAccessLists(index, key);
   }
 
-  changeOf(index: number): RuleChange | undefined {
+  getRuleChange(index: number): RuleChange | undefined {
     return this.#limiter.clients.allowances[index]?.heard;
   }
 
-  /** Decides a request of several keys: all of the rules admit it, or none counts it. */
-  async decide(asked: readonly NamedRequest[]): Promise<Decision> {
+  /** Decides one request under one or more rules. Either all rules allow it, or none counts it. */
+  async decide(requests: readonly NamedRequest[]): Promise<Decision> {
     const { rules, countings, noRules } = this.#limiter;
-    const parts = new Map<number, NamedPart>();
+    const parts = new Map<number, ExplicitKey>();
     let set = noRules;
-    // `RuleSet.and` wants rules in their order.
-    for (const { index, key, cost } of asked.toSorted((a, b) => a.index - b.index)) {
-      const found = (countings[index] as Counting).keyNamed(key) as KeyNamed;
+    // `RuleSet.withRule` requires rules in ascending order.
+    for (const { index, key, cost } of requests.toSorted((a, b) => a.index - b.index)) {
+      const found = (countings[index] as KeyExtractor).resolveSuppliedKey(key) as ResolvedKey;
       parts.set(index, { ...found, cost, limit: this.#getLimit(index) });
-      const admits = this.admits(index, key);
-      if (admits === undefined) set = set.and(index);
-      else if (!admits) set = set.refusing(index);
+      const isAllowed = this.checkAccessLists(index, key);
+      if (isAllowed === undefined) set = set.withRule(index);
+      else if (!isAllowed) set = set.withRejection(index);
     }
     const now = epochMs(Date.now());
-    const decision = await this.#limiter.decideUnder(
+    const decision = await this.#limiter.decideWithRules(
       set,
-      named(parts),
+      fromExplicitKeys(parts),
       now,
       this.#background,
       this.#connection,
     );
-    if (decision === undefined) return uncounted(rules[asked[0]?.index ?? 0] as Rule, true);
+    if (decision === undefined) return createUncountedDecision(rules[requests[0]?.index ?? 0] as Rule, true);
     if (decision.held === undefined) return decision;
-    // There is no answer to wait for. A place under a rule on calls at once is free again; anything else was used.
+    // There is no response to wait for, so settle now. A concurrency slot is released, and any other
+    // reservation is charged in full.
     return this.#limiter.charge(
       decision,
       ({ atOnce }, held) => (atOnce === true ? 0 : held),
@@ -108,21 +118,21 @@ export class NamedKeys {
   }
 
   /**
-   * The client that is meant; `undefined` for a key that no client can have.
-   * @param isCounted true to count the key, for which any text will do; false to look for a client
+   * Resolves a key. Returns `undefined` if no client of the rule can have it.
+   * @param isCounted true to count a request, which accepts any string; false to look up an existing client
    */
   find(index: number, key: string, isCounted: boolean): NamedKey | undefined {
     const { countings, clients, shown } = this.#limiter;
     const counting = countings[index];
-    const found = isCounted ? counting?.keyNamed(key) : counting?.keyMeant(key);
+    const found = isCounted ? counting?.resolveSuppliedKey(key) : counting?.resolveLookupKey(key);
     const hasher = clients.hashers[index];
     if (found === undefined || hasher === undefined) return undefined;
     const hash = hasher.hash(found.key);
     return {
       hash,
       tagLo: hasher.lo,
-      label: shown.label(found.text),
-      change: this.changeOf(index),
+      label: shown.formatLabel(found.text),
+      change: this.getRuleChange(index),
       limit: isCounted ? this.#getLimit(index) : "unknown",
     };
   }
@@ -132,43 +142,47 @@ export class NamedKeys {
     return this.#limiter.rules[index]?.sharesId === true ? "rule" : "unknown";
   }
 
-  /** The keys that `find` takes to look for a client, for people. */
-  allowed(index: number): string | undefined {
-    return this.#limiter.countings[index]?.keysAllowed;
+  /** Describes, for an error message, the keys that `find` accepts in a lookup. */
+  describeValidKeys(index: number): string | undefined {
+    return this.#limiter.countings[index]?.expectedKeyFormat;
   }
 
   /**
-   * Gives back cost that was admitted here and that no owner knows of. Returns what the client has then; `undefined`, with
-   * nothing given back, if that is for the owner to do.
+   * Refunds cost that this isolate allowed and has not reported to the owner. Returns the resulting quota.
+   * Returns `undefined` and refunds nothing if the owner has to make the refund.
    */
-  takeBack(index: number, hash: KeyHash, cost: number): Quota | undefined {
-    const { hi, lo } = tagOf(hash);
-    return this.#limiter.clients.takeBack(index, hi, lo, cost, epochMs(Date.now()));
+  refundLocally(index: number, hash: KeyHash, cost: number): Quota | undefined {
+    const { hi, lo } = parseTag(hash);
+    return this.#limiter.clients.refund(index, hi, lo, cost, epochMs(Date.now()));
   }
 
-  /** The name that collectors of usage have for a key; `undefined` for a key that is none, and under rules that keep no usage. */
-  usageKey(index: number, key: string): string | undefined {
+  /**
+   * Returns the key under which collectors store a client's usage. `undefined` if the key is invalid or the
+   * rule records no usage.
+   */
+  getUsageKey(index: number, key: string): string | undefined {
     const { rules, countings } = this.#limiter;
-    const found = rules[index]?.usage && (countings[index]?.keyMeant(key) ?? this.#metered(index, key));
-    return found && this.#limiter.usage?.keyOf(index, found.key);
+    const found =
+      rules[index]?.usage && (countings[index]?.resolveLookupKey(key) ?? this.#findUsageKey(index, key));
+    return found && this.#limiter.usage?.getUsageKey(index, found.key);
   }
 
-  /** Reports this isolate's usage so far apart from later usage. */
+  /** Closes this isolate's current usage part, so that earlier and later usage are reported separately. */
   cutUsage(): void {
     this.#limiter.usage?.cut(Math.floor(Date.now()));
   }
 
-  /** Adds what a client used elsewhere, whatever its limit. */
-  record(index: number, key: string, amount: number): void {
+  /** Records usage that happened elsewhere, regardless of the client's limit. */
+  recordUsage(index: number, key: string, amount: number): void {
     const { usage, shown } = this.#limiter;
-    const found = this.#metered(index, key);
+    const found = this.#findUsageKey(index, key);
     if (found === undefined) return;
-    usage?.record(index, found.key, shown.label(found.text), amount, epochMs(Date.now()));
-    this.#limiter.tellLeft(epochMs(Date.now()), this.#background);
+    usage?.record(index, found.key, shown.formatLabel(found.text), amount, epochMs(Date.now()));
+    this.#limiter.flushOutbox(epochMs(Date.now()), this.#background);
   }
 
-  #metered(index: number, key: string): { readonly key: KeyMessage; readonly text: string } | undefined {
+  #findUsageKey(index: number, key: string): { readonly key: KeyMessage; readonly text: string } | undefined {
     const { rules, countings } = this.#limiter;
-    return rules[index]?.usage === true ? countings[index]?.keyNamed(key) : undefined;
+    return rules[index]?.usage === true ? countings[index]?.resolveSuppliedKey(key) : undefined;
   }
 }

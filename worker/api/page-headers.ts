@@ -1,48 +1,55 @@
-/** Headers of the live page, of its files, and of the API's answers to it. */
+/** Response headers for the dashboard, its files, and the API responses that it reads. */
 
-/** Nothing but the page's own files runs, is drawn or is talked to; no other page may frame it. */
-const POLICY =
+/**
+ * The dashboard may load scripts, styles and images only from its own host, and connect only to that host. No
+ * other page may frame it.
+ */
+const CONTENT_SECURITY_POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
   "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
   "require-trusted-types-for 'script'; trusted-types 'none'";
 
-const COMMON = {
+const COMMON_HEADERS = {
   "X-Content-Type-Options": "nosniff",
   "Referrer-Policy": "no-referrer",
-  // The files have the same names in each release.
+  // File names do not change between releases, so browsers must revalidate.
   "Cache-Control": "no-cache",
 };
 
-/** In the local cluster, where the page has its host and port for itself. Written so, it is left out of the deployed Worker. */
+/**
+ * For the local cluster, where the dashboard has its own host and port. The `Object.assign` call is marked as
+ * pure so that the bundler drops it from the deployed Worker.
+ */
 export const CLUSTER_PAGE_HEADERS: Readonly<Record<string, string>> = /* @__PURE__ */ Object.assign(
   {},
-  COMMON,
+  COMMON_HEADERS,
   {
-    "Content-Security-Policy": POLICY,
+    "Content-Security-Policy": CONTENT_SECURITY_POLICY,
     "Cross-Origin-Opener-Policy": "same-origin",
   },
 );
 
-/** Any page may read these answers: they depend on a token, never on the reader's cookies. */
-const FOR_ANY_ORIGIN = { "Access-Control-Allow-Origin": "*" };
+/** Any origin may read these responses, because they depend on a bearer token and never on cookies. */
+const CORS_HEADERS = { "Access-Control-Allow-Origin": "*" };
 
 /**
- * On the site's own host. In a sandbox the page has an origin that no other document has: scripts of the site reach
- * neither its memory nor, with a service worker, its calls. Its own files and the API are foreign to it in return.
- * (A browser refuses a sandboxed page with a Cross-Origin-Opener-Policy.)
+ * For a dashboard that shares its host with the user's site. The sandbox gives it an opaque origin, so the
+ * site's scripts cannot read its memory, and the site's service worker cannot intercept its requests. In
+ * return, its own files and the API are cross-origin to it. There is no Cross-Origin-Opener-Policy, because
+ * browsers refuse to load a sandboxed page that has one.
  */
 export const PAGE_HEADERS: Readonly<Record<string, string>> = {
-  ...COMMON,
-  ...FOR_ANY_ORIGIN,
-  "Content-Security-Policy": `${POLICY}; sandbox allow-scripts allow-forms`,
+  ...COMMON_HEADERS,
+  ...CORS_HEADERS,
+  "Content-Security-Policy": `${CONTENT_SECURITY_POLICY}; sandbox allow-scripts allow-forms`,
 };
 
-/** Of the API's answers, so that the page may read them. */
-export const API_HEADERS: Readonly<Record<string, string>> = FOR_ANY_ORIGIN;
+/** Added to API responses so that the dashboard can read them. */
+export const API_HEADERS: Readonly<Record<string, string>> = CORS_HEADERS;
 
-/** The answer to a preflight: the page may call the API. */
+/** The response to a CORS preflight. It lets the dashboard call the API. */
 export const PREFLIGHT_HEADERS: Readonly<Record<string, string>> = {
-  ...FOR_ANY_ORIGIN,
+  ...CORS_HEADERS,
   "Access-Control-Allow-Methods": "GET, PUT, DELETE",
   "Access-Control-Allow-Headers": "Authorization",
   "Access-Control-Max-Age": "7200",

@@ -1,77 +1,86 @@
 /**
- * The live page: static files, which hold nothing that is secret. Their figures come over the API, which asks for the
- * token. They are served below the API's prefix, so they take no path from the site.
+ * Serves the dashboard's static files, which contain no secrets. The dashboard gets its data from the API,
+ * which requires a token. The files are served under the API's prefix, so they take no path away from the
+ * user's site.
  */
 
 import type { Env } from "../../coordinator/env.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
-import type { Configured } from "../config.ts";
-import type { Background } from "../owners/courier.ts";
-import { usable } from "./admin-token.ts";
-import { api, apiPrefix } from "./api.ts";
+import type { ResolvedConfig } from "../config.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { normalizeToken } from "./admin-token.ts";
+import { getApiPrefix, handleApiRequest } from "./api.ts";
 import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS } from "./page-headers.ts";
 
-/** There is one with a token set and the files bound. Without a prefix it would take a path from the site. */
-const hasPage = (env: Env): env is Env & Required<Pick<Env, "ASSETS">> =>
+/**
+ * The dashboard requires a token and the ASSETS binding. It also requires an API prefix, or it would take a
+ * path away from the user's site.
+ */
+const hasDashboard = (env: Env): env is Env & Required<Pick<Env, "ASSETS">> =>
   env.ASSETS !== undefined &&
-  [env.ADMIN_TOKEN, env.VIEW_TOKEN].some((token) => usable(token) !== undefined || isSecretBinding(token)) &&
-  apiPrefix(env) !== "";
+  [env.ADMIN_TOKEN, env.VIEW_TOKEN].some(
+    (token) => normalizeToken(token) !== undefined || isSecretBinding(token),
+  ) &&
+  getApiPrefix(env) !== "";
 
-/** Answers a request for a path of the API's, or of the page's. */
-export async function pageOrApi(
+/** Handles a request to the API or to the dashboard. */
+export async function handleDashboardOrApi(
   request: Request,
-  where: HostAndPath,
+  url: HostAndPath,
   env: Env,
-  config: Configured,
-  background: Background,
+  config: ResolvedConfig,
+  background: WaitUntilContext,
 ): Promise<Response> {
-  const answer = await page(request, where.pathname, env);
-  return answer ?? forPage(await api(request, where, env, config, background), env);
+  const response = await serveDashboard(request, url.pathname, env);
+  return response ?? withDashboardCors(await handleApiRequest(request, url, env, config, background), env);
 }
 
-/** The page's answer to a request of the API's, if there is a page and the request is for it, or asks what it may do. */
-async function page(request: Request, pathname: string, env: Env): Promise<Response | undefined> {
-  if (!hasPage(env)) return undefined;
+/**
+ * Serves a dashboard file or a CORS preflight. Returns `undefined` for any other request, or if there is no
+ * dashboard.
+ */
+async function serveDashboard(request: Request, pathname: string, env: Env): Promise<Response | undefined> {
+  if (!hasDashboard(env)) return undefined;
   if (request.method === "OPTIONS" && request.headers.has("Access-Control-Request-Method"))
     return new Response(null, { status: 204, headers: PREFLIGHT_HEADERS });
-  const prefix = apiPrefix(env);
-  const below = pathname.slice(prefix.length);
-  const file = /^\/live(?:\/([\w.-]*))?$/.exec(below);
+  const prefix = getApiPrefix(env);
+  const subpath = pathname.slice(prefix.length);
+  const file = /^\/live(?:\/([\w.-]*))?$/.exec(subpath);
   if (file === null) return undefined;
   if (request.method !== "GET" && request.method !== "HEAD") return undefined;
   const url = new URL(request.url);
-  // The page names its files relative to itself.
+  // The dashboard uses relative URLs for its files, so its own URL needs the trailing slash.
   if (file[1] === undefined) return Response.redirect(new URL(`${prefix}/live/`, url).href, 308);
   url.pathname = `/${file[1]}`;
   url.search = "";
-  const found = await assetOf(request, url.href, env.ASSETS);
-  if (found === undefined) return undefined;
-  const response = new Response(found.body, found);
+  const asset = await fetchAsset(request, url.href, env.ASSETS);
+  if (asset === undefined) return undefined;
+  const response = new Response(asset.body, asset);
   setHeaders(response, PAGE_HEADERS);
   return response;
 }
 
-/** The API's answer as the page may read it. */
-function forPage(answer: Response, env: Env): Response {
-  if (hasPage(env)) setHeaders(answer, API_HEADERS);
-  return answer;
+/** Adds the CORS header that lets the dashboard read an API response. */
+function withDashboardCors(response: Response, env: Env): Response {
+  if (hasDashboard(env)) setHeaders(response, API_HEADERS);
+  return response;
 }
 
 function setHeaders({ headers }: Response, values: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(values)) headers.set(name, value);
 }
 
-async function assetOf(
+async function fetchAsset(
   { method, headers }: Request,
   url: string,
   assets: Fetcher,
 ): Promise<Response | undefined> {
-  const known = headers.get("If-None-Match");
+  const etag = headers.get("If-None-Match");
   try {
-    const found = await assets.fetch(url, { method, ...(known && { headers: { "If-None-Match": known } }) });
-    if (found.status === 200 || found.status === 304) return found;
-    await found.body?.cancel();
+    const asset = await assets.fetch(url, { method, ...(etag && { headers: { "If-None-Match": etag } }) });
+    if (asset.status === 200 || asset.status === 304) return asset;
+    await asset.body?.cancel();
   } catch (error) {
     console.error(JSON.stringify({ event: "page-fault", error: String(error) }));
   }

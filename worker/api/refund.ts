@@ -1,28 +1,35 @@
-/** Gives back what was counted: at once where only this isolate knows of it, else at the key's owner. Never more than there was. */
+/**
+ * Refunds counted cost. The refund is local if only this isolate knows of the cost, and otherwise goes to the
+ * key's owner. It never exceeds what was counted.
+ */
 import type { Env } from "../../coordinator/env.ts";
-import type { LimitDecision } from "./answers.ts";
-import { command, forbidRepeat } from "./command.ts";
+import { forbidRepeat, sendCommand } from "./command.ts";
 import type { NamedKey, NamedKeys } from "./named-keys.ts";
-import type { PlacedRequest } from "./requests-by-name.ts";
+import type { ResolvedRequest } from "./requests-api.ts";
+import type { LimitDecision } from "./results.ts";
 
-/** @param asked its cost is below 0 */
-export async function refund(env: Env, keys: NamedKeys, asked: PlacedRequest): Promise<LimitDecision> {
-  const { index, key, rule } = asked;
-  const cost = -asked.cost;
+/** @param request a request with a negative cost */
+export async function refundCost(
+  env: Env,
+  keys: NamedKeys,
+  request: ResolvedRequest,
+): Promise<LimitDecision> {
+  const { index, key, rule } = request;
+  const cost = -request.cost;
   const named = keys.find(index, key, true) as NamedKey;
-  const quota = keys.takeBack(index, named.hash, cost);
-  const said = { admitted: true, rule: rule.name } as const;
+  const quota = keys.refundLocally(index, named.hash, cost);
+  const base = { admitted: true, rule: rule.name } as const;
   if (quota !== undefined) {
     const { limit, remaining, resetAt } = quota;
-    return { ...said, how: "credit", limit, remaining, resetAt };
+    return { ...base, how: "credit", limit, remaining, resetAt };
   }
   const {
     limit,
     remaining = 0,
     resetAt,
   } = await forbidRepeat(
-    command(env, rule, named, { kind: "refund", cost }),
+    sendCommand(env, rule, named, { kind: "refund", cost }),
     "the cost could be refunded twice",
   );
-  return { ...said, how: "owner", limit, remaining, resetAt };
+  return { ...base, how: "owner", limit, remaining, resetAt };
 }

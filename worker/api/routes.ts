@@ -1,224 +1,248 @@
 /**
- * The calls of the HTTP API. A handler returns what is answered as JSON, or a response, and throws `BadRequest` or `Unavailable`: `api.ts`
- * makes answers of them.
+ * The routes of the HTTP API. A handler returns either a Response or a value to send as JSON. It may throw
+ * `BadRequest` or `Unavailable`, which `api.ts` turns into error responses.
  */
 import type { IRequest, IttyRouterType } from "itty-router";
 import { IttyRouter } from "itty-router/IttyRouter";
 import type { Env } from "../../coordinator/env.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";
-import type { ChangedTogether } from "../../shared/telemetry/live.ts";
-import type { Configured } from "../config.ts";
-import type { Background } from "../owners/courier.ts";
-import { accuracyOf } from "./accuracy.ts";
-import type { LimitDecision } from "./answers.ts";
-import type { ByName } from "./by-name.ts";
-import { logged, told, write } from "./change-log.ts";
+import type { BulkChangeResult } from "../../shared/telemetry/live.ts";
+import type { ResolvedConfig } from "../config.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { fetchAccuracy } from "./accuracy.ts";
+import { pickLoggedFields, runAudited, writeAuditLog } from "./change-log.ts";
 import { describeDeployment } from "./details.ts";
 import { toUnavailable } from "./faults.ts";
-import { history } from "./history.ts";
-import { jsonOf } from "./json-body.ts";
+import { fetchHistory } from "./history.ts";
+import { readJsonBody } from "./json-body.ts";
 import {
   BadRequest,
-  type Chosen,
-  readBatch,
-  readClient,
-  readKey,
-  readOrder,
-  readPerson,
-  readTogether,
+  type ClientSelector,
+  parseBatch,
+  parseBulkChange,
+  parseClientCommand,
+  parseClientSelector,
+  parseForgetRequest,
+  parseKey,
 } from "./limit-request.ts";
-import { live } from "./live.ts";
-import { metrics } from "./metrics.ts";
-import { changeRule, changesInForce } from "./rule-change.ts";
-import { csvOf } from "./usage.ts";
+import type { LimiterApi } from "./limiter-api.ts";
+import { openLiveStream } from "./live.ts";
+import { buildMetricsResponse } from "./metrics.ts";
+import type { LimitDecision } from "./results.ts";
+import { changeRule, fetchActiveChanges } from "./rule-change.ts";
+import { toCsv } from "./usage.ts";
 
-/** A call of the API, once its token is known: everything that a handler works with. */
+/**
+ * The context of an authenticated API call. `byName` has the operations, and `mayChange` is false for
+ * VIEW_TOKEN.
+ */
 export interface ApiCall {
-  readonly byName: ByName;
-  readonly config: Configured;
-  /** The token's name. */
+  readonly byName: LimiterApi;
+  readonly config: ResolvedConfig;
+  /** The token's id, for the audit log. */
   readonly by: string;
   readonly mayChange: boolean;
   readonly pop: string;
   readonly region: Region;
   readonly env: Env;
-  readonly background: Background;
+  readonly background: WaitUntilContext;
 }
 
 type ApiHandler = (request: IRequest, call: ApiCall) => unknown;
 
-/** Calls that change nothing. They are posted because they name a client, and URLs stand in logs. */
-export const ONLY_LOOKS: RegExp = /^\/v1\/(live|find|inspect|peek|usage)$/;
+/** Routes that change nothing. They use POST because they identify a client, and URLs end up in logs. */
+export const READ_ONLY_POST_PATHS: RegExp = /^\/v1\/(live|find|inspect|peek|usage)$/;
 
 export const router: IttyRouterType<IRequest, [ApiCall], unknown> = IttyRouter<
   IRequest,
   [ApiCall],
   unknown
 >();
-/** All paths, to be told to a caller who has the token and asks for another one. */
-export const known: string[] = [];
-const on = (method: "get" | "post" | "put" | "delete", path: string, handler: ApiHandler): void => {
+/** All routes. They are listed in the 404 that an authenticated caller gets for an unknown path. */
+export const knownRoutes: string[] = [];
+const addRoute = (method: "get" | "post" | "put" | "delete", path: string, handler: ApiHandler): void => {
   router[method](path, handler);
-  known.push(`${method.toUpperCase()} ${path.replace("+", "")}`);
+  knownRoutes.push(`${method.toUpperCase()} ${path.replace("+", "")}`);
 };
 
-on("get", "/healthz", (_, { byName, pop }) => ({ ok: true, pop, rules: byName.rules.summaries().length }));
-on("get", "/metrics", async (_, call) => {
-  const changes = changesInForce(call);
-  return metrics(call.env, await accuracyOf(call.env, call.byName.rules.summaries()), changes);
+addRoute("get", "/healthz", (_, { byName, pop }) => ({
+  ok: true,
+  pop,
+  rules: byName.rules.listSummaries().length,
+}));
+addRoute("get", "/metrics", async (_, call) => {
+  const changes = fetchActiveChanges(call);
+  return buildMetricsResponse(
+    call.env,
+    await fetchAccuracy(call.env, call.byName.rules.listSummaries()),
+    changes,
+  );
 });
-on("get", "/v1/live", ({ query }, call) => live(call, chosen(query)));
-on("get", "/v1/history", ({ query }, { env }) => history(env, query));
-on("get", "/v1/rules", async ({ query }, call) => ({
-  rules: call.byName.rules.summaries(),
-  changes: await changesInForce(call),
+addRoute("get", "/v1/live", ({ query }, call) => openLiveStream(call, parseQuerySelector(query)));
+addRoute("get", "/v1/history", ({ query }, { env }) => fetchHistory(env, query));
+addRoute("get", "/v1/rules", async ({ query }, call) => ({
+  rules: call.byName.rules.listSummaries(),
+  changes: await fetchActiveChanges(call),
   ...(query.details !== undefined && { details: await describeDeployment(call.env, call.config) }),
 }));
-on("post", "/v1/rules/:rule", async (request, call) =>
-  changeRule(named(request).rule, await jsonOf(request), call),
+addRoute("post", "/v1/rules/:rule", async (request, call) =>
+  changeRule(parsePathSelector(request).rule, await readJsonBody(request), call),
 );
-on("get", "/v1/claims", async ({ query: { rule } }, { byName }) => {
+addRoute("get", "/v1/claims", async ({ query: { rule } }, { byName }) => {
   if (Array.isArray(rule))
     throw new BadRequest(`the query, "rule": found ${quote(rule)}; allowed is the name of a rule, or none`);
-  return { claims: await byName.claims(rule) };
+  return { claims: await byName.listClaims(rule) };
 });
-on("post", "/v1/limit", async (request, { byName }) =>
-  each(await jsonOf(request), (one) => byName.requests.limit(one)),
+addRoute("post", "/v1/limit", async (request, { byName }) =>
+  decideOneOrBatch(await readJsonBody(request), (item) => byName.requests.limit(item)),
 );
-on("post", "/v1/peek", async (request, { byName }) =>
-  each(await jsonOf(request), (one) => byName.requests.peek(one)),
+addRoute("post", "/v1/peek", async (request, { byName }) =>
+  decideOneOrBatch(await readJsonBody(request), (item) => byName.requests.peek(item)),
 );
 
-on("post", "/v1/acquire", async (request, { byName }) => ({
-  decision: await byName.requests.acquire(await jsonOf(request)),
+addRoute("post", "/v1/acquire", async (request, { byName }) => ({
+  decision: await byName.requests.acquire(await readJsonBody(request)),
 }));
-on("post", "/v1/settle", async (request, { byName }) => byName.requests.settle(await jsonOf(request)));
+addRoute("post", "/v1/settle", async (request, { byName }) =>
+  byName.requests.settle(await readJsonBody(request)),
+);
 
-const usage = async (asked: Readonly<Record<string, unknown>>, { byName }: ApiCall): Promise<unknown> => {
-  const { rule, key, format, ...query } = asked;
+const handleUsage = async (
+  input: Readonly<Record<string, unknown>>,
+  { byName }: ApiCall,
+): Promise<unknown> => {
+  const { rule, key, format, ...query } = input;
   if (typeof rule !== "string" || (key !== undefined && typeof key !== "string"))
     throw new BadRequest('the query: found no "rule", or several; allowed is one, and one "key" or none');
-  const report = await byName.usage(rule, key, query);
+  const report = await byName.getUsage(rule, key, query);
   if (format !== "csv") return report;
-  return new Response(csvOf(report), {
+  return new Response(toCsv(report), {
     headers: {
       "Content-Type": "text/csv; charset=utf-8",
       "Content-Disposition": 'attachment; filename="usage.csv"',
     },
   });
 };
-on("get", "/v1/usage", ({ query }, call) => usage(query, call));
-// A key may be a secret.
-on("post", "/v1/usage", async (request, call) => usage(tableOf(await jsonOf(request)), call));
-on("post", "/v1/record", async (request, { byName }) => {
-  byName.record(await jsonOf(request));
+addRoute("get", "/v1/usage", ({ query }, call) => handleUsage(query, call));
+// A key may be a secret, so it can be sent in the body instead of the URL.
+addRoute("post", "/v1/usage", async (request, call) =>
+  handleUsage(asObject(await readJsonBody(request)), call),
+);
+addRoute("post", "/v1/record", async (request, { byName }) => {
+  byName.recordUsage(await readJsonBody(request));
   return { recorded: true };
 });
 
-/** Looks at one client, or changes something. @param order the rest of the call, such as `{ seconds }` */
-type ClientAction = (client: Chosen, order: unknown, call: ApiCall) => Promise<unknown>;
+/**
+ * Inspects or changes one client.
+ * @param params the remaining fields of the call, such as `{ seconds }`
+ */
+type ClientAction = (client: ClientSelector, params: unknown, call: ApiCall) => Promise<unknown>;
 
 const inspect: ClientAction = async ({ rule, key, byHash }, _, { byName }) => ({
   rule,
   accounts: await byName.accounts.inspect(rule, key, byHash),
 });
-/** Changes what is known of a client, and says so in the log. */
-const changing =
+/** Creates an action that changes a client's account and writes the audit log. */
+const createChangeAction =
   (what: "reset" | "block" | "unblock" | "override"): ClientAction =>
-  async ({ rule, key, byHash, who }, order, { byName, by }) => {
-    const accounts = await logged(
+  async ({ rule, key, byHash, who }, params, { byName, by }) => {
+    const accounts = await runAudited(
       () => ({
         ...{ by, ...(who && { who }), what },
-        ...(what === "override" && order === null ? { limit: null } : told(order)),
-        ...{ rule, key: byName.accounts.hashOf(rule, key, byHash) },
+        ...(what === "override" && params === null ? { limit: null } : pickLoggedFields(params)),
+        ...{ rule, key: byName.accounts.getHash(rule, key, byHash) },
       }),
       () =>
         what === "block" || what === "override"
-          ? byName.accounts[what](rule, key, order, byHash)
+          ? byName.accounts[what](rule, key, params, byHash)
           : byName.accounts[what](rule, key, byHash),
-      (done, shown) => byName.hubs.tell(done, shown),
+      (change, displayKey) => byName.hubs.publishChange(change, displayKey),
     );
     const found = accounts.filter((account) => account.found !== undefined);
     return { rule, ...(found.length > 0 && { found: found.some((account) => account.found) }), accounts };
   };
-const reset: ClientAction = changing("reset");
-const block: ClientAction = changing("block");
-const unblock: ClientAction = changing("unblock");
-/** Its order is `null` to take the override back. */
-const override: ClientAction = changing("override");
+const reset: ClientAction = createChangeAction("reset");
+const block: ClientAction = createChangeAction("block");
+const unblock: ClientAction = createChangeAction("unblock");
+/** With `null` as its params, it removes the override. */
+const override: ClientAction = createChangeAction("override");
 
-// A key may be a session or a token, and URLs stand in logs: the body says who is meant.
-on("post", "/v1/live", async (request, call) => live(call, readClient(await jsonOf(request))));
-on("post", "/v1/find", async (request, { byName }) => {
-  const { key } = ((await jsonOf(request)) ?? {}) as { readonly key?: unknown };
-  return { found: await byName.people.find(readKey(key)) };
+// These routes identify the client in the body. A key may be a session ID or a token, and URLs end up in
+// logs.
+addRoute("post", "/v1/live", async (request, call) =>
+  openLiveStream(call, parseClientSelector(await readJsonBody(request))),
+);
+addRoute("post", "/v1/find", async (request, { byName }) => {
+  const { key } = ((await readJsonBody(request)) ?? {}) as { readonly key?: unknown };
+  return { found: await byName.people.find(parseKey(key)) };
 });
-on("post", "/v1/forget", async (request, { byName, by }) => {
-  const { key, who } = readPerson(await jsonOf(request));
-  // The log is not to name whom it forgets.
+addRoute("post", "/v1/forget", async (request, { byName, by }) => {
+  const { key, who } = parseForgetRequest(await readJsonBody(request));
+  // The log must not identify the person whose data is erased.
   const line = { event: "audit", at: new Date().toISOString(), by, who, what: "forget" };
-  const ended = (outcome: "done" | "partial" | "unknown"): void =>
+  const logOutcome = (outcome: "done" | "partial" | "unknown"): void =>
     console.log(JSON.stringify({ ...line, outcome }));
   try {
     const erasure = await byName.people.forget(key);
-    ended(erasure.complete ? "done" : "partial");
+    logOutcome(erasure.complete ? "done" : "partial");
     return erasure;
   } catch (error) {
-    // Some objects may have forgotten it.
-    if (!(error instanceof BadRequest)) ended("unknown");
+    // Some objects may already have erased their data.
+    if (!(error instanceof BadRequest)) logOutcome("unknown");
     throw error;
   }
 });
 for (const [what, action] of Object.entries({ inspect, reset, unblock }))
-  on("post", `/v1/${what}`, async (request, call) =>
-    action(readClient(await jsonOf(request)), undefined, call),
+  addRoute("post", `/v1/${what}`, async (request, call) =>
+    action(parseClientSelector(await readJsonBody(request)), undefined, call),
   );
-on("post", "/v1/block", async (request, call) => {
-  const { client, order } = readOrder(await jsonOf(request));
+addRoute("post", "/v1/block", async (request, call) => {
+  const { client, order } = parseClientCommand(await readJsonBody(request));
   return block(client, order, call);
 });
-on("post", "/v1/override", async (request, call) => {
-  const { client, order } = readOrder(await jsonOf(request));
-  const isBack = order.limit === null && order.seconds === undefined;
-  return override(client, isBack ? null : order, call);
+addRoute("post", "/v1/override", async (request, call) => {
+  const { client, order } = parseClientCommand(await readJsonBody(request));
+  const isRemoval = order.limit === null && order.seconds === undefined;
+  return override(client, isRemoval ? null : order, call);
 });
 
-on("post", "/v1/together", async (request, { byName, by }): Promise<ChangedTogether> => {
-  const { keys, common, ...order } = readTogether(await jsonOf(request));
-  const { what, rule, seconds } = order;
-  const ended = await Promise.allSettled(
+addRoute("post", "/v1/together", async (request, { byName, by }): Promise<BulkChangeResult> => {
+  const { keys, common, ...change } = parseBulkChange(await readJsonBody(request));
+  const { what, rule, seconds } = change;
+  const results = await Promise.allSettled(
     keys.map((key) =>
       what === "block"
         ? byName.accounts.block(rule, key, { seconds }, true)
         : byName.accounts.unblock(rule, key, true),
     ),
   );
-  const failed = ended.filter((one) => one.status === "rejected");
-  // An order that is wrong for one client is wrong for all.
+  const failed = results.filter((result) => result.status === "rejected");
+  // A change that is invalid for one client is invalid for all.
   if (failed[0]?.reason instanceof BadRequest) throw failed[0].reason;
-  const done = { ...order, by, key: JSON.stringify(common), clients: keys.length - failed.length };
-  write(done, failed.length === 0 ? "done" : "unknown");
-  byName.hubs.tell(done);
-  return { reached: done.clients, failed: failed.length };
+  const auditEntry = { ...change, by, key: JSON.stringify(common), clients: keys.length - failed.length };
+  writeAuditLog(auditEntry, failed.length === 0 ? "done" : "unknown");
+  byName.hubs.publishChange(auditEntry);
+  return { reached: auditEntry.clients, failed: failed.length };
 });
 
-// The same with the client in the path, as the first release had it.
-const onPath = (method: "get" | "put" | "delete", what: string, action: ClientAction): void =>
-  on(method, `/v1/${what}/:rule/:key+`, async (request, call) => {
-    const order = method === "put" ? await jsonOf(request) : null;
-    return action(named(request), order, call);
+// The same operations with the client in the path, for compatibility with the first release.
+const addClientRoute = (method: "get" | "put" | "delete", what: string, action: ClientAction): void =>
+  addRoute(method, `/v1/${what}/:rule/:key+`, async (request, call) => {
+    const params = method === "put" ? await readJsonBody(request) : null;
+    return action(parsePathSelector(request), params, call);
   });
-onPath("get", "keys", inspect);
-onPath("delete", "keys", reset);
-onPath("put", "blocks", block);
-onPath("delete", "blocks", unblock);
-onPath("put", "overrides", (client, order, call) => override(client, order ?? undefined, call));
-onPath("delete", "overrides", override);
+addClientRoute("get", "keys", inspect);
+addClientRoute("delete", "keys", reset);
+addClientRoute("put", "blocks", block);
+addClientRoute("delete", "blocks", unblock);
+addClientRoute("put", "overrides", (client, params, call) => override(client, params ?? undefined, call));
+addClientRoute("delete", "overrides", override);
 
-/** Rule and key in a path. A key may have slashes in it, escaped or not. */
-function named({ params, query }: IRequest): Chosen {
-  const decoded = (text: string | undefined): string => {
+/** Reads the rule and the key from the path. A key may contain slashes, escaped or not. */
+function parsePathSelector({ params, query }: IRequest): ClientSelector {
+  const decode = (text: string | undefined): string => {
     try {
       return decodeURIComponent(text ?? "");
     } catch {
@@ -227,7 +251,7 @@ function named({ params, query }: IRequest): Chosen {
       );
     }
   };
-  return { rule: decoded(params.rule), key: decoded(params.key), byHash: isByHash(query) };
+  return { rule: decode(params.rule), key: decode(params.key), byHash: isByHash(query) };
 }
 
 type Query = IRequest["query"];
@@ -237,8 +261,8 @@ function isByHash({ by }: Query): boolean {
   throw new BadRequest(`the query, "by": found ${quote(by)}; allowed is "hash", or none`);
 }
 
-/** The client that a live page looks at, if it says one. */
-function chosen(query: Query): Chosen | undefined {
+/** Reads the client that the dashboard has selected from the query, if there is one. */
+function parseQuerySelector(query: Query): ClientSelector | undefined {
   const { rule, key } = query;
   if (rule === undefined && key === undefined) return undefined;
   if (typeof rule === "string" && typeof key === "string") return { rule, key, byHash: isByHash(query) };
@@ -247,12 +271,18 @@ function chosen(query: Query): Chosen | undefined {
   );
 }
 
-/** One answer for one request, and a list for a batch, in which what could not be done stands in its place. */
-async function each(input: unknown, act: (request: unknown) => Promise<LimitDecision>): Promise<unknown> {
-  const requests = readBatch(input);
-  if (requests === undefined) return { decision: await act(input) };
+/**
+ * Returns one decision for a single request, or a list for a batch. In a batch, a failed request has an error
+ * in place of its decision.
+ */
+async function decideOneOrBatch(
+  input: unknown,
+  decide: (request: unknown) => Promise<LimitDecision>,
+): Promise<unknown> {
+  const requests = parseBatch(input);
+  if (requests === undefined) return { decision: await decide(input) };
   const decisions = requests.map((request) =>
-    act(request).catch((error: unknown) => {
+    decide(request).catch((error: unknown) => {
       if (error instanceof BadRequest) return { error: { code: error.code, message: error.message } };
       // Failing the whole batch would hide that its other requests were counted.
       const { code, message, repeatable } = toUnavailable(error);
@@ -262,5 +292,5 @@ async function each(input: unknown, act: (request: unknown) => Promise<LimitDeci
   return { decisions: await Promise.all(decisions) };
 }
 
-const tableOf = (body: unknown): Readonly<Record<string, unknown>> =>
+const asObject = (body: unknown): Readonly<Record<string, unknown>> =>
   typeof body === "object" && body !== null ? { ...body } : {};

@@ -1,37 +1,43 @@
-/** Rules as callers name them. One name stands for several rules where each plan has its own. */
+/**
+ * Looks up rules by the names that callers use. If a rule has plans, its name refers to several rules: one
+ * per plan.
+ */
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import { quote } from "../../shared/quote.ts";
+import { isKeyInPlan } from "../../shared/rules/allow-deny.ts";
 import { explainBound } from "../../shared/rules/bound.ts";
-import { planTest } from "../../shared/rules/conditions.ts";
-import { gridOf } from "../../shared/rules/grid.ts";
-import { isOfPlan } from "../../shared/rules/lists.ts";
+import { compilePlanMatcher } from "../../shared/rules/conditions.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getVariantId } from "../../shared/rules/variant-id.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { RuleSummary } from "./answers.ts";
 import { BadRequest, type LimitRequest } from "./limit-request.ts";
+import type { RuleSummary } from "./results.ts";
 
-/** A rule, and its place among the limiter's. */
-export interface PlacedRule {
+/** A rule and its index in the limiter's list. */
+export interface IndexedRule {
   readonly index: number;
   readonly rule: Rule;
 }
 
-/** @param rules of one name: the first is for clients without a plan */
-export const planNamed = (rules: readonly [PlacedRule, ...PlacedRule[]], plan: string): PlacedRule =>
+/** @param rules all rules of one name; the first is for clients without a plan */
+export const findPlanRule = (rules: readonly [IndexedRule, ...IndexedRule[]], plan: string): IndexedRule =>
   rules.find(({ rule }) => rule.plan?.name === plan) ??
-  rules.find(({ rule }) => rule.plan !== undefined && planTest(rule.plan)(plan)) ??
+  rules.find(({ rule }) => rule.plan !== undefined && compilePlanMatcher(rule.plan)(plan)) ??
   rules[0];
 
-export class RuleNames {
+export class RuleLookup {
   readonly #rules: readonly Rule[];
 
   constructor(rules: readonly Rule[]) {
     this.#rules = rules;
   }
 
-  /** The rules of a name, at least one. Throws `BadRequest` for a name that no rule has. */
-  named(name: string): readonly [PlacedRule, ...PlacedRule[]] {
+  /**
+   * Returns the rules with this name, of which there is at least one. Throws `BadRequest` for an unknown
+   * name.
+   */
+  listByName(name: string): readonly [IndexedRule, ...IndexedRule[]] {
     const [first, ...others] = this.#rules.flatMap((rule, index) =>
       rule.name === name ? [{ index, rule }] : [],
     );
@@ -41,8 +47,8 @@ export class RuleNames {
   }
 
   /** One rule for each counter that a client can have under a name. Plans that share the rule's counter are left out. */
-  listCounters(name: string): readonly PlacedRule[] {
-    return this.named(name).filter(({ rule }) => rule.sharesId !== true);
+  listCounters(name: string): readonly IndexedRule[] {
+    return this.listByName(name).filter(({ rule }) => rule.sharesId !== true);
   }
 
   /** True if a temporary change is for one of these rules. */
@@ -50,37 +56,40 @@ export class RuleNames {
     return this.#rules.some((rule) => getVariantId(rule) === ruleVersion);
   }
 
-  /** The rule that a request falls under: of its plan, or of the one that its key is in. An unlisted plan has the rule's own limit. */
-  of({ rule: name, plan, key }: LimitRequest): PlacedRule {
-    const rules = this.named(name);
+  /**
+   * Returns the rule for a request: that of the requested plan, or else that of the plan which its key
+   * belongs to. An unlisted plan gets the rule's own limit.
+   */
+  resolve({ rule: name, plan, key }: LimitRequest): IndexedRule {
+    const rules = this.listByName(name);
     return plan === undefined
-      ? (rules.find(({ rule }) => isOfPlan(rule, key)) ?? rules[0])
-      : planNamed(rules, plan);
+      ? (rules.find(({ rule }) => isKeyInPlan(rule, key)) ?? rules[0])
+      : findPlanRule(rules, plan);
   }
 
-  /** The rule of a version; `undefined` if it has changed since. */
-  ofVersion(version: string): Rule | undefined {
+  /** Returns the rule with this version, or `undefined` if the rule has been edited since. */
+  findByVersion(version: string): Rule | undefined {
     return this.#rules.find((rule) => rule.version === version);
   }
 
-  /** The first rule of a name that keeps clients' usage. */
-  metered(name: string): PlacedRule {
-    const found = this.named(name).find(({ rule }) => rule.usage === true);
+  /** Returns the first rule with this name that records usage. Throws `BadRequest` if there is none. */
+  getUsageRule(name: string): IndexedRule {
+    const found = this.listByName(name).find(({ rule }) => rule.usage === true);
     if (found !== undefined) return found;
     throw new BadRequest(`found rule ${quote(name)}, which keeps no usage; it does with usage = true`);
   }
 
-  /** All rules, as people are shown them. */
-  summaries(): readonly RuleSummary[] {
+  /** Lists all rules in their display form. */
+  listSummaries(): readonly RuleSummary[] {
     return this.#rules.map((rule) => ({
       name: rule.name,
       version: rule.version,
       ...(rule.sharesId === true && { variantId: getVariantId(rule) }),
       ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
       limit: rule.limit,
-      windowMs: gridOf(rule, 0, epochMs(Date.now())).lengthMs,
+      windowMs: getWindowAlignment(rule, 0, epochMs(Date.now())).lengthMs,
       calendar: rule.calendar,
-      // An automatic threshold begins with the highest value, which is shown.
+      // An automatic threshold starts at its highest value, which is the one displayed.
       threshold: rule.threshold,
       // JSON leaves out the fields that are `undefined`.
       excessMax: rule.excessMax,

@@ -1,14 +1,13 @@
 /**
- * The limiter as a service: another Worker binds it (`[[services]]`, entrypoint = "RateLimiter") and calls it. A
- * binding is permission enough for everything; the HTTP API asks for a token instead.
+ * Exposes the limiter as a service binding. Another Worker binds it (`[[services]]`, entrypoint =
+ * "RateLimiter") and calls it over RPC. The binding itself authorizes every operation, whereas the HTTP API
+ * requires a token.
  */
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { Env } from "../../coordinator/env.ts";
 import { epochMs } from "../../shared/time.ts";
-import { deployed } from "../config.ts";
-import type { AccountState, Claim, LimitDecision, RuleSummary, SettlementResult } from "./answers.ts";
-import { ByName } from "./by-name.ts";
-import { logged, type ManualChange, told } from "./change-log.ts";
+import { deployedConfig } from "../config.ts";
+import { type ManualChange, pickLoggedFields, runAudited } from "./change-log.ts";
 import {
   BadRequest,
   type LimitRequest,
@@ -17,110 +16,133 @@ import {
   type TurnRequest,
   type UsageRecord,
 } from "./limit-request.ts";
+import { LimiterApi } from "./limiter-api.ts";
+import type { AccountState, Claim, LimitDecision, RuleSummary, SettlementResult } from "./results.ts";
 import type { UsageReport } from "./usage.ts";
 
-/** Every call throws an error that says what was wrong when it cannot be done; none of them is ever an admission. */
+/**
+ * The limiter's RPC interface for other Workers. A call that cannot be completed throws an error that gives
+ * the reason. An error never means that the request was allowed.
+ */
 export class RateLimiter extends WorkerEntrypoint<Env> {
-  /** Counts a request of a key under a rule, and decides it; or one under several rules, all or nothing. */
+  /**
+   * Counts a request for a key and decides whether to allow it. With several rules, either all of them count
+   * it or none does.
+   */
   async limit(request: LimitRequest | LimitTogether): Promise<LimitDecision> {
-    return (await this.#byName()).requests.limit(request);
+    return (await this.#createApi()).requests.limit(request);
   }
 
-  /** Waits until it is this caller's turn, and holds the cost until `settle`. */
+  /**
+   * Waits in a first-come, first-served queue until quota is available, and reserves the cost until `settle`.
+   */
   async acquire(request: TurnRequest): Promise<LimitDecision> {
-    return (await this.#byName()).requests.acquire(request);
+    return (await this.#createApi()).requests.acquire(request);
   }
 
-  /** Settles a request that holds its cost: it may have cost more or less. A second call changes nothing. */
+  /**
+   * Reports the actual cost of a reservation, which may be more or less than was reserved. A second call
+   * changes nothing.
+   */
   async settle(settlement: Settlement): Promise<SettlementResult> {
-    return (await this.#byName()).requests.settle(settlement);
+    return (await this.#createApi()).requests.settle(settlement);
   }
 
-  /** Says what `limit` would, and charges nothing. */
+  /** Returns what `limit` would return, without counting anything. */
   async peek(request: LimitRequest | LimitTogether): Promise<LimitDecision> {
-    return (await this.#byName()).requests.peek(request);
+    return (await this.#createApi()).requests.peek(request);
   }
 
-  /** Looks at a key as its owner knows it. */
+  /** Returns the state that the key's owner (its Durable Object) has for the key. */
   async inspect(rule: string, key: string): Promise<readonly AccountState[]> {
-    return (await this.#byName()).accounts.inspect(rule, key);
+    return (await this.#createApi()).accounts.inspect(rule, key);
   }
 
-  /** Begins the count of a key anew, and ends its block. */
+  /** Resets a key's counter and lifts its block. */
   reset(rule: string, key: string): Promise<readonly AccountState[]> {
-    return this.#admin({ what: "reset" }, rule, key, ({ accounts }) => accounts.reset(rule, key));
+    return this.#applyManualChange({ what: "reset" }, rule, key, ({ accounts }) => accounts.reset(rule, key));
   }
 
-  /** Bars a key for so many seconds. */
+  /** Bans a key for this many seconds. */
   block(rule: string, key: string, seconds: number): Promise<readonly AccountState[]> {
     const block = { seconds };
-    return this.#admin({ what: "block", ...told(block) }, rule, key, ({ accounts }) =>
+    return this.#applyManualChange({ what: "block", ...pickLoggedFields(block) }, rule, key, ({ accounts }) =>
       accounts.block(rule, key, block),
     );
   }
 
-  /** Lets a key in again, whatever kept it out, and begins its count anew. */
+  /** Lifts any block or ban on a key, and resets its counter. */
   unblock(rule: string, key: string): Promise<readonly AccountState[]> {
-    return this.#admin({ what: "unblock" }, rule, key, ({ accounts }) => accounts.unblock(rule, key));
+    return this.#applyManualChange({ what: "unblock" }, rule, key, ({ accounts }) =>
+      accounts.unblock(rule, key),
+    );
   }
 
-  /** Gives a key a limit of its own for so many seconds; `null` takes it back. */
+  /** Gives a key its own limit for a number of seconds. Pass `null` to remove the override. */
   override(
     rule: string,
     key: string,
     to: { readonly limit: number; readonly seconds: number } | null,
   ): Promise<readonly AccountState[]> {
-    const limit = to === null ? { limit: null } : told(to);
-    return this.#admin({ what: "override", ...limit }, rule, key, ({ accounts }) =>
+    const limit = to === null ? { limit: null } : pickLoggedFields(to);
+    return this.#applyManualChange({ what: "override", ...limit }, rule, key, ({ accounts }) =>
       accounts.override(rule, key, to),
     );
   }
 
-  /** Keys that owners count for everyone. */
+  /** Lists the claimed keys, which are those whose owner currently counts the requests of all isolates. */
   async claims(rule?: string): Promise<readonly Claim[]> {
-    return (await this.#byName()).claims(rule);
+    return (await this.#createApi()).listClaims(rule);
   }
 
-  /** Adds what a client used elsewhere, under a rule that keeps usage. Nothing is limited by it. */
+  /**
+   * Records usage that happened elsewhere, under a rule with `usage = true`. It does not count against the
+   * limit.
+   */
   async record(record: UsageRecord): Promise<void> {
-    (await this.#byName()).record(record);
+    (await this.#createApi()).recordUsage(record);
   }
 
-  /** Tells how much clients used: this month by the day, unless told otherwise. */
-  async usage(asked: {
+  /** Returns the clients' usage. Defaults to the current month, by day. */
+  async usage(request: {
     readonly rule: string;
     readonly key?: string | undefined;
     readonly from?: string | undefined;
     readonly to?: string | undefined;
     readonly by?: UsageReport["by"] | undefined;
   }): Promise<UsageReport> {
-    const { rule, key, ...query } = { ...asked };
-    return (await this.#byName()).usage(rule, key, query);
+    const { rule, key, ...query } = { ...request };
+    return (await this.#createApi()).getUsage(rule, key, query);
   }
 
   async rules(): Promise<readonly RuleSummary[]> {
-    return (await this.#byName()).rules.summaries();
+    return (await this.#createApi()).rules.listSummaries();
   }
 
-  async #admin(
+  async #applyManualChange(
     change: Omit<ManualChange, "by" | "rule" | "key">,
     rule: string,
     key: string,
-    act: (byName: ByName) => Promise<readonly AccountState[]>,
+    apply: (api: LimiterApi) => Promise<readonly AccountState[]>,
   ): Promise<readonly AccountState[]> {
-    const byName = await this.#byName();
-    return logged(
-      () => ({ by: "service-binding", ...change, rule, key: byName.accounts.hashOf(rule, key) }),
-      () => act(byName),
-      (done, shown) => byName.hubs.tell(done, shown),
+    const api = await this.#createApi();
+    return runAudited(
+      () => ({ by: "service-binding", ...change, rule, key: api.accounts.getHash(rule, key) }),
+      () => apply(api),
+      (applied, displayKey) => api.hubs.publishChange(applied, displayKey),
     );
   }
 
-  async #byName(): Promise<ByName> {
-    const config = await deployed.for(this.env);
+  async #createApi(): Promise<LimiterApi> {
+    const config = await deployedConfig.for(this.env);
     if (!config.ok) throw new BadRequest(`the limiter is not configured: ${config.problems.join("; ")}`);
     const background = config.backgroundOf(this.ctx);
-    config.limiter.listen(undefined, epochMs(Date.now()), background);
-    return new ByName(config.limiter, { ...this.env, ...config.objects }, background, config.limiter.region);
+    config.limiter.keepHubConnected(undefined, epochMs(Date.now()), background);
+    return new LimiterApi(
+      config.limiter,
+      { ...this.env, ...config.objects },
+      background,
+      config.limiter.region,
+    );
   }
 }

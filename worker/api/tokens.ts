@@ -1,6 +1,6 @@
 /** Reads the tokens of the HTTP API, which may be in the Secrets Store. */
 import { type Env, readSecret } from "../../coordinator/env.ts";
-import { shortToken } from "../../shared/keys/weak-secrets.ts";
+import { describeShortToken } from "../../shared/keys/weak-secrets.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { writeLog } from "../log.ts";
 
@@ -29,7 +29,7 @@ export class Tokens {
       writeLog("error", () => ({ event: "bad-config", problems: [message] }));
       return undefined;
     });
-    const weakness = value === cached?.value ? undefined : shortToken(value, name);
+    const weakness = value === cached?.value ? undefined : describeShortToken(value, name);
     if (weakness !== undefined) writeLog("warn", () => ({ event: "weak-secret", problems: [weakness] }));
     const result = { value, hasFailed: value === undefined, readAt };
     this.#cache.set(name, result);

@@ -2,7 +2,7 @@
  * Finds the rules under which `forget` cannot derive all keys of a client. Counters are stored by the hash of the whole key, so an
  * IP address alone does not lead to the counters of a rule with `key = ["ip", "path"]`.
  */
-import { isLikeAddress, isLikeParts } from "../../shared/request/key-text.ts";
+import { looksLikeIpAddress, looksLikeRequestKey } from "../../shared/request/key-text.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 
 /** A rule that may still hold data of the client. */
@@ -26,7 +26,7 @@ export function findUnreached(
   const allParts = new Set(rules.flatMap(({ key }) => key));
   const given = [...allParts].filter((part) => `&${text}`.includes(`&${part}=`));
   const isUnreached = ({ key }: Rule, index: number): boolean => {
-    if (!isLikeParts(text)) return key.length > 1 || (isLikeAddress(text) && !isValid(index));
+    if (!looksLikeRequestKey(text)) return key.length > 1 || (looksLikeIpAddress(text) && !isValid(index));
     const shared = key.filter((part) => given.includes(part)).length;
     return shared > 0 && !(shared === key.length && shared === given.length && isValid(index));
   };

@@ -1,84 +1,98 @@
 /**
- * Connects this isolate to its hub. The isolate hears over the connection what owners announce, and `outbox.ts` sends counts and usage.
- * A connection lives under the `waitUntil` of the request that opened it; `shared/hub/watching.ts` says when it opens and closes. An
- * isolate without requests hears nothing: that costs accuracy, never the bound.
+ * Connects this isolate to its hub. The isolate receives owners' announcements over the connection, and
+ * `outbox.ts` sends counters and usage over it. A connection runs under the `waitUntil` of the request that
+ * opened it, and `shared/hub/watch-schedule.ts` decides when it opens and closes. An isolate without requests
+ * receives nothing. That reduces accuracy, but the maximum overshoot still holds.
  *
- * The platform may cancel that request at any moment, and then none of its code runs again. A connection therefore counts as open only
- * while its request shows signs of life (`isCancelled`). Otherwise the next request opens a new one.
+ * The platform may cancel that request at any moment, and then none of its code runs again. A connection
+ * therefore counts as open only while its request's timer keeps firing (`isCancelled`). Otherwise the next
+ * request opens a new connection.
  */
 
 import type { Env } from "../../coordinator/env.ts";
-import { sleep, within } from "../../coordinator/timer.ts";
-import { follow } from "../../shared/hub/feed.ts";
+import { sleep, withTimeout } from "../../coordinator/timer.ts";
+import { advanceCursor } from "../../shared/hub/feed.ts";
 import {
+  FINAL_POLL_DELAY,
   FIRST_FRAME_MAX,
-  LAST_LOOK,
   WATCH_OVERLAP,
   type WatchEnd,
-  Watching,
-} from "../../shared/hub/watching.ts";
-import type { Clients } from "../../shared/isolate/clients.ts";
+  WatchSchedule,
+} from "../../shared/hub/watch-schedule.ts";
+import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Region } from "../../shared/places/region.ts";
+import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
-import { decodeFeed } from "../../shared/protocol/news.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
-import { CREDIT_SCHEMA } from "../../shared/protocol/schema.ts";
+import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later, NEVER } from "../../shared/time.ts";
 import { canCall } from "../owners/call-budget.ts";
-import type { Background } from "../owners/courier.ts";
 import type { OwnerClient } from "../owners/owner-client.ts";
-import { isCancelled, type Outbox, type Telling } from "./outbox.ts";
-import { hubSocket } from "./socket.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { type FlushSession, isCancelled, type Outbox } from "./outbox.ts";
+import { openHubSocket } from "./socket.ts";
 
-/** After a longer gap between connections the isolate may have missed the end of a block, or a recall of its credit. */
-export const DEAF_MAX: DurationMs = durationMs(100);
+/**
+ * After a longer gap between connections, the isolate may have missed the end of a block or the revocation of
+ * a lease.
+ */
+export const DISCONNECT_GAP_MAX: DurationMs = durationMs(100);
 
-/** How long an isolate waits for a request that opens the next connection. Owners wait longer for credit that they recall. */
-const SUCCESSOR_MAX: DurationMs = durationMs(200);
+/**
+ * How long an isolate waits for a request that opens the next connection. Owners wait longer than this for a
+ * revoked lease.
+ */
+const SUCCESSOR_WAIT: DurationMs = durationMs(200);
 
-/** Further uses of news. */
-export interface Hearing {
-  /** A client was let in by hand. */
-  letIn(hash: KeyHash, now: EpochMs): void;
-  heard(news: number): void;
-  changes(changes: readonly RuleChange[], now: EpochMs): void;
+/** Callbacks for other consumers of the hub's feed. */
+export interface FeedHandlers {
+  /** Called when a client was unblocked manually. */
+  onUnblock(hash: KeyHash, now: EpochMs): void;
+  onAnnouncements(count: number): void;
+  onRuleChanges(onRuleChanges: readonly RuleChange[], now: EpochMs): void;
 }
 
-export class Watch {
-  readonly #clients: Clients;
+export class HubConnection {
+  readonly #clients: ClientStore;
   readonly #owners: OwnerClient;
   readonly #env: Env;
   readonly #outbox: Outbox;
-  readonly #watching = new Watching();
-  readonly #hearing: Hearing;
-  /** When the last connection closed; NEVER before that. */
-  #lastAt: EpochMs = NEVER;
+  readonly #schedule = new WatchSchedule();
+  readonly #handlers: FeedHandlers;
+  /** When the last connection closed, or NEVER if none has closed yet. */
+  #closedAt: EpochMs = NEVER;
   /** The contexts with an open connection. Read it through `#isConnected`, which drops cancelled ones. */
-  readonly #connected = new Set<Telling>();
+  readonly #connected = new Set<FlushSession>();
   /** The latest context, while it listens or tries to connect. */
-  #listener: Telling | undefined;
-  /** Until then the isolate expects to hear what it has missed, such as a change of a rule; NEVER once it has. */
+  #listener: FlushSession | undefined;
+  /**
+   * The time by which the isolate expects to receive what it has missed, such as a rule change. NEVER once it
+   * has caught up.
+   */
   catchesUpBy: EpochMs = NEVER;
 
-  constructor(clients: Clients, owners: OwnerClient, env: Env, outbox: Outbox, hearing: Hearing) {
+  constructor(clients: ClientStore, owners: OwnerClient, env: Env, outbox: Outbox, handlers: FeedHandlers) {
     this.#clients = clients;
     this.#owners = owners;
     this.#env = env;
     this.#outbox = outbox;
-    this.#hearing = hearing;
+    this.#handlers = handlers;
   }
 
-  /** Milliseconds since the last connection; 0 during one, null before the first. */
-  ageMs(now: EpochMs): number | null {
+  /**
+   * Returns the milliseconds since the last connection: 0 while connected, and null before the first
+   * connection.
+   */
+  getDisconnectedMs(now: EpochMs): number | null {
     if (this.#isConnected(now)) return 0;
-    // The clock may have been put back.
-    return this.#lastAt === NEVER ? null : Math.max(0, between(this.#lastAt, now));
+    // The clock may have been set back.
+    return this.#closedAt === NEVER ? null : Math.max(0, between(this.#closedAt, now));
   }
 
-  /** True if `keep` is to be called. Every request asks. */
+  /** Returns true if `ensureConnected` should be called. Every request checks this. */
   isDue(now: EpochMs): boolean {
-    return this.#watching.isDue(now) || this.#isListenerCancelled(now);
+    return this.#schedule.isDue(now) || this.#isListenerCancelled(now);
   }
 
   #isListenerCancelled(now: EpochMs): boolean {
@@ -86,96 +100,97 @@ export class Watch {
   }
 
   #isConnected(now: EpochMs): boolean {
-    for (const telling of this.#connected) {
-      if (!isCancelled(telling, now)) continue;
-      this.#connected.delete(telling);
-      this.#lastAt = later(this.#lastAt, telling.aliveAt);
+    for (const session of this.#connected) {
+      if (!isCancelled(session, now)) continue;
+      this.#connected.delete(session);
+      this.#closedAt = later(this.#closedAt, session.aliveAt);
     }
     return this.#connected.size > 0;
   }
 
-  /** Opens a connection, as there is none, or none that lasts much longer. */
-  keep(region: Region, now: EpochMs, background: Background): void {
-    if (!canCall(background, now)) return;
-    if (this.#isListenerCancelled(now)) this.#watching.abandon();
-    const until = this.#watching.open(now, Math.random());
+  /** Opens a connection if there is none, or if the current one is about to close. */
+  ensureConnected(region: Region, now: EpochMs, ctx: WaitUntilContext): void {
+    if (!canCall(ctx, now)) return;
+    if (this.#isListenerCancelled(now)) this.#schedule.abandon();
+    const until = this.#schedule.open(now, Math.random());
     if (until === undefined) return;
     if (!this.#isConnected(now)) {
-      if (this.#lastAt !== NEVER && between(this.#lastAt, now) > DEAF_MAX) this.#clients.doubt(now);
+      if (this.#closedAt !== NEVER && between(this.#closedAt, now) > DISCONNECT_GAP_MAX)
+        this.#clients.invalidateBlocks(now);
       this.catchesUpBy = after(now, FIRST_FRAME_MAX);
     }
-    const telling = this.#outbox.begin(region, after(until, LAST_LOOK), now, background);
-    this.#listener = telling;
-    background.waitUntil(this.#run(until, telling));
+    const session = this.#outbox.startSession(region, after(until, FINAL_POLL_DELAY), now, ctx);
+    this.#listener = session;
+    ctx.waitUntil(this.#run(until, session));
   }
 
   /** Listens until WATCH_OVERLAP after `until`, and connects again if a connection breaks. */
-  async #run(until: EpochMs, telling: Telling): Promise<void> {
+  async #run(until: EpochMs, session: FlushSession): Promise<void> {
     for (;;) {
-      const how = await this.#listen(until, telling);
+      const reason = await this.#listen(until, session);
       const now = epochMs(Date.now());
-      if (how === "lost") this.catchesUpBy = NEVER;
-      if (telling === this.#listener && !canCall(telling.background, now)) this.#watching.abandon();
-      const again = this.#watching.ended(how, until, now, Math.random());
-      if (again === undefined) break;
-      await sleep(between(now, again));
+      if (reason === "lost") this.catchesUpBy = NEVER;
+      if (session === this.#listener && !canCall(session.background, now)) this.#schedule.abandon();
+      const retryAt = this.#schedule.onEnded(reason, until, now, Math.random());
+      if (retryAt === undefined) break;
+      await sleep(between(now, retryAt));
     }
-    if (telling === this.#listener) this.#listener = undefined;
-    await this.#leave(telling.background);
+    if (session === this.#listener) this.#listener = undefined;
+    await this.#returnLeases(session.background);
   }
 
   /**
-   * Returns credit if no request opened the next connection. Owners cannot recall it from a deaf isolate: they would count it as spent,
-   * and deny clients that have room.
+   * Returns all leases if no request has opened the next connection. Owners cannot revoke a lease from a
+   * disconnected isolate. They would count it as spent, and reject clients that still have quota.
    */
-  async #leave(background: Background): Promise<void> {
-    await sleep(SUCCESSOR_MAX);
+  async #returnLeases(ctx: WaitUntilContext): Promise<void> {
+    await sleep(SUCCESSOR_WAIT);
     const now = epochMs(Date.now());
-    if (this.#isConnected(now) || !this.#watching.isDue(now) || !canCall(background, now)) return;
+    if (this.#isConnected(now) || !this.#schedule.isDue(now) || !canCall(ctx, now)) return;
     for (const client of this.#clients.records()) {
-      client.credit.leave(now);
-      this.#owners.drive(client, background);
+      client.credit.returnLease(now);
+      this.#owners.flush(client, ctx);
     }
   }
 
   /** Opens one connection, and returns why it ended. */
-  async #listen(until: EpochMs, telling: Telling): Promise<WatchEnd> {
-    const socket = await this.#connect(telling);
+  async #listen(until: EpochMs, session: FlushSession): Promise<WatchEnd> {
+    const socket = await this.#connect(session);
     if (socket === undefined) return "lost";
-    this.#watching.connected();
+    this.#schedule.onConnected();
     const ended = new Promise<"gap" | "lost">((resolve) => {
       socket.addEventListener("message", (event) => {
-        if (this.#hear(event.data, telling.background) === "gap") resolve("gap");
+        if (this.#onMessage(event.data, session.background) === "gap") resolve("gap");
       });
       socket.addEventListener("close", () => resolve("lost"));
       socket.addEventListener("error", () => resolve("lost"));
     });
     socket.binaryType = "arraybuffer";
     socket.accept();
-    this.#connected.add(telling);
-    telling.socket = socket;
+    this.#connected.add(session);
+    session.socket = socket;
     const closeAt = after(until, WATCH_OVERLAP);
-    const outcome = (await within(ended, between(epochMs(Date.now()), closeAt))) ?? "expired";
-    this.#connected.delete(telling);
-    this.#outbox.disconnected(telling);
-    this.#lastAt = epochMs(Date.now());
+    const outcome = (await withTimeout(ended, between(epochMs(Date.now()), closeAt))) ?? "expired";
+    this.#connected.delete(session);
+    this.#outbox.onDisconnect(session);
+    this.#closedAt = epochMs(Date.now());
     socket.close(1000, "a successor follows");
     return outcome;
   }
 
-  #connect({ hub, background }: Telling): Promise<WebSocket | undefined> {
-    const { feed, number } = this.#watching.place;
-    return hubSocket(
+  #connect({ hub, background: ctx }: FlushSession): Promise<WebSocket | undefined> {
+    const { feed, number } = this.#schedule.place;
+    return openHubSocket(
       this.#env,
       hub,
-      `/watch?feed=${feed}&number=${number}&schema=${CREDIT_SCHEMA}&source=${this.#outbox.source}`,
-      background,
+      `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&source=${this.#outbox.source}`,
+      ctx,
     );
   }
 
-  #hear(data: string | ArrayBuffer, background: Background): "next" | "gap" {
+  #onMessage(data: string | ArrayBuffer, ctx: WaitUntilContext): "next" | "gap" {
     if (typeof data === "string") {
-      this.#outbox.hear(data);
+      this.#outbox.onMessage(data);
       return "next";
     }
     const now = epochMs(Date.now());
@@ -186,15 +201,15 @@ export class Watch {
     }
     const { watched, changes } = frame.value;
     this.catchesUpBy = NEVER;
-    if (changes !== undefined) this.#hearing.changes(changes, now);
-    if (watched !== undefined) this.#outbox.watched(after(now, watched.forMs), watched.keys);
-    for (const news of frame.value.news) {
-      if (news.released === true) this.#hearing.letIn(news.key, now);
-      const client = this.#clients.hear(news, now, Math.random());
-      if (client !== undefined) this.#owners.drive(client, background);
+    if (changes !== undefined) this.#handlers.onRuleChanges(changes, now);
+    if (watched !== undefined) this.#outbox.markWatched(after(now, watched.forMs), watched.keys);
+    for (const announcement of frame.value.news) {
+      if (announcement.released === true) this.#handlers.onUnblock(announcement.key, now);
+      const client = this.#clients.onAnnouncement(announcement, now, Math.random());
+      if (client !== undefined) this.#owners.flush(client, ctx);
     }
-    this.#hearing.heard(frame.value.news.length);
-    this.#outbox.stirred();
-    return follow(this.#watching.place, frame.value);
+    this.#handlers.onAnnouncements(frame.value.news.length);
+    this.#outbox.markDirty();
+    return advanceCursor(this.#schedule.place, frame.value);
   }
 }

@@ -1,60 +1,78 @@
 /**
- * Sends all that this isolate has to tell its hub and auditors; `shared/hub/letters.ts` says what and when. Counts and usage go over the
- * connection to the hub, at a twentieth of the price of a call. Without a connection they go by calls, like everything else.
+ * Sends everything that this isolate reports to its hub and its auditors. `shared/hub/flush-scheduler.ts`
+ * decides what to send and when. Counters and usage go over the WebSocket to the hub, at a twentieth of the
+ * price of an RPC call. Without a connection they are sent by RPC, like everything else.
  *
- * An isolate stays with one hub, in the region from which its first request came. Counts are cumulative, and would count twice at two
- * hubs.
+ * An isolate stays with one hub, in the region of its first request. Its counters are cumulative, so two hubs
+ * would count them twice.
  */
 
 import type { Env } from "../../coordinator/env.ts";
-import { sleep, within } from "../../coordinator/timer.ts";
+import { sleep, withTimeout } from "../../coordinator/timer.ts";
 import { Observations } from "../../shared/accuracy/observations.ts";
-import { auditorName } from "../../shared/accuracy/report.ts";
-import { type Letter, Letters, LOOK_PAUSE, type UsageTopic } from "../../shared/hub/letters.ts";
-import type { Clients } from "../../shared/isolate/clients.ts";
-import type { Judged } from "../../shared/isolate/notes.ts";
+import { getAuditorName } from "../../shared/accuracy/report.ts";
+import {
+  FlushScheduler,
+  type OutboundMessage,
+  POLL_INTERVAL,
+  type UsageTopic,
+} from "../../shared/hub/flush-scheduler.ts";
+import type { ClientStore } from "../../shared/isolate/clients.ts";
+import type { AuditSample } from "../../shared/isolate/sample-buffer.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { type Sighting, SightingBox } from "../../shared/spread/sightings.ts";
-import type { ReportedKey, Situation } from "../../shared/telemetry/report.ts";
-import { Reporting } from "../../shared/telemetry/reporting.ts";
+import { type SpreadSample, SpreadSampleBuffer } from "../../shared/spread/samples.ts";
+import type { IsolateStatus, ReportedKey } from "../../shared/telemetry/report.ts";
+import { Reporter } from "../../shared/telemetry/reporter.ts";
 import type { Tally } from "../../shared/telemetry/tally.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
-import { USAGE_PAUSE } from "../../shared/usage/parts.ts";
+import { USAGE_INTERVAL } from "../../shared/usage/parts.ts";
 import { writeLog } from "../log.ts";
 import { canCall, countCall } from "../owners/call-budget.ts";
-import type { Background } from "../owners/courier.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
 
-/** How long a context without a connection sends. The platform ends it 30 s after the response. */
-export const TELLING_MAX: DurationMs = durationMs(27_000);
+/**
+ * How long a context without a connection keeps sending. The platform ends the context 30 s after the
+ * response.
+ */
+export const FLUSH_SESSION_MAX: DurationMs = durationMs(27_000);
 
-/** How long a call may take. A hub that has to start far away needs a few hundred ms. */
-const CALL_MAX: DurationMs = durationMs(5_000);
+/** The timeout of a call. A distant hub needs a few hundred ms for a cold start. */
+const CALL_TIMEOUT: DurationMs = durationMs(5_000);
 
-/** The hub answers once usage is stored, and gathers it for USAGE_PAUSE before. */
-const USAGE_CALL_MAX: DurationMs = durationMs(USAGE_PAUSE + CALL_MAX);
+/** The hub replies only after it has stored the usage, and it first batches usage for USAGE_INTERVAL. */
+const USAGE_CALL_TIMEOUT: DurationMs = durationMs(USAGE_INTERVAL + CALL_TIMEOUT);
 
-/** A context that has missed its timer for this long counts as cancelled. A wrong guess costs one more connection to the hub. */
-const SILENCE_MAX: DurationMs = durationMs(3 * LOOK_PAUSE);
+/**
+ * A context whose timer has not fired for this long counts as cancelled. A false positive costs one extra
+ * connection to the hub.
+ */
+const LIVENESS_TIMEOUT: DurationMs = durationMs(3 * POLL_INTERVAL);
 
-/** The sources of what a report says besides counts. */
-export interface Surroundings {
+/** The sources of the parts of a report that are not counters. */
+export interface ReportSources {
   /** The isolate's id. */
   readonly isolate: string;
-  readonly clients: Clients;
+  readonly clients: ClientStore;
   /** Milliseconds since the last connection to the hub; null before the first. */
-  watchAgeMs(now: EpochMs): number | null;
-  /** Denied clients and unreachable owners. @param since the hub knows everything before */
-  told(since: EpochMs, now: EpochMs): Pick<Situation, "denied" | "roster" | "adrift">;
-  /** The busiest clients. @param wanted clients that a live page shows: rule version, dot, tag */
-  busiest(wanted: ReadonlySet<string>, now: EpochMs): ReportedKey[];
+  getDisconnectedMs(now: EpochMs): number | null;
+  /**
+   * Returns the rejected clients and the unreachable owners.
+   * @param since the hub already has everything before this time
+   */
+  getDenialStatus(since: EpochMs, now: EpochMs): Pick<IsolateStatus, "denied" | "roster" | "adrift">;
+  /**
+   * Returns the busiest clients.
+   * @param subscribed the clients that a dashboard shows, each as `<rule version>.<tag>`
+   */
+  findBusiest(subscribed: ReadonlySet<string>, now: EpochMs): ReportedKey[];
 }
 
-/** The context of a request, which sends until it ends or another one begins. */
-export interface Telling {
+/** A request context that sends the outbox's messages until it ends or another session starts. */
+export interface FlushSession {
   readonly hub: Region;
   readonly endsAt: EpochMs;
-  readonly background: Background;
+  readonly background: WaitUntilContext;
   /** The connection of this context. The platform lets no other context use it. */
   socket: WebSocket | undefined;
   /** When the context last ran. */
@@ -62,157 +80,170 @@ export interface Telling {
 }
 
 /** The platform cancels a context without running any of its code, so the only sign is that its timer stops firing. */
-export const isCancelled = ({ aliveAt }: Telling, now: EpochMs): boolean => now - aliveAt > SILENCE_MAX;
+export const isCancelled = ({ aliveAt }: FlushSession, now: EpochMs): boolean =>
+  now - aliveAt > LIVENESS_TIMEOUT;
 
 export class Outbox {
   readonly #env: Env;
   readonly #rules: readonly Rule[];
-  readonly #counts: Reporting;
-  readonly #sightings = new SightingBox();
+  readonly #reporter: Reporter;
+  readonly #spreadSamples = new SpreadSampleBuffer();
   readonly #observations: Observations;
-  readonly #letters: Letters;
+  readonly #scheduler: FlushScheduler;
   /** The hub of this isolate, once it listens to one. */
   #hub: Region | undefined;
-  #telling: Telling | undefined;
-  #wanted: ReadonlySet<string> = new Set();
+  #session: FlushSession | undefined;
+  #subscribed: ReadonlySet<string> = new Set();
 
   constructor(
     env: Env,
     tally: Tally,
     usage: UsageTopic | undefined,
-    { isolate, clients, watchAgeMs, told, busiest }: Surroundings,
+    { isolate, clients, getDisconnectedMs, getDenialStatus, findBusiest }: ReportSources,
   ) {
     this.#env = env;
     this.#rules = tally.rules;
     this.#observations = new Observations(isolate, tally.rules);
-    this.#counts = new Reporting(tally, isolate, (watched, now, since) => ({
+    this.#reporter = new Reporter(tally, isolate, (watched, now, since) => ({
       pop: clients.pop,
-      watchAgeMs: watchAgeMs(now),
+      watchAgeMs: getDisconnectedMs(now),
       entries: clients.table.size,
       capacity: clients.table.capacity,
       replacements: clients.table.replacements,
       paidByLoan: clients.paidByLoan,
-      thresholds: clients.automaticThresholds(now),
-      keys: watched ? busiest(this.#wanted, now) : [],
-      ...told(since, now),
+      thresholds: clients.getAutomaticThresholds(now),
+      keys: watched ? findBusiest(this.#subscribed, now) : [],
+      ...getDenialStatus(since, now),
     }));
-    this.#letters = new Letters({
-      counts: this.#counts,
+    this.#scheduler = new FlushScheduler({
+      counts: this.#reporter,
       usage,
-      sightings: this.#sightings,
+      sightings: this.#spreadSamples,
       observations: this.#observations,
     });
   }
 
-  /** Takes outcomes of requests of clients that are counted exactly. */
-  judged(judged: readonly Judged[]): void {
-    for (const one of judged) this.#observations.note(one);
+  /** Adds the request outcomes of clients that are counted exactly. */
+  judged(judged: readonly AuditSample[]): void {
+    for (const sample of judged) this.#observations.record(sample);
   }
 
-  /** Takes a sighting of a client that may be spread thinly. */
-  saw(sighting: Sighting): void {
-    this.#sightings.put(sighting);
+  /** Adds a spread sample of a client that may be spread thinly over many isolates. */
+  addSpreadSample(sample: SpreadSample): void {
+    this.#spreadSamples.add(sample);
   }
 
-  /** The source of the current reports, by which the hub finds the last receipt. */
+  /** The id of the current tally, by which the hub finds its last receipt. */
   get source(): string {
-    return this.#counts.source;
+    return this.#reporter.source;
   }
 
-  /** Sends from the context of a request that listens to the hub, in place of the one before. @param region where the request came from */
-  begin(region: Region, endsAt: EpochMs, now: EpochMs, background: Background): Telling {
+  /**
+   * Starts a session in the context of a request that listens to the hub. It replaces the previous session.
+   * @param region where the request came from
+   */
+  startSession(region: Region, endsAt: EpochMs, now: EpochMs, ctx: WaitUntilContext): FlushSession {
     this.#hub ??= region;
-    return this.#begin(this.#hub, endsAt, now, background);
+    return this.#startSession(this.#hub, endsAt, now, ctx);
   }
 
-  /** Sends from the context of this request if there is something to send and no other context does. Called after every decision. */
-  keep(region: Region, now: EpochMs, background: Background): void {
-    if (this.#telling !== undefined && isCancelled(this.#telling, now)) this.#abandon();
-    if (this.#letters.isLeft(now) && canCall(background, now))
-      this.#begin(this.#hub ?? region, after(now, TELLING_MAX), now, background);
+  /**
+   * Starts a session in this request's context if there is something to send and no other session is active.
+   * Called after every decision.
+   */
+  ensureFlushing(region: Region, now: EpochMs, ctx: WaitUntilContext): void {
+    if (this.#session !== undefined && isCancelled(this.#session, now)) this.#abandon();
+    if (this.#scheduler.needsContext(now) && canCall(ctx, now))
+      this.#startSession(this.#hub ?? region, after(now, FLUSH_SESSION_MAX), now, ctx);
   }
 
-  #begin(hub: Region, endsAt: EpochMs, now: EpochMs, background: Background): Telling {
-    const telling: Telling = { hub, endsAt, background, socket: undefined, aliveAt: now };
-    this.#telling = telling;
-    this.#letters.begin(now, endsAt);
-    background.waitUntil(this.#run(telling));
-    return telling;
+  #startSession(hub: Region, endsAt: EpochMs, now: EpochMs, ctx: WaitUntilContext): FlushSession {
+    const session: FlushSession = { hub, endsAt, background: ctx, socket: undefined, aliveAt: now };
+    this.#session = session;
+    this.#scheduler.begin(now, endsAt);
+    ctx.waitUntil(this.#run(session));
+    return session;
   }
 
-  async #run(telling: Telling): Promise<void> {
-    for (let now = NEVER; now < telling.endsAt; ) {
-      await sleep(Math.min(LOOK_PAUSE, telling.endsAt - Date.now()));
-      if (telling !== this.#telling) return;
+  async #run(session: FlushSession): Promise<void> {
+    for (let now = NEVER; now < session.endsAt; ) {
+      await sleep(Math.min(POLL_INTERVAL, session.endsAt - Date.now()));
+      if (session !== this.#session) return;
       now = epochMs(Date.now());
-      telling.aliveAt = now;
-      if (telling.socket === undefined && !canCall(telling.background, now)) return this.#abandon();
-      // Guesses at the admin token have a limiter that does not listen. They are no requests of the site, which hubs count.
-      for (const letter of this.#letters.take(now, this.#hub !== undefined)) this.#send(letter, telling);
+      session.aliveAt = now;
+      if (session.socket === undefined && !canCall(session.background, now)) return this.#abandon();
+      // The limiter for wrong admin tokens never connects to a hub. Its counters are withheld, because hubs
+      // count only the application's requests.
+      for (const message of this.#scheduler.takeDue(now, this.#hub !== undefined))
+        this.#send(message, session);
     }
-    // Nothing of a request is to stay in memory after it.
-    this.#telling = undefined;
+    // Drop the reference, so that nothing of the request stays in memory after it ends.
+    this.#session = undefined;
   }
 
-  /** Lets the next request take over. Unconfirmed letters are sent again. */
+  /** Lets the next request take over. Unacknowledged messages are sent again. */
   #abandon(): void {
-    this.#telling = undefined;
-    this.#letters.abandon();
+    this.#session = undefined;
+    this.#scheduler.abandon();
   }
 
-  #send(letter: Letter, { hub, socket, background }: Telling): void {
-    const isForHub = letter.method === "report" || letter.method === "usage";
-    if (socket === undefined || !isForHub) background.waitUntil(this.#call(letter, hub, background));
+  #send(message: OutboundMessage, { hub, socket, background: ctx }: FlushSession): void {
+    const isForHub = message.method === "report" || message.method === "usage";
+    if (socket === undefined || !isForHub) ctx.waitUntil(this.#call(message, hub, ctx));
     else
       try {
-        socket.send(letter.body);
+        socket.send(message.body);
       } catch {
-        // The connection has just ended. Unconfirmed letters are sent again.
+        // The connection has just closed. Unacknowledged messages are sent again.
       }
   }
 
-  async #call(letter: Letter, region: Region, background: Background): Promise<void> {
-    const longest = letter.method === "usage" ? USAGE_CALL_MAX : CALL_MAX;
+  async #call(message: OutboundMessage, region: Region, ctx: WaitUntilContext): Promise<void> {
+    const timeoutMs = message.method === "usage" ? USAGE_CALL_TIMEOUT : CALL_TIMEOUT;
     // A hub of an older release may lack the method, which counts as a failed call.
-    const call = async () => ({ value: await countCall(background, () => this.#carry(letter, region)) });
-    const reply = await within(call(), longest).catch(() => undefined);
-    this.#refused(this.#letters.answered(letter, reply, epochMs(Date.now())));
+    const call = async () => ({ value: await countCall(ctx, () => this.#invokeRpc(message, region)) });
+    const reply = await withTimeout(call(), timeoutMs).catch(() => undefined);
+    this.#logRefusal(this.#scheduler.onReply(message, reply, epochMs(Date.now())));
   }
 
-  /** Takes a new stub for every call, as one can stay broken after an error. */
-  #carry(letter: Letter, region: Region): Promise<unknown> {
-    if (letter.method === "observe") {
-      const { version } = this.#rules[letter.ruleIndex] as Rule;
-      return this.#env.KEY_OWNER.getByName(auditorName(version)).observe(letter.body);
+  /** Creates a new stub for every call, because a stub can stay broken after an error. */
+  #invokeRpc(message: OutboundMessage, region: Region): Promise<unknown> {
+    if (message.method === "observe") {
+      const { version } = this.#rules[message.ruleIndex] as Rule;
+      return this.#env.KEY_OWNER.getByName(getAuditorName(version)).observe(message.body);
     }
     const hub = this.#env.REGION_HUB.getByName(region, { locationHint: region });
-    if (letter.method === "report") return hub.report(letter.body);
-    return letter.method === "usage" ? hub.usage(letter.body) : hub.sighted(letter.body);
+    if (message.method === "report") return hub.report(message.body);
+    return message.method === "usage" ? hub.usage(message.body) : hub.sighted(message.body);
   }
 
-  /** Takes a message of the hub over a connection. */
-  hear(text: string): void {
-    this.#refused(this.#letters.hear(text));
+  /** Handles a text message from the hub's WebSocket. */
+  onMessage(text: string): void {
+    this.#logRefusal(this.#scheduler.onMessage(text));
   }
 
-  #refused(error: string | undefined): void {
+  #logRefusal(error: string | undefined): void {
     if (error !== undefined) writeLog("error", () => ({ event: "report-refused", error }));
   }
 
-  /** The connection of a context has ended. */
-  disconnected(telling: Telling): void {
-    telling.socket = undefined;
-    if (telling === this.#telling) this.#letters.lost();
+  /** Called when a session's connection has closed. */
+  onDisconnect(session: FlushSession): void {
+    session.socket = undefined;
+    if (session === this.#session) this.#scheduler.onDisconnect();
   }
 
-  /** A live page is open. @param until when it has to ask again @param wanted clients that it shows */
-  watched(until: EpochMs, wanted: readonly string[]): void {
-    this.#wanted = new Set(wanted);
-    this.#counts.watched(until, epochMs(Date.now()));
+  /**
+   * Records that a dashboard is open.
+   * @param until when the notice expires unless it is renewed
+   * @param subscribed the clients that the dashboard shows
+   */
+  markWatched(until: EpochMs, subscribed: readonly string[]): void {
+    this.#subscribed = new Set(subscribed);
+    this.#reporter.markWatched(until, epochMs(Date.now()));
   }
 
-  /** Something that live pages show has changed without a request. */
-  stirred(): void {
-    this.#counts.stirred();
+  /** Records that something the dashboard shows has changed without a request. */
+  markDirty(): void {
+    this.#reporter.markDirty();
   }
 }

@@ -1,34 +1,36 @@
 /** Connections to hubs. */
 
 import type { Env } from "../../coordinator/env.ts";
-import { within } from "../../coordinator/timer.ts";
-import { WATCH_CONNECT_MAX } from "../../shared/hub/watching.ts";
+import { withTimeout } from "../../coordinator/timer.ts";
+import { WATCH_CONNECT_MAX } from "../../shared/hub/watch-schedule.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { countCall } from "../owners/call-budget.ts";
-import type { Background } from "../owners/courier.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
 
-/** Opens a connection, which the caller has to accept. Returns `undefined` if that fails or takes too long. Never rejects. */
-export async function hubSocket(
+/**
+ * Opens a WebSocket, which the caller must accept. Returns `undefined` on failure or timeout. Never rejects.
+ */
+export async function openHubSocket(
   { REGION_HUB }: Pick<Env, "REGION_HUB">,
   region: Region,
   path: string,
-  background: Background,
+  ctx: WaitUntilContext,
 ): Promise<WebSocket | undefined> {
   try {
     const hub = REGION_HUB.getByName(region, { locationHint: region });
-    const upgrade = countCall(background, () =>
+    const upgrade = countCall(ctx, () =>
       hub.fetch(`https://hub${path}`, { headers: { Upgrade: "websocket" } }),
     );
-    const response = await within(upgrade, WATCH_CONNECT_MAX);
-    if (response === undefined) upgrade.then(drop, () => undefined);
+    const response = await withTimeout(upgrade, WATCH_CONNECT_MAX);
+    if (response === undefined) upgrade.then(closeLateSocket, () => undefined);
     return response?.webSocket ?? undefined;
   } catch {
     return undefined;
   }
 }
 
-/** Closes a connection that came too late, or the hub would go on sending. */
-function drop({ webSocket }: Response): void {
+/** Closes a connection that opened after the timeout. Otherwise the hub would keep sending to it. */
+function closeLateSocket({ webSocket }: Response): void {
   webSocket?.accept();
   webSocket?.close(1000, "too late");
 }

@@ -1,217 +1,269 @@
-/** Calls a site's own functions. One that throws, or returns something else than it should, costs the site no more than a line in the log. */
-import { within } from "../../coordinator/timer.ts";
+/**
+ * Calls the application's callbacks. If a callback throws or returns an invalid value, the only consequence
+ * is a log line.
+ */
+import { withTimeout } from "../../coordinator/timer.ts";
 import { quote } from "../../shared/quote.ts";
-import { isCountable } from "../../shared/rules/capacity.ts";
+import { isLimitInRange } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
-import type { CountedAs, Limiter } from "../limiter.ts";
-import type { SiteCode, Visit } from "../request.ts";
+import type { CountingOverrides, Limiter } from "../limiter.ts";
+import type { AppCallbacks, RequestContext } from "../request-context.ts";
 import type { CostFunction } from "../settle.ts";
-import { bodyOfRequest, type OwnKey, PassingBody, REFUSE, type SmallBody } from "../small-body.ts";
-import { type Customer, type Denied, type Options, timeoutOf } from "./options.ts";
-import { OrderWatch } from "./order.ts";
-import { type OwnWord, ownRules } from "./own-rules.ts";
+import {
+  type CustomKey,
+  peekRequestBody,
+  REFUSE,
+  ResponseBodyCapture,
+  type SmallBody,
+} from "../small-body.ts";
+import { AuthOrderCheck } from "./auth-order.ts";
+import { type Customer, type Denied, getCallbackTimeout, type Options } from "./options.ts";
+import { type CallbackOverride, createRuleOverrides } from "./rule-overrides.ts";
 
-/** A request as the site's functions are asked about it. */
-export interface Question<Env, Context> {
+/** The arguments that the application's callbacks receive for one request. */
+export interface CallbackArgs<Env, Context> {
   readonly request: Request;
   readonly body: SmallBody;
-  /** False if the site had read the body before the limiter came. */
+  /** False if the application had read the body before the limiter ran. */
   readonly isBodyUnread: boolean;
   readonly env: Env;
   readonly context: Context;
 }
 
-/** A candidate counts by the same key as the rule beside it. */
-const writtenName = ({ name, isCandidate }: Rule): string =>
+/**
+ * Returns the rule name that callbacks see. A candidate uses the name of its base rule, so that both count by
+ * the same key.
+ */
+const getConfiguredName = ({ name, isCandidate }: Rule): string =>
   isCandidate ? name.slice(0, name.lastIndexOf(".")) : name;
 
-/** Calls of other Workers and queries of databases can be awaited, but are no instances of `Promise`. */
-const awaitable = <T>(value: T): T =>
+/**
+ * Converts a thenable to a promise. RPC calls and database queries can be awaited, but are not instances of
+ * `Promise`.
+ */
+const normalizeThenable = <T>(value: T): T =>
   typeof (value as Partial<Promise<T>> | undefined)?.then === "function"
     ? (Promise.resolve(value) as T)
     : value;
 
-/** Goes on with a value, at once unless it is a promise. */
-const withValue = <T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> =>
+/** Passes a value to `next`, synchronously unless the value is a promise. */
+const andThen = <T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> =>
   value instanceof Promise ? value.then(next) : next(value);
 
-export class Callbacks<Env, Context> implements SiteCode {
+export class Callbacks<Env, Context> implements AppCallbacks {
   readonly #options: Options<Env, Context>;
-  /** Functions that were logged. One that fails may do so on every request. */
+  /** The callbacks whose failure was logged. Each is logged once, because it may fail on every request. */
   readonly #reported = new Set<string>();
   /** `undefined` without `customerOf`. */
-  readonly order: OrderWatch | undefined;
+  readonly order: AuthOrderCheck | undefined;
 
   constructor(options: Options<Env, Context>) {
     this.#options = options;
-    this.order = options.customerOf && new OrderWatch();
+    this.order = options.customerOf && new AuthOrderCheck();
   }
 
-  /** The site's function itself: limiters that share it count by the same keys. */
+  /** The application's key callback itself. Limiters that share it count by the same keys. */
   get keyOf(): unknown {
     return this.#options.customerOf ?? this.#options.keyOf;
   }
 
-  /** `undefined` where the site has no function to ask before a decision. */
-  questionOf(request: Request, env: Env, context: Context): Question<Env, Context> | undefined {
+  /** Returns `undefined` if no callback has to run before the decision. */
+  buildArgs(request: Request, env: Env, context: Context): CallbackArgs<Env, Context> | undefined {
     const { skip, keyOf, costOf, customerOf } = this.#options;
     if ((skip ?? keyOf ?? costOf ?? customerOf) === undefined) return undefined;
-    return { request, body: bodyOfRequest(request), isBodyUnread: !request.bodyUsed, env, context };
+    return { request, body: peekRequestBody(request), isBodyUnread: !request.bodyUsed, env, context };
   }
 
-  skips(question: Question<Env, Context>): boolean | undefined | Promise<boolean | undefined> {
+  shouldSkip(args: CallbackArgs<Env, Context>): boolean | undefined | Promise<boolean | undefined> {
     const { skip } = this.#options;
-    const { request, body, context } = question;
+    const { request, body, context } = args;
     return (
-      skip && this.#askInTime(question, "skip", "a boolean", isBoolean, () => skip(request, body, context))
+      skip &&
+      this.#invokeWithTimeout(args, "skip", "a boolean", isBoolean, () => skip(request, body, context))
     );
   }
 
-  /** Asks `costOf` what a request costs. `keyOf` and `customerOf` are asked later, for the rules that cover it. */
-  countedAs(
-    question: Question<Env, Context>,
-    visit: Visit,
+  /**
+   * Calls `costOf` for the request's cost. `keyOf` and `customerOf` are called later, for each matching rule.
+   */
+  getOverrides(
+    args: CallbackArgs<Env, Context>,
+    requestContext: RequestContext,
     limiter: Limiter,
-  ): CountedAs | Promise<CountedAs> {
+  ): CountingOverrides | Promise<CountingOverrides> {
     const { keyOf, costOf, customerOf } = this.#options;
-    const { request, body, context } = question;
-    const wanted = "a whole number from 1 on";
-    const said =
-      costOf && this.#askInTime(question, "costOf", wanted, isCost, () => costOf(request, body, context));
-    const own = (keyOf ?? customerOf) && ownRules(limiter, (rule) => this.#wordOf(question, visit, rule));
-    return withValue(said, (cost) => ({ cost, ...own }));
+    const { request, body, context } = args;
+    const expected = "a whole number from 1 on";
+    const costResult =
+      costOf &&
+      this.#invokeWithTimeout(args, "costOf", expected, isCost, () => costOf(request, body, context));
+    const ruleOverrides =
+      (keyOf ?? customerOf) &&
+      createRuleOverrides(limiter, (rule) => this.#resolveOverride(args, requestContext, rule));
+    return andThen(costResult, (cost) => ({ cost, ...ruleOverrides }));
   }
 
-  /** Asks `customerOf`, and `keyOf` if that names no key. */
-  #wordOf(question: Question<Env, Context>, visit: Visit, rule: Rule): OwnWord | Promise<OwnWord> {
+  /** Calls `customerOf`, and then `keyOf` if `customerOf` returned no key. */
+  #resolveOverride(
+    args: CallbackArgs<Env, Context>,
+    requestContext: RequestContext,
+    rule: Rule,
+  ): CallbackOverride | Promise<CallbackOverride> {
     const { keyOf } = this.#options;
-    const { request, body, context } = question;
-    return withValue(this.#customerOf(question, visit, rule), (word) => {
-      if (word.key || keyOf === undefined) return word;
-      const ask = () => keyOf(request, writtenName(rule), body, context);
-      const said = this.#askInTime(question, "keyOf", "a text, REFUSE or undefined", isKey, ask);
-      return withValue(said, (key) => ({ ...word, key }));
+    const { request, body, context } = args;
+    return andThen(this.#invokeCustomerOf(args, requestContext, rule), (override) => {
+      if (override.key || keyOf === undefined) return override;
+      const invoke = () => keyOf(request, getConfiguredName(rule), body, context);
+      const keyResult = this.#invokeWithTimeout(args, "keyOf", "a text, REFUSE or undefined", isKey, invoke);
+      return andThen(keyResult, (key) => ({ ...override, key }));
     });
   }
 
-  #customerOf(question: Question<Env, Context>, visit: Visit, rule: Rule): OwnWord | Promise<OwnWord> {
+  #invokeCustomerOf(
+    args: CallbackArgs<Env, Context>,
+    requestContext: RequestContext,
+    rule: Rule,
+  ): CallbackOverride | Promise<CallbackOverride> {
     const { customerOf } = this.#options;
     if (customerOf === undefined) return { key: undefined };
-    // Nobody becomes `{}`, as `undefined` stands for a failure.
-    const ask = () =>
-      withValue(
-        awaitable(customerOf(question.context, writtenName(rule), question.env)),
-        (said) => said ?? {},
+    // "No customer" becomes `{}`, because `undefined` stands for a failure.
+    const invoke = () =>
+      andThen(
+        normalizeThenable(customerOf(args.context, getConfiguredName(rule), args.env)),
+        (customer) => customer ?? {},
       );
-    const wanted = "{ key, limit } with a text or a number as key and no other field, REFUSE or undefined";
-    return withValue(this.#askInTime(question, "customerOf", wanted, isCustomer, ask), (said): OwnWord => {
-      if (said === REFUSE) return { key: said };
-      const key = said?.key?.toString();
-      if (!key) this.order?.stranger(visit, async () => knowsMore(await ask(), said));
-      // A candidate tries a limit of its own.
-      if (said === undefined || rule.isCandidate) return { key };
-      const { limit = null } = said;
-      if (isLimit(limit, rule)) return { key, limit };
-      // The key holds all the same, or the customer would have a new count at each address.
-      const allowed = `a plan's name or a whole number that ${quote(rule.name)} can count in its window`;
-      this.#report("customerOf", `returned the limit ${quote(limit)}, not ${allowed}`);
-      return { key };
-    });
+    const expected = "{ key, limit } with a text or a number as key and no other field, REFUSE or undefined";
+    return andThen(
+      this.#invokeWithTimeout(args, "customerOf", expected, isCustomer, invoke),
+      (customer): CallbackOverride => {
+        if (customer === REFUSE) return { key: customer };
+        const key = customer?.key?.toString();
+        if (!key)
+          this.order?.recordAnonymous(requestContext, async () => hasNewIdentity(await invoke(), customer));
+        // A candidate rule tests its own limit, so the customer's limit does not apply.
+        if (customer === undefined || rule.isCandidate) return { key };
+        const { limit = null } = customer;
+        if (isLimit(limit, rule)) return { key, limit };
+        // The key still applies. Otherwise the customer would get a new counter for each IP address.
+        const allowed = `a plan's name or a whole number that ${quote(rule.name)} can count in its window`;
+        this.#report("customerOf", `returned the limit ${quote(limit)}, not ${allowed}`);
+        return { key };
+      },
+    );
   }
 
-  /** `costAfter` for one request; `undefined` where the site has none. */
+  /** Binds `costAfter` to one request. Returns `undefined` if that option is not set. */
   costAfter(request: Request): CostFunction | undefined {
     const { costAfter } = this.#options;
     if (costAfter === undefined) return undefined;
-    const textOf = (cost: number | undefined): string | undefined => cost?.toString();
+    const toText = (cost: number | undefined): string | undefined => cost?.toString();
     return (response) => {
-      const wanted = "a whole number from 0 on, or undefined";
-      const body = new PassingBody();
-      const said = this.#ask("costAfter", wanted, isCostAfter, () => costAfter(response, request, body.body));
-      if (!(said instanceof Promise)) return { said: textOf(said), body };
-      // The function may ask for the body long after the body has begun to pass.
+      const expected = "a whole number from 0 on, or undefined";
+      const body = new ResponseBodyCapture();
+      const result = this.#invoke("costAfter", expected, isCostAfter, () =>
+        costAfter(response, request, body.body),
+      );
+      if (!(result instanceof Promise)) return { said: toText(result), body };
+      // An asynchronous callback may request the body long after streaming has begun.
       body.isWanted = true;
-      return { said: said.then(textOf), body };
+      return { said: result.then(toText), body };
     };
   }
 
-  /** The site's answer to a denied request: `undefined` if there is no `onDenied`, or if it gives none. */
-  answer(
+  /**
+   * Returns the application's response to a rejected request, or `undefined` if `onDenied` is not set or
+   * returns no response.
+   */
+  invokeOnDenied(
     denied: Denied,
     request: Request,
     env: Env,
     ctx: ExecutionContext,
   ): Promise<Response | undefined> | undefined {
     const { onDenied } = this.#options;
-    return onDenied && this.#answer(async () => onDenied(denied, request, env, ctx));
+    return onDenied && this.#awaitResponse(async () => onDenied(denied, request, env, ctx));
   }
 
-  async #answer(onDenied: () => Promise<unknown>): Promise<Response | undefined> {
+  async #awaitResponse(onDenied: () => Promise<unknown>): Promise<Response | undefined> {
     try {
-      const answer = await onDenied();
-      if (answer instanceof Response) return answer;
-      this.#report("onDenied", `returned ${quote(answer)}, not a Response`);
+      const response = await onDenied();
+      if (response instanceof Response) return response;
+      this.#report("onDenied", `returned ${quote(response)}, not a Response`);
     } catch (error) {
       this.#report("onDenied", `threw ${String(error)}`);
     }
     return undefined;
   }
 
-  /** As `#ask`, and a promise that takes too long counts as a failure. */
-  #askInTime<T>(
-    question: Question<Env, Context>,
+  /** Like `#invoke`, but a promise that times out counts as a failure. */
+  #invokeWithTimeout<T>(
+    args: CallbackArgs<Env, Context>,
     name: string,
-    wanted: string,
-    is: (value: unknown) => value is T,
+    expected: string,
+    isValid: (value: unknown) => value is T,
     callback: () => unknown,
   ): T | undefined | Promise<T | undefined> {
-    const said = this.#ask(name, wanted, is, callback);
-    // Programs that were written before there was `timeoutMs` rely on these two being waited for.
-    const isPatient = this.#options.timeoutMs === undefined && (name === "keyOf" || name === "skip");
-    if (!(said instanceof Promise) || isPatient) return said;
-    const ms = timeoutOf(this.#options);
-    const done = said.then((value) => ({ value }));
-    return inTime(done, question, ms).then((result) => {
+    const returned = this.#invoke(name, expected, isValid, callback);
+    // These two have no default timeout, because code written before `timeoutMs` existed relies on that.
+    const hasNoTimeout = this.#options.timeoutMs === undefined && (name === "keyOf" || name === "skip");
+    if (!(returned instanceof Promise) || hasNoTimeout) return returned;
+    const ms = getCallbackTimeout(this.#options);
+    const done = returned.then((value) => ({ value }));
+    return awaitCallback(done, args, ms).then((result) => {
       if (result === undefined) this.#report(name, `took longer than timeoutMs, ${ms}`);
       return result?.value;
     });
   }
 
-  /** Calls a function that may also return a promise of its value, and checks either as `#call` does. */
-  #ask<T>(
+  /**
+   * Calls a callback that may return a value or a promise, and validates the value as `#callAndValidate`
+   * does.
+   */
+  #invoke<T>(
     name: string,
-    wanted: string,
-    is: (value: unknown) => value is T,
+    expected: string,
+    isValid: (value: unknown) => value is T,
     callback: () => unknown,
   ): T | undefined | Promise<T | undefined> {
-    const isLater = (value: unknown): value is Promise<unknown> => value instanceof Promise;
-    const said = this.#call(name, wanted, (value) => isLater(value) || is(value), callback);
-    if (!isLater(said)) return said as T | undefined;
-    return said.then(
-      (value) => this.#call(name, wanted, is, () => value),
+    const isPromise = (value: unknown): value is Promise<unknown> => value instanceof Promise;
+    const returned = this.#callAndValidate(
+      name,
+      expected,
+      (value) => isPromise(value) || isValid(value),
+      callback,
+    );
+    if (!isPromise(returned)) return returned as T | undefined;
+    return returned.then(
+      (value) => this.#callAndValidate(name, expected, isValid, () => value),
       (error: unknown) => this.#report(name, `threw ${String(error)}`),
     ) as Promise<T | undefined>;
   }
 
-  /** Calls a function, and returns its value; `undefined` when it throws or returns something else, which is logged. */
-  #call<T>(
+  /**
+   * Calls a callback and returns its value. If it throws or returns an invalid value, logs that and returns
+   * `undefined`.
+   */
+  #callAndValidate<T>(
     name: string,
-    wanted: string,
-    is: (value: unknown) => value is T,
+    expected: string,
+    isValid: (value: unknown) => value is T,
     callback: () => unknown,
   ): T | undefined {
     let result: unknown;
     try {
-      result = awaitable(callback());
+      result = normalizeThenable(callback());
     } catch (error) {
       this.#report(name, `threw ${String(error)}`);
       return undefined;
     }
-    if (is(result)) return result;
-    // Nobody else would hear of its rejection.
+    if (isValid(result)) return result;
+    // Prevent an unhandled rejection.
     if (result instanceof Promise) result.catch(() => undefined);
-    this.#report(name, `returned ${result instanceof Promise ? "a promise" : quote(result)}, not ${wanted}`);
+    this.#report(
+      name,
+      `returned ${result instanceof Promise ? "a promise" : quote(result)}, not ${expected}`,
+    );
     return undefined;
   }
 
@@ -223,21 +275,21 @@ export class Callbacks<Env, Context> implements SiteCode {
 }
 
 /**
- * Waits for a site's function, which may itself wait for the request's body. The time in which the client sends that does not count, or a
- * slow upload would be a way around `keyOf` and `costOf`.
+ * Waits for a callback, which may itself wait for the request's body. The upload time does not count towards
+ * the timeout. Otherwise a slow upload would bypass `keyOf` and `costOf`.
  */
-async function inTime<T extends object>(
+async function awaitCallback<T extends object>(
   done: Promise<T>,
-  { request, body, isBodyUnread }: Question<unknown, unknown>,
+  { request, body, isBodyUnread }: CallbackArgs<unknown, unknown>,
   ms: number,
 ): Promise<T | undefined> {
-  const result = await within(done, ms);
+  const result = await withTimeout(done, ms);
   if (result !== undefined || !isBodyUnread || request.body === null) return result;
   const arrived = body.text().catch(() => undefined);
-  return Promise.race([done, arrived.then((text) => (text === undefined ? done : within(done, ms)))]);
+  return Promise.race([done, arrived.then((text) => (text === undefined ? done : withTimeout(done, ms)))]);
 }
 
-/** Its `limit` is looked at later, under the rule. */
+/** `limit` is validated later, against the rule. */
 function isCustomer(value: unknown): value is Customer | typeof REFUSE {
   if (value === REFUSE) return true;
   if (typeof value !== "object" || value === null) return false;
@@ -248,11 +300,12 @@ function isCustomer(value: unknown): value is Customer | typeof REFUSE {
 const isLimit = (limit: unknown, { window, calendar }: Rule): boolean =>
   typeof (limit ?? "") === "string" ||
   limit === 0 ||
-  (isCost(limit) && limit <= LIMIT_MAX && isCountable(limit, window, calendar));
+  (isCost(limit) && limit <= LIMIT_MAX && isLimitInRange(limit, window, calendar));
 
-/** Whether `customerOf` has a key or another limit for a request that was a stranger's before. */
-const knowsMore = (now: Customer | typeof REFUSE, before: Customer | undefined): boolean =>
-  now !== REFUSE && (Boolean(now.key) || (before !== undefined && now.limit !== before.limit));
+/** True if `customerOf` now returns a key or a different limit for a request that was anonymous before. */
+const hasNewIdentity = (current: Customer | typeof REFUSE, previous: Customer | undefined): boolean =>
+  current !== REFUSE &&
+  (Boolean(current.key) || (previous !== undefined && current.limit !== previous.limit));
 
 const isBoolean = (value: unknown): value is boolean => typeof value === "boolean";
 
@@ -262,5 +315,5 @@ const isCost = (value: unknown): value is number =>
 const isCostAfter = (value: unknown): value is number | undefined =>
   value === undefined || value === 0 || isCost(value);
 
-const isKey = (value: unknown): value is OwnKey =>
+const isKey = (value: unknown): value is CustomKey =>
   value === undefined || typeof value === "string" || value === REFUSE;

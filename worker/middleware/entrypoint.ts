@@ -5,14 +5,14 @@ type FetchMethod = (request: Request) => Response | Promise<Response>;
 export type EntrypointClass<Env> = new (ctx: ExecutionContext, env: Env) => { fetch?: FetchMethod };
 
 /** Decides a request, and calls `handler` if it is allowed. */
-type Limit<Env> = (
+type LimitHandler<Env> = (
   handler: FetchMethod,
   request: Request,
   env: Env,
   ctx: ExecutionContext,
 ) => Promise<Response>;
 
-/** Tells a class from a fetch function. Both checks also work through a Proxy. */
+/** Distinguishes a class from a fetch function. Both checks also work through a Proxy. */
 export function isClass(handler: unknown): boolean {
   if (typeof handler !== "function") return false;
   const isDerived = "prototype" in (Object.getPrototypeOf(handler) ?? {});
@@ -23,7 +23,10 @@ export function isClass(handler: unknown): boolean {
  * Returns a subclass whose `fetch` is limited. It replaces `fetch` on each instance, because an overriding method would be
  * ignored if `fetch` is a field, or if a wrapper such as Sentry's `withSentry` constructs the original class itself.
  */
-export function limitEntrypoint<Env>(Base: EntrypointClass<Env>, limit: Limit<Env>): EntrypointClass<Env> {
+export function limitEntrypoint<Env>(
+  Base: EntrypointClass<Env>,
+  limit: LimitHandler<Env>,
+): EntrypointClass<Env> {
   class Limited extends Base {
     constructor(...args: [ctx: ExecutionContext, env: Env]) {
       super(...args);
@@ -35,12 +38,13 @@ export function limitEntrypoint<Env>(Base: EntrypointClass<Env>, limit: Limit<En
       const servesOneRequest = !("storage" in Object(ctx));
       let isHandling = false;
       const fetch = (request: Request, ...rest: unknown[]): Response | Promise<Response> => {
-        const call: FetchMethod = (passed) => Reflect.apply(original, this, [passed, ...rest]);
+        const call: FetchMethod = (allowedRequest) =>
+          Reflect.apply(original, this, [allowedRequest, ...rest]);
         if (isHandling) return call(request);
-        const handle: FetchMethod = async (passed) => {
+        const handle: FetchMethod = async (allowedRequest) => {
           isHandling = servesOneRequest;
           try {
-            return await call(passed);
+            return await call(allowedRequest);
           } finally {
             isHandling = false;
           }

@@ -1,73 +1,76 @@
 import type { Context, MiddlewareHandler } from "hono";
 import { CDN_CACHE_HEADERS, isSharedCacheable } from "../../shared/shared-cache.ts";
 import { epochMs } from "../../shared/time.ts";
-import { EXPOSED } from "../answer.ts";
-import { copyRequest, Visit } from "../request.ts";
+import { copyRequest, RequestContext } from "../request-context.ts";
+import { EXPOSE_HEADERS } from "../response.ts";
+import { attachLimiterResult, copyLimiterResult } from "./limiter-result.ts";
 import { Middleware } from "./middleware.ts";
 import type { Options } from "./options.ts";
-import { handOn, pass } from "./passage.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
 
 export type { RateLimitInfo };
 
 declare module "hono" {
   interface ContextVariableMap {
-    /** The client's quota; `undefined` where no rule tells of one. */
+    /** The client's quota, or `undefined` if no rule reports one. */
     rateLimit: RateLimitInfo | undefined;
   }
 }
 
 /**
- * The limiter as a middleware of Hono 4: `app.use(rateLimiter())`. Put it after the log-in that `customerOf` reads, and before whatever should not run for denied
- * requests; it covers the routes it is used on, and among those the requests that a rule matches.
+ * Rate limiting middleware for Hono 4: `app.use(rateLimiter())`. Register it after the authentication that
+ * `customerOf` reads, and before anything that should not run for rejected requests. It limits the requests
+ * that reach it and match a rule.
  *
- * Denied requests are answered here; admitted ones get the fields that tell of quotas, and `c.get("rateLimit")` tells handlers.
- * A rule whose action is `tag` sets headers of `c.req.raw`.
+ * The middleware responds to rejected requests. Allowed requests get the quota headers, and handlers can read
+ * the quota from `c.get("rateLimit")`. A rule whose action is `tag` sets headers on `c.req.raw`.
  *
- * Call it once for a Worker. In a handler it finds the limiter of the first call that said the same. Without objects see
- * `withRateLimit`.
+ * Call it once per Worker. A call inside a handler reuses the limiter of the first call with the same
+ * options. See `withRateLimit` for what happens if the Durable Objects are missing.
  */
 export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}): MiddlewareHandler {
   const middleware = new Middleware(options);
   return async (c, next) => {
-    handOn(c, c.req.raw);
-    const entering = middleware.enter(c.req.raw, c.env, contextOf(c), c);
-    const entered = entering instanceof Promise ? await entering : entering;
-    if (entered === undefined) {
+    copyLimiterResult(c, c.req.raw);
+    const pending = middleware.enter(c.req.raw, c.env, getExecutionContext(c), c);
+    const result = pending instanceof Promise ? await pending : pending;
+    if (result === undefined) {
       await next();
       return undefined;
     }
-    if (!(entered instanceof Visit)) {
-      // Hono has headers that an earlier middleware set replace those of the answer.
-      const exposed = entered.headers.get(EXPOSED);
-      if (exposed !== null && c.res.headers.has(EXPOSED)) c.res.headers.append(EXPOSED, exposed);
-      c.res = entered;
-      keepUncacheable(entered, c.res);
+    if (!(result instanceof RequestContext)) {
+      // Hono lets headers from an earlier middleware override those of the response, so merge this list
+      // first.
+      const exposed = result.headers.get(EXPOSE_HEADERS);
+      if (exposed !== null && c.res.headers.has(EXPOSE_HEADERS))
+        c.res.headers.append(EXPOSE_HEADERS, exposed);
+      c.res = result;
+      keepUncacheable(result, c.res);
       return c.res;
     }
-    const headers = entered.taggedHeaders;
+    const headers = result.taggedHeaders;
     if (headers !== undefined) c.req.raw = copyRequest(c.req.raw, headers);
-    const { rateLimit, before } = pass(entered, c.req.raw, c) ?? {};
-    // A site may keep something of its own there.
+    const { rateLimit, before } = attachLimiterResult(result, c.req.raw, c) ?? {};
+    // Do not overwrite a value that the application has stored there.
     if (rateLimit !== undefined && c.get("rateLimit") === before?.rateLimit) c.set("rateLimit", rateLimit);
     try {
       await next();
     } catch (error) {
-      // Hono turns most errors into answers: this one gets through.
-      entered.failed();
+      // Hono turns most errors into responses, but not this one.
+      result.onHandlerError();
       throw error;
     }
-    middleware.order?.answered(entered);
+    middleware.order?.onResponse(result);
     if (!c.finalized) {
       // No handler has responded. Hono reports that as an error, unless a response is set here.
-      entered.failed();
+      result.onHandlerError();
       return undefined;
     }
-    const told = entered.answered(c.res);
-    if (told !== c.res) {
+    const response = result.finishResponse(c.res);
+    if (response !== c.res) {
       // Hono merges the headers of a response that is set over another one.
       c.res = undefined;
-      c.res = told;
+      c.res = response;
     }
     return undefined;
   };
@@ -81,8 +84,8 @@ function keepUncacheable(denial: Response, merged: Response): void {
   for (const name of CDN_CACHE_HEADERS) merged.headers.delete(name);
 }
 
-/** Hono throws where there is no context. */
-function contextOf(c: Context): ExecutionContext | undefined {
+/** Hono's getter throws if there is no execution context. */
+function getExecutionContext(c: Context): ExecutionContext | undefined {
   try {
     return c.executionCtx as ExecutionContext;
   } catch {

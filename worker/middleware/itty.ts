@@ -1,61 +1,65 @@
 import type { IRequest, RequestHandler, ResponseHandler } from "itty-router";
-import { Visit } from "../request.ts";
+import { RequestContext } from "../request-context.ts";
 import { releaseSlots } from "../settle.ts";
+import { attachLimiterResult } from "./limiter-result.ts";
 import { Middleware } from "./middleware.ts";
 import type { Options } from "./options.ts";
-import { pass } from "./passage.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
 
 export type { RateLimitInfo };
 
 /**
- * The limiter for the routers of itty-router 5 that have stages: `AutoRouter({ ...rateLimit() })`, or `Router`. Beside
- * stages of your own: `before: [logIn, ...limit.before, mine]`. Call the router with `(request, env, ctx)`, all three. A `Router` needs a `catch`,
- * or nobody hears that a route has failed.
+ * Rate limiting for the itty-router 5 routers that have stages, `AutoRouter` and `Router`:
+ * `AutoRouter({ ...rateLimit() })`. To combine it with your own stages, write
+ * `before: [logIn, ...limit.before, mine]`. Call the router with all three arguments, `(request, env, ctx)`.
+ * A `Router` needs a `catch` handler. Otherwise the limiter does not learn that a route has failed.
  *
- * Denied requests are answered in `before`, and no route sees them; admitted ones get the fields that tell of quotas in
- * `finally`, and routes read them in `request.rateLimit` (`RateLimitInfo`). A rule whose action is `tag` sets what routes read in `request.headers`; a route that sends the request
- * elsewhere has to take them along: `new Request(request, { headers: request.headers })`.
+ * The `before` stage responds to rejected requests, so no route sees them. The `finally` stage adds the quota
+ * headers for allowed requests, and routes can read the quota from `request.rateLimit` (`RateLimitInfo`).
  *
- * Call it once for a Worker. In a handler it finds the limiter of the first call that said the same. Without objects see
- * `withRateLimit`.
+ * A rule whose action is `tag` sets headers in `request.headers`. A route that forwards the request has to
+ * copy them: `new Request(request, { headers: request.headers })`.
+ *
+ * Call it once per Worker. A call inside a handler reuses the limiter of the first call with the same
+ * options. See `withRateLimit` for what happens if the Durable Objects are missing.
  */
 export function rateLimit<Env = unknown>(
   options: Options<Env, IRequest> = {},
 ): { before: RequestHandler[]; finally: ResponseHandler[] } {
   const middleware = new Middleware(options);
   /**
-   * The request keeps its visit here until it is answered. Stages are given the request or a proxy of it, and not always the same one:
-   * a property is found through all of them, a WeakMap would not know them.
+   * The request stores its `RequestContext` under this symbol until it has a response. Stages receive either
+   * the request or one of several proxies of it. A property is visible through all of them, whereas a WeakMap
+   * would treat them as different keys.
    */
-  const VISIT = Symbol("onecount");
-  type Keeping = { [VISIT]?: Visit };
+  const REQUEST_CONTEXT = Symbol("onecount");
+  type WithRequestContext = { [REQUEST_CONTEXT]?: RequestContext };
   const before = async (
     request: IRequest,
     env: Env,
     ctx: ExecutionContext,
   ): Promise<Response | undefined> => {
-    const entering = middleware.enter(request as unknown as Request, env, ctx, request);
-    const entered = entering instanceof Promise ? await entering : entering;
-    if (!(entered instanceof Visit)) return entered;
-    (request as Keeping)[VISIT] = entered;
-    const { rateLimit, before } = pass(entered, request, request) ?? {};
-    // A site may keep something of its own there.
+    const pending = middleware.enter(request as unknown as Request, env, ctx, request);
+    const result = pending instanceof Promise ? await pending : pending;
+    if (!(result instanceof RequestContext)) return result;
+    (request as WithRequestContext)[REQUEST_CONTEXT] = result;
+    const { rateLimit, before } = attachLimiterResult(result, request, request) ?? {};
+    // Do not overwrite a value that the application has stored there.
     if (rateLimit !== undefined && request.rateLimit === before?.rateLimit) request.rateLimit = rateLimit;
-    const headers = entered.taggedHeaders;
-    // The router goes on with the request it has, whose own headers cannot be changed.
+    const headers = result.taggedHeaders;
+    // The router continues with the same request object, whose own headers are immutable.
     if (headers !== undefined)
       Object.defineProperty(request, "headers", { value: headers, configurable: true });
     return undefined;
   };
-  const last = (response: unknown, request: IRequest): Response | undefined => {
-    const visit = (request as Keeping)[VISIT];
-    if (visit === undefined) return undefined;
-    middleware.order?.answered(visit);
-    if (response instanceof Response) return visit.answered(response);
+  const finalize = (response: unknown, request: IRequest): Response | undefined => {
+    const requestContext = (request as WithRequestContext)[REQUEST_CONTEXT];
+    if (requestContext === undefined) return undefined;
+    middleware.order?.onResponse(requestContext);
+    if (response instanceof Response) return requestContext.finishResponse(response);
     // Later code turns this value into a response, which the limiter never sees.
-    releaseSlots(visit);
+    releaseSlots(requestContext);
     return undefined;
   };
-  return { before: [before], finally: [last] };
+  return { before: [before], finally: [finalize] };
 }

@@ -2,7 +2,7 @@
  * Returns the decisions of one connection in the order of its messages. The messages may come from different requests, and a request that
  * is cancelled never finishes its decision. Each message therefore has an expiry time, after which later ones no longer wait for it.
  */
-import { within } from "../../coordinator/timer.ts";
+import { withTimeout } from "../../coordinator/timer.ts";
 import { between, type EpochMs, epochMs } from "../../shared/time.ts";
 
 /**
@@ -54,7 +54,7 @@ export class MessageOrder {
 
   async #watchExpiry(entry: QueuedMessage, released: Promise<void>): Promise<void> {
     for (let [first] = this.#queue; first !== undefined && !entry.isReleased; [first] = this.#queue) {
-      await within(released, between(epochMs(Date.now()), first.message.expiresAt));
+      await withTimeout(released, between(epochMs(Date.now()), first.message.expiresAt));
       this.#releaseReady();
     }
   }

@@ -1,19 +1,25 @@
-/** Counts the messages of open connections in the isolate that has them: with its credit, as requests are. */
+/**
+ * Rate-limits the messages of open connections in the isolate that holds them. Messages use the isolate's
+ * leases and local allowance, as requests do.
+ */
 import type { Env } from "../../coordinator/env.ts";
 import { WAIT_MAX } from "../../shared/isolate/sender.ts";
 import { quote } from "../../shared/quote.ts";
 import { after, epochMs } from "../../shared/time.ts";
-import type { LimitDecision } from "../api/answers.ts";
-import { ByName } from "../api/by-name.ts";
 import type { LimitRequest } from "../api/limit-request.ts";
+import { LimiterApi } from "../api/limiter-api.ts";
+import type { LimitDecision } from "../api/results.ts";
 import { type CallBudget, canCall, createBudget, shareBudget } from "../owners/call-budget.ts";
-import { configurationFor } from "./kept.ts";
+import { createLoaderResolver } from "./limiter-cache.ts";
 import { MessageOrder, type PendingMessage } from "./message-order.ts";
 import type { Options } from "./options.ts";
 
-/** A message, named as in a call of `limit`. */
+/** A message to count. The fields are the same as in a call of `limit`. */
 export interface LimitedMessage extends Pick<LimitRequest, "rule" | "key" | "cost" | "plan"> {
-  /** The request that opened the connection. It tells the isolate where it is, so that it listens to the nearest hub. */
+  /**
+   * The request that opened the connection. The isolate reads its location from it, in order to connect to
+   * the nearest hub.
+   */
   readonly request?: Request | undefined;
 }
 
@@ -33,7 +39,7 @@ export interface MessageLimiterOptions extends Pick<Options, "rules"> {
   readonly reconnectAfterCalls?: number | undefined;
 }
 
-/** @param connection any object that stands for the connection, such as its WebSocket */
+/** @param connection any object that identifies the connection, such as its WebSocket */
 export type LimitMessage = (
   connection: object,
   env: object,
@@ -50,22 +56,23 @@ interface ConnectionState {
 const connections = new WeakMap<object, ConnectionState>();
 
 /**
- * Makes a function that counts and decides one message of a WebSocket or a stream, in a Worker or a Durable Object. It waits for the
- * client's owner only where a request would. The decisions of a connection come in the order of its messages. Like `limit` of the
- * service binding, it throws for a rule that does not exist.
+ * Creates a function that counts and decides one message of a WebSocket or a stream, in a Worker or a Durable
+ * Object. It adds a round trip to the client's owner only when an HTTP request would. A connection's
+ * decisions resolve in the order of its messages. Like `limit` of the service binding, it throws for a rule
+ * that does not exist.
  *
- *     const limitMessage = messageLimiter();
- *     socket.addEventListener("message", async ({ data }) => {
- *       const { admitted, reconnect } = await limitMessage(socket, env, { rule: "messages", key: userId });
- *       socket.send(admitted ? data : "slow down");
- *       if (reconnect) socket.close(1012, "please reconnect");
- *     });
+ *      const limitMessage = messageLimiter();
+ *      socket.addEventListener("message", async ({ data }) => {
+ *        const { admitted, reconnect } = await limitMessage(socket, env, { rule: "messages", key: userId });
+ *        socket.send(admitted ? data : "slow down");
+ *        if (reconnect) socket.close(1012, "please reconnect");
+ *      });
  */
 export function messageLimiter({
   reconnectAfterCalls = RECONNECT_AFTER_CALLS,
   ...options
 }: MessageLimiterOptions = {}): LimitMessage {
-  const configurationIn = configurationFor(options);
+  const getLoader = createLoaderResolver(options);
   const decide = async (
     env: Env,
     { request, ...message }: LimitedMessage,
@@ -76,26 +83,27 @@ export function messageLimiter({
       throw new Error(
         `messageLimiter: reconnectAfterCalls must be a positive number or Infinity, got ${quote(reconnectAfterCalls)}`,
       );
-    const config = await configurationIn(env).for(env);
+    const config = await getLoader(env).for(env);
     if (!config.ok) throw new Error(`the limiter is not configured: ${config.problems.join("; ")}`);
     const { limiter, objects } = config;
     // An open connection keeps its context alive by itself.
-    const background = config.backgroundOf({ waitUntil: () => {} });
-    shareBudget(background, budget);
-    // A message that waits in a queue asks its owner before and after that.
+    const ctx = config.backgroundOf({ waitUntil: () => {} });
+    shareBudget(ctx, budget);
+    // A queued message calls its owner both before and after it waits.
     const waitMax = limiter.rules.find(({ name }) => name === message.rule)?.waitMax;
     if (waitMax !== undefined) pending.expiresAt = after(after(pending.expiresAt, waitMax), WAIT_MAX);
-    limiter.listen(request, epochMs(Date.now()), background);
-    const byName = new ByName(limiter, { ...env, ...objects }, background, limiter.region);
+    limiter.keepHubConnected(request, epochMs(Date.now()), ctx);
+    const byName = new LimiterApi(limiter, { ...env, ...objects }, ctx, limiter.region);
     const decision = await byName.requests.limit(message);
-    const hasCalls = budget.calls < reconnectAfterCalls && canCall(background, epochMs(Date.now()));
+    const hasCalls = budget.calls < reconnectAfterCalls && canCall(ctx, epochMs(Date.now()));
     return hasCalls ? decision : { ...decision, reconnect: true };
   };
   return (connection, env, message) => {
     const state = connections.get(connection) ?? { order: new MessageOrder(), budget: createBudget() };
     connections.set(connection, state);
     const pending = { expiresAt: after(epochMs(Date.now()), WAIT_MAX) };
-    // Messages are decided together, so that one Ask serves all that wait. Only their results queue.
+    // Messages are decided concurrently, so that one lease request serves all that are waiting. Only their
+    // results are ordered.
     return state.order.add(pending, decide(env as Env, message, state.budget, pending));
   };
 }

@@ -1,9 +1,9 @@
 /**
- * The part that all middlewares share: a limiter in front of the code of a site, which may have functions of its own asked on the way.
- * One middleware is one limiter in each isolate.
+ * The core that all middlewares share. It puts a limiter in front of the application's handler and calls the
+ * application's callbacks. Each middleware has one limiter per isolate.
  *
- *   request ─▶ the live page's? ─▶ `skip`? ─▶ `costOf`, `customerOf`, `keyOf` ─▶ the way of every request (request.ts)
- *                                                                                 └─▶ denied ─▶ `onDenied`
+ *    request ─▶ for the dashboard? ─▶ `skip`? ─▶ `costOf`, `customerOf`, `keyOf` ─▶ the common path (request-context.ts)
+ *                                                                                     └─▶ rejected ─▶ `onDenied`
  */
 
 import { type Env, omitVariables } from "../../coordinator/env.ts";
@@ -11,148 +11,179 @@ import type { Decision } from "../../shared/isolate/decision.ts";
 import { quote } from "../../shared/quote.ts";
 import { isSharedCacheable } from "../../shared/shared-cache.ts";
 import { epochMs } from "../../shared/time.ts";
-import { denial, EXPOSED, SERVER_TIMING } from "../answer.ts";
-import type { Configuration, Configured } from "../config.ts";
+import type { ConfigLoader, ResolvedConfig } from "../config.ts";
 import { writeLog } from "../log.ts";
-import type { Background } from "../owners/courier.ts";
-import { Visit } from "../request.ts";
-import { whereTo } from "../request-traits.ts";
-import { Callbacks, type Question } from "./callbacks.ts";
-import { configurationFor } from "./kept.ts";
-import { reportOnce } from "./misplaced.ts";
+import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import { parseTarget } from "../request-attributes.ts";
+import { RequestContext } from "../request-context.ts";
+import { buildDenialResponse, EXPOSE_HEADERS, SERVER_TIMING } from "../response.ts";
+import type { AuthOrderCheck } from "./auth-order.ts";
+import { type CallbackArgs, Callbacks } from "./callbacks.ts";
+import { createLoaderResolver } from "./limiter-cache.ts";
+import { getLimiterResult, registerResultReader } from "./limiter-result.ts";
+import { warnMisplacedOnce } from "./misplaced.ts";
 import type { LivePage, Options } from "./options.ts";
-import type { OrderWatch } from "./order.ts";
-import { passageOf, seeking } from "./passage.ts";
 
-/** `livePage` of the package is given this, as an `object`: its type is no business of a site. */
-export interface LimiterAtHand {
+/**
+ * The argument of the package's `livePage`. Its public type is `object`, because applications must not depend
+ * on its shape.
+ */
+export interface DashboardContext {
   readonly env: Env;
-  readonly config: Configured;
-  readonly background: Background;
+  readonly config: ResolvedConfig;
+  readonly background: WaitUntilContext;
 }
 
-export type Entered = Visit | Response | undefined;
+export type MiddlewareResult = RequestContext | Response | undefined;
 
-export class Middleware<SiteEnv, Context> {
-  readonly #configurationIn: (env: Env) => Configuration;
-  readonly #callbacks: Callbacks<SiteEnv, Context>;
-  /** Wants to hear when the site has answered; `undefined` for most sites. */
-  readonly order: OrderWatch | undefined;
+export class Middleware<AppEnv, Context> {
+  readonly #getLoader: (env: Env) => ConfigLoader;
+  readonly #callbacks: Callbacks<AppEnv, Context>;
+  /** Must be notified when the handler has responded. It is `undefined` without `customerOf`. */
+  readonly order: AuthOrderCheck | undefined;
   readonly #livePage: LivePage | undefined;
-  #reported = false;
+  #hasLoggedFault = false;
 
-  constructor(options: Options<SiteEnv, Context>) {
+  constructor(options: Options<AppEnv, Context>) {
     this.#livePage = options.livePage;
-    this.#configurationIn = configurationFor(options);
+    this.#getLoader = createLoaderResolver(options);
     this.#callbacks = new Callbacks(options);
     this.order = this.#callbacks.order;
-    seeking(this);
+    registerResultReader(this);
   }
 
   /**
-   * Decides a request. Returns its answer if it goes no further; `undefined` if the limiter cannot look at it, and it goes on as it
-   * came. A promise only where it has to wait, as each costs a request time. Never fails for a fault of the limiter's own.
+   * Decides a request. Returns a `RequestContext` if the request is allowed, a response if it must not reach
+   * the handler, or `undefined` if the limiter cannot run and the request passes unchanged. Returns a promise
+   * only if it has to wait, because each promise adds latency. Never throws for an internal error.
    */
   enter(
     request: Request,
-    siteEnv: SiteEnv,
+    appEnv: AppEnv,
     ctx: ExecutionContext | undefined,
     context: Context,
-  ): Entered | Promise<Entered> {
-    // Which bindings there are is looked at when the limiter is configured.
-    const bindings = (siteEnv ?? {}) as unknown as Env;
-    // Without a context work outlives its request, and other requests that wait for it hang.
-    if (ctx === undefined) return this.#unlimited("no context: pass (request, env, ctx) on");
-    let config: Configured | Promise<Configured>;
+  ): MiddlewareResult | Promise<MiddlewareResult> {
+    // The bindings are validated when the limiter is configured.
+    const bindings = (appEnv ?? {}) as unknown as Env;
+    // Without `waitUntil`, work that outlives its request would be cancelled, and other requests that wait
+    // for it would hang.
+    if (ctx === undefined) return this.#failOpen("no context: pass (request, env, ctx) on");
+    let config: ResolvedConfig | Promise<ResolvedConfig>;
     try {
-      config = this.#configurationIn(bindings).for(bindings, ctx);
+      config = this.#getLoader(bindings).for(bindings, ctx);
     } catch (error) {
-      return this.#unlimited(String(error));
+      return this.#failOpen(String(error));
     }
     if (config instanceof Promise)
       return config.then(
-        () => this.enter(request, siteEnv, ctx, context),
-        (error) => this.#unlimited(String(error)),
+        () => this.enter(request, appEnv, ctx, context),
+        (error) => this.#failOpen(String(error)),
       );
     const env = omitVariables(bindings, config.unusable);
     const background = config.backgroundOf(ctx);
-    const ofPage = this.#livePage?.(request, { env, config, background } satisfies LimiterAtHand);
-    if (ofPage !== undefined) return ofPage;
-    const visit = new Visit(request, env, config, background, this.#callbacks);
-    const question = this.#callbacks.questionOf(request, siteEnv, context);
-    if (question !== undefined) return this.#ask(visit, question, ctx);
-    const refused = visit.enter(whereTo(request));
-    return refused instanceof Promise
-      ? refused.then((later) => this.#decided(visit, later, siteEnv, ctx))
-      : this.#decided(visit, refused, siteEnv, ctx);
+    const dashboardResponse = this.#livePage?.(request, {
+      env,
+      config,
+      background,
+    } satisfies DashboardContext);
+    if (dashboardResponse !== undefined) return dashboardResponse;
+    const requestContext = new RequestContext(request, env, config, background, this.#callbacks);
+    const args = this.#callbacks.buildArgs(request, appEnv, context);
+    if (args !== undefined) return this.#decideWithCallbacks(requestContext, args, ctx);
+    const rejection = requestContext.enter(parseTarget(request));
+    return rejection instanceof Promise
+      ? rejection.then((resolved) => this.#afterDecision(requestContext, resolved, appEnv, ctx))
+      : this.#afterDecision(requestContext, rejection, appEnv, ctx);
   }
 
-  /** Decides a request as the site's functions want it counted. */
-  async #ask(visit: Visit, question: Question<SiteEnv, Context>, ctx: ExecutionContext): Promise<Entered> {
-    if (await this.#callbacks.skips(question)) return visit;
-    const { config, request } = visit;
-    const said = config.ok ? this.#callbacks.countedAs(question, visit, config.limiter) : undefined;
-    const countedAs = said instanceof Promise ? await said : said;
-    return this.#decided(visit, await visit.enter(whereTo(request), countedAs), question.env, ctx);
-  }
-
-  #decided(
-    visit: Visit,
-    refused: Response | undefined,
-    env: SiteEnv,
+  /** Calls the application's callbacks, and decides the request with their results. */
+  async #decideWithCallbacks(
+    requestContext: RequestContext,
+    args: CallbackArgs<AppEnv, Context>,
     ctx: ExecutionContext,
-  ): Entered | Promise<Entered> {
-    const { decision, request, config } = visit;
-    const again = decision && passageOf(request)?.countedAgain(decision, this.#callbacks.keyOf);
-    if (again !== undefined)
-      reportOnce(config, `rule ${quote(again)} counts a request twice: two limiters are on its way`);
-    if (refused === undefined) return visit;
-    return decision === undefined ? refused : this.#denied(visit, decision, refused, env, ctx);
+  ): Promise<MiddlewareResult> {
+    if (await this.#callbacks.shouldSkip(args)) return requestContext;
+    const { config, request } = requestContext;
+    const pending = config.ok
+      ? this.#callbacks.getOverrides(args, requestContext, config.limiter)
+      : undefined;
+    const overrides = pending instanceof Promise ? await pending : pending;
+    return this.#afterDecision(
+      requestContext,
+      await requestContext.enter(parseTarget(request), overrides),
+      args.env,
+      ctx,
+    );
   }
 
-  /** The site's own answer to a denied request, if it has one. */
-  async #denied(
-    visit: Visit,
+  #afterDecision(
+    requestContext: RequestContext,
+    rejection: Response | undefined,
+    env: AppEnv,
+    ctx: ExecutionContext,
+  ): MiddlewareResult | Promise<MiddlewareResult> {
+    const { decision, request, config } = requestContext;
+    const duplicateRule =
+      decision && getLimiterResult(request)?.findDuplicateRule(decision, this.#callbacks.keyOf);
+    if (duplicateRule !== undefined)
+      warnMisplacedOnce(
+        config,
+        `rule ${quote(duplicateRule)} counts a request twice: two limiters are on its way`,
+      );
+    if (rejection === undefined) return requestContext;
+    return decision === undefined
+      ? rejection
+      : this.#respondToDenial(requestContext, decision, rejection, env, ctx);
+  }
+
+  /** Returns the response from `onDenied`, or else the default rejection. */
+  async #respondToDenial(
+    requestContext: RequestContext,
     decision: Decision,
     response: Response,
-    env: SiteEnv,
+    env: AppEnv,
     ctx: ExecutionContext,
   ): Promise<Response> {
     const { rule, how } = decision;
-    const wait = response.headers.get("Retry-After");
-    const retryAfterSeconds = wait === null ? undefined : Number(wait);
+    const retryAfter = response.headers.get("Retry-After");
+    const retryAfterSeconds = retryAfter === null ? undefined : Number(retryAfter);
     const denied = { rule: rule.name, status: response.status, retryAfterSeconds, how, response };
-    const answer = this.#callbacks.answer(denied, visit.request, env, ctx);
-    if (answer === undefined) return response;
-    const own = await answer;
-    // `onDenied` may have read the response that it was shown.
-    return own === undefined ? denial(visit, decision) : completed(own, response);
+    const pending = this.#callbacks.invokeOnDenied(denied, requestContext.request, env, ctx);
+    if (pending === undefined) return response;
+    const custom = await pending;
+    // `onDenied` may have consumed the default response's body, so that response is built again.
+    return custom === undefined
+      ? buildDenialResponse(requestContext, decision)
+      : addDenialHeaders(custom, response);
   }
 
-  #unlimited(error: string): undefined {
-    if (!this.#reported) writeLog("error", () => ({ event: "limiter-fault", error }));
-    this.#reported = true;
+  #failOpen(error: string): undefined {
+    if (!this.#hasLoggedFault) writeLog("error", () => ({ event: "limiter-fault", error }));
+    this.#hasLoggedFault = true;
   }
 }
 
-/** Headers that are lists: the site's answer and the limiter's each add to them. */
-const ADDED: ReadonlySet<string> = new Set(
-  [SERVER_TIMING, EXPOSED, "Vary"].map((name) => name.toLowerCase()),
+/** Headers whose values are lists. The limiter appends to the application's values. */
+const APPENDED_HEADERS: ReadonlySet<string> = new Set(
+  [SERVER_TIMING, EXPOSE_HEADERS, "Vary"].map((name) => name.toLowerCase()),
 );
 
-/** A site's own answer with the headers that it does not set itself. Its body is its own, and so is the type. */
-function completed(own: Response, response: Response): Response {
-  // A WebSocket cannot be built anew.
-  if (own === response || (own.webSocket ?? null) !== null) return own;
+/**
+ * Adds the headers of the default rejection to a custom response, unless it sets them itself. The body and
+ * `Content-Type` stay those of the custom response.
+ */
+function addDenialHeaders(custom: Response, response: Response): Response {
+  // A WebSocket response cannot be rebuilt.
+  if (custom === response || (custom.webSocket ?? null) !== null) return custom;
   // A shared cache would serve this client's quota and `Retry-After` to everyone.
-  const isShared = isSharedCacheable(own.headers, epochMs(Date.now()));
-  const copy = new Response(own.body, own);
-  // A site that says which pages may read its answer also says whether that holds with credentials.
-  const saysWho = own.headers.has("Access-Control-Allow-Origin");
+  const isShared = isSharedCacheable(custom.headers, epochMs(Date.now()));
+  const copy = new Response(custom.body, custom);
+  // A response that sets its own allowed origin also decides whether credentials are allowed.
+  const hasOwnCors = custom.headers.has("Access-Control-Allow-Origin");
   for (const [name, value] of response.headers) {
     if (isShared && name !== "vary" && !name.startsWith("access-control-allow-")) continue;
-    if (ADDED.has(name)) copy.headers.append(name, value);
-    else if (name === "access-control-allow-credentials" && saysWho) continue;
+    if (APPENDED_HEADERS.has(name)) copy.headers.append(name, value);
+    else if (name === "access-control-allow-credentials" && hasOwnCors) continue;
     else if (name !== "content-type" && !copy.headers.has(name)) copy.headers.set(name, value);
   }
   return copy;

@@ -1,11 +1,14 @@
-/** Reports limiters that cannot do what their author means where they stand. They limit as well as they can. */
+/**
+ * Warns about limiters that cannot work as intended where they are placed. They still limit as well as they
+ * can.
+ */
 import { writeLog } from "../log.ts";
 
 const reported = new WeakSet<object>();
 
-/** @param by an object that stands for the problem: it is reported once for each */
-export function reportOnce(by: object, problem: string): void {
-  if (reported.has(by)) return;
-  reported.add(by);
+/** @param scope an object that identifies the problem; only one warning is logged per object */
+export function warnMisplacedOnce(scope: object, problem: string): void {
+  if (reported.has(scope)) return;
+  reported.add(scope);
   writeLog("warn", () => ({ event: "misplaced-limiter", problem }));
 }

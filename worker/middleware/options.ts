@@ -1,84 +1,116 @@
-/** Options of the middlewares, and the arguments of the functions among them. */
-import type { How } from "../../shared/isolate/how.ts";
+/** The options of the middlewares, and the arguments of their callbacks. */
+import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
 import { quote } from "../../shared/quote.ts";
 import type { Settings } from "../settings.ts";
-import type { OwnKey, REFUSE, SmallBody } from "../small-body.ts";
+import type { CustomKey, REFUSE, SmallBody } from "../small-body.ts";
 
-/** A request that was not admitted. */
+/** A rejected request. */
 export interface Denied {
-  /** The name of the rule that denied it. */
+  /** The name of the rule that rejected it. */
   readonly rule: string;
-  /** 429; 503 where the owner was out of reach and the rule says `closed`; 403 for a client on the rule's list. */
+  /**
+   * 429, unless the rule sets another status. 503 if the owner was unreachable and the rule fails closed. 403
+   * for a client on the rule's `deny` list.
+   */
   readonly status: number;
-  /** Seconds until trying again may help; `undefined` where waiting does not. */
+  /** The number of seconds after which a retry may succeed, or `undefined` if waiting does not help. */
   readonly retryAfterSeconds: number | undefined;
-  /** How it was decided: `blocked` without I/O, by its `owner`, or `degraded`, the owner being out of reach. */
-  readonly how: How;
-  /** The client's answer unless `onDenied` gives another one. Its body can be read once. */
+  /**
+   * How the request was decided: `blocked` (locally, without I/O), `owner` (by the key's Durable Object), or
+   * `degraded` (the owner was unreachable).
+   */
+  readonly how: DecisionSource;
+  /**
+   * The default response, which the client gets unless `onDenied` returns another one. Its body can be read
+   * once.
+   */
   readonly response: Response;
 }
 
-/** Whose a request is, as the site knows it. */
+/** The customer that a request belongs to, as your application identifies it. */
 export interface Customer {
-  /** What to count by, such as the id of an account. Without it, `keyOf` or the rule's `key` says that. */
+  /**
+   * The key to count by, such as an account id. Without it, the key comes from `keyOf` or from the rule's
+   * `key`.
+   */
   readonly key?: string | number | null | undefined;
   /**
-   * The name of one of the rule's plans, or a number for this key alone. Without it, and for a plan that the rule does not list,
-   * the rule's limit holds. 0 answers 403.
+   * The name of one of the rule's plans, or a numeric limit for this key alone. The rule's own limit applies
+   * if this is missing or names a plan that the rule does not list. A limit of 0 rejects the request with
+   * 403.
    */
   readonly limit?: string | number | null | undefined;
 }
 
 type CustomerOrNone = Customer | typeof REFUSE | null | undefined;
 
-/** Answers requests for the API and the live page; `undefined` for all others. Made by the package alone. */
+/**
+ * Serves requests for the API and the dashboard, and returns `undefined` for all others. Use the `livePage`
+ * that the package exports.
+ */
 export type LivePage = (request: Request, limiter: object) => Promise<Response> | undefined;
 
 /**
- * Options of a middleware. Functions among them that throw, or return what they should not, are logged once, and
- * the request is decided as if they were not there: a limiter must not take the site down.
+ * The options of a middleware. If a callback throws or returns an invalid value, that is logged once and the
+ * request is decided as if the callback were not set. A limiter must not take your application down.
  *
- * `Context` is what the framework knows of a request: Hono's `c`, itty-router's request, or the request of a plain Worker.
+ * `Context` is the framework's object for a request: Hono's `c`, itty-router's request, or the request of a
+ * plain Worker.
  */
 export interface Options<Env = unknown, Context = unknown>
   extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems" | "unread"> {
   /**
-   * Another answer to a denied request. `Retry-After` and the fields that tell of quotas are added to it where it does
-   * not have them.
+   * Returns a custom response for a rejected request. `Retry-After` and the quota headers are added unless
+   * the response already has them.
    */
   readonly onDenied?:
     | ((denied: Denied, request: Request, env: Env, ctx: ExecutionContext) => Response | Promise<Response>)
     | undefined;
   /**
-   * Says whose a request is and which limit it has under a rule, so the limiter has to come after the site's log-in:
-   * `customerOf: (c) => ({ key: c.get("user")?.id, limit: c.get("user")?.plan })`. It is asked for every rule that covers
-   * the request: return `undefined` for those that count addresses or everybody. To notice the wrong order, it is asked once more
-   * after some requests without a key.
+   * Returns a request's customer and its limit under a rule: `customerOf: (c) => ({ key: c.get("user")?.id,
+   * limit: c.get("user")?.plan })`. The limiter therefore has to run after your authentication.
+   *
+   * The callback is called for every rule that matches the request. Return `undefined` for rules that count
+   * by IP address or globally. To detect a wrong middleware order, it is called a second time after some
+   * requests that had no key.
    */
   readonly customerOf?:
     | ((context: Context, ruleName: string, env: Env) => CustomerOrNone | Promise<CustomerOrNone>)
     | undefined;
   /**
-   * How long a request waits for the promise of `customerOf`, `keyOf`, `costOf` or `skip`. Unless it is given, that is 1,000 for
-   * `customerOf` and `costOf`, and the others are waited for. A request with a body waits as long again once that has arrived, and
-   * without a limit if the body is over 64 KiB or the function has used it up.
+   * How long a request waits for the promise of `customerOf`, `keyOf`, `costOf` or `skip`, in milliseconds.
+   * The default is 1,000 for `customerOf` and `costOf`, and no timeout for the other two.
+   *
+   * For a request with a body, the timeout starts again once the body has arrived. There is no timeout if the
+   * body is over 64 KiB or the callback has consumed it.
    */
   readonly timeoutMs?: number | undefined;
   /**
-   * Gives the key that a request is counted by under a rule; `undefined` or `""` leaves that to the rule's `key`, and `REFUSE` answers
-   * 403. `body` reads the request's body, up to 64 KiB, and leaves it for the handler.
+   * Returns the key that a request is counted by under a rule. Return `undefined` or `""` to use the rule's
+   * `key`, or `REFUSE` to reject the request with 403. `body` reads up to 64 KiB of the request's body
+   * without consuming it, so the handler can still read it.
    */
   readonly keyOf?:
-    | ((request: Request, ruleName: string, body: SmallBody, context: Context) => OwnKey | Promise<OwnKey>)
+    | ((
+        request: Request,
+        ruleName: string,
+        body: SmallBody,
+        context: Context,
+      ) => CustomKey | Promise<CustomKey>)
     | undefined;
-  /** How many requests it counts as: a whole number from 1 on. `body` as for `keyOf`. */
+  /**
+   * Returns the number of requests that this one counts as: an integer of at least 1. `body` works as in
+   * `keyOf`.
+   */
   readonly costOf?:
     | ((request: Request, body: SmallBody, context: Context) => number | Promise<number>)
     | undefined;
   /**
-   * How many requests it counts as, now that it is answered: a whole number from 0 on; `undefined` leaves it at what
-   * `costOf` said. Each rule holds that until then. `response` has no body; `body` has it, up to 64 KiB, when the client does. Rules
-   * that say themselves what answers cost go by that, and token buckets by `costOf`.
+   * Returns a request's final cost once the handler has responded: an integer of at least 0, or `undefined`
+   * to keep the cost from `costOf`. Until then, each rule reserves the cost from `costOf`.
+   *
+   * `response` has no body. `body` resolves to the response body, up to 64 KiB, once it has been sent to the
+   * client. Rules that define their own response cost ignore this callback, and token buckets use `costOf`.
    */
   readonly costAfter?:
     | ((
@@ -88,18 +120,18 @@ export interface Options<Env = unknown, Context = unknown>
       ) => number | undefined | Promise<number | undefined>)
     | undefined;
   /**
-   * `livePage` of `onecount/live-page`: the Worker answers the HTTP API and has the live page, both below API_PREFIX, whoever
-   * else serves its files.
+   * Pass `livePage` from `onecount/live-page` to serve the HTTP API and the dashboard under API_PREFIX. It
+   * works regardless of how the Worker serves its own static assets.
    */
   readonly livePage?: LivePage | undefined;
-  /** True for requests that pass uncounted. `body` as for `keyOf`. */
+  /** Return true to let a request pass without counting it. `body` works as in `keyOf`. */
   readonly skip?:
     | ((request: Request, body: SmallBody, context: Context) => boolean | Promise<boolean>)
     | undefined;
 }
 
-/** All of them. */
-const NAMES: Record<keyof Options, true> = {
+/** The names of all options. */
+const OPTION_NAMES: Record<keyof Options, true> = {
   ...{ rules: true, headers: true, corsOrigins: true },
   ...{ onDenied: true, keyOf: true, costOf: true, costAfter: true, livePage: true, skip: true },
   ...{ customerOf: true, timeoutMs: true },
@@ -108,18 +140,23 @@ const NAMES: Record<keyof Options, true> = {
 const TIMEOUT_MS = 1_000;
 const TIMEOUT_MS_MAX = 60_000;
 
-/** The option `timeoutMs`, or its default if it is missing or wrong. */
-export const timeoutOf = ({ timeoutMs }: { readonly timeoutMs?: unknown }): number =>
+/** Returns the option `timeoutMs`, or its default if it is missing or invalid. */
+export const getCallbackTimeout = ({ timeoutMs }: { readonly timeoutMs?: unknown }): number =>
   typeof timeoutMs === "number" && timeoutMs >= 1 && timeoutMs <= TIMEOUT_MS_MAX ? timeoutMs : TIMEOUT_MS;
 
-export function optionProblems(options: { readonly timeoutMs?: unknown }): readonly string[] {
+export function findOptionProblems(options: { readonly timeoutMs?: unknown }): readonly string[] {
   const { timeoutMs = TIMEOUT_MS } = options;
-  const wrong = `options, timeoutMs: found ${quote(timeoutMs)}; allowed is a number from 1 to ${TIMEOUT_MS_MAX}`;
-  return [...unknownNames(options), ...(timeoutMs === timeoutOf(options) ? [] : [wrong])];
+  const timeoutProblem = `options, timeoutMs: found ${quote(timeoutMs)}; allowed is a number from 1 to ${TIMEOUT_MS_MAX}`;
+  return [
+    ...findUnknownOptions(options),
+    ...(timeoutMs === getCallbackTimeout(options) ? [] : [timeoutProblem]),
+  ];
 }
 
-/** Names that are none of an option: without a compiler nothing else would say that they do nothing. */
-const unknownNames = (options: object): readonly string[] =>
+/** Reports unknown option names. Without a type checker, a misspelled option would be ignored silently. */
+const findUnknownOptions = (options: object): readonly string[] =>
   Object.keys(options)
-    .filter((name) => !Object.hasOwn(NAMES, name))
-    .map((name) => `options: found ${quote(name)}; allowed is one of ${Object.keys(NAMES).join(", ")}`);
+    .filter((name) => !Object.hasOwn(OPTION_NAMES, name))
+    .map(
+      (name) => `options: found ${quote(name)}; allowed is one of ${Object.keys(OPTION_NAMES).join(", ")}`,
+    );

@@ -1,7 +1,7 @@
-/** The files of the live page as the build of the package puts them into a module; see package/page.ts. */
+/** The dashboard's files, which the package build embeds in a module; see package/page.ts. */
 declare module "onecount:page" {
-  /** By their names. */
+  /** The contents of the files, by file name. */
   export const FILES: Readonly<Record<string, string>>;
-  /** Another one whenever a file is. */
+  /** Changes whenever a file changes. */
   export const VERSION: string;
 }

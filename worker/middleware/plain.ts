@@ -1,16 +1,21 @@
-import { Visit } from "../request.ts";
+import { RequestContext } from "../request-context.ts";
 import { type EntrypointClass, isClass, limitEntrypoint } from "./entrypoint.ts";
-import { type Entered, Middleware } from "./middleware.ts";
+import { attachLimiterResult, getLimiterResult, registerResultReader } from "./limiter-result.ts";
+import { Middleware, type MiddlewareResult } from "./middleware.ts";
 import type { Options } from "./options.ts";
-import { pass, passageOf, seeking } from "./passage.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
 
-type SiteHandler<Env, Message> = ExportedHandler<Env, Message>;
+type AppHandler<Env, Message> = ExportedHandler<Env, Message>;
 type Fetch<Env> = ExportedHandlerFetchHandler<Env>;
-/** The function by which tests ask a router such as Hono's; `unknown` for a handler that has none. */
-type Asked<Ask> = unknown extends Ask ? unknown : { request: Ask };
+/**
+ * The `request` helper that tests use to call a router such as Hono's, or `unknown` for a handler that has
+ * none.
+ */
+type WithTestRequest<TestRequest> = unknown extends TestRequest ? unknown : { request: TestRequest };
 type IncomingRequest = Parameters<Fetch<unknown>>[0];
-type LimitedHandler<Env, Message, Ask> = SiteHandler<Env, Message> & { fetch: Fetch<Env> } & Asked<Ask>;
+type LimitedHandler<Env, Message, TestRequest> = AppHandler<Env, Message> & {
+  fetch: Fetch<Env>;
+} & WithTestRequest<TestRequest>;
 
 /** `NoInfer`, also for TypeScript before 5.4. Without it, an expected result type leaves inline handlers untyped. */
 type NotInferred<T> = [T][T extends unknown ? 0 : never];
@@ -37,20 +42,24 @@ type Preserved<Handler> = unknown extends Handler
         };
 
 /**
- * Puts the limiter in front of a Worker: `export default withRateLimit({ fetch(request, env, ctx) { … } })`. Takes a
- * handler or its fetch function. Every other handler (scheduled, queue, email, …) is passed through as it is, and so is
- * Hono's `request`, which asks the routes without the limiter.
+ * Puts the limiter in front of a Worker: `export default withRateLimit({ fetch(request, env, ctx) { … } })`.
+ * Takes a handler or its fetch function. Every other handler (scheduled, queue, email, …) is passed through
+ * unchanged. So is Hono's `request` helper, which calls the routes without the limiter.
  *
- * Denied requests are answered here; admitted ones get the fields that tell of quotas, and `rateLimitOf(request)` tells the
- * handler. Call it once for a Worker. In a handler it finds the limiter of the first call that said the same.
+ * The limiter responds to rejected requests. Allowed requests get the quota headers, and the handler can read
+ * the quota with `rateLimitOf(request)`.
  *
- * Without its objects, or with rules that cannot be read, requests pass un-limited, and what to add to the project is
- * logged once in each isolate.
+ * Call it once per Worker. A call inside a handler reuses the limiter of the first call with the same
+ * options.
+ *
+ * If the Durable Objects are missing or no rule is valid, requests pass without a limit, and each isolate
+ * logs once how to fix the configuration.
  */
-export function withRateLimit<Env = unknown, Message = unknown, Ask = unknown, Handler = unknown>(
-  handler: Handler & ((SiteHandler<Env, Message> & { request?: Ask; prototype?: undefined }) | Fetch<Env>),
+export function withRateLimit<Env = unknown, Message = unknown, TestRequest = unknown, Handler = unknown>(
+  handler: Handler &
+    ((AppHandler<Env, Message> & { request?: TestRequest; prototype?: undefined }) | Fetch<Env>),
   options?: Options<Env, Request>,
-): Preserved<NotInferred<Handler>> & LimitedHandler<Env, Message, Ask>;
+): Preserved<NotInferred<Handler>> & LimitedHandler<Env, Message, TestRequest>;
 /**
  * Puts the limiter in front of a class that extends `WorkerEntrypoint`. Returns a subclass in which only `fetch` is limited:
  * `scheduled`, `queue` and RPC methods are unchanged.
@@ -68,59 +77,73 @@ export function withRateLimit<Env = unknown, Class = new (ctx: ExecutionContext,
   options?: Options<Env, Request>,
 ): Class;
 /** Puts the limiter in front of a handler or its fetch function. `Parameters` and `ReturnType` use this last signature. */
-export function withRateLimit<Env = unknown, Message = unknown, Ask = unknown>(
-  handler: (SiteHandler<Env, Message> & { request?: Ask }) | Fetch<Env>,
+export function withRateLimit<Env = unknown, Message = unknown, TestRequest = unknown>(
+  handler: (AppHandler<Env, Message> & { request?: TestRequest }) | Fetch<Env>,
   options?: Options<Env, Request>,
-): LimitedHandler<Env, Message, Ask>;
+): LimitedHandler<Env, Message, TestRequest>;
 export function withRateLimit<Env>(wrapped: object, options: Options<Env, Request> = {}): object {
   const middleware = new Middleware(options);
-  const limit = (site: Fetch<Env>, request: Request, env: Env, ctx: ExecutionContext): Promise<Response> => {
-    const entered = middleware.enter(request, env, ctx, request);
-    return entered instanceof Visit
-      ? admitted(site, entered, env, ctx)
-      : later(site, entered, request, env, ctx);
+  const limit = (
+    appFetch: Fetch<Env>,
+    request: Request,
+    env: Env,
+    ctx: ExecutionContext,
+  ): Promise<Response> => {
+    const result = middleware.enter(request, env, ctx, request);
+    return result instanceof RequestContext
+      ? runHandler(appFetch, result, env, ctx)
+      : runAfterDecision(appFetch, result, request, env, ctx);
   };
   if (isClass(wrapped)) return limitEntrypoint(wrapped as EntrypointClass<Env>, limit);
-  const handler = wrapped as SiteHandler<Env, unknown> | Fetch<Env>;
-  const others = typeof handler === "function" ? { ...handler } : bound(handler);
-  const site = typeof handler === "function" ? handler : (handler.fetch?.bind(handler) ?? noFetch);
+  const handler = wrapped as AppHandler<Env, unknown> | Fetch<Env>;
+  const others = typeof handler === "function" ? { ...handler } : bindMembers(handler);
+  const appFetch =
+    typeof handler === "function" ? handler : (handler.fetch?.bind(handler) ?? throwMissingFetch);
   return {
     ...others,
-    fetch: (request: Request, env: Env, ctx: ExecutionContext) => limit(site, request, env, ctx),
+    fetch: (request: Request, env: Env, ctx: ExecutionContext) => limit(appFetch, request, env, ctx),
   };
 }
 
-function admitted<Env>(site: Fetch<Env>, visit: Visit, env: Env, ctx: ExecutionContext): Promise<Response> {
-  return visit.through((passed) => {
-    pass(visit, passed);
-    // A copy has the same properties, and is the same to a handler.
-    return site(passed as IncomingRequest, env, ctx);
+function runHandler<Env>(
+  appFetch: Fetch<Env>,
+  requestContext: RequestContext,
+  env: Env,
+  ctx: ExecutionContext,
+): Promise<Response> {
+  return requestContext.runHandler((allowedRequest) => {
+    attachLimiterResult(requestContext, allowedRequest);
+    // The request may be a copy. It has the same properties, so a handler can treat it as the original.
+    return appFetch(allowedRequest as IncomingRequest, env, ctx);
   });
 }
 
-async function later<Env>(
-  site: Fetch<Env>,
-  entering: Entered | Promise<Entered>,
+async function runAfterDecision<Env>(
+  appFetch: Fetch<Env>,
+  pending: MiddlewareResult | Promise<MiddlewareResult>,
   request: Request,
   env: Env,
   ctx: ExecutionContext,
 ): Promise<Response> {
-  const entered = await entering;
-  if (entered instanceof Visit) return admitted(site, entered, env, ctx);
-  return entered ?? site(request as IncomingRequest, env, ctx);
+  const result = await pending;
+  if (result instanceof RequestContext) return runHandler(appFetch, result, env, ctx);
+  return result ?? appFetch(request as IncomingRequest, env, ctx);
 }
 
-function noFetch(): never {
+function throwMissingFetch(): never {
   throw new Error("onecount: the handler has no fetch function");
 }
 
-/** Tells the handler behind the limiter how much the client of a request has left; `undefined` where no rule tells of a quota. */
+/**
+ * Returns the client's quota for a request that has passed the limiter, or `undefined` if no rule reports
+ * one.
+ */
 export const rateLimitOf: (request: object) => RateLimitInfo | undefined =
-  // A bundler leaves this call out of a site that does not use the function.
-  /* @__PURE__ */ seeking((request) => passageOf(request)?.rateLimit);
+  // A bundler drops this call if the application does not use the function.
+  /* @__PURE__ */ registerResultReader((request) => getLimiterResult(request)?.rateLimit);
 
-/** A handler's own functions and those of its class, which keep their `this`. */
-function bound(handler: object): object {
+/** Copies a handler's own and inherited members. Functions are bound, so that they keep their `this`. */
+function bindMembers(handler: object): object {
   const functions: Record<string, unknown> = {};
   for (
     let level = handler;

@@ -1,12 +1,12 @@
-/** A request's quota as the site's code is told of it: under the rule with the least left. */
+/** The client's quota under the matching rule that has the least remaining. */
 export interface RateLimitInfo {
   /** The rule's name. */
   readonly rule: string;
   readonly limit: number;
-  /** Cost that is used, this request's included. */
+  /** The quota used, including this request. */
   readonly used: number;
-  /** Cost that is left. */
+  /** The remaining quota. */
   readonly remaining: number;
-  /** When quota comes back; `undefined` under a rule on calls at once. */
+  /** When quota becomes available again, or `undefined` under a concurrency limit. */
   readonly resetTime: Date | undefined;
 }

@@ -1,18 +1,21 @@
-/** Logs answers that lack their cost, once for each rule, as every answer may lack it. */
+/**
+ * Warns about responses whose cost is missing or invalid. Each rule is logged once, because every response
+ * may be affected.
+ */
 import { quote } from "../../shared/quote.ts";
-import { sourceOf } from "../../shared/rules/answers.ts";
+import { formatCostSource } from "../../shared/rules/response-cost.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { writeLog } from "../log.ts";
 
-export class UnreadCosts {
-  readonly #told = new Set<string>();
+export class UnreadCostWarnings {
+  readonly #logged = new Set<string>();
 
-  /** @param said the unreadable cost; `undefined` if there is none */
-  report({ name, costAfter }: Rule, said: string | undefined): void {
-    if (costAfter === undefined || this.#told.has(name)) return;
-    this.#told.add(name);
-    const found = said === undefined ? "nothing" : quote(said);
-    const problem = `${sourceOf(costAfter)}: found ${found}; allowed is a whole number up to ${costAfter.max}, which is charged`;
+  /** @param rawCost the invalid cost, or `undefined` if the response has none */
+  warnOnce({ name, costAfter }: Rule, rawCost: string | undefined): void {
+    if (costAfter === undefined || this.#logged.has(name)) return;
+    this.#logged.add(name);
+    const found = rawCost === undefined ? "nothing" : quote(rawCost);
+    const problem = `${formatCostSource(costAfter)}: found ${found}; allowed is a whole number up to ${costAfter.max}, which is charged`;
     writeLog("warn", () => ({ event: "unread-cost", rule: name, problem }));
   }
 }

@@ -1,103 +1,112 @@
-/** Counts what clients use, under rules with `usage = true`, until a collector has stored it. */
-import type { UsageTopic } from "../../shared/hub/letters.ts";
+/** Counts client usage under rules with `usage = true`, and buffers it until a collector has stored it. */
+import type { UsageTopic } from "../../shared/hub/flush-scheduler.ts";
 import type { RulePart } from "../../shared/isolate/part.ts";
-import type { Meter } from "../../shared/isolate/request.ts";
+import type { Meter } from "../../shared/isolate/request-decider.ts";
 import { hex64 } from "../../shared/keys/hash.ts";
 import { KeyHasher, type KeyMessage } from "../../shared/keys/key.ts";
-import type { Charged } from "../../shared/rules/requested.ts";
+import type { KeyAndCost } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../../shared/time.ts";
-import { type MeteredClient, UsageBook } from "../../shared/usage/book.ts";
-import type { Name } from "../../shared/usage/cells.ts";
-import { readCut, readThrough, USAGE_PAUSE, writeTold } from "../../shared/usage/parts.ts";
+import type { UsageIdentity } from "../../shared/usage/counter-table.ts";
+import {
+  parseUsageAck,
+  parseUsageCut,
+  stringifyRuleParts,
+  USAGE_INTERVAL,
+} from "../../shared/usage/parts.ts";
+import { type MeteredClient, UsageBuffer } from "../../shared/usage/usage-buffer.ts";
 
-/** The pause before unconfirmed usage is sent again. The hub itself waits for USAGE_PAUSE before it stores anything. */
-const UNHEARD_PAUSE: DurationMs = durationMs(2 * USAGE_PAUSE);
+/**
+ * The interval before unacknowledged usage is sent again. The hub itself waits for USAGE_INTERVAL before it
+ * stores anything.
+ */
+const RESEND_INTERVAL: DurationMs = durationMs(2 * USAGE_INTERVAL);
 
 /** Hashes by the rule's name, not by its version, so that clients keep their usage if the rule changes. */
-export const usageHasher = (secret: Uint32Array, { name }: Pick<Rule, "name">): KeyHasher =>
+export const createUsageHasher = (secret: Uint32Array, { name }: Pick<Rule, "name">): KeyHasher =>
   new KeyHasher(secret, `usage.${name}`);
 
-export class Usage implements Meter, UsageTopic {
+export class UsageMeter implements Meter, UsageTopic {
   readonly #rules: readonly Rule[];
   readonly #hashers: readonly (KeyHasher | undefined)[];
-  /** By name: rules of one name, such as those of its plans, share a book. */
-  readonly #books: ReadonlyMap<string, UsageBook>;
-  readonly #labelOf: ((charged: Charged, ruleIndex: number) => string) | undefined;
+  /** Keyed by rule name. Rules with the same name, such as the plans of one rule, share a buffer. */
+  readonly #buffers: ReadonlyMap<string, UsageBuffer>;
+  readonly #getLabel: ((request: KeyAndCost, ruleIndex: number) => string) | undefined;
 
   constructor(
     rules: readonly Rule[],
     isolate: string,
     secret: Uint32Array,
-    labelOf?: (charged: Charged, ruleIndex: number) => string,
+    getLabel?: (request: KeyAndCost, ruleIndex: number) => string,
   ) {
     this.#rules = rules;
-    this.#labelOf = labelOf;
-    this.#hashers = rules.map((rule) => (rule.usage === true ? usageHasher(secret, rule) : undefined));
+    this.#getLabel = getLabel;
+    this.#hashers = rules.map((rule) => (rule.usage === true ? createUsageHasher(secret, rule) : undefined));
     const names = new Set(rules.flatMap(({ usage, name }) => (usage === true ? [name] : [])));
-    this.#books = new Map(Array.from(names, (name) => [name, new UsageBook(isolate)]));
+    this.#buffers = new Map(Array.from(names, (name) => [name, new UsageBuffer(isolate)]));
   }
 
-  count(charged: Charged, { index, hi, lo, cost }: RulePart, isAdmitted: boolean, now: EpochMs): void {
-    const book = this.#bookOf(index);
-    const found = book.find(hi, lo, now);
-    const place = found < 0 ? book.enter(hi, lo, this.#nameOf(charged, index)) : found;
-    book.add(place, cost, isAdmitted);
+  count(request: KeyAndCost, { index, hi, lo, cost }: RulePart, isAdmitted: boolean, now: EpochMs): void {
+    const buffer = this.#getBuffer(index);
+    const found = buffer.find(hi, lo, now);
+    const slot = found < 0 ? buffer.insert(hi, lo, this.#getIdentity(request, index)) : found;
+    buffer.add(slot, cost, isAdmitted);
   }
 
-  userOf(charged: Charged, { index, hi, lo }: RulePart): MeteredClient {
-    return { hi, lo, ...this.#nameOf(charged, index) };
+  getUser(request: KeyAndCost, { index, hi, lo }: RulePart): MeteredClient {
+    return { hi, lo, ...this.#getIdentity(request, index) };
   }
 
-  #nameOf(charged: Charged, index: number): Name {
-    const key = this.keyOf(index, charged.keyOf(index));
-    return this.#labelOf === undefined ? { key } : { key, label: this.#labelOf(charged, index) };
+  #getIdentity(request: KeyAndCost, index: number): UsageIdentity {
+    const key = this.getUsageKey(index, request.getKey(index));
+    return this.#getLabel === undefined ? { key } : { key, label: this.#getLabel(request, index) };
   }
 
-  /** The name of a client in records of usage. */
-  keyOf(ruleIndex: number, key: KeyMessage): string {
+  /** Returns the key that identifies a client in usage records. */
+  getUsageKey(ruleIndex: number, key: KeyMessage): string {
     const hasher = this.#hashers[ruleIndex] as KeyHasher;
     hasher.tag(key);
     return hex64(hasher.hi, hasher.lo);
   }
 
-  add(ruleIndex: number, user: object, cost: number, now: EpochMs): void {
-    this.#bookOf(ruleIndex).addFor(user as MeteredClient, cost, now);
+  add(ruleIndex: number, client: object, cost: number, now: EpochMs): void {
+    this.#getBuffer(ruleIndex).addForClient(client as MeteredClient, cost, now);
   }
 
   /** Adds usage that a caller reports. */
   record(ruleIndex: number, key: KeyMessage, label: string | undefined, amount: number, now: EpochMs): void {
-    const name = { key: this.keyOf(ruleIndex, key), ...(label !== undefined && { label }) };
+    const name = { key: this.getUsageKey(ruleIndex, key), ...(label !== undefined && { label }) };
     const { hi, lo } = this.#hashers[ruleIndex] as KeyHasher;
     this.add(ruleIndex, { hi, lo, ...name }, amount, now);
   }
 
-  #bookOf = (ruleIndex: number): UsageBook =>
-    this.#books.get(this.#rules[ruleIndex]?.name ?? "") as UsageBook;
+  #getBuffer = (ruleIndex: number): UsageBuffer =>
+    this.#buffers.get(this.#rules[ruleIndex]?.name ?? "") as UsageBuffer;
 
   get pause(): DurationMs | undefined {
-    const books = [...this.#books.values()];
-    if (books.some(({ hasNews }) => hasNews)) return USAGE_PAUSE;
-    return books.some(({ hasUnheard }) => hasUnheard) ? UNHEARD_PAUSE : undefined;
+    const buffers = [...this.#buffers.values()];
+    if (buffers.some(({ hasUnsent }) => hasUnsent)) return USAGE_INTERVAL;
+    return buffers.some(({ hasUnacked }) => hasUnacked) ? RESEND_INTERVAL : undefined;
   }
 
-  tell(): readonly string[] {
-    return Array.from(this.#books, ([rule, book]) => ({ rule, parts: book.tell() }))
+  getPendingMessages(): readonly string[] {
+    return Array.from(this.#buffers, ([rule, buffer]) => ({ rule, parts: buffer.takePartsToSend() }))
       .filter(({ parts }) => parts.length > 0)
-      .map(writeTold);
+      .map(stringifyRuleParts);
   }
 
   /** Starts new parts, because a client was erased at this time. */
   cut(at: number): void {
-    for (const book of this.#books.values()) book.cut(at);
+    for (const buffer of this.#buffers.values()) buffer.cut(at);
   }
 
-  /** Handles a message from the hub: a cut, or a confirmation of stored parts, which are then dropped. */
-  heard(text: string): void {
-    const cutAt = readCut(text);
+  /** Handles a message from the hub: a cut, or an acknowledgement of stored parts, which are then dropped. */
+  onMessage(text: string): void {
+    const cutAt = parseUsageCut(text);
     if (cutAt !== undefined) this.cut(cutAt);
-    const through = readThrough(text);
-    if (through === undefined) return;
-    for (const [rule, book] of this.#books) book.heard(through[`${rule} ${book.source}`] ?? 0);
+    const ackedSeqs = parseUsageAck(text);
+    if (ackedSeqs === undefined) return;
+    for (const [rule, buffer] of this.#buffers)
+      buffer.acknowledge(ackedSeqs[`${rule} ${buffer.source}`] ?? 0);
   }
 }

@@ -1,13 +1,14 @@
 /**
- * Counts the limiter's calls to Durable Objects for each request. Cloudflare allows a request 1,000 calls on the Free plan and 10,000 on
- * paid plans, and a WebSocket that a Worker holds is a single request. Beyond the limit every call of that request fails.
+ * Counts the limiter's calls to Durable Objects for each request. Cloudflare allows a request 1,000 calls on
+ * the Free plan and 10,000 on paid plans, and a WebSocket that a Worker holds is a single request. Beyond the
+ * limit every call of that request fails.
  *
- * Such a request must not work for the whole isolate. Otherwise it would take the hub connection or a client's lease requests away from
- * requests that can still call, and fail at both.
+ * Such a request must not run background work for the whole isolate. Otherwise it would take the hub
+ * connection or a client's lease requests away from requests that can still call, and fail at both.
  */
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { writeLog } from "../log.ts";
-import type { Background } from "./courier.ts";
+import type { WaitUntilContext } from "./owner-transport.ts";
 
 /** Matches "Too many API requests by single Worker invocation." and "Too many subrequests." */
 const LIMIT_REACHED = /too many (?:api requests|subrequests)/i;
@@ -21,23 +22,23 @@ export interface CallBudget {
   exhaustedUntil: EpochMs;
 }
 
-const budgets = new WeakMap<Background, CallBudget>();
+const budgets = new WeakMap<WaitUntilContext, CallBudget>();
 
 export const createBudget = (): CallBudget => ({ calls: 0, exhaustedUntil: NEVER });
 
-/** Counts the calls of `background` in `budget`. All messages of a connection share one. */
-export function shareBudget(background: Background, budget: CallBudget): void {
-  budgets.set(background, budget);
+/** Counts the calls of `ctx` in `budget`. All messages of a connection share one budget. */
+export function shareBudget(ctx: WaitUntilContext, budget: CallBudget): void {
+  budgets.set(ctx, budget);
 }
 
 /** False if the platform refuses the calls of this request. */
-export const canCall = (background: Background, now: EpochMs): boolean =>
-  (budgets.get(background)?.exhaustedUntil ?? NEVER) <= now;
+export const canCall = (ctx: WaitUntilContext, now: EpochMs): boolean =>
+  (budgets.get(ctx)?.exhaustedUntil ?? NEVER) <= now;
 
 /** Makes a call, counts it, and notes whether the platform refused it. Passes on the call's result or error. */
-export async function countCall<T>(background: Background, call: () => Promise<T>): Promise<T> {
-  const budget = budgets.get(background) ?? createBudget();
-  budgets.set(background, budget);
+export async function countCall<T>(ctx: WaitUntilContext, call: () => Promise<T>): Promise<T> {
+  const budget = budgets.get(ctx) ?? createBudget();
+  budgets.set(ctx, budget);
   budget.calls += 1;
   try {
     return await call();

@@ -1,48 +1,56 @@
 /**
- * The way to owners: does what a client's sender says (`shared/isolate/sender.ts`), in the background of a request.
+ * Talks to owners. It executes the steps that a client's sender returns (`shared/isolate/sender.ts`), in the
+ * background of a request.
  *
- * An Ask outlives the request that sent it: it runs under that request's `waitUntil`, and when its time is up its answer is
- * still used. No request waits for a promise that another one keeps, as the platform may let neither go on: it looks at the
- * plain data that they share, and is told at once only by what runs in its own context.
+ * A lease request outlives the HTTP request that sent it. It runs under that request's `waitUntil`, and a
+ * reply that arrives after the deadline is still used.
+ *
+ * A request never awaits a promise of another request, because the platform might let neither continue. It
+ * polls the plain data that they share instead. Only code in its own context wakes it immediately.
  */
 
 import type { Env } from "../../coordinator/env.ts";
-import { sleep, within } from "../../coordinator/timer.ts";
+import { sleep, withTimeout } from "../../coordinator/timer.ts";
 import type { Client } from "../../shared/isolate/client.ts";
-import type { WaitingRequest } from "../../shared/isolate/request.ts";
-import { type Call, type Context, lookPause, type Outcome } from "../../shared/isolate/sender.ts";
-import { ownerName } from "../../shared/rules/owner-name.ts";
+import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
+import {
+  type AttemptOutcome,
+  getPollInterval,
+  type SenderContext,
+  type SentLeaseRequest,
+} from "../../shared/isolate/sender.ts";
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import type { Tally } from "../../shared/telemetry/tally.ts";
 import { between, earlier, epochMs } from "../../shared/time.ts";
 import { canCall } from "./call-budget.ts";
-import { type Background, Courier } from "./courier.ts";
+import { OwnerTransport, type WaitUntilContext } from "./owner-transport.ts";
 
-/** A request's context that sends for a client. */
-interface Sending extends Context {
-  readonly background: Background;
+/** The context of a request that sends lease requests for a client. */
+interface SendLoopContext extends SenderContext {
+  readonly background: WaitUntilContext;
   /** Called when an attempt has ended. */
-  again: () => void;
+  onAttemptEnd: () => void;
 }
 
 export class OwnerClient {
-  readonly #courier: Courier;
+  readonly #transport: OwnerTransport;
   readonly #tally: Tally;
-  /** What wakes the request that waits in a context, if one does. */
-  readonly #sleepers = new WeakMap<Background, () => void>();
+  /** The callback that wakes the request waiting in each context, if there is one. */
+  readonly #wakeCallbacks = new WeakMap<WaitUntilContext, () => void>();
 
   constructor(env: Env, tally: Tally) {
-    this.#courier = new Courier(env);
+    this.#transport = new OwnerTransport(env);
     this.#tally = tally;
   }
 
   /** Sends what is due for a client in the background of this request. Cheap when nothing is due. */
-  drive(client: Client, background: Background): void {
+  flush(client: Client, ctx: WaitUntilContext): void {
     const now = epochMs(Date.now());
-    if (client.sender.isNeeded(now) && canCall(background, now))
-      background.waitUntil(this.#run(client, { since: now, background, again: () => {} }));
+    if (client.sender.isNeeded(now) && canCall(ctx, now))
+      ctx.waitUntil(this.#runSendLoop(client, { since: now, background: ctx, onAttemptEnd: () => {} }));
   }
 
-  async #run(client: Client, context: Sending): Promise<void> {
+  async #runSendLoop(client: Client, context: SendLoopContext): Promise<void> {
     const { sender } = client;
     const { background } = context;
     for (;;) {
@@ -53,47 +61,47 @@ export class OwnerClient {
       if (step.kind === "send") background.waitUntil(this.#attempt(client, step.call, context));
       else {
         const ended = new Promise<void>((resolve) => {
-          context.again = resolve;
+          context.onAttemptEnd = resolve;
         });
-        await within(ended, between(now, step.until));
+        await withTimeout(ended, between(now, step.until));
       }
     }
-    // An answer that comes after the deadline is still used, and may leave something to tell.
-    context.again = () => {
-      if (sender.isNeeded(epochMs(Date.now()))) background.waitUntil(this.#run(client, context));
+    // A reply that arrives after the deadline is still used, and may leave more to send.
+    context.onAttemptEnd = () => {
+      if (sender.isNeeded(epochMs(Date.now()))) background.waitUntil(this.#runSendLoop(client, context));
     };
   }
 
-  async #attempt(client: Client, call: Call, context: Sending): Promise<void> {
+  async #attempt(client: Client, call: SentLeaseRequest, context: SendLoopContext): Promise<void> {
     const { background } = context;
     const { rule, key, sender } = client;
-    const name = ownerName(rule, key);
+    const name = getOwnerName(rule, key);
     const sentAt = epochMs(Date.now());
-    let isOver = false;
-    const deliver = (outcome: Outcome): void => {
-      isOver = true;
+    let isDone = false;
+    const deliver = (outcome: AttemptOutcome): void => {
+      isDone = true;
       const now = epochMs(Date.now());
       if (outcome.kind === "answered") {
-        this.#tally.answered(between(sentAt, now));
-        if (outcome.answer.kind === "granted" && outcome.answer.busy === true) this.#tally.busy();
+        this.#tally.countRoundTrip(between(sentAt, now));
+        if (outcome.answer.kind === "granted" && outcome.answer.busy === true) this.#tally.countBusyReply();
       }
-      sender.ended(call, outcome, now, Math.random());
+      sender.onAttemptEnd(call, outcome, now, Math.random());
     };
-    // One whose answer may take its time goes alone: nobody else should wait for it.
+    // A lease request that the owner may hold is not batched, because it would delay the whole batch.
     if (rule.owners === 0 || call.ask.patienceMs > 0)
-      deliver(await this.#courier.send(name, call, background));
-    else this.#courier.sendShared(name, { call, deliver }, background);
-    for (let now = sentAt; !isOver && now < call.giveUpAt; now = epochMs(Date.now()))
-      await sleep(lookPause(between(sentAt, now)));
-    context.again();
-    this.#sleepers.get(background)?.();
+      deliver(await this.#transport.send(name, call, background));
+    else this.#transport.sendShared(name, { call, deliver }, background);
+    for (let now = sentAt; !isDone && now < call.giveUpAt; now = epochMs(Date.now()))
+      await sleep(getPollInterval(between(sentAt, now)));
+    context.onAttemptEnd();
+    this.#wakeCallbacks.get(background)?.();
   }
 
-  /** Until the request should look again whether it was decided, in its own context. */
-  async pause({ client, waiter, until }: WaitingRequest, background: Background): Promise<void> {
-    const woken = new Promise<void>((resolve) => this.#sleepers.set(background, resolve));
+  /** Waits, in the request's own context, until the request should check again whether it was decided. */
+  async waitForReply({ client, waiter, until }: WaitingRequest, ctx: WaitUntilContext): Promise<void> {
+    const woken = new Promise<void>((resolve) => this.#wakeCallbacks.set(ctx, resolve));
     const now = epochMs(Date.now());
-    await within(woken, between(now, earlier(until, client.sender.looksAt(waiter, now))));
-    this.#sleepers.delete(background);
+    await withTimeout(woken, between(now, earlier(until, client.sender.getNextPollAt(waiter, now))));
+    this.#wakeCallbacks.delete(ctx);
   }
 }

@@ -1,21 +1,21 @@
 /**
- * Keeps the page's view in its address, so that a shared link opens the same client, time and rule. Browsers
- * never send the fragment, so it appears in no log. Keys may be secret even so, and only their hash is
- * stored.
+ * Keeps the dashboard's view in the URL fragment, so that a shared link opens the same client, time and rule.
+ * Browsers never send the fragment, so it appears in no server log. Keys may still be secret, so only their
+ * hash is stored.
  */
-import type { ChosenClient } from "./overview.ts";
+import type { SelectedClient } from "./overview.ts";
 
-export interface PageAddress {
-  readonly client: ChosenClient | undefined;
-  /** ms since 1970; `undefined` for the present. */
+export interface UrlState {
+  readonly client: SelectedClient | undefined;
+  /** Unix time in milliseconds, or `undefined` for the present. */
   readonly at: number | undefined;
-  /** Set if the page shows a single rule. */
+  /** The selected rule, if the dashboard is filtered to one. */
   readonly only?: string | undefined;
 }
 
-export const SANDBOX = "#sandbox";
+export const SANDBOX_FRAGMENT = "#sandbox";
 
-export function readPlace(fragment: string): PageAddress {
+export function parseUrlState(fragment: string): UrlState {
   const query = new URLSearchParams(fragment.slice(1));
   const [rule, hash, at] = [query.get("rule"), query.get("client"), Date.parse(query.get("at") ?? "")];
   const isClient = rule !== null && hash !== null && /^[0-9a-f]{32}$/.test(hash);
@@ -27,7 +27,7 @@ export function readPlace(fragment: string): PageAddress {
   };
 }
 
-export function writePlace({ client, at, only }: PageAddress): string {
+export function formatUrlState({ client, at, only }: UrlState): string {
   const query = new URLSearchParams();
   if (client !== undefined && client.hash !== null) {
     query.set("rule", client.rule);

@@ -1,136 +1,149 @@
-/** The page's calls to the HTTP API. */
-import type { ChangeInForce } from "../../shared/telemetry/everywhere.ts";
-import type { ChangedTogether, FoundClient, SignedChange } from "../../shared/telemetry/live.ts";
-import type { ChosenClient } from "./overview.ts";
+/** The dashboard's calls to the HTTP API. */
+import type { ActiveManualChange } from "../../shared/telemetry/global-view.ts";
+import type { AttributedRuleChange, BulkChangeResult, FoundClient } from "../../shared/telemetry/live.ts";
+import type { SelectedClient } from "./overview.ts";
 
-/** The address and token of the API. */
-export interface Access {
+/** The base URL and the token of the API. */
+export interface ApiAccess {
   /** Ends with a slash. */
   readonly base: string;
   readonly token: string;
 }
 
-/** The call for the live stream. The selected client is sent in the body, because URLs are logged. */
-export const liveCall = ({ base }: Access, chosen: ChosenClient | undefined) => ({
+/**
+ * Builds the request for the live stream. The selected client is sent in the body, because URLs are logged.
+ */
+export const buildLiveRequest = ({ base }: ApiAccess, selected: SelectedClient | undefined) => ({
   url: `${base}v1/live`,
-  ...(chosen !== undefined && { body: JSON.stringify(named(chosen)) }),
+  ...(selected !== undefined && { body: JSON.stringify(toApiClient(selected)) }),
 });
 
-const SHOWN_AS_HASH = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
+const HASH_PATTERN = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
 /** Masked keys end in `*`, and shortened ones in `…`. */
-const isReadable = (key: string): boolean => !SHOWN_AS_HASH.test(key) && !/\*|…$/.test(key);
+const isReadable = (key: string): boolean => !HASH_PATTERN.test(key) && !/\*|…$/.test(key);
 
-const isByHash = ({ key, hash }: ChosenClient): boolean => hash !== null && !isReadable(key);
-const nameOf = (chosen: ChosenClient): string =>
-  isByHash(chosen) && chosen.hash !== null ? chosen.hash : chosen.key;
+const isByHash = ({ key, hash }: SelectedClient): boolean => hash !== null && !isReadable(key);
+const getKeyOrHash = (selected: SelectedClient): string =>
+  isByHash(selected) && selected.hash !== null ? selected.hash : selected.key;
 
-/** A client in the form that the API expects. */
-const named = (chosen: ChosenClient) => ({
-  rule: chosen.rule,
-  key: nameOf(chosen),
-  ...(isByHash(chosen) && { by: "hash" }),
+/** Converts a client to the format that the API expects. */
+const toApiClient = (selected: SelectedClient) => ({
+  rule: selected.rule,
+  key: getKeyOrHash(selected),
+  ...(isByHash(selected) && { by: "hash" }),
 });
 
 /**
- * True if the client's owner can be asked. Before a client is claimed, only its displayed key is known, which
- * may be incomplete.
+ * Returns true if the client's owner can be queried. Before a client is claimed, only its displayed key is
+ * known, which may be incomplete.
  */
-export const isReachable = ({ key, hash }: ChosenClient): boolean => hash !== null || isReadable(key);
+export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !== null || isReadable(key);
 
-export type OrderKind = "unblock" | "block" | "override";
+export type OperatorActionKind = "unblock" | "block" | "override";
 
-/** A person's order about a client. */
-export interface Order {
-  readonly kind: OrderKind;
+/** An operator's action on a client. */
+export interface OperatorAction {
+  readonly kind: OperatorActionKind;
   readonly seconds?: number;
   readonly limit?: number;
   readonly who?: string;
 }
 
-interface Changed {
+interface OperatorActionResponse {
   readonly accounts: readonly { readonly everywhereBy?: number }[];
 }
 
 /**
- * Carries out an order. Rejects with a message for the person.
- * @returns when the change is in force everywhere, ms since 1970; 0 if it already is
+ * Executes an action. Rejects with a message for the operator.
+ * @returns when the change takes effect everywhere, as Unix time in milliseconds; 0 if it already has
  */
-export async function carryOut(
-  access: Access,
-  client: ChosenClient,
-  { kind, ...order }: Order,
+export async function executeAction(
+  access: ApiAccess,
+  client: SelectedClient,
+  { kind, ...action }: OperatorAction,
 ): Promise<number> {
-  const answer = await ask(access, kind, { ...named(client), ...order });
-  return Math.max(0, ...(answer as Changed).accounts.map(({ everywhereBy = 0 }) => everywhereBy));
+  const response = await postJson(access, kind, { ...toApiClient(client), ...action });
+  return Math.max(
+    0,
+    ...(response as OperatorActionResponse).accounts.map(({ everywhereBy = 0 }) => everywhereBy),
+  );
 }
 
 /** Finds a client by its original key. */
-export const find = async (access: Access, key: string): Promise<readonly FoundClient[]> =>
-  ((await ask(access, "find", { key })) as { readonly found: readonly FoundClient[] }).found;
+export const findClient = async (access: ApiAccess, key: string): Promise<readonly FoundClient[]> =>
+  ((await postJson(access, "find", { key })) as { readonly found: readonly FoundClient[] }).found;
 
-/** Blocks or admits several clients at once. */
-export const together = async (access: Access, body: object): Promise<ChangedTogether> =>
-  (await ask(access, "together", body)) as ChangedTogether;
+/** Bans or unblocks several clients at once. */
+export const changeInBulk = async (access: ApiAccess, body: object): Promise<BulkChangeResult> =>
+  (await postJson(access, "together", body)) as BulkChangeResult;
 
 /** Ends a manual change. */
-export const endChange = async (access: Access, { call, body }: ChangeInForce["end"]): Promise<void> =>
-  void (await ask(access, call, body));
+export const endChange = async (
+  access: ApiAccess,
+  { call, body }: ActiveManualChange["end"],
+): Promise<void> => void (await postJson(access, call, body));
 
-/** Why a change of a rule was not made yet, and the `confirm` with which it will be. */
-export interface Unconfirmed {
+/** Why a rule change has not been applied yet, and the `confirm` value that will apply it. */
+export interface UnconfirmedRuleChange {
   readonly clients: number;
-  readonly changes: readonly SignedChange[];
+  readonly changes: readonly AttributedRuleChange[];
   readonly confirm: number;
 }
 
-/** Changes a rule for everybody. Resolves to `undefined` once that is done. */
+/**
+ * Changes a rule for all clients. Resolves to `undefined` if the change was applied, or to the details if it
+ * needs confirmation.
+ */
 export async function changeRule(
-  access: Access,
+  access: ApiAccess,
   rule: string,
   body: object,
-): Promise<Unconfirmed | undefined> {
-  const response = await fetch(`${access.base}v1/rules/${encodeURIComponent(rule)}`, posting(access, body));
-  if (response.status === 409) return (await response.json()) as Unconfirmed;
-  await jsonOf(response);
+): Promise<UnconfirmedRuleChange | undefined> {
+  const response = await fetch(
+    `${access.base}v1/rules/${encodeURIComponent(rule)}`,
+    buildPostInit(access, body),
+  );
+  if (response.status === 409) return (await response.json()) as UnconfirmedRuleChange;
+  await readJson(response);
   return undefined;
 }
 
-const posting = ({ token }: Access, body: object): RequestInit => ({
+const buildPostInit = ({ token }: ApiAccess, body: object): RequestInit => ({
   method: "POST",
   headers: { authorization: `Bearer ${token}` },
   body: JSON.stringify(body),
 });
 
-const ask = (access: Access, path: string, body: object): Promise<unknown> =>
-  answerOf(`${access.base}v1/${path}`, posting(access, body));
+const postJson = (access: ApiAccess, path: string, body: object): Promise<unknown> =>
+  fetchJson(`${access.base}v1/${path}`, buildPostInit(access, body));
 
 /**
- * The hubs' history, by region. Regions without an answer are missing.
- * @param query `from=` or `at=`, ms since 1970
+ * Fetches the hubs' history, by region. Regions that did not reply are missing.
+ * @param query `from=` or `at=`, with Unix time in milliseconds
  */
-export const history = async <T>(
-  { base, token }: Access,
+export const fetchHistory = async <T>(
+  { base, token }: ApiAccess,
   query: string,
 ): Promise<Readonly<Record<string, T>>> =>
   (
-    (await answerOf(`${base}v1/history?${query}`, { headers: { authorization: `Bearer ${token}` } })) as {
+    (await fetchJson(`${base}v1/history?${query}`, { headers: { authorization: `Bearer ${token}` } })) as {
       readonly regions: Readonly<Record<string, T>>;
     }
   ).regions;
 
-/** The JSON of a response. Rejects with the message of an error response. */
-export async function answerOf(url: string, init: RequestInit = {}): Promise<unknown> {
-  return jsonOf(await fetch(url, { cache: "no-store", ...init }));
+/** Fetches a URL and parses its JSON. Rejects with the message of an error response. */
+export async function fetchJson(url: string, init: RequestInit = {}): Promise<unknown> {
+  return readJson(await fetch(url, { cache: "no-store", ...init }));
 }
 
-async function jsonOf(response: Response): Promise<unknown> {
+async function readJson(response: Response): Promise<unknown> {
   const text = await response.text();
   if (response.ok) return JSON.parse(text);
-  throw new Error(detailOf(text) ?? `the Worker answered ${response.status}`);
+  throw new Error(parseErrorDetail(text) ?? `the Worker answered ${response.status}`);
 }
 
 /** The message of an error response, if it has one. */
-export function detailOf(text: string): string | undefined {
+export function parseErrorDetail(text: string): string | undefined {
   try {
     const { detail } = JSON.parse(text) as { detail?: unknown };
     return typeof detail === "string" ? detail : undefined;

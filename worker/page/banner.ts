@@ -1,10 +1,10 @@
-/** The banner about problems of the limiter itself, and what applies meanwhile. */
+/** The banner that reports problems of the limiter itself, and the fallback that applies meanwhile. */
 import { byId, setText } from "./dom.ts";
+import { formatList, formatQuota, formatTimeOfDay } from "./phrases.ts";
 import type { State } from "./state.ts";
-import { listed, quota, timeOfDay } from "./words.ts";
 
-/** One sentence for each rule whose owners are out of reach at some data centres. Pure. */
-export function troubles(state: State, now: number): readonly string[] {
+/** Returns one message for each rule whose owners are unreachable from some POPs. Pure. */
+export function describeOutages(state: State, now: number): readonly string[] {
   const byRule = new Map<string, { readonly pops: Set<string>; since: number }>();
   for (const { adrift } of state.limited.values()) {
     for (const { pop, rule, since } of adrift) {
@@ -16,19 +16,19 @@ export function troubles(state: State, now: number): readonly string[] {
   }
   return Array.from(byRule, ([version, { pops, since }]) => {
     const rule = state.rules.get(version);
-    const from = `${listed([...pops])} cannot reach who counts for ${rule?.name ?? version} since ${timeOfDay(since, now)}.`;
-    if (rule === undefined) return from;
-    const meanwhile = {
-      local: `Meanwhile each isolate there counts alone, and admits ${quota(rule)} of each client.`,
+    const outage = `${formatList([...pops])} cannot reach who counts for ${rule?.name ?? version} since ${formatTimeOfDay(since, now)}.`;
+    if (rule === undefined) return outage;
+    const fallbackText = {
+      local: `Meanwhile each isolate there counts alone, and admits ${formatQuota(rule)} of each client.`,
       open: "Meanwhile requests there that would have to be counted are admitted.",
       closed: "Meanwhile requests there that would have to be counted are answered 503.",
     };
-    return `${from} ${meanwhile[rule.onFailure ?? "local"]}`;
+    return `${outage} ${fallbackText[rule.onFailure ?? "local"]}`;
   });
 }
 
-export function drawBanner(words: readonly string[]): void {
+export function drawBanner(sentences: readonly string[]): void {
   const banner = byId("banner", HTMLElement);
-  banner.hidden = words.length === 0;
-  setText(banner, words.join(" "));
+  banner.hidden = sentences.length === 0;
+  setText(banner, sentences.join(" "));
 }

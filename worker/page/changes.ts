@@ -1,79 +1,80 @@
-/** The manual changes in force, each with a button that ends it. */
-import { shownKey } from "../../shared/keys/display.ts";
-import type { ChangeInForce } from "../../shared/telemetry/everywhere.ts";
-import { byId, html, keyed, setText } from "./dom.ts";
-import { tellDone } from "./done.ts";
-import { count } from "./format.ts";
-import { commonWords } from "./limited.ts";
-import { isUnlimited } from "./orders.ts";
-import { timeOfDay } from "./words.ts";
+/** Lists the active manual changes, each with a button that ends it. */
+import { formatKey } from "../../shared/keys/display.ts";
+import type { ActiveManualChange } from "../../shared/telemetry/global-view.ts";
+import { isUnlimited } from "./action-dialog.ts";
+import { showActionResult } from "./action-result.ts";
+import { byId, createKeyedList, html, setText } from "./dom.ts";
+import { formatCount } from "./format.ts";
+import { formatCommonAttributes } from "./limited.ts";
+import { formatTimeOfDay } from "./phrases.ts";
 
-export interface ChangesOptions {
-  end(change: ChangeInForce): Promise<void>;
+export interface ManualChangeListOptions {
+  end(change: ActiveManualChange): Promise<void>;
   /** The client's readable key, if known. */
-  nameOf(change: ChangeInForce): string;
-  windowOf(rule: string): number;
+  getDisplayKey(change: ActiveManualChange): string;
+  getWindowMs(rule: string): number;
 }
 
-const idOf = ({ what, rule, hash }: ChangeInForce): string => `${what} ${rule} ${hash}`;
+const getChangeId = ({ what, rule, hash }: ActiveManualChange): string => `${what} ${rule} ${hash}`;
 
-export class Changes {
-  readonly #options: ChangesOptions;
-  readonly #draw: (changes: readonly ChangeInForce[]) => void;
-  #shown: readonly ChangeInForce[] = [];
+export class ManualChangeList {
+  readonly #options: ManualChangeListOptions;
+  readonly #draw: (changes: readonly ActiveManualChange[]) => void;
+  #changes: readonly ActiveManualChange[] = [];
   #now = 0;
 
-  constructor(options: ChangesOptions) {
+  constructor(options: ManualChangeListOptions) {
     this.#options = options;
-    this.#draw = keyed(
+    this.#draw = createKeyedList(
       byId("in-force", HTMLElement),
-      idOf,
+      getChangeId,
       (change) => {
         const end = html("button", { type: "button", class: "changes" }, "End");
         end.addEventListener("click", () => {
-          const shown = this.#shown.find((one) => idOf(one) === idOf(change));
-          if (shown !== undefined) void this.end(shown);
+          const current = this.#changes.find((other) => getChangeId(other) === getChangeId(change));
+          if (current !== undefined) void this.end(current);
         });
         return html("li", {}, html("time"), html("span"), end);
       },
       (element, change) => {
-        const [time, words, end] = element.children;
-        if (time) setText(time, timeOfDay(change.at, this.#now));
-        const text = this.#words(change);
-        if (words) setText(words, text);
+        const [time, label, end] = element.children;
+        if (time) setText(time, formatTimeOfDay(change.at, this.#now));
+        const text = this.#describe(change);
+        if (label) setText(label, text);
         end?.setAttribute("aria-label", `End: ${text}`);
       },
     );
   }
 
-  draw(changes: readonly ChangeInForce[], now: number): void {
-    this.#shown = changes;
+  draw(changes: readonly ActiveManualChange[], now: number): void {
+    this.#changes = changes;
     this.#now = now;
     byId("changes", HTMLElement).hidden = changes.length === 0;
     this.#draw(changes);
   }
 
-  #words(change: ChangeInForce): string {
+  #describe(change: ActiveManualChange): string {
     const { who, by, rule, common, clients = 0, until } = change;
-    const traits = common === undefined ? "" : commonWords(common);
+    const attributes = common === undefined ? "" : formatCommonAttributes(common);
     const client =
       common === undefined
-        ? shownKey(this.#options.nameOf(change))
-        : `${count(clients)} clients${traits === "" ? "" : ` alike (${traits})`}`;
-    const person = shownKey(who ?? `token ${by}`);
-    const isOpen = isUnlimited(change.limit, this.#options.windowOf(rule));
-    const effect = change.what === "block" ? "blocked" : isOpen ? "let in" : `→ ${count(change.limit ?? 0)}`;
-    return `${person}: ${client} ${effect} under ${rule} until ${timeOfDay(until, this.#now)}`;
+        ? formatKey(this.#options.getDisplayKey(change))
+        : `${formatCount(clients)} clients${attributes === "" ? "" : ` alike (${attributes})`}`;
+    const operator = formatKey(who ?? `token ${by}`);
+    const hasNoLimit = isUnlimited(change.limit, this.#options.getWindowMs(rule));
+    const effect =
+      change.what === "block" ? "blocked" : hasNoLimit ? "let in" : `→ ${formatCount(change.limit ?? 0)}`;
+    return `${operator}: ${client} ${effect} under ${rule} until ${formatTimeOfDay(until, this.#now)}`;
   }
 
-  async end(change: ChangeInForce): Promise<void> {
-    const words = this.#words(change);
+  async end(change: ActiveManualChange): Promise<void> {
+    const description = this.#describe(change);
     try {
       await this.#options.end(change);
-      // For a group, a dialog asks first and reports the result.
-      if (change.common === undefined) tellDone(`Ended: ${words}.`);
+      // For a group, a dialog asks for confirmation and reports the result.
+      if (change.common === undefined) showActionResult(`Ended: ${description}.`);
     } catch (error) {
-      tellDone(`Not ended: ${error instanceof Error ? error.message : String(error)}`, true);
+      showActionResult(`Not ended: ${error instanceof Error ? error.message : String(error)}`, true);
     }
   }
 }

@@ -1,13 +1,13 @@
 /** The chart of requests per second by kind of decision, for the last two minutes. */
 import uPlot from "uplot";
 import { byId, html, setAttribute, setText } from "./dom.ts";
-import { clock, rate } from "./format.ts";
+import { formatClock, formatRate } from "./format.ts";
 import { DECISIONS, type DecisionKind, type Series } from "./series.ts";
 
 /** The legend shows averages over this time. */
 const LEGEND_SECONDS = 5;
 
-const WORDS: Readonly<Record<DecisionKind, string>> = {
+const DECISION_LABELS: Readonly<Record<DecisionKind, string>> = {
   credit: "credit (decided at the POP)",
   owner: "owner (asked)",
   blocked: "blocked (denied at the POP)",
@@ -16,19 +16,19 @@ const WORDS: Readonly<Record<DecisionKind, string>> = {
 
 export class DecisionChart {
   readonly #root = byId("chart", HTMLElement);
-  readonly #numbers = new Map<DecisionKind, Element>();
+  readonly #legendValues = new Map<DecisionKind, Element>();
   /** Selecting another rule replaces the series. */
   #series: Series | undefined;
   #plot: uPlot | undefined;
-  #drawn = -1;
+  #drawnVersion = -1;
   #data: uPlot.AlignedData = [[]];
 
   constructor() {
     for (const decision of DECISIONS) {
       const number = html("b", {}, "0");
-      this.#numbers.set(decision, number);
+      this.#legendValues.set(decision, number);
       byId("chart-legend", HTMLElement).append(
-        html("li", {}, html("span", { class: `swatch of-${decision}` }), WORDS[decision], number),
+        html("li", {}, html("span", { class: `swatch of-${decision}` }), DECISION_LABELS[decision], number),
       );
     }
     // The canvas needs concrete colours, so a new colour scheme needs a new plot.
@@ -42,10 +42,10 @@ export class DecisionChart {
 
   draw(series: Series): void {
     // Each bar covers a second, so nothing changes within one.
-    if (series === this.#series && series.version === this.#drawn) return;
+    if (series === this.#series && series.version === this.#drawnVersion) return;
     this.#series = series;
-    this.#drawn = series.version;
-    const { seconds, byDecision } = series.columns();
+    this.#drawnVersion = series.version;
+    const { seconds, byDecision } = series.getColumns();
     // To stack the bars, each is drawn with the sum of its own value and those below, behind the previous
     // one.
     const stacked: number[][] = [];
@@ -56,30 +56,33 @@ export class DecisionChart {
     this.#data = [seconds, ...stacked.toReversed()];
     if (this.#plot === undefined) this.#build();
     else this.#plot.setData(this.#data);
-    this.#tell(series);
+    this.#updateLegend(series);
   }
 
-  #tell(series: Series): void {
-    const { byDecision } = series.totals(LEGEND_SECONDS);
-    const words: string[] = [];
-    for (const [decision, number] of this.#numbers) {
-      const text = rate(byDecision[decision] / LEGEND_SECONDS);
+  #updateLegend(series: Series): void {
+    const { byDecision } = series.getTotals(LEGEND_SECONDS);
+    const labels: string[] = [];
+    for (const [decision, number] of this.#legendValues) {
+      const text = formatRate(byDecision[decision] / LEGEND_SECONDS);
       setText(number, text);
-      words.push(`${decision} ${text}`);
+      labels.push(`${decision} ${text}`);
     }
-    setAttribute(this.#root, "aria-label", `Requests a second now: ${words.join(", ")}`);
+    setAttribute(this.#root, "aria-label", `Requests a second now: ${labels.join(", ")}`);
   }
 
   #build(): void {
     this.#plot?.destroy();
     const styles = getComputedStyle(this.#root);
-    const colours = new Map(DECISIONS.map((name) => [name, resolved(this.#root, `var(--${name})`)]));
-    const [ink, line] = [resolved(this.#root, "var(--muted)"), resolved(this.#root, "var(--line)")];
+    const colours = new Map(DECISIONS.map((name) => [name, resolveColour(this.#root, `var(--${name})`)]));
+    const [textColour, gridColour] = [
+      resolveColour(this.#root, "var(--muted)"),
+      resolveColour(this.#root, "var(--line)"),
+    ];
     const bars = uPlot.paths.bars?.({ size: [0.86, 40], align: 1 });
     const axis: uPlot.Axis = {
-      stroke: ink,
+      stroke: textColour,
       font: `12px ${styles.fontFamily}`,
-      grid: { stroke: line, width: 1 },
+      grid: { stroke: gridColour, width: 1 },
       ticks: { show: false },
     };
     this.#plot = new uPlot(
@@ -88,14 +91,14 @@ export class DecisionChart {
         legend: { show: false },
         cursor: { show: false },
         padding: [10, 32, 0, 0],
-        scales: { y: { range: (_, __, most) => [0, Math.max(4, most * 1.08)] } },
+        scales: { y: { range: (_, __, max) => [0, Math.max(4, max * 1.08)] } },
         axes: [
-          { ...axis, grid: { show: false }, space: 90, values: (_, ticks) => ticks.map(timeOfDay) },
+          { ...axis, grid: { show: false }, space: 90, values: (_, ticks) => ticks.map(formatTick) },
           {
             ...axis,
             size: 44,
             space: 34,
-            values: (_, ticks) => ticks.map((tick) => rate(tick).replace(".0", "")),
+            values: (_, ticks) => ticks.map((tick) => formatRate(tick).replace(".0", "")),
           },
         ],
         series: [
@@ -105,7 +108,7 @@ export class DecisionChart {
               label: name,
               width: 0,
               points: { show: false },
-              fill: colours.get(name) ?? ink,
+              fill: colours.get(name) ?? textColour,
               ...(bars && { paths: bars }),
             }),
           ),
@@ -117,10 +120,10 @@ export class DecisionChart {
   }
 }
 
-const timeOfDay = (seconds: number): string => clock(seconds * 1_000).replace(/\.\d+$/, "");
+const formatTick = (seconds: number): string => formatClock(seconds * 1_000).replace(/\.\d+$/, "");
 
 /** Converts a CSS colour to one that a canvas accepts, without variables. */
-function resolved(root: HTMLElement, colour: string): string {
+function resolveColour(root: HTMLElement, colour: string): string {
   const probe = html("i");
   probe.style.color = colour;
   root.append(probe);

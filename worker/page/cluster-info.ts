@@ -1,19 +1,19 @@
 /**
- * Describes the local cluster for its page (`cluster.json`), and the requests that the page can have sent.
- * Types only.
+ * Types for the local cluster's description (`cluster.json`), and for the test traffic that the dashboard can
+ * ask the cluster to send.
  */
 
 /** An example request that a rule covers. */
-export interface Target {
+export interface ExampleRequest {
   readonly rule: string;
   readonly method: string;
   readonly path: string;
-  /** True if the rule counts by address only. */
+  /** True if the rule counts by IP address only. */
   readonly isByAddress: boolean;
 }
 
-/** The rule used by the slide. */
-export interface SlideRule extends Target {
+/** The rule that the demo uses. */
+export interface DemoRule extends ExampleRequest {
   readonly limit: number;
   readonly threshold: number;
 }
@@ -22,33 +22,33 @@ export interface ClusterInfo {
   /** The admin token of this run, for the API on the page's own port. */
   readonly token: string;
   readonly pops: readonly { readonly name: string; readonly city: string }[];
-  readonly targets: readonly Target[];
-  /** A text says why there is none. */
-  readonly slide: SlideRule | string;
+  readonly targets: readonly ExampleRequest[];
+  /** The rule for the demo, or a message that explains why no rule is suitable. */
+  readonly slide: DemoRule | string;
 }
 
 /**
- * The body of `POST /api/send`: `count` requests to one data centre, from `clients` consecutive addresses
+ * The body of `POST /api/send`: `count` requests to one POP, from `clients` consecutive IP addresses
  * beginning with `ip`.
  */
-export interface Send {
+export interface SendTrafficRequest {
   readonly pop: string;
   readonly ip: string;
   readonly path: string;
   readonly method: string;
   readonly count?: number;
   readonly clients?: number;
-  /** Missing to send one request after the other. */
+  /** Omit it to send the requests sequentially. */
   readonly perSecond?: number;
 }
 
 /** The result of sending requests. */
-export interface Sent {
+export interface SendTrafficResult {
   readonly sent: number;
   readonly admitted: number;
   readonly denied: number;
   /** The number of requests for each kind of decision in `x-onecount`. */
   readonly decisions: Readonly<Record<string, number>>;
-  /** For the last request: seconds until the window ends or quota comes back, by rule. */
+  /** For the last request: the seconds until the window ends or quota is restored, by rule. */
   readonly resetSeconds: Readonly<Record<string, number>>;
 }

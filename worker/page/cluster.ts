@@ -1,6 +1,6 @@
-/** The page's connection to the local cluster. Does not exist in production. */
-import { answerOf } from "./admin.ts";
-import type { ClusterInfo, Send, Sent } from "./cluster-info.ts";
+/** The dashboard's connection to the local cluster. It does not exist in production. */
+import { fetchJson } from "./admin.ts";
+import type { ClusterInfo, SendTrafficRequest, SendTrafficResult } from "./cluster-info.ts";
 
 export class Cluster {
   readonly info: ClusterInfo;
@@ -11,8 +11,8 @@ export class Cluster {
     this.#base = base;
   }
 
-  async send(send: Send): Promise<Sent> {
-    return (await this.#post("send", send)) as Sent;
+  async send(send: SendTrafficRequest): Promise<SendTrafficResult> {
+    return (await this.#post("send", send)) as SendTrafficResult;
   }
 
   async fault(fault: object): Promise<void> {
@@ -20,30 +20,31 @@ export class Cluster {
   }
 
   /**
-   * Sends each data centre a request without a rule, so that its isolate connects to its hub and hears
+   * Sends each POP a request that no rule covers, so that its isolate connects to its hub and receives
    * announcements.
    */
   async wake(): Promise<void> {
     await this.#post("heartbeat", {});
   }
 
-  /** The data centres that know about a client's claim, and the owner's count. */
-  async knownOf(
+  /** Returns the POPs that know about a client's claim, and the owner's count. */
+  async fetchClaimState(
     rule: string,
     key: string,
   ): Promise<{ readonly claimedAt: readonly string[]; readonly count: number }> {
-    const state = (await answerOf(`${this.#base}api/state`)) as ClusterState;
-    const isIt = (one: { rule: string; key: string }): boolean => one.rule === rule && one.key === key;
+    const state = (await fetchJson(`${this.#base}api/state`)) as ClusterState;
+    const isClient = (entry: { rule: string; key: string }): boolean =>
+      entry.rule === rule && entry.key === key;
     return {
       claimedAt: state.pops
-        .filter(({ keys }) => keys.some((one) => isIt(one) && one.claimed))
+        .filter(({ keys }) => keys.some((entry) => isClient(entry) && entry.claimed))
         .map(({ name }) => name),
-      count: state.owners.find(isIt)?.count ?? 0,
+      count: state.owners.find(isClient)?.count ?? 0,
     };
   }
 
   #post(path: string, body: object): Promise<unknown> {
-    return answerOf(`${this.#base}api/${path}`, { method: "POST", body: JSON.stringify(body) });
+    return fetchJson(`${this.#base}api/${path}`, { method: "POST", body: JSON.stringify(body) });
   }
 }
 
@@ -56,7 +57,7 @@ interface ClusterState {
 }
 
 /** The cluster that serves this page; `undefined` in production. */
-export async function clusterHere(base: string): Promise<Cluster | undefined> {
-  const info = (await answerOf(new URL("cluster.json", document.baseURI).href)) as ClusterInfo | null;
+export async function detectCluster(base: string): Promise<Cluster | undefined> {
+  const info = (await fetchJson(new URL("cluster.json", document.baseURI).href)) as ClusterInfo | null;
   return info === null ? undefined : new Cluster(info, base);
 }

@@ -1,41 +1,47 @@
-/** Compares a limited client's demand with its quota, and predicts the effect of admitting it. Pure. */
-import { type Outlook, outlook } from "../../shared/telemetry/outlook.ts";
-import type { LimitedRow } from "./episodes.ts";
-import { count, duration, twoDigits } from "./format.ts";
-import { quota } from "./words.ts";
+/** Compares a limited client's demand with its quota, and predicts the effect of unblocking it. Pure. */
+import { forecastUnblock, type UnblockForecast } from "../../shared/telemetry/unblock-forecast.ts";
+import type { LimitedRow } from "./denial-history.ts";
+import { formatApproxDuration, formatCount, roundToTwoDigits } from "./format.ts";
+import { formatQuota } from "./phrases.ts";
 
-/** Clients that wait as told ask in bursts. After this time, an average over their denials is meaningful. */
+/**
+ * Clients that respect their retry time send requests in bursts. After this time, an average over their
+ * denials is meaningful.
+ */
 const STEADY_MS = 30_000;
 /** A client without a denial in this time has stopped or slowed down. */
-const LATELY_MS = 60_000;
+const RECENT_MS = 60_000;
 
-/** `undefined` if the demand is unknown. */
-export function outlookOf(row: LimitedRow, now: number): Outlook | undefined {
-  const { quota: own, perSecond, denied, since, last, blocked } = row;
-  if (own === undefined || own.algorithm === "concurrent") return undefined;
-  // A region's `perSecond` stands until its next report, which may be long after the client has stopped.
-  if (last <= now - LATELY_MS) return undefined;
+/** Returns `undefined` if the demand is unknown. */
+export function getForecast(row: LimitedRow, now: number): UnblockForecast | undefined {
+  const { quota: clientQuota, perSecond, denied, since, last, blocked } = row;
+  if (clientQuota === undefined || clientQuota.algorithm === "concurrent") return undefined;
+  // A region's `perSecond` is not updated until its next report, which may be long after the client has
+  // stopped.
+  if (last <= now - RECENT_MS) return undefined;
   const isSteady = last - since >= STEADY_MS;
-  const pace = perSecond > 0 ? perSecond : isSteady ? (1_000 * denied) / (last - since) : 0;
-  return pace > 0 ? outlook(own, pace, blocked !== undefined) : undefined;
+  const deniedPerSecond = perSecond > 0 ? perSecond : isSteady ? (1_000 * denied) / (last - since) : 0;
+  return deniedPerSecond > 0
+    ? forecastUnblock(clientQuota, deniedPerSecond, blocked !== undefined)
+    : undefined;
 }
 
 /** `asks for about 180 a minute, 100 a minute allowed`. Empty for an unknown rule. */
-export function demandWords(row: LimitedRow, now: number): string {
+export function describeDemand(row: LimitedRow, now: number): string {
   if (row.quota === undefined) return "";
-  const asks = outlookOf(row, now)?.asks;
-  const allowed = `${quota(row.quota)} allowed`;
-  return asks === undefined ? allowed : `asks for ${aboutSo(asks, row.quota)}, ${allowed}`;
+  const demand = getForecast(row, now)?.asks;
+  const allowed = `${formatQuota(row.quota)} allowed`;
+  return demand === undefined ? allowed : `asks for ${formatApproxRate(demand, row.quota)}, ${allowed}`;
 }
 
-/** The expected effect of admitting the client, for the dialog that does it. */
-export function outlookWords(row: LimitedRow, { asks, lastsMs }: Outlook): string {
+/** Describes the expected effect of unblocking the client, for the unblock dialog. */
+export function describeForecast(row: LimitedRow, { asks: demand, lastsMs }: UnblockForecast): string {
   if (row.quota === undefined) return "";
-  const pace = `It asks for ${aboutSo(asks, row.quota)} and may have ${count(row.quota.limit)}`;
+  const summary = `It asks for ${formatApproxRate(demand, row.quota)} and may have ${formatCount(row.quota.limit)}`;
   return lastsMs === null
-    ? `It asks for ${aboutSo(asks, row.quota)}, which the limit allows: it stays let in.`
-    : `${pace}: at this pace it is limited again after about ${duration(lastsMs).replace(".0", "")}.`;
+    ? `It asks for ${formatApproxRate(demand, row.quota)}, which the limit allows: it stays let in.`
+    : `${summary}: at this pace it is limited again after about ${formatApproxDuration(lastsMs).replace(".0", "")}.`;
 }
 
-const aboutSo = (asks: number, own: NonNullable<LimitedRow["quota"]>): string =>
-  `about ${quota({ ...own, limit: twoDigits(asks) })}`;
+const formatApproxRate = (demand: number, clientQuota: NonNullable<LimitedRow["quota"]>): string =>
+  `about ${formatQuota({ ...clientQuota, limit: roundToTwoDigits(demand) })}`;

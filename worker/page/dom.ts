@@ -1,4 +1,4 @@
-/** Helpers for the document. Values are always inserted as text, never as HTML. */
+/** DOM helpers. Values are always inserted as text, never as HTML. */
 
 /** Finds an element of index.html by its id. */
 export function byId<T extends Element>(id: string, kind: { new (): T; readonly name: string }): T {
@@ -32,8 +32,8 @@ export function svg<K extends keyof SVGElementTagNameMap>(
 }
 
 /**
- * Writes only changes. Otherwise the browser would lay the text out again, and a screen reader might repeat
- * it.
+ * Sets the text only if it has changed. Otherwise the browser would redo the layout, and a screen reader
+ * might repeat the text.
  */
 export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
@@ -44,26 +44,26 @@ export function setAttribute(element: Element, name: string, value: string): voi
 }
 
 /**
- * Keeps one element under `parent` for each item, in the same order. Elements are created, moved and removed
- * only if the items changed, so focus and selection survive.
+ * Returns a render function that keeps one element under `parent` for each item, in the same order. Elements
+ * are created, moved and removed only if the items changed, so focus and selection survive.
  */
-export function keyed<T, E extends Element>(
+export function createKeyedList<T, E extends Element>(
   parent: Element,
-  keyOf: (item: T) => string,
+  getKey: (item: T) => string,
   create: (item: T) => E,
   update: (element: E, item: T) => void,
 ): (items: readonly T[]) => void {
   const elements = new Map<string, E>();
   return (items) => {
-    const wanted = new Set(items.map(keyOf));
+    const keys = new Set(items.map(getKey));
     for (const [key, element] of elements) {
-      if (wanted.has(key)) continue;
+      if (keys.has(key)) continue;
       element.remove();
       elements.delete(key);
     }
     let next: Element | null = parent.firstElementChild;
     for (const item of items) {
-      const key = keyOf(item);
+      const key = getKey(item);
       const element = elements.get(key) ?? create(item);
       elements.set(key, element);
       update(element, item);

@@ -1,31 +1,43 @@
-/** Estimates from the sampled clients how many of all clients exceed a limit, with a range. Pure. */
-import type { DemandTold } from "../../shared/telemetry/live.ts";
+/**
+ * Estimates from the sampled clients how many of all clients exceed a limit, with a confidence interval.
+ * Pure.
+ */
+import type { DemandSummary } from "../../shared/telemetry/live.ts";
 
-/** The range covers 95 % of the cases. */
-const DEVIATIONS = 1.96;
+/** For a 95 % confidence interval. */
+const Z_SCORE = 1.96;
 
 export interface Estimate {
-  /** Clients in the sample that asked for more than the limit. */
+  /** The number of sampled clients whose demand exceeded the limit. */
   readonly over: number;
-  /** The estimate for all clients. 19 of 20 times the true number is between `least` and `most`. */
+  /** The estimate for all clients. `least` and `most` are the bounds of its 95 % confidence interval. */
   readonly about: number;
   readonly least: number;
   readonly most: number;
-  /** True if the sample's list is too short to contain everyone above the limit. */
+  /**
+   * True if the estimate is a lower bound, because the list of peaks may not include every sampled client
+   * above the limit.
+   */
   readonly isAtLeast: boolean;
 }
 
-export function estimate({ peaks, clients, share }: DemandTold, limit: number): Estimate {
+export function estimateOverLimit(
+  { peaks, clients, share: sampleRate }: DemandSummary,
+  limit: number,
+): Estimate {
   const over = peaks.filter((peak) => peak > limit).length;
   return {
     over,
-    about: Math.round(over / share),
-    least: Math.round(Math.max(over, edge(over, -DEVIATIONS) / share)),
-    most: Math.round(edge(over + 1, DEVIATIONS) / share),
+    about: Math.round(over / sampleRate),
+    least: Math.round(Math.max(over, getPoissonBound(over, -Z_SCORE) / sampleRate)),
+    most: Math.round(getPoissonBound(over + 1, Z_SCORE) / sampleRate),
     isAtLeast: over === peaks.length && clients > peaks.length,
   };
 }
 
-/** Byar's approximation of the limits of a Poisson count. The error is a few per cent from 1 on. */
-const edge = (number: number, deviations: number): number =>
-  number === 0 ? 0 : number * (1 - 1 / (9 * number) + deviations / (3 * Math.sqrt(number))) ** 3;
+/**
+ * Byar's approximation of the confidence limits of a Poisson count. For counts of 1 or more, the error is a
+ * few per cent.
+ */
+const getPoissonBound = (count: number, zScore: number): number =>
+  count === 0 ? 0 : count * (1 - 1 / (9 * count) + zScore / (3 * Math.sqrt(count))) ** 3;

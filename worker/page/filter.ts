@@ -1,12 +1,12 @@
 /**
- * Buttons for the rules, each with the number of clients it limits. A click shows only that rule on the whole
- * page.
+ * A button for each rule, with the number of clients that it limits. A click filters the whole dashboard to
+ * that rule.
  */
-import { byId, html, keyed, setAttribute, setText } from "./dom.ts";
-import { count } from "./format.ts";
+import { byId, createKeyedList, html, setAttribute, setText } from "./dom.ts";
+import { formatCount } from "./format.ts";
 
-/** With more rules, only those that limit clients are shown. */
-const ALL_MAX = 8;
+/** With more rules than this, only the rules that are limiting clients are shown. */
+const ALL_RULES_MAX = 8;
 
 interface Chip {
   /** Empty for the button of all rules. */
@@ -16,18 +16,18 @@ interface Chip {
 
 export class RuleFilter {
   readonly #draw: (chips: readonly Chip[]) => void;
-  #only: string | undefined;
+  #selected: string | undefined;
 
-  /** @param only the rule in the page's address */
-  constructor(only: string | undefined, onChange: () => void) {
-    this.#only = only;
-    this.#draw = keyed(
+  /** @param selected the rule in the page's URL */
+  constructor(selected: string | undefined, onChange: () => void) {
+    this.#selected = selected;
+    this.#draw = createKeyedList(
       byId("filter", HTMLElement),
       ({ rule }: Chip) => rule,
       ({ rule }) => {
         const chip = html("button", { type: "button" }, html("span", {}, rule || "all"), html("b"));
         chip.addEventListener("click", () => {
-          this.#only = rule === "" || rule === this.#only ? undefined : rule;
+          this.#selected = rule === "" || rule === this.#selected ? undefined : rule;
           onChange();
         });
         return html("li", {}, chip);
@@ -35,15 +35,15 @@ export class RuleFilter {
       (element, { rule, clients }) => {
         const chip = element.firstElementChild;
         if (chip === null) return;
-        setAttribute(chip, "aria-pressed", String((this.#only ?? "") === rule));
-        if (chip.lastElementChild) setText(chip.lastElementChild, clients ? ` ${count(clients)}` : "");
+        setAttribute(chip, "aria-pressed", String((this.#selected ?? "") === rule));
+        if (chip.lastElementChild) setText(chip.lastElementChild, clients ? ` ${formatCount(clients)}` : "");
       },
     );
   }
 
   /** The selected rule; `undefined` for all. */
-  get only(): string | undefined {
-    return this.#only;
+  get selected(): string | undefined {
+    return this.#selected;
   }
 
   /** @param names all rules, in the order of the configuration */
@@ -53,12 +53,12 @@ export class RuleFilter {
   ): void {
     const clients = new Map(limited.map((rule) => [rule.rule, rule.clients]));
     const all = [...new Set(names)];
-    const shown =
-      all.length <= ALL_MAX ? all : all.filter((rule) => clients.has(rule) || rule === this.#only);
+    const visible =
+      all.length <= ALL_RULES_MAX ? all : all.filter((rule) => clients.has(rule) || rule === this.#selected);
     byId("filter", HTMLElement).hidden = all.length < 2;
     this.#draw([
       { rule: "", clients: undefined },
-      ...shown.map((rule) => ({ rule, clients: clients.get(rule) })),
+      ...visible.map((rule) => ({ rule, clients: clients.get(rule) })),
     ]);
   }
 }

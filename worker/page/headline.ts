@@ -1,13 +1,14 @@
 /**
- * The headline, for somebody whom an alert has just woken: how many clients are limited, how many requests
- * are denied, and by which rule. Pure.
+ * The headline for an on-call engineer: how many clients are limited, how many requests are rejected, and by
+ * which rule. Pure.
  */
-import type { Crowd } from "./crowd.ts";
-import { count, rate, twoDigits } from "./format.ts";
 
-/** The shares of clients that are called "nearly all" and "most". */
-const NEARLY_ALL = 0.9;
-const MOST = 0.6;
+import { formatCount, formatRate, roundToTwoDigits } from "./format.ts";
+import type { LimitedOverview } from "./limited-overview.ts";
+
+/** The fractions of clients from which the headline says "nearly all" and "most". */
+const NEARLY_ALL_FRACTION = 0.9;
+const MOST_FRACTION = 0.6;
 
 export interface Headline {
   readonly text: string;
@@ -16,38 +17,39 @@ export interface Headline {
 }
 
 /**
- * `1,801 clients limited · 12 denied/s · nearly all` and `search`.
- * @param only the selected rule
- * @param isPast true if the page shows an earlier time
+ * Builds a headline, such as the text `1,801 clients limited · 12 denied/s · nearly all` with the rule
+ * `search`.
+ * @param ruleFilter the selected rule
+ * @param isPast true if the dashboard shows an earlier time
  */
-export function headlineOf(
-  { clients, isEstimate, isAtLeast, deniedPerSecond = 0, rules }: Omit<Crowd, "lines" | "more">,
-  only?: string,
+export function buildHeadline(
+  { clients, isEstimate, isAtLeast, deniedPerSecond = 0, rules }: Omit<LimitedOverview, "lines" | "more">,
+  ruleFilter?: string,
   isPast = false,
 ): Headline {
   if (clients === undefined) return { text: "Asking all regions who is limited …", rule: undefined };
-  const pace = `${rate(deniedPerSecond)} denied/s`;
+  const rateText = `${formatRate(deniedPerSecond)} denied/s`;
   if (clients === 0) {
     // Denials are reported a little earlier than the clients they belong to.
     if (deniedPerSecond > 0)
       return {
-        text: `${pace} · ${isPast ? "nobody remembers whom" : "who it is comes in a moment"}`,
+        text: `${rateText} · ${isPast ? "nobody remembers whom" : "who it is comes in a moment"}`,
         rule: undefined,
       };
-    const where = only === undefined ? "" : ` by ${only}`;
-    if (isPast) return { text: `Nobody was limited${where} then.`, rule: undefined };
+    const byRule = ruleFilter === undefined ? "" : ` by ${ruleFilter}`;
+    if (isPast) return { text: `Nobody was limited${byRule} then.`, rule: undefined };
     return isAtLeast
-      ? { text: `Nobody is known to be limited${where}, but not all regions answer.`, rule: undefined }
-      : { text: `Nobody is limited${where}.`, rule: undefined };
+      ? { text: `Nobody is known to be limited${byRule}, but not all regions answer.`, rule: undefined }
+      : { text: `Nobody is limited${byRule}.`, rule: undefined };
   }
-  const number = isEstimate ? `About ${count(twoDigits(clients))}` : count(clients);
-  const many = `${isAtLeast ? "At least " : ""}${isAtLeast ? number.toLowerCase() : number}`;
+  const number = isEstimate ? `About ${formatCount(roundToTwoDigits(clients))}` : formatCount(clients);
+  const countText = `${isAtLeast ? "At least " : ""}${isAtLeast ? number.toLowerCase() : number}`;
   const verb = !isPast ? "limited" : clients === 1 ? "was limited" : "were limited";
-  const text = `${many} ${clients === 1 ? "client" : "clients"} ${verb} · ${pace}`;
-  const [most] = rules;
-  const share = (most?.clients ?? 0) / clients;
-  if (only !== undefined) return { text: `${text} · by`, rule: only };
-  if (most === undefined || share < MOST) return { text, rule: undefined };
-  const how = rules.length === 1 ? "all" : share >= NEARLY_ALL ? "nearly all" : "most";
-  return { text: `${text} · ${clients === 1 ? "by" : how}`, rule: most.rule };
+  const text = `${countText} ${clients === 1 ? "client" : "clients"} ${verb} · ${rateText}`;
+  const [topRule] = rules;
+  const fraction = (topRule?.clients ?? 0) / clients;
+  if (ruleFilter !== undefined) return { text: `${text} · by`, rule: ruleFilter };
+  if (topRule === undefined || fraction < MOST_FRACTION) return { text, rule: undefined };
+  const quantifier = rules.length === 1 ? "all" : fraction >= NEARLY_ALL_FRACTION ? "nearly all" : "most";
+  return { text: `${text} · ${clients === 1 ? "by" : quantifier}`, rule: topRule.rule };
 }

@@ -1,90 +1,98 @@
 /**
- * The live page.
+ * The dashboard's entry point.
  *
- *    stream ──fold──▶ state ──a few times a second──▶ overview, crowd, … ──▶ the parts of the page
- *    hubs' history ──────┘                                                       │ clicks
- *    HTTP API ◀── orders ◀───────────────────────────────────────────────────────┘
+ *    stream ──applyMessage──▶ state ──a few times a second──▶ overviews ──▶ components
+ *    hubs' history ─────────────┘                                               │ clicks
+ *    HTTP API ◀── operator actions ◀────────────────────────────────────────────┘
  *
- * Messages only change the state, and drawing only reads it. If the stream ends, the page keeps showing the
- * last state, says how old it is, and reconnects.
+ * Messages only change the state, and rendering only reads it. If the stream ends, the dashboard keeps
+ * showing the last state, shows how old it is, and reconnects.
  */
-import { shownKey } from "../../shared/keys/display.ts";
+import { formatKey } from "../../shared/keys/display.ts";
 import "./page.css";
-import type { ChangeInForce } from "../../shared/telemetry/everywhere.ts";
+import type { ActiveManualChange } from "../../shared/telemetry/global-view.ts";
 import type { LiveClient } from "../../shared/telemetry/live.ts";
-import { readPlace, SANDBOX, writePlace } from "./address-bar.ts";
+import { ActionDialog } from "./action-dialog.ts";
+import { formatUrlState, parseUrlState, SANDBOX_FRAGMENT } from "./address-bar.ts";
 import {
-  type Access,
-  carryOut,
+  type ApiAccess,
+  buildLiveRequest,
+  changeInBulk,
   changeRule,
   endChange,
-  find,
-  history,
-  liveCall,
-  type OrderKind,
-  together,
+  executeAction,
+  fetchHistory,
+  findClient,
+  type OperatorActionKind,
 } from "./admin.ts";
-import { onAttention } from "./attention.ts";
-import { drawBanner, troubles } from "./banner.ts";
-import { Changes } from "./changes.ts";
+import { describeOutages, drawBanner } from "./banner.ts";
+import { ManualChangeList } from "./changes.ts";
 import { DecisionChart } from "./chart.ts";
-import { clusterHere } from "./cluster.ts";
-import { type Crowd, crowdNow, crowdThen } from "./crowd.ts";
-import { demandWords, outlookOf, outlookWords } from "./demand.ts";
+import { describeClientStatus } from "./client-status.ts";
+import { type ClientDetails, ClientTimeline } from "./client-timeline.ts";
+import { detectCluster } from "./cluster.ts";
+import { describeDemand, describeForecast, getForecast } from "./demand.ts";
+import {
+  createQuotaLookup,
+  type LimitedRow,
+  listDenialPeriods,
+  listLimitedNow,
+  listManualChanges,
+} from "./denial-history.ts";
 import { byId, setText } from "./dom.ts";
-import { changesOf, episodesOf, type LimitedRow, limitedNow, quotasOf } from "./episodes.ts";
-import { drawFigures, drawPast } from "./figures.ts";
 import { RuleFilter } from "./filter.ts";
 import { Finder } from "./find.ts";
-import { GroupOrders } from "./group-orders.ts";
-import { type Headline, headlineOf } from "./headline.ts";
-import { Hindsight } from "./hindsight.ts";
+import { GroupActionDialog } from "./group-action-dialog.ts";
+import { buildHeadline, type Headline } from "./headline.ts";
+import { HistoryLoader } from "./history-loader.ts";
 import { LimitedList } from "./limited.ts";
+import { getCurrentOverview, getPastOverview, type LimitedOverview } from "./limited-overview.ts";
 import { LiveMap } from "./map.ts";
-import { Orders } from "./orders.ts";
-import { accountOf, type ChosenClient, type Overview, overview } from "./overview.ts";
-import { Panel } from "./panel.ts";
-import { mapOf, pastOf } from "./past.ts";
-import { refusals } from "./refusals.ts";
+import { buildOverview, getBusiestAccount, type Overview, type SelectedClient } from "./overview.ts";
+import { SandboxPanel } from "./panel.ts";
+import { summarizePastDecisions, toPastOverview } from "./past.ts";
+import { describeHubErrors } from "./refusals.ts";
 import { RuleChanges } from "./rule-changes.ts";
-import { sentenceOf } from "./sentence.ts";
-import { applyChanges, emptyState, fold } from "./state.ts";
+import { applyChanges, applyMessage, createState } from "./state.ts";
+import { drawPastStats, drawStats } from "./stats.ts";
 import { drawStatus } from "./status.ts";
-import { type ClientDetails, Story } from "./story.ts";
-import { follow, type StreamStatus } from "./stream.ts";
-import { Strip } from "./strip.ts";
+import { openLiveStream, type StreamStatus } from "./stream.ts";
 import { Tables } from "./tables.ts";
+import { TimeSlider } from "./time-slider.ts";
 import { UsageCard } from "./usage.ts";
+import { watchVisibility } from "./visibility.ts";
 import { WhatIf } from "./what-if.ts";
 
-/** The shortest time between two drawings. Messages in between are drawn together. */
+/** The minimum interval between two renders. Messages that arrive in between are rendered together. */
 const DRAW_EVERY_MS = 200;
-/** The time for drawing within one frame of 16 ms. Remaining parts wait for the next frame. */
+/** The rendering budget within one frame of 16 ms. The remaining components wait for the next frame. */
 const FRAME_MS = 4;
 const TICK_MS = 1_000;
-const COUNT_EVERY_MS = 250;
-/** The part of a client's story that has to be visible: name, state and buttons. */
-const STORY_SEEN_PX = 220;
+const OVERVIEW_CACHE_MS = 250;
+/** The height of a client's timeline card that must be visible: its name, state and buttons. */
+const TIMELINE_VISIBLE_PX = 220;
 /** The API is one level above the page. In the local cluster both are at the root. */
 const base = new URL("../", document.baseURI).href;
 
-const state = emptyState();
-const place = readPlace(location.hash);
-let chosen: ChosenClient | undefined = place.client;
-let access: Access | undefined;
+const state = createState();
+const urlState = parseUrlState(location.hash);
+let selected: SelectedClient | undefined = urlState.client;
+let access: ApiAccess | undefined;
 let stop = (): void => undefined;
 let status: StreamStatus = { kind: "connecting" };
-let lastHeardAt: number | undefined;
+let lastMessageAt: number | undefined;
 /** The difference between the Worker's clock and the browser's. */
-let aheadMs = 0;
-const workersNow = (): number => Date.now() + aheadMs;
+let clockOffsetMs = 0;
+const getWorkerTime = (): number => Date.now() + clockOffsetMs;
 /** The limited clients as last drawn. */
 let limited: readonly LimitedRow[] = [];
-let counted: { readonly at: number; readonly only: string | undefined; readonly crowd: Crowd } | undefined;
+let cachedOverview:
+  | { readonly at: number; readonly only: string | undefined; readonly crowd: LimitedOverview }
+  | undefined;
 
-const cluster = await clusterHere(base);
+const cluster = await detectCluster(base);
 /** The controls for traffic and faults exist only in the local cluster, in a view of their own. */
-const isSandbox = cluster !== undefined && location.hash === SANDBOX;
+const isSandbox = cluster !== undefined && location.hash === SANDBOX_FRAGMENT;
 document.body.dataset.view = isSandbox ? "sandbox" : "now";
 if (isSandbox) for (const id of ["details", "counted"]) byId(id, HTMLDetailsElement).open = true;
 if (cluster !== undefined) {
@@ -92,198 +100,217 @@ if (cluster !== undefined) {
   if (isSandbox) byId("to-sandbox", HTMLElement).setAttribute("aria-current", "page");
   for (const [id, fragment] of [
     ["to-now", "#now"],
-    ["to-sandbox", SANDBOX],
+    ["to-sandbox", SANDBOX_FRAGMENT],
   ] as const)
     byId(id, HTMLElement).addEventListener("click", () => location.assign(fragment));
 }
 addEventListener("hashchange", () => {
-  // Reloading is the simplest way to another client, time or view, and the page is small.
-  if (location.hash !== written) location.reload();
+  // Reloading is the simplest way to switch to another client, time or view, and the page is small.
+  if (location.hash !== writtenFragment) location.reload();
 });
-let written = location.hash;
+let writtenFragment = location.hash;
 
-const panel = isSandbox ? new Panel({ cluster, choose, chosen: () => chosen }) : undefined;
+const panel = isSandbox
+  ? new SandboxPanel({ cluster, select: selectClient, getSelected: () => selected })
+  : undefined;
 const map = new LiveMap({
   pops: cluster?.info.pops.map(({ name }) => name) ?? [],
   onPop: panel && ((pop) => panel.sendOne(pop)),
 });
 const chart = new DecisionChart();
-const tables = new Tables(choose);
+const tables = new Tables(selectClient);
 const whatIf = new WhatIf();
 const usage = new UsageCard();
-const withAccess = <T>(act: (access: Access) => Promise<T>): Promise<T> =>
-  access === undefined ? Promise.reject(new Error("no token")) : act(access);
-const rowOf = ({ rule, hash }: ChosenClient): LimitedRow | undefined =>
+const withAccess = <T>(action: (access: ApiAccess) => Promise<T>): Promise<T> =>
+  access === undefined ? Promise.reject(new Error("no token")) : action(access);
+const findLimitedRow = ({ rule, hash }: SelectedClient): LimitedRow | undefined =>
   limited.find((row) => row.rule === rule && row.hash === hash);
-const orders = new Orders({
-  carryOut: (client, order) => withAccess((granted) => carryOut(granted, client, order)),
-  quotaOf: (client) => {
-    const row = rowOf(client);
+const actionDialog = new ActionDialog({
+  execute: (client, action) => withAccess((apiAccess) => executeAction(apiAccess, client, action)),
+  getQuota: (client) => {
+    const row = findLimitedRow(client);
     if (row?.quota !== undefined) return row.quota;
     const { rule, hash } = client;
-    const quota = quotasOf(state, workersNow())({ version: "", rule, hash });
-    const isAsked = state.client?.rule === rule && state.client.hash === hash;
-    return quota && { ...quota, ...(isAsked && { limit: accountOf(state.client)?.limit ?? quota.limit }) };
+    const quota = createQuotaLookup(state, getWorkerTime())({ version: "", rule, hash });
+    const isSelected = state.client?.rule === rule && state.client.hash === hash;
+    return (
+      quota && {
+        ...quota,
+        ...(isSelected && { limit: getBusiestAccount(state.client)?.limit ?? quota.limit }),
+      }
+    );
   },
-  outlookOf: (client) => {
-    const row = rowOf(client);
-    const outlook = row && outlookOf(row, workersNow());
-    return row && outlook && { words: outlookWords(row, outlook), enough: outlook.enough };
+  getForecast: (client) => {
+    const row = findLimitedRow(client);
+    const forecast = row && getForecast(row, getWorkerTime());
+    return row && forecast && { words: describeForecast(row, forecast), enough: forecast.enough };
   },
 });
-const order = (kind: OrderKind, client: ChosenClient): void => orders.open(kind, client);
-const all = new GroupOrders({
-  membersOf: ({ rule, common, except }) => state.everywhere.membersOf(rule, common, except, workersNow()),
-  post: (body) => withAccess((granted) => together(granted, body)),
+const openAction = (kind: OperatorActionKind, client: SelectedClient): void =>
+  actionDialog.open(kind, client);
+const groupDialog = new GroupActionDialog({
+  listMembers: ({ rule, common, except }) =>
+    state.everywhere.listGroupHashes(rule, common, except, getWorkerTime()),
+  post: (body) => withAccess((apiAccess) => changeInBulk(apiAccess, body)),
 });
 /** Ends a manual change. For a group, a dialog first shows how many clients are affected. */
-async function end(change: ChangeInForce): Promise<void> {
+async function endManualChange(change: ActiveManualChange): Promise<void> {
   const { common, rule, clients = 0 } = change;
-  if (common !== undefined) return all.open("unblock", { rule, common, clients, except: new Set() });
-  await withAccess((granted) => endChange(granted, change.end));
+  if (common !== undefined) return groupDialog.open("unblock", { rule, common, clients, except: new Set() });
+  await withAccess((apiAccess) => endChange(apiAccess, change.end));
 }
-const changes = new Changes({
-  end,
-  nameOf: ({ key, hash }) => (key === hash ? (episodesOf(state, new Set([hash]))[0]?.key ?? key) : key),
-  windowOf: (rule) => Array.from(state.rules.values()).find(({ name }) => name === rule)?.windowMs ?? 1,
+const changes = new ManualChangeList({
+  end: endManualChange,
+  getDisplayKey: ({ key, hash }) =>
+    key === hash ? (listDenialPeriods(state, new Set([hash]))[0]?.key ?? key) : key,
+  getWindowMs: (rule) => Array.from(state.rules.values()).find(({ name }) => name === rule)?.windowMs ?? 1,
 });
 const ruleChanges = new RuleChanges({
-  post: (rule, body) => withAccess((granted) => changeRule(granted, rule, body)),
+  post: (rule, body) => withAccess((apiAccess) => changeRule(apiAccess, rule, body)),
 });
-const story = new Story({
-  order,
+const timeline = new ClientTimeline({
+  openAction,
   end: (change) => void changes.end(change),
   close: () => {
     const line = document.querySelector<HTMLElement>("#limited .is-chosen .who");
-    choose(undefined);
+    selectClient(undefined);
     if (!isSandbox) line?.focus();
   },
 });
 const list = new LimitedList({
-  order,
-  choose: open,
-  orderAll: (kind, { rule, common, clients }) => {
-    const alone = state.everywhere.totals(workersNow()).alone.map(({ hash }) => hash);
-    all.open(kind, { rule, common, clients, except: new Set(alone) });
+  openAction,
+  select: openClient,
+  openGroupAction: (kind, { rule, common, clients }) => {
+    const individuals = state.everywhere.getTotals(getWorkerTime()).alone.map(({ hash }) => hash);
+    groupDialog.open(kind, { rule, common, clients, except: new Set(individuals) });
   },
 });
-const sentence = (client: ChosenClient, accounts: LiveClient["accounts"]): string =>
-  sentenceOf(state, limited, client, accounts, workersNow());
+const describeClient = (client: SelectedClient, accounts: LiveClient["accounts"]): string =>
+  describeClientStatus(state, limited, client, accounts, getWorkerTime());
 new Finder({
-  find: (text) => withAccess((granted) => find(granted, text)),
-  known: () => [...limited, ...overview(state, chosen, workersNow()).clients, ...episodesOf(state)],
-  isRemembered: (hash) =>
-    state.everywhere.isLimited(hash, workersNow()) ||
-    [...episodesOf(state), ...changesOf(state)].some((one) => one.hash === hash),
-  choose: open,
-  sentence,
+  find: (text) => withAccess((apiAccess) => findClient(apiAccess, text)),
+  listKnown: () => [
+    ...limited,
+    ...buildOverview(state, selected, getWorkerTime()).clients,
+    ...listDenialPeriods(state),
+  ],
+  hasHistory: (hash) =>
+    state.everywhere.isLimited(hash, getWorkerTime()) ||
+    [...listDenialPeriods(state), ...listManualChanges(state)].some((entry) => entry.hash === hash),
+  select: openClient,
+  describe: describeClient,
 });
 map.onResize = drawSoon;
-const hindsight = new Hindsight({
+const historyLoader = new HistoryLoader({
   state,
-  ask: (query) => withAccess((granted) => history(granted, query)),
-  now: workersNow,
-  onNews: drawSoon,
+  query: (query) => withAccess((apiAccess) => fetchHistory(apiAccess, query)),
+  now: getWorkerTime,
+  onUpdate: drawSoon,
 });
-const strip = new Strip(place.at, Date.now(), () => {
-  writeAddress();
+const slider = new TimeSlider(urlState.at, Date.now(), () => {
+  updateUrl();
   drawSoon();
-  tellStatus();
+  updateStatus();
 });
-const filter = new RuleFilter(place.only, () => {
-  lookAt(filter.only);
-  writeAddress();
+const filter = new RuleFilter(urlState.only, () => {
+  applyRuleFilter(filter.selected);
+  updateUrl();
   drawSoon();
 });
-if (place.only !== undefined) lookAt(place.only);
+if (urlState.only !== undefined) applyRuleFilter(urlState.only);
 
 /** Applies the selected rule to all parts of the page. */
-function lookAt(only: string | undefined): void {
-  hindsight.lookAt(only);
-  whatIf.choose(only);
-  usage.choose(only);
+function applyRuleFilter(ruleFilter: string | undefined): void {
+  historyLoader.setRuleFilter(ruleFilter);
+  whatIf.select(ruleFilter);
+  usage.select(ruleFilter);
 }
 
-/** How far the story of a client that was just opened has been drawn; `undefined` once it is whole. */
-let opening: "not-drawn" | "empty" | undefined;
+/** How much of a newly opened client's timeline has been rendered; `undefined` once it is complete. */
+let revealState: "not-drawn" | "empty" | undefined;
 
-/** Selects a client and shows its story, which on a phone is below the list. */
-function open(client: ChosenClient): void {
-  choose(client);
-  opening = "not-drawn";
+/** Selects a client and scrolls to its timeline, which is below the list on a phone. */
+function openClient(client: SelectedClient): void {
+  selectClient(client);
+  revealState = "not-drawn";
 }
 
-/** Scrolls to a story when it is first drawn, and again when its text has come: an empty one may have been too short to scroll to. */
-function revealStory(): void {
+/**
+ * Scrolls to a timeline when it is first rendered, and again when its content has arrived. An empty timeline
+ * may have been too short to scroll to.
+ */
+function revealTimeline(): void {
   const isEmpty = state.client === null;
-  if (opening === undefined || (opening === "empty" && isEmpty)) return;
-  opening = isEmpty ? "empty" : undefined;
+  if (revealState === undefined || (revealState === "empty" && isEmpty)) return;
+  revealState = isEmpty ? "empty" : undefined;
   const card = byId("story", HTMLElement);
   const { top, bottom } = card.getBoundingClientRect();
-  if (top >= 0 && Math.min(bottom, top + STORY_SEEN_PX) <= innerHeight) return;
-  const calm = matchMedia("(prefers-reduced-motion: reduce)").matches;
-  card.scrollIntoView({ block: "start", behavior: calm ? "auto" : "smooth" });
+  if (top >= 0 && Math.min(bottom, top + TIMELINE_VISIBLE_PX) <= innerHeight) return;
+  const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)").matches;
+  card.scrollIntoView({ block: "start", behavior: reducedMotion ? "auto" : "smooth" });
 }
 
-function choose(client: ChosenClient | undefined): void {
-  chosen = client && {
+function selectClient(client: SelectedClient | undefined): void {
+  selected = client && {
     ...{ rule: client.rule, key: client.key, hash: client.hash },
     ...(client.others !== undefined && { others: client.others }),
   };
   state.client = null;
-  opening = undefined;
-  if (chosen !== undefined) panel?.chose(chosen);
-  writeAddress();
+  revealState = undefined;
+  if (selected !== undefined) panel?.onSelected(selected);
+  updateUrl();
   connect();
   drawSoon();
 }
 
-/** Updates the address, so that a shared link shows the same. */
-function writeAddress(): void {
+/** Updates the URL, so that a shared link shows the same view. */
+function updateUrl(): void {
   if (isSandbox) return;
-  const fragment = writePlace({ client: chosen, at: strip.moment?.at, only: filter.only });
+  const fragment = formatUrlState({ client: selected, at: slider.moment?.at, only: filter.selected });
   if (fragment === location.hash) return;
-  written = fragment;
+  writtenFragment = fragment;
   window.history.replaceState(null, "", fragment === "" ? "#" : fragment);
-  written = location.hash;
+  writtenFragment = location.hash;
 }
 
 function connect(): void {
   stop();
   if (access === undefined) return;
-  stop = follow({
-    ...liveCall(access, chosen),
+  stop = openLiveStream({
+    ...buildLiveRequest(access, selected),
     token: access.token,
     onMessage: (message) => {
-      lastHeardAt = Date.now();
-      const fresh = fold(state, message);
-      aheadMs = state.now - lastHeardAt;
+      lastMessageAt = Date.now();
+      const announcements = applyMessage(state, message);
+      clockOffsetMs = state.now - lastMessageAt;
       document.body.dataset.may = state.mayChange ? "change" : "look";
-      for (const news of fresh) map.pulse(news.claimedBy, news.blockedUntil !== null);
+      for (const announcement of announcements)
+        map.pulse(announcement.claimedBy, announcement.blockedUntil !== null);
       if (message.kind === "client") learnHash(message);
-      hindsight.keep();
+      historyLoader.refreshIfDue();
       drawSoon();
     },
-    onStatus: (now) => {
-      status = now;
-      if (now.kind === "refused") refuse();
-      tellStatus();
+    onStatus: (next) => {
+      status = next;
+      if (next.kind === "refused") onTokenRefused();
+      updateStatus();
     },
   });
 }
 
-/** Adds the hash of a client that was selected by its key, so that the address can contain it. */
+/** Adds the hash of a client that was selected by its key, so that the URL can contain it. */
 function learnHash({ rule, hash }: LiveClient): void {
-  if (chosen === undefined || chosen.hash !== null || chosen.rule !== rule || hash === undefined) return;
-  chosen = { ...chosen, hash };
-  writeAddress();
+  if (selected === undefined || selected.hash !== null || selected.rule !== rule || hash === undefined)
+    return;
+  selected = { ...selected, hash };
+  updateUrl();
 }
 
 /**
- * In the local cluster the page receives the token. Elsewhere a person types it, and it is kept only in the
- * page's memory.
+ * In the local cluster, the page is given the token. Elsewhere the operator types it in, and it is kept only
+ * in the page's memory.
  */
-function begin(token: string | null): void {
+function start(token: string | null): void {
   const form = byId("token-form", HTMLFormElement);
   form.hidden = token !== null;
   byId("board", HTMLElement).hidden = token === null;
@@ -298,10 +325,10 @@ function begin(token: string | null): void {
   drawSoon();
 }
 
-function refuse(): void {
+function onTokenRefused(): void {
   if (cluster !== undefined) return;
   access = undefined;
-  begin(null);
+  start(null);
   setText(byId("token-problem", HTMLElement), "That is not the token of this Worker.");
 }
 
@@ -309,80 +336,93 @@ byId("token-form", HTMLFormElement).addEventListener("submit", (event) => {
   event.preventDefault();
   const field = byId("token", HTMLInputElement);
   setText(byId("token-problem", HTMLElement), "");
-  begin(field.value.trim());
+  start(field.value.trim());
   field.value = "";
 });
 
-let isDue = false;
+let isDrawScheduled = false;
 let drawnAt = 0;
 /** Draws in one of the next frames, together with everything else that arrives until then. */
 function drawSoon(): void {
-  if (isDue) return;
-  isDue = true;
+  if (isDrawScheduled) return;
+  isDrawScheduled = true;
   const wait = Math.max(0, drawnAt + DRAW_EVERY_MS - performance.now());
   setTimeout(() => requestAnimationFrame(draw), wait);
 }
 
 function draw(): void {
-  // Messages during this drawing cause another one.
-  isDue = false;
+  // A message that arrives during this render schedules another one.
+  isDrawScheduled = false;
   drawnAt = performance.now();
   if (byId("board", HTMLElement).hidden) return;
-  const now = workersNow();
-  const { only } = filter;
+  const now = getWorkerTime();
+  const { selected: ruleFilter } = filter;
   const changedRules = applyChanges(state, now);
-  const seen = overview(state, chosen, now, only);
-  limited = limitedNow(state, now);
-  const crowd = crowdLately(now, only);
-  const shown = withKey(chosen, seen);
-  const { moment } = strip;
-  const past = moment && pastOf(hindsight.at(moment.at), moment.lengthMs);
-  const then: Crowd | undefined = past && {
-    ...crowdThen(state, moment.at, moment.at + moment.lengthMs, only),
+  const snapshot = buildOverview(state, selected, now, ruleFilter);
+  limited = listLimitedNow(state, now);
+  const current = getCachedOverview(now, ruleFilter);
+  const displayed = resolveDisplayKey(selected, snapshot);
+  const { moment } = slider;
+  const past = moment && summarizePastDecisions(historyLoader.getCellsAt(moment.at), moment.lengthMs);
+  const pastOverview: LimitedOverview | undefined = past && {
+    ...getPastOverview(state, moment.at, moment.at + moment.lengthMs, ruleFilter),
     deniedPerSecond: past.denied,
     // The history is still loading.
-    ...(!hindsight.isReady && { clients: undefined }),
+    ...(!historyLoader.isReady && { clients: undefined }),
   };
-  const inForce = state.everywhere.inForce(now).filter(({ rule }) => only === undefined || rule === only);
-  // Spreads the work over as few frames as possible without a long one.
-  inTurn([
-    () => drawBanner([...refusals(state), ...troubles(state, now)]),
-    () => drawHeadline(headlineOf(then ?? crowd, only, then !== undefined)),
-    () => list.draw(then ?? crowd, now, shown, moment?.at),
+  const activeChanges = state.everywhere
+    .listActiveChanges(now)
+    .filter(({ rule }) => ruleFilter === undefined || rule === ruleFilter);
+  // Spread the work over as few frames as possible without making any frame long.
+  runAcrossFrames([
+    () => drawBanner([...describeHubErrors(state), ...describeOutages(state, now)]),
+    () => drawHeadline(buildHeadline(pastOverview ?? current, ruleFilter, pastOverview !== undefined)),
+    () => list.draw(pastOverview ?? current, now, displayed, moment?.at),
     () =>
       filter.draw(
         Array.from(state.rules.values(), ({ name }) => name),
-        (then ?? crowd).rules,
+        (pastOverview ?? current).rules,
       ),
-    () => strip.draw(hindsight.memory, state.series.minutes(), changesOf(state), now),
-    () => changes.draw(inForce, now),
-    () => ruleChanges.draw(state.deployed, changedRules, only, now),
+    () => slider.draw(historyLoader.history, state.series.getMinutes(), listManualChanges(state), now),
+    () => changes.draw(activeChanges, now),
+    () => ruleChanges.draw(state.deployed, changedRules, ruleFilter, now),
     () =>
-      past === undefined ? drawFigures(seen, state.series, crowd.clients) : drawPast(past, then?.clients),
-    () => map.draw(past ? mapOf(seen, past) : seen, past?.rates ?? state.series.rates),
+      past === undefined
+        ? drawStats(snapshot, state.series, current.clients)
+        : drawPastStats(past, pastOverview?.clients),
+    () => map.draw(past ? toPastOverview(snapshot, past) : snapshot, past?.rates ?? state.series.rates),
     () => chart.draw(state.series),
-    () => tables.draw(seen, state.accuracy, crowd.rules),
-    () => whatIf.draw(state.rules.values(), state.accuracy, crowd, now),
+    () => tables.draw(snapshot, state.accuracy, current.rules),
+    () => whatIf.draw(state.rules.values(), state.accuracy, current, now),
     () => usage.draw(state.rules.values(), access),
     () => {
-      story.draw(shown, seen, state.client, knownOf(shown));
-      if (shown !== undefined) revealStory();
+      timeline.draw(displayed, snapshot, state.client, getClientDetails(displayed));
+      if (displayed !== undefined) revealTimeline();
     },
-    () => setText(byId("map-hint", HTMLElement), mapHint(shown)),
+    () => setText(byId("map-hint", HTMLElement), getMapHint(displayed)),
   ]);
 }
 
-/** Sorting thousands of clients for each drawing would take too long. */
-function crowdLately(now: number, only: string | undefined): Crowd {
+/** Caches the result briefly, because sorting thousands of clients on every render would be too slow. */
+function getCachedOverview(now: number, ruleFilter: string | undefined): LimitedOverview {
   const isFresh =
-    counted !== undefined && counted.only === only && Math.abs(now - counted.at) < COUNT_EVERY_MS;
-  if (counted === undefined || !isFresh)
-    counted = { at: now, only, crowd: crowdNow(state, limited, now, only) };
-  return counted.crowd;
+    cachedOverview !== undefined &&
+    cachedOverview.only === ruleFilter &&
+    Math.abs(now - cachedOverview.at) < OVERVIEW_CACHE_MS;
+  if (cachedOverview === undefined || !isFresh)
+    cachedOverview = {
+      at: now,
+      only: ruleFilter,
+      crowd: getCurrentOverview(state, limited, now, ruleFilter),
+    };
+  return cachedOverview.crowd;
 }
 
-/** A client from the page's address is known only by its hash, until a message contains its readable key. */
-function withKey(client: ChosenClient | undefined, { chosen: row }: Overview): ChosenClient | undefined {
+/** A client from the page's URL is known only by its hash, until a message contains its readable key. */
+function resolveDisplayKey(
+  client: SelectedClient | undefined,
+  { chosen: row }: Overview,
+): SelectedClient | undefined {
   if (client === undefined || client.key !== client.hash) return client;
   const known = limited.find(({ rule, hash }) => rule === client.rule && hash === client.hash);
   const key = known?.key ?? row?.key ?? state.client?.accounts[0]?.key ?? client.key;
@@ -390,44 +430,44 @@ function withKey(client: ChosenClient | undefined, { chosen: row }: Overview): C
 }
 
 /** Everything known about a client, under all rules. */
-function knownOf(client: ChosenClient | undefined): ClientDetails {
+function getClientDetails(client: SelectedClient | undefined): ClientDetails {
   if (client === undefined) return { sentence: "", demand: "", episodes: [], changes: [], own: undefined };
-  const row = rowOf(client);
-  const names = new Set([client.hash, ...(client.others ?? []).map(([, hash]) => hash)]);
+  const row = findLimitedRow(client);
+  const hashes = new Set([client.hash, ...(client.others ?? []).map(([, hash]) => hash)]);
   return {
-    sentence: sentence(client, state.client?.accounts ?? []),
-    demand: row === undefined ? "" : demandWords(row, workersNow()),
-    episodes: episodesOf(state, names),
-    changes: changesOf(state).filter(({ hash }) => names.has(hash)),
+    sentence: describeClient(client, state.client?.accounts ?? []),
+    demand: row === undefined ? "" : describeDemand(row, getWorkerTime()),
+    episodes: listDenialPeriods(state, hashes),
+    changes: listManualChanges(state).filter(({ hash }) => hashes.has(hash)),
     own: state.everywhere
-      .inForce(workersNow())
+      .listActiveChanges(getWorkerTime())
       .find(({ what, rule, hash }) => what === "override" && rule === client.rule && hash === client.hash),
   };
 }
 
 function drawHeadline({ text, rule }: Headline): void {
-  const [words, name] = byId("headline", HTMLElement).children;
-  if (words) setText(words, text);
+  const [label, name] = byId("headline", HTMLElement).children;
+  if (label) setText(label, text);
   if (name) setText(name, rule ?? "");
 }
 
-function inTurn(parts: readonly (() => void)[]): void {
+function runAcrossFrames(parts: readonly (() => void)[]): void {
   const beganAt = performance.now();
   let drawn = 0;
   do parts[drawn++]?.();
   while (drawn < parts.length && performance.now() - beganAt < FRAME_MS);
-  if (drawn < parts.length) requestAnimationFrame(() => inTurn(parts.slice(drawn)));
+  if (drawn < parts.length) requestAnimationFrame(() => runAcrossFrames(parts.slice(drawn)));
 }
 
-const mapHint = (shown: ChosenClient | undefined): string =>
-  shown === undefined || strip.moment !== undefined
+const getMapHint = (displayed: SelectedClient | undefined): string =>
+  displayed === undefined || slider.moment !== undefined
     ? "Requests a second at each POP."
-    : `Requests of ${shownKey(shown.key)} that each POP admitted in this window.`;
+    : `Requests of ${formatKey(displayed.key)} that each POP admitted in this window.`;
 
-function tellStatus(): void {
-  const silentMs = lastHeardAt === undefined ? undefined : Date.now() - lastHeardAt;
-  const isPast = strip.moment !== undefined;
-  drawStatus(state, { status, silentMs, isPast }, workersNow());
+function updateStatus(): void {
+  const idleMs = lastMessageAt === undefined ? undefined : Date.now() - lastMessageAt;
+  const isPast = slider.moment !== undefined;
+  drawStatus(state, { status, silentMs: idleMs, isPast }, getWorkerTime());
   // Mark the "Now" link only while the page shows the present.
   const toNow = byId("to-now", HTMLElement);
   if (isPast || isSandbox) toNow.removeAttribute("aria-current");
@@ -435,11 +475,11 @@ function tellStatus(): void {
 }
 
 setInterval(() => {
-  tellStatus();
+  updateStatus();
   // Remaining times change even without messages.
   drawSoon();
 }, TICK_MS);
 
 // In the local cluster a stream for a hidden page costs nothing.
-if (cluster === undefined) onAttention({ away: () => stop(), back: connect });
-begin(cluster?.info.token ?? null);
+if (cluster === undefined) watchVisibility({ onHidden: () => stop(), onVisible: connect });
+start(cluster?.info.token ?? null);

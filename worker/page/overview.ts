@@ -1,9 +1,9 @@
-/** The page's state at one moment, as clients, rules and data centres. Pure. */
-import type { KeyCount, LiveClient, LiveNews, Switches } from "../../shared/telemetry/live.ts";
+/** A snapshot of the dashboard's state, as clients, rules and POPs. Pure. */
+import type { KeyCount, LiveAnnouncement, LiveClient, RuleSettings } from "../../shared/telemetry/live.ts";
 import type { State } from "./state.ts";
 
 /** The selected client: a key under a rule. */
-export interface ChosenClient {
+export interface SelectedClient {
   /** The rule's name. */
   readonly rule: string;
   /** The readable form. */
@@ -14,8 +14,8 @@ export interface ChosenClient {
   readonly others?: readonly (readonly [rule: string, hash: string])[];
 }
 
-/** A client at one data centre. */
-export interface AtPop {
+/** A client's state at one POP. */
+export interface ClientAtPop {
   used: number;
   claimed: boolean;
   blockedUntil: number;
@@ -28,19 +28,19 @@ export interface ClientRow {
   readonly rule: string;
   readonly key: string;
   readonly hash: string | null;
-  /** The cost admitted in the newest window by all reporting isolates. */
+  /** The cost that all reporting isolates allowed in the newest window. */
   readonly used: number;
-  /** All data centres that know the client. Some may only have heard of its block. */
-  readonly pops: ReadonlyMap<string, AtPop>;
-  /** Data centres with requests of the client, most first. */
+  /** All POPs that know the client. Some may only have received the announcement of its block. */
+  readonly pops: ReadonlyMap<string, ClientAtPop>;
+  /** The POPs with requests from the client, busiest first. */
   readonly where: readonly string[];
-  /** Unused credit that isolates have borrowed. */
+  /** The unused part of all isolates' leases. */
   readonly ahead: number;
   /** The lowest automatic threshold of any isolate; `null` if the threshold is fixed. */
   readonly threshold: number | null;
   readonly claimed: boolean;
   readonly claimedBy: string | null;
-  /** ms since 1970; 0 without a block. */
+  /** Unix time in milliseconds; 0 without a block. */
   readonly blockedUntil: number;
   /**
    * The time in ms from the first isolate that learnt of the block to the last; `null` if fewer than two did.
@@ -48,7 +48,7 @@ export interface ClientRow {
   readonly skewMs: number | null;
 }
 
-export interface RuleRow extends Switches {
+export interface RuleRow extends RuleSettings {
   readonly name: string;
   readonly limit: number;
   readonly windowMs: number;
@@ -60,7 +60,7 @@ export interface RuleRow extends Switches {
   readonly blocked: number;
 }
 
-/** Claimed clients whose requests at one data centre are decided by an owner at another. */
+/** Claimed clients whose requests at one POP are decided by an owner at another. */
 export interface Flow {
   readonly from: string;
   readonly to: string;
@@ -87,61 +87,61 @@ export interface Overview {
 }
 
 /**
- * @param now the Worker's time, ms since 1970
- * @param only the selected rule; `undefined` for all
+ * @param now the Worker's time, as Unix time in milliseconds
+ * @param ruleFilter the selected rule, or `undefined` for all rules
  */
-export function overview(
+export function buildOverview(
   state: State,
-  chosen: ChosenClient | undefined,
+  selected: SelectedClient | undefined,
   now: number,
-  only?: string,
+  ruleFilter?: string,
 ): Overview {
-  const names = new Names(state);
-  const drafts = clientsOf(state, names, now);
+  const resolver = new ClientIdResolver(state);
+  const drafts = collectClients(state, resolver, now);
   const deniedAt = new Map<string, string[]>();
   for (const { clients } of state.limited.values())
     for (const { name, key, hash, pops } of clients)
-      deniedAt.set(names.idOf(name, key, hash), [
-        ...(deniedAt.get(names.idOf(name, key, hash)) ?? []),
+      deniedAt.set(resolver.getClientId(name, key, hash), [
+        ...(deniedAt.get(resolver.getClientId(name, key, hash)) ?? []),
         ...Object.keys(pops),
       ]);
-  const chosenId = chosen && names.idOf(chosen.rule, chosen.key, chosen.hash);
+  const selectedId = selected && resolver.getClientId(selected.rule, selected.key, selected.hash);
   const all = Array.from(drafts.values(), (draft): ClientRow => {
-    const row = rowOf(draft, now);
+    const row = buildClientRow(draft, now);
     const where = [...new Set([...row.where, ...(deniedAt.get(row.id) ?? [])])];
-    // If the owner was asked, its count replaces the sum of the isolates.
-    const told = row.id === chosenId ? countOf(state.client) : undefined;
-    return { ...row, where, used: told ?? row.used };
+    // If the owner was queried, its count replaces the sum over the isolates.
+    const ownerCount = row.id === selectedId ? getOwnerCount(state.client) : undefined;
+    return { ...row, where, used: ownerCount ?? row.used };
   }).sort((a, b) => b.used - a.used || (a.id < b.id ? -1 : 1));
-  const clients = only === undefined ? all : all.filter(({ rule }) => rule === only);
+  const clients = ruleFilter === undefined ? all : all.filter(({ rule }) => rule === ruleFilter);
   const claimed = clients.filter((client) => client.claimed);
   const blocked = clients.filter((client) => client.blockedUntil > 0);
   return {
     now,
     clients,
-    chosen: all.find(({ id }) => id === chosenId),
-    rules: rulesOf(state, claimed, blocked),
-    pops: popsOf(state),
-    flows: flowsOf(claimed),
+    chosen: all.find(({ id }) => id === selectedId),
+    rules: buildRuleRows(state, claimed, blocked),
+    pops: collectPops(state),
+    flows: buildFlows(claimed),
     claimed: claimed.length,
     blocked: blocked.length,
-    skew: skewOf(blocked),
+    skew: summarizeSkew(blocked),
   };
 }
 
 /**
- * The owner's answer about the selected client. With plans there are several accounts, and the busiest one is
- * shown.
+ * Returns the owner's account for the selected client. With plans there are several accounts, and the busiest
+ * one is shown.
  */
-export const accountOf = (client: LiveClient | null) =>
+export const getBusiestAccount = (client: LiveClient | null) =>
   client?.accounts.toSorted((a, b) => b.count - a.count || b.epoch - a.epoch)[0];
 
-function countOf(client: LiveClient | null): number | undefined {
-  const account = accountOf(client);
+function getOwnerCount(client: LiveClient | null): number | undefined {
+  const account = getBusiestAccount(client);
   return account !== undefined && account.epoch > 0 ? account.count : undefined;
 }
 
-const DIGITS = 16;
+const TAG_DIGITS = 16;
 const HASH = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
 
 /**
@@ -149,16 +149,17 @@ const HASH = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
  * displayed key is known: the beginning of the hash, or readable text. Readable text identifies a hash only
  * if no other key is displayed the same way.
  */
-class Names {
+class ClientIdResolver {
   readonly #rules: State["rules"];
   /** By rule and readable text: the matching hash, or `null` if there are several. */
   readonly #hashes = new Map<string, string | null>();
 
   constructor(state: State) {
     this.#rules = state.rules;
-    for (const { rule, key, hash } of state.claims.values()) this.#learn(this.ruleOf(rule), key, hash);
+    for (const { rule, key, hash } of state.claims.values()) this.#learn(this.getRuleName(rule), key, hash);
     for (const { keys } of state.keys.values())
-      for (const { rule, key, hash } of keys) if (hash !== null) this.#learn(this.ruleOf(rule), key, hash);
+      for (const { rule, key, hash } of keys)
+        if (hash !== null) this.#learn(this.getRuleName(rule), key, hash);
   }
 
   #learn(rule: string, key: string, hash: string): void {
@@ -168,34 +169,34 @@ class Names {
     this.#hashes.set(name, known === undefined || known === hash ? hash : null);
   }
 
-  ruleOf(version: string): string {
+  getRuleName(version: string): string {
     return this.#rules.get(version)?.name ?? version;
   }
 
-  idOf(rule: string, key: string, hash: string | null): string {
+  getClientId(rule: string, key: string, hash: string | null): string {
     const known = hash ?? this.#hashes.get(`${rule} ${key}`) ?? key;
-    return `${rule} ${HASH.test(known) ? known.slice(0, DIGITS) : known}`;
+    return `${rule} ${HASH.test(known) ? known.slice(0, TAG_DIGITS) : known}`;
   }
 }
 
-interface Draft {
+interface ClientDraft {
   readonly id: string;
   readonly rule: string;
   key: string;
   hash: string | null;
   window: number;
   counts: KeyCount[];
-  news: LiveNews | undefined;
+  news: LiveAnnouncement | undefined;
 }
 
-function clientsOf(state: State, names: Names, now: number): Map<string, Draft> {
-  const drafts = new Map<string, Draft>();
-  const draftOf = (version: string, key: string, hash: string | null): Draft => {
-    const rule = names.ruleOf(version);
-    const id = names.idOf(rule, key, hash);
+function collectClients(state: State, resolver: ClientIdResolver, now: number): Map<string, ClientDraft> {
+  const drafts = new Map<string, ClientDraft>();
+  const ensureDraft = (version: string, key: string, hash: string | null): ClientDraft => {
+    const rule = resolver.getRuleName(version);
+    const id = resolver.getClientId(rule, key, hash);
     const known = drafts.get(id);
     if (known === undefined) {
-      const draft: Draft = { id, rule, key, hash, window: -1, counts: [], news: undefined };
+      const draft: ClientDraft = { id, rule, key, hash, window: -1, counts: [], news: undefined };
       drafts.set(id, draft);
       return draft;
     }
@@ -206,7 +207,7 @@ function clientsOf(state: State, names: Names, now: number): Map<string, Draft> 
   };
   for (const { keys } of state.keys.values()) {
     for (const count of keys) {
-      const draft = draftOf(count.rule, count.key, count.hash);
+      const draft = ensureDraft(count.rule, count.key, count.hash);
       if (count.window > draft.window) {
         draft.window = count.window;
         // Counts of earlier windows are dropped, except for blocks, which can outlast their window.
@@ -215,33 +216,36 @@ function clientsOf(state: State, names: Names, now: number): Map<string, Draft> 
       if (count.window === draft.window || (count.blockedUntil ?? 0) > now) draft.counts.push(count);
     }
   }
-  for (const news of state.claims.values()) {
-    if (Math.max(news.claimedUntil ?? 0, news.blockedUntil ?? 0) <= now) continue;
-    draftOf(news.rule, news.key, news.hash).news = news;
+  for (const announcement of state.claims.values()) {
+    if (Math.max(announcement.claimedUntil ?? 0, announcement.blockedUntil ?? 0) <= now) continue;
+    ensureDraft(announcement.rule, announcement.key, announcement.hash).news = announcement;
   }
   return drafts;
 }
 
-function rowOf({ id, rule, key, hash, window, counts, news }: Draft, now: number): ClientRow {
-  const pops = new Map<string, AtPop>();
+function buildClientRow(
+  { id, rule, key, hash, window, counts, news: announcement }: ClientDraft,
+  now: number,
+): ClientRow {
+  const pops = new Map<string, ClientAtPop>();
   let used = 0;
   let ahead = 0;
   let threshold = Infinity;
   for (const count of counts) {
-    const at = pops.get(count.pop) ?? { used: 0, claimed: false, blockedUntil: 0, blockedSince: Infinity };
-    pops.set(count.pop, at);
+    const atPop = pops.get(count.pop) ?? { used: 0, claimed: false, blockedUntil: 0, blockedSince: Infinity };
+    pops.set(count.pop, atPop);
     if (count.window === window) {
-      at.used += count.used;
+      atPop.used += count.used;
       used += count.used;
       ahead += count.ahead ?? 0;
       threshold = Math.min(threshold, count.threshold ?? Infinity);
     }
-    at.claimed ||= count.claimed;
+    atPop.claimed ||= count.claimed;
     if ((count.blockedUntil ?? 0) <= now) continue;
-    at.blockedUntil = Math.max(at.blockedUntil, count.blockedUntil ?? 0);
-    at.blockedSince = Math.min(at.blockedSince, count.blockedSince ?? Infinity);
+    atPop.blockedUntil = Math.max(atPop.blockedUntil, count.blockedUntil ?? 0);
+    atPop.blockedSince = Math.min(atPop.blockedSince, count.blockedSince ?? Infinity);
   }
-  const told = news?.blockedUntil ?? 0;
+  const announcedUntil = announcement?.blockedUntil ?? 0;
   return {
     id,
     rule,
@@ -254,15 +258,18 @@ function rowOf({ id, rule, key, hash, window, counts, news }: Draft, now: number
       .sort((a, b) => (pops.get(b)?.used ?? 0) - (pops.get(a)?.used ?? 0)),
     ahead,
     threshold: threshold === Infinity ? null : threshold,
-    claimed: (news?.claimedUntil ?? 0) > now || counts.some(({ claimed }) => claimed),
-    claimedBy: news?.claimedBy ?? null,
-    blockedUntil: Math.max(told > now ? told : 0, ...Array.from(pops.values(), (at) => at.blockedUntil)),
-    skewMs: skewMsOf(counts, now),
+    claimed: (announcement?.claimedUntil ?? 0) > now || counts.some(({ claimed }) => claimed),
+    claimedBy: announcement?.claimedBy ?? null,
+    blockedUntil: Math.max(
+      announcedUntil > now ? announcedUntil : 0,
+      ...Array.from(pops.values(), (atPop) => atPop.blockedUntil),
+    ),
+    skewMs: getSkewMs(counts, now),
   };
 }
 
-/** Compares when isolates learnt of the same block. Blocks are told apart by their end. */
-function skewMsOf(counts: readonly KeyCount[], now: number): number | null {
+/** Compares when isolates learnt of the same block. Blocks are distinguished by their end time. */
+function getSkewMs(counts: readonly KeyCount[], now: number): number | null {
   const blocked = counts.filter(
     ({ blockedUntil, blockedSince }) => (blockedUntil ?? 0) > now && blockedSince,
   );
@@ -271,7 +278,7 @@ function skewMsOf(counts: readonly KeyCount[], now: number): number | null {
   return since.length < 2 ? null : Math.max(...since) - Math.min(...since);
 }
 
-function skewOf(blocked: readonly ClientRow[]): Skew | null {
+function summarizeSkew(blocked: readonly ClientRow[]): Skew | null {
   const sorted = blocked.flatMap(({ skewMs }) => (skewMs === null ? [] : [skewMs])).sort((a, b) => a - b);
   const medianMs = sorted[Math.floor(sorted.length / 2)];
   const worstMs = sorted.at(-1);
@@ -281,7 +288,11 @@ function skewOf(blocked: readonly ClientRow[]): Skew | null {
 }
 
 /** Rules in the Worker's order. All plans of a rule share one row. */
-function rulesOf(state: State, claimed: readonly ClientRow[], blocked: readonly ClientRow[]): RuleRow[] {
+function buildRuleRows(
+  state: State,
+  claimed: readonly ClientRow[],
+  blocked: readonly ClientRow[],
+): RuleRow[] {
   const countBy = (clients: readonly ClientRow[]): Map<string, number> => {
     const counts = new Map<string, number>();
     for (const { rule } of clients) counts.set(rule, (counts.get(rule) ?? 0) + 1);
@@ -297,14 +308,14 @@ function rulesOf(state: State, claimed: readonly ClientRow[], blocked: readonly 
   return [...rows.values()];
 }
 
-function popsOf(state: State): Set<string> {
+function collectPops(state: State): Set<string> {
   const pops = new Set<string>();
   for (const counts of state.counts.values()) for (const { pop } of counts.pops) pops.add(pop);
   for (const { keys } of state.keys.values()) for (const { pop } of keys) pops.add(pop);
   return pops;
 }
 
-function flowsOf(claimed: readonly ClientRow[]): Flow[] {
+function buildFlows(claimed: readonly ClientRow[]): Flow[] {
   const flows = new Map<string, Flow>();
   for (const { pops, claimedBy } of claimed) {
     if (claimedBy === null) continue;

@@ -1,31 +1,31 @@
-/** The control panel of the local cluster: traffic, faults and the slide. */
-import { shownKey } from "../../shared/keys/display.ts";
+/** The control panel of the local cluster: test traffic, fault injection and the demo. */
+import { formatKey } from "../../shared/keys/display.ts";
 import type { Cluster } from "./cluster.ts";
-import type { Sent, SlideRule, Target } from "./cluster-info.ts";
+import type { DemoRule, ExampleRequest, SendTrafficResult } from "./cluster-info.ts";
+import { type DemoProgress, playDemo } from "./demo.ts";
 import { byId, html, setText } from "./dom.ts";
-import type { ChosenClient } from "./overview.ts";
-import { playSlide, type SlideTally } from "./slide.ts";
+import type { SelectedClient } from "./overview.ts";
 
 const BURST = 20;
 const BURST_PER_SECOND = 20;
-/** A flash crowd: this many clients at each data centre, each with several requests, within seconds. */
+/** A flash crowd: this many clients at each POP, each with several requests, within seconds. */
 const CROWD_CLIENTS = 25;
 const CROWD_REQUESTS_EACH = 8;
 const CROWD_PER_SECOND = 40;
-/** Pauses in ms, and how long a client's window has to last for the whole play. */
+/** The demo's delays in ms, and the seconds that a client's window must last for the whole demo. */
 const PACES = {
   calm: { caption: 3_600, request: 900, seconds: 45 },
   quick: { caption: 250, request: 120, seconds: 25 },
 } as const;
 
-export interface PanelOptions {
+export interface SandboxPanelOptions {
   readonly cluster: Cluster;
-  choose(client: ChosenClient): void;
-  chosen(): ChosenClient | undefined;
+  select(client: SelectedClient): void;
+  getSelected(): SelectedClient | undefined;
 }
 
-export class Panel {
-  readonly #options: PanelOptions;
+export class SandboxPanel {
+  readonly #options: SandboxPanelOptions;
   readonly #cluster: Cluster;
   readonly #cuts = new Set<string>();
   readonly #ip = byId("ip", HTMLInputElement);
@@ -33,7 +33,7 @@ export class Panel {
   readonly #play = byId("play", HTMLButtonElement);
   #playing: AbortController | undefined;
 
-  constructor(options: PanelOptions) {
+  constructor(options: SandboxPanelOptions) {
     this.#options = options;
     this.#cluster = options.cluster;
     byId("panel", HTMLElement).hidden = false;
@@ -49,11 +49,11 @@ export class Panel {
       );
     this.#wireTraffic();
     this.#wireFaults();
-    this.#wireSlide();
+    this.#wireDemo();
   }
 
-  /** Uses the selected client for the next requests, if its rule counts by address. */
-  chose({ rule, key }: ChosenClient): void {
+  /** Uses the selected client for the next requests, if its rule counts by IP address. */
+  onSelected({ rule, key }: SelectedClient): void {
     const ip = /^ip=([\d.]+)$/.exec(key)?.[1];
     const target = this.#cluster.info.targets.findIndex((known) => known.rule === rule && known.isByAddress);
     if (ip === undefined || target === -1) return;
@@ -61,38 +61,38 @@ export class Panel {
     this.#target.value = String(target);
   }
 
-  /** Sends one request of the current client to a data centre. */
+  /** Sends one request from the current client to a POP. */
   sendOne(pop: string): void {
-    void this.#send("sent", async () => {
-      const sent = await this.#cluster.send({ pop, ...this.#request() });
-      const [decision = "unlimited"] = Object.keys(sent.decisions);
-      return `${pop}: ${sent.admitted > 0 ? "admitted" : "denied"} (${WORDS[decision] ?? decision}).`;
+    void this.#runAction("sent", async () => {
+      const result = await this.#cluster.send({ pop, ...this.#buildRequest() });
+      const [decision = "unlimited"] = Object.keys(result.decisions);
+      return `${pop}: ${result.admitted > 0 ? "admitted" : "denied"} (${DECISION_LABELS[decision] ?? decision}).`;
     });
   }
 
-  #request(): { readonly ip: string; readonly method: string; readonly path: string } {
-    const { method = "GET", path = "/" } = this.#targetHere() ?? {};
+  #buildRequest(): { readonly ip: string; readonly method: string; readonly path: string } {
+    const { method = "GET", path = "/" } = this.#getTarget() ?? {};
     return { ip: this.#ip.value.trim(), method, path };
   }
 
-  #targetHere(): Target | undefined {
+  #getTarget(): ExampleRequest | undefined {
     return this.#cluster.info.targets[Number(this.#target.value)];
   }
 
   /** Selects the current client, unless it is selected already. */
-  #follow(): void {
-    const target = this.#targetHere();
+  #selectCurrentClient(): void {
+    const target = this.#getTarget();
     if (target?.isByAddress !== true) return;
-    const [key, chosen] = [`ip=${this.#ip.value.trim()}`, this.#options.chosen()];
-    if (chosen?.key === key && chosen.rule === target.rule) return;
-    this.#options.choose({ rule: target.rule, key, hash: null });
+    const [key, selected] = [`ip=${this.#ip.value.trim()}`, this.#options.getSelected()];
+    if (selected?.key === key && selected.rule === target.rule) return;
+    this.#options.select({ rule: target.rule, key, hash: null });
   }
 
-  async #send(answer: "sent" | "faults", act: () => Promise<string>): Promise<void> {
-    const element = byId(answer, HTMLElement);
+  async #runAction(outputId: "sent" | "faults", action: () => Promise<string>): Promise<void> {
+    const element = byId(outputId, HTMLElement);
     try {
-      if (answer === "sent") this.#follow();
-      const text = await act();
+      if (outputId === "sent") this.#selectCurrentClient();
+      const text = await action();
       element.classList.remove("is-problem");
       setText(element, text);
     } catch (error) {
@@ -104,29 +104,32 @@ export class Panel {
   #wireTraffic(): void {
     byId("burst", HTMLButtonElement).addEventListener("click", () => {
       const pop = byId("burst-pop", HTMLSelectElement).value;
-      const request = { pop, ...this.#request(), count: BURST, perSecond: BURST_PER_SECOND };
-      void this.#send("sent", async () => `${pop}: ${summary([await this.#cluster.send(request)])}`);
+      const request = { pop, ...this.#buildRequest(), count: BURST, perSecond: BURST_PER_SECOND };
+      void this.#runAction(
+        "sent",
+        async () => `${pop}: ${summarizeResults([await this.#cluster.send(request)])}`,
+      );
     });
     byId("crowd", HTMLButtonElement).addEventListener("click", () => {
-      void this.#send("sent", async () => {
+      void this.#runAction("sent", async () => {
         setText(byId("sent", HTMLElement), "A crowd arrives at every POP …");
         const crowds = this.#cluster.info.pops.map(({ name: pop }) =>
           this.#cluster.send({
             pop,
-            ...this.#request(),
+            ...this.#buildRequest(),
             clients: CROWD_CLIENTS,
             count: CROWD_CLIENTS * CROWD_REQUESTS_EACH,
             perSecond: CROWD_PER_SECOND,
           }),
         );
-        return `${CROWD_CLIENTS} clients everywhere: ${summary(await Promise.all(crowds))}`;
+        return `${CROWD_CLIENTS} clients everywhere: ${summarizeResults(await Promise.all(crowds))}`;
       });
     });
   }
 
   #wireFaults(): void {
-    const on = (id: string, act: () => Promise<string>): void =>
-      byId(id, HTMLButtonElement).addEventListener("click", () => void this.#send("faults", act));
+    const on = (id: string, action: () => Promise<string>): void =>
+      byId(id, HTMLButtonElement).addEventListener("click", () => void this.#runAction("faults", action));
     on("cut", async () => {
       const [pop, end] = [byId("cut-pop", HTMLSelectElement).value, byId("cut-end", HTMLSelectElement)];
       await this.#cluster.fault({ cut: [pop, end.value] });
@@ -134,10 +137,11 @@ export class Panel {
       return `Cut: ${[...this.#cuts].join("; ")}.`;
     });
     on("kill", async () => {
-      const chosen = this.#options.chosen();
-      if (chosen === undefined) throw new Error("Choose a client first: its owner is the one to be killed.");
-      await this.#cluster.fault({ kill: "owner", rule: chosen.rule, key: chosen.key });
-      return `Killed the owner of ${shownKey(chosen.key)}. The next request meets its next incarnation, which forgot no grant.`;
+      const selected = this.#options.getSelected();
+      if (selected === undefined)
+        throw new Error("Choose a client first: its owner is the one to be killed.");
+      await this.#cluster.fault({ kill: "owner", rule: selected.rule, key: selected.key });
+      return `Killed the owner of ${formatKey(selected.key)}. The next request meets its next incarnation, which forgot no grant.`;
     });
     on("mend", async () => {
       await this.#cluster.fault({ heal: true });
@@ -146,55 +150,58 @@ export class Panel {
     });
   }
 
-  #wireSlide(): void {
-    const { slide } = this.#cluster.info;
-    const why = byId("play-why", HTMLElement);
-    if (typeof slide === "string") {
+  #wireDemo(): void {
+    const { slide: demoRule } = this.#cluster.info;
+    const note = byId("play-why", HTMLElement);
+    if (typeof demoRule === "string") {
       this.#play.disabled = true;
-      why.hidden = false;
-      setText(why, slide);
+      note.hidden = false;
+      setText(note, demoRule);
       return;
     }
     this.#play.addEventListener("click", () => {
       if (this.#playing !== undefined) this.#playing.abort();
-      else void this.#playIt(slide);
+      else void this.#runDemo(demoRule);
     });
   }
 
-  async #playIt(rule: SlideRule): Promise<void> {
-    const stopped = new AbortController();
-    this.#playing = stopped;
+  async #runDemo(rule: DemoRule): Promise<void> {
+    const controller = new AbortController();
+    this.#playing = controller;
     setText(this.#play, "Stop");
     const caption = byId("caption", HTMLElement);
     caption.hidden = false;
     caption.dataset.done = "no";
     // Scrolls only as far as necessary, because the map should stay visible.
-    const calm = !matchMedia("(prefers-reduced-motion: reduce)").matches;
-    caption.scrollIntoView({ block: "nearest", behavior: calm ? "smooth" : "auto" });
+    const isAnimated = !matchMedia("(prefers-reduced-motion: reduce)").matches;
+    caption.scrollIntoView({ block: "nearest", behavior: isAnimated ? "smooth" : "auto" });
     const pace = PACES[byId("pace", HTMLSelectElement).value === "quick" ? "quick" : "calm"];
-    const keyOf = (ip: string): string => `ip=${ip}`;
+    const toKey = (ip: string): string => `ip=${ip}`;
     try {
-      await playSlide({
+      await playDemo({
         rule,
         pops: this.#cluster.info.pops.map(({ name }) => name),
         seconds: pace.seconds,
-        freshAddress,
-        choose: (ip) => this.#options.choose({ rule: rule.rule, key: keyOf(ip), hash: null }),
+        createFreshIp: randomTestIp,
+        select: (ip) => this.#options.select({ rule: rule.rule, key: toKey(ip), hash: null }),
         send: (pop, ip) => {
-          stopped.signal.throwIfAborted();
+          controller.signal.throwIfAborted();
           return this.#cluster.send({ pop, ip, path: rule.path, method: rule.method });
         },
-        known: (ip) => this.#cluster.knownOf(rule.rule, keyOf(ip)),
+        fetchClaimState: (ip) => this.#cluster.fetchClaimState(rule.rule, toKey(ip)),
         wake: () => this.#cluster.wake(),
-        say,
-        tally,
-        pause: (length) => pause(pace[length], stopped.signal),
-        aSecond: () => pause(1_000, stopped.signal),
+        showCaption,
+        showProgress,
+        pause: (length) => sleep(pace[length], controller.signal),
+        waitASecond: () => sleep(1_000, controller.signal),
       });
       caption.dataset.done = "yes";
     } catch (error) {
       caption.dataset.done = "failed";
-      say(0, stopped.signal.aborted ? "Stopped." : error instanceof Error ? error.message : String(error));
+      showCaption(
+        0,
+        controller.signal.aborted ? "Stopped." : error instanceof Error ? error.message : String(error),
+      );
     } finally {
       this.#playing = undefined;
       setText(this.#play, "Play the slide");
@@ -202,7 +209,7 @@ export class Panel {
   }
 }
 
-const WORDS: Readonly<Record<string, string>> = {
+const DECISION_LABELS: Readonly<Record<string, string>> = {
   credit: "by credit: nobody was asked",
   owner: "the owner was asked",
   blocked: "the POP knew: nobody was asked",
@@ -210,13 +217,13 @@ const WORDS: Readonly<Record<string, string>> = {
   unlimited: "no rule covers it",
 };
 
-function summary(all: readonly Sent[]): string {
-  const admitted = all.reduce((sum, sent) => sum + sent.admitted, 0);
-  const denied = all.reduce((sum, sent) => sum + sent.denied, 0);
+function summarizeResults(results: readonly SendTrafficResult[]): string {
+  const admitted = results.reduce((sum, result) => sum + result.admitted, 0);
+  const denied = results.reduce((sum, result) => sum + result.denied, 0);
   return `${admitted} admitted, ${denied} denied.`;
 }
 
-function say(step: 0 | 1 | 2 | 3, text: string): void {
+function showCaption(step: 0 | 1 | 2 | 3, text: string): void {
   setText(byId("caption-text", HTMLElement), text);
   for (const [index, item] of [...byId("steps", HTMLElement).children].entries()) {
     if (index + 1 === step) item.setAttribute("aria-current", "step");
@@ -224,23 +231,23 @@ function say(step: 0 | 1 | 2 | 3, text: string): void {
   }
 }
 
-function tally({ admitted, limit, blockedAt }: SlideTally): void {
+function showProgress({ admitted, limit, blockedAt }: DemoProgress): void {
   const blocked = blockedAt.length === 0 ? "" : ` · blocked at ${blockedAt.join(", ")}`;
   setText(byId("caption-tally", HTMLElement), `${admitted} of ${limit} admitted${blocked}`);
 }
 
-/** A random address in 198.18.0.0/15, which is reserved for tests (RFC 2544). */
-function freshAddress(): string {
+/** Returns a random IP address in 198.18.0.0/15, which is reserved for tests (RFC 2544). */
+function randomTestIp(): string {
   const [a = 0, b = 0, c = 0] = crypto.getRandomValues(new Uint8Array(3));
   return `198.${18 + (a & 1)}.${b}.${c}`;
 }
 
-const pause = (ms: number, stopped: AbortSignal): Promise<void> =>
+const sleep = (ms: number, signal: AbortSignal): Promise<void> =>
   new Promise((resolve, reject) => {
     const timer = setTimeout(resolve, ms);
     const stop = (): void => {
       clearTimeout(timer);
       reject(new Error("stopped"));
     };
-    stopped.addEventListener("abort", stop, { once: true });
+    signal.addEventListener("abort", stop, { once: true });
   });

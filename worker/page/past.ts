@@ -1,4 +1,4 @@
-/** Summarises the decisions of one minute or hour for the map and the figures. Pure. */
+/** Summarises the decisions of one minute or hour for the map and the statistics. Pure. */
 import type { Cell } from "../../shared/telemetry/live.ts";
 import type { Overview } from "./overview.ts";
 
@@ -6,19 +6,19 @@ export interface PastDecisions {
   readonly rates: ReadonlyMap<string, number>;
   readonly requests: number;
   readonly denied: number;
-  /** The share of requests that needed an owner. */
+  /** The fraction of requests that needed a round trip to an owner. */
   readonly waited: number | undefined;
 }
 
-export function pastOf(cells: readonly Cell[], lengthMs: number): PastDecisions {
+export function summarizePastDecisions(cells: readonly Cell[], lengthMs: number): PastDecisions {
   const rates = new Map<string, number>();
   const seconds = lengthMs / 1_000;
   let [all, denied, waited] = [0, 0, 0];
-  for (const [pop, , credit, owner, blocked, degraded, own] of cells) {
+  for (const [pop, , credit, owner, blocked, degraded, rejected] of cells) {
     const requests = credit + owner + blocked + degraded;
     rates.set(pop, (rates.get(pop) ?? 0) + requests / seconds);
     all += requests;
-    denied += own;
+    denied += rejected;
     waited += owner + degraded;
   }
   return {
@@ -28,7 +28,7 @@ export function pastOf(cells: readonly Cell[], lengthMs: number): PastDecisions 
 }
 
 /** The map for a past time. Only requests are known, no clients. */
-export const mapOf = (seen: Overview, { rates }: PastDecisions): Overview => ({
-  ...seen,
+export const toPastOverview = (snapshot: Overview, { rates }: PastDecisions): Overview => ({
+  ...snapshot,
   ...{ chosen: undefined, flows: [], pops: new Set(rates.keys()) },
 });

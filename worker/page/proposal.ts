@@ -1,60 +1,74 @@
 /**
- * Proposes a limit for a rule from live traffic, by the replay's arithmetic and in its words. Pure.
+ * Proposes a limit for a rule from live traffic, with the same calculation and wording as the replay. Pure.
  *
- * Hubs know less than a log: the highest demand of a sample of clients, without paths, answers or agents. So pace is the only
- * reason for suspicion here, and the limit is always proposed for a trial.
+ * Hubs know less than a log does: only the peak demand of a sample of clients, without paths, responses or
+ * user agents. The request rate is therefore the only reason to suspect a client here, and the limit is
+ * always proposed as a trial.
  */
-import { figuresText, limitFor, paceText } from "../../shared/proposals/limit.ts";
-import type { DemandTold, LiveRule } from "../../shared/telemetry/live.ts";
+import { formatProposalStats, formatRate, proposeLimit } from "../../shared/proposals/limit.ts";
+import type { DemandSummary, LiveRule } from "../../shared/telemetry/live.ts";
 import { durationMs, formatDuration } from "../../shared/time.ts";
-import type { Crowd } from "./crowd.ts";
-import { outlookOf } from "./demand.ts";
-import { count } from "./format.ts";
+import { getForecast } from "./demand.ts";
+import { formatCount } from "./format.ts";
+import type { LimitedOverview } from "./limited-overview.ts";
 
-/** A client is no person if it sent so many times what all slower clients did. */
-const GAP = 10;
-/** A larger share of such clients is a second kind of customer. */
-const SUSPECTS_SHARE_MAX = 0.2;
-/** People send so many by hand, however little the others do. */
-const BY_HAND = 30;
+/** A client is suspected of being automated if it sent this many times as much as any slower client. */
+const OUTLIER_FACTOR = 10;
+/** If more than this fraction of the clients are outliers, they are treated as a second kind of customer. */
+const SUSPECTS_FRACTION_MAX = 0.2;
+/**
+ * A person can send this many requests manually, so such a client is never suspected, however little the
+ * others send.
+ */
+const HUMAN_DEMAND = 30;
 
-/** The demand in one window of the rule's limited clients that are probably customers. */
-export const customersOf = ({ lines }: Pick<Crowd, "lines">, rule: string, now: number): readonly number[] =>
+/** Returns the demand per window of each of the rule's limited clients that is probably a customer. */
+export const getCustomerDemands = (
+  { lines }: Pick<LimitedOverview, "lines">,
+  rule: string,
+  now: number,
+): readonly number[] =>
   lines.flatMap((line) =>
     line.kind === "client" && line.why === "regular" && line.row.rule === rule
-      ? (outlookOf(line.row, now)?.asks ?? [])
+      ? (getForecast(line.row, now)?.asks ?? [])
       : [],
   );
 
-/** Sentences, and a line for the rule. Empty while nobody was counted, and for a rule with plans, which has several limits. */
-export function proposalOf(
+/**
+ * Returns an explanation (`words`) and a configuration line for the rule. Both are empty while no client has
+ * been sampled, and for a rule with plans, which has several limits.
+ */
+export function buildProposal(
   rule: LiveRule,
-  { peaks, clients, share }: DemandTold,
+  { peaks, clients, share: sampleRate }: DemandSummary,
   customers: readonly number[],
 ): { readonly words: string; readonly line: string } {
   if (rule.plan !== undefined || clients + customers.length === 0) return { words: "", line: "" };
   const { name, windowMs, mode, calendar } = rule;
-  const standOut =
+  const outlierCount =
     1 +
     peaks.findLastIndex(
-      (peak, at) =>
-        at + 1 <= SUSPECTS_SHARE_MAX * clients && peak > BY_HAND && peak >= GAP * (peaks[at + 1] ?? peak),
+      (peak, index) =>
+        index + 1 <= SUSPECTS_FRACTION_MAX * clients &&
+        peak > HUMAN_DEMAND &&
+        peak >= OUTLIER_FACTOR * (peaks[index + 1] ?? peak),
     );
-  const honest = Math.max(peaks[standOut] ?? 0, ...customers);
-  const limit = limitFor(name, honest);
-  const suspects = peaks.slice(0, standOut).filter((peak) => peak > limit);
-  const sample = `${count(clients)} ${clients === 1 ? "client" : "clients"}, one in ${count(1 / share)}`;
-  const isOwn = limit === rule.limit;
-  const words = [
-    `Proposed: ${paceText(limit, windowMs)}${isOwn ? ", as now" : ""} (${figuresText({ windowMs, honest, suspects })}).`,
+  const legitimatePeak = Math.max(peaks[outlierCount] ?? 0, ...customers);
+  const limit = proposeLimit(name, legitimatePeak);
+  const suspects = peaks.slice(0, outlierCount).filter((peak) => peak > limit);
+  const sample = `${formatCount(clients)} ${clients === 1 ? "client" : "clients"}, one in ${formatCount(1 / sampleRate)}`;
+  const isUnchanged = limit === rule.limit;
+  const sentences = [
+    `Proposed: ${formatRate(limit, windowMs)}${isUnchanged ? ", as now" : ""} (${formatProposalStats({ windowMs, honest: legitimatePeak, suspects })}).`,
     suspects.length > 0 &&
-      `Their pace is ${GAP} times that of the rest, as an office's behind one address can be.`,
+      `Their pace is ${OUTLIER_FACTOR} times that of the rest, as an office's behind one address can be.`,
     `Hubs know the demand of only ${sample}, and cannot tell whether others need more. A replay of a log can.`,
-    !isOwn && (mode === "shadow" ? 'Try it with mode = "shadow":' : "Try it beside the limit in force:"),
+    !isUnchanged &&
+      (mode === "shadow" ? 'Try it with mode = "shadow":' : "Try it beside the limit in force:"),
   ];
   const window = calendar?.unit ?? formatDuration(durationMs(windowMs));
-  // Shadow mode would switch off a rule that is in force.
+  // Shadow mode would switch off a rule that is being enforced.
   const trial =
     mode === "shadow" ? `limit = ${limit}` : `candidate = { limit = ${limit}, window = "${window}" }`;
-  return { words: words.filter(Boolean).join(" "), line: isOwn ? "" : trial };
+  return { words: sentences.filter(Boolean).join(" "), line: isUnchanged ? "" : trial };
 }

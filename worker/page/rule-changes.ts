@@ -1,17 +1,23 @@
-/** Rules that are changed for everybody: those in force, each with a button that ends it, and the dialog that changes one. */
-import { shownKey } from "../../shared/keys/display.ts";
-import type { LiveRule, SignedChange } from "../../shared/telemetry/live.ts";
+/**
+ * Temporary rule changes, which apply to all clients: the list of active changes, each with a button that
+ * ends it, and the dialog that makes a change.
+ */
+import { formatKey } from "../../shared/keys/display.ts";
+import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
 import { formatDuration } from "../../shared/time.ts";
-import type { Unconfirmed } from "./admin.ts";
-import { byId, html, keyed, setText } from "./dom.ts";
-import { tellDone } from "./done.ts";
-import { count } from "./format.ts";
+import { showActionResult } from "./action-result.ts";
+import type { UnconfirmedRuleChange } from "./admin.ts";
+import { byId, createKeyedList, html, setText } from "./dom.ts";
+import { formatCount } from "./format.ts";
+import { formatQuota, formatTimeOfDay } from "./phrases.ts";
 import { getRuleKey } from "./state.ts";
-import { quota, timeOfDay } from "./words.ts";
 
 export interface RuleChangesOptions {
-  /** Calls `POST /v1/rules/NAME`. Resolves to `undefined` once the change is made, and rejects with a message for the person. */
-  post(rule: string, body: object): Promise<Unconfirmed | undefined>;
+  /**
+   * Calls `POST /v1/rules/NAME`. Resolves to `undefined` once the change is made, and rejects with a message
+   * for the operator.
+   */
+  post(rule: string, body: object): Promise<UnconfirmedRuleChange | undefined>;
 }
 
 /** A rule with all its plans, or one plan. */
@@ -20,7 +26,8 @@ interface RuleOrPlan {
   readonly plan?: string | undefined;
 }
 
-const nameOf = ({ rule, plan }: RuleOrPlan): string => (plan === undefined ? rule : `${rule}, plan ${plan}`);
+const formatTarget = ({ rule, plan }: RuleOrPlan): string =>
+  plan === undefined ? rule : `${rule}, plan ${plan}`;
 
 export class RuleChanges {
   readonly #options: RuleChangesOptions;
@@ -29,14 +36,17 @@ export class RuleChanges {
   readonly #kind = byId("rule-change-kind", HTMLSelectElement);
   readonly #limit = byId("rule-change-limit", HTMLInputElement);
   readonly #block = byId("rule-change-block", HTMLSelectElement);
-  readonly #act = byId("rule-change-act", HTMLButtonElement);
-  readonly #drawList: (changes: readonly SignedChange[]) => void;
+  readonly #submitButton = byId("rule-change-act", HTMLButtonElement);
+  readonly #drawList: (changes: readonly AttributedRuleChange[]) => void;
   #deployed: readonly LiveRule[] = [];
-  #changes: readonly SignedChange[] = [];
+  #changes: readonly AttributedRuleChange[] = [];
   #targets: readonly RuleOrPlan[] = [];
-  #only: string | undefined;
+  #ruleFilter: string | undefined;
   #now = 0;
-  /** From the last refusal: the person has read its reasons, until a field is changed. */
+  /**
+   * The confirmation value from the last refusal. It shows that the operator has seen the warning, and is
+   * cleared when a field changes.
+   */
   #confirm: number | undefined;
 
   constructor(options: RuleChangesOptions) {
@@ -44,52 +54,54 @@ export class RuleChanges {
     const form = byId("rule-change-form", HTMLFormElement);
     byId("change-rule", HTMLButtonElement).addEventListener("click", () => this.#open("limit"));
     byId("rule-change-cancel", HTMLButtonElement).addEventListener("click", () => this.#dialog.close());
-    form.addEventListener("input", () => this.#review());
+    form.addEventListener("input", () => this.#syncForm());
     form.addEventListener("submit", (event) => {
       event.preventDefault();
       void this.#submit();
     });
-    this.#drawList = keyed(
+    this.#drawList = createKeyedList(
       byId("changed-rules", HTMLElement),
       ({ id, ruleVersion }) => `${id} ${ruleVersion}`,
       (change) => {
         const end = html("button", { type: "button", class: "changes" }, "End");
-        end.setAttribute("aria-label", `End the change of ${nameOf(change)}`);
+        end.setAttribute("aria-label", `End the change of ${formatTarget(change)}`);
         end.addEventListener("click", () => this.#open("end", change));
         return html("li", {}, html("span"), end);
       },
-      ({ firstElementChild: words }, change) => {
-        if (words) setText(words, this.#words(change));
+      ({ firstElementChild: label }, change) => {
+        if (label) setText(label, this.#describe(change));
       },
     );
   }
 
-  /** @param only the rule that the page is narrowed to */
+  /** @param ruleFilter the rule that the dashboard is filtered to */
   draw(
     deployed: readonly LiveRule[],
-    changes: readonly SignedChange[],
-    only: string | undefined,
+    changes: readonly AttributedRuleChange[],
+    ruleFilter: string | undefined,
     now: number,
   ): void {
-    [this.#deployed, this.#changes, this.#only, this.#now] = [deployed, changes, only, now];
+    [this.#deployed, this.#changes, this.#ruleFilter, this.#now] = [deployed, changes, ruleFilter, now];
     byId("rule-changes", HTMLElement).hidden = changes.length === 0;
     this.#drawList(changes);
-    if (this.#dialog.open) this.#tellStanding();
+    if (this.#dialog.open) this.#showCurrentState();
   }
 
-  #words(change: SignedChange): string {
+  #describe(change: AttributedRuleChange): string {
     const { who, by, limit, mode, blockForMs, until, ruleVersion } = change;
-    const rule = this.#deployed.find((one) => getRuleKey(one) === ruleVersion);
+    const rule = this.#deployed.find((entry) => getRuleKey(entry) === ruleVersion);
     const effects = [
-      limit !== undefined && rule && `admits ${quota({ ...rule, limit })} instead of ${count(rule.limit)}`,
+      limit !== undefined &&
+        rule &&
+        `admits ${formatQuota({ ...rule, limit })} instead of ${formatCount(rule.limit)}`,
       blockForMs !== undefined && `blocks for ${formatDuration(blockForMs)}`,
       mode !== undefined && (mode === "off" ? "is off" : "only watches"),
     ].filter(Boolean);
-    const person = shownKey(who ?? `token ${by}`);
-    return `${person}: ${nameOf(change)} ${effects.join(" and ")} until ${timeOfDay(until, this.#now)}`;
+    const operator = formatKey(who ?? `token ${by}`);
+    return `${operator}: ${formatTarget(change)} ${effects.join(" and ")} until ${formatTimeOfDay(until, this.#now)}`;
   }
 
-  #open(kind: "limit" | "end", chosen?: RuleOrPlan): void {
+  #open(kind: "limit" | "end", selected?: RuleOrPlan): void {
     const names = new Set(this.#deployed.map(({ name }) => name));
     this.#targets = [...names].flatMap((rule) => [
       { rule },
@@ -97,50 +109,52 @@ export class RuleChanges {
         name === rule && plan !== undefined ? { rule, plan } : [],
       ),
     ]);
-    this.#target.replaceChildren(...this.#targets.map((one) => html("option", {}, nameOf(one))));
-    const { rule = this.#only, plan } = chosen ?? {};
-    const place = this.#targets.findIndex((one) => one.rule === rule && one.plan === plan);
-    this.#target.selectedIndex = Math.max(0, place);
+    this.#target.replaceChildren(...this.#targets.map((entry) => html("option", {}, formatTarget(entry))));
+    const { rule = this.#ruleFilter, plan } = selected ?? {};
+    const index = this.#targets.findIndex((entry) => entry.rule === rule && entry.plan === plan);
+    this.#target.selectedIndex = Math.max(0, index);
     this.#kind.value = kind;
     this.#limit.value = "";
     this.#block.value = "";
-    this.#review();
+    this.#syncForm();
     this.#dialog.showModal();
-    (kind === "end" ? this.#act : this.#target).focus();
+    (kind === "end" ? this.#submitButton : this.#target).focus();
   }
 
-  /** Brings the dialog in line with its fields. */
-  #review(): void {
+  /** Updates the dialog to match its fields. */
+  #syncForm(): void {
     const kind = this.#kind.value;
     this.#confirm = undefined;
     byId("rule-change-terms", HTMLElement).hidden = kind !== "limit";
     byId("rule-change-time", HTMLElement).hidden = kind === "end";
     this.#limit.disabled = kind !== "limit";
     this.#limit.required = this.#block.value === "";
-    setText(this.#act, kind === "end" ? "End the change" : "Change for everybody");
-    this.#answer("");
-    this.#tellStanding();
+    setText(this.#submitButton, kind === "end" ? "End the change" : "Change for everybody");
+    this.#setMessage("");
+    this.#showCurrentState();
   }
 
-  #isMeant(name: string, plan: string | undefined): boolean {
+  #matchesTarget(name: string, plan: string | undefined): boolean {
     const target = this.#targets[this.#target.selectedIndex];
     return name === target?.rule && (target.plan === undefined || plan === target.plan);
   }
 
-  /** Says what holds now. A colleague's change appears here while the dialog is open. */
-  #tellStanding(): void {
-    const rules = this.#deployed.filter(({ name, plan }) => this.#isMeant(name, plan));
-    const changes = this.#changes.filter(({ rule, plan }) => this.#isMeant(rule, plan));
-    const deployed = rules.map((rule) => `${quota(rule)}${rule.plan === undefined ? "" : ` (${rule.plan})`}`);
-    const lines = [`Deployed: ${deployed.join(", ")}`, ...changes.map((one) => this.#words(one))];
+  /** Shows the rule's current state. A colleague's change appears here while the dialog is open. */
+  #showCurrentState(): void {
+    const rules = this.#deployed.filter(({ name, plan }) => this.#matchesTarget(name, plan));
+    const changes = this.#changes.filter(({ rule, plan }) => this.#matchesTarget(rule, plan));
+    const deployed = rules.map(
+      (rule) => `${formatQuota(rule)}${rule.plan === undefined ? "" : ` (${rule.plan})`}`,
+    );
+    const lines = [`Deployed: ${deployed.join(", ")}`, ...changes.map((entry) => this.#describe(entry))];
     setText(byId("rule-change-now", HTMLElement), `${lines.join(". ")}.`);
   }
 
-  #answer(text: string): void {
+  #setMessage(text: string): void {
     setText(byId("rule-change-answer", HTMLElement), text);
   }
 
-  #terms(): object {
+  #buildChangeFields(): object {
     const kind = this.#kind.value;
     if (kind === "end") return { seconds: 0 };
     const seconds = Number(byId("rule-change-seconds", HTMLSelectElement).value);
@@ -154,32 +168,36 @@ export class RuleChanges {
 
   async #submit(): Promise<void> {
     const target = this.#targets[this.#target.selectedIndex];
-    if (target === undefined || this.#act.disabled) return;
+    if (target === undefined || this.#submitButton.disabled) return;
     const who = byId("rule-change-who", HTMLInputElement).value.trim() || undefined;
     const isEnd = this.#kind.value === "end";
-    const body = { ...this.#terms(), plan: target.plan, who, confirm: this.#confirm };
+    const body = { ...this.#buildChangeFields(), plan: target.plan, who, confirm: this.#confirm };
     const fields = byId("rule-change-fields", HTMLFieldSetElement);
-    // A refusal is about the fields as they were sent.
-    fields.disabled = this.#act.disabled = true;
-    this.#answer("Asking all regions …");
+    // Disable the fields, because a refusal refers to the values as they were sent.
+    fields.disabled = this.#submitButton.disabled = true;
+    this.#setMessage("Asking all regions …");
     try {
-      const asked = await this.#options.post(target.rule, body);
-      if (asked === undefined) {
-        tellDone(`${nameOf(target)} is ${isEnd ? "as deployed again" : "changed for everybody"}.`);
+      const unconfirmed = await this.#options.post(target.rule, body);
+      if (unconfirmed === undefined) {
+        showActionResult(
+          `${formatTarget(target)} is ${isEnd ? "as deployed again" : "changed for everybody"}.`,
+        );
         this.#dialog.close();
         return;
       }
-      this.#confirm = asked.confirm;
-      const many =
-        asked.clients > 0 ? [`At least ${count(asked.clients)} of its clients would be denied at once.`] : [];
-      const others = asked.changes.map((one) => `This replaces ${this.#words(one)}.`);
-      this.#answer([...many, ...others].join(" "));
-      setText(this.#act, isEnd ? "End it all the same" : "Change it all the same");
+      this.#confirm = unconfirmed.confirm;
+      const impact =
+        unconfirmed.clients > 0
+          ? [`At least ${formatCount(unconfirmed.clients)} of its clients would be denied at once.`]
+          : [];
+      const replaced = unconfirmed.changes.map((entry) => `This replaces ${this.#describe(entry)}.`);
+      this.#setMessage([...impact, ...replaced].join(" "));
+      setText(this.#submitButton, isEnd ? "End it all the same" : "Change it all the same");
     } catch (error) {
-      this.#answer((error as Error).message);
+      this.#setMessage((error as Error).message);
     } finally {
-      fields.disabled = this.#act.disabled = false;
-      if (this.#dialog.open) this.#act.focus();
+      fields.disabled = this.#submitButton.disabled = false;
+      if (this.#dialog.open) this.#submitButton.focus();
     }
   }
 }

@@ -1,17 +1,17 @@
 /** A select field for rules. The list of rules arrives later, but a link may already name one. */
 import { byId, html } from "./dom.ts";
 
-export class RuleChoice {
+export class RuleSelect {
   readonly #select: HTMLSelectElement;
   readonly #onChange: () => void;
   /** The requested rule, even if it is not in the list yet. */
-  #wanted: string | undefined;
+  #requested: string | undefined;
 
   constructor(id: string, onChange: () => void) {
     this.#select = byId(id, HTMLSelectElement);
     this.#onChange = onChange;
     this.#select.addEventListener("change", () => {
-      this.#wanted = this.value;
+      this.#requested = this.value;
       onChange();
     });
   }
@@ -25,18 +25,18 @@ export class RuleChoice {
     return Array.from(this.#select.options, ({ value }) => value);
   }
 
-  offer(names: readonly string[]): void {
+  setOptions(names: readonly string[]): void {
     if (names.join("\n") === this.#names.join("\n")) return;
     const before = this.value;
     this.#select.replaceChildren(...names.map((name) => html("option", { value: name }, name)));
-    const chosen = [this.#wanted, before].find((name) => name !== undefined && names.includes(name));
-    if (chosen !== undefined) this.#select.value = chosen;
+    const selected = [this.#requested, before].find((name) => name !== undefined && names.includes(name));
+    if (selected !== undefined) this.#select.value = selected;
     if (this.value !== before) this.#onChange();
   }
 
   /** @param rule `undefined` to keep the current one */
-  choose(rule: string | undefined): void {
-    this.#wanted = rule;
+  select(rule: string | undefined): void {
+    this.#requested = rule;
     if (rule === undefined || rule === this.value || !this.#names.includes(rule)) return;
     this.#select.value = rule;
     this.#onChange();

@@ -1,58 +1,58 @@
 /**
- * Everything the page knows, built from the messages of the stream. Nothing here uses the clock or the
- * document. Messages change it in place, because copying thousands of claims for each would take too long.
+ * The dashboard's state, built from the messages of the stream. Nothing here uses the clock or the DOM.
+ * Messages mutate the state in place, because copying thousands of claims for each message would be too slow.
  */
-import { newest } from "../../shared/protocol/change.ts";
-import { Everywhere } from "../../shared/telemetry/everywhere.ts";
+import { keepNewestChanges } from "../../shared/protocol/change.ts";
+import { GlobalView } from "../../shared/telemetry/global-view.ts";
 import type {
   Accuracy,
+  AttributedRuleChange,
   Counts,
   Keys,
   LimitedClients,
+  LiveAnnouncement,
   LiveClient,
   LiveMessage,
-  LiveNews,
   LiveRule,
-  SignedChange,
 } from "../../shared/telemetry/live.ts";
-import { foldLimited, type Remembered } from "./episodes.ts";
+import { applyLimitedMessage, type CachedHistory } from "./denial-history.ts";
 import { Series } from "./series.ts";
 
-/** The most claims to keep. The oldest are dropped first. */
+/** The maximum number of claims to keep. The oldest are dropped first. */
 const CLAIMS_MAX = 5_000;
 
 export interface State {
-  /** The latest time in any message, ms since 1970. */
+  /** The latest time in any message, as Unix time in milliseconds. */
   now: number;
-  /** The time of the first message, ms since 1970. */
+  /** The time of the first message, as Unix time in milliseconds. */
   beganAt: number;
-  /** The data centre that serves the stream. */
+  /** The POP that serves the stream. */
   pop: string;
   /** True if the token allows changes. */
   mayChange: boolean;
   deployed: readonly LiveRule[];
-  /** By version, with the limits in force. */
+  /** The rules by version, with the limits that are in effect. */
   rules: ReadonlyMap<string, LiveRule>;
   readonly counts: Map<string, Counts>;
   readonly keys: Map<string, Keys>;
-  /** The clients that are denied now, and the history, by region. */
+  /** The clients that are being rejected now (`limited`) and the history (`memory`), by region. */
   readonly limited: Map<string, LimitedClients>;
-  readonly memory: Map<string, Remembered>;
-  /** Regions without reports, with the platform's error message. */
+  readonly memory: Map<string, CachedHistory>;
+  /** The regions whose hub is unreachable, with the platform's error message. */
   readonly silent: Map<string, string | undefined>;
-  /** The last announcement for each key, by `claimName`. Oldest first. */
-  readonly claims: Map<string, LiveNews>;
+  /** The last announcement for each key, by `getClaimId`. Oldest first. */
+  readonly claims: Map<string, LiveAnnouncement>;
   client: LiveClient | null;
   accuracy: Accuracy | null;
   /** Limited clients and manual changes of all regions. */
-  readonly everywhere: Everywhere;
+  readonly everywhere: GlobalView;
   /** Announcements since the page was opened. */
   announcements: number;
   /** For the selected rule, or for all. */
   series: Series;
 }
 
-export const emptyState = (): State => ({
+export const createState = (): State => ({
   now: 0,
   beganAt: 0,
   pop: "",
@@ -67,18 +67,19 @@ export const emptyState = (): State => ({
   claims: new Map(),
   client: null,
   accuracy: null,
-  everywhere: new Everywhere(),
+  everywhere: new GlobalView(),
   announcements: 0,
   series: new Series(),
 });
 
 /** Identifies a claim by rule version and key. */
-export const claimName = ({ rule, hash }: Pick<LiveNews, "rule" | "hash">): string => `${rule} ${hash}`;
+export const getClaimId = ({ rule, hash }: Pick<LiveAnnouncement, "rule" | "hash">): string =>
+  `${rule} ${hash}`;
 
-/** Adds a message. Returns new announcements, without those that were in force before. */
-export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
+/** Applies a message to the state. Returns the new announcements, without those that were already active. */
+export function applyMessage(state: State, message: LiveMessage): readonly LiveAnnouncement[] {
   state.now = Math.max(state.now, message.kind === "hello" ? message.now : message.at);
-  state.everywhere.take(message);
+  state.everywhere.onMessage(message);
   switch (message.kind) {
     case "hello":
       state.pop = message.pop;
@@ -86,7 +87,7 @@ export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
       state.mayChange = message.mayChange !== false;
       state.deployed = message.rules;
       state.rules = new Map(message.rules.map((rule) => [getRuleKey(rule), rule]));
-      // After `hello`, everything in force is sent again.
+      // After `hello`, all active announcements are sent again.
       state.claims.clear();
       state.silent.clear();
       return [];
@@ -101,10 +102,10 @@ export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
       return [];
     case "limited":
       state.silent.delete(message.region);
-      foldLimited(state, message);
+      applyLimitedMessage(state, message);
       return [];
     case "news":
-      return foldNews(state, message.news, message.standing);
+      return applyAnnouncements(state, message.news, message.standing);
     case "client":
       state.client = message;
       return [];
@@ -126,41 +127,48 @@ export function fold(state: State, message: LiveMessage): readonly LiveNews[] {
   }
 }
 
-/** A rule's key in `State.rules`. A version that plans share leads to the variant for clients without a plan. */
+/**
+ * Returns a rule's key in `State.rules`. If plans share a version, that version is the key of the variant for
+ * clients without a plan.
+ */
 export const getRuleKey = ({ variantId, version }: LiveRule): string => variantId ?? version;
 
-/** Gives the rules the limits of the changes that are in force now, and returns these changes. */
-export function applyChanges(state: State, now: number): readonly SignedChange[] {
-  const known = newest([...state.limited.values()].flatMap(({ ruleChanges = [] }) => ruleChanges));
+/** Applies the active temporary changes to the rules, and returns these changes. */
+export function applyChanges(state: State, now: number): readonly AttributedRuleChange[] {
+  const known = keepNewestChanges([...state.limited.values()].flatMap(({ ruleChanges = [] }) => ruleChanges));
   const changes = known.filter(({ until, ruleVersion }) => until > now && state.rules.has(ruleVersion));
-  const changed = (rule: LiveRule): LiveRule => {
+  const withChange = (rule: LiveRule): LiveRule => {
     const change = changes.find(({ ruleVersion }) => ruleVersion === getRuleKey(rule));
     return change === undefined
       ? rule
       : { ...rule, limit: change.limit ?? rule.limit, mode: change.mode ? "shadow" : rule.mode };
   };
-  state.rules = new Map(state.deployed.map((rule) => [getRuleKey(rule), changed(rule)]));
+  state.rules = new Map(state.deployed.map((rule) => [getRuleKey(rule), withChange(rule)]));
   return changes;
 }
 
-function foldNews(state: State, news: readonly LiveNews[], standing: boolean): readonly LiveNews[] {
-  const fresh = news.filter((told) => {
-    const name = claimName(told);
-    const known = state.claims.get(name);
+function applyAnnouncements(
+  state: State,
+  announcements: readonly LiveAnnouncement[],
+  isSnapshot: boolean,
+): readonly LiveAnnouncement[] {
+  const fresh = announcements.filter((announcement) => {
+    const id = getClaimId(announcement);
+    const known = state.claims.get(id);
     // Each region reports the same announcement, at different times.
-    if (known !== undefined && !isNewer(told, known)) return false;
-    state.claims.delete(name);
-    state.claims.set(name, told);
+    if (known !== undefined && !isNewer(announcement, known)) return false;
+    state.claims.delete(id);
+    state.claims.set(id, announcement);
     return true;
   });
-  for (const [name, { claimedUntil, blockedUntil }] of state.claims) {
-    const isOver = Math.max(claimedUntil ?? 0, blockedUntil ?? 0) <= state.now;
-    if (isOver || state.claims.size > CLAIMS_MAX) state.claims.delete(name);
+  for (const [id, { claimedUntil, blockedUntil }] of state.claims) {
+    const isExpired = Math.max(claimedUntil ?? 0, blockedUntil ?? 0) <= state.now;
+    if (isExpired || state.claims.size > CLAIMS_MAX) state.claims.delete(id);
   }
-  if (standing) return [];
+  if (isSnapshot) return [];
   state.announcements += fresh.length;
   return fresh;
 }
 
-const isNewer = (a: LiveNews, b: LiveNews): boolean =>
+const isNewer = (a: LiveAnnouncement, b: LiveAnnouncement): boolean =>
   a.epoch === b.epoch ? a.version > b.version : a.epoch > b.epoch;

@@ -1,12 +1,10 @@
 /** The connection status in the corner, and how old the displayed data is. */
-import { troubles } from "./banner.ts";
+import { describeOutages } from "./banner.ts";
 import { byId, setAttribute, setText } from "./dom.ts";
 import type { State } from "./state.ts";
 import type { StreamStatus } from "./stream.ts";
 
-/**
- * The stream sends something every few seconds. After this time without a message, the data is called stale.
- */
+/** The stream sends a message every few seconds. After this time without one, the data is shown as stale. */
 const STALE_MS = 8_000;
 /** Streams are replaced regularly. Shorter gaps are not shown. */
 const HANDOVER_MS = 2_500;
@@ -19,41 +17,46 @@ export interface StreamHealth {
   readonly isPast: boolean;
 }
 
-export function drawStatus(state: State, { status, silentMs, isPast }: StreamHealth, now: number): void {
+export function drawStatus(
+  state: State,
+  { status, silentMs: idleMs, isPast }: StreamHealth,
+  now: number,
+): void {
   // Hides the short gap between two streams.
-  if (status.kind !== "live" && status.kind !== "refused" && (silentMs ?? Infinity) < HANDOVER_MS) return;
-  const isStale = status.kind === "live" && (silentMs ?? 0) > STALE_MS;
-  const hasTrouble = status.kind === "live" && troubles(state, now).length > 0;
+  if (status.kind !== "live" && status.kind !== "refused" && (idleMs ?? Infinity) < HANDOVER_MS) return;
+  const isStale = status.kind === "live" && (idleMs ?? 0) > STALE_MS;
+  const hasTrouble = status.kind === "live" && describeOutages(state, now).length > 0;
   const kind = isStale ? "stale" : hasTrouble ? "trouble" : status.kind;
   setAttribute(byId("status", HTMLElement), "data-kind", kind === "live" && isPast ? "past" : kind);
-  const words = isStale
-    ? `Stale: no news for ${secondsOf(silentMs ?? 0)}`
+  const text = isStale
+    ? `Stale: no news for ${formatSeconds(idleMs ?? 0)}`
     : kind === "live" && isPast
       ? "Looking back"
-      : wordsOf(state, status, silentMs, hasTrouble);
-  setText(byId("status-text", HTMLElement), words);
+      : describeStatus(state, status, idleMs, hasTrouble);
+  setText(byId("status-text", HTMLElement), text);
 }
 
-const secondsOf = (ms: number): string => `${Math.round(ms / 1_000)} s`;
+const formatSeconds = (ms: number): string => `${Math.round(ms / 1_000)} s`;
 
-function wordsOf(
-  { silent, pop, mayChange }: State,
+function describeStatus(
+  { silent: unreachable, pop, mayChange }: State,
   status: StreamStatus,
-  silentMs: number | undefined,
+  idleMs: number | undefined,
   hasTrouble: boolean,
 ): string {
-  const old = silentMs === undefined ? "" : `, figures of ${secondsOf(silentMs)} ago`;
+  const ageNote = idleMs === undefined ? "" : `, figures of ${formatSeconds(idleMs)} ago`;
   switch (status.kind) {
     case "connecting":
-      return `Connecting …${old}`;
+      return `Connecting …${ageNote}`;
     case "live": {
-      const nothing = silent.size === 0 ? "" : `; nothing from ${[...silent.keys()].join(", ")}`;
+      const unreachableNote =
+        unreachable.size === 0 ? "" : `; nothing from ${[...unreachable.keys()].join(", ")}`;
       const trouble = hasTrouble ? "; some places count alone" : "";
-      return `Live, from ${pop}${nothing}${trouble}${mayChange ? "" : "; this token only looks"}`;
+      return `Live, from ${pop}${unreachableNote}${trouble}${mayChange ? "" : "; this token only looks"}`;
     }
     case "waiting": {
       const seconds = Math.max(1, Math.ceil((status.until - Date.now()) / 1_000));
-      return `Stale: ${status.why}. Again in ${seconds} s${old}`;
+      return `Stale: ${status.why}. Again in ${seconds} s${ageNote}`;
     }
     case "refused":
       return "The token is refused";

@@ -1,22 +1,22 @@
-/** Follows the live stream while the page is open. Reconnects whenever it ends. */
-import { NOTHING } from "../../shared/status.ts";
+/** Reads the live stream while the page is open. Reconnects whenever the stream ends. */
+import { NOT_FOUND_MESSAGE } from "../../shared/status.ts";
 import type { LiveMessage } from "../../shared/telemetry/live.ts";
-import { detailOf } from "./admin.ts";
+import { parseErrorDetail } from "./admin.ts";
 import { EventStreamReader } from "./event-stream.ts";
 
 /**
  * The stream sends something every few seconds. After this time without a message, the connection counts as
  * dead.
  */
-const SILENCE_MAX_MS = 20_000;
+const IDLE_TIMEOUT_MS = 20_000;
 const BACKOFF_FIRST_MS = 1_000;
 const BACKOFF_MAX_MS = 30_000;
-const LASTED_MS = 5_000;
+const STABLE_AFTER_MS = 5_000;
 
 export type StreamStatus =
   | { readonly kind: "connecting" }
   | { readonly kind: "live" }
-  /** The next attempt is at `until` (ms since 1970). */
+  /** The next attempt is at `until` (Unix time in milliseconds). */
   | { readonly kind: "waiting"; readonly until: number; readonly why: string }
   /** The token is wrong, so there is no further attempt. */
   | { readonly kind: "refused" };
@@ -30,48 +30,48 @@ export interface StreamOptions {
   onStatus(status: StreamStatus): void;
 }
 
-/** Starts to follow. Call the result to stop. */
-export function follow(options: StreamOptions): () => void {
-  const stopped = new AbortController();
-  void keepFollowing(options, stopped.signal);
-  return () => stopped.abort();
+/** Starts reading the stream. Returns a function that stops it. */
+export function openLiveStream(options: StreamOptions): () => void {
+  const controller = new AbortController();
+  void runWithReconnect(options, controller.signal);
+  return () => controller.abort();
 }
 
-async function keepFollowing(options: StreamOptions, stopped: AbortSignal): Promise<void> {
+async function runWithReconnect(options: StreamOptions, signal: AbortSignal): Promise<void> {
   let failures = 0;
   let beganAt = 0;
-  while (!stopped.aborted) {
+  while (!signal.aborted) {
     options.onStatus({ kind: "connecting" });
-    const why = await followOnce(options, stopped, () => {
+    const reason = await readConnection(options, signal, () => {
       beganAt = Date.now();
       options.onStatus({ kind: "live" });
     });
-    if (stopped.aborted) return;
-    if (why === REFUSED) return options.onStatus({ kind: "refused" });
-    // Every stream ends after some time, so one that has lasted is no failure.
-    const hasLasted = beganAt > 0 && Date.now() - beganAt > LASTED_MS;
+    if (signal.aborted) return;
+    if (reason === REFUSED) return options.onStatus({ kind: "refused" });
+    // Every stream ends after some time, so the end of a long-lived stream is not a failure.
+    const wasStable = beganAt > 0 && Date.now() - beganAt > STABLE_AFTER_MS;
     beganAt = 0;
-    if (hasLasted) failures = 0;
-    // The random part spreads the reconnections of pages that lost the same Worker.
-    const pauseMs = Math.min(BACKOFF_MAX_MS, BACKOFF_FIRST_MS * 2 ** failures) * (0.5 + Math.random() / 2);
+    if (wasStable) failures = 0;
+    // The jitter spreads out the reconnections of pages that lost the same Worker.
+    const delayMs = Math.min(BACKOFF_MAX_MS, BACKOFF_FIRST_MS * 2 ** failures) * (0.5 + Math.random() / 2);
     failures += 1;
-    options.onStatus({ kind: "waiting", until: Date.now() + pauseMs, why });
-    await pause(pauseMs, stopped);
+    options.onStatus({ kind: "waiting", until: Date.now() + delayMs, why: reason });
+    await sleep(delayMs, signal);
   }
 }
 
 const REFUSED = Symbol("refused");
 
-/** Follows one connection until it ends. Returns the reason. */
-async function followOnce(
+/** Reads one connection until it ends. Returns the reason. */
+async function readConnection(
   { url, body, token, onMessage }: StreamOptions,
-  stopped: AbortSignal,
+  signal: AbortSignal,
   onFirst: () => void,
 ): Promise<string | typeof REFUSED> {
   const connection = new AbortController();
   const end = () => connection.abort();
-  stopped.addEventListener("abort", end, { once: true });
-  let watchdog = setTimeout(end, SILENCE_MAX_MS);
+  signal.addEventListener("abort", end, { once: true });
+  let watchdog = setTimeout(end, IDLE_TIMEOUT_MS);
   try {
     const response = await fetch(url, {
       ...(body !== undefined && { method: "POST", body }),
@@ -80,21 +80,21 @@ async function followOnce(
       signal: connection.signal,
     });
     if (!response.ok || response.body === null) {
-      const detail = detailOf(await response.text());
+      const detail = parseErrorDetail(await response.text());
       // Without a valid token, every path of the API answers 404. With one, a 404 can mean that the selected
       // client's rule no longer exists.
-      const isRefused = response.status !== 404 || detail === undefined || detail === NOTHING;
+      const isRefused = response.status !== 404 || detail === undefined || detail === NOT_FOUND_MESSAGE;
       if ([401, 403, 404].includes(response.status) && isRefused) return REFUSED;
       return detail ?? `the Worker answered ${response.status}`;
     }
     const events = new EventStreamReader();
     let isFirst = true;
     const text = response.body.pipeThrough(new TextDecoderStream());
-    for await (const piece of piecesOf(text)) {
+    for await (const chunk of readChunks(text)) {
       clearTimeout(watchdog);
-      watchdog = setTimeout(end, SILENCE_MAX_MS);
-      for (const data of events.read(piece)) {
-        if (stopped.aborted) return "stopped";
+      watchdog = setTimeout(end, IDLE_TIMEOUT_MS);
+      for (const data of events.read(chunk)) {
+        if (signal.aborted) return "stopped";
         if (isFirst) onFirst();
         isFirst = false;
         onMessage(JSON.parse(data) as LiveMessage);
@@ -105,23 +105,23 @@ async function followOnce(
     return connection.signal.aborted ? "nothing came any more" : "the Worker is out of reach";
   } finally {
     clearTimeout(watchdog);
-    stopped.removeEventListener("abort", end);
+    signal.removeEventListener("abort", end);
     connection.abort();
   }
 }
 
 /** Some browsers cannot iterate over streams. */
-async function* piecesOf(stream: ReadableStream<string>): AsyncGenerator<string> {
+async function* readChunks(stream: ReadableStream<string>): AsyncGenerator<string> {
   const reader = stream.getReader();
   for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
 }
 
-const pause = (ms: number, stopped: AbortSignal): Promise<void> =>
+const sleep = (ms: number, signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
     const timer = setTimeout(resolve, ms);
     const stop = (): void => {
       clearTimeout(timer);
       resolve();
     };
-    stopped.addEventListener("abort", stop, { once: true });
+    signal.addEventListener("abort", stop, { once: true });
   });

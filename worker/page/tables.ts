@@ -1,119 +1,136 @@
-/** The tables of busiest clients, claims by rule, and measured excess beside the bound. */
-import { shownKey } from "../../shared/keys/display.ts";
-import type { Accuracy, AccuracyFigures } from "../../shared/telemetry/live.ts";
-import { byId, html, keyed, setText } from "./dom.ts";
-import { count, left } from "./format.ts";
-import type { ChosenClient, ClientRow, Overview, RuleRow } from "./overview.ts";
-import { switchesText } from "./switches.ts";
-import { listed, quota } from "./words.ts";
+/**
+ * The tables of the busiest clients, of claims by rule, and of the measured overshoot next to its maximum.
+ */
+import { formatKey } from "../../shared/keys/display.ts";
+import type { Accuracy, AccuracyStats } from "../../shared/telemetry/live.ts";
+import { byId, createKeyedList, html, setText } from "./dom.ts";
+import { formatCount, formatTimeLeft } from "./format.ts";
+import type { ClientRow, Overview, RuleRow, SelectedClient } from "./overview.ts";
+import { formatList, formatQuota } from "./phrases.ts";
+import { formatSettings } from "./rule-settings.ts";
 
-/** Rows in a table. A busy deployment has thousands of clients. */
+/** The maximum number of rows in a table. A busy deployment has thousands of clients. */
 const ROWS_MAX = 50;
-/** Data centres named in a row. */
+/** The maximum number of POPs named in a row. */
 const POPS_NAMED_MAX = 5;
 
 export class Tables {
-  readonly #clients: (rows: readonly ClientRow[]) => void;
-  readonly #rules: (rows: readonly RuleRow[]) => void;
-  readonly #accuracy: (rows: readonly AccuracyFigures[]) => void;
-  #seen: Overview | undefined;
+  readonly #renderClients: (rows: readonly ClientRow[]) => void;
+  readonly #renderRules: (rows: readonly RuleRow[]) => void;
+  readonly #renderAccuracy: (rows: readonly AccuracyStats[]) => void;
+  #snapshot: Overview | undefined;
   #limited: ReadonlyMap<string, number> = new Map();
 
-  constructor(choose: (client: ChosenClient) => void) {
-    this.#clients = keyed(
+  constructor(select: (client: SelectedClient) => void) {
+    this.#renderClients = createKeyedList(
       byId("clients", HTMLElement),
       ({ id }: ClientRow) => id,
       ({ id, key }) => {
-        const button = html("button", { type: "button", class: "link" }, shownKey(key));
+        const button = html("button", { type: "button", class: "link" }, formatKey(key));
         button.addEventListener("click", () => {
-          const row = this.#seen?.clients.find((client) => client.id === id);
-          if (row !== undefined) choose(row);
+          const row = this.#snapshot?.clients.find((client) => client.id === id);
+          if (row !== undefined) select(row);
         });
-        return html("tr", {}, html("td", {}, button), ...cells(["", "number", "", "", ""]));
+        return html("tr", {}, html("td", {}, button), ...createCells(["", "number", "", "", ""]));
       },
       (element, row) => {
         const [key, rule, used, pops, owner, state] = element.children;
-        if (key?.firstElementChild) setText(key.firstElementChild, shownKey(row.key));
-        fill([rule, row.rule], [used, count(row.used)], [pops, popsOf(row)], [owner, row.claimedBy ?? "–"]);
-        const now = this.#seen?.now ?? 0;
+        if (key?.firstElementChild) setText(key.firstElementChild, formatKey(row.key));
+        fillCells(
+          [rule, row.rule],
+          [used, formatCount(row.used)],
+          [pops, formatPops(row)],
+          [owner, row.claimedBy ?? "–"],
+        );
+        const now = this.#snapshot?.now ?? 0;
         if (state instanceof HTMLElement) {
           state.className = row.blockedUntil > 0 ? "state-blocked" : row.claimed ? "state-claimed" : "";
           setText(
             state,
             row.blockedUntil > 0
-              ? `■ blocked, ${left(row.blockedUntil, now)}`
+              ? `■ blocked, ${formatTimeLeft(row.blockedUntil, now)}`
               : row.claimed
                 ? "● claimed"
                 : "local",
           );
         }
-        element.classList.toggle("is-chosen", row === this.#seen?.chosen);
+        element.classList.toggle("is-chosen", row === this.#snapshot?.chosen);
       },
     );
-    this.#rules = keyed(
+    this.#renderRules = createKeyedList(
       byId("rules", HTMLElement),
       ({ name }: RuleRow) => name,
       () => {
         const name = html("td", {}, html("span"), html("small"));
-        return html("tr", {}, name, ...cells(["", "number", "number", "number"]));
+        return html("tr", {}, name, ...createCells(["", "number", "number", "number"]));
       },
       (element, row) => {
-        const [cell, allowed, threshold, claimed, blocked] = element.children;
-        const [name, switches] = cell?.children ?? [];
+        const [cell, quotaCell, threshold, claimed, blocked] = element.children;
+        const [name, settings] = cell?.children ?? [];
         element.setAttribute("title", row.guarantee);
         const mode = row.mode === "shadow" ? " (shadow)" : "";
         const { excessMax, ...others } = row;
-        const most = excessMax === undefined ? "" : "auto ≤ ";
-        fill([name, `${row.name}${mode}`], [switches, switchesText(others)], [allowed, quota(row)]);
-        fill(
-          [threshold, `${most}${count(row.threshold)}`],
-          [claimed, count(row.claimed)],
-          [blocked, count(this.#limited.get(row.name) ?? 0)],
+        const prefix = excessMax === undefined ? "" : "auto ≤ ";
+        fillCells(
+          [name, `${row.name}${mode}`],
+          [settings, formatSettings(others)],
+          [quotaCell, formatQuota(row)],
+        );
+        fillCells(
+          [threshold, `${prefix}${formatCount(row.threshold)}`],
+          [claimed, formatCount(row.claimed)],
+          [blocked, formatCount(this.#limited.get(row.name) ?? 0)],
         );
       },
     );
-    this.#accuracy = keyed(
+    this.#renderAccuracy = createKeyedList(
       byId("accuracy", HTMLElement),
-      ({ rule }: AccuracyFigures) => rule,
-      () => html("tr", {}, ...cells(["", "number", "number", "number", "number", "number"])),
+      ({ rule }: AccuracyStats) => rule,
+      () => html("tr", {}, ...createCells(["", "number", "number", "number", "number", "number"])),
       (element, { rule, admitted, over, under, worst, bound }) => {
-        const [name, all, more, less, most, allowed] = element.children;
-        fill([name, rule], [all, count(admitted)], [more, count(over)], [less, count(under)]);
-        fill([most, `+${count(worst)}`], [allowed, `+${count(bound)}`]);
-        most?.classList.toggle("is-over", worst > bound);
+        const [name, admittedCell, overCell, underCell, worstCell, boundCell] = element.children;
+        fillCells(
+          [name, rule],
+          [admittedCell, formatCount(admitted)],
+          [overCell, formatCount(over)],
+          [underCell, formatCount(under)],
+        );
+        fillCells([worstCell, `+${formatCount(worst)}`], [boundCell, `+${formatCount(bound)}`]);
+        worstCell?.classList.toggle("is-over", worst > bound);
       },
     );
   }
 
   /** @param limited the number of limited clients for each rule */
   draw(
-    seen: Overview,
+    snapshot: Overview,
     accuracy: Accuracy | null,
     limited: readonly { readonly rule: string; readonly clients: number }[],
   ): void {
-    this.#seen = seen;
+    this.#snapshot = snapshot;
     this.#limited = new Map(limited.map(({ rule, clients }) => [rule, clients]));
-    this.#clients(seen.clients.slice(0, ROWS_MAX));
-    byId("clients-none", HTMLElement).hidden = seen.clients.length > 0;
-    this.#rules(seen.rules.slice(0, ROWS_MAX));
-    const figures = accuracy?.rules ?? [];
-    this.#accuracy(figures.slice(0, ROWS_MAX));
-    byId("accuracy-table", HTMLElement).hidden = figures.length === 0;
-    const admitted = figures.reduce((sum, rule) => sum + rule.admitted, 0);
-    const over = figures.reduce((sum, rule) => sum + rule.over, 0);
-    if (figures.length > 0)
+    this.#renderClients(snapshot.clients.slice(0, ROWS_MAX));
+    byId("clients-none", HTMLElement).hidden = snapshot.clients.length > 0;
+    this.#renderRules(snapshot.rules.slice(0, ROWS_MAX));
+    const stats = accuracy?.rules ?? [];
+    this.#renderAccuracy(stats.slice(0, ROWS_MAX));
+    byId("accuracy-table", HTMLElement).hidden = stats.length === 0;
+    const admitted = stats.reduce((sum, rule) => sum + rule.admitted, 0);
+    const over = stats.reduce((sum, rule) => sum + rule.over, 0);
+    if (stats.length > 0)
       setText(
         byId("accuracy-hint", HTMLElement),
-        `Of ${count(admitted)} admitted requests that were counted exactly, ${count(over)} were too many. “Worst” is the most that one key was over in one window, beside what the bound allows there.`,
+        `Of ${formatCount(admitted)} admitted requests that were counted exactly, ${formatCount(over)} were too many. “Worst” is the most that one key was over in one window, beside what the bound allows there.`,
       );
   }
 }
 
-const cells = (classes: readonly string[]): HTMLElement[] =>
+const createCells = (classes: readonly string[]): HTMLElement[] =>
   classes.map((name) => html("td", name === "" ? {} : { class: name }));
 
-function fill(...texts: (readonly [cell: Element | undefined, text: string])[]): void {
+function fillCells(...texts: (readonly [cell: Element | undefined, text: string])[]): void {
   for (const [cell, text] of texts) if (cell !== undefined) setText(cell, text);
 }
 
-const popsOf = ({ where }: ClientRow): string => (where.length === 0 ? "–" : listed(where, POPS_NAMED_MAX));
+const formatPops = ({ where }: ClientRow): string =>
+  where.length === 0 ? "–" : formatList(where, POPS_NAMED_MAX);

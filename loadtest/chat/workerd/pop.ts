@@ -1,6 +1,6 @@
 /** One POP: the example's Worker as it is, as far from each object as its city is from where that stands. */
 import worker from "example";
-import { roundTripMs } from "../../../shared/places/distance.ts";
+import { estimateRoundTripMs } from "../../../shared/places/distance.ts";
 import type { ClusterSetup, Pop } from "../../cluster/shapes.ts";
 import { arrivedAt } from "../../cluster/workerd/arrival.ts";
 import type { Files } from "../shapes.ts";
@@ -41,7 +41,7 @@ const distant = (binding: (typeof OBJECTS)[number], env: PopEnv) => ({
     const travel = async (): Promise<void> => {
       const home = await env.PLACES.homeOf(`${binding} ${name}`, env.POP.name);
       const city = env.CLUSTER.pops.find((pop) => pop.name === home)?.city ?? env.POP.city;
-      await scheduler.wait(roundTripMs(env.POP.city, city, env.CLUSTER.distance) / 2);
+      await scheduler.wait(estimateRoundTripMs(env.POP.city, city, env.CLUSTER.distance) / 2);
     };
     const callOf =
       (method: string): Call =>

@@ -1,8 +1,8 @@
 /** The cluster's API: what it shows (`/api/state`, `/api/traffic`) and what it can be made to suffer (`/api/send`, `/api/fault`). */
 import { AutoRouter, type IRequest } from "itty-router";
 import type { CommandResult } from "../../../shared/protocol/commands.ts";
-import { quote, visible } from "../../../shared/quote.ts";
-import { NOTHING } from "../../../shared/status.ts";
+import { escapeUnsafe, quote } from "../../../shared/quote.ts";
+import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
 import { CLUSTER_PAGE_HEADERS } from "../../../worker/api/page-headers.ts";
 import { parseFault } from "../fault.ts";
 import { parseSend } from "../send.ts";
@@ -23,7 +23,7 @@ type Handler = [request: IRequest, env: CoreEnv];
 
 /** `fetch` of the core service. */
 export const router = AutoRouter<IRequest, [CoreEnv]>({
-  missing: () => problem(404, NOTHING),
+  missing: () => problem(404, NOT_FOUND_MESSAGE),
   catch: (error) => problem(500, error instanceof Error ? error.message : String(error)),
 });
 router
@@ -50,15 +50,15 @@ const TYPES: Readonly<Record<string, string>> = {
 /** A file of the page, as the deployed Worker would send it. */
 async function pageFile(name: string, env: CoreEnv): Promise<Response> {
   const type = TYPES[name.slice(name.lastIndexOf(".") + 1)];
-  if (type === undefined) return problem(404, NOTHING);
+  if (type === undefined) return problem(404, NOT_FOUND_MESSAGE);
   const file = await env.PAGE.fetch(`http://page/${name}`);
-  if (!file.ok) return problem(404, NOTHING);
+  if (!file.ok) return problem(404, NOT_FOUND_MESSAGE);
   return noStore(new Response(file.body, { headers: { ...CLUSTER_PAGE_HEADERS, "content-type": type } }));
 }
 
 /** JSON with keys in it, for people as well. */
 const readable = (value: unknown): Response =>
-  new Response(visible(JSON.stringify(value)), { headers: { "content-type": "application/json" } });
+  new Response(escapeUnsafe(JSON.stringify(value)), { headers: { "content-type": "application/json" } });
 
 async function send(...[request, env]: Handler): Promise<Response> {
   const parsed = parseSend(await request.text(), popNames);

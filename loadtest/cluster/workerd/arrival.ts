@@ -1,5 +1,5 @@
 /** A request as it comes to a POP: what Cloudflare's edge says of a client in the POP's own city. */
-import { destinationOf } from "../../../worker/request-traits.ts";
+import { parseForwardableTarget } from "../../../worker/request-attributes.ts";
 import type { Pop } from "../shapes.ts";
 
 /** The first of the numbers that are kept for private networks (RFC 6996). */
@@ -18,7 +18,7 @@ export const cfOf = ({ name, city }: Pop): Record<string, string | number> => ({
 /** The request as Cloudflare's edge would hand it over. A client may say which address it has; else it is the peer's. */
 export function arrivedAt(pop: Pop, request: Request<unknown, CfProperties>): Request {
   // Such a request cannot be built anew; the Worker sees to it.
-  if (destinationOf(request) === undefined) return request;
+  if (parseForwardableTarget(request) === undefined) return request;
   const arrived = new Request(request, { cf: { ...request.cf, ...cfOf(pop) } as RequestInitCfProperties });
   if (!arrived.headers.has("cf-connecting-ip")) {
     const peer: unknown = (request.cf as { clientIp?: unknown } | undefined)?.clientIp;

@@ -1,5 +1,5 @@
 /** The clients that `POST /api/send` plays: their requests, and what became of them. */
-import type { Sent } from "../../../worker/page/cluster-info.ts";
+import type { SendTrafficResult } from "../../../worker/page/cluster-info.ts";
 import { addressOf, type SendRequest } from "../send.ts";
 import { type CoreEnv, clientsOf } from "./env.ts";
 import { pops } from "./places.ts";
@@ -12,7 +12,7 @@ interface Answer {
 }
 
 /** Sends them all and waits for the answers. */
-export async function sendAll(env: CoreEnv, send: SendRequest): Promise<Sent> {
+export async function sendAll(env: CoreEnv, send: SendRequest): Promise<SendTrafficResult> {
   const answers: Promise<Answer>[] = [];
   const startedAt = Date.now();
   for (let index = 0; index < send.count; index += 1) {

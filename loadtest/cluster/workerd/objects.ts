@@ -5,7 +5,7 @@
 import { KeyOwner } from "../../../coordinator/key-owner.ts";
 import { RegionHub } from "../../../coordinator/region-hub.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
-import type { AccuracyFigures } from "../../../shared/telemetry/live.ts";
+import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
 import { type CoreEnv, OVERLOADED } from "./env.ts";
 import { Exchange, type Link, LinkError, linkOf } from "./links.ts";
 import { owners, ownerToHubMs, placeOwner, toOwnerMs } from "./places.ts";
@@ -64,7 +64,7 @@ export class ClusterKeyOwner extends KeyOwner {
   }
 
   /** `accuracy` from a POP. */
-  accuracyFrom(pop: string): Promise<AccuracyFigures | null> {
+  accuracyFrom(pop: string): Promise<AccuracyStats | null> {
     return this.#travelBeside(pop, async () => this.accuracy());
   }
 

@@ -1,7 +1,7 @@
 /** Where everything stands, and how far apart. Module state of the core service. */
 import { env } from "cloudflare:workers";
-import { type City, cityOf, HUB_CITIES } from "../../../shared/places/cities.ts";
-import { roundTripMs } from "../../../shared/places/distance.ts";
+import { type City, findCity, HUB_CITIES } from "../../../shared/places/cities.ts";
+import { estimateRoundTripMs } from "../../../shared/places/distance.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import type { Pop } from "../shapes.ts";
 import type { CoreEnv } from "./env.ts";
@@ -32,7 +32,7 @@ export function placeOwner(owner: string, pop: string): OwnerPlace {
   return place;
 }
 
-const oneWayMs = (a: City, b: City): number => roundTripMs(a, b, setup.distance) / 2;
+const oneWayMs = (a: City, b: City): number => estimateRoundTripMs(a, b, setup.distance) / 2;
 
 function popCity(name: string): City {
   const pop = popsByName.get(name);
@@ -42,7 +42,7 @@ function popCity(name: string): City {
 
 function hubCity(region: string): City {
   const known = REGIONS.find((name) => name === region);
-  const city = known && cityOf(HUB_CITIES[known]);
+  const city = known && findCity(HUB_CITIES[known]);
   if (city === undefined) throw new Error(`no region ${region}: a hub is named by its location hint`);
   return city;
 }

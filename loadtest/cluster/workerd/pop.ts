@@ -6,17 +6,17 @@ import { WorkerEntrypoint } from "cloudflare:workers";
 import type { Env } from "../../../coordinator/env.ts";
 import type { KeyOwner } from "../../../coordinator/key-owner.ts";
 import type { RegionHub } from "../../../coordinator/region-hub.ts";
-import { type Backlog, backlogOf, clientStates, tagAt } from "../../../shared/isolate/view.ts";
-import { NOTHING } from "../../../shared/status.ts";
-import type { AccuracyFigures } from "../../../shared/telemetry/live.ts";
+import { type Backlog, getBacklog, getTagAt, listClientStates } from "../../../shared/isolate/view.ts";
+import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
+import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { accuracyOf } from "../../../worker/api/accuracy.ts";
-import { tokenOf } from "../../../worker/api/admin-token.ts";
-import { apiPrefix, isApi } from "../../../worker/api/api.ts";
-import { deployed } from "../../../worker/config.ts";
+import { fetchAccuracy } from "../../../worker/api/accuracy.ts";
+import { verifyToken } from "../../../worker/api/admin-token.ts";
+import { getApiPrefix, isApiPath } from "../../../worker/api/api.ts";
+import { deployedConfig } from "../../../worker/config.ts";
 import worker from "../../../worker/index.ts";
 import type { Limiter } from "../../../worker/limiter.ts";
-import { destinationOf } from "../../../worker/request-traits.ts";
+import { parseForwardableTarget } from "../../../worker/request-attributes.ts";
 import { refusalOf } from "../orders.ts";
 import type { PopKey } from "../shapes.ts";
 import { arrivedAt, cfOf } from "./arrival.ts";
@@ -36,14 +36,14 @@ export default {
 
 /** The site is there for whoever asks, under any host. The API is not: everybody knows a local cluster's token. */
 function isForApi(request: Request, bindings: Env): boolean {
-  const where = destinationOf(request);
-  return where !== undefined && isApi(where, bindings);
+  const where = parseForwardableTarget(request);
+  return where !== undefined && isApiPath(where, bindings);
 }
 
 /** Without the token it is what a deployed Worker says, under any host. */
 async function refused(request: Request, refusal: string, { ADMIN_TOKEN }: Env): Promise<Response> {
-  const by = await tokenOf(request, ADMIN_TOKEN);
-  return by === undefined ? problem(404, NOTHING) : problem(403, refusal);
+  const by = await verifyToken(request, ADMIN_TOKEN);
+  return by === undefined ? problem(404, NOT_FOUND_MESSAGE) : problem(403, refusal);
 }
 
 /** Runs in the same isolate as the default export, so it sees that one's memory. */
@@ -52,9 +52,9 @@ export class Inspect extends WorkerEntrypoint<PopEnv> {
     const limiter = await limiterOf(this.env);
     if (limiter === undefined) return { source: "", keys: [] };
     const { clients, isolate } = limiter;
-    const keys = Array.from(clientStates(clients, epochMs(Date.now())), ([slot, state]) => ({
+    const keys = Array.from(listClientStates(clients, epochMs(Date.now())), ([slot, state]) => ({
       ...state,
-      key: limiter.shown.at(slot) ?? tagAt(clients, slot),
+      key: limiter.shown.getBySlot(slot) ?? getTagAt(clients, slot),
     }));
     return { source: isolate, keys };
   }
@@ -62,19 +62,19 @@ export class Inspect extends WorkerEntrypoint<PopEnv> {
   /** How many requests wait here for an owner, and Asks that are out. */
   async waiting(): Promise<Backlog> {
     const limiter = await limiterOf(this.env);
-    return limiter === undefined ? { waiting: 0, out: 0 } : backlogOf(limiter.clients, epochMs(Date.now()));
+    return limiter === undefined ? { waiting: 0, out: 0 } : getBacklog(limiter.clients, epochMs(Date.now()));
   }
 
   /** The figures of live accuracy. */
-  async accuracy(): Promise<readonly AccuracyFigures[]> {
-    return accuracyOf(bindingsOf(this.env), (await limiterOf(this.env))?.rules ?? []);
+  async accuracy(): Promise<readonly AccuracyStats[]> {
+    return fetchAccuracy(bindingsOf(this.env), (await limiterOf(this.env))?.rules ?? []);
   }
 
   /** The HTTP API, as this POP answers it below its prefix. */
   override async fetch(request: Request): Promise<Response> {
     const { pathname, search } = new URL(request.url);
     const bindings = bindingsOf(this.env);
-    const below = `http://${this.env.POP.name}${apiPrefix(bindings)}${pathname}${search}`;
+    const below = `http://${this.env.POP.name}${getApiPrefix(bindings)}${pathname}${search}`;
     return worker.fetch(arrivedAt(this.env.POP, new Request(below, request)), bindings, this.ctx);
   }
 
@@ -85,13 +85,13 @@ export class Inspect extends WorkerEntrypoint<PopEnv> {
   /** What a request that no rule matches does for the POP: it keeps the watch on the hub open. */
   async heartbeat(): Promise<void> {
     const request = new Request("https://heartbeat/", { cf: cfOf(this.env.POP) });
-    (await limiterOf(this.env))?.listen(request, epochMs(Date.now()), this.ctx);
+    (await limiterOf(this.env))?.keepHubConnected(request, epochMs(Date.now()), this.ctx);
   }
 }
 
 /** Undefined where the rules cannot be read, in a test of just that. */
 async function limiterOf(env: PopEnv): Promise<Limiter | undefined> {
-  const config = await deployed.for(bindingsOf(env));
+  const config = await deployedConfig.for(bindingsOf(env));
   return config.ok ? config.limiter : undefined;
 }
 

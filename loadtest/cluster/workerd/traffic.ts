@@ -1,5 +1,5 @@
 /** What reached owners since the start. Module state of the core service: it outlives objects, and asking disturbs none. */
-import { decodeAsks } from "../../../shared/protocol/asks.ts";
+import { decodeLeaseRequests } from "../../../shared/protocol/lease-codec.ts";
 import type { Traffic } from "../shapes.ts";
 import { pops } from "./places.ts";
 
@@ -29,7 +29,7 @@ export function callEnded(): void {
 }
 
 function namesOf(frame: Uint8Array): string {
-  const read = decodeAsks(frame);
+  const read = decodeLeaseRequests(frame);
   return read.ok ? read.value.map(({ source, seq }) => `${source}#${seq}`).join(" ") : "";
 }
 

@@ -1,6 +1,6 @@
 /** Stands in for "k6/http": requests that do not block, and what k6 measures of them. */
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
-import { messageOf } from "../../../package/cli/cli.ts";
+import { getErrorMessage } from "../../../package/cli/cli.ts";
 import { only, RunnerError, refuseOthers } from "./error.ts";
 import { registry } from "./session.ts";
 
@@ -34,7 +34,7 @@ async function asyncRequest(method: string, url: string, body: null, params: Par
   if (body !== null) throw new RunnerError("the built-in runner sends no bodies");
   const started = performance.now();
   const response = await exchange(method, url, params.headers ?? {}).catch(
-    (error: unknown): Response => ({ status: 0, error: messageOf(error), headers: {}, body: null }),
+    (error: unknown): Response => ({ status: 0, error: getErrorMessage(error), headers: {}, body: null }),
   );
   const { tags } = params;
   registry.add("http_reqs", 1, tags);

@@ -1,6 +1,6 @@
 /** Runs a k6 script in this process, for who has no k6. It does what the scripts of this repository use, no more. */
 import { registerHooks } from "node:module";
-import { messageOf } from "../../../package/cli/cli.ts";
+import { getErrorMessage } from "../../../package/cli/cli.ts";
 import { withProgress } from "../../../package/cli/progress.ts";
 import { RunnerError, refuseOthers } from "./error.ts";
 import { type Load, runLoad } from "./executor.ts";
@@ -93,7 +93,7 @@ async function load(script: URL): Promise<Script> {
   try {
     return await import(script.href);
   } catch (error) {
-    throw new RunnerError(`the script cannot be loaded: ${messageOf(error)}`);
+    throw new RunnerError(`the script cannot be loaded: ${getErrorMessage(error)}`);
   }
 }
 
@@ -111,7 +111,7 @@ async function runScenario(
     } catch (error) {
       // As in k6, the iteration ends and the run goes on; thresholds judge it. What the runner cannot do ends it.
       if (error instanceof RunnerError) throw error;
-      console.error(`iteration ${iteration}: ${messageOf(error)}`);
+      console.error(`iteration ${iteration}: ${getErrorMessage(error)}`);
     }
     registry.add("iterations", 1);
     registry.add("iteration_duration", performance.now() - began);

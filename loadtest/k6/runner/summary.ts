@@ -1,5 +1,5 @@
 /** What a run was, as text in the manner of k6's own summary. */
-import { duration, number, rate, table } from "../../../package/cli/columns.ts";
+import { formatNumber, formatRate, formatShortDuration, formatTable } from "../../../package/cli/columns.ts";
 import type { Series } from "./metrics.ts";
 import { checks, registry } from "./session.ts";
 import type { Judged } from "./thresholds.ts";
@@ -31,7 +31,7 @@ function verdictLines(verdicts: readonly Judged[]): readonly string[] {
     text,
     `${condition.aggregate}=${Number(found.toFixed(2))}`,
   ]);
-  return table(rows, 4).split("\n");
+  return formatTable(rows, 4).split("\n");
 }
 
 function metricLines(seconds: number): readonly string[] {
@@ -39,17 +39,19 @@ function metricLines(seconds: number): readonly string[] {
   const rows = used
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, series]) => [name, figures(name, series, seconds)]);
-  return rows.length === 0 ? [] : table(rows, 2).split("\n");
+  return rows.length === 0 ? [] : formatTable(rows, 2).split("\n");
 }
 
 function figures(name: string, series: Series, seconds: number): string {
-  if (series.kind === "counter") return `${number(series.sum)}  ${rate(series.aggregate("rate", seconds))}/s`;
+  if (series.kind === "counter")
+    return `${formatNumber(series.sum)}  ${formatRate(series.aggregate("rate", seconds))}/s`;
   if (series.kind === "rate") {
     return `${(100 * series.aggregate("rate", seconds)).toFixed(2)} %  ${series.sum} of ${series.samples}`;
   }
   // k6's own trends are times.
   const isTime = name.includes("_duration");
-  const shown = (value: number): string => (isTime ? duration(value) : String(Number(value.toFixed(2))));
+  const shown = (value: number): string =>
+    isTime ? formatShortDuration(value) : String(Number(value.toFixed(2)));
   return ["avg", "min", "med", "max", "p(90)", "p(95)"]
     .map((aggregate) => `${aggregate}=${shown(series.aggregate(aggregate, seconds))}`)
     .join(" ");

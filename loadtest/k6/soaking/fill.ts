@@ -2,12 +2,12 @@
  * Before a soak: what hubs remember of clients that were busy, they remember of the last so many. Until there were
  * that many their memory grows, as it should; a soak that began earlier would take it for a leak.
  */
-import { STORIES_MAX } from "../../../shared/hub/stories.ts";
+import { TIMELINES_MAX } from "../../../shared/hub/timelines.ts";
 import type { Pop } from "../../cluster/shapes.ts";
 import { SOAK_LOGIN } from "../plans.ts";
 
 /** More than hubs remember: the first of them are forgotten again. */
-const CLIENTS = STORIES_MAX + 64;
+const CLIENTS = TIMELINES_MAX + 64;
 const AT_ONCE = 16;
 
 /** Lets so many clients, spread over the POPs and a few at a time, get just busy enough for an owner. */

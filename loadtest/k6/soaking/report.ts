@@ -1,5 +1,5 @@
 /** What a soak has shown, and whether that is good enough. */
-import { count, number, rate, table } from "../../../package/cli/columns.ts";
+import { formatCount, formatNumber, formatRate, formatTable } from "../../../package/cli/columns.ts";
 import { type Step, TARGET_SHARE } from "./calibrate.ts";
 import { GROWTH_MAX, type IsolateMemory, isFlat, type MemorySample, memoryOf, residentOf } from "./memory.ts";
 
@@ -55,10 +55,10 @@ export function reportOf({ rate, share, steps, minutes, samples, hungUp, left, .
     ...(unread ? ["memory was not read in every minute"] : []),
     ...(growing.length > 0 ? [`memory grows in ${growing.join(", ")}`] : []),
     ...(left.waiting > 0
-      ? [`${count(left.waiting, "request")} still ${left.waiting === 1 ? "waits" : "wait"}`]
+      ? [`${formatCount(left.waiting, "request")} still ${left.waiting === 1 ? "waits" : "wait"}`]
       : []),
-    ...(left.out > 0 ? [`${count(left.out, "Ask")} ${left.out === 1 ? "is" : "are"} still out`] : []),
-    ...(printed.length > 0 ? [`the Workers printed ${count(printed.length, "line")}`] : []),
+    ...(left.out > 0 ? [`${formatCount(left.out, "Ask")} ${left.out === 1 ? "is" : "are"} still out`] : []),
+    ...(printed.length > 0 ? [`the Workers printed ${formatCount(printed.length, "line")}`] : []),
   ];
   return {
     rate,
@@ -84,13 +84,13 @@ export function soakRows(soak: SoakReport): readonly (readonly [string, string])
   return [
     [
       "load",
-      `${number(soak.rate)} iterations a second, ${held}; the machine or the cluster's thread was ${percent(soak.busyShare)} busy`,
+      `${formatNumber(soak.rate)} iterations a second, ${held}; the machine or the cluster's thread was ${percent(soak.busyShare)} busy`,
     ],
     ["memory", `MB by minute; ${judged}`],
     ...memoryLines(soak).map((line): [string, string] => ["", line]),
-    ["hung up", `${count(soak.hungUp, "client")} while they waited for an owner`],
-    ["left", `${number(soak.waiting)} waiting requests, ${number(soak.out)} Asks out`],
-    ["printed", soak.printedLines === 0 ? "nothing" : count(soak.printedLines, "line")],
+    ["hung up", `${formatCount(soak.hungUp, "client")} while they waited for an owner`],
+    ["left", `${formatNumber(soak.waiting)} waiting requests, ${formatNumber(soak.out)} Asks out`],
+    ["printed", soak.printedLines === 0 ? "nothing" : formatCount(soak.printedLines, "line")],
     ...soak.printed.map((line): [string, string] => ["", line]),
     ["soak", soak.failures.length === 0 ? "✓ passed" : `✗ ${soak.failures.join("; ")}`],
   ];
@@ -108,8 +108,8 @@ function memoryLines({ memory, resident }: SoakReport): readonly string[] {
     isolate.growth === null ? "" : signed(isolate.growth),
   ]);
   if (resident.length > 0) rows.push(["", "process", ...resident.map(megabytes), ""]);
-  return rows.length === 0 ? [] : table(rows, 2).split("\n");
+  return rows.length === 0 ? [] : formatTable(rows, 2).split("\n");
 }
 
-const megabytes = (bytes: number): string => rate(bytes / 1e6);
+const megabytes = (bytes: number): string => formatRate(bytes / 1e6);
 const signed = (growth: number): string => `${growth < 0 ? "−" : "+"}${Math.abs(100 * growth).toFixed(1)} %`;

@@ -1,6 +1,6 @@
 /** What `on_failure = "local"` lets one isolate admit by itself: no more than the limit in any interval of one window. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { capacity } from "../../../shared/rules/rule.ts";
+import { getCapacity } from "../../../shared/rules/rule.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";
 import { type Admission, TICKS_MS } from "./truth.ts";
@@ -31,7 +31,7 @@ export class Alone extends Checker {
         ...orders.quotas(0, now),
         ...truth.changes.made.map(({ change }) => truth.changes.limitOf(change)),
       ];
-      const most = Math.max(capacity(rule), ...quotas.map((quota) => quota.capacity));
+      const most = Math.max(getCapacity(rule), ...quotas.map((quota) => quota.capacity));
       if (sum > most) this.fail(`${isolate.name} admitted ${sum} of ${most} to ${client} by itself`);
     }
   }

@@ -1,6 +1,6 @@
 /** Who is blocked by hand gets nothing anywhere, whatever room there is, once the news has spread and until the block is over. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { accountName } from "../../../shared/owner/accounts.ts";
+import { getAccountName } from "../../../shared/owner/accounts.ts";
 import { after, durationMs, epochMs } from "../../../shared/time.ts";
 import type { CarriedOut, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
@@ -23,7 +23,7 @@ export class Blocked extends Checker {
   readonly #blocks = new Map<ClientTruth, Block>();
 
   override holds({ clock }: Owner, done: CarriedOut): void {
-    const truth = this.truth.byAccount(accountName(done.command));
+    const truth = this.truth.byAccount(getAccountName(done.command));
     // A bar that outlasts an override may be a penalty, which a change of the rule can lift.
     const until = done.command.action.kind === "override" ? undefined : barredBy(done);
     if (truth !== undefined && until !== undefined)

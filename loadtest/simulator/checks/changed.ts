@@ -4,8 +4,8 @@
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Account } from "../../../shared/owner/account.ts";
-import { accountName } from "../../../shared/owner/accounts.ts";
-import type { Answer, Ask } from "../../../shared/protocol/messages.ts";
+import { getAccountName } from "../../../shared/owner/accounts.ts";
+import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { Isolate } from "../isolate.ts";
 import type { Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
@@ -36,9 +36,9 @@ export class Changed extends Checker {
     }
   }
 
-  override sent(isolate: Isolate, ask: Ask, again: boolean): void {
+  override sent(isolate: Isolate, ask: LeaseRequest, again: boolean): void {
     const heard = this.truth
-      .byAccount(accountName(ask))
+      .byAccount(getAccountName(ask))
       ?.changes.heardBy(isolate, this.truth.world.agenda.now);
     if (again || heard === undefined || heard.keptUntil <= isolate.now() + isolate.clock.putBackMs) return;
     if ((ask.change?.id ?? 0) < heard.id)
@@ -51,7 +51,7 @@ export class Changed extends Checker {
     this.#newest.set(account, id);
   }
 
-  override answers({ name }: Owner, ask: Ask, answer: Answer): void {
+  override answers({ name }: Owner, ask: LeaseRequest, answer: LeaseReply): void {
     if (answer.kind === "granted" && answer.seq === ask.seq && (answer.changeId ?? 0) < (ask.change?.id ?? 0))
       this.fail(`${name} answers ${ask.source} by an older change than it was asked by`);
   }

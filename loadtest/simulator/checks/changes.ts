@@ -1,7 +1,7 @@
 /** The changes of one rule: when each was made, when each isolate has to go by it, and which limits may therefore have decided a request. */
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import { withLimit } from "../../../shared/protocol/limit.ts";
-import { capacity, type Rule } from "../../../shared/rules/rule.ts";
+import { getCapacity, type Rule } from "../../../shared/rules/rule.ts";
 import type { Isolate } from "../isolate.ts";
 
 export interface Limit {
@@ -39,7 +39,7 @@ export class Changes {
 
   limitOf(change?: RuleChange): Limit {
     const rule = change?.limit === undefined ? this.#rule : withLimit(this.#rule, change.limit);
-    return { limit: rule.limit, capacity: capacity(rule) };
+    return { limit: rule.limit, capacity: getCapacity(rule) };
   }
 
   /**

@@ -1,7 +1,7 @@
 /** What was commanded for one client by hand, as far as it holds whatever becomes of the owner. */
-import { letsIn } from "../../../shared/owner/commands.ts";
+import { isReleaseAction } from "../../../shared/owner/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import { capacity, type Rule } from "../../../shared/rules/rule.ts";
+import { getCapacity, type Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
 import type { CarriedOut } from "../owner.ts";
 
@@ -30,7 +30,7 @@ export function barredBy({ command: { action }, reply, account }: CarriedOut): E
   // A higher limit ends a penalty. `Penalty` checks that no other bar ends with it.
   if (action.kind === "override" && account && (account.policy.blockForMs ?? account.change) !== undefined)
     return account.barredUntil;
-  return letsIn(action) ? NEVER : undefined;
+  return isReleaseAction(action) ? NEVER : undefined;
 }
 
 export class Orders {
@@ -40,13 +40,13 @@ export class Orders {
   #quotas: readonly Quota[];
 
   constructor(rule: Rule) {
-    this.#rules = { at: 0, limit: rule.limit, capacity: capacity(rule) };
+    this.#rules = { at: 0, limit: rule.limit, capacity: getCapacity(rule) };
     this.#quotas = [this.#rules];
   }
 
   /** @param aheadMs how far the owner's clock is ahead */
   take(action: CommandAction, { at, granted }: Reset, aheadMs: number): void {
-    if (letsIn(action)) this.resets.push({ at, granted });
+    if (isReleaseAction(action)) this.resets.push({ at, granted });
     if (action.kind !== "override") return;
     const { limit } = action;
     const before = this.#quotas.filter((one) => one.at < at);

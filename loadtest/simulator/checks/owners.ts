@@ -1,14 +1,14 @@
 /** What owners may do: lend no more than there is, say nothing that is not durable, and keep to a penalty. */
 import { isDeepStrictEqual } from "node:util";
-import { gridAt } from "../../../shared/calendar.ts";
+import { getAlignmentAt } from "../../../shared/calendar.ts";
 import type { Account } from "../../../shared/owner/account.ts";
-import { type Accounts, accountName } from "../../../shared/owner/accounts.ts";
-import { quotaOf } from "../../../shared/owner/quota.ts";
+import { type Accounts, getAccountName } from "../../../shared/owner/accounts.ts";
+import type { LeaseRecord } from "../../../shared/owner/leases.ts";
+import { getQuota } from "../../../shared/owner/quota.ts";
 import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
-import type { Share } from "../../../shared/owner/shares.ts";
-import type { Answer, Ask } from "../../../shared/protocol/messages.ts";
-import { ANSWER_MAX } from "../../../shared/rules/answers.ts";
-import { capacity } from "../../../shared/rules/rule.ts";
+import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
+import { RESPONSE_TIME_MAX } from "../../../shared/rules/response-cost.ts";
+import { getCapacity } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER, windowAt } from "../../../shared/time.ts";
 import { type CarriedOut, type Owner, sumLeases } from "../owner.ts";
 import { Checker } from "./checker.ts";
@@ -32,12 +32,15 @@ export class Lending extends Checker {
     for (const [source, share] of account.shares.all) known.set(source, creditOf(share));
   }
 
-  override taking(accounts: Accounts, asks: readonly Ask[]): void {
-    this.#opened = new Map(asks.map((ask) => [`${accountName(ask)} ${ask.source}`, ask.credit]));
+  override taking(accounts: Accounts, asks: readonly LeaseRequest[]): void {
+    this.#opened = new Map(asks.map((ask) => [`${getAccountName(ask)} ${ask.source}`, ask.credit]));
     // Several of one isolate may come at once, in any order: the last one holds.
     for (const ask of [...asks].sort((one, other) => one.seq - other.seq))
       for (const account of accounts.values())
-        if (accountName(ask) === nameOf(account) && ask.seq > (account.shares.all.get(ask.source)?.seq ?? 0))
+        if (
+          getAccountName(ask) === nameOf(account) &&
+          ask.seq > (account.shares.all.get(ask.source)?.seq ?? 0)
+        )
           this.#of(account).set(ask.source, ask.credit);
   }
 
@@ -69,7 +72,7 @@ export class Lending extends Checker {
     this.#changeIds.set(account, account.change?.id);
     this.#barredUntil.set(account, account.barredUntil);
     const counted = countedBy(account, now);
-    const most = isBarred ? 0 : capacity(quotaOf(account));
+    const most = isBarred ? 0 : getCapacity(getQuota(account));
     if (isGiven && counted > most)
       this.fail(
         `the owner of ${this.truth.byAccount(nameOf(account))?.client} under ${account.policy.name} gives credit, ` +
@@ -85,19 +88,19 @@ export class Lending extends Checker {
 }
 
 /** All that an isolate has admitted or may admit, as far as its owner knows. */
-export const creditOf = ({ spent, unused, paid }: Share): number => spent + unused + (paid?.cost ?? 0);
+export const creditOf = ({ spent, unused, paid }: LeaseRecord): number => spent + unused + (paid?.cost ?? 0);
 
-const nameOf = ({ policy, key }: Account): string => accountName({ rule: policy, key });
+const nameOf = ({ policy, key }: Account): string => getAccountName({ rule: policy, key });
 
 /** Spent in the last window, and all that isolates may still spend, by the plainest reckoning there is. */
 function countedBy(account: Account, now: EpochMs): number {
   const { slots, shares, policy } = account;
-  const quota = quotaOf(account);
+  const quota = getQuota(account);
   const { algorithm, grid, limit, former = [] } = quota;
   const held = [...shares.all.values()].flatMap(({ unused, paid, until }) => [
     { at: Math.min(now, until - 1), cost: unused },
     // Of what is taken for spent, nobody says later when that was.
-    { at: Math.min(now, paid?.at === until ? until : until - 1 + ANSWER_MAX), cost: paid?.cost ?? 0 },
+    { at: Math.min(now, paid?.at === until ? until : until - 1 + RESPONSE_TIME_MAX), cost: paid?.cost ?? 0 },
   ]);
   if (algorithm === "token-bucket") {
     const inMs = slots.map(({ at, cost }) => ({ at: at as number, cost: cost / grid.lengthMs }));
@@ -108,7 +111,7 @@ function countedBy(account: Account, now: EpochMs): number {
       missing = Math.max(0, missing - (perWindow * Math.max(0, until - last)) / grid.lengthMs);
       last = Math.max(last, until);
     };
-    const periods = [...former, { limit, burst: capacity(quota), until: Number.POSITIVE_INFINITY }];
+    const periods = [...former, { limit, burst: getCapacity(quota), until: Number.POSITIVE_INFINITY }];
     const [debtNow = 0] = periods.filter(({ until }) => until > now).map((one) => one.burst + one.limit);
     for (const one of periods) {
       const begins = last;
@@ -129,7 +132,7 @@ function countedBy(account: Account, now: EpochMs): number {
   const isCounted = (at: number): boolean =>
     algorithm === "sliding-window"
       ? at + grid.lengthMs > now
-      : windowAt(gridAt(policy, now), at as EpochMs) >= windowAt(gridAt(policy, now), now);
+      : windowAt(getAlignmentAt(policy, now), at as EpochMs) >= windowAt(getAlignmentAt(policy, now), now);
   return [...slots, ...held].reduce((sum, { at, cost }) => (isCounted(at) ? sum + cost : sum), 0);
 }
 
@@ -137,12 +140,12 @@ function countedBy(account: Account, now: EpochMs): number {
 export class Durable extends Checker {
   readonly name = "durable";
 
-  override answers({ name, rows }: Owner, ask: Ask, answer: Answer): void {
+  override answers({ name, rows }: Owner, ask: LeaseRequest, answer: LeaseReply): void {
     // The answer to a later Ask of the same isolate: it is said there, too.
     if (answer.kind !== "granted" || answer.seq !== ask.seq) return;
     // What the isolate has by itself it has whatever becomes of the owner.
     if (answer.credit <= ask.credit) return;
-    const row = decodeRow(rows.get(accountName(ask)));
+    const row = decodeRow(rows.get(getAccountName(ask)));
     // A newer life has the word by now, or a newer Ask was heard: this answer is void.
     if (row !== undefined && row.epoch - 1 > answer.epoch) return;
     const share = row?.shares.all.get(ask.source);

@@ -1,8 +1,13 @@
 /** A client that is barred gets nothing: from its owner at once, and at an isolate from when that has heard of it. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Account } from "../../../shared/owner/account.ts";
-import { accountName } from "../../../shared/owner/accounts.ts";
-import type { Answer, Ask, News, Notice } from "../../../shared/protocol/messages.ts";
+import { getAccountName } from "../../../shared/owner/accounts.ts";
+import type {
+  Announcement,
+  LeaseReply,
+  LeaseRequest,
+  LimitStatus,
+} from "../../../shared/protocol/messages.ts";
 import { after, durationMs, type EpochMs, NEVER } from "../../../shared/time.ts";
 import type { Isolate } from "../isolate.ts";
 import type { CarriedOut, Owner } from "../owner.ts";
@@ -29,7 +34,7 @@ interface Heard {
   readonly lastAt: number;
 }
 
-type Said = Pick<Notice, "epoch" | "version">;
+type Said = Pick<LimitStatus, "epoch" | "version">;
 
 const isOlder = (a: Said, b: Said): boolean => (a.epoch - b.epoch || a.version - b.version) < 0;
 
@@ -68,8 +73,8 @@ export class Penalty extends Checker {
       this.fail(`${name} barred until ${before}, and then until ${barredUntil}`);
   }
 
-  override hears(isolate: Isolate, ask: Ask, answer: Answer): void {
-    const truth = this.truth.byAccount(accountName(ask));
+  override hears(isolate: Isolate, ask: LeaseRequest, answer: LeaseReply): void {
+    const truth = this.truth.byAccount(getAccountName(ask));
     const record = truth && this.truth.recordOf(isolate, truth);
     // An answer that comes too late is not looked at, nor one to somebody it has forgotten.
     const isHeard = record?.source === ask.source && record.sender.call?.ask.seq === answer.seq;
@@ -77,7 +82,7 @@ export class Penalty extends Checker {
       this.#learn(isolate, truth, answer, answer.credit > ask.credit);
   }
 
-  override hearsNews(isolate: Isolate, news: News): void {
+  override hearsNews(isolate: Isolate, news: Announcement): void {
     const truth = this.truth.byAccount(`${news.ruleVersion}.${news.key}`);
     if (truth === undefined) return;
     // Where all places are taken there may be none to remember a client that was not known.
@@ -90,7 +95,7 @@ export class Penalty extends Checker {
   #learn(
     isolate: Isolate,
     truth: ClientTruth,
-    { epoch, version, barredMs = durationMs(0) }: Notice,
+    { epoch, version, barredMs = durationMs(0) }: LimitStatus,
     isGranted = false,
   ): void {
     const all = this.#heard.get(isolate) ?? new Map<ClientTruth, Heard>();

@@ -2,8 +2,8 @@
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { DEADLINE_AUTO_MAX, WAIT_MAX } from "../../../shared/isolate/sender.ts";
 import type { Account } from "../../../shared/owner/account.ts";
-import { accountName } from "../../../shared/owner/accounts.ts";
-import { type Ask, RECALL_MAX } from "../../../shared/protocol/messages.ts";
+import { getAccountName } from "../../../shared/owner/accounts.ts";
+import { type LeaseRequest, REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import type { Isolate } from "../isolate.ts";
 import type { Request } from "../request.ts";
 import { Checker, type Report } from "./checker.ts";
@@ -33,7 +33,8 @@ export class Decided extends Checker {
     this.#answeredMs = 2 * truth.slowestWayMs + 50;
     const asks = nothingFails ? 2 : 4;
     const mostMs = truth.world.rules.reduce(
-      (sum, { deadline }) => sum + asks * ((deadline === "auto" ? DEADLINE_AUTO_MAX : deadline) + RECALL_MAX),
+      (sum, { deadline }) =>
+        sum + asks * ((deadline === "auto" ? DEADLINE_AUTO_MAX : deadline) + REVOKE_TIMEOUT),
       10,
     );
     this.#mostMs = Math.min(mostMs, WAIT_MAX);
@@ -73,10 +74,10 @@ export class Decided extends Checker {
 export class Known extends Checker {
   readonly name = "known";
   /** The last Ask of each source, and how many admissions of the client there were then. */
-  readonly #last = new Map<string, { readonly ask: Ask; readonly admissions: number }>();
+  readonly #last = new Map<string, { readonly ask: LeaseRequest; readonly admissions: number }>();
 
-  override sent(_isolate: Isolate, ask: Ask): void {
-    const admissions = this.truth.byAccount(accountName(ask))?.admissions.length ?? 0;
+  override sent(_isolate: Isolate, ask: LeaseRequest): void {
+    const admissions = this.truth.byAccount(getAccountName(ask))?.admissions.length ?? 0;
     this.#last.set(ask.source, { ask, admissions });
   }
 
@@ -119,14 +120,14 @@ export class Known extends Checker {
         `the owner of ${client} under ${rule.name} does not count ${untold} that ${isolate.name} admitted`,
       );
     // Merged with a later one, an admission counts for longer, but never for two windows.
-    const held = record.credit.usedOrKept(isolate.now()) - own(0, now - 2 * rule.window);
+    const held = record.credit.getUsedOrReserved(isolate.now()) - own(0, now - 2 * rule.window);
     if (held > 0)
       this.fail(`${isolate.name} holds ${held} of ${client}'s credit under ${rule.name} for nobody`);
   }
 
   #accountOf(truth: ClientTruth): Account | undefined {
     const accounts = this.truth.ownerOf(truth)?.current?.accounts.values() ?? [];
-    return [...accounts].find(({ policy, key }) => accountName({ rule: policy, key }) === truth.account);
+    return [...accounts].find(({ policy, key }) => getAccountName({ rule: policy, key }) === truth.account);
   }
 }
 

@@ -1,5 +1,5 @@
 /** `Retry-After` is a promise: who is denied, and comes again then, is let in, if nobody else came for the client. */
-import { capacity } from "../../../shared/rules/rule.ts";
+import { getCapacity } from "../../../shared/rules/rule.ts";
 import { between } from "../../../shared/time.ts";
 import { drawBelow } from "../../tools/random.ts";
 import type { Isolate } from "../isolate.ts";
@@ -28,7 +28,7 @@ export class Retry extends Checker {
       // What others admit silently an owner hears of too late to say when there is room.
       const only = draw();
       const anyone = silenceOf(rule) > 0 ? () => only : draw;
-      const count = capacity(rule) + 2;
+      const count = getCapacity(rule) + 2;
       // Who is barred hears of his other costs what the isolate knows: it matters that these fit one after the other.
       const pauseMs = rule.blockFor === undefined ? 0 : Math.floor(rule.window / (2 * count));
       const burst = Array.from({ length: count }, () => {
@@ -38,7 +38,7 @@ export class Retry extends Checker {
       goOn(world, SETTLE_MS);
       // Nor does it hear in time of what is let through without it.
       if (burst.some(({ decision }) => decision?.how === "degraded")) return;
-      const cost = 1 + drawBelow(world.random, Math.min(3, capacity(rule)));
+      const cost = 1 + drawBelow(world.random, Math.min(3, getCapacity(rule)));
       const isolate = anyone();
       const { decision } = this.#send(isolate, client, index, cost);
       if (decision === undefined || decision.admitted || decision.how === "degraded") return;

@@ -4,10 +4,10 @@
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { Account } from "../../../shared/owner/account.ts";
-import { accountName } from "../../../shared/owner/accounts.ts";
-import { letsIn } from "../../../shared/owner/commands.ts";
-import { isTakenForSpent } from "../../../shared/owner/shares.ts";
-import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
+import { getAccountName } from "../../../shared/owner/accounts.ts";
+import { isReleaseAction } from "../../../shared/owner/commands.ts";
+import { isAssumedSpent } from "../../../shared/owner/leases.ts";
+import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import { between, epochMs, windowAt, windowStart } from "../../../shared/time.ts";
 import type { CarriedOut, Owner } from "../owner.ts";
 import type { Request } from "../request.ts";
@@ -29,11 +29,11 @@ export class Room extends Checker {
   readonly #countsOn = new Map<ClientTruth, number>();
 
   override commanded({ clock }: Owner, done: CarriedOut): void {
-    const truth = this.truth.byAccount(accountName(done.command));
+    const truth = this.truth.byAccount(getAccountName(done.command));
     const until = barredBy(done);
     const { now } = this.truth.world.agenda;
-    if (truth !== undefined && letsIn(done.command.action)) {
-      const shares = [...(done.account?.shares.all.values() ?? [])].filter(isTakenForSpent);
+    if (truth !== undefined && isReleaseAction(done.command.action)) {
+      const shares = [...(done.account?.shares.all.values() ?? [])].filter(isAssumedSpent);
       this.#countsOn.set(
         truth,
         shares.reduce((sum, { paid }) => sum + (paid?.cost ?? 0), 0),
@@ -50,7 +50,7 @@ export class Room extends Checker {
     const until = now + between(clock.now(), barredUntil);
     this.#barredUntil.set(truth, Math.max(until, this.#barredUntil.get(truth) ?? 0));
     // Who hears a recall returns what he holds.
-    const deafSince = now - RECALL_MAX - this.truth.newsMs;
+    const deafSince = now - REVOKE_TIMEOUT - this.truth.newsMs;
     const isHeard = this.truth.world.isolates.every((one) => this.truth.deafAt(one) < deafSince);
     let cost = 0;
     for (const { isLost, unused, paid } of shares.all.values())

@@ -2,10 +2,10 @@
  * What isolates spend, against what they were told, and what they tell. An isolate is known here by its Asks and their
  * answers alone.
  */
-import { overAt } from "../../../shared/calendar.ts";
+import { getUsageExpiry } from "../../../shared/calendar.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { accountName } from "../../../shared/owner/accounts.ts";
-import type { Answer, Ask } from "../../../shared/protocol/messages.ts";
+import { getAccountName } from "../../../shared/owner/accounts.ts";
+import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { after, durationMs, type EpochMs } from "../../../shared/time.ts";
 import type { Isolate } from "../isolate.ts";
 import type { Request } from "../request.ts";
@@ -35,12 +35,12 @@ export class Spending extends Checker {
   /** The sources that an isolate was for a client, newest last: it is another one whenever it had forgotten the client. */
   readonly #sources = new Map<Isolate, Map<string, readonly string[]>>();
 
-  override sent(isolate: Isolate, ask: Ask, again: boolean): void {
+  override sent(isolate: Isolate, ask: LeaseRequest, again: boolean): void {
     if (again) return;
     if (ask.seq === 1) {
       const sources = this.#sources.get(isolate) ?? new Map<string, readonly string[]>();
       this.#sources.set(isolate, sources);
-      sources.set(accountName(ask), [...(sources.get(accountName(ask)) ?? []), ask.source]);
+      sources.set(getAccountName(ask), [...(sources.get(getAccountName(ask)) ?? []), ask.source]);
     }
     const { source, seq, epochSeen, spent, credit } = ask;
     const sentAt = isolate.now();
@@ -49,11 +49,11 @@ export class Spending extends Checker {
       grid: { lengthMs: window },
       calendar,
     } = ask.rule;
-    const until = overAt({ window, calendar }, sentAt);
+    const until = getUsageExpiry({ window, calendar }, sentAt);
     this.#told.set(source, { seq, sentAt, epoch: epochSeen, spent, paid: spent, credit, until });
   }
 
-  override hears(_isolate: Isolate, { source }: Ask, answer: Answer): void {
+  override hears(_isolate: Isolate, { source }: LeaseRequest, answer: LeaseReply): void {
     const told = this.#told.get(source);
     if (told?.seq !== answer.seq) return;
     told.seq = 0;
@@ -79,7 +79,7 @@ export class Spending extends Checker {
       // What was kept for a request that waited for another rule is its own, however long that took.
       const isGranted = request.waited && told !== undefined && told.paid <= told.credit;
       const isLent = told !== undefined && told.spent <= told.credit && told.until > now;
-      const isOut = !request.waited && record?.sender.isOut(now) === true;
+      const isOut = !request.waited && record?.sender.isInFlight(now) === true;
       const silent = silentlySpent(truth, one, request.waited ? request.at : Number.POSITIVE_INFINITY);
       const most = silenceOf(truth.rule) * (1 + truth.daysAgain(isolate.clock).length);
       if (isGranted || isLent || (!isOut && silent <= most)) continue;
@@ -125,8 +125,8 @@ export class Charges extends Checker {
   /** By source: what its last Ask said, and how many admissions there were then. */
   readonly #said = new Map<string, { readonly spent: number; readonly from: number }>();
 
-  override sent(isolate: Isolate, ask: Ask, again: boolean): void {
-    const truth = this.truth.byAccount(accountName(ask));
+  override sent(isolate: Isolate, ask: LeaseRequest, again: boolean): void {
+    const truth = this.truth.byAccount(getAccountName(ask));
     if (again || truth === undefined) return;
     const { admissions, rule, client } = truth;
     const before = this.#said.get(ask.source);

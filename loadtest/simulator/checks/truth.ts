@@ -1,16 +1,16 @@
 /** What really happened, seen from outside: every admission with its time. Checkers compare with it what the core believes. */
 
-import { calendarWindow } from "../../../shared/calendar.ts";
+import { getCalendarWindow } from "../../../shared/calendar.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { accountName } from "../../../shared/owner/accounts.ts";
+import { getAccountName } from "../../../shared/owner/accounts.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import { silentMost } from "../../../shared/rules/bound.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { ownerName } from "../../../shared/rules/owner-name.ts";
+import { getLocalAllowance } from "../../../shared/rules/bound.ts";
+import { getOwnerName } from "../../../shared/rules/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
-import { epochMs, NEVER, type WindowGrid } from "../../../shared/time.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
+import { epochMs, NEVER, type WindowAlignment } from "../../../shared/time.ts";
 import type { Clock } from "../clock.ts";
 import type { Isolate } from "../isolate.ts";
 import type { CarriedOut, Owner } from "../owner.ts";
@@ -79,15 +79,15 @@ export class ClientTruth {
     this.orders = new Orders(rule);
   }
 
-  gridAt(time: number): WindowGrid {
-    return gridOf(this.rule, this.#tagLo, epochMs(time));
+  gridAt(time: number): WindowAlignment {
+    return getWindowAlignment(this.rule, this.#tagLo, epochMs(time));
   }
 
   /** From when on what an isolate admitted counts there, virtual time, if its clock is `clock`. */
   countsSince(clock: Clock, time: number): number {
     const { window, calendar } = this.rule;
     if (calendar === undefined) return time - window;
-    return calendarWindow(calendar, epochMs(Math.floor(time + clock.aheadMs))).start - clock.aheadMs;
+    return getCalendarWindow(calendar, epochMs(Math.floor(time + clock.aheadMs))).start - clock.aheadMs;
   }
 
   /**
@@ -97,7 +97,7 @@ export class ClientTruth {
   daysAgain({ steps }: Clock): readonly number[] {
     const { calendar } = this.rule;
     if (calendar === undefined) return [];
-    const windowOf = (time: number): number => calendarWindow(calendar, epochMs(Math.floor(time))).index;
+    const windowOf = (time: number): number => getCalendarWindow(calendar, epochMs(Math.floor(time))).index;
     return steps
       .filter(({ at, before, since }) => windowOf(at + since) < windowOf(at + before))
       .map(({ at }) => at);
@@ -109,7 +109,7 @@ export class ClientTruth {
 }
 
 /** T − 1 + N: what an isolate may admit without an owner's word. A strict rule leaves nothing of it. */
-export const silenceOf = (rule: Rule): number => (rule.strict > 0 ? 0 : silentMost(rule));
+export const silenceOf = (rule: Rule): number => (rule.strict > 0 ? 0 : getLocalAllowance(rule));
 
 /** Clocks tell whole milliseconds, so a length may be wrong by one at either end. */
 export const TICKS_MS = 2;
@@ -182,7 +182,7 @@ export class Truth extends Witness {
   override holds({ clock }: Owner, done: CarriedOut): void {
     const { command, reply } = done;
     if ("result" in reply)
-      this.byAccount(accountName(command))?.orders.take(command.action, done, clock.aheadMs);
+      this.byAccount(getAccountName(command))?.orders.take(command.action, done, clock.aheadMs);
   }
 
   of(ruleIndex: number, client: string): ClientTruth {
@@ -215,7 +215,7 @@ export class Truth extends Witness {
   }
 
   ownerOf({ rule, key }: ClientTruth): Owner | undefined {
-    return this.world.owners.get(ownerName(rule, key));
+    return this.world.owners.get(getOwnerName(rule, key));
   }
 
   /** By how much the lengths of time that a client's owner and isolates measured since then may be wrong, ms. */
@@ -256,8 +256,8 @@ export class Truth extends Witness {
     const { table } = isolate.clients;
     const remove = table.remove.bind(table);
     table.remove = (slot, now) => {
-      const { hi, lo } = table.tagOf(slot);
-      const name = `${table.ruleOf(slot)} ${hi} ${lo}`;
+      const { hi, lo } = table.getTag(slot);
+      const name = `${table.getRuleIndex(slot)} ${hi} ${lo}`;
       forgotten.set(name, (forgotten.get(name) ?? 0) + 1);
       remove(slot, now);
     };

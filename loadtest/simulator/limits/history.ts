@@ -3,10 +3,10 @@ import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
-import type { Answer, Ask } from "../../../shared/protocol/messages.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { ownerName } from "../../../shared/rules/owner-name.ts";
+import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
+import { getOwnerName } from "../../../shared/rules/owner-name.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { epochMs, NEVER, windowAt, windowStart } from "../../../shared/time.ts";
 import { silenceOf, TICKS_MS, Truth } from "../checks/truth.ts";
 import type { Isolate } from "../isolate.ts";
@@ -83,7 +83,7 @@ export class History extends Witness {
     return this.#entries.get(request) as Entry;
   }
 
-  findAsk({ source, seq }: Ask): SentAsk | undefined {
+  findAsk({ source, seq }: LeaseRequest): SentAsk | undefined {
     return this.#asks.get(`${source} ${seq}`);
   }
 
@@ -97,7 +97,7 @@ export class History extends Witness {
   // ── Time ──────────────────────────────────────────────────────────────────────────────────────
 
   getOwner({ key }: Ledger): Owner | undefined {
-    return this.world.owners.get(ownerName(this.shape, key));
+    return this.world.owners.get(getOwnerName(this.shape, key));
   }
 
   /** By how much the client's owner and isolates may have mismeasured durations since then. */
@@ -120,7 +120,7 @@ export class History extends Witness {
     const { shape, now } = this;
     const drift = this.getDrift(ledger, now - 2 * shape.window);
     if (shape.algorithm !== "fixed-window") return now - shape.window + drift;
-    const grid = gridOf(shape, ledger.tag.lo, epochMs(now));
+    const grid = getWindowAlignment(shape, ledger.tag.lo, epochMs(now));
     const { aheadMs = 0, steps = [] } = this.getOwner(ledger)?.clock ?? {};
     const getIndex = (at: number, ahead: number): number => windowAt(grid, epochMs(at + ahead));
     const jumps = steps.filter(({ at, before, since }) => getIndex(at, before) !== getIndex(at, since));
@@ -194,7 +194,7 @@ export class History extends Witness {
     const { table } = isolate.clients;
     const remove = table.remove.bind(table);
     table.remove = (slot, now) => {
-      const { hi, lo } = table.tagOf(slot);
+      const { hi, lo } = table.getTag(slot);
       evictions.set(`${hi} ${lo}`, (evictions.get(`${hi} ${lo}`) ?? 0) + 1);
       remove(slot, now);
     };
@@ -260,14 +260,14 @@ export class History extends Witness {
     for (const other of recent) other.knownAt = Math.min(other.knownAt, this.now);
   }
 
-  override sent(isolate: Isolate, ask: Ask, again: boolean): void {
+  override sent(isolate: Isolate, ask: LeaseRequest, again: boolean): void {
     const ledger = this.findLedger(ask.key);
     if (again || ledger === undefined) return;
     this.#asks.set(`${ask.source} ${ask.seq}`, { isolate, ledger, at: this.now });
     this.#awaited.set(ask.source, ask.seq);
   }
 
-  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+  override answers(_owner: Owner, ask: LeaseRequest, answer: LeaseReply): void {
     const sent = this.findAsk(ask);
     if (sent === undefined || answer.kind !== "granted" || answer.seq !== ask.seq) return;
     const { isolate, ledger } = sent;
@@ -281,7 +281,7 @@ export class History extends Witness {
     });
   }
 
-  override hears(isolate: Isolate, ask: Ask, answer: Answer): void {
+  override hears(isolate: Isolate, ask: LeaseRequest, answer: LeaseReply): void {
     const sent = this.findAsk(ask);
     if (sent === undefined || answer.kind !== "granted" || this.#awaited.get(ask.source) !== answer.seq)
       return;

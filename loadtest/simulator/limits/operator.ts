@@ -1,10 +1,10 @@
 /** Calls of the API in a limit world: refunds, manual commands and temporary changes. Each goes through an isolate and its version. */
-import { following, type RuleChange } from "../../../shared/protocol/change.ts";
+import { type RuleChange, stampNextChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { describeLimit } from "../../../shared/rules/policy.ts";
+import { buildLimitFields } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { getVariantId } from "../../../shared/rules/variant-id.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 import { drawBelow, type Random } from "../../tools/random.ts";
 import type { Isolate } from "../isolate.ts";
@@ -56,7 +56,7 @@ export class Operator {
     const ledger = this.#history.getLedger(client);
     const { hi, lo } = ledger.tag;
     this.#world.tally.features.refund += 1;
-    if (isolate.clients.takeBack(index, hi, lo, cost, isolate.now()) === undefined)
+    if (isolate.clients.refund(index, hi, lo, cost, isolate.now()) === undefined)
       this.#send(isolate, client, index, { kind: "refund", cost });
     else {
       this.#world.witness.note(() => `${isolate.name} refunds ${cost} to ${client}`);
@@ -85,7 +85,7 @@ export class Operator {
     if (rule === undefined) throw new RangeError(`there is no rule ${index}`);
     const { key, tag } = this.#history.getLedger(client);
     const limit = rule.sharesId === true ? "rule" : "unknown";
-    const stated = describeLimit(rule, gridOf(rule, tag.lo, isolate.now()), limit);
+    const stated = buildLimitFields(rule, getWindowAlignment(rule, tag.lo, isolate.now()), limit);
     this.#world.witness.note(
       () =>
         `${isolate.name} sends ${JSON.stringify(action)} for ${client}, plan ${rule.plan?.name ?? "none"}`,
@@ -102,7 +102,7 @@ export class Operator {
     const known = this.#changes.filter((change) => change.ruleVersion === ruleVersion);
     const lastsMs = durationMs(kind === "end" ? 0 : Math.ceil(random() * LASTS_MS));
     const change: RuleChange = {
-      ...following(known, lastsMs, epochMs(Math.floor(world.agenda.now)), random()),
+      ...stampNextChange(known, lastsMs, epochMs(Math.floor(world.agenda.now)), random()),
       ruleVersion,
       ...(kind === "limit" && { limit: drawLimit(random) }),
       ...(kind === "zero" && { limit: 0 }),

@@ -10,7 +10,7 @@
  *
  * The world has its own random streams, so a seed's main world does not depend on it.
  */
-import { messageOf } from "../../../package/cli/cli.ts";
+import { getErrorMessage } from "../../../package/cli/cli.ts";
 import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/random.ts";
 import { Chorus } from "../checks/all.ts";
 import type { Report, Violation } from "../checks/checker.ts";
@@ -98,7 +98,7 @@ export function runLimitTrial({ seed, print, ...options }: TrialOptions): TrialR
       for (const { client, isolate } of history.getUndecided())
         report("decided", `${client} still waits at ${isolate.name}`);
   } catch (error) {
-    report("assertion", messageOf(error));
+    report("assertion", getErrorMessage(error));
   }
   return { seed, plan, tally: world.tally, violation: violations[0] };
 }

@@ -1,6 +1,6 @@
 /** The deployable Worker, with a list of what happened since somebody asked for it last: functions that were called, and messages. */
 import { KeyOwner as DeployedOwner } from "../../../coordinator/key-owner.ts";
-import { decodeAsks, decodeReply } from "../../../shared/protocol/asks.ts";
+import { decodeLeaseRequests, decodeReply } from "../../../shared/protocol/lease-codec.ts";
 import worker from "../../../worker/index.ts";
 import { toldAnswer, toldAsk } from "../messages.ts";
 
@@ -12,7 +12,7 @@ Object.assign(globalThis, { noteCall: (place: number) => events.push(place) });
 
 export class KeyOwner extends DeployedOwner {
   override async ask(frame: Uint8Array): Promise<Uint8Array> {
-    const read = decodeAsks(frame);
+    const read = decodeLeaseRequests(frame);
     const asks = read.ok ? read.value : [];
     events.push(...asks.map(toldAsk));
     const reply = await super.ask(frame);

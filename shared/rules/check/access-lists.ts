@@ -1,20 +1,20 @@
 /** Warns about entries of a `deny` list that have no effect. */
-import { type IpRange, readIpRange } from "../ip-ranges.ts";
+import { type IpRange, parseIpRange } from "../ip-ranges.ts";
 import type { Rule } from "../rule.ts";
-import { readHeaderValue } from "../rule-schema.ts";
+import { parseHeaderEntry } from "../rule-schema.ts";
 import type { Finding } from "./finding.ts";
 
-export function accessWarnings({ allow, deny, action, mode }: Rule): readonly Finding[] {
+export function findAccessListWarnings({ allow, deny, action, mode }: Rule): readonly Finding[] {
   if (deny.length > 0 && action.kind === "tag" && mode === "enforce") {
     const text =
       'with action.kind = "tag" nothing is denied and the list has no effect; put it into a rule that denies';
     return [{ kind: "tag-deny", at: ["deny"], text }];
   }
-  const holders = holdersOf(allow, deny);
+  const coveredBy = findCoveringEntries(allow, deny);
   return deny.flatMap((entry, index) => {
-    const by = holders.get(entry);
-    if (by === undefined) return [];
-    const where = by === entry ? "in allow too" : `within ${JSON.stringify(by)} in allow`;
+    const allowEntry = coveredBy.get(entry);
+    if (allowEntry === undefined) return [];
+    const where = allowEntry === entry ? "in allow too" : `within ${JSON.stringify(allowEntry)} in allow`;
     const text = `${JSON.stringify(entry)} is ${where}, and allow comes first; take it out of one of the two`;
     return [{ kind: "deny-allowed", at: ["deny", index], text }];
   });
@@ -26,43 +26,44 @@ interface ListedRange extends IpRange {
 }
 
 /**
- * Finds the entries of `deny` that an entry of `allow` covers completely. Two prefixes are either nested or
- * disjoint. So in sorted order, the narrowest range around an entry is the last one that has not ended.
+ * Maps each entry of `deny` to the entry of `allow` that covers it completely, if there is one. Two CIDR
+ * ranges are either nested or disjoint. In sorted order, the narrowest range around an entry is therefore the
+ * last one that has not ended.
  */
-function holdersOf(allow: readonly string[], deny: readonly string[]): ReadonlyMap<string, string> {
-  const headers = new Map(allow.map((entry) => [headerText(entry), entry]));
-  const holders = new Map<string, string>();
+function findCoveringEntries(allow: readonly string[], deny: readonly string[]): ReadonlyMap<string, string> {
+  const headers = new Map(allow.map((entry) => [normalizeHeaderEntry(entry), entry]));
+  const coveredBy = new Map<string, string>();
   for (const entry of deny) {
-    const header = headerText(entry);
-    const by = header === undefined ? undefined : headers.get(header);
-    if (by !== undefined) holders.set(entry, by);
+    const header = normalizeHeaderEntry(entry);
+    const allowEntry = header === undefined ? undefined : headers.get(header);
+    if (allowEntry !== undefined) coveredBy.set(entry, allowEntry);
   }
-  const open: ListedRange[] = [];
-  for (const entry of [...rangesIn(allow, true), ...rangesIn(deny, false)].sort(outerFirst)) {
-    while (open.length > 0 && compare(open.at(-1)?.last ?? [], entry.first) < 0) open.pop();
-    const holder = open.at(-1);
-    if (entry.isAllowed) open.push(entry);
-    else if (holder !== undefined) holders.set(entry.written, holder.written);
+  const openRanges: ListedRange[] = [];
+  for (const entry of [...parseRanges(allow, true), ...parseRanges(deny, false)].sort(compareOuterFirst)) {
+    while (openRanges.length > 0 && compare(openRanges.at(-1)?.last ?? [], entry.first) < 0) openRanges.pop();
+    const enclosing = openRanges.at(-1);
+    if (entry.isAllowed) openRanges.push(entry);
+    else if (enclosing !== undefined) coveredBy.set(entry.written, enclosing.written);
   }
-  return holders;
+  return coveredBy;
 }
 
-function headerText(entry: string): string | undefined {
-  const header = readHeaderValue(entry);
+function normalizeHeaderEntry(entry: string): string | undefined {
+  const header = parseHeaderEntry(entry);
   return header && `${header.name}=${header.value}`;
 }
 
-const rangesIn = (list: readonly string[], isAllowed: boolean): readonly ListedRange[] =>
-  list.flatMap((written) => {
-    const range = readIpRange(written);
-    return range === undefined ? [] : [{ ...range, written, isAllowed }];
+const parseRanges = (list: readonly string[], isAllowed: boolean): readonly ListedRange[] =>
+  list.flatMap((entry) => {
+    const range = parseIpRange(entry);
+    return range === undefined ? [] : [{ ...range, written: entry, isAllowed }];
   });
 
-const outerFirst = (a: ListedRange, b: ListedRange): number =>
+const compareOuterFirst = (a: ListedRange, b: ListedRange): number =>
   compare(a.first, b.first) || compare(b.last, a.last) || Number(b.isAllowed) - Number(a.isAllowed);
 
-/** Orders addresses word by word. */
+/** Compares two IP addresses, 32 bits at a time. */
 function compare(a: readonly number[], b: readonly number[]): number {
-  const at = a.findIndex((word, index) => word !== b[index]);
-  return at < 0 ? 0 : (a[at] ?? 0) - (b[at] ?? 0);
+  const position = a.findIndex((word, index) => word !== b[index]);
+  return position < 0 ? 0 : (a[position] ?? 0) - (b[position] ?? 0);
 }

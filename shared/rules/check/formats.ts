@@ -1,31 +1,33 @@
-/** Finds rules that miss other formats of the same page: some origins answer `/login.json` like `/login`. */
+/**
+ * Finds rules that a client can bypass with a format suffix. Some origins treat `/login.json` like `/login`.
+ */
 
 import { quote } from "../../quote.ts";
-import { alternativesOf, isLiteral } from "../path-pattern.ts";
-import { pathTest } from "../path-test.ts";
+import { compilePathMatcher } from "../path-matcher.ts";
+import { expandPattern, isLiteral } from "../path-pattern.ts";
 import type { Rule } from "../rule.ts";
 
-/** The path with an optional format. */
-const withFormats = (path: string): string => `${path.replace(/\/+$/, "")}{.:format}?`;
+/** Appends an optional format suffix to the path pattern. */
+const addFormatSuffix = (path: string): string => `${path.replace(/\/+$/, "")}{.:format}?`;
 
-/** The first path that ends in a plain name and does not cover other formats. */
-function leftOut({ match }: Rule): string | undefined {
-  const tests = match.paths.flatMap((path) => alternativesOf(path).map(pathTest));
+/** Returns the rule's first path that ends in a literal segment and is not covered with a format suffix. */
+function findUncoveredPath({ match }: Rule): string | undefined {
+  const tests = match.paths.flatMap((path) => expandPattern(path).map(compilePathMatcher));
   return match.paths.find((path) =>
-    alternativesOf(path).some((segments) => {
+    expandPattern(path).some((segments) => {
       const last = segments.at(-1);
       if (last === undefined || !isLiteral(last) || last.includes(".")) return false;
-      const asked = `/${segments.map((segment) => (isLiteral(segment) ? segment : "x")).join("/")}.json`;
-      return !tests.some((covers) => covers(asked));
+      const jsonPath = `/${segments.map((segment) => (isLiteral(segment) ? segment : "x")).join("/")}.json`;
+      return !tests.some((covers) => covers(jsonPath));
     }),
   );
 }
 
-/** One note for all such rules. The first of them serves as the example. */
-export function formatNotes(rules: readonly Rule[]): readonly string[] {
+/** Returns one note for all such rules, with the first rule as the example. */
+export function buildFormatSuffixNotes(rules: readonly Rule[]): readonly string[] {
   const found = new Map<string, string>();
   for (const rule of rules) {
-    const path = found.has(rule.name) ? undefined : leftOut(rule);
+    const path = found.has(rule.name) ? undefined : findUncoveredPath(rule);
     if (path !== undefined) found.set(rule.name, path);
   }
   const [first] = found;
@@ -33,6 +35,6 @@ export function formatNotes(rules: readonly Rule[]): readonly string[] {
   const [name, path] = first;
   const others = found.size === 1 ? "" : ` and ${found.size - 1} more`;
   return [
-    `formats such as .json, which some origins answer as the same page, are not covered by the rule ${quote(name)} on ${quote(path)}${others}; ${quote(withFormats(path))} covers them, too`,
+    `formats such as .json, which some origins answer as the same page, are not covered by the rule ${quote(name)} on ${quote(path)}${others}; ${quote(addFormatSuffix(path))} covers them, too`,
   ];
 }

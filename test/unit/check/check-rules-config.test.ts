@@ -6,7 +6,10 @@ import { BINDINGS as bindings, MIGRATIONS } from "./project.ts";
 
 describe("the check of a configuration", () => {
   const checkConfig = (config: Record<string, unknown>, env?: string) =>
-    checkSource({ file: "x", format: "toml", config, rulesIn: undefined, placeOf: () => undefined }, { env });
+    checkSource(
+      { file: "x", format: "toml", config, rulesIn: undefined, findPosition: () => undefined },
+      { env },
+    );
 
   const good = {
     durable_objects: { bindings },

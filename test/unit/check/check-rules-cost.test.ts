@@ -4,8 +4,13 @@ import { describe, expect, test } from "vitest";
 import { TODAY } from "../../../loadtest/clients/cores.ts";
 import { placesOf } from "../../../loadtest/clients/scenario.ts";
 import { STEADY_WINDOWS, steadyClient } from "../../../loadtest/clients/steady-client.ts";
-import { callsOf } from "../../../package/check/calls.ts";
-import { costOf, hubsMonthUsd, isolateMonthUsd, MIX_DEFAULT } from "../../../package/check/cost.ts";
+import { estimateCalls } from "../../../package/check/calls.ts";
+import {
+  DEFAULT_TRAFFIC_MIX,
+  estimateHubsMonthUsd,
+  estimateIsolateMonthUsd,
+  estimateRuleCost,
+} from "../../../package/check/cost.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";
@@ -21,7 +26,7 @@ const LOGIN = {
 } as const;
 
 test("with the default mix", () => {
-  expect(costOf(LOGIN, MIX_DEFAULT)).toEqual({
+  expect(estimateRuleCost(LOGIN, DEFAULT_TRAFFIC_MIX)).toEqual({
     asks: 190_000, // 200,000 claimed − 10,000 blocked
     // Of 10 requests a minute at three isolates e^(−3 s × 10 ÷ 3 min) = 0.846 have no other within 3 s that says when they were
     // let in: so many more calls. And 200,000 ÷ 10 = 20,000 claims × 2 further isolates.
@@ -35,27 +40,41 @@ test("with the default mix", () => {
 });
 
 test("nothing, where nobody is busy", () => {
-  const mix = { ...MIX_DEFAULT, busy: 0, blocked: 0 };
-  expect(costOf(LOGIN, mix)).toEqual({ asks: 0, ownerRequests: 0, hubMessages: 0, rowsWritten: 0, usd: 0 });
+  const mix = { ...DEFAULT_TRAFFIC_MIX, busy: 0, blocked: 0 };
+  expect(estimateRuleCost(LOGIN, mix)).toEqual({
+    asks: 0,
+    ownerRequests: 0,
+    hubMessages: 0,
+    rowsWritten: 0,
+    usd: 0,
+  });
 });
 
 test("nothing, where nobody is admitted: no owner is asked", () => {
-  expect(costOf({ ...LOGIN, limit: 0, threshold: 1 }, MIX_DEFAULT)).toMatchObject({ asks: 0, usd: 0 });
+  expect(estimateRuleCost({ ...LOGIN, limit: 0, threshold: 1 }, DEFAULT_TRAFFIC_MIX)).toMatchObject({
+    asks: 0,
+    usd: 0,
+  });
 });
 
 test("a claimed client makes as many requests in a window as claim it, at least", () => {
-  const { hubMessages } = costOf(LOGIN, { ...MIX_DEFAULT, blocked: 0, pace: 0 });
+  const { hubMessages } = estimateRuleCost(LOGIN, { ...DEFAULT_TRAFFIC_MIX, blocked: 0, pace: 0 });
   expect(hubMessages).toBe((200_000 / 4) * 9);
 });
 
 test("costs are counted against the limit: fewer requests of a client fill a window", () => {
-  const { hubMessages } = costOf({ ...LOGIN, cost: 5 }, { ...MIX_DEFAULT, blocked: 0, pace: 1 });
+  const { hubMessages } = estimateRuleCost(
+    { ...LOGIN, cost: 5 },
+    { ...DEFAULT_TRAFFIC_MIX, blocked: 0, pace: 1 },
+  );
   expect(hubMessages).toBe((200_000 / 4) * 9);
-  expect(costOf({ ...LOGIN, cost: 20 }, { ...MIX_DEFAULT, blocked: 0 }).hubMessages).toBe(200_000 * 9);
+  expect(estimateRuleCost({ ...LOGIN, cost: 20 }, { ...DEFAULT_TRAFFIC_MIX, blocked: 0 }).hubMessages).toBe(
+    200_000 * 9,
+  );
 });
 
 test("with threshold = 1 every request asks, and nobody has anything to report", () => {
-  expect(costOf({ ...LOGIN, threshold: 1 }, MIX_DEFAULT)).toMatchObject({
+  expect(estimateRuleCost({ ...LOGIN, threshold: 1 }, DEFAULT_TRAFFIC_MIX)).toMatchObject({
     asks: 990_000,
     ownerRequests: 1_950_832, // 800,000 × 2, and 190,000 × 1.846
     hubMessages: 830_000 * 9, // 800,000 clients of one request, 20,000 busy ones, 10,000 blocks
@@ -65,11 +84,12 @@ test("with threshold = 1 every request asks, and nobody has anything to report",
 
 test("more isolates cost a report each; the hub's connections are a matter of time alone", () => {
   const DAILY = { ...LOGIN, window: durationMs(86_400_000) };
-  const of = (isolates: number) => costOf(DAILY, { ...MIX_DEFAULT, isolates }).ownerRequests;
+  const of = (isolates: number) =>
+    estimateRuleCost(DAILY, { ...DEFAULT_TRAFFIC_MIX, isolates }).ownerRequests;
   expect([of(1), of(2), of(11)].map((calls) => Math.round(calls / 1_000))).toEqual([380, 400, 580]);
   // 30 days ÷ 26.5 s = 98,000 connections × $0.15 per million, a report over each, and the time that they take.
-  expect(isolateMonthUsd()).toBe(0.0163);
-  expect(hubsMonthUsd()).toBe(1.9751);
+  expect(estimateIsolateMonthUsd()).toBe(0.0163);
+  expect(estimateHubsMonthUsd()).toBe(1.9751);
 });
 
 describe("a claimed client of a rule that lends", () => {
@@ -96,7 +116,7 @@ describe("a claimed client of a rule that lends", () => {
         seed: 1,
         windows: isFull ? STEADY_WINDOWS : 5,
       });
-      const { calls, waiting } = callsOf({ ...LENDS, limit }, limit * share, isolates);
+      const { calls, waiting } = estimateCalls({ ...LENDS, limit }, limit * share, isolates);
       const windows = client.requests / (limit * share);
       const measured = { calls: client.world.calls / windows, waiting: client.waited / windows };
       expect({ calls, measured, isClose: isClose(calls, measured.calls) }).toMatchObject({ isClose: true });
@@ -107,28 +127,29 @@ describe("a claimed client of a rule that lends", () => {
 
   test("waits with the first request at each isolate unless there is grace for it", () => {
     const waiting = (rule: object) =>
-      Math.floor(callsOf({ ...LENDS, limit: 5_000, ...rule }, 1_000, 4).waiting);
+      Math.floor(estimateCalls({ ...LENDS, limit: 5_000, ...rule }, 1_000, 4).waiting);
     expect([waiting({}), waiting({ grace: 0 }), waiting({ cost: 3 })]).toEqual([0, 4, 4]);
   });
 
   test("is lent no more than the rule's share, and asks more often", () => {
-    const calls = (lease: number | "auto") => callsOf({ ...LENDS, limit: 5_000, lease }, 1_000, 1).calls;
+    const calls = (lease: number | "auto") =>
+      estimateCalls({ ...LENDS, limit: 5_000, lease }, 1_000, 1).calls;
     expect(calls(0.01)).toBeGreaterThan(5 * calls("auto"));
     // So often that the next request says when the last one was let in.
     expect(calls(0)).toBe(1_000);
   });
 
   test("costs accordingly", () => {
-    const mix = { ...MIX_DEFAULT, isolates: 4, pace: 0.8 };
-    const [lends, asks] = [LENDS, LOGIN].map((rule) => costOf({ ...rule, limit: 5_000 }, mix));
+    const mix = { ...DEFAULT_TRAFFIC_MIX, isolates: 4, pace: 0.8 };
+    const [lends, asks] = [LENDS, LOGIN].map((rule) => estimateRuleCost({ ...rule, limit: 5_000 }, mix));
     expect(lends?.asks).toBeLessThan(10);
     expect(asks?.asks).toBe(190_000);
     expect(lends?.usd).toBeLessThan(0.2 * (asks?.usd ?? 0));
     // Each client asks for its one request, which waits.
-    const always = costOf({ ...LENDS, threshold: 1, grace: 0 }, { ...mix, busy: 0, blocked: 0 });
+    const always = estimateRuleCost({ ...LENDS, threshold: 1, grace: 0 }, { ...mix, busy: 0, blocked: 0 });
     expect(always).toMatchObject({ asks: 1_000_000, ownerRequests: 1_000_000, hubMessages: 0 });
     // One request is a quarter of the limit, which everybody hears of.
-    const few = costOf({ ...LENDS, limit: 4, threshold: 1 }, { ...mix, busy: 0, blocked: 0 });
+    const few = estimateRuleCost({ ...LENDS, limit: 4, threshold: 1 }, { ...mix, busy: 0, blocked: 0 });
     expect(few.hubMessages).toBe(9_000_000);
   });
 });
@@ -136,14 +157,17 @@ describe("a claimed client of a rule that lends", () => {
 test("a strict rule costs what a threshold of 1 does", () => {
   const costs = [{ strict: 8 }, { threshold: 1 }].map((fields) => {
     const parsed = parseRules([{ name: "login", limit: 20, window: "1m", ...fields }]);
-    return parsed.ok && parsed.rules.map((rule) => costOf(rule, MIX_DEFAULT));
+    return parsed.ok && parsed.rules.map((rule) => estimateRuleCost(rule, DEFAULT_TRAFFIC_MIX));
   });
   expect(costs[0]).toEqual(costs[1]);
 });
 
 test("with spread = auto hubs hear twice of each request that is picked", () => {
   const of = (limit: number, more: object = {}) =>
-    costOf({ ...LOGIN, limit, spread: "auto", ...more }, { ...MIX_DEFAULT, busy: 0, blocked: 0 });
+    estimateRuleCost(
+      { ...LOGIN, limit, spread: "auto", ...more },
+      { ...DEFAULT_TRAFFIC_MIX, busy: 0, blocked: 0 },
+    );
   // p = 12 ÷ limit; $0.15 per million calls, and 25 ms each × 0.128 GB × $12.50.
   expect(of(1_200)).toMatchObject({ hubMessages: 20_000, usd: 0.0038 });
   expect(of(10).hubMessages).toBe(2_000_000);

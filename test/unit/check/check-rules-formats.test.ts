@@ -1,6 +1,6 @@
 /** The rules check tells of paths that leave out formats, and what it says to write covers them. */
 import { expect, test } from "vitest";
-import { formatNotes } from "../../../shared/rules/check/formats.ts";
+import { buildFormatSuffixNotes } from "../../../shared/rules/check/formats.ts";
 import { rulesOf } from "../rules/rule-with.ts";
 import { matching } from "../rules/traits.ts";
 
@@ -13,14 +13,14 @@ test.each([
   ["/user/:id/posts", "/user/:id/posts{.:format}?", "/user/7/posts"],
   ["/user/:id?/posts", "/user/:id?/posts{.:format}?", "/user/posts"],
 ])("%s leaves them out, and %s does not", (path, better, asked) => {
-  expect(formatNotes(rulesOn(path))).toEqual([
+  expect(buildFormatSuffixNotes(rulesOn(path))).toEqual([
     `formats such as .json, which some origins answer as the same page, are not covered by the rule "r0" on "${path}"; "${better}" covers them, too`,
   ]);
   const covers = (pattern: string, pathname: string) => !matching(rulesOn(pattern))({ pathname }).isEmpty;
   const askedFor = [asked, `${asked}.json`, `${asked}x`];
   expect(askedFor.map((pathname) => covers(path, pathname))).toEqual([true, false, false]);
   expect(askedFor.map((pathname) => covers(better, pathname))).toEqual([true, true, false]);
-  expect(formatNotes(rulesOn(better))).toEqual([]);
+  expect(buildFormatSuffixNotes(rulesOn(better))).toEqual([]);
 });
 
 test.each([
@@ -32,11 +32,11 @@ test.each([
   ["/robots.txt"],
   [["/login", "/login.json"]],
 ])("%j is no matter", (path) => {
-  expect(formatNotes(rulesOn(path))).toEqual([]);
+  expect(buildFormatSuffixNotes(rulesOn(path))).toEqual([]);
 });
 
 test("several rules are one note", () => {
-  const [note, ...others] = formatNotes(rulesOn("/*", "/a", "/b", "/c"));
+  const [note, ...others] = buildFormatSuffixNotes(rulesOn("/*", "/a", "/b", "/c"));
   expect(note).toMatch(/by the rule "r1" on "\/a" and 2 more;/);
   expect(others).toEqual([]);
 });

@@ -7,7 +7,7 @@ const LOGIN = { name: "login", limit: 20, window: "1m" };
 
 const check = (config: Record<string, unknown>) => {
   const rulesIn = "rules" in config ? "rules" : undefined;
-  return checkSource({ file: "x", format: "json", config, rulesIn, placeOf: () => undefined });
+  return checkSource({ file: "x", format: "json", config, rulesIn, findPosition: () => undefined });
 };
 
 /** Each warning as `field: text`. */

@@ -1,7 +1,7 @@
 /** Each warning, with a rule that has it and one that has not. */
 import { describe, expect, test } from "vitest";
-import { warningsOf } from "../../../package/check/warnings.ts";
-import { writtenRules } from "../../../shared/rules/check/written.ts";
+import { findRuleWarnings } from "../../../package/check/warnings.ts";
+import { groupRuleVariants } from "../../../shared/rules/check/rule-groups.ts";
 import { rulesOf } from "../rules/rule-with.ts";
 
 function warnings(...written: readonly object[]) {
@@ -10,7 +10,7 @@ function warnings(...written: readonly object[]) {
     match: { path: "/login" },
     ...fields,
   }));
-  return warningsOf(writtenRules(rulesOf(...named)));
+  return findRuleWarnings(groupRuleVariants(rulesOf(...named)));
 }
 
 /** `kind field` of each warning, and its place. */

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "smol-toml";
 import { expect, it } from "vitest";
-import { warningsOf } from "../../../package/check/warnings.ts";
-import { writtenRules } from "../../../shared/rules/check/written.ts";
+import { findRuleWarnings } from "../../../package/check/warnings.ts";
+import { groupRuleVariants } from "../../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
@@ -21,8 +21,8 @@ const said = PAGES.flatMap((page) => {
     .map((code) => {
       const parsed = parseRules((parse(code) as { vars: { RULES: unknown } }).vars.RULES);
       if (!parsed.ok) throw new Error(`${page}: ${JSON.stringify(parsed.problems)}`);
-      const rules = writtenRules(parsed.rules);
-      return [rules.map(({ name }) => name).join(), ...warningsOf(rules).map(({ kind }) => kind)];
+      const rules = groupRuleVariants(parsed.rules);
+      return [rules.map(({ name }) => name).join(), ...findRuleWarnings(rules).map(({ kind }) => kind)];
     });
 });
 

@@ -2,12 +2,12 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { algorithmOf } from "../../../shared/owner/algorithms.ts";
-import { capacity } from "../../../shared/rules/capacity.ts";
-import { neverActs } from "../../../shared/rules/check/never-acts.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
+import { getCapacity } from "../../../shared/rules/capacity.ts";
+import { isMadeRedundantBy } from "../../../shared/rules/check/redundant-rules.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { epochMs, NEVER, windowAt, windowEnd } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
@@ -18,7 +18,7 @@ const START = 1_000_000_000_000;
 const ruleOf = (fields: object): Rule => loginWith({ threshold: 1, ...fields });
 
 const never = (rule: Record<string, unknown>, other: Record<string, unknown>): boolean =>
-  neverActs(ruleOf(rule), ruleOf(other));
+  isMadeRedundantBy(ruleOf(rule), ruleOf(other));
 
 describe("is decided", () => {
   const CLOCK = { align: "clock" };
@@ -164,8 +164,8 @@ describe("is true", () => {
             if (toEdge)
               now =
                 windowEnd(
-                  gridOf(other, theirOffset, NEVER),
-                  windowAt(gridOf(other, theirOffset, NEVER), epochMs(now)),
+                  getWindowAlignment(other, theirOffset, NEVER),
+                  windowAt(getWindowAlignment(other, theirOffset, NEVER), epochMs(now)),
                 ) - 1;
             for (let i = 0; i < count; i++) {
               if (first.admits(now)) expect(own.admits(now)).toBe(true);
@@ -181,19 +181,19 @@ describe("is true", () => {
   function lowestDecided(fields: Record<string, unknown>, other: Rule): Rule | undefined {
     const rule = ruleOf({ ...fields, limit: 150 });
     for (let limit = rule.cost; limit <= 150; limit++)
-      if (neverActs({ ...rule, limit }, other)) return { ...rule, limit };
+      if (isMadeRedundantBy({ ...rule, limit }, other)) return { ...rule, limit };
     return undefined;
   }
 
   /** An exact count as an owner keeps it, without its messages. */
   function countOf(rule: Rule, offset: number): { admits(at: number): boolean } {
-    const policy = policyOf(rule, gridOf(rule, offset, NEVER));
-    const algorithm = algorithmOf(policy);
+    const policy = buildPolicy(rule, getWindowAlignment(rule, offset, NEVER));
+    const algorithm = getAlgorithm(policy);
     const slots: Spending[] = [];
     return {
       admits(at) {
         const now = epochMs(at);
-        const fits = algorithm.counted(slots, [], policy, now) + rule.cost <= capacity(policy);
+        const fits = algorithm.count(slots, [], policy, now) + rule.cost <= getCapacity(policy);
         if (fits) algorithm.add(slots, { at: now, cost: rule.cost }, policy, now);
         return fits;
       },

@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { CheckReport } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
-import { scopesIn } from "../../../package/check/worker-config.ts";
+import { readScopes } from "../../../package/check/worker-config.ts";
 import { addRuleIds } from "../../../package/ids/command.ts";
-import { configChanges } from "../../../package/init/config-plan.ts";
-import { firstRule } from "../../../package/init/first-rule.ts";
+import { planConfigChanges } from "../../../package/init/config-plan.ts";
+import { buildStarterRule } from "../../../package/init/starter-rule.ts";
 import { enterProject, type Files, Ran, write } from "../project.ts";
 import { check } from "./project.ts";
 
@@ -39,7 +39,7 @@ const report = (files: Files = {}): CheckReport => JSON.parse(check(files, "--js
 const listVersions = (): readonly string[] =>
   report().rules.map(({ env, name, version }) => `${env} ${name} ${version}`);
 const readIds = (file = "wrangler.json") =>
-  scopesIn(readSource(file).config).map(({ vars }) => vars.RULE_IDS);
+  readScopes(readSource(file).config).map(({ vars }) => vars.RULE_IDS);
 
 describe("onecount ids", () => {
   const TOML = `main = "src/index.ts" # The entry.
@@ -298,7 +298,7 @@ describe("onecount check", () => {
 
 describe("onecount init", () => {
   const findAdded = (config: object) =>
-    configChanges({ ...shop, ...config }, firstRule("/")).flatMap(({ at, value }) =>
+    planConfigChanges({ ...shop, ...config }, buildStarterRule("/")).flatMap(({ at, value }) =>
       at.at(-1) === "RULE_IDS" ? [[at.join("."), value]] : [],
     );
 

@@ -10,7 +10,7 @@ import { expect, test } from "vitest";
 import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
-import { rulesOf } from "../../../shared/rules/rules-text.ts";
+import { extractRuleList } from "../../../shared/rules/rules-text.ts";
 import { cases } from "../../length.ts";
 import { scratch } from "../project.ts";
 
@@ -163,7 +163,7 @@ test("1,000 lists of rules are right or wrong for all three", () => {
           file(`rules.${format}`, format === "toml" ? stringify({ rules }) : { rules }),
         );
         const check = checkSource(source);
-        const worker = parseRules(rulesOf(JSON.stringify(source.config)));
+        const worker = parseRules(extractRuleList(JSON.stringify(source.config)));
         const problems = worker.ok ? [] : worker.problems.map(formatProblem);
         const isRight = broken === null;
         seen[isRight ? "right" : "wrong"] += 1;

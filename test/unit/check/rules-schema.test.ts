@@ -4,11 +4,11 @@ import { Ajv } from "ajv";
 import fc from "fast-check";
 import { parse } from "smol-toml";
 import { describe, expect, test } from "vitest";
-import { withFieldDocs } from "../../../package/schema/docs.ts";
+import { updateFieldDocs } from "../../../package/schema/docs.ts";
 import { FIELDS } from "../../../package/schema/fields.ts";
-import { rulesFileSchema } from "../../../package/schema/rules-schema.ts";
+import { buildRulesFileSchema } from "../../../package/schema/rules-schema.ts";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
-import { ALLOWED, isTable } from "../../../shared/rules/rule-schema.ts";
+import { EXPECTED_VALUES, isTable } from "../../../shared/rules/rule-schema.ts";
 import { cases } from "../../length.ts";
 
 const textOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
@@ -20,13 +20,13 @@ const isRule = ajv.compile({ $ref: "#/definitions/rule", definitions: schema.def
 const LOGIN = { name: "login", limit: 20, window: "1m" };
 
 test("the schema is up to date (else: npm run schema)", () => {
-  expect(schema).toEqual(JSON.parse(JSON.stringify(rulesFileSchema())));
+  expect(schema).toEqual(JSON.parse(JSON.stringify(buildRulesFileSchema())));
 });
 
 test("what docs/rules.md says of fields is up to date (else: npm run schema), and all are there", () => {
   const docs = textOf("docs/rules.md");
-  expect(docs).toBe(withFieldDocs(docs));
-  for (const field of Object.keys(ALLOWED)) expect(docs).toContain(`\n| \`${field}\` |`);
+  expect(docs).toBe(updateFieldDocs(docs));
+  for (const field of Object.keys(EXPECTED_VALUES)) expect(docs).toContain(`\n| \`${field}\` |`);
 });
 
 test("every field is described, and tables refuse fields that nobody knows", () => {
@@ -43,7 +43,7 @@ test("every field is described, and tables refuse fields that nobody knows", () 
     }
   };
   visit(schema.definitions.rule, "");
-  const known = Object.keys(ALLOWED);
+  const known = Object.keys(EXPECTED_VALUES);
   expect(known.filter((field) => !found.includes(field))).toEqual([]);
   expect(found.filter((field) => !known.includes(field.replace("match.not.", "match.")))).toEqual([]);
 });

@@ -1,10 +1,10 @@
 /** What a configuration deploys, as Wrangler reads it: what is inherited, and which classes there are. */
 import { describe, expect, it } from "vitest";
-import { declaredClasses } from "../../../package/check/classes.ts";
-import { scopesIn } from "../../../package/check/worker-config.ts";
+import { readClassDeclarations } from "../../../package/check/classes.ts";
+import { readScopes } from "../../../package/check/worker-config.ts";
 
-const classesOf = (...args: Parameters<typeof declaredClasses>) =>
-  Object.fromEntries(declaredClasses(...args).classes);
+const classesOf = (...args: Parameters<typeof readClassDeclarations>) =>
+  Object.fromEntries(readClassDeclarations(...args).classes);
 
 describe("declared classes", () => {
   it("are those that exports does not retire", () => {
@@ -16,8 +16,8 @@ describe("declared classes", () => {
       E: { type: "worker" },
     };
     expect(classesOf(exported, undefined)).toEqual({ A: "sqlite", B: "legacy-kv", D: "sqlite" });
-    expect(declaredClasses({ E: exported.E }, [{ tag: "v1" }]).by).toEqual(["migrations"]);
-    expect(declaredClasses(exported, [{ tag: "v1" }]).by).toEqual(["exports", "migrations"]);
+    expect(readClassDeclarations({ E: exported.E }, [{ tag: "v1" }]).by).toEqual(["migrations"]);
+    expect(readClassDeclarations(exported, [{ tag: "v1" }]).by).toEqual(["exports", "migrations"]);
   });
 
   it("are those that the last migration leaves", () => {
@@ -27,8 +27,8 @@ describe("declared classes", () => {
       { tag: "v3", transferred_classes: [{ from: "X", from_script: "other", to: "E" }] },
     ];
     expect(classesOf(undefined, steps)).toEqual({ C: "legacy-kv", D: "sqlite", E: "unknown" });
-    expect(declaredClasses(undefined, steps).mistakes).toEqual([]);
-    expect(declaredClasses(undefined, [...steps, ...steps.slice(1)]).mistakes).toEqual([
+    expect(readClassDeclarations(undefined, steps).mistakes).toEqual([]);
+    expect(readClassDeclarations(undefined, [...steps, ...steps.slice(1)]).mistakes).toEqual([
       "delete B, which none creates",
       "rename A, which none creates",
     ]);
@@ -49,7 +49,7 @@ describe("scopes", () => {
   };
 
   it("are the top level, the environments, and the previews of each", () => {
-    const scopes = scopesIn(config);
+    const scopes = readScopes(config);
     expect(scopes.map(({ env, isPreview, at }) => [env, isPreview, at])).toEqual([
       [undefined, false, []],
       [undefined, true, ["previews"]],
@@ -59,7 +59,7 @@ describe("scopes", () => {
   });
 
   it("inherit classes, assets and routes, but neither variables nor bindings", () => {
-    const [top, previews, staging] = scopesIn(config);
+    const [top, previews, staging] = readScopes(config);
     expect(top).toMatchObject({
       vars: { RULES: [] },
       objects: [{ name: "KEY_OWNER", scriptName: undefined }],
@@ -84,5 +84,5 @@ it.each([
   [{ compatibility_date: "2026-01-01", compatibility_flags: ["disable_ctx_exports"] }, false],
   [{}, true],
 ])("%j reaches its classes without bindings: %s", (config, expected) => {
-  expect(scopesIn(config)[0]?.hasExports).toBe(expected);
+  expect(readScopes(config)[0]?.hasExports).toBe(expected);
 });

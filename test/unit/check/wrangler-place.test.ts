@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
-import { wranglerFileFor } from "../../../package/cli/wrangler-place.ts";
+import { findWranglerConfig } from "../../../package/cli/wrangler-files.ts";
 import { isFull } from "../../length.ts";
 import { scratch } from "../project.ts";
 
@@ -26,5 +26,5 @@ it.runIf(isFull)("is found where wrangler finds it, whichever there are in a fol
   const args = ["--input-type=module", "--eval", askWrangler];
   const cwd = fileURLToPath(new URL("..", import.meta.url));
   const read: unknown = JSON.parse(execFileSync(process.execPath, args, { cwd, encoding: "utf8" }));
-  expect(layouts.map((place) => wranglerFileFor(place) ?? null)).toEqual(read);
+  expect(layouts.map((place) => findWranglerConfig(place) ?? null)).toEqual(read);
 });

@@ -1,6 +1,6 @@
 /** One client's account: what its owner answers, stores and announces, whichever Asks come, and when. */
 import { describe, expect, it } from "vitest";
-import { CLOCK_SKEW_MAX, expiresAt } from "../../../shared/owner/account.ts";
+import { CLOCK_SKEW_MAX, getAccountExpiry } from "../../../shared/owner/account.ts";
 import { windowAt } from "../../../shared/time.ts";
 import { askWith } from "./credit-asks.ts";
 import { A, ago, at, B, C, MINUTE, OneOwner, T0 } from "./credit-owner.ts";
@@ -145,16 +145,16 @@ describe("an account", () => {
     const owner = new OneOwner();
     owner.answer({ want: [1] });
     // The claim lasts two windows.
-    expect(expiresAt(owner.account, T0)).toBe(at(2 * MINUTE + forgotten));
+    expect(getAccountExpiry(owner.account, T0)).toBe(at(2 * MINUTE + forgotten));
     owner.command({ kind: "block", until: at(9.5 * MINUTE) });
-    expect(expiresAt(owner.account, T0)).toBe(at(9.5 * MINUTE + forgotten));
+    expect(getAccountExpiry(owner.account, T0)).toBe(at(9.5 * MINUTE + forgotten));
   });
 
   it("is kept until its bucket is full again, or a forgotten one would be given away full", () => {
     const bucket = { algorithm: "token-bucket", limit: 1, burst: 10 } as const;
     const told = new OneOwner(bucket);
     told.answer({ spent: 10, credit: 10, recent: [ago(0, 10)] });
-    expect(expiresAt(told.account, T0)).toBe(at(10 * MINUTE + forgotten));
+    expect(getAccountExpiry(told.account, T0)).toBe(at(10 * MINUTE + forgotten));
     // Nobody ever says what became of what he was given: it may have been spent when its time was over.
     const silent = new OneOwner(bucket);
     silent.answer({ want: [10] });

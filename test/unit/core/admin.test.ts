@@ -1,16 +1,16 @@
 /** What people do to a client's account by hand. */
-import { Allowance } from "../../../shared/isolate/allowance.ts";
+import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import { ruleWith } from "./by-hand.ts";
 import "./seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Blocks } from "../../../shared/isolate/blocks.ts";
-import { CLOCK_SKEW_MAX, expiresAt } from "../../../shared/owner/account.ts";
+import { BlockState } from "../../../shared/isolate/blocks.ts";
+import { CLOCK_SKEW_MAX, getAccountExpiry } from "../../../shared/owner/account.ts";
 import { BLOCK_MAX, OVERRIDE_MAX } from "../../../shared/owner/commands.ts";
-import { ROW_KEEP_MAX } from "../../../shared/owner/row.ts";
+import { ROW_RETENTION_MAX } from "../../../shared/owner/row.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import { LEASE_AUTO } from "../../../shared/rules/policy.ts";
+import { AUTO_LEASE_FRACTION } from "../../../shared/rules/policy.ts";
 import { durationMs, windowAt } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { askWith } from "./credit-asks.ts";
@@ -114,13 +114,18 @@ describe("reset", () => {
 
   it("lets in whom its news did not reach, with whatever is said next", () => {
     const owner = full();
-    const blocks = new Blocks(new Allowance(ruleWith({ limit: 4 })));
+    const blocks = new BlockState(new LocalLimits(ruleWith({ limit: 4 })));
     const { news: barred } = owner.command({ kind: "block", until: at(50_000) });
-    if (barred !== undefined) blocks.learn(barred, T0, true, T0);
-    expect(blocks.until(T0)).toBe(at(MINUTE));
+    if (barred !== undefined) blocks.applyNotice(barred, T0, true, T0);
+    expect(blocks.getBlockedUntil(T0)).toBe(at(MINUTE));
     owner.command({ kind: "reset" });
-    blocks.learn(owner.answer({ seq: 2, spent: 3, credit: 3, recent: [ago(1, 3)] }, 1), T0, true, at(1));
-    expect(blocks.until(at(1))).toBe(0);
+    blocks.applyNotice(
+      owner.answer({ seq: 2, spent: 3, credit: 3, recent: [ago(1, 3)] }, 1),
+      T0,
+      true,
+      at(1),
+    );
+    expect(blocks.getBlockedUntil(at(1))).toBe(0);
   });
 });
 
@@ -149,7 +154,10 @@ describe("block and unblock", () => {
   it("bars a client that nobody asked for: its account is opened, written, and announced without a claim", () => {
     const owner = new OneOwner({ limit: 4 });
     const action = { kind: "block", until: at(90_000) } as const;
-    const { reply, rows, alarmAt, news } = owner.accounts.command({ rule: owner.rule, key: KEY, action }, T0);
+    const { reply, rows, alarmAt, news } = owner.accounts.executeCommand(
+      { rule: owner.rule, key: KEY, action },
+      T0,
+    );
     const window = windowAt(owner.rule.grid, T0);
     expect(reply).toEqual({
       result: {
@@ -264,7 +272,7 @@ describe("override", () => {
     const owner = new OneOwner({ limit: 4 });
     owner.answer({ want: [1] });
     owner.command({ kind: "override", limit: 9, until: at(10 * MINUTE) });
-    expect(expiresAt(owner.account, T0)).toBe(at(12 * MINUTE + 2 * CLOCK_SKEW_MAX));
+    expect(getAccountExpiry(owner.account, T0)).toBe(at(12 * MINUTE + 2 * CLOCK_SKEW_MAX));
     const told = { seq: 2, spent: 1, credit: 1 };
     expect(owner.restart().answer(told, 5 * MINUTE)).toMatchObject({
       ...{ limit: 9, remaining: 9, askFirstMs: 5 * MINUTE },
@@ -329,7 +337,7 @@ describe("a command", () => {
     owner.answer({ want: [1] });
     const block = (label: string) => {
       const action = { kind: "block", until: at(5_000) } as const;
-      return owner.accounts.command({ rule: owner.rule, key: KEY, label, action }, T0).news[0]?.label;
+      return owner.accounts.executeCommand({ rule: owner.rule, key: KEY, label, action }, T0).news[0]?.label;
     };
     expect([block("ip=203.0.113.9"), block("another")]).toEqual(["ip=203.0.113.9", "ip=203.0.113.9"]);
     expect(owner.shown().key).toBe("ip=203.0.113.9");
@@ -344,7 +352,7 @@ describe("a command", () => {
     expect(structuredClone(owner.account)).toEqual(before);
     const { accounts, rule } = new OneOwner({ limit: 4 });
     for (const action of [{ kind: "peek" }, { kind: "override", limit: null }] as const) {
-      const { reply, rows, alarmAt, news } = accounts.command({ rule, key: KEY, action }, T0);
+      const { reply, rows, alarmAt, news } = accounts.executeCommand({ rule, key: KEY, action }, T0);
       expect(reply).toMatchObject({ result: { epoch: 0, count: 0, limit: 4, sources: 0, claimed: false } });
       expect([rows.size, alarmAt, news, accounts.size]).toEqual([0, undefined, [], 0]);
     }
@@ -383,7 +391,7 @@ describe("a command", () => {
       limit: fc.integer({ min: 1, max: 10 }),
       burst: fc.integer({ min: 1, max: 15 }),
       blockForMs: fc.constantFrom(undefined, durationMs(30_000)),
-      lease: fc.constantFrom(0.3, LEASE_AUTO),
+      lease: fc.constantFrom(0.3, AUTO_LEASE_FRACTION),
     });
     fc.assert(
       fc.property(
@@ -449,7 +457,7 @@ describe("a command", () => {
     expect(owner.command(action)).toMatchObject({ reply: { error }, stored: false, news: undefined });
     expect(structuredClone(owner.account)).toEqual(before);
     const { accounts, rule } = new OneOwner({ limit: 4 });
-    expect(accounts.command({ rule, key: KEY, action }, T0)).toEqual({
+    expect(accounts.executeCommand({ rule, key: KEY, action }, T0)).toEqual({
       ...{ rows: new Map(), answers: [], turns: [], changes: [], alarmAt: undefined, news: [] },
       warnings: [],
       reply: { error },
@@ -463,7 +471,7 @@ describe("a command", () => {
     owner.command({ kind: "override", limit: 1, until: at(OVERRIDE_MAX) });
     owner.command({ kind: "block", until: at(BLOCK_MAX) });
     owner.answer({ spent: 99, credit: 99, recent: [ago(0, 99)] });
-    expect(expiresAt(owner.account, T0)).toBeGreaterThan(at(OVERRIDE_MAX));
-    expect(expiresAt(owner.account, T0)).toBeLessThan(at(ROW_KEEP_MAX));
+    expect(getAccountExpiry(owner.account, T0)).toBeGreaterThan(at(OVERRIDE_MAX));
+    expect(getAccountExpiry(owner.account, T0)).toBeLessThan(at(ROW_RETENTION_MAX));
   });
 });

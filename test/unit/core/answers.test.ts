@@ -1,8 +1,8 @@
 /** Rules that look at answers: a request holds its cost until it is answered, and only some answers are charged. */
 import { describe, expect, it } from "vitest";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { type Meter, Requests } from "../../../shared/isolate/request.ts";
-import { ANSWER_MAX } from "../../../shared/rules/answers.ts";
+import { type Meter, RequestDecider } from "../../../shared/isolate/request-decider.ts";
+import { RESPONSE_TIME_MAX } from "../../../shared/rules/response-cost.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { after, between, durationMs, type EpochMs } from "../../../shared/time.ts";
@@ -146,7 +146,7 @@ describe("a request that is never answered", () => {
   it("is charged in the end", () => {
     const world = worldOf({ window: durationMs(600_000) });
     const [slow] = many(world, 1);
-    world.pass(ANSWER_MAX);
+    world.pass(RESPONSE_TIME_MAX);
     expect(isAdmitted(slow as Request)).toBe(true);
     play(world, many(world, 1), 200);
     world.answer(slow as Request, false);
@@ -245,13 +245,13 @@ it.each([
   ["by their number", {}, 6],
 ])("a rule that charges requests %s is compared with an exact count, or not at all", (_, said, judged) => {
   const world = new World({ rules: rulesOf({ limit: 5, threshold: 6, ...said }) });
-  const requests = new Requests(world.node(0).clients, { enforce: true, sampled: () => true });
-  const set = RuleSet.none(world.rules).and(0);
-  const charged = { keyOf: () => "ip=c", costOf: () => 1 };
+  const requests = new RequestDecider(world.node(0).clients, { enforce: true, sampled: () => true });
+  const set = RuleSet.empty(world.rules).withRule(0);
+  const charged = { getKey: () => "ip=c", getCost: () => 1 };
   for (let times = 0; times < 6; times += 1) {
-    const outcome = requests.decide(set, times < 5 ? charged : { ...charged, costOf: () => 6 }, world.now);
+    const outcome = requests.decide(set, times < 5 ? charged : { ...charged, getCost: () => 6 }, world.now);
     if (outcome.kind === "decided" && outcome.held)
-      requests.answered(outcome, (_rule, held) => held, world.now);
+      requests.onResponse(outcome, (_rule, held) => held, world.now);
   }
   // What could never fit is no matter of a count.
   expect(requests.judged).toHaveLength(Math.max(0, judged - 1));
@@ -267,13 +267,13 @@ it.each<[string, Partial<Rule>, number, number]>([
   const used: number[] = [];
   const meter: Meter = {
     count: (_charged, part) => used.push(part.cost),
-    userOf: () => ({}),
+    getUser: () => ({}),
     add: (_ruleIndex, _user, cost) => used.push(cost),
   };
-  const requests = new Requests(world.node(0).clients, { enforce: true, meter });
-  const charged = { keyOf: () => "ip=c", costOf: () => cost };
-  const outcome = requests.decide(RuleSet.none(world.rules).and(0), charged, world.now) as Decision;
+  const requests = new RequestDecider(world.node(0).clients, { enforce: true, meter });
+  const charged = { getKey: () => "ip=c", getCost: () => cost };
+  const outcome = requests.decide(RuleSet.empty(world.rules).withRule(0), charged, world.now) as Decision;
   expect(outcome.admitted).toBe(true);
-  requests.answered(outcome, ({ atOnce }) => (atOnce === true ? 0 : 300), world.now);
+  requests.onResponse(outcome, ({ atOnce }) => (atOnce === true ? 0 : 300), world.now);
   expect(used).toEqual([wanted]);
 });

@@ -6,15 +6,20 @@ import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { planOf, runTrial } from "../../../loadtest/simulator/trial.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { Allowance, IsolateEstimate } from "../../../shared/isolate/allowance.ts";
-import { decodeAsks, decodeReply, encodeAsks, encodeReply } from "../../../shared/protocol/asks.ts";
-import type { News } from "../../../shared/protocol/messages.ts";
-import { decodeNews, encodeNews } from "../../../shared/protocol/news.ts";
+import { IsolateEstimate, LocalLimits } from "../../../shared/isolate/local-limits.ts";
+import { decodeAnnouncements, encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
+import {
+  decodeLeaseRequests,
+  decodeReply,
+  encodeLeaseRequests,
+  encodeReply,
+} from "../../../shared/protocol/lease-codec.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { type Algorithm, HUB_SOURCE } from "../../../shared/protocol/policy.ts";
-import { bound, explainBound } from "../../../shared/rules/bound.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { explainBound, getWindowBound } from "../../../shared/rules/bound.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
-import { silentFor } from "../../../shared/rules/threshold.ts";
+import { getAutoLocalAllowance } from "../../../shared/rules/threshold.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";
 import { ruleWith } from "../rules/rule-with.ts";
@@ -34,7 +39,7 @@ const problems = (fields: object): string => {
 
 describe("the threshold for so many sources", () => {
   const silent = (limit: number, excessMax: number, sources: number, algorithm = "sliding-window") =>
-    silentFor({ algorithm: algorithm as Algorithm, limit, excessMax }, sources);
+    getAutoLocalAllowance({ algorithm: algorithm as Algorithm, limit, excessMax }, sources);
 
   it("keeps what they may admit silently within the excess", () => {
     for (const limit of [1, 7, 20, 300, 5_000])
@@ -44,7 +49,9 @@ describe("the threshold for so many sources", () => {
           expect(threshold).toBeGreaterThanOrEqual(1);
           expect(threshold).toBeLessThanOrEqual(limit);
           for (let sources = 1; sources <= known; sources += 1)
-            expect(bound({ limit, threshold, sources })).toBeLessThanOrEqual(limit + excess * limit + 1e-9);
+            expect(getWindowBound({ limit, threshold, sources })).toBeLessThanOrEqual(
+              limit + excess * limit + 1e-9,
+            );
         }
   });
 
@@ -94,7 +101,7 @@ describe("the estimate of sources", () => {
 
   it("makes no threshold higher than the rule's, and changes none that is fixed", () => {
     const silentIn = (rule: Rule, sources: number): readonly [quiet: number, silent: number] => {
-      const silence = new Allowance(rule);
+      const silence = new LocalLimits(rule);
       silence.observe(sources, T0);
       return [silence.quiet, silence.silent];
     };
@@ -112,15 +119,15 @@ describe("the estimate of sources", () => {
   });
 
   it("rises again for who would have to wait, when nobody has said as many for long", () => {
-    const silence = new Allowance(parsed({ grace: 0 }));
+    const silence = new LocalLimits(parsed({ grace: 0 }));
     silence.observe(11, T0);
-    expect([silence.mustHear(3, T0), silence.review(T0)]).toEqual([false, false]);
-    expect([silence.review(at(20 * MINUTE)), silence.silent]).toEqual([true, 6]);
+    expect([silence.isClaimDue(3, T0), silence.refresh(T0)]).toEqual([false, false]);
+    expect([silence.refresh(at(20 * MINUTE)), silence.silent]).toEqual([true, 6]);
   });
 });
 
 describe("an owner", () => {
-  const policy = (fields: object) => policyOf(parsed(fields), GRID);
+  const policy = (fields: object) => buildPolicy(parsed(fields), GRID);
   const owner = (fields: object = {}) => new OneOwner(policy(fields));
 
   it("says how many isolates asked or reported, each once, hubs left out", () => {
@@ -159,9 +166,11 @@ describe("an owner", () => {
     const told = one.ask(ask);
     if (told === "stale" || told.answer === undefined || told.news === undefined)
       throw new Error("a claim is announced");
-    expect(decodeAsks(encodeAsks([ask]))).toMatchObject({ value: [{ rule: { tellSources: true } }] });
+    expect(decodeLeaseRequests(encodeLeaseRequests([ask]))).toMatchObject({
+      value: [{ rule: { tellSources: true } }],
+    });
     expect(decodeReply(encodeReply([told.answer]), [ask])).toMatchObject({ answers: [{ sources: 1 }] });
-    expect(decodeNews(encodeNews([told.news]))).toMatchObject({ value: [{ sources: 1 }] });
+    expect(decodeAnnouncements(encodeAnnouncements([told.news]))).toMatchObject({ value: [{ sources: 1 }] });
   });
 });
 
@@ -183,7 +192,7 @@ describe("an isolate", () => {
     return count;
   }
   /** Of a client elsewhere. */
-  const news = ({ clients }: Isolate, sources: number): News => ({
+  const news = ({ clients }: Isolate, sources: number): Announcement => ({
     key: clients.hashers[0]?.hash("ip=elsewhere") ?? "",
     ruleVersion: clients.rules[0]?.version ?? "",
     ...{ epoch: 1, version: 1, claimedMs: MINUTE, recall: [], sources },

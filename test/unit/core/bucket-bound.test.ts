@@ -1,7 +1,7 @@
 /** A token bucket in a world of several isolates: what they admit together in any span of time. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { bucketBound } from "../../../shared/rules/bound.ts";
+import { getBucketBound } from "../../../shared/rules/bound.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { isAdmitted, type Request, ruleWith, World } from "./by-hand.ts";
@@ -56,7 +56,7 @@ describe("a token bucket of several isolates", () => {
             for (const one of admitted.slice(0, end + 1).reverse()) {
               sum += one.cost;
               const windows = (decidedAt - one.decidedAt) / LENGTH;
-              const most = bucketBound({ ...sizes, sources: SOURCES, windows });
+              const most = getBucketBound({ ...sizes, sources: SOURCES, windows });
               if (sum > most) expect(sum).toBeLessThanOrEqual(most);
             }
           }
@@ -79,7 +79,7 @@ describe("a token bucket of several isolates", () => {
     expect(admittedOf()).toBe(SOURCES);
     world.tick(1);
     expect(admittedOf()).toBe(0);
-    expect(bucketBound({ ...sizes, sources: SOURCES, windows: 1 / LENGTH })).toBe(7.002);
+    expect(getBucketBound({ ...sizes, sources: SOURCES, windows: 1 / LENGTH })).toBe(7.002);
     // Until then the bucket pays off what was admitted silently.
     world.pass(3 * LENGTH);
     expect(admittedOf()).toBe(SOURCES);

@@ -6,20 +6,20 @@
 import "./seed.ts";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
-import { Clients, type ClientsOptions } from "../../../shared/isolate/clients.ts";
+import { ClientStore, type ClientStoreOptions } from "../../../shared/isolate/clients.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { Requests, type WaitingRequest } from "../../../shared/isolate/request.ts";
-import type { Call, Cause, Sender } from "../../../shared/isolate/sender.ts";
+import { RequestDecider, type WaitingRequest } from "../../../shared/isolate/request-decider.ts";
+import type { FailureCause, LeaseSender, SentLeaseRequest } from "../../../shared/isolate/sender.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import type { Account } from "../../../shared/owner/account.ts";
-import { Accounts, accountName, type Effects } from "../../../shared/owner/accounts.ts";
-import { inspect } from "../../../shared/owner/commands.ts";
+import { Accounts, getAccountName, type OwnerEffects } from "../../../shared/owner/accounts.ts";
+import { inspectAccount } from "../../../shared/owner/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import type { Answer, Ask, News } from "../../../shared/protocol/messages.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { T0 } from "./credit-owner.ts";
 
@@ -49,8 +49,8 @@ export const rulesOf = (...said: readonly Partial<Rule>[]): Rule[] =>
 
 export interface Node {
   readonly index: number;
-  readonly clients: Clients;
-  readonly requests: Requests;
+  readonly clients: ClientStore;
+  readonly requests: RequestDecider;
   /** How far its clock is ahead of the world's. */
   skewMs: number;
   /** Every client that ever asked or was heard of here. */
@@ -78,9 +78,9 @@ export interface Request {
 }
 
 export type Message =
-  | { readonly kind: "ask"; readonly node: Node; readonly client: Client; readonly ask: Ask }
-  | { readonly kind: "answer"; readonly node: Node; readonly client: Client; readonly answer: Answer }
-  | { readonly kind: "news"; readonly node: Node; readonly news: News };
+  | { readonly kind: "ask"; readonly node: Node; readonly client: Client; readonly ask: LeaseRequest }
+  | { readonly kind: "answer"; readonly node: Node; readonly client: Client; readonly answer: LeaseReply }
+  | { readonly kind: "news"; readonly node: Node; readonly news: Announcement };
 type Of<K extends Message["kind"]> = Extract<Message, { readonly kind: K }>;
 
 /** The owner of one client. */
@@ -96,11 +96,11 @@ export interface WorldOptions {
   readonly sets?: number;
   /** Whether owners are heard that tell everyone something. */
   readonly announces?: boolean;
-  readonly clients?: Partial<ClientsOptions>;
+  readonly clients?: Partial<ClientStoreOptions>;
 }
 
 /** What a context that looks now has to send, if anything. */
-export function dueCall(sender: Sender, now: EpochMs): Call | undefined {
+export function dueCall(sender: LeaseSender, now: EpochMs): SentLeaseRequest | undefined {
   const step = sender.next({ since: now }, now, 0.5);
   return step.kind === "send" ? step.call : undefined;
 }
@@ -128,8 +128,8 @@ export class World {
     this.nodes = Array.from({ length: nodes }, (_, index) => {
       const isolate = index.toString(16).padStart(16, "0");
       const options = { isolate, pop: `P${index}`, seed: index, rules, hashers, table: { sets }, ...clients };
-      const known = new Clients(options);
-      const requests = new Requests(known, { enforce: true });
+      const known = new ClientStore(options);
+      const requests = new RequestDecider(known, { enforce: true });
       return { index, clients: known, requests, skewMs: 0, known: new Set(), waiting: new Set() };
     });
   }
@@ -153,10 +153,10 @@ export class World {
     const { client = "c", clients, cost = 1, rules } = asked;
     const node = this.node(at);
     const indexes = rules ?? this.rules.map((_, index) => index);
-    const set = indexes.reduce((smaller, index) => smaller.and(index), RuleSet.none(this.rules));
+    const set = indexes.reduce((smaller, index) => smaller.withRule(index), RuleSet.empty(this.rules));
     const costOf = (index: number): number => (this.rules[index]?.cost ?? 1) * cost;
     const request: Request = { node, cost, waits: undefined, decision: undefined, decidedAt: NEVER };
-    const charged = { keyOf: (index: number) => `ip=${clients?.[index] ?? client}`, costOf };
+    const charged = { getKey: (index: number) => `ip=${clients?.[index] ?? client}`, getCost: costOf };
     this.#decided(request, node.requests.decide(set, charged, this.clockOf(node)));
     this.send(node);
     return request;
@@ -187,7 +187,7 @@ export class World {
   answer(request: Request, charge: boolean | number): void {
     const { node, decision } = request;
     if (decision === undefined) throw new Error("it is not decided");
-    request.decision = node.requests.answered(
+    request.decision = node.requests.onResponse(
       decision,
       (_, held) => (typeof charge === "number" ? charge : charge ? held : 0),
       this.clockOf(node),
@@ -236,7 +236,7 @@ export class World {
     this.now = epochMs(Math.min(end, this.#nextAt()));
     for (const owner of this.#waited) {
       const now = this.clockOf(owner);
-      if (owner.accounts.nextAt <= now) this.#carryOut(owner, owner.accounts.serve(now));
+      if (owner.accounts.nextWakeAt <= now) this.#carryOut(owner, owner.accounts.servePending(now));
     }
     for (const node of this.nodes) {
       this.#resume(node);
@@ -251,10 +251,10 @@ export class World {
     const due = (at: EpochMs, { skewMs }: { readonly skewMs: number }): void => {
       if (at !== NEVER && at - skewMs > this.now) next = Math.min(next, at - skewMs);
     };
-    for (const owner of this.#waited) due(owner.accounts.nextAt, owner);
+    for (const owner of this.#waited) due(owner.accounts.nextWakeAt, owner);
     for (const node of this.nodes) {
       for (const { waits } of node.waiting) due(waits?.until ?? NEVER, node);
-      for (const { sender } of node.known) due(sender.nextAt(this.clockOf(node)), node);
+      for (const { sender } of node.known) due(sender.getNextActionAt(this.clockOf(node)), node);
     }
     return next;
   }
@@ -278,9 +278,9 @@ export class World {
       this.#take(message);
       return;
     }
-    if (message.kind === "answer") message.client.sender.answered(message.answer, now, 0.5);
+    if (message.kind === "answer") message.client.sender.onReply(message.answer, now, 0.5);
     else {
-      const client = node.clients.hear(message.news, now, 0.5);
+      const client = node.clients.onAnnouncement(message.news, now, 0.5);
       if (client !== undefined) node.known.add(client);
     }
     this.#resume(node);
@@ -288,8 +288,8 @@ export class World {
   }
 
   /** An Ask was not delivered, and its sender hears why. */
-  fail({ node, client }: Of<"ask">, cause: Cause = "unreachable"): void {
-    client.sender.lost(cause, this.clockOf(node), 0.5);
+  fail({ node, client }: Of<"ask">, cause: FailureCause = "unreachable"): void {
+    client.sender.markUnreachable(cause, this.clockOf(node), 0.5);
     this.#resume(node);
     this.send(node);
   }
@@ -331,7 +331,7 @@ export class World {
   /** What an owner counts, lent credit included. */
   count(rule: Rule | undefined = this.rules[0]): number {
     const owner = this.owner(rule);
-    return inspect(this.account(owner), this.clockOf(owner)).count;
+    return inspectAccount(this.account(owner), this.clockOf(owner)).count;
   }
 
   /** Somebody gives a command for a client, under the first rule. */
@@ -339,9 +339,9 @@ export class World {
     const [rule, hasher] = [this.rules[0] as Rule, this.#hashers[0] as KeyHasher];
     const key = hasher.hash(`ip=${client}`);
     hasher.tag(`ip=${client}`);
-    const command = { rule: policyOf(rule, gridOf(rule, hasher.lo, this.now)), key, action };
-    const owner = this.#ownerOf(accountName(command));
-    this.#carryOut(owner, owner.accounts.command(command, this.clockOf(owner)));
+    const command = { rule: buildPolicy(rule, getWindowAlignment(rule, hasher.lo, this.now)), key, action };
+    const owner = this.#ownerOf(getAccountName(command));
+    this.#carryOut(owner, owner.accounts.executeCommand(command, this.clockOf(owner)));
   }
 
   #ownerOf(name: string): Owner {
@@ -352,10 +352,10 @@ export class World {
   }
 
   #take({ node, client, ask }: Of<"ask">): void {
-    const owner = this.#ownerOf(accountName(ask));
+    const owner = this.#ownerOf(getAccountName(ask));
     const call = this.#calls.size;
     this.#calls.set(call, { node, client });
-    const taken = owner.accounts.take([{ ask, call }], this.clockOf(owner));
+    const taken = owner.accounts.handleLeaseRequests([{ ask, call }], this.clockOf(owner));
     if (taken !== "stale") this.#carryOut(owner, taken);
     else {
       this.stale += 1;
@@ -363,9 +363,9 @@ export class World {
     }
   }
 
-  #carryOut(owner: Owner, { rows, answers, news }: Effects): void {
+  #carryOut(owner: Owner, { rows, answers, news }: OwnerEffects): void {
     for (const row of rows.values()) owner.row = row;
-    if (owner.accounts.nextAt === NEVER) this.#waited.delete(owner);
+    if (owner.accounts.nextWakeAt === NEVER) this.#waited.delete(owner);
     else this.#waited.add(owner);
     for (const { calls, answer } of answers)
       for (const call of calls) {

@@ -3,12 +3,12 @@ import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { FAULT_NAMES } from "../../../loadtest/simulator/faults.ts";
 import { runTrial } from "../../../loadtest/simulator/trial.ts";
-import { retryAfter } from "../../../shared/headers.ts";
-import { decodeAsks, encodeAsks } from "../../../shared/protocol/asks.ts";
-import { bound, silentMost } from "../../../shared/rules/bound.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { formatRetryAfter } from "../../../shared/headers.ts";
+import { decodeLeaseRequests, encodeLeaseRequests } from "../../../shared/protocol/lease-codec.ts";
+import { getLocalAllowance, getWindowBound } from "../../../shared/rules/bound.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs, secondsUntil } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { howOf, isAdmitted, type Request, World } from "./by-hand.ts";
@@ -60,7 +60,7 @@ describe("1,000 in a month", () => {
         expect(decision?.admitted).toBe(false);
         expect(decision?.retryAt).toBe(END);
         expect(decision?.quotas).toMatchObject([{ remaining: 0, resetAt: END }]);
-        expect(retryAfter(secondsUntil(decision?.retryAt ?? END, world.now))).toBe(
+        expect(formatRetryAfter(secondsUntil(decision?.retryAt ?? END, world.now))).toBe(
           `${Math.ceil(before / 1_000)}`,
         );
       }
@@ -122,13 +122,13 @@ describe("an isolate that ends the month with credit", () => {
     const world = worldAt(epochMs(END - 5_000), AHEAD);
     for (let times = 0; times < 40; times += 1) ask(world, times % 2);
     const lent = [0, 1].map(
-      (node) => [...world.node(node).clients.records()][0]?.credit.lent(world.now) ?? 0,
+      (node) => [...world.node(node).clients.records()][0]?.credit.getLeased(world.now) ?? 0,
     );
     expect(Math.max(...lent)).toBeGreaterThan(5);
     goTo(world, END);
     for (const { clients } of world.nodes)
       for (const { credit } of clients.records())
-        expect([credit.lent(END), credit.usedOrKept(END)]).toEqual([0, 0]);
+        expect([credit.getLeased(END), credit.getUsedOrReserved(END)]).toEqual([0, 0]);
     expect(world.count()).toBe(0);
   });
 
@@ -145,7 +145,7 @@ describe("an isolate that ends the month with credit", () => {
     world.pass(30_000);
     const inMonth = (isIn: (at: EpochMs) => boolean): number =>
       all.reduce((sum, one) => (isAdmitted(one) && isIn(one.decidedAt) ? sum + one.cost : sum), 0);
-    const most = bound({ ...rule, sources: 4 });
+    const most = getWindowBound({ ...rule, sources: 4 });
     const [before, after] = [inMonth((at) => at < END), inMonth((at) => at >= END)];
     expect(before).toBeLessThanOrEqual(most);
     expect(after).toBeLessThanOrEqual(most);
@@ -159,7 +159,7 @@ describe("a quiet client", () => {
 
   it("has all of its silent credit in each month, and no month has anything of another", () => {
     const world = worldAt(epochMs(END - 40_000), QUIET, 1);
-    const silent = silentMost(world.rules[0] as Rule);
+    const silent = getLocalAllowance(world.rules[0] as Rule);
     const left = (): number | undefined => world.request(0).decision?.quotas[0]?.remaining;
     expect(left()).toBe(LIMIT - 1);
     world.tick(END - world.now - 1);
@@ -191,10 +191,10 @@ describe("a quiet client", () => {
 
 it("an owner that does not know the zone goes by the month that it is told", () => {
   const [rule] = monthly() as [Rule];
-  const policy = policyOf(rule, gridOf(rule, 0, BEGIN));
+  const policy = buildPolicy(rule, getWindowAlignment(rule, 0, BEGIN));
   const elsewhere = { ...policy, calendar: { unit: "month", timeZone: "Europe/Atlantis" } } as const;
   const read = [policy, elsewhere].map((said) => {
-    const asks = decodeAsks(encodeAsks([askWith({ rule: said })]));
+    const asks = decodeLeaseRequests(encodeLeaseRequests([askWith({ rule: said })]));
     return asks.ok ? asks.value[0]?.rule : undefined;
   });
   const { calendar: _, ...without } = policy;

@@ -1,7 +1,7 @@
 /** What no random world may do, whatever is lost, repeated, reordered or late, and whenever owners die. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { bound } from "../../../shared/rules/bound.ts";
+import { getWindowBound } from "../../../shared/rules/bound.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { ruleWith } from "./by-hand.ts";
@@ -25,7 +25,7 @@ function expectWithin(
   all: readonly Admitted[],
 ): void {
   for (const { admitted, isolates } of all)
-    expect(admitted).toBeLessThanOrEqual(bound({ ...size, sources: isolates }));
+    expect(admitted).toBeLessThanOrEqual(getWindowBound({ ...size, sources: isolates }));
 }
 
 describe("in any world, with messages lost, repeated, reordered and late, clocks apart, and owners dying", () => {

@@ -1,7 +1,7 @@
 /** Random worlds: what may happen in one, and what it admitted. */
 import fc from "fast-check";
-import { gridOf } from "../../../shared/rules/grid.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { NEVER, windowAt } from "../../../shared/time.ts";
 import { isAdmitted, type Request, World } from "./by-hand.ts";
 
@@ -86,7 +86,7 @@ export function admittedInWindows(
 
 /** What was admitted in each window that ends with an admission: a fixed one began on the clock. */
 function inWindows(requests: readonly Request[], rule: Rule): readonly Admitted[] {
-  const grid = gridOf(rule, 0, NEVER);
+  const grid = getWindowAlignment(rule, 0, NEVER);
   const admitted = requests.filter(isAdmitted);
   return admitted.map((last) => {
     const within = admitted.filter(({ decidedAt }) =>

@@ -4,7 +4,7 @@ import type { Budget } from "../../../shared/budget.ts";
 import {
   CLAIMS_BURST,
   CLAIMS_PER_SECOND,
-  claimBudget,
+  createClaimBudget,
   FairClaims,
 } from "../../../shared/isolate/fair-claims.ts";
 import { epochMs } from "../../../shared/time.ts";
@@ -21,7 +21,7 @@ function drain(budget: Budget, at: number): number {
 
 describe("the budget of claims", () => {
   it("gives CLAIMS_BURST at once and then CLAIMS_PER_SECOND, however the time between is cut", () => {
-    const budget = claimBudget();
+    const budget = createClaimBudget();
     expect(drain(budget, T0)).toBe(CLAIMS_BURST);
     let taken = 0;
     for (let ms = 1; ms <= 10_000; ms += 1) taken += drain(budget, T0 + ms);
@@ -31,13 +31,13 @@ describe("the budget of claims", () => {
   });
 
   it("saves up no more than CLAIMS_BURST", () => {
-    const budget = claimBudget();
+    const budget = createClaimBudget();
     drain(budget, T0);
     expect(drain(budget, T0 + 86_400_000)).toBe(CLAIMS_BURST);
   });
 
   it("refills nothing for a clock that steps back", () => {
-    const budget = claimBudget();
+    const budget = createClaimBudget();
     drain(budget, T0);
     expect(drain(budget, T0 - 5_000)).toBe(0);
     expect(drain(budget, T0)).toBe(0);

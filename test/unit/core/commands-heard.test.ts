@@ -1,6 +1,6 @@
 /** What isolates make of commands, which they hear of by announcements and answers. */
 import { describe, expect, it } from "vitest";
-import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
+import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
 import { type Message, ruleWith, World } from "./by-hand.ts";
 import { at, MINUTE } from "./credit-owner.ts";
 
@@ -18,11 +18,11 @@ describe("an isolate that hears of a block", () => {
     expect(world.network).toEqual([]);
   });
 
-  it("believes it for BLOCK_TRUST, then asks; until it ends no credit is silent", () => {
+  it("believes it for BLOCK_TTL, then asks; until it ends no credit is silent", () => {
     const world = new World({ nodes: 1, rules: [ruleWith({ onFailure: "closed" })] });
     world.command({ kind: "block", until: at(30_000) });
     world.settle();
-    world.tick(BLOCK_TRUST);
+    world.tick(BLOCK_TTL);
     const first = world.request(0);
     expect([first.decision, asked(world).length]).toEqual([undefined, 1]);
     world.settle();
@@ -80,7 +80,7 @@ describe("an isolate that hears of a release", () => {
     const world = new World({ nodes: 1, rules: [ruleWith({ threshold: 1, onFailure: "local" })] });
     world.command({ kind: "block", until: at(5 * MINUTE) });
     world.settle();
-    world.tick(BLOCK_TRUST);
+    world.tick(BLOCK_TTL);
     world.ask(0);
     world.command({ kind: "unblock" });
     world.settle();

@@ -1,5 +1,5 @@
 /** Asks as an isolate sends them, for tests of owners. */
-import type { Ask } from "../../../shared/protocol/messages.ts";
+import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 
@@ -15,7 +15,7 @@ export const POLICY: RulePolicy = {
   grid: { lengthMs: durationMs(60_000), offsetMs: durationMs(0) },
 };
 
-export const askWith = (fields: Partial<Ask> = {}): Ask => ({
+export const askWith = (fields: Partial<LeaseRequest> = {}): LeaseRequest => ({
   source: "00000000000000aa.1",
   pop: "LHR",
   rule: POLICY,

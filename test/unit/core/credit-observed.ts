@@ -2,35 +2,43 @@
 
 import type { Isolate, IsolateOptions } from "../../../loadtest/simulator/isolate.ts";
 import type { World } from "../../../loadtest/simulator/world.ts";
-import { once } from "../../../package/replay/agenda.ts";
+import { once } from "../../../package/replay/scheduler.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import type { Judged } from "../../../shared/isolate/notes.ts";
-import { Requests, type RequestsOptions, type WaitingRequest } from "../../../shared/isolate/request.ts";
-import type { Picked } from "../../../shared/isolate/sampler.ts";
+import {
+  RequestDecider,
+  type RequestDeciderOptions,
+  type WaitingRequest,
+} from "../../../shared/isolate/request-decider.ts";
+import type { AuditSample } from "../../../shared/isolate/sample-buffer.ts";
+import type { SampledRequest } from "../../../shared/isolate/sampler.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { between } from "../../../shared/time.ts";
 
 /** What became of a request, and what was noted of it. */
 export interface Outcome extends Decision {
-  readonly judged: readonly Judged[];
-  readonly picked: readonly Picked[];
+  readonly judged: readonly AuditSample[];
+  readonly picked: readonly SampledRequest[];
 }
 
 export class Observed {
   readonly isolate: Isolate;
   readonly #world: World;
-  readonly #requests: Requests;
+  readonly #requests: RequestDecider;
 
   constructor(
     world: World,
     place = 0,
-    options: Partial<RequestsOptions> = {},
+    options: Partial<RequestDeciderOptions> = {},
     born: Partial<IsolateOptions> = {},
   ) {
     this.#world = world;
     this.isolate = world.bear(place, { table: { sets: 64 }, ...born });
     this.isolate.listen();
-    this.#requests = new Requests(this.isolate.clients, { enforce: true, sampled: () => true, ...options });
+    this.#requests = new RequestDecider(this.isolate.clients, {
+      enforce: true,
+      sampled: () => true,
+      ...options,
+    });
   }
 
   /** A request under all rules. It is decided now or later. */
@@ -38,8 +46,8 @@ export class Observed {
     const { isolate } = this;
     isolate.listen();
     const { rules } = isolate.clients;
-    const set = rules.reduce((smaller, _, index) => smaller.and(index), RuleSet.none(rules));
-    const charged = { keyOf: () => client, costOf: () => cost };
+    const set = rules.reduce((smaller, _, index) => smaller.withRule(index), RuleSet.empty(rules));
+    const charged = { getKey: () => client, getCost: () => cost };
     this.#go(this.#requests.decide(set, charged, isolate.now()), done);
   }
 
@@ -50,10 +58,10 @@ export class Observed {
       const again = once(() => this.#go(this.#requests.resume(outcome, isolate.now(), random()), done));
       outcome.waiter.wake = () => agenda.after(0, again);
       agenda.after(Math.max(0, between(isolate.now(), outcome.until)), again);
-      isolate.drive(outcome.client);
+      isolate.flush(outcome.client);
       return;
     }
-    for (const client of outcome.due) isolate.drive(client);
+    for (const client of outcome.due) isolate.flush(client);
     const { judged, picked } = this.#requests;
     done({ ...outcome, judged: judged.splice(0), picked: picked.splice(0) });
   }

@@ -1,11 +1,16 @@
 /** One client's owner for tests: its memory, its row, and what it says. */
 
 import type { Account } from "../../../shared/owner/account.ts";
-import { Accounts, accountName, type Effects } from "../../../shared/owner/accounts.ts";
-import { inspect } from "../../../shared/owner/commands.ts";
-import type { AccountEvent } from "../../../shared/owner/news.ts";
+import { Accounts, getAccountName, type OwnerEffects } from "../../../shared/owner/accounts.ts";
+import type { AccountEvent } from "../../../shared/owner/announcements.ts";
+import { inspectAccount } from "../../../shared/owner/commands.ts";
 import type { CommandAction, CommandReply, CommandResult } from "../../../shared/protocol/commands.ts";
-import type { Answer, Ask, Granted, News } from "../../../shared/protocol/messages.ts";
+import type {
+  Announcement,
+  GrantReply,
+  LeaseReply,
+  LeaseRequest,
+} from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { askWith, POLICY } from "./credit-asks.ts";
@@ -21,9 +26,9 @@ export const [A, B, C] = ["00000000000000aa.1", "00000000000000bb.1", "000000000
 /** What an owner did. */
 export interface Told {
   /** Undefined while the Ask waits for what others hold. */
-  readonly answer: Answer | undefined;
+  readonly answer: LeaseReply | undefined;
   readonly stored: boolean;
-  readonly news: News | undefined;
+  readonly news: Announcement | undefined;
   readonly changes: readonly AccountEvent[];
 }
 
@@ -42,22 +47,22 @@ export class OneOwner {
   }
 
   /** An Ask comes in, so long after T0. */
-  ask(fields: Partial<Ask>, ms = 0): Told | "stale" {
+  ask(fields: Partial<LeaseRequest>, ms = 0): Told | "stale" {
     this.#calls += 1;
     const ask = askWith({ source: A, rule: this.rule, ...fields });
-    const taken = this.accounts.take([{ ask, call: this.#calls }], at(ms));
+    const taken = this.accounts.handleLeaseRequests([{ ask, call: this.#calls }], at(ms));
     return taken === "stale" ? taken : this.#carryOut(taken, this.#calls);
   }
 
   /** The answer to an Ask, which is granted something or nothing. */
-  answer(fields: Partial<Ask>, ms = 0): Granted {
+  answer(fields: Partial<LeaseRequest>, ms = 0): GrantReply {
     const told = this.ask(fields, ms);
     if (told === "stale" || told.answer?.kind !== "granted") throw new Error(JSON.stringify(told));
     return told.answer;
   }
 
   /** What everyone hears because of an Ask. */
-  news(fields: Partial<Ask>, ms = 0): News | undefined {
+  news(fields: Partial<LeaseRequest>, ms = 0): Announcement | undefined {
     const told = this.ask(fields, ms);
     if (told === "stale") throw new Error(told);
     return told.news;
@@ -65,7 +70,7 @@ export class OneOwner {
 
   command(action: CommandAction, ms = 0, label?: string): Told & { readonly reply: CommandReply } {
     const command = { rule: this.rule, key: askWith().key, action, ...(label !== undefined && { label }) };
-    const done = this.accounts.command(command, at(ms));
+    const done = this.accounts.executeCommand(command, at(ms));
     return { ...this.#carryOut(done, 0), reply: done.reply };
   }
 
@@ -78,12 +83,16 @@ export class OneOwner {
 
   /** Time passes for an owner that is awake: it looks at those who wait whenever it means to. */
   pass(ms: number): this {
-    for (let next = this.accounts.nextAt; next !== NEVER && next <= at(ms); next = this.accounts.nextAt)
-      this.#carryOut(this.accounts.serve(next), 0);
+    for (
+      let next = this.accounts.nextWakeAt;
+      next !== NEVER && next <= at(ms);
+      next = this.accounts.nextWakeAt
+    )
+      this.#carryOut(this.accounts.servePending(next), 0);
     return this;
   }
 
-  #carryOut({ answers, rows, news, changes, alarmAt }: Effects, call: number): Told {
+  #carryOut({ answers, rows, news, changes, alarmAt }: OwnerEffects, call: number): Told {
     const [row] = rows.values();
     this.row = row ?? this.row;
     this.alarmAt = alarmAt ?? this.alarmAt;
@@ -94,7 +103,7 @@ export class OneOwner {
   /** Its memory goes, its row stays. */
   restart(): this {
     this.accounts = new Accounts();
-    this.accounts.load(accountName({ rule: this.rule, key: askWith().key }), this.row);
+    this.accounts.load(getAccountName({ rule: this.rule, key: askWith().key }), this.row);
     return this;
   }
 
@@ -106,7 +115,7 @@ export class OneOwner {
 
   /** What people are shown of it. */
   shown(ms = 0): CommandResult {
-    return inspect(this.account, at(ms));
+    return inspectAccount(this.account, at(ms));
   }
 }
 

@@ -2,13 +2,13 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
-import { Clients } from "../../../shared/isolate/clients.ts";
+import { ClientTable, type RecordHooks } from "../../../shared/isolate/client-table.ts";
+import { ClientStore } from "../../../shared/isolate/clients.ts";
 import { ENTRY_BYTES, SET_SIZE } from "../../../shared/isolate/entry.ts";
-import { QuietTable, type Records } from "../../../shared/isolate/quiet-table.ts";
-import { Requests } from "../../../shared/isolate/request.ts";
+import { RequestDecider } from "../../../shared/isolate/request-decider.ts";
 import { WAIT_MAX } from "../../../shared/isolate/sender.ts";
-import { creditAt } from "../../../shared/isolate/view.ts";
-import { KeyHasher, tagOf } from "../../../shared/keys/key.ts";
+import { getAvailableAt } from "../../../shared/isolate/view.ts";
+import { KeyHasher, parseTag } from "../../../shared/keys/key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
@@ -17,15 +17,15 @@ import { ruleWith } from "./by-hand.ts";
 import { at, MINUTE } from "./credit-owner.ts";
 
 const START = 1_700_000_000_000;
-const NO_RECORDS: Records = {
+const NO_RECORDS: RecordHooks = {
   isPinned: () => false,
   knownUntil: () => epochMs(0),
   drop: () => {},
   moved: () => {},
 };
 
-const tableFor = (windowMs: number, limit: number, sets = 64): QuietTable =>
-  new QuietTable([{ window: durationMs(windowMs), limit }], NO_RECORDS, 1, { sets });
+const tableFor = (windowMs: number, limit: number, sets = 64): ClientTable =>
+  new ClientTable([{ window: durationMs(windowMs), limit }], NO_RECORDS, 1, { sets });
 
 /** What was admitted, with the time. */
 type History = { readonly at: number; readonly cost: number }[];
@@ -50,7 +50,7 @@ describe("the table of quiet clients", () => {
         for (let one = 0; one < 20; one += 1) {
           now += Math.floor(random() ** 4 * windowMs);
           const at = epochMs(now);
-          const slot = table.find(0, 7, run, at);
+          const slot = table.findOrCreate(0, 7, run, at);
           const spent = table.used(slot, at);
           const least = exact(history, windowMs, now);
           if (!(spent >= least)) expect(spent).toBeGreaterThanOrEqual(least);
@@ -73,7 +73,7 @@ describe("the table of quiet clients", () => {
     const rules = [{ window: durationMs(60_000), limit: 1_000 }];
     const places = new Map<number, number>();
     const records = { ...NO_RECORDS, moved: (record: number, slot: number) => void places.set(record, slot) };
-    const tableFrom = (first: number) => new QuietTable(rules, records, 1, { sets: 256, first });
+    const tableFrom = (first: number) => new ClientTable(rules, records, 1, { sets: 256, first });
     const [grown, large] = [tableFrom(1), tableFrom(256)];
     const random = seededRandom(3);
     const draw = () => drawBelow(random, 2 ** 31);
@@ -83,7 +83,8 @@ describe("the table of quiet clients", () => {
       const known = clients[drawBelow(random, index + 1)] ?? client;
       now = epochMs(now + drawBelow(random, 50));
       for (const table of [grown, large]) {
-        for (const one of [client, known]) table.add(table.find(0, ...one, now), 1 + (index % 9), now);
+        for (const one of [client, known])
+          table.add(table.findOrCreate(0, ...one, now), 1 + (index % 9), now);
         // One goes now and then, and leaves a floor.
         if (index % 40 === 39) table.remove(table.lookup(...client), now);
       }
@@ -102,19 +103,19 @@ describe("the table of quiet clients", () => {
     expect([grown.size, grown.replacements]).toEqual([large.size, large.replacements]);
     expect(grown.size).toBeGreaterThan(500);
     expect(Math.max(...clients.map((one) => grown.lookup(...one)))).toBeGreaterThan(128 * SET_SIZE * 9);
-    for (const [record, slot] of places) expect(grown.recordOf(slot)).toBe(record);
+    for (const [record, slot] of places) expect(grown.getRecordIndex(slot)).toBe(record);
   });
 
   it("gives nobody credit anew for being pushed out: who comes to that set begins with what was forgotten", () => {
     const table = tableFor(60_000, 20, 1);
     const at = (ms: number): EpochMs => epochMs(START + ms);
-    const slot = table.find(0, 1, 1, at(0));
+    const slot = table.findOrCreate(0, 1, 1, at(0));
     table.add(slot, 3, at(0));
     // As many others come as the set holds, and each does more.
     for (let other = 2; other < 2 + SET_SIZE; other += 1)
-      table.add(table.find(0, other, other, at(other)), 4, at(other));
+      table.add(table.findOrCreate(0, other, other, at(other)), 4, at(other));
     expect(table.isAt(slot, 1, 1)).toBe(false);
-    const again = table.find(0, 1, 1, at(1_000));
+    const again = table.findOrCreate(0, 1, 1, at(1_000));
     expect(table.floor(again, at(1_000))).toBeGreaterThanOrEqual(3);
     expect(table.floor(again, at(61_000))).toBe(0);
   });
@@ -124,35 +125,36 @@ describe("the table of quiet clients", () => {
 function isolateWith(sets: number, ...rules: readonly Rule[]) {
   const hashers = rules.map((rule) => new KeyHasher(new Uint32Array(8), rule.version));
   const options = { isolate: "f".repeat(16), pop: "LHR", seed: 7, rules, hashers, table: { sets } };
-  const clients = new Clients(options);
-  const requests = new Requests(clients, { enforce: true });
+  const clients = new ClientStore(options);
+  const requests = new RequestDecider(clients, { enforce: true });
   const { table } = clients;
   const keyOf = (client: number, rule = 0): string => (hashers[rule] as KeyHasher).hash(`ip=${client}`);
   const find = (client: number, ms = 0, rule = 0): number => {
-    const { hi, lo } = tagOf(keyOf(client, rule));
-    return table.find(rule, hi, lo, at(ms));
+    const { hi, lo } = parseTag(keyOf(client, rule));
+    return table.findOrCreate(rule, hi, lo, at(ms));
   };
   const isThere = (client: number): boolean => {
-    const { hi, lo } = tagOf(keyOf(client));
+    const { hi, lo } = parseTag(keyOf(client));
     return table.lookup(hi, lo) >= 0;
   };
   return {
     ...{ clients, table, find, isThere },
     /** Whether a request is admitted silently. */
     spend: (client: number, ms = 0, cost = 1): boolean => {
-      const charged = { keyOf: () => `ip=${client}`, costOf: () => cost };
-      const outcome = requests.decide(RuleSet.none(rules).and(0), charged, at(ms));
-      if (outcome.kind === "waiting") outcome.client.sender.lost("deadline", at(ms), 0);
+      const charged = { getKey: () => `ip=${client}`, getCost: () => cost };
+      const outcome = requests.decide(RuleSet.empty(rules).withRule(0), charged, at(ms));
+      if (outcome.kind === "waiting") outcome.client.sender.markUnreachable("deadline", at(ms), 0);
       return outcome.kind === "decided" && outcome.how === "credit";
     },
     evict: (client: number, ms = 0): void => table.remove(find(client, ms), at(ms)),
     hear: (client: number, ms: number, version = 1, forMs: number = MINUTE): void => {
       const [claimedMs, askFirstMs] = [durationMs(forMs), durationMs(forMs)];
       const claim = { ruleVersion: rules[0]?.version ?? "", epoch: 1, version, claimedMs, askFirstMs };
-      clients.hear({ ...claim, key: keyOf(client), recall: [] }, at(ms), 0);
+      clients.onAnnouncement({ ...claim, key: keyOf(client), recall: [] }, at(ms), 0);
     },
     used: (client: number, ms = 0): number =>
-      clients.at(find(client, ms))?.credit.usedOrKept(at(ms)) ?? table.used(find(client, ms), at(ms)),
+      clients.getRecordAt(find(client, ms))?.credit.getUsedOrReserved(at(ms)) ??
+      table.used(find(client, ms), at(ms)),
   };
 }
 
@@ -250,8 +252,12 @@ describe("what a client leaves behind who is pushed out", () => {
     const { clients, spend, evict, find } = isolateWith(1, ruleWith({ threshold: 3 }));
     for (const client of [0, 0]) spend(client);
     evict(0);
-    expect([spend(1), creditAt(clients, find(1), at(0))]).toEqual([false, 0]);
-    expect(clients.at(find(1))?.credit.ask(true, at(0))).toMatchObject({ spent: 0, kept: 0, recent: [] });
+    expect([spend(1), getAvailableAt(clients, find(1), at(0))]).toEqual([false, 0]);
+    expect(clients.getRecordAt(find(1))?.credit.startLeaseRequest(true, at(0))).toMatchObject({
+      spent: 0,
+      kept: 0,
+      recent: [],
+    });
   });
 
   it("is not the less for who comes to a set: each place goes once before anybody has to ask for a second unit", () => {
@@ -277,14 +283,18 @@ describe("a full set", () => {
     const { clients, table, hear, find } = isolateWith(1, ...rules);
     for (const client of all) hear(client, 0);
     const slot = find(50, 0, 1);
-    expect([table.ruleOf(slot), table.used(slot, at(0)), clients.at(slot)]).toEqual([1, 0, undefined]);
+    expect([table.getRuleIndex(slot), table.used(slot, at(0)), clients.getRecordAt(slot)]).toEqual([
+      1,
+      0,
+      undefined,
+    ]);
   });
 
   it("keeps those for whom requests wait, and says so when there is no other place", () => {
     const { clients, find } = isolateWith(1, ruleWith({ threshold: 1 }));
     const slots = all.map((client) => {
       const slot = find(client);
-      clients.open(slot, "", undefined, at(0))?.sender.enqueue(1, at(0));
+      clients.openRecord(slot, "", undefined, at(0))?.sender.enqueue(1, at(0));
       return slot;
     });
     expect(find(99)).toBe(-1);
@@ -294,7 +304,7 @@ describe("a full set", () => {
   it("keeps those of whom something is kept for a request, until that request can have no context any more", () => {
     const { clients, find } = isolateWith(1, ruleWith({ threshold: 3 }));
     for (const client of all)
-      clients.open(find(client), "", undefined, at(0))?.credit.reserve(1, at(WAIT_MAX));
+      clients.openRecord(find(client), "", undefined, at(0))?.credit.reserve(1, at(WAIT_MAX));
     expect(find(99)).toBe(-1);
     expect(find(99, WAIT_MAX - 1)).toBe(-1);
     expect(find(99, WAIT_MAX)).toBeGreaterThanOrEqual(0);

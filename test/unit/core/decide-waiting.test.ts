@@ -1,7 +1,7 @@
 /** Requests that wait for an owner: what they are told, and when it is not reached in time. */
 import { describe, expect, it } from "vitest";
-import { UNAVAILABLE_RETRY } from "../../../shared/isolate/request.ts";
-import { PROBE_UNREACHED_MAX, WAITERS_MAX } from "../../../shared/isolate/sender.ts";
+import { UNAVAILABLE_RETRY } from "../../../shared/isolate/request-decider.ts";
+import { PROBE_UNREACHABLE_MAX, WAITERS_MAX } from "../../../shared/isolate/sender.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { howOf, isAdmitted, type Request, rulesOf, ruleWith, World } from "./by-hand.ts";
 import { MINUTE, T0 } from "./credit-owner.ts";
@@ -10,8 +10,10 @@ import { MINUTE, T0 } from "./credit-owner.ts";
 const used = (world: World, rule = 0): number => {
   const { clients } = world.node(0);
   for (const slot of clients.table.slots())
-    if (clients.table.ruleOf(slot) === rule)
-      return clients.at(slot)?.credit.usedOrKept(world.now) ?? clients.table.used(slot, world.now);
+    if (clients.table.getRuleIndex(slot) === rule)
+      return (
+        clients.getRecordAt(slot)?.credit.getUsedOrReserved(world.now) ?? clients.table.used(slot, world.now)
+      );
   return 0;
 };
 
@@ -32,7 +34,7 @@ describe("when the owner is not reached in time", () => {
     const world = onFailure({ onFailure: "local" });
     expect(three(world).map(howOf)).toEqual(["degraded", "degraded", "denied (degraded)"]);
     // What is under way was lost: it is given up, and then probed.
-    for (let ms = 0; ms < 2 * PROBE_UNREACHED_MAX; ms += 100) world.pass(100);
+    for (let ms = 0; ms < 2 * PROBE_UNREACHABLE_MAX; ms += 100) world.pass(100);
     expect(world.count()).toBe(2);
   });
 
@@ -44,7 +46,7 @@ describe("when the owner is not reached in time", () => {
       world.fail(late);
       expect(request.decision).toMatchObject({ admitted: true, how: "degraded", cause: "unreachable" });
       if (comes === "before") world.deliver(late);
-      world.pass(PROBE_UNREACHED_MAX);
+      world.pass(PROBE_UNREACHABLE_MAX);
       if (comes === "after") world.deliver(late);
       expect(world.count()).toBe(1);
     }
@@ -107,7 +109,7 @@ describe("when the owner is not reached in time", () => {
     const behind = world.request(0);
     world.tick(100);
     expect([lost, behind].map(howOf)).toEqual(["denied (degraded)", "denied (degraded)"]);
-    world.pass(PROBE_UNREACHED_MAX);
+    world.pass(PROBE_UNREACHABLE_MAX);
     const next = world.ask(0);
     expect(howOf(next)).toBe("owner");
   });

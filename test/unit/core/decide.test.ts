@@ -1,12 +1,12 @@
 /** The decision on a request: all of its rules or none, and who is asked for what. */
 import { describe, expect, it } from "vitest";
-import { clientStates } from "../../../shared/isolate/view.ts";
+import { listClientStates } from "../../../shared/isolate/view.ts";
 import { isAdmitted, rulesOf, World } from "./by-hand.ts";
 import { MINUTE, T0 } from "./credit-owner.ts";
 
 /** What node 0 has admitted under a rule, and keeps for requests that wait; of all clients that it knows. */
 const usedAt = (world: World, rule: number): number[] =>
-  [...clientStates(world.node(0).clients, world.now)].flatMap(([, state]) =>
+  [...listClientStates(world.node(0).clients, world.now)].flatMap(([, state]) =>
     state.rule === world.rules[rule]?.name ? [state.used] : [],
   );
 

@@ -243,7 +243,7 @@ it("a request waits for an isolate that has ended for 0.6 s, and not for 0.75, t
   // What this one has by itself is wanted back, too.
   owner.pass(300).ask({ source: "00000000000000dd.1", credit: 1 }, 300);
   owner.pass(550).ask({ source: C }, 550);
-  expect(owner.accounts.nextAt).toBe(at(600));
+  expect(owner.accounts.nextWakeAt).toBe(at(600));
 });
 
 it("an isolate whose last request another rule may deny comes back for more when that has room, not after 3 s for nothing", () => {

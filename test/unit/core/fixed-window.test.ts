@@ -1,7 +1,7 @@
 /** The fixed window against a log of every event. */
 
 import { describe, expect, it } from "vitest";
-import { algorithmOf } from "../../../shared/owner/algorithms.ts";
+import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, epochMs, windowAt, windowEnd } from "../../../shared/time.ts";
 import { ago, at, B, MINUTE, OneOwner, T0 } from "./credit-owner.ts";
@@ -11,16 +11,16 @@ const counted = untilEnd((at, { grid }) => windowEnd(grid, windowAt(grid, at)));
 
 const grid = { lengthMs: MINUTE, offsetMs: durationMs(0) };
 const policy = { version: "", name: "", algorithm: "fixed-window" as const, limit: 5, grid };
-const window = algorithmOf(policy);
+const window = getAlgorithm(policy);
 
 describe("the fixed window", () => {
   agreesWith(counted, policies("fixed-window"));
 
   it("counts what was spent until the window's last millisecond, and nothing of it after", () => {
     const slots = [{ at: T0, cost: 5 }];
-    expect([0, MINUTE - 1, MINUTE].map((ms) => window.counted(slots, [], policy, at(ms)))).toEqual([5, 5, 0]);
-    expect(window.fallsTo(4, slots, [], policy, T0)).toBe(at(MINUTE));
-    expect(window.fallsTo(0, slots, [], policy, at(MINUTE - 1))).toBe(at(MINUTE));
+    expect([0, MINUTE - 1, MINUTE].map((ms) => window.count(slots, [], policy, at(ms)))).toEqual([5, 5, 0]);
+    expect(window.whenAtMost(4, slots, [], policy, T0)).toBe(at(MINUTE));
+    expect(window.whenAtMost(0, slots, [], policy, at(MINUTE - 1))).toBe(at(MINUTE));
   });
 
   it("remembers one entry for each window, however much is spent in it, and in which order that is heard", () => {
@@ -45,6 +45,6 @@ describe("the fixed window", () => {
 
   it("never says that room comes in the past, even for what a clock ahead of this one says was spent", () => {
     const ahead = [{ at: at(MINUTE), cost: 5 }];
-    expect(window.fallsTo(4, ahead, [], policy, epochMs(T0 + MINUTE - 500))).toBe(at(2 * MINUTE));
+    expect(window.whenAtMost(4, ahead, [], policy, epochMs(T0 + MINUTE - 500))).toBe(at(2 * MINUTE));
   });
 });

@@ -3,18 +3,23 @@
  * request is decided before time goes on, but for what an owner takes to answer.
  */
 import type { Client } from "../../../shared/isolate/client.ts";
-import { Clients } from "../../../shared/isolate/clients.ts";
-import { Requests } from "../../../shared/isolate/request.ts";
+import { ClientStore } from "../../../shared/isolate/clients.ts";
+import { RequestDecider } from "../../../shared/isolate/request-decider.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
-import { Accounts, type Effects } from "../../../shared/owner/accounts.ts";
-import { decodeAsks, decodeReply, encodeAsks, encodeReply } from "../../../shared/protocol/asks.ts";
+import { Accounts, type OwnerEffects } from "../../../shared/owner/accounts.ts";
+import { decodeAnnouncements, encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
 import type { CommandAction, CommandReply } from "../../../shared/protocol/commands.ts";
-import type { Answer, Ask, News } from "../../../shared/protocol/messages.ts";
-import { decodeNews, encodeNews } from "../../../shared/protocol/news.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import {
+  decodeLeaseRequests,
+  decodeReply,
+  encodeLeaseRequests,
+  encodeReply,
+} from "../../../shared/protocol/lease-codec.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { dueCall } from "./by-hand.ts";
 
@@ -47,29 +52,49 @@ export interface Code {
   readonly Clients: new (options: object) => IsolateClients;
   readonly Requests: new (clients: IsolateClients, options: object) => IsolateRequests;
   isDue(client: object, now: EpochMs): boolean;
-  depart(clients: IsolateClients, client: object, now: EpochMs): { readonly ask: Ask } | undefined;
-  answered(client: object, answer: Answer, now: EpochMs, jitter: number): unknown;
-  hear(clients: IsolateClients, news: News, now: EpochMs, jitter: number): unknown;
+  depart(clients: IsolateClients, client: object, now: EpochMs): { readonly ask: LeaseRequest } | undefined;
+  answered(client: object, answer: LeaseReply, now: EpochMs, jitter: number): unknown;
+  hear(clients: IsolateClients, news: Announcement, now: EpochMs, jitter: number): unknown;
   readonly KeyHasher: typeof KeyHasher;
   readonly RuleSet: typeof RuleSet;
   readonly parseRules: typeof parseRules;
   readonly Accounts: new () => Pick<
     Accounts,
-    "missing" | "load" | "take" | "serve" | "command" | "nextAt" | "values"
+    | "findUnloaded"
+    | "load"
+    | "handleLeaseRequests"
+    | "servePending"
+    | "executeCommand"
+    | "nextWakeAt"
+    | "values"
   >;
-  encodeAsks(asks: readonly Ask[], now: EpochMs): Uint8Array;
+  encodeAsks(asks: readonly LeaseRequest[], now: EpochMs): Uint8Array;
   hearAsks(
     frame: Uint8Array,
     now: EpochMs,
-  ): { readonly asks: readonly Ask[]; reply(answers: readonly Answer[]): Uint8Array } | undefined;
-  decodeReply(frame: Uint8Array, asks: readonly Ask[], now: EpochMs): readonly Answer[] | undefined;
-  encodeNews(news: readonly News[], now: EpochMs): Uint8Array;
-  decodeNews(frame: Uint8Array, now: EpochMs): readonly News[] | undefined;
+  ):
+    | { readonly asks: readonly LeaseRequest[]; reply(answers: readonly LeaseReply[]): Uint8Array }
+    | undefined;
+  decodeReply(
+    frame: Uint8Array,
+    asks: readonly LeaseRequest[],
+    now: EpochMs,
+  ): readonly LeaseReply[] | undefined;
+  encodeNews(news: readonly Announcement[], now: EpochMs): Uint8Array;
+  decodeNews(frame: Uint8Array, now: EpochMs): readonly Announcement[] | undefined;
 }
 
+/** Today's modules, under the names that the releases export. */
 const MODULES = {
-  ...{ Clients, Requests, KeyHasher, RuleSet, parseRules, Accounts },
-  ...{ encodeAsks, decodeAsks, encodeReply, decodeReply, encodeNews, decodeNews },
+  ...{ Clients: ClientStore, Requests: RequestDecider, KeyHasher, RuleSet, parseRules, Accounts },
+  ...{
+    encodeAsks: encodeLeaseRequests,
+    decodeAsks: decodeLeaseRequests,
+    encodeReply,
+    decodeReply,
+    encodeNews: encodeAnnouncements,
+    decodeNews: decodeAnnouncements,
+  },
 };
 export type CoreModules = typeof MODULES;
 
@@ -77,12 +102,12 @@ export type CoreModules = typeof MODULES;
 export const toCode = (modules: CoreModules): Code => ({
   ...(modules as unknown as Code),
   isDue(client, now) {
-    const at = (client as Client).sender.nextAt(now);
+    const at = (client as Client).sender.getNextActionAt(now);
     return at !== NEVER && at <= now;
   },
   depart: (_, client, now) => dueCall((client as Client).sender, now),
-  answered: (client, answer, now, jitter) => (client as Client).sender.answered(answer, now, jitter),
-  hear: (clients, news, now, jitter) => (clients as unknown as Clients).hear(news, now, jitter),
+  answered: (client, answer, now, jitter) => (client as Client).sender.onReply(answer, now, jitter),
+  hear: (clients, news, now, jitter) => (clients as unknown as ClientStore).onAnnouncement(news, now, jitter),
   hearAsks(frame) {
     const read = modules.decodeAsks(frame);
     return read.ok ? { asks: read.value, reply: modules.encodeReply } : undefined;
@@ -133,7 +158,7 @@ export class Fleet {
   #code: Code;
   #owner: InstanceType<Code["Accounts"]>;
   #nextCall = 0;
-  readonly #answers = new Map<number, Answer>();
+  readonly #answers = new Map<number, LeaseReply>();
 
   constructor({ released, rule, isolates, owner, now = epochMs(1_700_000_040_000) }: FleetOptions) {
     const written = [{ name: "login", match: { path: "/" }, key: ["ip"], align: "clock", ...rule }];
@@ -162,7 +187,9 @@ export class Fleet {
     const isolate = this.#isolates[at];
     if (isolate === undefined) throw new Error(`there is no isolate ${at}`);
     const { requests, set } = isolate;
-    let outcome = requests.decide(set, { keyOf: () => `ip=${CLIENT}`, costOf: () => cost }, this.now);
+    const [getKey, getCost] = [() => `ip=${CLIENT}`, () => cost];
+    // Earlier releases call `keyOf` and `costOf`.
+    let outcome = requests.decide(set, { getKey, getCost, keyOf: getKey, costOf: getCost }, this.now);
     for (let tries = 0; outcome.kind === "waiting"; tries += 1) {
       if (tries > 20) throw new Error("a request hangs");
       this.#send(isolate, outcome.client);
@@ -193,24 +220,24 @@ export class Fleet {
     if (flight === undefined) return;
     const asks = [flight.ask];
     const answers = read(code.decodeReply(this.ask(code.encodeAsks(asks, this.now)), asks, this.now));
-    code.answered(client, answers[0] as Answer, this.now, 0.5);
+    code.answered(client, answers[0] as LeaseReply, this.now, 0.5);
   }
 
   /** A frame of Asks reaches the owner. Its answer may take time, in which other isolates say what they hold. */
   ask(frame: Uint8Array): Uint8Array {
     this.calls += 1;
     const { asks, reply } = read(this.#code.hearAsks(frame, this.now));
-    this.#load(this.#owner.missing(asks));
+    this.#load(this.#owner.findUnloaded(asks));
     const calls = asks.map((ask) => ({ ask, call: this.#nextCall++ }));
-    const taken = this.#owner.take(calls, this.now);
+    const taken = this.#owner.handleLeaseRequests(calls, this.now);
     if (taken === "stale") throw new Error("the owner takes itself for stale");
     this.#carryOut(taken);
     while (!calls.every(({ call }) => this.#answers.has(call))) {
-      if (this.#owner.nextAt === NEVER) throw new Error("an Ask is never answered");
+      if (this.#owner.nextWakeAt === NEVER) throw new Error("an Ask is never answered");
       this.pass(LOOK_MS);
-      if (this.#owner.nextAt <= this.now) this.#carryOut(this.#owner.serve(this.now));
+      if (this.#owner.nextWakeAt <= this.now) this.#carryOut(this.#owner.servePending(this.now));
     }
-    return reply(calls.map(({ call }) => this.#answers.get(call) as Answer));
+    return reply(calls.map(({ call }) => this.#answers.get(call) as LeaseReply));
   }
 
   #load(names: readonly string[]): void {
@@ -221,7 +248,7 @@ export class Fleet {
   }
 
   /** Stores, answers, and tells everyone. */
-  #carryOut({ rows, answers, news }: Pick<Effects, "rows" | "answers" | "news">): void {
+  #carryOut({ rows, answers, news }: Pick<OwnerEffects, "rows" | "answers" | "news">): void {
     for (const [name, row] of rows) this.rows.set(name, row);
     for (const { calls, answer } of answers) for (const call of calls) this.#answers.set(call, answer);
     if (news.length === 0) return;
@@ -233,9 +260,13 @@ export class Fleet {
   command(action: CommandAction): CommandReply {
     const hasher = new KeyHasher(SECRET, this.rule.version);
     const key = hasher.hash(`ip=${CLIENT}`);
-    const command = { rule: policyOf(this.rule, gridOf(this.rule, hasher.lo, this.now)), key, action };
-    this.#load(this.#owner.missing([command]));
-    const { reply, ...effects } = this.#owner.command(command, this.now);
+    const command = {
+      rule: buildPolicy(this.rule, getWindowAlignment(this.rule, hasher.lo, this.now)),
+      key,
+      action,
+    };
+    this.#load(this.#owner.findUnloaded([command]));
+    const { reply, ...effects } = this.#owner.executeCommand(command, this.now);
     this.#carryOut(effects);
     return reply;
   }
@@ -262,5 +293,5 @@ function openIsolate(code: Code, written: readonly object[], index: number): Iso
     ...{ isolate, pop: "LHR", seed: index, rules, hashers, table: { sets: 16 } },
   });
   const requests = new code.Requests(clients, { enforce: true });
-  return { code, clients, requests, set: code.RuleSet.none(rules).and(0) };
+  return { code, clients, requests, set: code.RuleSet.empty(rules).withRule(0) };
 }

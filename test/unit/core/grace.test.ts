@@ -1,10 +1,10 @@
 /** What isolates admit beyond the threshold before an owner has answered, and when they stop. */
 import { describe, expect, it } from "vitest";
-import { ASK_FIRST_SHARE } from "../../../shared/isolate/blocks.ts";
-import type { Clients } from "../../../shared/isolate/clients.ts";
-import { clientStates } from "../../../shared/isolate/view.ts";
-import { CLAIM_SHARE } from "../../../shared/owner/news.ts";
-import { aged, keep } from "../../../shared/protocol/news.ts";
+import { COOLDOWN_FRACTION } from "../../../shared/isolate/blocks.ts";
+import type { ClientStore } from "../../../shared/isolate/clients.ts";
+import { listClientStates } from "../../../shared/isolate/view.ts";
+import { CLAIM_FRACTION } from "../../../shared/owner/announcements.ts";
+import { restoreAnnouncement, retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs } from "../../../shared/time.ts";
 import { howOf, isAdmitted, type Request, ruleWith, World } from "./by-hand.ts";
@@ -12,8 +12,8 @@ import { MINUTE } from "./credit-owner.ts";
 
 const plain = ruleWith({ limit: 20, threshold: 3, lease: 0, grace: 2 });
 const lending: Rule = { ...plain, lease: "auto" };
-const usedIn = (clients: Clients, now: EpochMs): number =>
-  [...clientStates(clients, now)].reduce((sum, [, { used }]) => sum + used, 0);
+const usedIn = (clients: ClientStore, now: EpochMs): number =>
+  [...listClientStates(clients, now)].reduce((sum, [, { used }]) => sum + used, 0);
 const use = (world: World, at: number, count: number): Request[] =>
   Array.from({ length: count }, () => world.ask(at));
 /** The limit is used up at node 0, and its owner denies a request of node 2: now everybody knows. Node 1 has not seen the client. */
@@ -69,7 +69,7 @@ describe("grace", () => {
         world.pass(MINUTE + ms);
         return howOf(world.request(1));
       };
-      const pause = MINUTE * ASK_FIRST_SHARE;
+      const pause = MINUTE * COOLDOWN_FRACTION;
       expect([0, pause - 1, pause].map(afterFull)).toEqual([undefined, undefined, "credit"]);
     },
   );
@@ -77,7 +77,7 @@ describe("grace", () => {
   it("is told of at once when so much of the limit is used that it matters, and before that to nobody", () => {
     const world = new World({ nodes: 2, rules: [{ ...lending, limit: 40, algorithm: "sliding-window" }] });
     use(world, 1, 1);
-    use(world, 0, 40 * CLAIM_SHARE - 1);
+    use(world, 0, 40 * CLAIM_FRACTION - 1);
     world.tick(100);
     expect([...world.node(1).known]).toEqual([]);
     while (world.count() < 30) use(world, 0, 1);
@@ -93,12 +93,12 @@ describe("grace", () => {
     use(world, 0, lending.limit);
     world.request(1, { cost: 5 });
     world.deliver(world.take("ask"));
-    const kept = keep(world.take("news").news, world.now);
+    const kept = retainAnnouncement(world.take("news").news, world.now);
     expect(kept.fullUntil).toBe(world.now + MINUTE);
     const other = new World({ rules: [lending] });
     other.tick(2 * MINUTE);
     // Hubs of the release before say 0 of what is over.
-    const news = { ...aged(kept, other.now), fullMs: durationMs(0) };
+    const news = { ...restoreAnnouncement(kept, other.now), fullMs: durationMs(0) };
     other.deliver({ kind: "news", node: other.node(0), news });
     expect(howOf(other.request(0))).toBe("credit");
   });

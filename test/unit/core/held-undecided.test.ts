@@ -1,6 +1,6 @@
 /** What a request keeps under one rule while another one has yet to decide: whoever lacks only that waits for it. */
 import { describe, expect, it } from "vitest";
-import { OPEN_MAX } from "../../../shared/isolate/sender.ts";
+import { RESERVATION_WAIT_MAX } from "../../../shared/isolate/sender.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { between, durationMs } from "../../../shared/time.ts";
 import { howOf, type Request, rulesOf, World } from "./by-hand.ts";
@@ -98,7 +98,8 @@ it("a request keeps the last of A, and B does not answer: nobody waits for that 
   const both = world.request(0);
   const others = [0, 1].map((at) => world.request(at, { rules: [A] }));
   expect(outcomes(world, [both, ...others], B)).toEqual([undefined, "denied (owner)", "denied (owner)"]);
-  for (const { decidedAt } of others) expect(between(since, decidedAt)).toBeLessThan(OPEN_MAX + 4 * WAY);
+  for (const { decidedAt } of others)
+    expect(between(since, decidedAt)).toBeLessThan(RESERVATION_WAIT_MAX + 4 * WAY);
 });
 
 it("a request keeps the last of A, and B does not answer: whoever waits here for that asks the owner now and then, not all the time", () => {

@@ -2,9 +2,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { IDLE_GAPS, IDLE_MAX, IDLE_MIN, REFILL_AT } from "../../../shared/isolate/client.ts";
-import { ONCE_LIFE, SOON } from "../../../shared/protocol/messages.ts";
-import { bound } from "../../../shared/rules/bound.ts";
-import { loansMax } from "../../../shared/rules/loans.ts";
+import { ONCE_GRANT_TTL, SHORT_WAIT_MAX } from "../../../shared/protocol/messages.ts";
+import { getWindowBound } from "../../../shared/rules/bound.ts";
+import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
@@ -16,7 +16,7 @@ const leasing = (limit: number, more: Partial<Rule> = {}): Rule =>
 /** What a node may spend without asking. */
 const held = (world: World, at: number): number => {
   const [client] = world.node(at).known;
-  return client?.credit.free(0, world.now) ?? 0;
+  return client?.credit.getAvailable(0, world.now) ?? 0;
 };
 const ask = (world: World, at: number, cost = 1): Request => world.ask(at, { cost });
 const worldOf = (rule: Rule, nodes = 1): World => new World({ nodes, rules: [rule] });
@@ -44,7 +44,7 @@ describe("what is lent", () => {
       if (held(world, at) === 0) ask(world, at);
       return held(world, at);
     });
-    expect([lent, loansMax(80, durationMs(window))]).toEqual([shares, most]);
+    expect([lent, getMaxLeased(80, durationMs(window))]).toEqual([shares, most]);
     ask(world, 3);
     ask(world, 4);
     const all = world.nodes.reduce((sum, { index }) => sum + held(world, index), 0);
@@ -271,7 +271,7 @@ describe("what is lent", () => {
     // A request that comes at the moment that the others were told waits until the owner is sure.
     world.pass((others.at(-1)?.decision?.retryAt ?? world.now) - world.now);
     const next = ask(world, 1);
-    world.pass(ONCE_LIFE + SOON);
+    world.pass(ONCE_GRANT_TTL + SHORT_WAIT_MAX);
     expect(isAdmitted(next)).toBe(true);
   });
 
@@ -389,7 +389,7 @@ it("whatever is lost, repeated, late or dead: no more is admitted than the limit
         else if (fate === "die" && world.owners.size > 0) world.kill();
         world.tick(ms);
       }
-      expect(mostIn(requests, size)).toBeLessThanOrEqual(bound({ ...size, sources: 3 }));
+      expect(mostIn(requests, size)).toBeLessThanOrEqual(getWindowBound({ ...size, sources: 3 }));
     }),
     { numRuns: cases(600) },
   );

@@ -1,8 +1,8 @@
 /** A client that more isolates see than its owner lists one by one. */
 import { describe, expect, it } from "vitest";
-import { take } from "../../../shared/owner/account.ts";
+import { handleLeaseRequest } from "../../../shared/owner/account.ts";
+import { MESSAGE_AGE_MAX, SOURCES_HARD_MAX } from "../../../shared/owner/leases.ts";
 import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
-import { MESSAGE_LIFE_MAX, SOURCES_HARD_MAX } from "../../../shared/owner/shares.ts";
 import { SOURCES_MAX } from "../../../shared/rules/rule-schema.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";
@@ -18,11 +18,11 @@ function seenBy(isolates: number): OneOwner {
   const told = { rule: owner.rule, spent: 1, credit: 1, recent: [ago(0, 1)] };
   // Without a row each time.
   for (let isolate = 1; isolate < isolates; isolate += 1)
-    take(owner.account, askWith({ source: source(isolate), ...told }), isolate, T0);
+    handleLeaseRequest(owner.account, askWith({ source: source(isolate), ...told }), isolate, T0);
   return owner;
 }
 const newcomer = { source: source(9_999), want: [1] };
-const later = MESSAGE_LIFE_MAX + 1;
+const later = MESSAGE_AGE_MAX + 1;
 
 describe("an owner of a client that many isolates see", () => {
   it("does not count one twice that was folded and comes back", () => {
@@ -41,7 +41,7 @@ describe("an owner of a client that many isolates see", () => {
   it("folds nobody whose last Ask could still be repeated, nor who holds credit", () => {
     const owner = seenBy(SOURCES_MAX - 1);
     owner.ask({ source: source(8_888), want: [1] });
-    owner.ask(newcomer, MESSAGE_LIFE_MAX);
+    owner.ask(newcomer, MESSAGE_AGE_MAX);
     expect(owner.account.shares.all.size).toBe(SOURCES_MAX + 1);
     owner.ask({ source: source(7_777) }, later);
     expect([...owner.account.shares.all.keys()]).toEqual([8_888, 9_999, 7_777].map(source));

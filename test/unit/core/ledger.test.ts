@@ -2,8 +2,8 @@
 import "./seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { algorithmOf } from "../../../shared/owner/algorithms.ts";
-import type { Ask } from "../../../shared/protocol/messages.ts";
+import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
+import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs } from "../../../shared/time.ts";
@@ -26,7 +26,7 @@ interface Naive {
 interface Sent {
   readonly by: Naive;
   readonly ms: number;
-  readonly ask: Partial<Ask>;
+  readonly ask: Partial<LeaseRequest>;
 }
 
 type Event =
@@ -107,7 +107,7 @@ function play(events: readonly Event[], rule: Partial<RulePolicy>): void {
   // Links heal: each isolate reports once more. An owner that has to end first is asked again.
   for (const isolate of [...isolates, ...isolates]) arrive(askOf(isolate, [], owner.rule, ms));
   const history = isolates.flatMap((isolate) => isolate.history);
-  const { counted } = algorithmOf(owner.rule);
+  const { count: counted } = getAlgorithm(owner.rule);
   const [least, most] = [ms, ms - slowest].map((then) => counted([], history, owner.rule, at(then)));
   // Whatever it has answered outlives it.
   const { count } = owner.restart().shown(ms);

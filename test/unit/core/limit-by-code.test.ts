@@ -1,10 +1,10 @@
 /** An override that a site's code gives, and that every isolate repeats. */
 import { expect, it } from "vitest";
 import { Account } from "../../../shared/owner/account.ts";
-import { carryOut } from "../../../shared/owner/commands.ts";
+import { applyCommand } from "../../../shared/owner/commands.ts";
 import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { ruleOf } from "../rules/rule-with.ts";
 
@@ -13,12 +13,15 @@ const MINUTE = 60_000;
 
 it("is stored and announced only when it changes or grows old, and never replaces one by hand, also after restarts", () => {
   const rule = ruleOf({ limit: 5 });
-  const client = { rule: policyOf(rule, gridOf(rule, 0, epochMs(START))), key: "0".repeat(32) };
+  const client = {
+    rule: buildPolicy(rule, getWindowAlignment(rule, 0, epochMs(START))),
+    key: "0".repeat(32),
+  };
   let account = new Account(client);
   const say = (minute: number, limit: number | null, byCode: boolean) => {
     const now = epochMs(START + minute * MINUTE);
     const said = limit === null ? { limit } : { limit, until: epochMs(now + 60 * MINUTE) };
-    const { step } = carryOut(
+    const { step } = applyCommand(
       account,
       { ...client, action: { kind: "override", ...said, ...(byCode && { byCode }) } },
       now,

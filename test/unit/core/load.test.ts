@@ -1,27 +1,27 @@
 /** An owner that has much to do: it says so, and where a rule leases it lends more at a time. */
 import { describe, expect, it } from "vitest";
-import { LOAN_SHARE } from "../../../shared/owner/grant.ts";
-import { OWNER_ASKS_HIGH, OwnerLoad } from "../../../shared/owner/load.ts";
-import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
-import { loansMax } from "../../../shared/rules/loans.ts";
-import { LEASE_AUTO } from "../../../shared/rules/policy.ts";
+import { LEASE_FRACTION } from "../../../shared/owner/grant.ts";
+import { HIGH_LOAD_PER_SECOND, OwnerLoad } from "../../../shared/owner/load.ts";
+import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
+import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";
+import { AUTO_LEASE_FRACTION } from "../../../shared/rules/policy.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { at, B, MINUTE, OneOwner } from "./credit-owner.ts";
 
 describe("the load of an owner", () => {
   it("is high when more came within a second than an object takes", () => {
     const load = new OwnerLoad();
-    load.note(OWNER_ASKS_HIGH, at(0));
+    load.record(HIGH_LOAD_PER_SECOND, at(0));
     expect(load.isHigh(at(0))).toBe(false);
-    load.note(1, at(500));
+    load.record(1, at(500));
     expect(load.isHigh(at(999))).toBe(true);
     // What came in the second before fades out.
-    load.note(OWNER_ASKS_HIGH / 2, at(1_000));
+    load.record(HIGH_LOAD_PER_SECOND / 2, at(1_000));
     expect(load.isHigh(at(1_000))).toBe(true);
     expect(load.isHigh(at(1_900))).toBe(false);
     expect(load.isHigh(at(3_000))).toBe(false);
     // A clock that is put back counts where it was.
-    load.note(OWNER_ASKS_HIGH + 1, at(0));
+    load.record(HIGH_LOAD_PER_SECOND + 1, at(0));
     expect(load.isHigh(at(3_000))).toBe(true);
   });
 });
@@ -40,16 +40,16 @@ function lent(lease: number | undefined) {
     return [credit - 1, busy];
   };
   const quiet = lends(1);
-  press(owner, OWNER_ASKS_HIGH);
+  press(owner, HIGH_LOAD_PER_SECOND);
   return { quiet, busy: lends(2) };
 }
 
 describe("a busy owner", () => {
   it("lends half of what may be lent, in place of a third, and says that it is busy", () => {
-    const most = loansMax(100_000, durationMs(MINUTE));
-    const usual = Math.ceil(most * LOAN_SHARE);
+    const most = getMaxLeased(100_000, durationMs(MINUTE));
+    const usual = Math.ceil(most * LEASE_FRACTION);
     expect(lent(0.05)).toEqual({ quiet: [5_000, undefined], busy: [5_000, true] });
-    for (const lease of [0.4, LEASE_AUTO])
+    for (const lease of [0.4, AUTO_LEASE_FRACTION])
       expect(lent(lease)).toEqual({ quiet: [usual, undefined], busy: [most / 2, true] });
   });
 
@@ -63,7 +63,7 @@ describe("a busy owner", () => {
       owner.result({ kind: "block", until: at(60_000) }, ms).busy,
     ];
     expect(looks(0)).toEqual([false, false, false, false]);
-    press(owner, OWNER_ASKS_HIGH);
+    press(owner, HIGH_LOAD_PER_SECOND);
     expect(looks(0)).toEqual([true, true, true, true]);
     expect(looks(5_000)).toEqual([false, false, false, false]);
   });
@@ -74,7 +74,7 @@ describe("a busy owner", () => {
 
   it("lends no more than the share that is everybody's", () => {
     const owner = new OneOwner({ limit: 20, lease: 0.1 });
-    press(owner, OWNER_ASKS_HIGH);
+    press(owner, HIGH_LOAD_PER_SECOND);
     // A tenth of what is left: it is the only isolate.
     expect(owner.answer({ refill: true })).toMatchObject({ credit: 2, busy: true, remaining: 20 });
     // Of two each gets a tenth, too, as a quarter would be more.
@@ -84,10 +84,10 @@ describe("a busy owner", () => {
   it("says so, too, in an answer that had to wait", () => {
     const owner = new OneOwner({ limit: 4, lease: 0.5 });
     owner.answer({ source: B, refill: true });
-    const waits = { want: [4], patienceMs: RECALL_MAX };
+    const waits = { want: [4], patienceMs: REVOKE_TIMEOUT };
     expect(owner.ask(waits)).toMatchObject({ answer: undefined });
-    press(owner, OWNER_ASKS_HIGH + 1, RECALL_MAX);
-    const { answers } = owner.accounts.serve(at(RECALL_MAX));
+    press(owner, HIGH_LOAD_PER_SECOND + 1, REVOKE_TIMEOUT);
+    const { answers } = owner.accounts.servePending(at(REVOKE_TIMEOUT));
     expect(answers).toMatchObject([{ answer: { kind: "granted", credit: 0, busy: true } }]);
   });
 });

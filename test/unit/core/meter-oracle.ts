@@ -1,13 +1,13 @@
 /** Runs what an owner remembers of a client's spending beside a log of every moment, and compares them after everything that happens. */
 
-import { SLOTS } from "../../../shared/owner/algorithms.ts";
+import { USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
 import { cases } from "../../length.ts";
 import "./seed.ts";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { algorithmOf } from "../../../shared/owner/algorithms.ts";
+import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import { capacity } from "../../../shared/rules/capacity.ts";
+import { getCapacity } from "../../../shared/rules/capacity.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { T0 } from "./credit-owner.ts";
@@ -97,7 +97,7 @@ function same(actual: number, expected: number, what: string): void {
 function compare(policy: RulePolicy, happened: readonly Happening[], counted: Counted): void {
   const { lengthMs } = policy.grid;
   const isBucket = policy.algorithm === "token-bucket";
-  const algorithm = algorithmOf(policy);
+  const algorithm = getAlgorithm(policy);
   const slots: Spending[] = [];
   const log: Spending[] = [];
   /** What isolates hold: it may be spent until then. */
@@ -121,7 +121,7 @@ function compare(policy: RulePolicy, happened: readonly Happening[], counted: Co
         spend(now, event.cost);
         break;
       case "ask":
-        if (event.cost <= capacity(policy) - algorithm.counted(slots, lent, policy, now))
+        if (event.cost <= getCapacity(policy) - algorithm.count(slots, lent, policy, now))
           spend(now, event.cost);
         break;
       case "late":
@@ -136,10 +136,10 @@ function compare(policy: RulePolicy, happened: readonly Happening[], counted: Co
     // A bucket would fill until it is spent.
     const held = isBucket ? lent.map(({ at, cost }) => ({ at: epochMs(Math.min(at, now)), cost })) : lent;
     const all = [...log, ...held];
-    same(algorithm.counted(slots, [], policy, now), counted(log, policy, now), "spent");
-    same(algorithm.counted(slots, lent, policy, now), counted(all, policy, now), "spent and lent");
-    for (const most of [capacity(policy) - 1, 0]) {
-      const then = algorithm.fallsTo(most, slots, lent, policy, now);
+    same(algorithm.count(slots, [], policy, now), counted(log, policy, now), "spent");
+    same(algorithm.count(slots, lent, policy, now), counted(all, policy, now), "spent and lent");
+    for (const most of [getCapacity(policy) - 1, 0]) {
+      const then = algorithm.whenAtMost(most, slots, lent, policy, now);
       same(Number(then >= now && counted(all, policy, then) <= most), 1, "there is so much room then");
       if (then > now)
         same(Number(counted(all, policy, epochMs(then - 1)) > most), 1, "1 ms before there is not");
@@ -151,7 +151,7 @@ function compare(policy: RulePolicy, happened: readonly Happening[], counted: Co
 export function agreesWith(counted: Counted, anyPolicy: fc.Arbitrary<RulePolicy>): void {
   it.each([
     [12, cases(SEQUENCES)],
-    [SLOTS, cases(100)],
+    [USAGE_ENTRIES_MAX, cases(100)],
   ])(
     "agrees with a log of every event, whatever is spent, lent, returned or late: up to %i of them",
     (most, numRuns) => {

@@ -5,7 +5,7 @@ const CHANGED = { faults: [], changes: "all" } as const;
 
 const NO_DOUBT = edit(
   "isolate/client.ts",
-  "this.blocks.doubt(now);\n    this.#returnUnusableLease(now);",
+  "this.blocks.invalidate(now);\n    this.#returnUnusableLease(now);",
   "this.#returnUnusableLease(now);",
 );
 
@@ -15,7 +15,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "loadtest/simulator/hub.ts",
-        find: "this.#deliver(this.#connections, [{ ...this.#feed.here, changes }]);",
+        find: "this.#deliver(this.#connections, [{ ...this.#feed.emptyFrame, changes }]);",
         replace: "",
       },
     ],
@@ -25,7 +25,9 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
   {
     name: "a change is heard late: an isolate uses up its loan first",
     seed: 141,
-    edits: [edit("isolate/client.ts", "isWithin(this.#leaseLimit, this.blocks.getLimit(now))", "now > 0")],
+    edits: [
+      edit("isolate/client.ts", "isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now))", "now > 0"),
+    ],
     caughtBy: ["bound"],
     ...CHANGED,
   },
@@ -33,7 +35,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     name: "a change is heard late: an isolate believes the blocks from before",
     seed: 8,
     // Either one makes an isolate ask under a raised limit.
-    edits: [NO_DOUBT, edit("isolate/blocks.ts", "isWithin(this.getLimit(now), this.#quota)", "now > 0")],
+    edits: [NO_DOUBT, edit("isolate/blocks.ts", "isWithinLimit(this.getLimit(now), this.#quota)", "now > 0")],
     caughtBy: ["room"],
     ...CHANGED,
   },
@@ -47,7 +49,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a change is heard twice: its late copy undoes the next one",
-    edits: [edit("protocol/change.ts", "(one.id > known.id ? one : known)", "one")],
+    edits: [edit("protocol/change.ts", "(change.id > known.id ? change : known)", "change")],
     caughtBy: ["changed", "bound", "room"],
     ...CHANGED,
   },

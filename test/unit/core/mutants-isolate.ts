@@ -8,7 +8,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/clients.ts",
-        "part.client = part.slot < 0 ? undefined : this.at(part.slot);",
+        "part.client = part.slot < 0 ? undefined : this.getRecordAt(part.slot);",
         "part.client = undefined;",
       ),
     ],
@@ -29,7 +29,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   {
     name: "who was pushed out comes back under his old id",
     seed: 2,
-    edits: [edit("isolate/clients.ts", "this.#lives += 1;", "this.#lives = 1;")],
+    edits: [edit("isolate/clients.ts", "this.#generation += 1;", "this.#generation = 1;")],
     caughtBy: ["bound", "spending", "charges", "lending"],
   },
   {
@@ -39,8 +39,8 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/client.ts",
-        "= this.#undecided.release(one);",
-        "= cost > 0 && this.#undecided.release(one);",
+        "= this.#undecided.release(reservation);",
+        "= cost > 0 && this.#undecided.release(reservation);",
       ),
     ],
     caughtBy: ["known", "room", "decided"],
@@ -63,7 +63,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "a count that was pushed out is forgotten",
     seed: 3,
     trace: "per-set floor",
-    edits: [edit("isolate/quiet-table.ts", "(this.#floors[at + 1] as number) > now ?", "now < 0 ?")],
+    edits: [edit("isolate/client-table.ts", "(this.#setFloors[at + 1] as number) > now ?", "now < 0 ?")],
     caughtBy: ["spending"],
     faults: ["evict"],
   },
@@ -73,9 +73,9 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/clients.ts",
-        "    client.credit.hear(news,",
-        "  for (const { rule, credit } of this.records()) if (rule === client.rule) credit.blocks.learn(news, now, true, now);\n" +
-          "    client.credit.hear(news,",
+        "    client.credit.onAnnouncement(announcement,",
+        "  for (const { rule, credit } of this.records()) if (rule === client.rule) credit.blocks.applyNotice(announcement, now, true, now);\n" +
+          "    client.credit.onAnnouncement(announcement,",
       ),
     ],
     caughtBy: ["room", "blocked", "retry"],
@@ -84,7 +84,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   {
     name: "an isolate by itself admits without end",
     seed: 3,
-    edits: [edit("isolate/clients.ts", "counted + cost <= most;", "counted + cost <= most + now;")],
+    edits: [edit("isolate/clients.ts", "counted + cost <= capacity;", "counted + cost <= capacity + now;")],
     caughtBy: ["alone"],
   },
   {
@@ -113,14 +113,16 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   {
     name: "the first Ask does not say what was silent",
     seed: 3,
-    edits: [edit("isolate/clients.ts", "spend: (cost, at) => credit.remember(cost, at)", "spend: () => {}")],
+    edits: [
+      edit("isolate/clients.ts", "spend: (cost, at) => credit.importUsage(cost, at)", "spend: () => {}"),
+    ],
     caughtBy: ["charges", "spending", "bound"],
   },
   {
     name: "an Ask does not say what is left for requests that come meanwhile",
     seed: 3,
     edits: [
-      edit("isolate/client.ts", "      credit: this.#credit,\n", "      credit: this.#spent + kept,\n"),
+      edit("isolate/client.ts", "      credit: this.#ceiling,\n", "      credit: this.#spent + kept,\n"),
     ],
     caughtBy: ["lending", "spending", "bound"],
   },
@@ -130,7 +132,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/blocks.ts",
-        "if (after(this.#heardAt, durationMs(2 * this.allowance.rule.window)) > now) return;",
+        "if (after(this.#receivedAt, durationMs(2 * this.allowance.rule.window)) > now) return;",
         "if (now > 0) return;",
       ),
     ],
@@ -163,8 +165,8 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "shared/rules/rule.ts",
-        find: "(written.strict === false ? silenceOf(written) : { threshold: 1, grace: 0 })",
-        replace: "silenceOf(written)",
+        find: "(config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 })",
+        replace: "resolveThresholdAndGrace(config)",
       },
     ],
     caughtBy: ["spending", "bound"],

@@ -5,7 +5,7 @@ const NO_FAULTS = { limits: "only", faults: [] } as const;
 const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
 const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
 
-const SPENDABLE = "isWithin(this.#leaseLimit, this.blocks.getLimit(now))";
+const SPENDABLE = "isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now))";
 const APPLY = "  Object.assign(account, changes, { policy: request.rule });";
 
 export const LIMIT_MUTANTS: readonly Mutant[] = [
@@ -27,7 +27,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a block under a lower limit rejects a request with a higher one",
     seed: 14,
-    edits: [edit("isolate/blocks.ts", "isWithin(this.getLimit(now), this.#quota)", "now > 0")],
+    edits: [edit("isolate/blocks.ts", "isWithinLimit(this.getLimit(now), this.#quota)", "now > 0")],
     caughtBy: ["own-room"],
     ...NO_FAULTS,
   },
@@ -36,7 +36,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 133,
     edits: [
       edit(
-        "isolate/allowance.ts",
+        "isolate/local-limits.ts",
         "this.base === other.base && this.requestLimit === other.requestLimit",
         "true",
       ),
@@ -49,9 +49,9 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 34,
     edits: [
       edit(
-        "isolate/allowance.ts",
-        "const most = resolved === rule ?",
-        "const most = resolved === rule || codeLimit !== undefined ?",
+        "isolate/local-limits.ts",
+        "const cap = resolved === rule ?",
+        "const cap = resolved === rule || codeLimit !== undefined ?",
       ),
     ],
     caughtBy: ["own-limit"],
@@ -74,14 +74,20 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a waiting lease request is judged by the latest request's limit",
     seed: 56,
-    edits: [edit("owner/account.ts", "const said = grant(view, ask,", "const said = grant(account, ask,")],
+    edits: [
+      edit(
+        "owner/account.ts",
+        "const decision = computeGrant(\n      view,\n      request,",
+        "const decision = computeGrant(account, request,",
+      ),
+    ],
     caughtBy: ["own-limit", "own-room"],
     ...NO_FAULTS,
   },
   {
     name: "a queued request gets its slot under the latest request's limit",
     seed: 4,
-    edits: [edit("owner/turns.ts", "getRoom(turn.limit)", "getRoom(undefined)")],
+    edits: [edit("owner/slot-queue.ts", "getProbe(slot.limit)", "getProbe(undefined)")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
@@ -209,7 +215,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "an isolate keeps a penalty for a request with a higher limit",
     seed: 8,
-    edits: [edit("isolate/blocks.ts", "return codeLimit <= penalty.limit ||", "return codeLimit >= 0 ||")],
+    edits: [edit("isolate/blocks.ts", "return codeLimit <= autoBan.limit ||", "return codeLimit >= 0 ||")],
     caughtBy: ["own-room"],
     ...NO_FAULTS,
   },
@@ -239,8 +245,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "  if (!isPardoned) return { override };",
-        "  if (!isPardoned) return { override, ...(!isPenalty(account) && { barredUntil: NEVER }) };",
+        "  if (!liftsBan) return { override };",
+        "  if (!liftsBan) return { override, ...(!isAutoBanned(account) && { barredUntil: NEVER }) };",
       ),
     ],
     caughtBy: ["bans"],
@@ -256,7 +262,9 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a refund gives nothing back",
     seed: 85,
-    edits: [edit("owner/commands.ts", "takeBack(account.slots, action.cost,", "takeBack(account.slots, 0,")],
+    edits: [
+      edit("owner/commands.ts", "refundUsage(account.slots, action.cost,", "refundUsage(account.slots, 0,"),
+    ],
     caughtBy: ["own-room", "escalation"],
     ...NO_FAULTS,
   },
@@ -266,8 +274,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands.ts",
-        "takeBack(account.slots, action.cost,",
-        "takeBack(account.slots, 2 * action.cost,",
+        "refundUsage(account.slots, action.cost,",
+        "refundUsage(account.slots, 2 * action.cost,",
       ),
     ],
     caughtBy: ["own-limit"],

@@ -9,9 +9,9 @@ export const FOLDING_EARLY: readonly Edit[] = [
     replace: "export const SOURCES_MAX = 1;",
   },
   {
-    file: "shared/owner/shares.ts",
-    find: "export const MESSAGE_LIFE_MAX: DurationMs = durationMs(60_000);",
-    replace: "export const MESSAGE_LIFE_MAX: DurationMs = durationMs(500);",
+    file: "shared/owner/leases.ts",
+    find: "export const MESSAGE_AGE_MAX: DurationMs = durationMs(60_000);",
+    replace: "export const MESSAGE_AGE_MAX: DurationMs = durationMs(500);",
   },
 ];
 
@@ -33,8 +33,12 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 14,
     trace: "the same Ask gets the same answer",
     edits: [
-      edit("owner/account.ts", "{ again: ask.source }", "{}"),
-      edit("owner/account.ts", "if (given === undefined) share.paid = grantedAt(now, kept, keptOpen);", ""),
+      edit("owner/account.ts", "{ again: request.source }", "{}"),
+      edit(
+        "owner/account.ts",
+        "if (priorGrant === undefined) record.paid = toGrantedCost(now, kept, keptOpen);",
+        "",
+      ),
     ],
     caughtBy: ["lending", "bound", "known"],
     faults: ["loss", "duplicate", "delay"],
@@ -46,8 +50,8 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/grant.ts",
-        "if (paid + cost > most) unpaid.push({ cost, isOpen });",
-        "if (paid + cost > most) {\n      unpaid.push({ cost, isOpen });\n      paid = Math.max(paid, most);\n    }",
+        "if (paid + cost > available) unpaid.push({ cost, isOpen });",
+        "if (paid + cost > available) {\n      unpaid.push({ cost, isOpen });\n      paid = Math.max(paid, available);\n    }",
       ),
     ],
     caughtBy: ["room", "retry", "decided"],
@@ -57,7 +61,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "a folded source that comes back is counted twice",
     seed: 54,
     trace: "an Ask says what was confirmed",
-    edits: [...FOLDING_EARLY, edit("owner/shares.ts", "(this.foldedUntil > now ? confirmed : 0)", "0")],
+    edits: [...FOLDING_EARLY, edit("owner/leases.ts", "(this.foldedUntil > now ? confirmed : 0)", "0")],
     caughtBy: ["room"],
     faults: [],
   },
@@ -71,7 +75,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "that a block was lifted by hand is not announced",
-    edits: [edit("owner/commands.ts", "const isSilent = ", "const isSilent = letsIn(action) || ")],
+    edits: [edit("owner/commands.ts", "const isSilent = ", "const isSilent = isReleaseAction(action) || ")],
     caughtBy: ["room"],
     faults: ["command"],
   },
@@ -80,8 +84,8 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/grant.ts",
-        "return capacity(quotaOf(account)) -",
-        "return 1 + capacity(quotaOf(account)) -",
+        "return getCapacity(getQuota(account)) -",
+        "return 1 + getCapacity(getQuota(account)) -",
       ),
     ],
     caughtBy: ["lending", "bound"],
@@ -101,21 +105,25 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "every denial makes a penalty longer",
     seed: 34,
-    edits: [edit("owner/penalty.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
+    edits: [edit("owner/auto-ban.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
     caughtBy: ["penalty"],
   },
   {
     name: "credit is lent and not counted",
     seed: 4,
-    edits: [edit("owner/shares.ts", "add(unused, last);", "")],
+    edits: [edit("owner/leases.ts", "add(unused, last);", "")],
     caughtBy: ["lending", "bound"],
   },
   {
     name: "credit that cannot pay for the requests that wait is kept from everybody",
     seed: 70,
     edits: [
-      edit("owner/account.ts", "unused: ask.want.length > 0 ? 0 : Math.max", "unused: Math.max"),
-      edit("isolate/client.ts", "const left = isWaited || this.#returns ?", "const left = this.#returns ?"),
+      edit("owner/account.ts", "unused: request.want.length > 0 ? 0 : Math.max", "unused: Math.max"),
+      edit(
+        "isolate/client.ts",
+        "const unused = hasWaiters || this.#shouldReturn ?",
+        "const unused = this.#shouldReturn ?",
+      ),
     ],
     caughtBy: ["decided", "room", "retry"],
     faults: [],

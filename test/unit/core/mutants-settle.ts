@@ -10,26 +10,30 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "an answer that never came cost nothing",
     seed: 10,
-    edits: [edit("isolate/client.ts", "      else this.#add(one.cost, one.until);", "")],
+    edits: [edit("isolate/client.ts", "      else this.#add(reservation.cost, reservation.until);", "")],
     caughtBy,
   },
   {
     name: "an answer that is told twice is charged twice",
     seed: 10,
-    edits: [edit("isolate/client.ts", "one.cost : 0) : 0;", "one.cost : 0) : cost;")],
+    edits: [edit("isolate/client.ts", "reservation.cost : 0)\n        : 0;", "reservation.cost : 0) : cost;")],
     caughtBy,
   },
   {
     name: "what an answer cost more is forgotten if it comes late",
     seed: 10,
-    edits: [edit("isolate/client.ts", "return more > 0 &&", "return now < 0 &&")],
+    edits: [edit("isolate/client.ts", "return extra > 0 &&", "return now < 0 &&")],
     caughtBy,
   },
   {
     name: "a turn that nobody settles cost nothing",
     seed: 130,
     edits: [
-      edit("owner/turns.ts", "over.filter(({ isTold }) => isTold)", "over.filter(({ isTold }) => !isTold)"),
+      edit(
+        "owner/slot-queue.ts",
+        "expired\n      .filter(({ isTold }) => isTold)",
+        "expired.filter(({ isTold }) => !isTold)",
+      ),
     ],
     caughtBy,
   },
@@ -38,8 +42,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 35,
     edits: [
       edit(
-        "owner/turns.ts",
-        "this.all = this.all.filter((one) => one !== turn);",
+        "owner/slot-queue.ts",
+        "this.all = this.all.filter((other) => other !== slot);",
         "this.all = [...this.all];",
       ),
     ],
@@ -50,11 +54,11 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 10,
     edits: [
       edit(
-        "owner/turn-commands.ts",
-        "const isHeld = given !== undefined && given.heldAt !== NEVER;",
-        "const isHeld = given === undefined || given.heldAt !== NEVER;",
+        "owner/queue-commands.ts",
+        "const isHeld = slot !== undefined && slot.heldAt !== NEVER;",
+        "const isHeld = slot === undefined || slot.heldAt !== NEVER;",
       ),
-      edit("owner/turn-commands.ts", "(cost ?? given.cost)", "(cost ?? 0)"),
+      edit("owner/queue-commands.ts", "(cost ?? slot.cost)", "(cost ?? 0)"),
     ],
     caughtBy,
   },
@@ -63,7 +67,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 10,
     edits: [
       edit(
-        "owner/turn-commands.ts",
+        "owner/queue-commands.ts",
         "charge(account, { at: now, cost: spent }",
         "charge(account, { at: given?.heldAt ?? now, cost: spent }",
       ),
@@ -73,7 +77,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "an owner that comes back has forgotten who holds a turn",
     seed: 25,
-    edits: [edit("owner/row.ts", "turns.map(turnOf)", "[]")],
+    edits: [edit("owner/row.ts", "turns.map(decodeQueueSlot)", "[]")],
     caughtBy: ["turns", "settled"],
   },
   {
@@ -82,8 +86,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "usage/ledger.ts",
-        "part.seq !== this.throughOf(part.source) + 1",
-        "part.seq > this.throughOf(part.source) + 1",
+        "part.seq !== this.getAckedSeq(part.source) + 1",
+        "part.seq > this.getAckedSeq(part.source) + 1",
       ),
     ],
     caughtBy: ["usage"],
@@ -94,8 +98,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "usage/ledger.ts",
-        "part.seq !== this.throughOf(part.source) + 1",
-        "part.seq <= this.throughOf(part.source)",
+        "part.seq !== this.getAckedSeq(part.source) + 1",
+        "part.seq <= this.getAckedSeq(part.source)",
       ),
     ],
     caughtBy: ["usage"],
@@ -106,8 +110,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: "coordinator/collector.ts",
-        find: "Math.min(Number(row?.value ?? 0), this.#writtenThrough)",
-        replace: "this.#writtenThrough",
+        find: "Math.min(Number(row?.value ?? 0), this.#lastFlushed)",
+        replace: "this.#lastFlushed",
       },
     ],
     caughtBy: ["usage"],

@@ -9,7 +9,7 @@ const COMMANDED: readonly Fault[] = ["command"];
 
 /** So few entries that small trials merge them; the control below shows that this alone breaks nothing. */
 const MERGING_EARLY: readonly Edit[] = [
-  edit("owner/algorithms.ts", "export const SLOTS = 512;", "export const SLOTS = 4;"),
+  edit("owner/algorithms.ts", "export const USAGE_ENTRIES_MAX = 512;", "export const USAGE_ENTRIES_MAX = 4;"),
 ];
 
 export const MUTANTS: readonly Mutant[] = [
@@ -20,7 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/sender.ts",
-        "const giveUpMs = this.deadline + recallMs;",
+        "const giveUpMs = this.deadline + revokeMs;",
         "const giveUpMs = this.deadline;",
       ),
     ],
@@ -31,7 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "nobody answers a recall",
     seed: 4,
     trace: "a recall names whom it means, and they answer",
-    edits: [edit("isolate/client.ts", "    if (isRecalled) {", "    if (isRecalled && now < 0) {")],
+    edits: [edit("isolate/client.ts", "    if (isRevoked) {", "    if (isRevoked && now < 0) {")],
     // Who comes back after a silence still lacks what nobody returned.
     caughtBy: ["room", "decided", "forgotten"],
     faults: FAIR,
@@ -42,9 +42,9 @@ export const MUTANTS: readonly Mutant[] = [
     trace: "one unanswered recall is enough",
     edits: [
       edit(
-        "owner/shares.ts",
-        "after(share.recalledAt, RECALL_MAX) <= now) share.isLost = true;",
-        "after(share.recalledAt, RECALL_MAX) <= now) share.recalledAt = NEVER;",
+        "owner/leases.ts",
+        "after(record.recalledAt, REVOKE_TIMEOUT) <= now) record.isLost = true;",
+        "after(record.recalledAt, REVOKE_TIMEOUT) <= now) record.recalledAt = NEVER;",
       ),
     ],
     caughtBy: ["decided"],
@@ -62,7 +62,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "an owner counts again what it has heard",
     seed: 31,
     trace: "only what it has not heard",
-    edits: [edit("owner/shares.ts", "Math.max(0, spent - known)", "Math.max(0, spent)")],
+    edits: [edit("owner/leases.ts", "Math.max(0, spent - known)", "Math.max(0, spent)")],
     caughtBy: ["room"],
     faults: FAIR,
   },
@@ -70,7 +70,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "a late copy of an old Ask is taken for news",
     seed: 48,
     trace: "old seq ignored",
-    edits: [edit("owner/account.ts", "ask.seq < known.seq", "ask.seq < 0")],
+    edits: [edit("owner/account.ts", "request.seq < previous.seq", "request.seq < 0")],
     caughtBy: ["bound", "lending", "spending"],
     faults: LOSSY,
   },
@@ -81,8 +81,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/client.ts",
-        "this.allowance.silent - floor - this.usedOrKept(now)",
-        "this.allowance.silent - floor - Math.max(0, this.usedOrKept(now) - this.#confirmed)",
+        "this.allowance.silent - floor - this.getUsedOrReserved(now)",
+        "this.allowance.silent - floor - Math.max(0, this.getUsedOrReserved(now) - this.#confirmed)",
       ),
     ],
     caughtBy: ["bound", "spending"],
@@ -95,8 +95,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/client.ts",
-        "return this.#creditUntil > now ? Math.max",
-        "return this.#creditUntil > 0 ? Math.max",
+        "return this.#leaseUntil > now ? Math.max",
+        "return this.#leaseUntil > 0 ? Math.max",
       ),
     ],
     caughtBy: ["bound", "spending"],
@@ -107,9 +107,9 @@ export const MUTANTS: readonly Mutant[] = [
     trace: "and counts one longer",
     edits: [
       edit(
-        "owner/shares.ts",
-        "if (after(share.until, windowMs) > now) continue;",
-        "if (share.until > now) continue;",
+        "owner/leases.ts",
+        "if (after(record.until, windowMs) > now) continue;",
+        "if (record.until > now) continue;",
       ),
     ],
     caughtBy: ["bound", "lending", "known"],
@@ -118,7 +118,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "an isolate that is silent for longer than its loan lasts has spent nothing of it",
     seed: 15,
     trace: "silence proves that nothing will be spent, not that nothing was",
-    edits: [edit("owner/shares.ts", "add(unused, last);", "if (last >= now) add(unused, last);")],
+    edits: [edit("owner/leases.ts", "add(unused, last);", "if (last >= now) add(unused, last);")],
     caughtBy: ["bound", "lending"],
   },
   {
@@ -136,8 +136,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "spending.ts",
-        "calendarWindow(this.#calendar, now).start",
-        "calendarWindow(this.#calendar, epochMs(now + 3_000)).start",
+        "getCalendarWindow(this.#calendar, now).start",
+        "getCalendarWindow(this.#calendar, epochMs(now + 3_000)).start",
       ),
       edit("spending.ts", "type EpochMs, later", "type EpochMs, epochMs, later"),
     ],
@@ -158,13 +158,15 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an answer leaves before its row is durable",
-    edits: [edit("owner/account.ts", "const store = isGranted || isBarred ||", "const store = isBarred ||")],
+    edits: [edit("owner/account.ts", "const store = isGranted || isBanned ||", "const store = isBanned ||")],
     caughtBy: ["durable"],
   },
   {
     name: "an owner lends more than there is",
     seed: 4,
-    edits: [edit("owner/grant.ts", "loan(account, free - paid)", "loan(account, free + 1)")],
+    edits: [
+      edit("owner/grant.ts", "computeLeaseSize(account, free - paid)", "computeLeaseSize(account, free + 1)"),
+    ],
     caughtBy: ["lending"],
   },
   {
@@ -172,9 +174,9 @@ export const MUTANTS: readonly Mutant[] = [
     seed: 42,
     edits: [
       edit(
-        "isolate/request.ts",
-        "later?.client ?? this.#charge(part, request, now)",
-        "later?.client ?? (part !== parts[0] ? undefined : this.#charge(part, request, now))",
+        "isolate/request-decider.ts",
+        "reservedCharge?.client ?? this.#charge(part, request, now)",
+        "reservedCharge?.client ?? (part !== parts[0] ? undefined : this.#charge(part, request, now))",
       ),
     ],
     caughtBy: ["charges"],
@@ -185,7 +187,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/client.ts",
-        "else if (this.#spent > (this.#creditUntil > now && !isToTell ? this.#credit : this.#confirmed))",
+        "else if (this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed))",
         "else if (now < 0)",
       ),
       edit("isolate/client.ts", "return this.claimedUntil > now || this.#recent", "return this.#recent"),
@@ -195,7 +197,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "who is barred may use what was lent",
     seed: 21,
-    edits: [edit("isolate/client.ts", "this.blocks.isBarred(now) ? 0 :", "now < 0 ? 0 :")],
+    edits: [edit("isolate/client.ts", "this.blocks.isBanned(now)\n      ? 0\n      :", "now < 0 ? 0 :")],
     caughtBy: ["penalty"],
   },
   {
@@ -231,8 +233,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/quota.ts",
-        "const nextEnd = ({ override, change }: Account)",
-        "const nextEnd = ({ change }: Account, override?: Override)",
+        "const getNextLimitExpiry = ({ override, change }: Account)",
+        "const getNextLimitExpiry = ({ change }: Account, override?: Override)",
       ),
     ],
     caughtBy: ["bound", "room"],
@@ -255,7 +257,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: "owners keep their accounts for good",
     seed: 8,
     edits: [
-      edit("owner/account.ts", "const counted = empty > now ? empty : NEVER;", "const counted = empty;"),
+      edit(
+        "owner/account.ts",
+        "const countedUntil = emptyAt > now ? emptyAt : NEVER;",
+        "const countedUntil = emptyAt;",
+      ),
     ],
     caughtBy: ["forgotten"],
   },
@@ -271,7 +277,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands.ts",
-        "        if (!isTakenForSpent(share) || share.until <= now) share.paid = undefined;\n",
+        "        if (!isAssumedSpent(record) || record.until <= now) record.paid = undefined;\n",
         "",
       ),
     ],
@@ -280,7 +286,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a reset by hand leaves the client barred",
-    edits: [edit("owner/commands.ts", "kept = 0;\n      account.barredUntil = NEVER;\n", "kept = 0;\n")],
+    edits: [edit("owner/commands.ts", "kept = 0;\n      account.barredUntil = NEVER;\n", "stored = 0;\n")],
     caughtBy: ["penalty"],
     faults: COMMANDED,
   },
@@ -289,8 +295,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands.ts",
-        "        if (!isTakenForSpent(share) || share.until <= now) share.paid = undefined;\n",
-        "        [share.paid, share.unused] = [undefined, 0];\n",
+        "        if (!isAssumedSpent(record) || record.until <= now) record.paid = undefined;\n",
+        "        [record.paid, record.unused] = [undefined, 0];\n",
       ),
     ],
     caughtBy: ["known", "bound", "lending"],
@@ -307,7 +313,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a block by hand ends with the next denial",
     seed: 6,
-    edits: [edit("owner/penalty.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
+    edits: [edit("owner/auto-ban.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
     caughtBy: ["penalty"],
     faults: COMMANDED,
   },
@@ -317,8 +323,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands.ts",
-        "  keepFormer(account, now);",
-        "  keepFormer(account, now);\n  account.slots.length = 0;",
+        "  recordFormerLimit(account, now);",
+        "  recordFormerLimit(account, now);\n  account.slots.length = 0;",
       ),
     ],
     caughtBy: ["bound"],
@@ -330,8 +336,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/algorithms.ts",
-        "for (const before of former) {",
-        "for (const before of former.slice(0, 0)) {",
+        "for (const formerLimit of former) {",
+        "for (const formerLimit of former.slice(0, 0)) {",
       ),
     ],
     caughtBy: ["bound", "lending", "room"],

@@ -1,8 +1,8 @@
 /** What an owner does for `warn_at` and `over = "wait"`, and how rules say these. */
 import { describe, expect, it } from "vitest";
-import { overLimitWarnings } from "../../../package/check/over-limit.ts";
+import { findOverLimitWarnings } from "../../../package/check/over-limit.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { durationMs, NEVER } from "../../../shared/time.ts";
 import { askWith } from "./credit-asks.ts";
@@ -22,7 +22,7 @@ describe("warn_at", () => {
         credit: cost,
         recent: [ago(0, cost)],
       });
-      const done = owner.restart().accounts.take([{ ask, call }], at(ms));
+      const done = owner.restart().accounts.handleLeaseRequests([{ ask, call }], at(ms));
       if (done === "stale") throw new Error(done);
       owner.row = [...done.rows.values()][0] ?? owner.row;
       return done.warnings.map(([, warning]) => [warning.used, warning.at - at(0)]);
@@ -71,7 +71,7 @@ describe("warn_at", () => {
     expect(read({ warn_at: 0.8 }).rules[0]?.version).toBe(read({}).rules[0]?.version);
     const grid = { lengthMs: MINUTE, offsetMs: durationMs(0) };
     const { rules } = read({ warn_at: 0.8, candidate: { limit: 10, window: "1m" } });
-    expect(rules.map((rule) => policyOf(rule, grid).warnAt)).toEqual([0.8, undefined]);
+    expect(rules.map((rule) => buildPolicy(rule, grid).warnAt)).toEqual([0.8, undefined]);
   });
 });
 
@@ -101,11 +101,11 @@ describe("over = wait", () => {
     expect([1, 2, 3, 4, 3].map((ticket) => ask(ticket))).toEqual(["held", "waits", "waits", "none", "waits"]);
     // Those who waited have gone with their isolate.
     expect(ask(4, 5_000)).toBe("waits");
-    expect(owner.accounts.nextAt).not.toBe(NEVER);
+    expect(owner.accounts.nextWakeAt).not.toBe(NEVER);
   });
 
   it("the check warns of wait_max without it", () => {
-    const found = read({}).rules.flatMap((rule) => overLimitWarnings(rule, { wait_max: "5s" }));
+    const found = read({}).rules.flatMap((rule) => findOverLimitWarnings(rule, { wait_max: "5s" }));
     expect(found).toMatchObject([{ kind: "without-effect", at: ["wait_max"] }]);
   });
 

@@ -3,7 +3,7 @@ import "./seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
-import { type KeyHasher, tagOf } from "../../../shared/keys/key.ts";
+import { type KeyHasher, parseTag } from "../../../shared/keys/key.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { howOf, isAdmitted, World } from "./by-hand.ts";
@@ -95,8 +95,8 @@ describe("an isolate", () => {
   /** What is left then. */
   const back = (one: World, cost: number): number | undefined => {
     const { clients } = one.node(0);
-    const { hi, lo } = tagOf((clients.hashers[0] as KeyHasher).hash("ip=c"));
-    return clients.takeBack(0, hi, lo, cost, one.now)?.remaining;
+    const { hi, lo } = parseTag((clients.hashers[0] as KeyHasher).hash("ip=c"));
+    return clients.refund(0, hi, lo, cost, one.now)?.remaining;
   };
 
   it("gives back at once what no owner knows of, and never more", () => {

@@ -1,11 +1,11 @@
 /** Requests with different limits at one owner: the cases that the simulator's limit worlds reach too rarely. */
 import { expect, it } from "vitest";
-import type { Ask } from "../../../shared/protocol/messages.ts";
+import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { A, ago, at, B, MINUTE, OneOwner } from "./credit-owner.ts";
 
 /** An isolate reports this much and asks for one more request. */
-const exceed = (cost: number): Partial<Ask> => ({
+const exceed = (cost: number): Partial<LeaseRequest> => ({
   spent: cost,
   credit: cost,
   recent: [ago(0, cost)],

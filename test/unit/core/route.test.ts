@@ -1,75 +1,83 @@
 /** What waits for an owner object that keys share: one call at a time, and nothing that nobody waits for. */
 import { describe, expect, it } from "vitest";
-import { BATCH_MAX, type Parcel, ROUTE_PAUSE, Route } from "../../../shared/isolate/route.ts";
-import { type Call, CONTEXT_MAX } from "../../../shared/isolate/sender.ts";
+import {
+  BATCH_MAX,
+  BATCH_WAIT_MAX,
+  LeaseBatcher,
+  type LeaseBatchItem,
+} from "../../../shared/isolate/lease-batcher.ts";
+import { CONTEXT_MAX, type SentLeaseRequest } from "../../../shared/isolate/sender.ts";
 import { at, T0 } from "./credit-owner.ts";
 
-const until = (ms: number, deliver: Parcel["deliver"] = () => {}): Parcel => ({
-  call: { giveUpAt: at(ms) } as Call,
+const until = (ms: number, deliver: LeaseBatchItem["deliver"] = () => {}): LeaseBatchItem => ({
+  call: { giveUpAt: at(ms) } as SentLeaseRequest,
   deliver,
 });
 
 describe("a route", () => {
   it("has one call out at a time; what comes meanwhile goes in the next, in order", () => {
-    const route = new Route();
+    const route = new LeaseBatcher();
     const [first, second, third] = [until(1_000), until(1_000), until(1_000)];
-    expect(route.put(first, T0)).toBe(T0);
-    const load = route.load(T0, T0);
+    expect(route.enqueue(first, T0)).toBe(T0);
+    const load = route.takeBatch(T0, T0);
     expect(load?.parcels).toEqual([first]);
-    expect([route.put(second, at(1)), route.put(third, at(2))]).toEqual([at(ROUTE_PAUSE), at(ROUTE_PAUSE)]);
-    expect(route.load(T0, at(50), load?.ticket)?.parcels).toEqual([second, third]);
+    expect([route.enqueue(second, at(1)), route.enqueue(third, at(2))]).toEqual([
+      at(BATCH_WAIT_MAX),
+      at(BATCH_WAIT_MAX),
+    ]);
+    expect(route.takeBatch(T0, at(50), load?.ticket)?.parcels).toEqual([second, third]);
     expect([first, second, third].some((parcel) => route.has(parcel))).toBe(false);
   });
 
   it("carries BATCH_MAX Asks at most in a call", () => {
-    const route = new Route();
-    for (let n = 0; n < BATCH_MAX + 1; n += 1) route.put(until(1_000), T0);
-    const load = route.load(T0, T0);
+    const route = new LeaseBatcher();
+    for (let n = 0; n < BATCH_MAX + 1; n += 1) route.enqueue(until(1_000), T0);
+    const load = route.takeBatch(T0, T0);
     expect(load?.parcels.length).toBe(BATCH_MAX);
-    expect(route.load(T0, T0, load?.ticket)?.parcels.length).toBe(1);
+    expect(route.takeBatch(T0, T0, load?.ticket)?.parcels.length).toBe(1);
   });
 
   it("lets another carry once a call is out for too long; the first one stops when it comes back", () => {
-    const route = new Route();
-    route.put(until(1_000), T0);
-    const hangs = route.load(T0, T0);
-    const lapse = at(ROUTE_PAUSE);
-    expect([99, 100].map((ms) => route.put(until(1_000), at(ms)))).toEqual([lapse, lapse]);
-    expect(route.load(lapse, lapse)?.parcels.length).toBe(2);
-    route.put(until(1_000), at(150));
-    expect(route.load(T0, at(150), hangs?.ticket)).toBeUndefined();
+    const route = new LeaseBatcher();
+    route.enqueue(until(1_000), T0);
+    const hangs = route.takeBatch(T0, T0);
+    const lapse = at(BATCH_WAIT_MAX);
+    expect([99, 100].map((ms) => route.enqueue(until(1_000), at(ms)))).toEqual([lapse, lapse]);
+    expect(route.takeBatch(lapse, lapse)?.parcels.length).toBe(2);
+    route.enqueue(until(1_000), at(150));
+    expect(route.takeBatch(T0, at(150), hangs?.ticket)).toBeUndefined();
     expect(route.isEmpty).toBe(false);
   });
 
   it("lets another carry once a context has carried for CONTEXT_MAX", () => {
-    const route = new Route();
-    route.put(until(CONTEXT_MAX + 1_000), T0);
-    expect(route.load(T0, at(CONTEXT_MAX))).toBeUndefined();
-    expect(route.put(until(CONTEXT_MAX + 1_000), at(CONTEXT_MAX))).toBe(at(CONTEXT_MAX));
+    const route = new LeaseBatcher();
+    route.enqueue(until(CONTEXT_MAX + 1_000), T0);
+    expect(route.takeBatch(T0, at(CONTEXT_MAX))).toBeUndefined();
+    expect(route.enqueue(until(CONTEXT_MAX + 1_000), at(CONTEXT_MAX))).toBe(at(CONTEXT_MAX));
   });
 
   it("takes out what was given up, and nothing else", () => {
-    const route = new Route();
+    const route = new LeaseBatcher();
     const told: string[] = [];
     const late = until(1_001, () => told.push("late"));
     for (const parcel of [late, until(1_000, ({ kind }) => told.push(`early ${kind}`))])
-      route.put(parcel, T0);
-    expect(route.load(at(1_000), at(1_000))?.parcels).toEqual([late]);
+      route.enqueue(parcel, T0);
+    expect(route.takeBatch(at(1_000), at(1_000))?.parcels).toEqual([late]);
     expect(told).toEqual(["early failed"]);
   });
 
   it("holds no more while calls hang than keys have Asks in a deadline, sent twice, for however long", () => {
-    const route = new Route();
+    const route = new LeaseBatcher();
     const keys = 1_000;
     // Each key sends an Ask a second, twice, and gives it up after that second. No call ever comes back.
     for (let ms = 0; ms < 60_000; ms += 500) {
       for (let key = 0; key < keys; key += 1) {
-        if (route.put(until(ms - (ms % 1_000) + 1_000), at(ms)) > at(ms)) continue;
-        route.load(at(ms), at(ms));
+        if (route.enqueue(until(ms - (ms % 1_000) + 1_000), at(ms)) > at(ms)) continue;
+        route.takeBatch(at(ms), at(ms));
       }
     }
     let held = 0;
-    while (!route.isEmpty) held += route.load(at(59_999), at(59_999))?.parcels.length ?? 0;
+    while (!route.isEmpty) held += route.takeBatch(at(59_999), at(59_999))?.parcels.length ?? 0;
     expect(held).toBeLessThanOrEqual(2 * keys);
     expect(held).toBeGreaterThan(keys);
   });

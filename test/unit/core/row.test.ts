@@ -2,14 +2,19 @@
 import "./seed.ts";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
-import { Account, expiresAt, take } from "../../../shared/owner/account.ts";
-import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
-import { decodeRow, encodeRow, keepUnreadableUntil, ROW_KEEP_MAX } from "../../../shared/owner/row.ts";
-import type { Share } from "../../../shared/owner/shares.ts";
-import { SOURCES_HARD_MAX } from "../../../shared/owner/shares.ts";
-import { openEnvelope, seal } from "../../../shared/protocol/codec.ts";
+import { Account, getAccountExpiry, handleLeaseRequest } from "../../../shared/owner/account.ts";
+import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
+import type { LeaseRecord } from "../../../shared/owner/leases.ts";
+import { SOURCES_HARD_MAX } from "../../../shared/owner/leases.ts";
+import {
+  decodeRow,
+  encodeRow,
+  getUnreadableRowExpiry,
+  ROW_RETENTION_MAX,
+} from "../../../shared/owner/row.ts";
+import { encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../shared/protocol/codec.ts";
 import { encodeCommandReply } from "../../../shared/protocol/commands.ts";
-import { encodeNews } from "../../../shared/protocol/news.ts";
 import { SCHEMA } from "../../../shared/protocol/schema.ts";
 import { after, durationMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { firstRelease } from "../protocol/first-release.ts";
@@ -28,12 +33,12 @@ function usedBy(isolates: number, requests: number): Account {
     }));
     const source = `${isolate.toString(16).padStart(16, "0")}.12345`;
     const said = { source, spent: requests, recent, credit: requests, want: [1], seq: 7 };
-    take(account, askWith({ ...said, rule: account.policy }), isolate, NOW);
+    handleLeaseRequest(account, askWith({ ...said, rule: account.policy }), isolate, NOW);
   }
   return account;
 }
 
-const share: Share = {
+const share: LeaseRecord = {
   ...{ seq: 1, spent: 2, unused: 3, paid: { at: NOW, cost: 4 }, until: after(NOW, durationMs(5)) },
   ...{ seenAt: NOW, recalledAt: NEVER, isTelling: false, lateMs: durationMs(0), isLost: false },
 };
@@ -67,13 +72,13 @@ describe("the row of an account", () => {
 
   it("stays under 4 KB with 8 isolates, however much the client did", () => {
     const account = usedBy(8, 80);
-    expect(account.slots.length).toBe(SLOTS);
+    expect(account.slots.length).toBe(USAGE_ENTRIES_MAX);
     expect(account.shares.all.size).toBe(8);
     expect(encodeRow(account, NOW).length).toBeLessThan(4_096);
   });
 
   it("holds at most as many isolates as an account, and that many fit a value of 2 MB", () => {
-    const full = usedBy(1, SLOTS);
+    const full = usedBy(1, USAGE_ENTRIES_MAX);
     const large = {
       ...share,
       seq: 2 ** 40,
@@ -93,10 +98,10 @@ describe("the row of an account", () => {
   it("names behind itself until when it is worth keeping, for code that cannot read it", () => {
     const account = usedBy(1, 1);
     const row = encodeRow(account, NOW);
-    expect(openEnvelope(row)?.rest).toEqual([expiresAt(account, NOW)]);
+    expect(decodeEnvelope(row)?.rest).toEqual([getAccountExpiry(account, NOW)]);
     row[1] = SCHEMA + 1;
     expect(decodeRow(row)).toBeUndefined();
-    expect(keepUnreadableUntil(row, NOW)).toBe(expiresAt(account, NOW));
+    expect(getUnreadableRowExpiry(row, NOW)).toBe(getAccountExpiry(account, NOW));
   });
 });
 
@@ -104,18 +109,18 @@ describe("a row of another release, or damaged", () => {
   it("of before there were resets and overrides has neither", () => {
     const row = encodeRow(new Account(askWith()), NOW);
     // That of a client that nobody reset says nothing of it either.
-    expect(openEnvelope(row)?.value).not.toHaveProperty("forgivenUntil");
-    expect(openEnvelope(row)?.value).not.toHaveProperty("override");
+    expect(decodeEnvelope(row)?.value).not.toHaveProperty("forgivenUntil");
+    expect(decodeEnvelope(row)?.value).not.toHaveProperty("override");
     expect(decodeRow(row)).toMatchObject({ override: undefined, forgivenUntil: NEVER });
   });
 
   it("of the first release is read: its counts, and a bucket that nothing is missing from", () => {
     const account = decodeRow(firstRelease.row);
     expect(account).toMatchObject({ epoch: 2, claimedBy: "LHR", barredUntil: 0 });
-    const value = openEnvelope(firstRelease.row)?.value as { readonly policy: typeof POLICY };
+    const value = decodeEnvelope(firstRelease.row)?.value as { readonly policy: typeof POLICY };
     const policy = { ...value.policy, algorithm: "token-bucket" as const };
-    const bucket = decodeRow(seal(1, { ...value, policy }));
-    expect(algorithmOf(policy).counted(bucket?.slots ?? [{ at: NOW, cost: 1 }], [], policy, NOW)).toBe(0);
+    const bucket = decodeRow(encodeEnvelope(1, { ...value, policy }));
+    expect(getAlgorithm(policy).count(bucket?.slots ?? [{ at: NOW, cost: 1 }], [], policy, NOW)).toBe(0);
   });
 
   it.each([
@@ -132,7 +137,7 @@ describe("a row of another release, or damaged", () => {
     // What it counted fades as it did there.
     const { slots, policy } = account;
     const counted = [0, 30_000, 60_000, 120_000].map((ms) =>
-      algorithmOf(policy).counted(slots, [], policy, after(then, durationMs(ms))),
+      getAlgorithm(policy).count(slots, [], policy, after(then, durationMs(ms))),
     );
     expect(counted).toEqual(counts);
     // Its isolates say no more: all that they were granted is in the count.
@@ -143,9 +148,9 @@ describe("a row of another release, or damaged", () => {
     ["of a newer schema without a time", pack([SCHEMA + 1, {}])],
     ["with no time at all behind it", pack([SCHEMA + 1, {}, "soon"])],
     ["with a time that is no number", pack([SCHEMA + 1, {}, Number.NaN])],
-    ["with a time beyond reason", pack([SCHEMA + 1, {}, NOW + ROW_KEEP_MAX + 1])],
+    ["with a time beyond reason", pack([SCHEMA + 1, {}, NOW + ROW_RETENTION_MAX + 1])],
     ["of this schema, but of another kind", encodeCommandReply({ error: "until-passed" })],
-    ["that is a message of today", encodeNews([])],
+    ["that is a message of today", encodeAnnouncements([])],
     ["of this schema, with a time", pack([SCHEMA, { news: [] }, NOW + 1])],
     ["of garbage", new Uint8Array([0xc1, 0xff])],
     ["of nothing", new Uint8Array()],
@@ -153,21 +158,21 @@ describe("a row of another release, or damaged", () => {
     ["that is not there", undefined],
   ])("%s that cannot be read is not kept", (_what, row) => {
     expect(decodeRow(row)).toBeUndefined();
-    expect(keepUnreadableUntil(row, NOW)).toBe(0);
+    expect(getUnreadableRowExpiry(row, NOW)).toBe(0);
   });
 
   it("cut short at any byte is none, and is not kept", () => {
     const row = encodeRow(usedBy(1, 2), NOW);
     for (let length = 0; length < row.length; length += 1) {
       expect(decodeRow(row.subarray(0, length)), `${length} bytes`).toBeUndefined();
-      expect(keepUnreadableUntil(row.subarray(0, length), NOW)).toBe(0);
+      expect(getUnreadableRowExpiry(row.subarray(0, length), NOW)).toBe(0);
     }
   });
 
   it("of a window without length is none: nobody could tell when it ends", () => {
-    const value = openEnvelope(encodeRow(new Account(askWith()), NOW))?.value as object;
+    const value = decodeEnvelope(encodeRow(new Account(askWith()), NOW))?.value as object;
     const grid = { ...POLICY.grid, lengthMs: 0 };
-    expect(decodeRow(seal(SCHEMA, value))).toBeDefined();
-    expect(decodeRow(seal(SCHEMA, { ...value, policy: { ...POLICY, grid } }))).toBeUndefined();
+    expect(decodeRow(encodeEnvelope(SCHEMA, value))).toBeDefined();
+    expect(decodeRow(encodeEnvelope(SCHEMA, { ...value, policy: { ...POLICY, grid } }))).toBeUndefined();
   });
 });

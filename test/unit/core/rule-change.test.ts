@@ -9,13 +9,13 @@ import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { Account } from "../../../shared/owner/account.ts";
-import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
-import { quotaOf } from "../../../shared/owner/quota.ts";
-import { following, type RuleChange } from "../../../shared/protocol/change.ts";
+import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
+import { getQuota } from "../../../shared/owner/quota.ts";
+import { type RuleChange, stampNextChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 
 const HOUR = 3_600_000;
@@ -47,7 +47,7 @@ function site(written: object, nothingFails = true) {
     /** Makes a change, and lets a second pass. */
     change(terms: Partial<RuleChange>, lastsMs = HOUR): RuleChange {
       const change = {
-        ...following(made, durationMs(lastsMs), now(), 0),
+        ...stampNextChange(made, durationMs(lastsMs), now(), 0),
         ruleVersion: rules[0]?.version ?? "",
         ...terms,
       };
@@ -107,7 +107,7 @@ describe("a change ends on time while nothing runs", () => {
     const { until } = change({ limit: 1_000 }, 5_000);
     expect(admitted(20)).toBe(20);
     const lent = () =>
-      [...(world.isolates[0] as Isolate).clients.records()][0]?.credit.lent(epochMs(world.agenda.now));
+      [...(world.isolates[0] as Isolate).clients.records()][0]?.credit.getLeased(epochMs(world.agenda.now));
     expect(lent()).toBeGreaterThan(0);
     world.runUntil(until);
     expect([lent(), admitted(5)]).toEqual([0, 0]);
@@ -153,12 +153,12 @@ it("a client's own limit goes before the change, and the change holds when that 
 it("a lower limit forgets nothing that counts under the deployed one, however many moments that is", () => {
   const { world, now } = site({ limit: 1_000 });
   const rule = world.rules[0] as Rule;
-  const account = new Account({ rule: policyOf(rule, gridOf(rule, 0, now())), key: "" });
+  const account = new Account({ rule: buildPolicy(rule, getWindowAlignment(rule, 0, now())), key: "" });
   account.change = { id: 1, until: epochMs(now() + HOUR), limit: 10 };
-  const { add, counted } = algorithmOf(account.policy);
-  for (let ms = 1; ms <= SLOTS + 50; ms += 1)
-    add(account.slots, { at: epochMs(now() - ms), cost: 1 }, quotaOf(account), now());
-  expect(counted(account.slots, [], account.policy, now())).toBe(SLOTS + 50);
+  const { add, count: counted } = getAlgorithm(account.policy);
+  for (let ms = 1; ms <= USAGE_ENTRIES_MAX + 50; ms += 1)
+    add(account.slots, { at: epochMs(now() - ms), cost: 1 }, getQuota(account), now());
+  expect(counted(account.slots, [], account.policy, now())).toBe(USAGE_ENTRIES_MAX + 50);
 });
 
 it("a limit of 0 does not keep out a client with a limit of its own that was used up a moment ago", () => {

@@ -2,28 +2,28 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { backoff } from "../../../shared/backoff.ts";
-import { Allowance } from "../../../shared/isolate/allowance.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
-import { Credit } from "../../../shared/isolate/client.ts";
+import { LeaseState } from "../../../shared/isolate/client.ts";
+import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import {
-  askAt,
-  type Call,
   CONTEXT_MAX,
-  type Context,
   DEADLINE_AUTO_MAX,
   DEADLINE_AUTO_MIN,
+  getLeaseRequestAt,
+  type LeaseSender,
   PROBE_MIN,
-  PROBE_UNREACHED_MAX,
-  type Sender,
+  PROBE_UNREACHABLE_MAX,
+  type SenderContext,
   type SenderStep,
+  type SentLeaseRequest,
   WAIT_MAX,
   WAITERS_MAX,
   WANT_MAX,
-  WATCH_LAPSE,
+  WATCHER_TIMEOUT,
   type Waiter,
 } from "../../../shared/isolate/sender.ts";
-import { tagOf } from "../../../shared/keys/key.ts";
-import type { Answer, Granted } from "../../../shared/protocol/messages.ts";
+import { parseTag } from "../../../shared/keys/key.ts";
+import type { GrantReply, LeaseReply } from "../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { howOf, isAdmitted, rulesOf, ruleWith, World } from "./by-hand.ts";
@@ -36,34 +36,34 @@ const AUTO = { deadline: "auto" } as const;
 /** A client that was let in once, silently, at T0. */
 function clientOf(said: Partial<Rule> = {}): Client {
   const { clients } = new World({ rules: [ruleWith({ deadline: durationMs(200), ...said })] }).node(0);
-  const { hi, lo } = tagOf(KEY);
-  const slot = clients.table.find(0, hi, lo, T0);
+  const { hi, lo } = parseTag(KEY);
+  const slot = clients.table.findOrCreate(0, hi, lo, T0);
   clients.table.add(slot, 1, T0);
   // An owner's news named it by its hash alone.
-  clients.open(slot, KEY, undefined, T0);
-  const client = clients.open(slot, KEY, "ip=203.0.113.*", T0);
+  clients.openRecord(slot, KEY, undefined, T0);
+  const client = clients.openRecord(slot, KEY, "ip=203.0.113.*", T0);
   if (client === undefined) throw new Error("there is room");
   return client;
 }
-const senderOf = (said: Partial<Rule> = {}): Sender => clientOf(said).sender;
+const senderOf = (said: Partial<Rule> = {}): LeaseSender => clientOf(said).sender;
 
-function enqueue(sender: Sender, cost: number, now: EpochMs): Waiter {
+function enqueue(sender: LeaseSender, cost: number, now: EpochMs): Waiter {
   const waiter = sender.enqueue(cost, now);
   if (typeof waiter === "string") throw new Error(waiter);
   return waiter;
 }
 
-const HERE: Context = { since: T0 };
+const HERE: SenderContext = { since: T0 };
 /** What a context does that looks then. */
-const look = (sender: Sender, ms: number, context = HERE): SenderStep => sender.next(context, at(ms), 0);
-function send(sender: Sender, ms: number): Call {
+const look = (sender: LeaseSender, ms: number, context = HERE): SenderStep => sender.next(context, at(ms), 0);
+function send(sender: LeaseSender, ms: number): SentLeaseRequest {
   const step = look(sender, ms);
   if (step.kind !== "send") throw new Error(`nothing is sent, but ${step.kind}`);
   return step.call;
 }
 
 /** The owner admits all that it was asked for, and lends nothing. */
-const grant = ({ ask }: Call, fields: Partial<Granted> = {}): Answer => ({
+const grant = ({ ask }: SentLeaseRequest, fields: Partial<GrantReply> = {}): LeaseReply => ({
   ...{
     kind: "granted",
     seq: ask.seq,
@@ -77,14 +77,18 @@ const grant = ({ ask }: Call, fields: Partial<Granted> = {}): Answer => ({
   creditMs: MINUTE,
   ...fields,
 });
-const answer = (sender: Sender, call: Call, ms: number, fields?: Partial<Granted>): void =>
-  sender.answered(grant(call, fields), at(ms), 0);
+const answer = (
+  sender: LeaseSender,
+  call: SentLeaseRequest,
+  ms: number,
+  fields?: Partial<GrantReply>,
+): void => sender.onReply(grant(call, fields), at(ms), 0);
 
 /** After answers that took so long. */
-function measured(said: Partial<Rule>, ...trips: readonly number[]): Sender {
+function measured(said: Partial<Rule>, ...trips: readonly number[]): LeaseSender {
   const sender = senderOf(said);
   for (const ms of trips) {
-    const call = sender.depart(T0);
+    const call = sender.startCall(T0);
     answer(sender, call, ms);
   }
   return sender;
@@ -100,13 +104,13 @@ describe("a sender", () => {
     expect(sender.isNeeded(at(99))).toBe(true);
     expect(look(sender, 99)).toEqual({ kind: "wait", until: at(100) });
     expect(sender.isNeeded(at(99))).toBe(false);
-    sender.answered({ kind: "replaced", seq: 1 }, at(99), 0);
+    sender.onReply({ kind: "replaced", seq: 1 }, at(99), 0);
     expect(send(sender, 99).ask).toMatchObject({ seq: 2, want: [1, 2, 3, 1] });
   });
 
   it("does not let a request wait for an Ask that asked for nobody: a new one says all that it did", () => {
     const sender = senderOf();
-    sender.depart(T0);
+    sender.startCall(T0);
     expect(look(sender, 1).kind).toBe("wait");
     enqueue(sender, 1, at(1));
     expect(send(sender, 1).ask).toMatchObject({ seq: 2, spent: 1, want: [1] });
@@ -123,7 +127,7 @@ describe("a sender", () => {
     expect(second.ask.want).toEqual([1, 2, 3]);
     // Once: a request that comes later waits for that answer.
     enqueue(sender, 4, at(12));
-    expect(sender.nextAt(at(12))).toBeGreaterThan(at(300));
+    expect(sender.getNextActionAt(at(12))).toBeGreaterThan(at(300));
     answer(sender, second, 330);
     expect(early.state).toBe("granted");
   });
@@ -133,7 +137,7 @@ describe("a sender", () => {
     enqueue(sender, 1, T0);
     send(sender, 0);
     enqueue(sender, 2, at(2));
-    expect(sender.nextAt(at(300))).toBeGreaterThan(at(300));
+    expect(sender.getNextActionAt(at(300))).toBeGreaterThan(at(300));
   });
 
   it("lets a request that comes later than those of a page wait for the answer", () => {
@@ -141,7 +145,7 @@ describe("a sender", () => {
     enqueue(sender, 1, T0);
     send(sender, 0);
     enqueue(sender, 1, at(20));
-    expect(sender.nextAt(at(20))).toBeGreaterThan(at(300));
+    expect(sender.getNextActionAt(at(20))).toBeGreaterThan(at(300));
   });
 
   it("sends no second Ask to an object that several clients share: there they go together", () => {
@@ -149,7 +153,7 @@ describe("a sender", () => {
     enqueue(sender, 1, T0);
     send(sender, 0);
     enqueue(sender, 1, at(2));
-    expect(sender.nextAt(at(2))).toBeGreaterThan(at(200));
+    expect(sender.getNextActionAt(at(2))).toBeGreaterThan(at(200));
   });
 
   it("gives an Ask up at its deadline; a probe may leave after a pause, and not before", () => {
@@ -160,7 +164,7 @@ describe("a sender", () => {
     expect([look(sender, 199).kind, waiter.state]).toEqual(["wait", "waits"]);
     const probeAt = 200 + PROBE_MIN / 2;
     expect(look(sender, 200)).toEqual({ kind: "wait", until: at(probeAt) });
-    expect([waiter.state, sender.isOut(at(200))]).toEqual(["failed", false]);
+    expect([waiter.state, sender.isInFlight(at(200))]).toEqual(["failed", false]);
     expect(send(sender, probeAt).ask).toMatchObject({ seq: 2, want: [] });
   });
 
@@ -176,7 +180,7 @@ describe("a sender", () => {
   it("holds no place for good for a request whose context ended", () => {
     const sender = senderOf();
     enqueue(sender, 1, T0);
-    expect([0, WAIT_MAX].map((ms) => sender.isWaited(at(ms)))).toEqual([true, false]);
+    expect([0, WAIT_MAX].map((ms) => sender.hasWaiters(at(ms)))).toEqual([true, false]);
   });
 
   it("has given an Ask up for good, also when the clock is put back; its answer still counts, once", () => {
@@ -184,27 +188,27 @@ describe("a sender", () => {
     const { sender, credit } = client;
     enqueue(sender, 1, T0);
     const call = send(sender, 0);
-    sender.lost("deadline", at(200), 0);
-    expect([sender.isOut(T0), look(sender, 0).kind]).toEqual([false, "wait"]);
+    sender.markUnreachable("deadline", at(200), 0);
+    expect([sender.isInFlight(T0), look(sender, 0).kind]).toEqual([false, "wait"]);
     answer(sender, call, 300, { credit: 4 });
     // What was granted for the request that was given up goes back.
-    expect([sender.cause, credit.lent(at(300))]).toEqual([undefined, 2]);
+    expect([sender.cause, credit.getLeased(at(300))]).toEqual([undefined, 2]);
     credit.spend(1, at(300));
     answer(sender, call, 301, { credit: 4 });
-    expect(credit.lent(at(301))).toBe(1);
+    expect(credit.getLeased(at(301))).toBe(1);
   });
 
   it("uses no answer to an Ask after which another has left", () => {
     const { sender, credit } = clientOf();
     enqueue(sender, 1, T0);
     const old = send(sender, 0);
-    sender.lost("deadline", at(200), 0);
+    sender.markUnreachable("deadline", at(200), 0);
     const probe = send(sender, 400);
-    const before = credit.lent(at(400));
+    const before = credit.getLeased(at(400));
     answer(sender, old, 401, { credit: 6 });
-    expect([sender.cause, credit.lent(at(401))]).toEqual(["deadline", before]);
+    expect([sender.cause, credit.getLeased(at(401))]).toEqual(["deadline", before]);
     answer(sender, probe, 402, { credit: 6 });
-    expect([sender.cause, credit.lent(at(402))]).toEqual([undefined, 5]);
+    expect([sender.cause, credit.getLeased(at(402))]).toEqual([undefined, 5]);
   });
 
   it("carries WANT_MAX costs at most, and lets the rest wait for the next Ask", () => {
@@ -239,9 +243,9 @@ describe("a sender", () => {
   it("counts a deadline from the Ask that carries a request, and until there is one from when that came", () => {
     const sender = senderOf();
     const waiter = enqueue(sender, 1, T0);
-    expect(sender.decidesAt(waiter)).toBe(at(200));
+    expect(sender.getDeadlineAt(waiter)).toBe(at(200));
     send(sender, 150);
-    expect(sender.decidesAt(waiter)).toBe(at(350));
+    expect(sender.getDeadlineAt(waiter)).toBe(at(350));
   });
 
   it("lets requests that were told to ask again go before those that came later", () => {
@@ -256,28 +260,28 @@ describe("a sender", () => {
 
   it("after overload sends nothing and lets nobody wait until the pause is over, then probes with one Ask", () => {
     const sender = senderOf();
-    sender.lost("overloaded", T0, 0);
+    sender.markUnreachable("overloaded", T0, 0);
     expect(sender.enqueue(1, at(124))).toBe("overloaded");
     expect(look(sender, 124)).toEqual({ kind: "wait", until: at(125) });
     const probe = send(sender, 125);
     expect(probe.ask).toMatchObject({ seq: 1, want: [] });
-    sender.ended(probe, { kind: "overloaded" }, at(125), 0);
-    expect(sender.nextAt(at(125))).toBe(at(375));
+    sender.onAttemptEnd(probe, { kind: "overloaded" }, at(125), 0);
+    expect(sender.getNextActionAt(at(125))).toBe(at(375));
   });
 
   it("after an answer begins with the shortest pause again", () => {
     const sender = senderOf();
-    for (let n = 0; n < 6; n += 1) sender.lost("overloaded", T0, 0);
-    expect(sender.nextAt(T0)).toBeGreaterThan(at(PROBE_MIN));
-    answer(sender, sender.depart(T0), 0);
-    sender.lost("overloaded", T0, 0);
-    expect(sender.nextAt(T0)).toBe(at(125));
+    for (let n = 0; n < 6; n += 1) sender.markUnreachable("overloaded", T0, 0);
+    expect(sender.getNextActionAt(T0)).toBeGreaterThan(at(PROBE_MIN));
+    answer(sender, sender.startCall(T0), 0);
+    sender.markUnreachable("overloaded", T0, 0);
+    expect(sender.getNextActionAt(T0)).toBe(at(125));
   });
 
   it("goes on probing an owner that is away every two seconds at least, however long that lasts", () => {
     const sender = senderOf();
-    for (let n = 0; n < 2_000; n += 1) sender.lost("unreachable", T0, 0.999_999);
-    expect(sender.nextAt(T0)).toBe(at(PROBE_UNREACHED_MAX));
+    for (let n = 0; n < 2_000; n += 1) sender.markUnreachable("unreachable", T0, 0.999_999);
+    expect(sender.getNextActionAt(T0)).toBe(at(PROBE_UNREACHABLE_MAX));
   });
 });
 
@@ -308,12 +312,12 @@ describe("how long an owner may be silent", () => {
 
   it("an owner that may take its time is asked again later: its answer comes no earlier for that", () => {
     const sender = measured(AUTO, 160);
-    sender.depart(T0);
-    expect(sender.nextAt(T0)).toBe(at(420 / 2));
-    answer(sender, sender.depart(T0), 160);
+    sender.startCall(T0);
+    expect(sender.getNextActionAt(T0)).toBe(at(420 / 2));
+    answer(sender, sender.startCall(T0), 160);
     enqueue(sender, 1, T0);
     const { ask } = send(sender, 0);
-    expect(sender.nextAt(at(20))).toBe(at((420 + ask.patienceMs) / 2));
+    expect(sender.getNextActionAt(at(20))).toBe(at((420 + ask.patienceMs) / 2));
   });
 
   it("an owner that several clients share gets none: there one must not make others wait", () => {
@@ -335,16 +339,16 @@ describe("how long an owner may be silent", () => {
 
   it("the way is measured anew once an Ask was lost, as it may have become longer", () => {
     const sender = measured(AUTO, 160);
-    sender.lost("deadline", at(420), 0);
+    sender.markUnreachable("deadline", at(420), 0);
     expect(sender.deadline).toBe(DEADLINE_AUTO_MAX);
-    answer(sender, sender.depart(T0), 400);
+    answer(sender, sender.startCall(T0), 400);
     expect(sender.deadline).toBe(900);
   });
 });
 
 describe("an Ask", () => {
   /** A request waits a second after the client was let in. */
-  const late = (): { sender: Sender; waiter: Waiter; call: Call } => {
+  const late = (): { sender: LeaseSender; waiter: Waiter; call: SentLeaseRequest } => {
     const sender = senderOf();
     const waiter = enqueue(sender, 2, at(1_000));
     return { sender, waiter, call: send(sender, 1_000) };
@@ -358,10 +362,10 @@ describe("an Ask", () => {
 
   it("that had to wait, or leaves once more, says how long ago that is by then", () => {
     const { call } = late();
-    expect(askAt(call, at(1_000))).toEqual(call.ask);
-    expect(askAt(call, at(1_300))).toEqual({ ...call.ask, recent: [{ agoMs: 1_300, cost: 1 }] });
+    expect(getLeaseRequestAt(call, at(1_000))).toEqual(call.ask);
+    expect(getLeaseRequestAt(call, at(1_300))).toEqual({ ...call.ask, recent: [{ agoMs: 1_300, cost: 1 }] });
     // A clock that was put back makes nothing younger than it was.
-    expect(askAt(call, at(900))).toEqual(call.ask);
+    expect(getLeaseRequestAt(call, at(900))).toEqual(call.ask);
   });
 
   it("leaves once more after half its deadline, or as soon as it has failed, and then no more", () => {
@@ -372,16 +376,16 @@ describe("an Ask", () => {
     look(silent.sender, 1_200);
     expect([silent.waiter.state, silent.sender.cause]).toEqual(["failed", "deadline"]);
     const failing = late();
-    failing.sender.ended(failing.call, { kind: "failed" }, at(1_000), 0);
+    failing.sender.onAttemptEnd(failing.call, { kind: "failed" }, at(1_000), 0);
     expect(send(failing.sender, 1_001)).toBe(failing.call);
-    failing.sender.ended(failing.call, { kind: "failed", error: "gone" }, at(1_002), 0);
+    failing.sender.onAttemptEnd(failing.call, { kind: "failed", error: "gone" }, at(1_002), 0);
     expect([failing.waiter.state, failing.sender.cause]).toEqual(["failed", "unreachable"]);
     expect(failing.sender.error).toBe("gone");
   });
 
   it("does not come again to an owner that has more to do than it can", () => {
     const { sender, waiter, call } = late();
-    sender.ended(call, { kind: "overloaded" }, at(1_001), 0);
+    sender.onAttemptEnd(call, { kind: "overloaded" }, at(1_001), 0);
     expect([waiter.state, sender.cause]).toEqual(["failed", "overloaded"]);
   });
 });
@@ -411,23 +415,23 @@ describe("pauses", () => {
 describe("a report that nobody waits for", () => {
   const claim = { key: KEY, ruleVersion: ruleWith().version, epoch: 1, claimedMs: MINUTE, recall: [] };
   /** A client that is to report 25 ms after T0. */
-  const reporting = (): Sender => {
+  const reporting = (): LeaseSender => {
     const { clients } = new World().node(0);
-    const { hi, lo } = tagOf(KEY);
-    clients.table.add(clients.table.find(0, hi, lo, T0), 1, T0);
-    const client = clients.hear({ ...claim, version: 1 }, T0, 0.5);
+    const { hi, lo } = parseTag(KEY);
+    clients.table.add(clients.table.findOrCreate(0, hi, lo, T0), 1, T0);
+    const client = clients.onAnnouncement({ ...claim, version: 1 }, T0, 0.5);
     if (client === undefined) throw new Error("it has something to tell");
     return client.sender;
   };
 
   it("is due at the earliest time said, goes with the next Ask, and is then due no more", () => {
-    const credit = new Credit(new Allowance(ruleWith()));
+    const credit = new LeaseState(new LocalLimits(ruleWith()));
     credit.spend(1, T0);
     for (const [version, ms] of [40, 20, 30].entries())
-      credit.hear({ ...claim, version }, false, durationMs(ms), T0);
-    expect(credit.dueAt(T0)).toBe(at(20));
-    expect(credit.ask(true, at(5))).toMatchObject({ spent: 1 });
-    expect(credit.dueAt(at(5))).toBe(NEVER);
+      credit.onAnnouncement({ ...claim, version }, false, durationMs(ms), T0);
+    expect(credit.getReportDueAt(T0)).toBe(at(20));
+    expect(credit.startLeaseRequest(true, at(5))).toMatchObject({ spent: 1 });
+    expect(credit.getReportDueAt(at(5))).toBe(NEVER);
   });
 
   it("has one context at a time that sleeps for it, and if that one ends another takes over", () => {
@@ -435,8 +439,8 @@ describe("a report that nobody waits for", () => {
     expect(look(sender, 0)).toEqual({ kind: "wait", until: at(25) });
     expect([sender.isNeeded(at(1)), look(sender, 1, { since: at(1) }).kind]).toEqual([false, "over"]);
     expect(look(sender, 2)).toEqual({ kind: "wait", until: at(25) });
-    sender.lost("overloaded", at(3), 0.999);
-    expect([25 + WATCH_LAPSE - 1, 25 + WATCH_LAPSE].map((ms) => sender.isNeeded(at(ms)))).toEqual([
+    sender.markUnreachable("overloaded", at(3), 0.999);
+    expect([25 + WATCHER_TIMEOUT - 1, 25 + WATCHER_TIMEOUT].map((ms) => sender.isNeeded(at(ms)))).toEqual([
       false,
       true,
     ]);
@@ -447,9 +451,9 @@ describe("a report that nobody waits for", () => {
     const old = { since: at(26 - CONTEXT_MAX) };
     expect([look(sender, 0, old), sender.isNeeded(T0)]).toEqual([{ kind: "wait", until: at(25) }, false]);
     // The next probe is due later than that context lives.
-    sender.lost("unreachable", T0, 0);
+    sender.markUnreachable("unreachable", T0, 0);
     expect([look(sender, 0), sender.isNeeded(T0)]).toEqual([{ kind: "wait", until: at(125) }, false]);
-    answer(sender, sender.depart(T0), 1);
+    answer(sender, sender.startCall(T0), 1);
     enqueue(sender, 1, at(1));
     expect(sender.isNeeded(at(1))).toBe(true);
   });
@@ -467,7 +471,7 @@ describe("a report that nobody waits for", () => {
     const [client] = world.node(0).known;
     if (client === undefined) throw new Error("nobody is known");
     // Something comes back when the first request counts no more.
-    const due = client.sender.nextAt(world.now);
+    const due = client.sender.getNextActionAt(world.now);
     expect(due).toBeGreaterThan(world.now + CONTEXT_MAX);
     expect(client.sender.isNeeded(world.now)).toBe(false);
     expect(client.sender.isNeeded(epochMs(due - 1_000))).toBe(true);

@@ -5,8 +5,8 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import type { Decision, Quota } from "../../../shared/isolate/decision.ts";
-import { type Meter, Requests } from "../../../shared/isolate/request.ts";
-import { clientStates, tagAt } from "../../../shared/isolate/view.ts";
+import { type Meter, RequestDecider } from "../../../shared/isolate/request-decider.ts";
+import { getTagAt, listClientStates } from "../../../shared/isolate/view.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { durationMs } from "../../../shared/time.ts";
@@ -55,7 +55,9 @@ const counted = ({ owners, now }: World): unknown =>
   [...owners].map(([name, { accounts }]) => [name, accounts.inspect(now).map(({ count }) => count)]);
 const known = (world: World): unknown => {
   const { clients } = world.node(0);
-  return [...clientStates(clients, world.now)].map(([slot, state]) => [tagAt(clients, slot), state]).sort();
+  return [...listClientStates(clients, world.now)]
+    .map(([slot, state]) => [getTagAt(clients, slot), state])
+    .sort();
 };
 
 it("decides the same for a client that it has a record of as for a quiet one", () => {
@@ -70,8 +72,8 @@ it("decides the same for a client that it has a record of as for a quiet one", (
         for (const index of set) {
           const hasher = clients.hashers[index];
           hasher?.tag(`ip=${client}`);
-          const slot = clients.table.find(index, hasher?.hi ?? 0, hasher?.lo ?? 0, recorded.now);
-          clients.open(slot, hasher?.hash(`ip=${client}`) ?? "", undefined, recorded.now);
+          const slot = clients.table.findOrCreate(index, hasher?.hi ?? 0, hasher?.lo ?? 0, recorded.now);
+          clients.openRecord(slot, hasher?.hash(`ip=${client}`) ?? "", undefined, recorded.now);
         }
         const [one, other] = [quiet, recorded].map((world) => world.request(0, { client, cost, rules: set }));
         requests.push([one as Request, other as Request]);
@@ -96,7 +98,7 @@ it("counts each rule of a request once, though their clients push each other out
   );
   const world = new World({ rules, sets: 1 });
   expect(world.request(0).decision).toMatchObject({ admitted: true, how: "credit" });
-  const states = [...clientStates(world.node(0).clients, world.now)];
+  const states = [...listClientStates(world.node(0).clients, world.now)];
   expect(states.map(([, { used }]) => used)).toEqual(states.map(() => 1));
   expect(states.length).toBeGreaterThanOrEqual(7);
 });
@@ -118,12 +120,12 @@ it("tells quotas of the rules that are enforced, and of none when none is", () =
   const rules = rulesOf({}, {}, { mode: "shadow" });
   const world = new World({ rules });
   const quotasOf = (set: RuleSet, enforce: boolean) => {
-    const requests = new Requests(world.node(0).clients, { enforce });
-    const outcome = requests.decide(set, { keyOf: () => "ip=1", costOf: () => 1 }, world.now);
+    const requests = new RequestDecider(world.node(0).clients, { enforce });
+    const outcome = requests.decide(set, { getKey: () => "ip=1", getCost: () => 1 }, world.now);
     return outcome.kind === "decided" && outcome.quotas.map(({ rule, remaining }) => [rule.name, remaining]);
   };
-  expect(quotasOf(RuleSet.none(rules).and(0).and(2), true)).toEqual([["a", 9]]);
-  expect(quotasOf(RuleSet.none(rules, false).and(0), false)).toEqual([]);
+  expect(quotasOf(RuleSet.empty(rules).withRule(0).withRule(2), true)).toEqual([["a", 9]]);
+  expect(quotasOf(RuleSet.empty(rules, false).withRule(0), false)).toEqual([]);
 });
 
 it("tells of a request what others want to know, whichever way it goes", () => {
@@ -133,12 +135,16 @@ it("tells of a request what others want to know, whichever way it goes", () => {
     const used: unknown[] = [];
     const count: Meter["count"] = (_, { index, hi, lo, cost }, isAdmitted, now) =>
       used.push([index, hi, lo, cost, isAdmitted, now]);
-    const meter: Meter = { count, userOf: () => ({}), add: () => undefined };
-    const requests = new Requests(world.node(0).clients, { enforce: true, sampled: () => isSampled, meter });
+    const meter: Meter = { count, getUser: () => ({}), add: () => undefined };
+    const requests = new RequestDecider(world.node(0).clients, {
+      enforce: true,
+      sampled: () => isSampled,
+      meter,
+    });
     const decisions = Array.from({ length: 500 }, (_, n) =>
       requests.decide(
-        RuleSet.none(rules).and(0),
-        { keyOf: () => `ip=${n % 7}`, costOf: () => 1 + (n % 3) },
+        RuleSet.empty(rules).withRule(0),
+        { getKey: () => `ip=${n % 7}`, getCost: () => 1 + (n % 3) },
         world.now,
       ),
     );
@@ -152,9 +158,14 @@ it("tells of a request what others want to know, whichever way it goes", () => {
 it("does not count a quiet client's request that holds a turn: its owner has", () => {
   const rules = rulesOf({});
   const world = new World({ rules });
-  const requests = new Requests(world.node(0).clients, { enforce: true });
+  const requests = new RequestDecider(world.node(0).clients, { enforce: true });
   const decide = (turn?: Quota) =>
-    requests.decide(RuleSet.none(rules).and(0), { keyOf: () => "ip=1", costOf: () => 1 }, world.now, turn);
+    requests.decide(
+      RuleSet.empty(rules).withRule(0),
+      { getKey: () => "ip=1", getCost: () => 1 },
+      world.now,
+      turn,
+    );
   const [turn] = (decide() as Decision).quotas;
   expect(decide(turn)).toMatchObject({ admitted: true, how: "owner" });
   expect(decide()).toMatchObject({ how: "credit", quotas: [{ remaining: 8 }] });

@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
+import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
@@ -14,7 +14,7 @@ const counted = untilEnd((at, { grid }) => at + grid.lengthMs);
 
 const grid = { lengthMs: MINUTE, offsetMs: durationMs(0) };
 const policy: RulePolicy = { version: "", name: "", algorithm: "sliding-window", limit: 10, grid };
-const window = algorithmOf(policy);
+const window = getAlgorithm(policy);
 
 describe("the sliding window", () => {
   agreesWith(counted, policies("sliding-window"));
@@ -35,9 +35,9 @@ describe("the sliding window", () => {
           window.add(slots, { at: at(Math.floor((when * length) / 1_000)), cost }, big, T0);
         }
         const now = at(Math.floor((elapsed * length) / 1_000));
-        const found = window.counted(slots, [], big, now);
+        const found = window.count(slots, [], big, now);
         expect(found).toBe(counted(slots, big, now));
-        const next = window.fallsTo(limit - 1, slots, [], big, now);
+        const next = window.whenAtMost(limit - 1, slots, [], big, now);
         expect(counted(slots, big, next)).toBeLessThan(limit);
         if (next > now) expect(counted(slots, big, epochMs(next - 1))).toBeGreaterThanOrEqual(limit);
       }),
@@ -48,14 +48,14 @@ describe("the sliding window", () => {
   it("gives back each unit a window after it was spent, however they were spread", () => {
     const slots = Array.from({ length: 10 }, (_, one) => ({ at: at(6_000 * one), cost: 1 }));
     const left = [0, 1, 6_000, 30_000, 54_000, 59_999].map((ms) =>
-      window.counted(slots, [], policy, at(MINUTE + ms)),
+      window.count(slots, [], policy, at(MINUTE + ms)),
     );
     expect(left).toEqual([9, 9, 8, 4, 0, 0]);
   });
 
   it("counts a unit whole to its last millisecond", () => {
     const slots = [{ at: T0, cost: 1 }];
-    expect([MINUTE - 1, MINUTE].map((ms) => window.counted(slots, [], policy, at(ms)))).toEqual([1, 0]);
+    expect([MINUTE - 1, MINUTE].map((ms) => window.count(slots, [], policy, at(ms)))).toEqual([1, 0]);
   });
 
   it("makes a client that used the limit up wait until the first unit of it is a window old", () => {
@@ -68,29 +68,33 @@ describe("the sliding window", () => {
     const slots: Spending[] = [];
     for (const ms of [0, 1_000, 2_000])
       window.add(slots, { at: at(ms), cost: 1_000_000 }, policy, at(30_000));
-    expect(window.fallsTo(9, slots, [], policy, at(30_000))).toBe(at(MINUTE + 2_000));
+    expect(window.whenAtMost(9, slots, [], policy, at(30_000))).toBe(at(MINUTE + 2_000));
   });
 
   it("counts whole what a clock ahead of this one says was spent", () => {
     const ahead = [{ at: at(MINUTE), cost: 10 }];
-    expect(window.counted(ahead, [], policy, at(59_500))).toBe(10);
-    expect(window.fallsTo(9, ahead, [], policy, at(59_500))).toBe(at(2 * MINUTE));
+    expect(window.count(ahead, [], policy, at(59_500))).toBe(10);
+    expect(window.whenAtMost(9, ahead, [], policy, at(59_500))).toBe(at(2 * MINUTE));
   });
 
   it("of more admissions than it keeps forgets none on which a limit depends", () => {
-    for (let limit = SLOTS - 2; limit <= SLOTS + 2; limit += 1) {
+    for (let limit = USAGE_ENTRIES_MAX - 2; limit <= USAGE_ENTRIES_MAX + 2; limit += 1) {
       const slots: Spending[] = [];
-      for (let ms = 0; ms < SLOTS + 50; ms += 1) {
+      for (let ms = 0; ms < USAGE_ENTRIES_MAX + 50; ms += 1) {
         window.add(slots, { at: at(ms), cost: 1 }, { ...policy, limit }, at(ms));
-        expect(window.counted(slots, [], policy, at(ms))).toBeGreaterThanOrEqual(Math.min(limit, ms + 1));
+        expect(window.count(slots, [], policy, at(ms))).toBeGreaterThanOrEqual(Math.min(limit, ms + 1));
       }
     }
   });
 
   it("of more admissions than it keeps counts one entry too long: by two of the window's parts at most, never too short", () => {
     const busy = { ...policy, limit: 5_000 };
-    const late = (2 * MINUTE) / SLOTS;
-    const pauses = fc.array(fc.nat({ max: 40 }), { minLength: 3 * SLOTS, maxLength: 3 * SLOTS, size: "max" });
+    const late = (2 * MINUTE) / USAGE_ENTRIES_MAX;
+    const pauses = fc.array(fc.nat({ max: 40 }), {
+      minLength: 3 * USAGE_ENTRIES_MAX,
+      maxLength: 3 * USAGE_ENTRIES_MAX,
+      size: "max",
+    });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 4 }), pauses, (scale, pauses) => {
         const slots: Spending[] = [];
@@ -104,7 +108,7 @@ describe("the sliding window", () => {
           window.add(slots, spending, busy, now);
           if (one % 10 > 0) continue;
           for (const then of [now, epochMs(now + MINUTE / 2)]) {
-            const found = window.counted(slots, [], busy, then);
+            const found = window.count(slots, [], busy, then);
             const [least, most] = [then, epochMs(then - late)].map((at) => counted(history, busy, at));
             if (!(found >= (least ?? 0) && found <= (most ?? 0))) expect([least, found, most]).toEqual([]);
           }

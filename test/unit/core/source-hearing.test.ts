@@ -1,11 +1,11 @@
 /** What an isolate does with news of claims and blocks. */
 import { describe, expect, it } from "vitest";
 import type { Client } from "../../../shared/isolate/client.ts";
-import type { Clients } from "../../../shared/isolate/clients.ts";
-import { clientStates, creditAt } from "../../../shared/isolate/view.ts";
+import type { ClientStore } from "../../../shared/isolate/clients.ts";
+import { getAvailableAt, listClientStates } from "../../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
-import { tagOf } from "../../../shared/keys/key.ts";
-import type { News } from "../../../shared/protocol/messages.ts";
+import { parseTag } from "../../../shared/keys/key.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { durationMs, type EpochMs } from "../../../shared/time.ts";
 import { howOf, ruleWith, World } from "./by-hand.ts";
 import { at, MINUTE, T0 } from "./credit-owner.ts";
@@ -14,8 +14,8 @@ const claim = {
   ...{ ruleVersion: ruleWith().version, epoch: 1, version: 1, recall: [] },
   claimedMs: durationMs(2 * MINUTE),
 };
-const states = ({ clients }: { readonly clients: Clients }, now: EpochMs) =>
-  [...clientStates(clients, now)].map(([, state]) => state);
+const states = ({ clients }: { readonly clients: ClientStore }, now: EpochMs) =>
+  [...listClientStates(clients, now)].map(([, state]) => state);
 
 /** An isolate that hears what is said of clients, which are known by name. */
 function listener(options: ConstructorParameters<typeof World>[0] = {}) {
@@ -24,18 +24,18 @@ function listener(options: ConstructorParameters<typeof World>[0] = {}) {
   const hasher = clients.hashers[0] as KeyHasher;
   const keyOf = (client: string): string => hasher.hash(`ip=${client}`);
   const slotOf = (client: string, now: EpochMs = world.now): number => {
-    const { hi, lo } = tagOf(keyOf(client));
-    return clients.table.find(0, hi, lo, now);
+    const { hi, lo } = parseTag(keyOf(client));
+    return clients.table.findOrCreate(0, hi, lo, now);
   };
   return {
     world,
     clients,
     slotOf,
-    hear: (client: string, news: Partial<News> = {}, now: EpochMs = world.now): Client | undefined =>
-      clients.hear({ ...claim, key: keyOf(client), ...news }, now, 0.5),
-    recordOf: (client: string): Client | undefined => clients.at(slotOf(client)),
+    hear: (client: string, news: Partial<Announcement> = {}, now: EpochMs = world.now): Client | undefined =>
+      clients.onAnnouncement({ ...claim, key: keyOf(client), ...news }, now, 0.5),
+    recordOf: (client: string): Client | undefined => clients.getRecordAt(slotOf(client)),
     creditOf: (client: string, now: EpochMs = world.now): number =>
-      creditAt(clients, slotOf(client, now), now),
+      getAvailableAt(clients, slotOf(client, now), now),
   };
 }
 

@@ -1,9 +1,9 @@
 /** An isolate: what it does with answers that come late, twice, or never, and with clocks that differ. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
-import { PROBE_UNREACHED_MAX } from "../../../shared/isolate/sender.ts";
-import { clientStates } from "../../../shared/isolate/view.ts";
+import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
+import { PROBE_UNREACHABLE_MAX } from "../../../shared/isolate/sender.ts";
+import { listClientStates } from "../../../shared/isolate/view.ts";
 import { after, durationMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { howOf, isAdmitted, type Message, rulesOf, ruleWith, World } from "./by-hand.ts";
@@ -23,7 +23,7 @@ describe("an isolate", () => {
     world.deliver(world.take("ask", 0));
     world.take("answer", 0);
     const taker = world.ask(1, { rules: [0] });
-    world.pass(PROBE_UNREACHED_MAX);
+    world.pass(PROBE_UNREACHABLE_MAX);
     const again = world.ask(0, { rules: [0] });
     expect([denied, taker, again].map(isAdmitted)).toEqual([false, true, false]);
   });
@@ -32,9 +32,9 @@ describe("an isolate", () => {
     const world = new World({ rules: [ruleWith({ limit: 9, threshold: 1, onFailure: "local" })] });
     world.request(0, { cost: 5 });
     world.fail(world.take("ask"));
-    world.tick(PROBE_UNREACHED_MAX);
+    world.tick(PROBE_UNREACHABLE_MAX);
     expect(world.take("ask")).toMatchObject({ ask: { spent: 5, confirmed: 0 } });
-    for (let ms = 0; ms < 2 * PROBE_UNREACHED_MAX; ms += 100) world.pass(100);
+    for (let ms = 0; ms < 2 * PROBE_UNREACHABLE_MAX; ms += 100) world.pass(100);
     world.request(0);
     expect(world.take("ask")).toMatchObject({ ask: { spent: 5, confirmed: 5, want: [1] } });
   });
@@ -110,10 +110,10 @@ describe("an isolate", () => {
     expect(howOf(request)).toBe("denied (degraded)");
     world.deliver(late);
     // It was granted for a request that is gone: it goes back, and the owner is known to be well.
-    expect(client.credit.lent(world.now)).toBe(0);
+    expect(client.credit.getLeased(world.now)).toBe(0);
     expect(world.take("ask")).toMatchObject({ ask: { seq: 2, spent: 0, kept: 0, credit: 0, want: [] } });
     world.deliver(late);
-    expect(client.credit.lent(world.now)).toBe(0);
+    expect(client.credit.getLeased(world.now)).toBe(0);
     expect(client.sender.cause).toBeUndefined();
   });
 
@@ -127,7 +127,7 @@ describe("an isolate", () => {
     expect(howOf(waits)).toBe("denied (degraded)");
     world.deliver(full);
     expect(howOf(world.request(0))).toBe("denied (blocked)");
-    world.tick(BLOCK_TRUST - 301);
+    world.tick(BLOCK_TTL - 301);
     world.deliver(full);
     expect(howOf(world.request(0))).toBe("denied (blocked)");
     world.tick(1);
@@ -147,11 +147,11 @@ describe("an isolate", () => {
 
   it("lets go of a cost kept for a request though its client was forgotten, and came back", () => {
     const { clients } = new World({ sets: 1 }).node(0);
-    const slot = clients.table.find(0, 5, 6, T0);
-    const client = clients.open(slot, "", undefined, T0);
+    const slot = clients.table.findOrCreate(0, 5, 6, T0);
+    const client = clients.openRecord(slot, "", undefined, T0);
     const kept = client?.credit.reserve(1, at(1_000));
     clients.table.remove(slot, at(2_000));
-    clients.open(clients.table.find(0, 5, 6, at(2_000)), "", undefined, at(2_000));
+    clients.openRecord(clients.table.findOrCreate(0, 5, 6, at(2_000)), "", undefined, at(2_000));
     expect(client?.slot).toBe(-1);
     expect(() => kept && client?.credit.settle(kept, 1, at(2_000))).not.toThrow();
   });
@@ -189,7 +189,7 @@ describe("an isolate", () => {
     world.settle();
     const { clients } = world.node(0);
     const entry = { rule: "login", used: 4, credit: 4, claimed: true, blockedUntil: after(T0, MINUTE) };
-    expect([...clientStates(clients, world.now)].map(([, state]) => state)).toMatchObject([entry]);
-    expect([...clientStates(clients, epochMs(T0 + 3 * MINUTE))]).toEqual([]);
+    expect([...listClientStates(clients, world.now)].map(([, state]) => state)).toMatchObject([entry]);
+    expect([...listClientStates(clients, epochMs(T0 + 3 * MINUTE))]).toEqual([]);
   });
 });

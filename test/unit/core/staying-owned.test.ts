@@ -1,8 +1,8 @@
 /** A client that is busy stays claimed over the end of its window; one that goes quiet does not. */
 import { describe, expect, it } from "vitest";
-import { expiresAt } from "../../../shared/owner/account.ts";
-import type { News } from "../../../shared/protocol/messages.ts";
-import { bound } from "../../../shared/rules/bound.ts";
+import { getAccountExpiry } from "../../../shared/owner/account.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
+import { getWindowBound } from "../../../shared/rules/bound.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { howOf, isAdmitted, type Request, ruleWith, World } from "./by-hand.ts";
@@ -51,7 +51,7 @@ describe("a client at three times its limit for 20 windows, at four isolates", (
   it("gets exactly the limit of a fixed window in every window but the first: no free credit at a rollover", () => {
     const sent = attack(new World({ nodes: NODES }), WINDOWS);
     const [first, ...rest] = admittedByWindow(sent);
-    expect(first).toBeLessThanOrEqual(bound({ limit: LIMIT, threshold: THRESHOLD, sources: NODES }));
+    expect(first).toBeLessThanOrEqual(getWindowBound({ limit: LIMIT, threshold: THRESHOLD, sources: NODES }));
     expect(rest).toEqual(Array(WINDOWS - 1).fill(LIMIT));
     expect(sent.filter(isLater).some(isSilent)).toBe(false);
   });
@@ -85,7 +85,9 @@ describe("a client at three times its limit for 20 windows, at four isolates", (
     (lease) => {
       const rule = ruleWith({ algorithm: "sliding-window", lease });
       const sent = attack(new World({ nodes: NODES, rules: [rule] }), WINDOWS);
-      expect(mostOf(sent)).toBeLessThanOrEqual(bound({ limit: LIMIT, threshold: THRESHOLD, sources: NODES }));
+      expect(mostOf(sent)).toBeLessThanOrEqual(
+        getWindowBound({ limit: LIMIT, threshold: THRESHOLD, sources: NODES }),
+      );
       // As long as it goes on nobody admits anything silently any more.
       expect(mostOf(sent.filter(isLater))).toBe(LIMIT);
     },
@@ -101,8 +103,8 @@ describe("a claim", () => {
     return world;
   }
   const howAt = (world: World, node: number): string | undefined => howOf(world.ask(node));
-  const newsUntil = (world: World, requests: number): News[] => {
-    const news: News[] = [];
+  const newsUntil = (world: World, requests: number): Announcement[] => {
+    const news: Announcement[] = [];
     for (let number = 1; number <= requests; number += 1) {
       world.request(0);
       for (let next = world.network.shift(); next !== undefined; next = world.network.shift()) {
@@ -190,7 +192,7 @@ describe("the row", () => {
       settleWithout2();
       expect(world.account().epoch).toBe(2);
       for (;;) {
-        const left = expiresAt(world.account(), world.now) - world.now;
+        const left = getAccountExpiry(world.account(), world.now) - world.now;
         if (left <= 0) break;
         world.tick(left);
         settleWithout2();

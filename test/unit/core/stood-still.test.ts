@@ -1,6 +1,6 @@
 /** What an isolate holds counts as spent only if it had its time to say what became of that. */
 import { expect, it } from "vitest";
-import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
+import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { isAdmitted, rulesOf, World } from "./by-hand.ts";
 import { B, OneOwner } from "./credit-owner.ts";
@@ -16,8 +16,8 @@ const again = { seq: 2, want: [10] };
 
 it("who does not answer an owner that listens has spent what he held", () => {
   const owner = recalling();
-  expect(owner.pass(RECALL_MAX - 1).answer(again, RECALL_MAX - 1).retryMs).toEqual([0]);
-  const [retryMs = 0] = owner.pass(RECALL_MAX).answer({ ...again, seq: 3 }, RECALL_MAX).retryMs;
+  expect(owner.pass(REVOKE_TIMEOUT - 1).answer(again, REVOKE_TIMEOUT - 1).retryMs).toEqual([0]);
+  const [retryMs = 0] = owner.pass(REVOKE_TIMEOUT).answer({ ...again, seq: 3 }, REVOKE_TIMEOUT).retryMs;
   expect(retryMs).toBeGreaterThan(0);
 });
 
@@ -49,7 +49,7 @@ it.each([
   world.pass(1_000);
   const node = world.node(0);
   const [client] = node.clients.records();
-  if (says) client?.credit.leave(world.now);
+  if (says) client?.credit.returnLease(world.now);
   world.send(node);
   world.settle();
   // It has no request any more under which it could say something later.

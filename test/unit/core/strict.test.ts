@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { HUB_SOURCE } from "../../../shared/protocol/policy.ts";
 import { explainBound } from "../../../shared/rules/bound.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { isAdmitted, World } from "./by-hand.ts";
@@ -46,7 +46,7 @@ describe("under a strict rule", () => {
   });
 
   it("an isolate that forgot the client takes nothing from the limit, nor does a hub that asks", () => {
-    const owner = new OneOwner(policyOf(STRICT, GRID));
+    const owner = new OneOwner(buildPolicy(STRICT, GRID));
     owner.answer({ source: A, spent: 2, credit: 2, recent: [ago(0, 2)] });
     owner.answer({ source: `${A.slice(0, -1)}2` });
     owner.answer({ source: `${HUB_SOURCE}.weur-1-1` });
@@ -68,8 +68,8 @@ describe("a strict rule", () => {
     ]) {
       const rule = ruleOf(fields);
       expect(rule).toMatchObject({ threshold: 1, grace: 0 });
-      expect(policyOf(rule, GRID)).toMatchObject({ threshold: 1 });
-      expect(policyOf(rule, GRID)).not.toHaveProperty("reserve");
+      expect(buildPolicy(rule, GRID)).toMatchObject({ threshold: 1 });
+      expect(buildPolicy(rule, GRID)).not.toHaveProperty("reserve");
     }
     expect(explainBound(STRICT)).toContain(
       "at most 20 in every window of 1m worldwide, whatever number of isolates sees the client",

@@ -2,10 +2,10 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { algorithmOf, SLOTS } from "../../../shared/owner/algorithms.ts";
-import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
+import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
+import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import { capacity } from "../../../shared/rules/capacity.ts";
+import { getCapacity } from "../../../shared/rules/capacity.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
@@ -35,12 +35,13 @@ const filledByHand: Counted = (history, { limit, burst = limit, grid }, then) =>
 
 const grid = { lengthMs: MINUTE, offsetMs: durationMs(0) };
 const policy: RulePolicy = { version: "", name: "", algorithm: "token-bucket", limit: 10, burst: 30, grid };
-const bucket = algorithmOf(policy);
+const bucket = getAlgorithm(policy);
 /** What is left at some time. */
 const left = (slots: readonly Spending[], ms: number, of = policy): number =>
-  capacity(of) - bucket.counted(slots, [], of, at(ms));
+  getCapacity(of) - bucket.count(slots, [], of, at(ms));
 /** When there is one token. */
-const nextAt = (slots: readonly Spending[], ms = 0): EpochMs => bucket.fallsTo(29, slots, [], policy, at(ms));
+const nextAt = (slots: readonly Spending[], ms = 0): EpochMs =>
+  bucket.whenAtMost(29, slots, [], policy, at(ms));
 /** A bucket from which `cost` was taken at T0. */
 const spent = (cost: number): Spending[] => {
   const slots: Spending[] = [];
@@ -88,8 +89,8 @@ describe("the token bucket", () => {
           bucket.add(slots, { at: now, cost }, big, now);
           const charged = level - BigInt(cost) * wide;
           level = charged < floor ? floor : charged;
-          expect(BigInt(burst - bucket.counted(slots, [], big, now))).toBe(floorDiv(level, wide));
-          const next = bucket.fallsTo(burst - 1, slots, [], big, now);
+          expect(BigInt(burst - bucket.count(slots, [], big, now))).toBe(floorDiv(level, wide));
+          const next = bucket.whenAtMost(burst - 1, slots, [], big, now);
           expect(levelAt(next) >= wide).toBe(true);
           if (next > now) expect(levelAt(next - 1) < wide).toBe(true);
           const later = epochMs(now + Math.round(pause * ((burst * length) / limit)));
@@ -118,7 +119,7 @@ describe("the token bucket", () => {
           let sum = 0;
           for (const { at, cost } of granted.toReversed()) {
             sum += cost;
-            const most = capacity(policy) * grid.lengthMs + limit * (now - at);
+            const most = getCapacity(policy) * grid.lengthMs + limit * (now - at);
             if (sum * grid.lengthMs > most) expect(sum * grid.lengthMs).toBeLessThanOrEqual(most);
           }
         }
@@ -133,7 +134,7 @@ describe("the token bucket", () => {
     const times = [0, 5_999, 6_000, 11_999, 12_000, 179_999, 180_000];
     expect(times.map((ms) => left(slots, ms))).toEqual([0, 0, 1, 1, 2, 29, 30]);
     expect(nextAt(slots)).toBe(at(6_000));
-    expect(bucket.counted(slots, [], policy, at(6_000))).toBe(29);
+    expect(bucket.count(slots, [], policy, at(6_000))).toBe(29);
   });
 
   it("holds the limit when the rule names no burst", () => {
@@ -180,8 +181,8 @@ describe("the token bucket", () => {
     const owner = new OneOwner({ ...policy, lease: 0.4 });
     const { credit } = owner.answer({ source: B, refill: true });
     owner.answer({ want: [30] });
-    owner.pass(RECALL_MAX).answer({ seq: 2 }, RECALL_MAX);
-    expect([credit, owner.shown(RECALL_MAX).count]).toEqual([1, 1]);
+    owner.pass(REVOKE_TIMEOUT).answer({ seq: 2 }, REVOKE_TIMEOUT);
+    expect([credit, owner.shown(REVOKE_TIMEOUT).count]).toEqual([1, 1]);
   });
 
   it("is charged for what comes late as of when it was spent: it has filled since", () => {
@@ -194,7 +195,7 @@ describe("the token bucket", () => {
   it("does not forgive what comes later than all that it remembers one by one", () => {
     const busy = { ...policy, limit: 6_000, burst: 6_000 };
     const slots: Spending[] = [];
-    const endMs = 10 * 4 * SLOTS;
+    const endMs = 10 * 4 * USAGE_ENTRIES_MAX;
     // Half is used up, and then each token that flows in.
     for (let ms = 0; ms <= endMs; ms += 10)
       bucket.add(slots, { at: at(ms), cost: ms === 0 ? 3_000 : 1 }, busy, at(ms));

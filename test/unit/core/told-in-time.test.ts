@@ -4,16 +4,16 @@ import { readRules } from "../../../loadtest/clients/rules.ts";
 import { DEFAULT_POPS, resolvePops } from "../../../loadtest/cluster/pops.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { isNear } from "../../../shared/headers.ts";
+import { isNearLimit } from "../../../shared/headers.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { regionOf } from "../../../shared/places/region.ts";
+import { getRegion } from "../../../shared/places/region.ts";
 
 const WINDOW_MS = 60_000;
 /** Times the rate that the limit allows. */
 const PACES = [1.5, 3, 10, 1_000];
 const places = resolvePops(DEFAULT_POPS).map(({ city }) => ({
   ...city,
-  region: regionOf(city.continent, city.longitude),
+  region: getRegion(city.continent, city.longitude),
 }));
 
 /** Whether each answer before the first denial has the quota. The client goes to the isolates in turn, and waits for each answer. */
@@ -35,7 +35,7 @@ function toldUntilDenied(
     while (decisions.length === sent) world.step();
     world.runUntil(world.agenda.now + WINDOW_MS / rule.limit / pace);
   }
-  return decisions.slice(0, -1).map(({ quotas }) => quotas.some(isNear));
+  return decisions.slice(0, -1).map(({ quotas }) => quotas.some(isNearLimit));
 }
 
 // Isolates that count a client alone cannot know how near it is: a small limit at four of them needs a threshold to match.
@@ -61,7 +61,7 @@ it.each([
 it("half is that of a bucket's burst, and of a limit that a client has for itself", () => {
   const [bucket] = readRules([{ limit: 100, window: "1m", algorithm: "token-bucket", burst: 10 }]);
   const near = (limit: number, remaining: number): boolean | undefined =>
-    bucket && isNear({ rule: bucket, limit, remaining, resetAt: 0 as never });
+    bucket && isNearLimit({ rule: bucket, limit, remaining, resetAt: 0 as never });
   expect([near(100, 6), near(100, 5), near(1_000, 501), near(1_000, 500)]).toEqual([
     false,
     true,

@@ -2,14 +2,14 @@
 import "./seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { calendarWindow } from "../../../shared/calendar.ts";
+import { getCalendarWindow } from "../../../shared/calendar.ts";
 import type { Decision, Quota } from "../../../shared/isolate/decision.ts";
 import type { CommandAction, CommandResult } from "../../../shared/protocol/commands.ts";
-import { silentMost } from "../../../shared/rules/bound.ts";
-import { capacity } from "../../../shared/rules/capacity.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { loansMax } from "../../../shared/rules/loans.ts";
+import { getLocalAllowance } from "../../../shared/rules/bound.ts";
+import { getCapacity } from "../../../shared/rules/capacity.ts";
+import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import type { Spending } from "../../../shared/spending.ts";
 import { after, durationMs, type EpochMs, windowAt, windowEnd } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
@@ -37,8 +37,8 @@ const countedAt = (rule: Rule, history: History, then: EpochMs): number =>
 
 function untilOf(rule: Rule, at: EpochMs): EpochMs {
   if (rule.algorithm === "sliding-window") return after(at, rule.window);
-  if (rule.calendar !== undefined) return calendarWindow(rule.calendar, at).end;
-  const grid = gridOf(rule, 0, at);
+  if (rule.calendar !== undefined) return getCalendarWindow(rule.calendar, at).end;
+  const grid = getWindowAlignment(rule, 0, at);
   return windowEnd(grid, windowAt(grid, at));
 }
 
@@ -92,7 +92,7 @@ function survey(world: World): Owner | undefined {
   const [owner] = world.owners.values();
   const account = owner?.accounts.values().next().value;
   if (owner === undefined || account === undefined) return undefined;
-  const news = owner.accounts.survey({ key: account.key, rule: account.policy }, world.now);
+  const news = owner.accounts.buildSurvey({ key: account.key, rule: account.policy }, world.now);
   for (const node of world.nodes) world.deliver({ kind: "news", node, news });
   return owner;
 }
@@ -201,13 +201,13 @@ it("one isolate tells exactly what is left, when it is back, and when to come ag
         const { decision, decidedAt: now } = request;
         if (decision.admitted) history.push({ at: now, cost, until: untilOf(rule, now) });
         const [quota] = decision.quotas as [Quota];
-        const left = capacity(rule) - countedAt(rule, history, now);
+        const left = getCapacity(rule) - countedAt(rule, history, now);
         same(decision.admitted, decision.admitted || left >= cost, "there was room");
         same(quota.limit, rule.limit, "limit");
         same(quota.remaining, left, "remaining");
         if (decision.admitted) sameTime(quota.resetAt, fallsTo(rule, history, 0, now), "reset");
-        else if (cost <= capacity(rule)) {
-          sameTime(quota.resetAt, fallsTo(rule, history, capacity(rule) - cost, now), "when it fits");
+        else if (cost <= getCapacity(rule)) {
+          sameTime(quota.resetAt, fallsTo(rule, history, getCapacity(rule) - cost, now), "when it fits");
           same(decision.retryAt, quota.resetAt, "when to come again");
         }
       }
@@ -231,7 +231,7 @@ class Several {
   }
 
   get left(): number {
-    return capacity(this.#rule) - countedAt(this.#rule, this.#history, this.world.now);
+    return getCapacity(this.#rule) - countedAt(this.#rule, this.#history, this.world.now);
   }
 
   pass(ms: number): void {
@@ -254,13 +254,13 @@ class Several {
     const { decision, decidedAt: now } = request;
     if (decision.admitted) this.#history.push({ node, at: now, cost, until: untilOf(this.#rule, now) });
     const [quota] = decision.quotas as [Quota];
-    const exact = capacity(this.#rule) - countedAt(this.#rule, this.#history, now);
+    const exact = getCapacity(this.#rule) - countedAt(this.#rule, this.#history, now);
     const at = decision.how === "owner" ? now : before.at;
     const others = this.#history.filter((one) => one.node !== node);
     const sum = (some: History): number => some.reduce((all, one) => all + one.cost, 0);
     // No owner has yet heard of that, nor of all that was spent of loans.
-    const silent = silentMost(this.#rule) * (this.world.nodes.length - 1);
-    const lent = this.#rule.lease === 0 ? 0 : loansMax(this.#rule.limit, this.#rule.window);
+    const silent = getLocalAllowance(this.#rule) * (this.world.nodes.length - 1);
+    const lent = this.#rule.lease === 0 ? 0 : getMaxLeased(this.#rule.limit, this.#rule.window);
     const most = exact + sum(others.filter((one) => one.at >= at)) + silent + lent;
     // When others spent what the owner told of is known as well as the time between two answers.
     const least = exact - sum(others.filter(({ until }) => until >= at && until <= now));
@@ -281,7 +281,10 @@ class Several {
     if (owner === undefined) return undefined;
     this.pass(100);
     const { key, policy: rule } = this.world.account(owner);
-    const { reply } = owner.accounts.command({ key, rule, action: { kind: "peek", cost } }, this.world.now);
+    const { reply } = owner.accounts.executeCommand(
+      { key, rule, action: { kind: "peek", cost } },
+      this.world.now,
+    );
     return "result" in reply ? reply.result : undefined;
   }
 }
@@ -299,7 +302,7 @@ it("several isolates tell that within what the others did since an owner was hea
         if (peeked === undefined) continue;
         same(peeked.remaining, Math.max(0, left), "what is left, by the owner");
         if (how === "owner") same(admitted, peeked.retryAt === null, "whether it is admitted");
-        if (how === "owner" && !admitted && cost <= capacity(rule))
+        if (how === "owner" && !admitted && cost <= getCapacity(rule))
           sameTime(peeked.retryAt as EpochMs, retryAt, "when to come again");
       }
     }),

@@ -11,8 +11,8 @@ import type { Request } from "../../../loadtest/simulator/request.ts";
 import { Transcript } from "../../../loadtest/simulator/transcript.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
-import { algorithmOf } from "../../../shared/owner/algorithms.ts";
+import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
+import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 import { NOW, POLICY } from "./credit-asks.ts";
 import { OneOwner } from "./credit-owner.ts";
@@ -77,7 +77,7 @@ describe("the traces behind the rules", () => {
     const { rowsWritten, asks } = world.tally;
     for (let time = 0; time < 3; time += 1) {
       const denied = send(1);
-      settle(BLOCK_TRUST);
+      settle(BLOCK_TTL);
       expect(denied.decision).toMatchObject({ admitted: false });
     }
     expect(world.tally.asks).toBeGreaterThan(asks);
@@ -156,7 +156,7 @@ describe("the traces behind the rules", () => {
     world.command(0, 0, "ip=c", { kind: "unblock" }, () => {});
     settle();
     expect(send(0).decision).toMatchObject({ how: "blocked" });
-    settle(BLOCK_TRUST);
+    settle(BLOCK_TTL);
     const again = send(0);
     settle();
     expect(again.decision).toMatchObject({ admitted: true, how: "owner" });
@@ -182,13 +182,13 @@ describe("the traces behind the rules", () => {
           for (let spent = 1; spent <= 2 * limit; spent += 1) {
             const grid = { lengthMs: durationMs(lengthMs), offsetMs: durationMs(0) };
             const policy = { ...POLICY, algorithm: name, limit, grid };
-            const algorithm = algorithmOf(policy);
+            const algorithm = getAlgorithm(policy);
             const slots: Parameters<typeof algorithm.add>[0] = [];
             for (let unit = 0; unit < spent; unit += 1)
               algorithm.add(slots, { at: epochMs(NOW + 7 * unit), cost: 1 }, policy, epochMs(NOW + 7 * unit));
             const now = epochMs(NOW + 7 * spent);
-            const countedAt = (at: number) => algorithm.counted(slots, [], policy, epochMs(at));
-            const at = algorithm.fallsTo(limit - 1, slots, [], policy, now);
+            const countedAt = (at: number) => algorithm.count(slots, [], policy, epochMs(at));
+            const at = algorithm.whenAtMost(limit - 1, slots, [], policy, now);
             if (countedAt(at) >= limit)
               wrong.push(`${name} ${limit} ${spent} ${lengthMs}: full at ${at - now}`);
             if (at > now && countedAt(at - 1) < limit)

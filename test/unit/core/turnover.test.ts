@@ -2,11 +2,11 @@
 import { describe, expect, it } from "vitest";
 import { FEED_RECENT_MAX, FEED_SWEEP_MIN, Feed } from "../../../shared/hub/feed.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
-import type { Clients } from "../../../shared/isolate/clients.ts";
+import type { ClientStore } from "../../../shared/isolate/clients.ts";
 import { WAIT_MAX } from "../../../shared/isolate/sender.ts";
-import { backlogOf } from "../../../shared/isolate/view.ts";
-import { KeyHasher, tagOf } from "../../../shared/keys/key.ts";
-import { type KeptNews, keep } from "../../../shared/protocol/news.ts";
+import { getBacklog } from "../../../shared/isolate/view.ts";
+import { KeyHasher, parseTag } from "../../../shared/keys/key.ts";
+import { type RetainedAnnouncement, retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { durationMs, type EpochMs } from "../../../shared/time.ts";
 import { LABELS_SWEEP_MIN, Labels } from "../../../worker/observe/labels.ts";
 import { ruleWith, World } from "./by-hand.ts";
@@ -17,15 +17,15 @@ const hasher = new KeyHasher(new Uint32Array(8), rule.version);
 const keyOf = (client: number): string => hasher.hash(`ip=${client}`);
 
 describe("an isolate that hears of a new client every second", () => {
-  const hearOf = (clients: Clients, client: number, now: EpochMs): void => {
+  const hearOf = (clients: ClientStore, client: number, now: EpochMs): void => {
     const claim = { ruleVersion: rule.version, epoch: 1, version: 1, claimedMs: MINUTE, recall: [] };
-    clients.hear({ ...claim, key: keyOf(client) }, now, 0);
+    clients.onAnnouncement({ ...claim, key: keyOf(client) }, now, 0);
   };
-  const recordOf = (clients: Clients, client: number): Client | undefined => {
-    const { hi, lo } = tagOf(keyOf(client));
-    return clients.at(clients.table.lookup(hi, lo));
+  const recordOf = (clients: ClientStore, client: number): Client | undefined => {
+    const { hi, lo } = parseTag(keyOf(client));
+    return clients.getRecordAt(clients.table.lookup(hi, lo));
   };
-  const newClients = (recordsMax?: number): Clients =>
+  const newClients = (recordsMax?: number): ClientStore =>
     new World({ rules: [rule], sets: 512, ...(recordsMax && { clients: { recordsMax } }) }).node(0).clients;
 
   it("keeps records of those that still matter, and not many more", () => {
@@ -48,14 +48,14 @@ describe("an isolate that hears of a new client every second", () => {
     record?.sender.enqueue(1, at(0));
     for (let other = 1; other < 600; other += 1) hearOf(clients, other, at((other * WAIT_MAX) / 600));
     expect(recordOf(clients, 0)).toBe(record);
-    expect(backlogOf(clients, at(WAIT_MAX - 1)).waiting).toBe(1);
+    expect(getBacklog(clients, at(WAIT_MAX - 1)).waiting).toBe(1);
   });
 });
 
 /** A claim that lasts until so many seconds have passed. */
-const claimOf = (client: number, untilSecond: number): KeptNews => {
+const claimOf = (client: number, untilSecond: number): RetainedAnnouncement => {
   const said = { key: keyOf(client), ruleVersion: rule.version, epoch: 1, version: 1, recall: [] };
-  return keep({ ...said, claimedMs: durationMs(1_000 * untilSecond) }, T0);
+  return retainAnnouncement({ ...said, claimedMs: durationMs(1_000 * untilSecond) }, T0);
 };
 
 describe("a hub's feed", () => {
@@ -68,7 +68,7 @@ describe("a hub's feed", () => {
     let most = 0;
     for (let n = 1; n <= FEED_RECENT_MAX; n += 1) {
       feed.publish(claimOf(n, n + 100), second(n));
-      most = Math.max(most, feed.size, feed.recent);
+      most = Math.max(most, feed.size, feed.recentCount);
       expect([told(0, second(n)), told(Math.max(0, n - 30), second(n)), told(n, second(n))]).toEqual([
         Math.min(n, 100),
         Math.min(n, 30),
@@ -119,14 +119,14 @@ describe("the backlog", () => {
 
   it("counts who waits in a queue and on an Ask, over all clients, and the Asks that are out", () => {
     const world = busy(2);
-    expect(backlogOf(world.node(0).clients, world.now)).toEqual({ waiting: 6, out: 2 });
+    expect(getBacklog(world.node(0).clients, world.now)).toEqual({ waiting: 6, out: 2 });
   });
 
   it("counts no request that was decided, and no Ask that was given up", () => {
     const world = busy(1);
     world.tick(199);
-    expect(backlogOf(world.node(0).clients, world.now)).toEqual({ waiting: 3, out: 1 });
+    expect(getBacklog(world.node(0).clients, world.now)).toEqual({ waiting: 3, out: 1 });
     world.tick(1);
-    expect(backlogOf(world.node(0).clients, world.now)).toEqual({ waiting: 0, out: 0 });
+    expect(getBacklog(world.node(0).clients, world.now)).toEqual({ waiting: 0, out: 0 });
   });
 });

@@ -4,9 +4,9 @@ import { Desk, ticketOf } from "../../../loadtest/simulator/desk.ts";
 import { playTurns } from "../../../loadtest/simulator/turns.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { Accounts } from "../../../shared/owner/accounts.ts";
-import { TURNS_MAX } from "../../../shared/owner/turns.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { QUEUE_SLOTS_MAX } from "../../../shared/owner/slot-queue.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { durationMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { isAdmitted, rulesOf, ruleWith, World } from "./by-hand.ts";
@@ -18,7 +18,7 @@ const HOLD = durationMs(30_000);
 /** The owner of a client under such a rule. */
 function deskOf(said: Parameters<typeof ruleWith>[0]): Desk {
   const rule = ruleWith({ algorithm: "sliding-window", threshold: 1, ...said });
-  return new Desk(policyOf(rule, gridOf(rule, 0, NEVER)), HOLD);
+  return new Desk(buildPolicy(rule, getWindowAlignment(rule, 0, NEVER)), HOLD);
 }
 
 /** Somebody asks for a turn. */
@@ -158,7 +158,7 @@ describe("beside requests that isolates let in, a caller", () => {
     use(world, 10);
     world.command(acquire(1, 5, 20_000));
     use(world, 6);
-    expect(world.account().shares.turns.held).toBe(5);
+    expect(world.account().shares.turns.reservedCost).toBe(5);
   });
 
   it("that has gone keeps nothing from them", () => {
@@ -195,9 +195,9 @@ describe("what an owner keeps of turns", () => {
     const owner = new OneOwner({ limit: 1 });
     owner.command(acquire(0));
     const { turns } = owner.account.shares;
-    for (let ticket = 1; ticket < TURNS_MAX; ticket += 1)
-      turns.ask({ ...acquire(ticket), askedAt: at(0) }, durationMs(3_000), at(0));
-    expect(owner.result(acquire(TURNS_MAX)).turn?.state).toBe("none");
+    for (let ticket = 1; ticket < QUEUE_SLOTS_MAX; ticket += 1)
+      turns.enqueue({ ...acquire(ticket), askedAt: at(0) }, durationMs(3_000), at(0));
+    expect(owner.result(acquire(QUEUE_SLOTS_MAX)).turn?.state).toBe("none");
     owner.command(acquire(1));
     expect(owner.restart().shown().count).toBe(1);
   });
@@ -225,11 +225,14 @@ describe("somebody takes a hand in it", () => {
 it("who does not wait gets what isolates only hold, as it is there in a moment", () => {
   const accounts = new Accounts();
   const rule = { ...POLICY, limit: 20 };
-  const lent = accounts.take([{ ask: askWith({ rule, want: [1], refill: true }), call: 1 }], NOW);
+  const lent = accounts.handleLeaseRequests(
+    [{ ask: askWith({ rule, want: [1], refill: true }), call: 1 }],
+    NOW,
+  );
   expect(lent).toMatchObject({ answers: [{ answer: { credit: expect.toSatisfy((credit) => credit > 1) } }] });
   const asked = { kind: "acquire", ticket: ticketOf(1), cost: 19, holdMs: HOLD } as const;
   const none = durationMs(0);
-  const { reply, news } = accounts.command(
+  const { reply, news } = accounts.executeCommand(
     { rule, key: askWith().key, action: { ...asked, waitMs: none, waitedMs: none } },
     NOW,
   );
@@ -245,7 +248,7 @@ it("who does not wait gets what isolates only hold, as it is there in a moment",
     credit: 1,
     recent: [{ agoMs: none, cost: 1 }],
   });
-  expect(accounts.take([{ ask: back, call: 2 }], NOW)).toMatchObject({ turns: [ticketOf(1)] });
+  expect(accounts.handleLeaseRequests([{ ask: back, call: 2 }], NOW)).toMatchObject({ turns: [ticketOf(1)] });
 });
 
 it("a place that somebody holds may be free at any moment, and nobody is told to wait for its last", () => {

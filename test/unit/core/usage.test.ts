@@ -5,8 +5,8 @@ import { MemoryDatabase } from "../../../loadtest/simulator/database.ts";
 import { playUsage } from "../../../loadtest/simulator/usage.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { UsageBook } from "../../../shared/usage/book.ts";
-import { HOUR_MS, type UsageAnswer, type UsagePart } from "../../../shared/usage/parts.ts";
+import { HOUR_MS, type UsagePart, type UsageResultRow } from "../../../shared/usage/parts.ts";
+import { UsageBuffer } from "../../../shared/usage/usage-buffer.ts";
 import { cases, isFull } from "../../length.ts";
 
 const [FRIDAY, MONDAY] = [475_000, 475_062];
@@ -26,20 +26,20 @@ function look([one, other]: readonly [Site, Site], hour: number): void {
     [one.collector, other.collector],
     [other.collector, one.collector],
   ] as const) {
-    here.take(there.missedBy(here.through, hour), hour);
-    here.otherHas(there.through, hour);
+    here.ingest(there.getMissingParts(here.through, hour), hour);
+    here.recordPeerProgress(there.through, hour);
   }
 }
 
-const use = (book: UsageBook, hour: number, clients = 1, label?: string): void => {
+const use = (book: UsageBuffer, hour: number, clients = 1, label?: string): void => {
   for (let lo = 0; lo < clients; lo += 1) {
     const key = { key: lo.toString(16).padStart(16, "0"), ...(label !== undefined && { label }) };
     const found = book.find(1, lo, epochMs(hour * HOUR_MS));
-    book.add(found < 0 ? book.enter(1, lo, key) : found, 1, true);
+    book.add(found < 0 ? book.insert(1, lo, key) : found, 1, true);
   }
 };
 
-const totalOf = (used: readonly UsageAnswer[]): number =>
+const totalOf = (used: readonly UsageResultRow[]): number =>
   used.reduce((sum, [, , admitted]) => sum + admitted, 0);
 
 const sumOf = ({ collector }: Site): number =>
@@ -61,12 +61,12 @@ describe("with deliveries lost, repeated and late, collectors that die, and one 
 describe("after a weekend without requests", () => {
   it("an isolate goes on, and is heard", () => {
     const site = newSite();
-    const book = new UsageBook("isolate");
+    const book = new UsageBuffer("isolate");
     for (const hour of [FRIDAY, FRIDAY, MONDAY, MONDAY]) {
       use(book, hour);
-      const through = site.collector.take(book.tell(), hour);
-      book.heard(through[book.source] ?? 0);
-      expect(book.tell()).toEqual([]);
+      const through = site.collector.ingest(book.takePartsToSend(), hour);
+      book.acknowledge(through[book.source] ?? 0);
+      expect(book.takePartsToSend()).toEqual([]);
     }
     expect(sumOf(site)).toBe(4);
   });
@@ -75,7 +75,7 @@ describe("after a weekend without requests", () => {
     const sites = [newSite(), newSite()] as const;
     const deliver = (source: string, hour: number): void => {
       const part: UsagePart = { source, seq: 1, hour, rows: [["a", 1, 0]] };
-      for (const { collector } of sites) collector.take([part], hour);
+      for (const { collector } of sites) collector.ingest([part], hour);
     };
     deliver("early", FRIDAY);
     look(sites, FRIDAY);
@@ -84,7 +84,7 @@ describe("after a weekend without requests", () => {
     for (let day = 0; day < 3; day += 1) {
       deliver(`of day ${day}`, MONDAY + 24 * day);
       look(sites, MONDAY + 24 * day);
-      for (const { collector } of sites) collector.writeDown(MONDAY + 24 * day);
+      for (const { collector } of sites) collector.flush(MONDAY + 24 * day);
     }
     look(sites, MONDAY + 48);
     for (const { all } of sites) expect(all("SELECT * FROM usage_journal")).toEqual([]);
@@ -115,7 +115,7 @@ describe("months are added up day by day", () => {
     for (let day = 0; day < days; day += 1) {
       const hour = NOVEMBER + 24 * day + 12;
       const rows = clients(day).map((key) => [key, day + 1, 0] as const);
-      site.collector.take([{ source: "a", seq: day + 1, hour, rows }], hour);
+      site.collector.ingest([{ source: "a", seq: day + 1, hour, rows }], hour);
     }
   };
 
@@ -140,10 +140,10 @@ describe("months are added up day by day", () => {
   it("and go with their first day", () => {
     const site = newSite();
     perDay(site, () => ["a"]);
-    site.collector.writeDown(NOVEMBER + 24 * 410);
+    site.collector.flush(NOVEMBER + 24 * 410);
     expect(months(site)).toEqual(exactly(site));
     expect(months(site)[0]).toBe(`${NOVEMBER} a ${(30 * 31 - 10 * 11) / 2}`);
-    expect(site.collector.writeDown(NOVEMBER + 24 * 500)).toBe(false);
+    expect(site.collector.flush(NOVEMBER + 24 * 500)).toBe(false);
     expect(site.all("SELECT * FROM usage_months")).toEqual([]);
   });
 
@@ -167,10 +167,10 @@ describe("months are added up day by day", () => {
 
 it("however many clients come at once, no row is longer than the platform takes", () => {
   const site = newSite();
-  const books = Array.from({ length: 5 }, (_, index) => new UsageBook(`isolate-${index}`));
+  const books = Array.from({ length: 5 }, (_, index) => new UsageBuffer(`isolate-${index}`));
   for (const book of books) use(book, FRIDAY, 19_000, "é".repeat(128));
-  site.collector.take(
-    books.flatMap((book) => book.tell()),
+  site.collector.ingest(
+    books.flatMap((book) => book.takePartsToSend()),
     FRIDAY,
   );
   const [row] = site.all("SELECT MAX(LENGTH(CAST(parts AS BLOB))) AS longest FROM usage_journal");
@@ -183,12 +183,12 @@ it("many isolates are remembered in rows that the platform takes", () => {
   const site = newSite();
   const sources = Array.from({ length: 70_000 }, (_, index) => index.toString(16).padStart(16, "0"));
   const tell = (seq: number) =>
-    site.collector.take(
+    site.collector.ingest(
       sources.map((source) => ({ source, seq, hour: FRIDAY, rows: [["a", 1, 0]] as const })),
       FRIDAY,
     );
   tell(1);
-  site.collector.writeDown(FRIDAY);
+  site.collector.flush(FRIDAY);
   const [row] = site.all("SELECT MAX(LENGTH(value)) AS longest FROM usage_state");
   expect(row?.longest).toBeLessThan(2_000_000);
   site.collector = site.born();
@@ -199,16 +199,16 @@ it("many isolates are remembered in rows that the platform takes", () => {
 
 it("a collector that was emptied begins anew", () => {
   const site = newSite();
-  expect(site.collector.writeDown(FRIDAY)).toBe(false);
+  expect(site.collector.flush(FRIDAY)).toBe(false);
   for (const table of ["usage", "usage_journal", "usage_state"]) site.all(`DROP TABLE ${table}`);
-  site.collector.take([{ source: "a", seq: 1, hour: FRIDAY, rows: [["a", 1, 0]] }], FRIDAY);
+  site.collector.ingest([{ source: "a", seq: 1, hour: FRIDAY, rows: [["a", 1, 0]] }], FRIDAY);
   expect(sumOf(site)).toBe(1);
 });
 
 describe("made-up keys are counted as others past a bound", () => {
   /** Customers that come every ten seconds, and from the second time on many clients that come only once. */
   class Crowd {
-    readonly book = new UsageBook("isolate");
+    readonly book = new UsageBuffer("isolate");
     readonly #customers: number;
     readonly #made: number;
     times = 0;
@@ -228,12 +228,12 @@ describe("made-up keys are counted as others past a bound", () => {
 
     #count(lo: number, key: string, at: number): void {
       const found = this.book.find(lo, lo, epochMs(at));
-      this.book.add(found < 0 ? this.book.enter(lo, lo, { key }) : found, 1, true);
+      this.book.add(found < 0 ? this.book.insert(lo, lo, { key }) : found, 1, true);
       this.total += 1;
     }
 
     /** Each customer has all that he used, and nothing is missing. */
-    check(used: readonly UsageAnswer[]): void {
+    check(used: readonly UsageResultRow[]): void {
       const customers = used.filter(([key]) => key.startsWith("customer"));
       expect(customers.map(([, , admitted]) => admitted)).toEqual(Array(this.#customers).fill(this.times));
       expect(totalOf(used)).toBe(this.total);
@@ -249,9 +249,9 @@ describe("made-up keys are counted as others past a bound", () => {
       for (let at = FRIDAY * HOUR_MS; at < (FRIDAY + hours) * HOUR_MS; at += 10_000) {
         const hour = Math.floor(at / HOUR_MS);
         crowd.come(at);
-        const parts = crowd.book.tell();
+        const parts = crowd.book.takePartsToSend();
         for (const { collector } of sites)
-          crowd.book.heard(collector.take(parts, hour)[crowd.book.source] ?? 0);
+          crowd.book.acknowledge(collector.ingest(parts, hour)[crowd.book.source] ?? 0);
         if (at % HOUR_MS !== 0) continue;
         look(sites, hour);
         for (const site of sites) {
@@ -275,13 +275,13 @@ describe("made-up keys are counted as others past a bound", () => {
     const crowd = new Crowd(50, 10_000);
     for (let at = FRIDAY * HOUR_MS; at < (FRIDAY + 0.1) * HOUR_MS; at += 10_000) {
       crowd.come(at);
-      crowd.book.tell();
+      crowd.book.takePartsToSend();
     }
     const site = newSite();
     let rows = 0;
-    for (let parts = crowd.book.tell(); parts.length > 0; parts = crowd.book.tell()) {
+    for (let parts = crowd.book.takePartsToSend(); parts.length > 0; parts = crowd.book.takePartsToSend()) {
       for (const part of parts) rows += part.rows.length;
-      crowd.book.heard(site.collector.take(parts, FRIDAY)[crowd.book.source] ?? 0);
+      crowd.book.acknowledge(site.collector.ingest(parts, FRIDAY)[crowd.book.source] ?? 0);
     }
     expect(rows).toBeLessThan(100_100);
     crowd.check(site.collector.read({ from: FRIDAY, to: FRIDAY + 24, by: "month" }));

@@ -1,10 +1,10 @@
 /** How many requests may wait in one isolate, over all clients: what is left for whom, and that places come back. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Allowance } from "../../../shared/isolate/allowance.ts";
 import { CLAIMS_BURST } from "../../../shared/isolate/fair-claims.ts";
+import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import { WAIT_MAX, WAITERS_MAX, type Waiter } from "../../../shared/isolate/sender.ts";
-import { WAITERS_MAX_ALL, WaitingRoom } from "../../../shared/isolate/waiting-room.ts";
+import { WAITERS_MAX_ALL, WaiterLimit } from "../../../shared/isolate/waiter-limit.ts";
 import { DEADLINE_MAX } from "../../../shared/rules/rule-schema.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
@@ -13,15 +13,15 @@ import { at, T0 } from "./credit-owner.ts";
 
 const waiterAt = (queuedAt: EpochMs): Waiter => ({
   ...{ cost: 1, isOpen: false, queuedAt, state: "waits", kept: undefined, retryAt: NEVER },
-  allowance: new Allowance(ruleWith()),
+  allowance: new LocalLimits(ruleWith()),
   wake: () => {},
 });
 /** Lets as many requests of one key in as may come at once. */
-function fill(room: WaitingRoom, now: EpochMs): Waiter[] {
+function fill(room: WaiterLimit, now: EpochMs): Waiter[] {
   const waiters: Waiter[] = [];
-  while (room.hasRoom(waiters.length, now)) {
+  while (room.canAdd(waiters.length, now)) {
     const waiter = waiterAt(now);
-    room.enter(waiter, now);
+    room.add(waiter, now);
     waiters.push(waiter);
   }
   return waiters;
@@ -29,21 +29,21 @@ function fill(room: WaitingRoom, now: EpochMs): Waiter[] {
 
 describe("the waiting room", () => {
   it("gives each key that comes half of the places that those before it left", () => {
-    const room = new WaitingRoom();
+    const room = new WaiterLimit();
     expect([0, 1, 2].map(() => fill(room, T0).length)).toEqual([4_096, 2_048, 1_024]);
   });
 
   it("has a place for a key of which nobody waits, until every place is taken", () => {
-    const room = new WaitingRoom();
+    const room = new WaiterLimit();
     for (let key = 0; key < WAITERS_MAX_ALL; key += 1) {
-      expect(room.hasRoom(0, T0)).toBe(true);
-      room.enter(waiterAt(T0), T0);
+      expect(room.canAdd(0, T0)).toBe(true);
+      room.add(waiterAt(T0), T0);
     }
-    expect(room.hasRoom(0, T0)).toBe(false);
+    expect(room.canAdd(0, T0)).toBe(false);
   });
 
   it("has the places back of all who wait no longer, however they were decided", () => {
-    const room = new WaitingRoom();
+    const room = new WaiterLimit();
     const waiters = fill(room, T0);
     for (const state of ["granted", "denied", "failed"] as const) {
       const leaving = waiters.splice(0, 1_000);
@@ -55,34 +55,34 @@ describe("the waiting room", () => {
 
   it("takes back the place of a request that waits for longer than any request can", () => {
     expect(WAIT_MAX).toBe(2 * DEADLINE_MAX);
-    const room = new WaitingRoom();
-    for (let key = 0; key < WAITERS_MAX_ALL; key += 1) room.enter(waiterAt(T0), T0);
-    expect(room.hasRoom(0, at(WAIT_MAX - 1))).toBe(false);
-    expect(room.hasRoom(0, at(WAIT_MAX))).toBe(true);
+    const room = new WaiterLimit();
+    for (let key = 0; key < WAITERS_MAX_ALL; key += 1) room.add(waiterAt(T0), T0);
+    expect(room.canAdd(0, at(WAIT_MAX - 1))).toBe(false);
+    expect(room.canAdd(0, at(WAIT_MAX))).toBe(true);
   });
 
   it("counts a full room once a millisecond, not for every request", () => {
-    const room = new WaitingRoom();
+    const room = new WaiterLimit();
     const waiters = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13].flatMap(() => fill(room, T0));
     expect(waiters.length).toBe(WAITERS_MAX_ALL);
-    expect(room.hasRoom(0, at(1))).toBe(false);
+    expect(room.canAdd(0, at(1))).toBe(false);
     for (const waiter of waiters) waiter.state = "granted";
-    expect(room.hasRoom(0, at(1))).toBe(false);
-    expect(room.hasRoom(0, at(2))).toBe(true);
+    expect(room.canAdd(0, at(1))).toBe(false);
+    expect(room.canAdd(0, at(2))).toBe(true);
   });
 
   it("never lets more wait than there are places, whoever comes and goes", () => {
     const move = fc.record({ key: fc.nat(5), enters: fc.nat(3_000), leave: fc.nat(3_000) });
     fc.assert(
       fc.property(fc.array(move, { maxLength: 20 }), (moves) => {
-        const room = new WaitingRoom();
+        const room = new WaiterLimit();
         const waiting: Waiter[][] = [[], [], [], [], [], []];
         for (const [ms, { key, enters, leave }] of moves.entries()) {
           const own = waiting[key] as Waiter[];
           for (const waiter of own.splice(0, leave)) waiter.state = "failed";
-          for (let n = 0; n < enters && room.hasRoom(own.length, at(ms)); n += 1) {
+          for (let n = 0; n < enters && room.canAdd(own.length, at(ms)); n += 1) {
             const waiter = waiterAt(at(ms));
-            room.enter(waiter, at(ms));
+            room.add(waiter, at(ms));
             own.push(waiter);
           }
           expect(waiting.flat().length).toBeLessThanOrEqual(WAITERS_MAX_ALL);

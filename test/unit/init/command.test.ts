@@ -4,7 +4,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, statSync } from "node
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { beforeEach, describe, expect, it } from "vitest";
-import { writeAll } from "../../../package/init/files.ts";
+import { writeChanges } from "../../../package/init/files.ts";
 import { enterProject, write } from "../project.ts";
 import { init } from "./run.ts";
 
@@ -260,7 +260,7 @@ describe("what nobody should change by itself", () => {
       { file: "wrangler.jsonc", before: CONFIG, after: "{}" },
       { file: "src/index.ts", before: "what it was when it was read", after: "" },
     ];
-    expect(() => writeAll(changes)).toThrow("it was changed meanwhile; nothing is changed");
+    expect(() => writeChanges(changes)).toThrow("it was changed meanwhile; nothing is changed");
     expect(all()).toEqual(before);
     expect(existsSync("new")).toBe(false);
   });

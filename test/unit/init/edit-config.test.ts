@@ -4,10 +4,10 @@ import fc from "fast-check";
 import { parse as parseJsonc } from "jsonc-parser";
 import { parse as parseToml } from "smol-toml";
 import { describe, expect, it } from "vitest";
-import { changedConfig } from "../../../package/init/config-change.ts";
-import { configChanges } from "../../../package/init/config-plan.ts";
+import { applyConfigChange } from "../../../package/init/config-change.ts";
+import { planConfigChanges } from "../../../package/init/config-plan.ts";
 import { editConfig } from "../../../package/init/edit-config.ts";
-import { firstRule } from "../../../package/init/first-rule.ts";
+import { buildStarterRule } from "../../../package/init/starter-rule.ts";
 import { cases } from "../../length.ts";
 import { configs, handOf, writeJsonc, writeToml } from "./written.ts";
 
@@ -19,7 +19,7 @@ const LANGUAGES = {
   },
   toml: { write: writeToml, read: parseToml, mark: "#" },
 };
-const RULE = firstRule("/");
+const RULE = buildStarterRule("/");
 
 /** Whether a text has all characters of another one in their order, but for blanks. */
 function holds(text: string, other: string): boolean {
@@ -48,9 +48,9 @@ describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
     const property = fc.property(wholes, ([config, seed, lineEnd]) => {
       const text = write(config, handOf(seed)).replaceAll("\n", lineEnd);
       expect(read(text)).toEqual(config);
-      const changes = configChanges(config, RULE);
+      const changes = planConfigChanges(config, RULE);
       const edited = editConfig(text, format, changes) ?? "";
-      expect(read(edited)).toEqual(changes.reduce(changedConfig, config));
+      expect(read(edited)).toEqual(changes.reduce(applyConfigChange, config));
       // A list takes the place of `run_worker_first = false`, and nothing else goes.
       expect(holds(edited, text.replaceAll("false", ""))).toBe(true);
       // Comments stay where they were: beside or above the same thing.
@@ -61,7 +61,7 @@ describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
       ]);
       expect(notesIn(edited, mark)).toEqual(kept);
       if (/\n/.test(text)) expect(edited.replaceAll(lineEnd, "")).not.toMatch(/[\r\n]/);
-      expect(configChanges(read(edited), RULE)).toEqual([]);
+      expect(planConfigChanges(read(edited), RULE)).toEqual([]);
     });
     fc.assert(property, { numRuns: cases(1_000) });
   });

@@ -3,7 +3,7 @@ import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
 import type { LogEntry } from "../../../package/logs/entry.ts";
 import { LineReader } from "../../../package/logs/line-reader.ts";
 import { parseEpoch, parseTime } from "../../../package/logs/log-time.ts";
-import { parseRequestLine, sendable } from "../../../package/logs/request-line.ts";
+import { parseRequestLine, toSendableRequest } from "../../../package/logs/request-line.ts";
 
 const COMMON = '203.0.113.9 - - [17/Dec/2025:09:03:01 +0000] "GET /a?b=c HTTP/1.1" 200 12';
 const COMBINED = `${COMMON} "-" "curl/8"`;
@@ -49,7 +49,7 @@ describe("a line in common or combined format", () => {
       const length = drawBelow(random, 7);
       const line = Array.from({ length }, () => parts[drawBelow(random, parts.length)]).join("");
       const [, method = "", target = ""] = naive.exec(line) ?? [];
-      expect(parseRequestLine(line), JSON.stringify(line)).toEqual(sendable(method, target));
+      expect(parseRequestLine(line), JSON.stringify(line)).toEqual(toSendableRequest(method, target));
     }
   });
 

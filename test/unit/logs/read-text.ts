@@ -4,10 +4,10 @@ import { unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LogEntry } from "../../../package/logs/entry.ts";
+import type { FieldOptions } from "../../../package/logs/field-options.ts";
 import { readLogs } from "../../../package/logs/read.ts";
-import type { FieldWish } from "../../../package/logs/wish.ts";
 
-export async function readText(content: string | Buffer, wish: FieldWish = {}) {
+export async function readText(content: string | Buffer, wish: FieldOptions = {}) {
   const path = join(tmpdir(), `onecount-log-${randomUUID()}`);
   writeFileSync(path, content);
   try {

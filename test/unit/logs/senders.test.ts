@@ -1,6 +1,6 @@
 /** Who sent a logged request: the same client in every format, and the one that a Worker would count. */
 import { expect, test } from "vitest";
-import { readProxies } from "../../../shared/request/proxies.ts";
+import { parseTrustedProxies } from "../../../shared/request/proxies.ts";
 import { readText } from "./read-text.ts";
 
 const REQUEST = '- - [12/Jan/2026:07:27:00 +0000] "GET / HTTP/1.1" 200 1 "-" "curl/8"';
@@ -15,7 +15,8 @@ const FORMATS: readonly (typeof combined)[] = [
     `[${TIME}] "GET / HTTP/1.1" 200 - 0 5 5 4 "${list}, ${connection}" "curl" "id" "a.example" "-"`,
 ];
 
-const read = (log: string, trusted?: string) => readText(log, { proxies: readProxies(trusted).proxies });
+const read = (log: string, trusted?: string) =>
+  readText(log, { proxies: parseTrustedProxies(trusted).proxies });
 
 test.each([
   ["behind Cloudflare", "162.158.90.10", "192.0.2.66, 203.0.113.9", undefined],

@@ -2,15 +2,15 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { RECORD_CHARS_MAX } from "../../../package/logs/bounds.ts";
-import { splitter } from "../../../package/logs/split.ts";
+import { createSplitter } from "../../../package/logs/split.ts";
 import { JsonSplitter } from "../../../package/logs/split-json.ts";
 import { cases } from "../../length.ts";
 
 /** What comes out of a text that comes in such pieces, with the numbers of the lines. */
-function split(pieces: readonly string[], make = splitter) {
+function split(pieces: readonly string[], make = createSplitter) {
   const found: { text: string | undefined; lineNumber: number; isRecord: boolean }[] = [];
   const lines = make((text, lineNumber, isRecord) => found.push({ text, lineNumber, isRecord }));
-  for (const piece of pieces) lines.take(piece);
+  for (const piece of pieces) lines.push(piece);
   lines.end();
   return found;
 }

@@ -2,20 +2,20 @@
 import { expect, it } from "vitest";
 import { peaks } from "../../../loadtest/proposals/terms.ts";
 import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
-import { Census } from "../../../package/propose/census.ts";
-import { sortedInto } from "../../../package/propose/groups.ts";
-import { NEW_HOME } from "../../../package/propose/home.ts";
-import { Pace, WINDOW_NAMES, WINDOWS } from "../../../package/propose/pace.ts";
+import { ClientClassifier } from "../../../package/propose/classifier.ts";
+import { DEFAULT_DESTINATION } from "../../../package/propose/destination.ts";
+import { formatProposalReasons } from "../../../package/propose/format.ts";
+import { classifyByGroups } from "../../../package/propose/groups.ts";
+import { PeakTracker, WINDOW_NAMES, WINDOWS } from "../../../package/propose/peak-rates.ts";
 import { Proposer } from "../../../package/propose/proposer.ts";
-import { Survey } from "../../../package/propose/survey.ts";
-import { reasonsText } from "../../../package/propose/words.ts";
-import { Ranked } from "../../../package/replay/ranked.ts";
+import { SiteProfiler } from "../../../package/propose/site-profile.ts";
+import { TopCounter } from "../../../package/replay/top-counter.ts";
 import { Auditor } from "../../../shared/accuracy/auditor.ts";
 import { Observations } from "../../../shared/accuracy/observations.ts";
 import { decodeReport } from "../../../shared/accuracy/report.ts";
-import type { DemandTold, LiveRule } from "../../../shared/telemetry/live.ts";
+import type { DemandSummary, LiveRule } from "../../../shared/telemetry/live.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { proposalOf } from "../../../worker/page/proposal.ts";
+import { buildProposal } from "../../../worker/page/proposal.ts";
 import { readText } from "../logs/read-text.ts";
 import { ruleWith } from "../rules/rule-with.ts";
 import { line, START, times } from "./lines.ts";
@@ -29,7 +29,7 @@ it.each([2, 30, 200])(
       at += drawBelow(random, pause + 1);
       return { at, client: "", method: "", path: "", status: 0 };
     });
-    const pace = new Pace(requests[0]?.at ?? 0);
+    const pace = new PeakTracker(requests[0]?.at ?? 0);
     for (const request of requests.slice(1)) pace.add(request.at);
     for (const window of WINDOW_NAMES) {
       const exact = (length: number): number => peaks(requests, length).get("") ?? 0;
@@ -46,13 +46,13 @@ it("a busy client stays exact while a flood of others is forgotten", async () =>
   const log = times(500, (at) =>
     line(at % 5 ? `10.0.${at >> 8}.${at & 255}` : "192.0.2.1", at / 10, "GET /"),
   );
-  const census = new Census(new Survey().site, undefined, 20);
+  const census = new ClientClassifier(new SiteProfiler().site, undefined, 20);
   for (const entry of (await readText(log)).entries)
     census.add(
       entry.client,
       entry.client,
       entry,
-      { ...sortedInto(["pages"]), path: 0 },
+      { ...classifyByGroups(["pages"]), path: 0 },
       (entry.at - START) / 1_000,
     );
   census.end();
@@ -63,13 +63,15 @@ it("among thousands of clients a late one counts as soon as it could raise a lim
   const crowd = times(2_100, (at) => line(`10.0.${at >> 8}.${at & 255}`, 0, "GET /"));
   const late = times(6, (at) => line(`2001:db8::${at + 1}`, 1 + at, "GET /"));
   const { entries } = await readText(crowd + late);
-  const requests = new Ranked();
+  const requests = new TopCounter();
   for (const { client } of entries) requests.add(client);
-  const survey = new Survey();
+  const survey = new SiteProfiler();
   for (const entry of entries) survey.add(entry);
   const proposer = new Proposer(survey, requests);
   for (const entry of entries) proposer.add(entry);
-  expect(proposer.proposal(NEW_HOME).rules).toMatchObject([{ honest: 6, busiest: "2001:db8::/64" }]);
+  expect(proposer.buildProposal(DEFAULT_DESTINATION).rules).toMatchObject([
+    { honest: 6, busiest: "2001:db8::/64" },
+  ]);
 });
 
 const RULE: LiveRule = {
@@ -88,35 +90,37 @@ it("the page says the replay's words and figures for the same requests", async (
     ),
   ];
   const entries = (await readText(log.join(""))).entries.sort((a, b) => a.at - b.at);
-  const survey = new Survey();
+  const survey = new SiteProfiler();
   for (const entry of entries) survey.add(entry);
-  const proposer = new Proposer(survey, new Ranked());
+  const proposer = new Proposer(survey, new TopCounter());
   const seen = new Observations("isolate", [ruleWith({ algorithm: "sliding-window", limit: 5_000 })]);
   const auditor = new Auditor();
   for (const [number, entry] of entries.entries()) {
     proposer.add(entry);
     const hi = Number(entry.client.split(".")[3]);
-    seen.note({ at: entry.at, ruleIndex: 0, hi, lo: 0, cost: 1, outcome: "admitted", byHand: false });
-    const bytes = entries[number + 1]?.at === entry.at ? undefined : seen.take(0, entry.at);
+    seen.record({ at: entry.at, ruleIndex: 0, hi, lo: 0, cost: 1, outcome: "admitted", byHand: false });
+    const bytes = entries[number + 1]?.at === entry.at ? undefined : seen.takeReport(0, entry.at);
     if (bytes === undefined) continue;
     const report = decodeReport(bytes);
-    if (report.ok) auditor.take(report.value, entry.at);
-    seen.acknowledged(0, bytes);
+    if (report.ok) auditor.addReport(report.value, entry.at);
+    seen.onAcknowledged(0, bytes);
   }
   const later = epochMs(START + 3_600_000);
   auditor.advance(later);
   const figures = "busiest honest client: 41 a minute; 3 that are no people: 900 to 4,000";
-  expect(reasonsText(proposer.proposal(NEW_HOME))).toContain(
+  expect(formatProposalReasons(proposer.buildProposal(DEFAULT_DESTINATION))).toContain(
     `pages: 100 a minute (pages, for each address)\n    ${figures}\n`,
   );
-  const page = proposalOf(RULE, auditor.demand(later) as DemandTold, []);
+  const page = buildProposal(RULE, auditor.getDemand(later) as DemandSummary, []);
   expect(page.words).toContain(`Proposed: 100 a minute (${figures}).`);
   expect(page.line).toBe('candidate = { limit = 100, window = "1m" }');
 });
 
 it("the page leaves room for a limited customer, and calls nobody a program among a few clients", () => {
   const few = { share: 0.01, clients: 2, peaks: [400, 3] };
-  expect(proposalOf(RULE, few, []).words).toMatch(/^Proposed: 800 a minute .* only 2 clients, one in 100,/);
-  expect(proposalOf({ ...RULE, mode: "shadow" }, few, [700]).line).toBe("limit = 1500");
-  expect(proposalOf(RULE, { ...few, clients: 0, peaks: [] }, [])).toEqual({ words: "", line: "" });
+  expect(buildProposal(RULE, few, []).words).toMatch(
+    /^Proposed: 800 a minute .* only 2 clients, one in 100,/,
+  );
+  expect(buildProposal({ ...RULE, mode: "shadow" }, few, [700]).line).toBe("limit = 1500");
+  expect(buildProposal(RULE, { ...few, clients: 0, peaks: [] }, [])).toEqual({ words: "", line: "" });
 });

@@ -8,10 +8,10 @@ import { madeUpLog } from "../../../loadtest/proposals/logs.ts";
 import { score } from "../../../loadtest/proposals/score.ts";
 import { checkSource } from "../../../package/check/check.ts";
 import { readSource } from "../../../package/check/source.ts";
+import { formatProposal } from "../../../package/propose/format.ts";
 import type { Proposal } from "../../../package/propose/proposal.ts";
-import { proposalText } from "../../../package/propose/words.ts";
 import { replayLogs } from "../../../package/replay/command.ts";
-import type { Answer } from "../../../package/replay/report.ts";
+import type { ReplayReport } from "../../../package/replay/report.ts";
 import { isFull } from "../../length.ts";
 import { scratch } from "../project.ts";
 import { BROWSER, line, times } from "./lines.ts";
@@ -43,7 +43,7 @@ it.each(SITES.filter((site) => isFull || site !== "dashboard"))(
     const { proposal, honest, toldApart } = await score(learnt, tried, [...learnt, ...tried]);
     expect(honest.denied).toEqual([]);
     expect(toldApart.denied.length).toBeGreaterThan(Math.max(2, 9 * toldApart.passed.length - 1));
-    for (const said of SAID[site]) expect(proposalText(proposal)).toMatch(said);
+    for (const said of SAID[site]) expect(formatProposal(proposal)).toMatch(said);
     const { ok, warnings, rules } = checkSource(readSource(file("rules.json", `{ ${proposal.text} }`)));
     expect([ok, warnings, rules.length]).toEqual([true, [], proposal.rules.length]);
   },
@@ -128,6 +128,6 @@ it("this repository's rules deny nobody honest at a dashboard of 190 files", asy
   const honest = madeUpLog("dashboard", [0]).lines.filter(({ label }) => label === "honest");
   const log = file("dashboard.log", honest.map(({ text }) => `${text}\n`).join(""));
   const rules = new URL("../../../wrangler.toml", import.meta.url).pathname;
-  const answer: Answer = JSON.parse(await replayLogs([log, "--rules", rules, "--json"], "replay"));
+  const answer: ReplayReport = JSON.parse(await replayLogs([log, "--rules", rules, "--json"], "replay"));
   expect([answer.requests, answer.denied]).toEqual([honest.length, 0]);
 });

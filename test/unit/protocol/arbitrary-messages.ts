@@ -2,7 +2,12 @@
 import fc from "fast-check";
 import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import type { Command, CommandAction, CommandReply } from "../../../shared/protocol/commands.ts";
-import type { Answer, Ask, Granted, News } from "../../../shared/protocol/messages.ts";
+import type {
+  Announcement,
+  GrantReply,
+  LeaseReply,
+  LeaseRequest,
+} from "../../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 
@@ -41,7 +46,7 @@ export const policy = fc.record(
 ) as fc.Arbitrary<RulePolicy>;
 
 /** @param cost of sums: those of several must be whole numbers for who adds them up */
-export const askOf = (cost: fc.Arbitrary<number>): fc.Arbitrary<Ask> =>
+export const askOf = (cost: fc.Arbitrary<number>): fc.Arbitrary<LeaseRequest> =>
   fc.record(
     {
       source: fc.string({ minLength: 1 }),
@@ -66,7 +71,7 @@ export const askOf = (cost: fc.Arbitrary<number>): fc.Arbitrary<Ask> =>
         ...(["recent", "kept", "credit", "want", "refill", "patienceMs"] as const),
       ],
     },
-  ) as fc.Arbitrary<Ask>;
+  ) as fc.Arbitrary<LeaseRequest>;
 export const ask = askOf(count);
 
 const notice = {
@@ -94,9 +99,9 @@ const granted = fc.record(
       ...(["creditMs", "retryMs", "remaining", "resetMs"] as const),
     ],
   },
-) as fc.Arbitrary<Granted>;
+) as fc.Arbitrary<GrantReply>;
 
-export const answer: fc.Arbitrary<Answer> = fc.oneof(
+export const answer: fc.Arbitrary<LeaseReply> = fc.oneof(
   { weight: 3, arbitrary: granted },
   { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom("replaced", "crowded"), seq: count }) },
 );
@@ -116,10 +121,10 @@ export const news = fc.record(
     found: fc.boolean(),
   },
   { requiredKeys: ["key", "ruleVersion", "epoch", "version", "claimedMs", "recall"] },
-) as fc.Arbitrary<News>;
+) as fc.Arbitrary<Announcement>;
 
 /** As owners say it: for 5 s to 90 days. */
-export const newsOfDays: fc.Arbitrary<News> = fc
+export const newsOfDays: fc.Arbitrary<Announcement> = fc
   .tuple(news, fc.integer({ min: 5_000, max: 90 * 86_400_000 }).map(durationMs))
   .map(([one, ms]) => ({ ...one, fullMs: ms, barredMs: ms, askFirstMs: ms, claimedMs: ms }));
 

@@ -3,8 +3,15 @@ import "../core/seed.ts";
 import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
-import { decodeRow, keepUnreadableUntil } from "../../../shared/owner/row.ts";
-import { decodeAsks, decodeReply, encodeAsks, encodeReply } from "../../../shared/protocol/asks.ts";
+import { decodeRow, getUnreadableRowExpiry } from "../../../shared/owner/row.ts";
+import {
+  decodeAnnouncements,
+  decodeFeed,
+  encodeAnnouncements,
+  encodeFeed,
+  restoreAnnouncement,
+  retainAnnouncement,
+} from "../../../shared/protocol/announcements.ts";
 import { encode } from "../../../shared/protocol/codec.ts";
 import {
   decodeCommand,
@@ -12,8 +19,13 @@ import {
   encodeCommand,
   encodeCommandReply,
 } from "../../../shared/protocol/commands.ts";
-import { aged, decodeFeed, decodeNews, encodeFeed, encodeNews, keep } from "../../../shared/protocol/news.ts";
-import { CREDIT_SCHEMA, SCHEMA } from "../../../shared/protocol/schema.ts";
+import {
+  decodeLeaseRequests,
+  decodeReply,
+  encodeLeaseRequests,
+  encodeReply,
+} from "../../../shared/protocol/lease-codec.ts";
+import { LEASE_SCHEMA, SCHEMA } from "../../../shared/protocol/schema.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { askWith, NOW } from "../core/credit-asks.ts";
@@ -22,7 +34,7 @@ import { firstRelease } from "./first-release.ts";
 
 const pack = (frame: unknown): Uint8Array => new Packr({ useRecords: false }).pack(frame);
 const sample = <T>(of: fc.Arbitrary<T>): T => fc.sample(of, { numRuns: 1, seed: 1 })[0] as T;
-const schema = CREDIT_SCHEMA;
+const schema = LEASE_SCHEMA;
 const malformed = { ok: false, error: "malformed" };
 
 describe("a message", () => {
@@ -32,7 +44,7 @@ describe("a message", () => {
       fc.property(pairs, (pairs) => {
         const asks = pairs.map(([ask]) => ask);
         const answers = pairs.map(([, answer]) => answer);
-        expect(decodeAsks(encodeAsks(asks))).toEqual({ ok: true, schema, value: asks });
+        expect(decodeLeaseRequests(encodeLeaseRequests(asks))).toEqual({ ok: true, schema, value: asks });
         expect(decodeReply(encodeReply(answers), asks)).toEqual({ ok: true, answers });
       }),
     );
@@ -46,11 +58,11 @@ describe("a message", () => {
     );
     fc.assert(
       fc.property(fc.array(news, { maxLength: 4 }), frame, (news, frame) => {
-        expect(decodeNews(encodeNews(news))).toEqual({ ok: true, schema, value: news });
+        expect(decodeAnnouncements(encodeAnnouncements(news))).toEqual({ ok: true, schema, value: news });
         const value = { ...frame, news };
         expect(decodeFeed(encodeFeed(value))).toEqual({ ok: true, schema, value });
         // Whatever an owner says, isolates can read what a hub makes of it.
-        const kept = news.map((one) => aged(keep(one, NOW), NOW));
+        const kept = news.map((one) => restoreAnnouncement(retainAnnouncement(one, NOW), NOW));
         expect(decodeFeed(encodeFeed({ ...frame, news: kept }))).toMatchObject({ ok: true });
       }),
     );
@@ -69,7 +81,7 @@ describe("a message", () => {
 
   it("of a hub is as old as its news: who hears it later is told what is left", () => {
     const said = { ...sample(news), fullMs: durationMs(9_000), claimedMs: durationMs(1_000) };
-    const later = aged(keep(said, NOW), epochMs(NOW + 4_000));
+    const later = restoreAnnouncement(retainAnnouncement(said, NOW), epochMs(NOW + 4_000));
     expect(later).toMatchObject({ fullMs: 5_000, claimedMs: 0 });
   });
 
@@ -88,15 +100,15 @@ describe("a message", () => {
     });
   });
 
-  it.each([0, CREDIT_SCHEMA + 1, 99])(
+  it.each([0, LEASE_SCHEMA + 1, 99])(
     "of schema %d, which this code does not know, is named by that number, whatever it holds",
     (schema) => {
       const unknown = { ok: false, error: "unknown-schema", schema };
       for (const body of [[], {}, null, "text", { answers: [] }]) {
         const bytes = pack([schema, body]);
-        expect(decodeAsks(bytes)).toEqual(unknown);
+        expect(decodeLeaseRequests(bytes)).toEqual(unknown);
         expect(decodeReply(bytes, [])).toEqual({ ok: false, error: "unknown-schema" });
-        expect(decodeNews(bytes)).toEqual(unknown);
+        expect(decodeAnnouncements(bytes)).toEqual(unknown);
         expect(decodeFeed(bytes)).toEqual(unknown);
         expect(decodeCommand(bytes)).toEqual(unknown);
         expect(decodeCommandReply(bytes)).toEqual(unknown);
@@ -107,7 +119,7 @@ describe("a message", () => {
   it("with a field more than this code knows is read without it: fields are added without a new schema", () => {
     const own = askWith({ want: [1] });
     const colour = "red";
-    expect(decodeAsks(pack([3, [{ ...own, colour }]]))).toMatchObject({ ok: true, value: [own] });
+    expect(decodeLeaseRequests(pack([3, [{ ...own, colour }]]))).toMatchObject({ ok: true, value: [own] });
     const replaced = { kind: "replaced", seq: 1 };
     const reply = pack([3, { answers: [{ ...replaced, colour }], colour }]);
     expect(decodeReply(reply, [own])).toEqual({ ok: true, answers: [replaced] });
@@ -127,26 +139,26 @@ describe("a message", () => {
     ["an unknown algorithm", { rule: { ...askWith().rule, algorithm: "leaky-bucket" } }],
     ["no rule", { rule: undefined }],
   ])("with %s is malformed", (_what, wrong) => {
-    expect(decodeAsks(pack([3, [askWith()]]))).toMatchObject({ ok: true });
-    expect(decodeAsks(pack([3, [{ ...askWith(), ...wrong }]]))).toMatchObject(malformed);
+    expect(decodeLeaseRequests(pack([3, [askWith()]]))).toMatchObject({ ok: true });
+    expect(decodeLeaseRequests(pack([3, [{ ...askWith(), ...wrong }]]))).toMatchObject(malformed);
   });
 
   it("that is no bytes is malformed", () => {
     for (const bytes of [undefined, null, 3, "text", [3, []], new Uint8Array()])
-      expect(decodeAsks(bytes)).toMatchObject(malformed);
+      expect(decodeLeaseRequests(bytes)).toMatchObject(malformed);
   });
 
   it("cut short at any byte is malformed", () => {
-    const bytes = encodeAsks([sample(ask)]);
+    const bytes = encodeLeaseRequests([sample(ask)]);
     for (let length = 0; length < bytes.length; length += 1)
-      expect(decodeAsks(bytes.subarray(0, length)), `${length} bytes`).toMatchObject(malformed);
+      expect(decodeLeaseRequests(bytes.subarray(0, length)), `${length} bytes`).toMatchObject(malformed);
   });
 
   it("takes no memory for a list that a damaged length says it has", () => {
     // `[3, [a list of 2^24 items]]`, which ends before the first of them.
     const bytes = Uint8Array.of(0x92, 0x03, 0x91, 0xdd, 0x01, 0, 0, 0);
     const before = process.memoryUsage().heapUsed;
-    expect(decodeAsks(bytes)).toMatchObject(malformed);
+    expect(decodeLeaseRequests(bytes)).toMatchObject(malformed);
     expect(process.memoryUsage().heapUsed - before).toBeLessThan(2 ** 24);
   });
 
@@ -159,8 +171,8 @@ describe("a message", () => {
 
   it("that is garbage, or has any bytes flipped, never throws", () => {
     const messages = fc.oneof(
-      ask.map((one) => encodeAsks([one])),
-      news.map((one) => encodeNews([one])),
+      ask.map((one) => encodeLeaseRequests([one])),
+      news.map((one) => encodeAnnouncements([one])),
       news.map((one) => encodeFeed({ feed: "f", after: 0, upTo: 1, news: [one] })),
       answer.map((one) => pack([3, { answers: [one] }])),
       command.map((one) => encodeCommand(one)),
@@ -176,9 +188,15 @@ describe("a message", () => {
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged), (bytes) => {
         expect(typeof decodeReply(bytes, [asked]).ok).toBe("boolean");
-        for (const read of [decodeAsks, decodeNews, decodeFeed, decodeCommand, decodeCommandReply])
+        for (const read of [
+          decodeLeaseRequests,
+          decodeAnnouncements,
+          decodeFeed,
+          decodeCommand,
+          decodeCommandReply,
+        ])
           expect(typeof read(bytes).ok).toBe("boolean");
-        expect(() => [decodeRow(bytes), keepUnreadableUntil(bytes, NOW)]).not.toThrow();
+        expect(() => [decodeRow(bytes), getUnreadableRowExpiry(bytes, NOW)]).not.toThrow();
       }),
       { numRuns: cases(2_000) },
     );

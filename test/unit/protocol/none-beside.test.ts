@@ -1,18 +1,18 @@
 /** A limit of 0 beside the release before, which knows of none: it reads all that says so, and takes it for a limit of 1. */
 import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
-import { encodeAsks } from "../../../shared/protocol/asks.ts";
+import { encodeAnnouncements } from "../../../shared/protocol/announcements.ts";
 import { encodeCommand, encodeCommandReply } from "../../../shared/protocol/commands.ts";
-import { encodeNews } from "../../../shared/protocol/news.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { encodeLeaseRequests } from "../../../shared/protocol/lease-codec.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { askWith, NOW } from "../core/credit-asks.ts";
 import { at, OneOwner, T0 } from "../core/credit-owner.ts";
 import { released, releasedFrames } from "./released.ts";
 
 const [closed] = readRules([{ name: "a", limit: 0, window: "1m" }]) as [Rule];
-const rule = policyOf(closed, gridOf(closed, 0, NOW));
+const rule = buildPolicy(closed, getWindowAlignment(closed, 0, NOW));
 const nothing = { kind: "override", limit: 1, none: true, until: at(60_000) } as const;
 
 describe.skipIf(released === undefined)("code of the release before reads", () => {
@@ -21,7 +21,7 @@ describe.skipIf(released === undefined)("code of the release before reads", () =
   it("the policy of such a rule, with an Ask and with a command", () => {
     const { version, limit, none } = rule;
     expect([limit, none]).toEqual([1, true]);
-    const read = released?.hearAsks(encodeAsks([askWith({ rule })]), NOW);
+    const read = released?.hearAsks(encodeLeaseRequests([askWith({ rule })]), NOW);
     expect(read).toMatchObject({ asks: [{ rule: { version, limit: 1 } }] });
     const frame = encodeCommand({ rule, key: askWith().key, action: nothing });
     expect(frames.decodeCommand(frame)).toMatchObject({ ok: true, value: { action: { limit: 1 } } });
@@ -31,7 +31,7 @@ describe.skipIf(released === undefined)("code of the release before reads", () =
     const owner = new OneOwner(rule);
     const { news: said, reply } = owner.command(nothing);
     expect(frames.decodeRow(owner.row)).toMatchObject({ policy: { limit: 1 }, override: { limit: 1 } });
-    const news = encodeNews(said === undefined ? [] : [said]);
+    const news = encodeAnnouncements(said === undefined ? [] : [said]);
     expect(released?.decodeNews(news, T0)).toMatchObject([{ fullMs: 60_000 }]);
     expect(frames.decodeCommandReply(encodeCommandReply(reply))).toMatchObject({
       ok: true,

@@ -7,8 +7,9 @@ import {
   RELEASE,
   releasedSource,
 } from "../../../loadtest/tools/released.ts";
+import { addCurrentNames } from "../../../loadtest/tools/released-names.ts";
 import type { Command, CommandReply } from "../../../shared/protocol/commands.ts";
-import type { Answer, Ask, News } from "../../../shared/protocol/messages.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { parseRules } from "../../../shared/rules/rule.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 import { type Code, type CoreModules, toCode } from "../core/fleet.ts";
@@ -25,25 +26,28 @@ async function load(release: string, ...files: readonly string[]): Promise<Modul
   const modules: readonly Modules[] = await Promise.all(
     files.map((file) => import(/* @vite-ignore */ pathToFileURL(`${place}/shared/${file}.ts`).href)),
   );
-  return Object.assign({}, ...modules);
+  return Object.assign({}, ...modules.map(addCurrentNames));
 }
 
 /** How its code writes and reads the conversation: it wants to be told the schema and the time. */
 interface Words {
-  encodeAsks(asks: readonly Ask[], schema: 3, now: EpochMs): Uint8Array;
+  encodeAsks(asks: readonly LeaseRequest[], schema: 3, now: EpochMs): Uint8Array;
   decodeAsks(
     frame: Uint8Array,
     now: EpochMs,
-  ): { readonly asks?: readonly Ask[]; reply(answers: readonly Answer[], now: EpochMs): Uint8Array };
+  ): {
+    readonly asks?: readonly LeaseRequest[];
+    reply(answers: readonly LeaseReply[], now: EpochMs): Uint8Array;
+  };
   decodeReply(
     frame: Uint8Array,
-    asks: readonly Ask[],
+    asks: readonly LeaseRequest[],
     schema: 3,
     sentAt: EpochMs,
     now: EpochMs,
-  ): { readonly answers?: readonly Answer[] };
-  encodeNews(news: readonly News[], schema: 3, now: EpochMs): Uint8Array;
-  decodeNews(frame: Uint8Array, now: EpochMs): { readonly value?: readonly News[] };
+  ): { readonly answers?: readonly LeaseReply[] };
+  encodeNews(news: readonly Announcement[], schema: 3, now: EpochMs): Uint8Array;
+  decodeNews(frame: Uint8Array, now: EpochMs): { readonly value?: readonly Announcement[] };
 }
 
 const codeOf = (modules: Modules): Code => {
@@ -80,7 +84,7 @@ export const released: Code | undefined = modules && codeOf(modules);
 export const latestModules = await load(
   LATEST_RELEASE,
   ...["isolate/clients", "isolate/request", "keys/key", "owner/accounts", "rules/rule", "rules/rule-set"],
-  ...["protocol/asks", "protocol/codec", "protocol/commands", "protocol/news"],
+  ...["protocol/asks", "protocol/codec", "protocol/commands", "protocol/news", "isolate/sender"],
 );
 export const latest: Code | undefined = latestModules && toCode(latestModules as CoreModules);
 
@@ -117,7 +121,7 @@ export const older = (await load(OLDER_RELEASE, "protocol/codec", "owner/account
 
 /** What else the release before says and reads as bytes. */
 interface ReleasedFrames {
-  keep(news: News, now: EpochMs): object;
+  keep(news: Announcement, now: EpochMs): object;
   encodeFeed(frame: object, schema: 3, now: EpochMs): Uint8Array;
   decodeFeed(frame: Uint8Array, now: EpochMs): object;
   encodeCommand(command: Command): Uint8Array;

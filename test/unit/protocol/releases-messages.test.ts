@@ -2,14 +2,19 @@
 import "../core/seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { openEnvelope, seal } from "../../../shared/protocol/codec.ts";
+import {
+  decodeFeed,
+  encodeFeed,
+  restoreAnnouncement,
+  retainAnnouncement,
+} from "../../../shared/protocol/announcements.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../shared/protocol/codec.ts";
 import {
   decodeCommand,
   decodeCommandReply,
   encodeCommand,
   encodeCommandReply,
 } from "../../../shared/protocol/commands.ts";
-import { aged, decodeFeed, encodeFeed, keep } from "../../../shared/protocol/news.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { NOW } from "../core/credit-asks.ts";
@@ -44,7 +49,7 @@ describe.skipIf(released === undefined)("beside the release before", () => {
     fc.assert(
       fc.property(fc.array(newsOfDays, { maxLength: 4 }), fc.boolean(), (said, isWatched) => {
         const place = { feed: "f", after: 1, upTo: 2 };
-        const left = said.map((one) => aged(keep(one, NOW), later));
+        const left = said.map((one) => restoreAnnouncement(retainAnnouncement(one, NOW), later));
         const keys = ["0123456789abcdef.0011223344556677"];
         const until = { watched: { until: epochMs(later + 9), keys } };
         const forMs = { watched: { forMs: 9, keys } };
@@ -75,7 +80,7 @@ describe.skipIf(released === undefined)("beside the release before", () => {
 
 // The latest release used another MessagePack library. Every row, message, report and call passes through this envelope.
 describe.skipIf(latestModules === undefined)("the envelope of the latest release", () => {
-  const before = latestModules as { seal: typeof seal; openEnvelope: typeof openEnvelope };
+  const before = latestModules as { seal: typeof encodeEnvelope; openEnvelope: typeof decodeEnvelope };
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 3 },
@@ -94,16 +99,16 @@ describe.skipIf(latestModules === undefined)("the envelope of the latest release
       fc.property(value, (value) => {
         const expected = before.openEnvelope(before.seal(2, value));
         expect(expected).toBeDefined();
-        expect(before.openEnvelope(seal(2, value))).toStrictEqual(expected);
-        expect(openEnvelope(before.seal(2, value))).toStrictEqual(expected);
+        expect(before.openEnvelope(encodeEnvelope(2, value))).toStrictEqual(expected);
+        expect(decodeEnvelope(before.seal(2, value))).toStrictEqual(expected);
       }),
       { numRuns: cases(2_000) },
     );
   });
 
   it("has a buffer of its own, because storage would keep all of a shared one", () => {
-    const bytes = seal(2, "first");
-    seal(2, "second");
-    expect([bytes.buffer.byteLength, openEnvelope(bytes)?.value]).toEqual([bytes.length, "first"]);
+    const bytes = encodeEnvelope(2, "first");
+    encodeEnvelope(2, "second");
+    expect([bytes.buffer.byteLength, decodeEnvelope(bytes)?.value]).toEqual([bytes.length, "first"]);
   });
 });

@@ -2,7 +2,7 @@
 import "../core/seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { capacity } from "../../../shared/rules/capacity.ts";
+import { getCapacity } from "../../../shared/rules/capacity.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { Fleet, type Release } from "../core/fleet.ts";
@@ -58,7 +58,9 @@ describe.skipIf(released === undefined).each(COMPATIBLE)("a mixed fleet with %s"
           const fleet = new Fleet({ released, rule, isolates, owner });
           const admitted = live(fleet, steps);
           if (algorithm === "token-bucket")
-            expect(most(admitted, (ms) => (LIMIT * ms) / WINDOW)).toBeLessThanOrEqual(capacity(fleet.rule));
+            expect(most(admitted, (ms) => (LIMIT * ms) / WINDOW)).toBeLessThanOrEqual(
+              getCapacity(fleet.rule),
+            );
           else {
             const byWindow = new Map<number, number>();
             for (const { at, cost } of admitted) {

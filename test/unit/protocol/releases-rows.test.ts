@@ -3,11 +3,11 @@ import "../core/seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Account } from "../../../shared/owner/account.ts";
-import { algorithmOf } from "../../../shared/owner/algorithms.ts";
+import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
+import { SOURCES_HARD_MAX } from "../../../shared/owner/leases.ts";
 import { decodeRow } from "../../../shared/owner/row.ts";
-import { SOURCES_HARD_MAX } from "../../../shared/owner/shares.ts";
-import { encode, openEnvelope } from "../../../shared/protocol/codec.ts";
-import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
+import { decodeEnvelope, encode } from "../../../shared/protocol/codec.ts";
+import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { NOW, POLICY } from "../core/credit-asks.ts";
@@ -85,7 +85,7 @@ describe.skipIf(released === undefined).each(COMPATIBLE)("a row, beside %s", (_c
       fleet.deploy(release);
       fleet.request(1);
       const [row] = fleet.rows.values();
-      epochs.push((openEnvelope(row)?.value as { epoch: number } | undefined)?.epoch ?? 0);
+      epochs.push((decodeEnvelope(row)?.value as { epoch: number } | undefined)?.epoch ?? 0);
     }
     expect(epochs).toEqual([2, 3, 4]);
   });
@@ -147,7 +147,7 @@ describe.skipIf(released === undefined || older === undefined)("a row of the rel
     const { now } = fleet;
     expect([fleet.count, fleet.admitted(0, 2)]).toEqual([4, 1]);
     // It was not waited for, and is over with the window in which it was granted.
-    expect(fleet.now - now).toBeLessThan(RECALL_MAX);
+    expect(fleet.now - now).toBeLessThan(REVOKE_TIMEOUT);
     fleet.pass(WINDOW - 1_000);
     expect(fleet.admitted(0, 5)).toBe(4);
   });
@@ -156,7 +156,12 @@ describe.skipIf(released === undefined || older === undefined)("a row of the rel
 const countOf = (row: Uint8Array, now: EpochMs): number => {
   const account = decodeRow(row);
   if (account === undefined) throw new Error("it cannot be read");
-  return algorithmOf(account.policy).counted(account.slots, account.shares.gone(now), account.policy, now);
+  return getAlgorithm(account.policy).count(
+    account.slots,
+    account.shares.getAssumedUsage(now),
+    account.policy,
+    now,
+  );
 };
 
 describe("a row of an older release", () => {

@@ -1,9 +1,13 @@
 /** Isolates, owners and hubs of this release and of the one before, side by side: what was counted or blocked by one holds for the other. */
 import { describe, expect, it } from "vitest";
-import { ACTIVE } from "../../../shared/isolate/client.ts";
-import * as protocol from "../../../shared/protocol/asks.ts";
-import { decodeNews as decodeNewsOfToday, encodeFeed, encodeNews } from "../../../shared/protocol/news.ts";
-import { CREDIT_SCHEMA } from "../../../shared/protocol/schema.ts";
+import { ACTIVE_TIMEOUT } from "../../../shared/isolate/client.ts";
+import {
+  decodeAnnouncements as decodeNewsOfToday,
+  encodeAnnouncements,
+  encodeFeed,
+} from "../../../shared/protocol/announcements.ts";
+import * as protocol from "../../../shared/protocol/lease-codec.ts";
+import { LEASE_SCHEMA } from "../../../shared/protocol/schema.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { askWith, POLICY } from "../core/credit-asks.ts";
@@ -134,7 +138,7 @@ forEachRelease("an owner that changes between today's code and %s", (_commit, re
     const fleet = open({ owner: from });
     expect([fleet.admitted(0, 2), fleet.admitted(1, 1)]).toEqual([2, 1]);
     // By then isolates have told when the last request was let in.
-    fleet.pass(ACTIVE);
+    fleet.pass(ACTIVE_TIMEOUT);
     fleet.deploy(to);
     expect(fleet.count).toBe(3);
     expect([fleet.admitted(0, 1), fleet.admitted(1, 3)]).toEqual([1, 1]);
@@ -184,7 +188,7 @@ forEachRelease("an owner that changes between today's code and %s", (_commit, re
     const fleet = open({ owner: from });
     expect([fleet.admitted(0, 3), fleet.admitted(1, 2)]).toEqual([3, 2]);
     // By then isolates have told when the last request was let in.
-    fleet.pass(ACTIVE);
+    fleet.pass(ACTIVE_TIMEOUT);
     fleet.command({ kind: "reset" });
     // What is let in in the same millisecond is forgiven, too.
     fleet.pass(1);
@@ -195,17 +199,17 @@ forEachRelease("an owner that changes between today's code and %s", (_commit, re
 
 describe.skipIf(older === undefined)("the release before that one, which speaks another schema", () => {
   const { encode, decodeAsks, decodeReply, decodeNews, decodeFeed, encodeReply } = older as Older;
-  const refused = { ok: false, error: "unknown-schema", schema: CREDIT_SCHEMA };
+  const refused = { ok: false, error: "unknown-schema", schema: LEASE_SCHEMA };
 
   it("is told by owners that its Asks are not understood, and by which schema it would be", () => {
-    const read = protocol.decodeAsks(encode([{ source: "a.1", spent: 1 }]));
+    const read = protocol.decodeLeaseRequests(encode([{ source: "a.1", spent: 1 }]));
     expect(read).toEqual({ ok: false, error: "unknown-schema", schema: 2 });
-    const value = { error: "unknown-schema", speaks: CREDIT_SCHEMA };
-    expect(decodeReply(protocol.refusal("unknown-schema"))).toEqual({ ok: true, schema: 1, value });
+    const value = { error: "unknown-schema", speaks: LEASE_SCHEMA };
+    expect(decodeReply(protocol.encodeRefusal("unknown-schema"))).toEqual({ ok: true, schema: 1, value });
   });
 
   it("refuses what isolates of today ask, and they take its owner for out of reach", () => {
-    expect(decodeAsks(protocol.encodeAsks([askWith()]))).toEqual(refused);
+    expect(decodeAsks(protocol.encodeLeaseRequests([askWith()]))).toEqual(refused);
     // As its objects do.
     const reply = encodeReply({ error: "unknown-schema", speaks: 2 }, 1);
     expect(protocol.decodeReply(reply, [askWith()])).toEqual({
@@ -217,7 +221,9 @@ describe.skipIf(older === undefined)("the release before that one, which speaks 
 
   it("hears no news, and tells none", () => {
     const said = { key: askWith().key, ruleVersion: POLICY.version, epoch: 3, version: 4 };
-    expect(decodeNews(encodeNews([{ ...said, claimedMs: durationMs(9), recall: [] }]))).toEqual(refused);
+    expect(decodeNews(encodeAnnouncements([{ ...said, claimedMs: durationMs(9), recall: [] }]))).toEqual(
+      refused,
+    );
     expect(decodeFeed(encodeFeed({ feed: "f", after: 0, upTo: 0, news: [] }))).toEqual(refused);
     expect(decodeNewsOfToday(encode([said]))).toEqual({ ok: false, error: "unknown-schema", schema: 2 });
   });

@@ -1,10 +1,15 @@
 /** Schema numbers: what is written under one that this code does not know is refused, in words that everyone reads. */
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
-import { decodeAsks, decodeReply, encodeAsks, refusal } from "../../../shared/protocol/asks.ts";
-import { encode, openEnvelope } from "../../../shared/protocol/codec.ts";
-import { decodeFeed, decodeNews } from "../../../shared/protocol/news.ts";
-import { CREDIT_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../../shared/protocol/schema.ts";
+import { decodeAnnouncements, decodeFeed } from "../../../shared/protocol/announcements.ts";
+import { decodeEnvelope, encode } from "../../../shared/protocol/codec.ts";
+import {
+  decodeLeaseRequests,
+  decodeReply,
+  encodeLeaseRequests,
+  encodeRefusal,
+} from "../../../shared/protocol/lease-codec.ts";
+import { LEASE_SCHEMA, SCHEMA, SCHEMA_MIN } from "../../../shared/protocol/schema.ts";
 import { askWith } from "../core/credit-asks.ts";
 import { firstRelease } from "./first-release.ts";
 import { releaseBefore } from "./release-before.ts";
@@ -17,19 +22,23 @@ describe.each([
 ])("a message %s", (_what, schema, { asks, reply, news, feed }) => {
   it("is refused whole: nothing of it is guessed", () => {
     const unknown = { ok: false, error: "unknown-schema", schema };
-    expect([decodeAsks(asks), decodeNews(news), decodeFeed(feed)]).toEqual([unknown, unknown, unknown]);
+    expect([decodeLeaseRequests(asks), decodeAnnouncements(news), decodeFeed(feed)]).toEqual([
+      unknown,
+      unknown,
+      unknown,
+    ]);
     expect(decodeReply(reply, [askWith()])).toEqual({ ok: false, error: "unknown-schema" });
   });
 });
 
 describe("a refusal", () => {
   it("is written in the oldest schema, and says which one would be read", () => {
-    const read = openEnvelope(refusal("unknown-schema"));
-    const value = { error: "unknown-schema", speaks: CREDIT_SCHEMA };
+    const read = decodeEnvelope(encodeRefusal("unknown-schema"));
+    const value = { error: "unknown-schema", speaks: LEASE_SCHEMA };
     expect(read).toEqual({ schema: SCHEMA_MIN, value, rest: [] });
   });
 
-  it.each([1, 2, CREDIT_SCHEMA, CREDIT_SCHEMA + 1])(
+  it.each([1, 2, LEASE_SCHEMA, LEASE_SCHEMA + 1])(
     "is no answer, whatever its owner speaks: schema %d",
     (speaks) => {
       for (const error of ["unknown-schema", "malformed"])
@@ -39,12 +48,12 @@ describe("a refusal", () => {
 });
 
 describe("a schema number", () => {
-  it.each([0, -1, 1.5, 1, 2, CREDIT_SCHEMA + 1, 99, 2 ** 53, Number.NaN, "2", null, undefined, [2]])(
+  it.each([0, -1, 1.5, 1, 2, LEASE_SCHEMA + 1, 99, 2 ** 53, Number.NaN, "2", null, undefined, [2]])(
     "of %s is none in which this code is asked, or told news",
     (schema) => {
       const bytes = pack([schema, []]);
-      expect(decodeAsks(bytes)).toMatchObject({ ok: false });
-      expect(decodeNews(bytes)).toMatchObject({ ok: false });
+      expect(decodeLeaseRequests(bytes)).toMatchObject({ ok: false });
+      expect(decodeAnnouncements(bytes)).toMatchObject({ ok: false });
     },
   );
 
@@ -53,11 +62,11 @@ describe("a schema number", () => {
   });
 
   it("is the first thing that any reader finds", () => {
-    expect(openEnvelope(encodeAsks([]))).toEqual({ schema: CREDIT_SCHEMA, value: [], rest: [] });
+    expect(decodeEnvelope(encodeLeaseRequests([]))).toEqual({ schema: LEASE_SCHEMA, value: [], rest: [] });
   });
 
   it("is looked for in bytes only: anything else is malformed", () => {
     for (const value of [undefined, null, 0, "text", [1, []], { length: 3 }, new ArrayBuffer(4)])
-      expect(openEnvelope(value)).toBeUndefined();
+      expect(decodeEnvelope(value)).toBeUndefined();
   });
 });

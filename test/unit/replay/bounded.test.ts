@@ -1,16 +1,16 @@
 import { describe, expect, it } from "vitest";
-import { HalfSet } from "../../../package/replay/half-set.ts";
-import { Marks } from "../../../package/replay/marks.ts";
-import { Ranked } from "../../../package/replay/ranked.ts";
-import { axisOf, Timeline } from "../../../package/replay/timeline.ts";
+import { SparseBitSet } from "../../../package/replay/bit-set.ts";
+import { DistinctCounter } from "../../../package/replay/distinct-counter.ts";
+import { createTimeAxis, Timeline } from "../../../package/replay/timeline.ts";
+import { TopCounter } from "../../../package/replay/top-counter.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 describe("the number of different texts", () => {
   it("is exact while they fit, and then an estimate that repetitions do not change", () => {
-    const few = new HalfSet(1_000);
+    const few = new DistinctCounter(1_000);
     for (let round = 0; round < 3; round++) for (let at = 0; at < 1_000; at++) few.add(`client ${at}`);
     expect([few.size, few.isExact]).toEqual([1_000, true]);
-    const many = new HalfSet(1_000);
+    const many = new DistinctCounter(1_000);
     for (let round = 0; round < 2; round++) for (let at = 0; at < 50_000; at++) many.add(`client ${at}`);
     expect(many.isExact).toBe(false);
     expect(Math.abs(many.size / 50_000 - 1)).toBeLessThan(0.1);
@@ -19,7 +19,7 @@ describe("the number of different texts", () => {
 
 describe("texts by their numbers", () => {
   it("lose the lowest when there are too many, and say so", () => {
-    const ranked = new Ranked(100);
+    const ranked = new TopCounter(100);
     for (let at = 0; at < 100; at++) ranked.add(`quiet ${at}`);
     expect(ranked.isCut).toBe(false);
     ranked.add("busy", 5);
@@ -33,14 +33,14 @@ describe("texts by their numbers", () => {
   });
 
   it("keep the highest that was seen", () => {
-    const ranked = new Ranked();
+    const ranked = new TopCounter();
     for (const value of [0.5, 0.9, 0.7]) ranked.raise("client", value);
     expect(ranked.top(9)).toEqual([{ text: "client", value: 0.9 }]);
   });
 });
 
 it("marks some of many requests", () => {
-  const marks = new Marks();
+  const marks = new SparseBitSet();
   const marked = [0, 7, 8, 65_535, 65_536, 5_000_000_000];
   for (const number of marked) marks.add(number);
   expect([...marked, 1, 9, 65_537, 70_000, 4_999_999_999].filter((number) => marks.has(number))).toEqual(
@@ -54,7 +54,7 @@ describe("a timeline", () => {
     (length) => {
       const first = epochMs(1_768_203_612_345);
       const last = epochMs(first + length);
-      const axis = axisOf(first, last);
+      const axis = createTimeAxis(first, last);
       expect(axis.parts).toBeLessThanOrEqual(120);
       expect(axis.start).toBeLessThanOrEqual(first);
       expect(axis.start + axis.parts * axis.partMs).toBeGreaterThan(last);

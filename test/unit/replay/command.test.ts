@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { replayLogs } from "../../../package/replay/command.ts";
-import type { Answer } from "../../../package/replay/report.ts";
+import type { ReplayReport } from "../../../package/replay/report.ts";
 import { enterProject, scratch } from "../project.ts";
 
 const USAGE = "npx --no-install onecount replay";
@@ -9,7 +9,8 @@ const USAGE = "npx --no-install onecount replay";
 const { file } = scratch();
 
 const replay = (...args: string[]): Promise<string> => replayLogs(args, USAGE);
-const answerTo = async (...args: string[]): Promise<Answer> => JSON.parse(await replay(...args, "--json"));
+const answerTo = async (...args: string[]): Promise<ReplayReport> =>
+  JSON.parse(await replay(...args, "--json"));
 
 const line = (client: string, second: number, request = "GET / HTTP/1.1", status = 200): string =>
   `${client} - - [12/Jan/2026:07:27:${`${second}`.padStart(2, "0")} +0000] "${request}" ${status} 1 "-" "curl/8.5"\n`;

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { asLogged } from "../../../package/replay/gaps.ts";
-import type { Fields } from "../../../package/replay/seen.ts";
+import { adaptRuleToLog } from "../../../package/replay/gaps.ts";
+import type { AvailableFields } from "../../../package/replay/log-profile.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { rulesOf as read } from "../rules/rule-with.ts";
 
-const NOTHING: Fields = { host: false, status: false, country: false, hasHeader: () => false };
-const ALL: Fields = { host: true, status: true, country: true, hasHeader: () => true };
+const NOTHING: AvailableFields = { host: false, status: false, country: false, hasHeader: () => false };
+const ALL: AvailableFields = { host: true, status: true, country: true, hasHeader: () => true };
 
 const rulesOf = (table: object): readonly Rule[] => read({ name: "r", limit: 5, ...table });
 
@@ -26,11 +26,11 @@ describe("a rule that asks for what the log does not have", () => {
     [{ count: { status: 401 } }, "the answers' status", "every request was counted"],
   ])("%j is counted for more requests rather than fewer, and it is said", (table, lacks, instead) => {
     const [rule] = rulesOf(table);
-    const { rule: counted, gaps } = asLogged(rule as Rule, NOTHING);
+    const { rule: counted, gaps } = adaptRuleToLog(rule as Rule, NOTHING);
     expect(gaps).toEqual([{ rule: "r", lacks, instead }]);
     expect(counted?.limit).toBe(5);
     // Where the log has it, the rule is what it was.
-    expect(asLogged(rule as Rule, ALL)).toEqual({ rule, gaps: [] });
+    expect(adaptRuleToLog(rule as Rule, ALL)).toEqual({ rule, gaps: [] });
   });
 
   it("keeps what can be looked at", () => {
@@ -38,7 +38,7 @@ describe("a rule that asks for what the log does not have", () => {
       match: { path: "/a", methods: ["GET"], hosts: ["a.example"], headers: { "x-a": "1", "x-b": "2" } },
     });
     const fields = { ...NOTHING, hasHeader: (name: string) => name === "x-b" };
-    expect(asLogged(rule as Rule, fields).rule?.match).toEqual({
+    expect(adaptRuleToLog(rule as Rule, fields).rule?.match).toEqual({
       paths: ["/a"],
       methods: ["GET"],
       headers: { "x-b": ["2"] },
@@ -47,7 +47,7 @@ describe("a rule that asks for what the log does not have", () => {
 
   it("is left out where a log can say nothing of it", () => {
     const [rule] = rulesOf({ algorithm: "concurrent", hold_max: "1m", window: undefined });
-    expect(asLogged(rule as Rule, ALL)).toEqual({
+    expect(adaptRuleToLog(rule as Rule, ALL)).toEqual({
       rule: undefined,
       gaps: [
         {
@@ -61,7 +61,7 @@ describe("a rule that asks for what the log does not have", () => {
 
   it("has one limit for all if nobody's plan is known", () => {
     const rules = rulesOf({ limits: { by: "header:x-plan", pro: 50 } });
-    const fitted = rules.map((one) => asLogged(one, NOTHING));
+    const fitted = rules.map((one) => adaptRuleToLog(one, NOTHING));
     expect(fitted.flatMap(({ rule }) => rule?.limit ?? [])).toEqual([5]);
     expect(fitted.flatMap(({ gaps }) => gaps)).toEqual([
       { rule: "r", lacks: "the header x-plan", instead: "everybody was taken to have no plan" },

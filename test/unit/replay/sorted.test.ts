@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../package/logs/entry.ts";
-import { evenly } from "../../../package/replay/evenly.ts";
-import { Packer } from "../../../package/replay/packed.ts";
+import { EntryPacker } from "../../../package/replay/packed.ts";
 import { SortedLog } from "../../../package/replay/sorted.ts";
+import { spreadEvenly } from "../../../package/replay/spread-evenly.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 
@@ -58,7 +58,7 @@ it("a block holds the values that there is no more room for in memory", () => {
   fc.assert(
     fc.property(entries, fc.nat(5), (some, keptMax) => {
       const all = [...some, ...some];
-      const packer = new Packer(keptMax);
+      const packer = new EntryPacker(keptMax);
       const block = Buffer.from(Uint8Array.from(packer.pack(all)).buffer);
       expect(packer.unpack(block, all.length)).toEqual(all);
     }),
@@ -74,7 +74,7 @@ describe("requests of which only the second is known", () => {
 
   it("are spread over it in their order, and finer times are kept", () => {
     const log = [at(1_000), at(1_000), at(2_000), at(2_500, false), at(3_000)];
-    expect([...evenly(log)]).toEqual([
+    expect([...spreadEvenly(log)]).toEqual([
       [log[0], 1_250],
       [log[1], 1_750],
       [log[2], 2_500],

@@ -3,12 +3,12 @@ import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
 import type { LogEntry } from "../../../package/logs/entry.ts";
-import { answerOf, traitsOf } from "../../../package/replay/traits.ts";
-import { World } from "../../../package/replay/world.ts";
+import { toRequestAttributes, toResponseAttributes } from "../../../package/replay/attributes.ts";
+import { ReplaySimulation } from "../../../package/replay/simulation.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
-import { gridOf } from "../../../shared/rules/grid.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 
@@ -38,12 +38,23 @@ interface Decided extends Sent {
 
 /** The requests that rules cover, in the order in which they were decided: who has room in a moment waits for that. */
 function decide(rules: readonly Rule[], requests: readonly Sent[], isolates = 1): readonly Decided[] {
-  const world = new World({ rules, secret: SECRET, isolates, clients: 100, start: epochMs(START) });
+  const world = new ReplaySimulation({
+    rules,
+    secret: SECRET,
+    isolates,
+    clients: 100,
+    start: epochMs(START),
+  });
   const decided: Decided[] = [];
   for (const sent of requests) {
     const entry = entryOf(sent);
-    world.request(traitsOf(entry), answerOf(entry), sent.isolate ?? 0, entry.at, ({ admitted, rule }) =>
-      decided.push({ ...sent, at: world.now - START, deniedBy: admitted ? undefined : rule.name }),
+    world.request(
+      toRequestAttributes(entry),
+      toResponseAttributes(entry),
+      sent.isolate ?? 0,
+      entry.at,
+      ({ admitted, rule }) =>
+        decided.push({ ...sent, at: world.now - START, deniedBy: admitted ? undefined : rule.name }),
     );
   }
   world.end();
@@ -60,8 +71,8 @@ function count(rules: readonly Rule[], requests: readonly Sent[]): readonly bool
       rules.flatMap((rule, index) => {
         if (rule.name === "login" && target !== "/login") return [];
         const hasher = hashers[index] as KeyHasher;
-        hasher.tag(new ClientAddress().read(client).under(rule.ipv6Prefix));
-        return [{ rule, key: client, grid: gridOf(rule, hasher.lo, epochMs(START + at)) }];
+        hasher.tag(new ClientAddress().read(client).toKey(rule.ipv6Prefix));
+        return [{ rule, key: client, grid: getWindowAlignment(rule, hasher.lo, epochMs(START + at)) }];
       }),
     ),
   );
@@ -135,12 +146,18 @@ describe("a deployment in virtual time", () => {
 
   it("forgets clients whose requests no longer count", () => {
     const rules = readRules([{ name: "site", limit: 1, window: "1s" }]);
-    const world = new World({ rules, secret: SECRET, isolates: 1, clients: 100, start: epochMs(START) });
+    const world = new ReplaySimulation({
+      rules,
+      secret: SECRET,
+      isolates: 1,
+      clients: 100,
+      start: epochMs(START),
+    });
     for (let at = 0; at < 3_000; at += 1) {
       const entry = entryOf({ at: at * 100, client: `10.0.${at >> 8}.${at & 0xff}`, target: "/" });
-      world.request(traitsOf(entry), answerOf(entry), 0, entry.at, () => {});
+      world.request(toRequestAttributes(entry), toResponseAttributes(entry), 0, entry.at, () => {});
     }
-    expect(world.owned).toBeGreaterThan(0);
-    expect(world.owned).toBeLessThan(100);
+    expect(world.accountCount).toBeGreaterThan(0);
+    expect(world.accountCount).toBeLessThan(100);
   });
 });

@@ -3,8 +3,8 @@ import { isIPv4, isIPv6 } from "node:net";
 import fc from "fast-check";
 import ipaddr from "ipaddr.js";
 import { describe, expect, test } from "vitest";
-import { ClientAddress, canonicalAddress } from "../../../shared/request/address.ts";
-import { isMapped, readIPv6 } from "../../../shared/request/ipv6.ts";
+import { ClientAddress, normalizeIpAddress } from "../../../shared/request/address.ts";
+import { isIPv4Mapped, readIPv6 } from "../../../shared/request/ipv6.ts";
 import { cases } from "../../length.ts";
 
 test.each([
@@ -19,7 +19,7 @@ test.each([
   ["fe80::1%25eth0", "fe80::/64"],
   [" 2001:db8::1 ", "2001:db8::/64"],
 ])("the address %j is %j", (header, expected) => {
-  expect(canonicalAddress(header)).toBe(expected);
+  expect(normalizeIpAddress(header)).toBe(expected);
 });
 
 test.each([
@@ -28,7 +28,7 @@ test.each([
   ...["::ffff:0177.0.0.1", "::1.2.3.4:80", "%eth0", "203.0.113.9%eth0"],
   ...["1".repeat(10_000), `${"0".repeat(200)}::1`, `fe80::1%${"x".repeat(200)}`],
 ])("%j is no address", (header) => {
-  expect(canonicalAddress(header)).toBeUndefined();
+  expect(normalizeIpAddress(header)).toBeUndefined();
 });
 
 test("no text throws, and only what Node takes for an address is one", () => {
@@ -40,7 +40,7 @@ test("no text throws, and only what Node takes for an address is one", () => {
   );
   fc.assert(
     fc.property(text, (header) => {
-      const address = canonicalAddress(header);
+      const address = normalizeIpAddress(header);
       const trimmed = header.trim();
       if (isIPv4(trimmed)) expect(address).toBe(trimmed);
       else if (address !== undefined) expect(isIPv6(trimmed.replace(/%.*$/s, ""))).toBe(true);
@@ -84,7 +84,9 @@ describe("plain hexadecimal IPv6", () => {
     fc.assert(
       fc.property(groups, (network) => {
         const address = new ipaddr.IPv6([...network, 0, 0, 0, 0]).toRFC5952String();
-        expect(canonicalAddress(new ipaddr.IPv6([...network, 1, 2, 3, 4]).toString())).toBe(`${address}/64`);
+        expect(normalizeIpAddress(new ipaddr.IPv6([...network, 1, 2, 3, 4]).toString())).toBe(
+          `${address}/64`,
+        );
       }),
       { numRuns: cases(5_000) },
     );
@@ -92,7 +94,7 @@ describe("plain hexadecimal IPv6", () => {
 
   test("holds an IPv4 address where it is mapped, and nowhere near that", () => {
     const mapped = ["::ffff:1:2", "::fffe:1:2", "::1:ffff:1:2", "::ffff:0:1:2"];
-    expect(mapped.map((text) => isMapped(Uint16Array.from(read(text) ?? [])))).toEqual([
+    expect(mapped.map((text) => isIPv4Mapped(Uint16Array.from(read(text) ?? [])))).toEqual([
       ...[true, false, false, false],
     ]);
   });
@@ -112,7 +114,7 @@ describe("the bytes of an address", () => {
     fc.assert(
       fc.property(header, header, (one, other) => {
         const [a, b] = [new ClientAddress().read(one), new ClientAddress().read(other)];
-        expect(bytesOf(a) === bytesOf(b)).toBe(a.textUnder(64) === b.textUnder(64));
+        expect(bytesOf(a) === bytesOf(b)).toBe(a.format(64) === b.format(64));
       }),
       { numRuns: cases(5_000) },
     );

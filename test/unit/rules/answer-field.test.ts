@@ -1,7 +1,7 @@
 /** What is read of an answer as it passes, against JSON.parse over the whole. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { fieldReader } from "../../../shared/rules/answer-field.ts";
+import { createFieldReader } from "../../../shared/rules/response-field.ts";
 import { cases } from "../../length.ts";
 
 type Table = Record<string, unknown>;
@@ -10,7 +10,7 @@ const FIELD = "usage.total_tokens";
 
 /** @param cuts where the text is cut into chunks */
 function said(text: string, type = "application/json", cuts: readonly number[] = [], field = FIELD) {
-  const reader = fieldReader(field, type);
+  const reader = createFieldReader(field, type);
   const bytes = new TextEncoder().encode(text);
   const places = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
   places.slice(1).forEach((end, at) => {
@@ -99,7 +99,7 @@ it("agrees with JSON.parse, however the answer is cut", () => {
 it("reads anything at all, and keeps no more than it needs", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (bytes, isStream) => {
-      const reader = fieldReader(FIELD, isStream ? "text/event-stream" : null);
+      const reader = createFieldReader(FIELD, isStream ? "text/event-stream" : null);
       reader.read(bytes);
       reader.end();
       expect(reader.said).toBe(undefined);

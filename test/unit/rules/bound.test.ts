@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { bound, bucketBound, explainBound } from "../../../shared/rules/bound.ts";
+import { explainBound, getBucketBound, getWindowBound } from "../../../shared/rules/bound.ts";
 import { ruleOf } from "./rule-with.ts";
 
 describe("the bound on what is admitted in any interval of one window", () => {
@@ -11,7 +11,7 @@ describe("the bound on what is admitted in any interval of one window", () => {
     { limit: 10, threshold: 4, grace: 2, sources: 4, most: 25 },
     { limit: 10, threshold: 4, sources: 0, most: 0 },
   ])("is $most for limit $limit, threshold $threshold and $sources sources", ({ most, ...rule }) => {
-    expect(bound(rule)).toBe(most);
+    expect(getWindowBound(rule)).toBe(most);
   });
 });
 
@@ -29,7 +29,7 @@ describe("the bound on what a token bucket admits in a span of time", () => {
     { threshold: 4, windows: 1.5, most: 45 + 4 * 3 * 3 },
     { sources: 0, most: 0 },
   ])("is $most with %j", ({ most, ...rule }) => {
-    expect(bucketBound({ ...bucket, ...rule })).toBe(most);
+    expect(getBucketBound({ ...bucket, ...rule })).toBe(most);
   });
 });
 

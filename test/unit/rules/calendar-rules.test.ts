@@ -1,10 +1,10 @@
 /** Rules with `window = "day"` or `"month"`: how they are read, what they refuse, and how they are told of. */
 import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
-import { LONGEST } from "../../../shared/calendar.ts";
-import { rateLimitPolicy } from "../../../shared/headers.ts";
+import { MAX_WINDOW_LENGTH } from "../../../shared/calendar.ts";
+import { formatPolicyHeader } from "../../../shared/headers.ts";
 import { explainBound } from "../../../shared/rules/bound.ts";
-import { neverActs } from "../../../shared/rules/check/never-acts.ts";
+import { isMadeRedundantBy } from "../../../shared/rules/check/redundant-rules.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
 
@@ -18,7 +18,7 @@ const problemsOf = (said: object): readonly string[] => {
 
 describe("a rule by the month", () => {
   it("has fixed windows that begin at midnight in UTC, or in a time zone", () => {
-    const fixed = { algorithm: "fixed-window", align: "clock", window: LONGEST.month };
+    const fixed = { algorithm: "fixed-window", align: "clock", window: MAX_WINDOW_LENGTH.month };
     expect(ruleOf({})).toMatchObject({ ...fixed, calendar: { unit: "month", timeZone: "UTC" } });
     const said = { time_zone: "Europe/Berlin", algorithm: "fixed-window", align: "clock" };
     expect(ruleOf(said)).toMatchObject({ ...fixed, calendar: { unit: "month", timeZone: "Europe/Berlin" } });
@@ -103,7 +103,7 @@ describe("it is told of", () => {
   it("in RateLimit-Policy with the length of the month that it is", () => {
     const rule = ruleOf({ time_zone: "Europe/Berlin" });
     const policies = ["2027-02-10", "2027-03-10", "2027-04-10", "2027-10-10"].map((day) =>
-      rateLimitPolicy([{ rule, limit: rule.limit }], epochMs(Date.parse(day))),
+      formatPolicyHeader([{ rule, limit: rule.limit }], epochMs(Date.parse(day))),
     );
     expect(policies).toEqual(
       [28 * 24, 31 * 24 - 1, 30 * 24, 31 * 24 + 1].map((h) => `"api";q=10000;w=${h * 3_600}`),
@@ -133,6 +133,6 @@ describe("of two rules one never acts", () => {
     ["months, of which a long window touches three", { limit: 5_000 }, { window: "30d" }, false],
     ["a third of it", { limit: 3_333 }, { window: "30d" }, true],
   ])("beside %s", (_, other, rule, expected) => {
-    expect(neverActs(ruleOf({ ...exact, ...rule }), ruleOf({ ...exact, ...other }))).toBe(expected);
+    expect(isMadeRedundantBy(ruleOf({ ...exact, ...rule }), ruleOf({ ...exact, ...other }))).toBe(expected);
   });
 });

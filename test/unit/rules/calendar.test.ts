@@ -4,13 +4,13 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import {
   CALENDAR_UNITS,
   type CalendarUnit,
-  calendarGrid,
-  calendarWindow,
+  getCalendarAlignment,
+  getCalendarWindow,
+  getUsageExpiry,
   isTimeZone,
-  LONGEST,
-  overAt,
-  SHORTEST,
-  toldTime,
+  MAX_WINDOW_LENGTH,
+  MIN_WINDOW_LENGTH,
+  snapToWindowEnd,
 } from "../../../shared/calendar.ts";
 import { durationMs, epochMs, windowAt, windowEnd, windowStart } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
@@ -19,7 +19,7 @@ const HOUR = 3_600_000;
 
 /** The ends of the window that holds `at`, in UTC to the minute, and its length in hours. */
 function shown(unit: CalendarUnit, timeZone: string, at: string): readonly [string, string, number] {
-  const { start, end } = calendarWindow({ unit, timeZone }, epochMs(Date.parse(at)));
+  const { start, end } = getCalendarWindow({ unit, timeZone }, epochMs(Date.parse(at)));
   const text = (time: number): string => new Date(time).toISOString().slice(0, 16);
   return [text(start), text(end), (end - start) / HOUR];
 }
@@ -48,7 +48,7 @@ describe("a window of the calendar", () => {
     const calendar = { unit: "day", timeZone: "America/St_Johns" } as const;
     const midnight = Date.parse("2010-11-07T02:30Z");
     const minutes = Array.from({ length: 180 }, (_, minute) => epochMs(midnight + (minute - 60) * 60_000));
-    const found = minutes.map((at) => [at, calendarWindow(calendar, at)] as const);
+    const found = minutes.map((at) => [at, getCalendarWindow(calendar, at)] as const);
     for (const [at, { start, end }] of found) expect(at >= start && at < end).toBe(true);
     expect(new Set(found.map(([, { index }]) => index)).size).toBe(2);
   });
@@ -77,7 +77,7 @@ describe("any day or month", () => {
             unit === "month"
               ? [new Date(year, month, 1), new Date(year, month + 1, 1)]
               : [new Date(year, month, day), new Date(year, month, day + 1)];
-          const found = calendarWindow({ unit, timeZone }, at);
+          const found = getCalendarWindow({ unit, timeZone }, at);
           expect([found.start, found.end]).toEqual([start.getTime(), end.getTime()]);
         },
       ),
@@ -93,14 +93,14 @@ describe("any day or month", () => {
         moments,
         (timeZone, unit, at) => {
           const calendar = { unit, timeZone };
-          const { start, end, index } = calendarWindow(calendar, at);
-          const grid = calendarGrid(calendar, at);
+          const { start, end, index } = getCalendarWindow(calendar, at);
+          const grid = getCalendarAlignment(calendar, at);
           expect(grid.offsetMs).toBeGreaterThanOrEqual(0);
           expect(windowAt(grid, at)).toBe(index);
           expect([windowStart(grid, index), windowEnd(grid, index)]).toEqual([start, end]);
-          expect(calendarWindow(calendar, end)).toMatchObject({ start: end, index: index + 1 });
-          expect(end - start).toBeLessThanOrEqual(LONGEST[unit]);
-          expect(end - start).toBeGreaterThanOrEqual(SHORTEST[unit]);
+          expect(getCalendarWindow(calendar, end)).toMatchObject({ start: end, index: index + 1 });
+          expect(end - start).toBeLessThanOrEqual(MAX_WINDOW_LENGTH[unit]);
+          expect(end - start).toBeGreaterThanOrEqual(MIN_WINDOW_LENGTH[unit]);
         },
       ),
       { numRuns: cases(1_000) },
@@ -113,15 +113,17 @@ describe("what was told of a time", () => {
   const end = Date.UTC(2027, 2, 1);
 
   it("is the end of the window if that was a moment before, and else as it was told", () => {
-    const said = [-1, 0, 1, 150, 999, 1_000].map((late) => toldTime(calendar, epochMs(end + late)) - end);
+    const said = [-1, 0, 1, 150, 999, 1_000].map(
+      (late) => snapToWindowEnd(calendar, epochMs(end + late)) - end,
+    );
     expect(said).toEqual([-1, 0, 0, 0, 0, 1_000]);
-    expect(toldTime(undefined, epochMs(end + 150))).toBe(end + 150);
+    expect(snapToWindowEnd(undefined, epochMs(end + 150))).toBe(end + 150);
   });
 
   it("without an owner all is back at the end of the window", () => {
     const window = durationMs(1_000);
-    expect(overAt({ window, calendar }, epochMs(end - 1))).toBe(end);
-    expect(overAt({ window }, epochMs(end))).toBe(end + 1_000);
+    expect(getUsageExpiry({ window, calendar }, epochMs(end - 1))).toBe(end);
+    expect(getUsageExpiry({ window }, epochMs(end))).toBe(end + 1_000);
   });
 });
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { isOfPlan } from "../../../shared/rules/lists.ts";
+import { isKeyInPlan } from "../../../shared/rules/allow-deny.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { rulesOf as read } from "./rule-with.ts";
 import { matching, type Said } from "./traits.ts";
@@ -168,7 +168,7 @@ describe("a plan", () => {
     expect(new Set(tenants.map(({ version }) => version)).size).toBe(4);
     // Callers by name have the plan that their key says, too.
     const keyed = rulesOf({ key: ["header:x-tenant"], limits: { by: "header:x-tenant", like } });
-    const named = keyed.filter((rule) => isOfPlan(rule, "header:x-tenant=acme-7"));
+    const named = keyed.filter((rule) => isKeyInPlan(rule, "header:x-tenant=acme-7"));
     expect(named.map(({ limit }) => limit)).toEqual([100]);
     expect(tenants.map(({ plan }) => plan?.name)).toEqual([undefined, "acme-1", "acme-vip-*", "acme-*"]);
   });

@@ -1,12 +1,12 @@
 /** What people are shown of keys. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { keyDisplay, maskKey, shownKey } from "../../../shared/keys/display.ts";
+import { formatKey, maskKey, parseKeyDisplay } from "../../../shared/keys/display.ts";
 
 describe("KEY_DISPLAY", () => {
   it("shows the least when it is missing or unknown", () => {
-    expect([undefined, "", "Plain", "all"].map(keyDisplay)).toEqual(["hash", "hash", "hash", "hash"]);
-    expect(["hash", "masked", "plain"].map(keyDisplay)).toEqual(["hash", "masked", "plain"]);
+    expect([undefined, "", "Plain", "all"].map(parseKeyDisplay)).toEqual(["hash", "hash", "hash", "hash"]);
+    expect(["hash", "masked", "plain"].map(parseKeyDisplay)).toEqual(["hash", "masked", "plain"]);
   });
 
   it.each([
@@ -39,7 +39,7 @@ describe("a key as a page shows it", () => {
     ["key=a  b ", "key=a\\u0020 b\\u0020"],
     ["key=\\u200b", "key=\\\\u200b"],
   ])("%j is %j", (key, shown) => {
-    expect(shownKey(key)).toBe(shown);
+    expect(formatKey(key)).toBe(shown);
   });
 
   it("is no other key's: what is shown can be read back", () => {
@@ -47,7 +47,7 @@ describe("a key as a page shows it", () => {
     fc.assert(
       fc.property(fc.array(character), (characters) => {
         const key = characters.join("");
-        expect(JSON.parse(`"${shownKey(key).replaceAll('"', '\\"')}"`)).toBe(key);
+        expect(JSON.parse(`"${formatKey(key).replaceAll('"', '\\"')}"`)).toBe(key);
       }),
     );
   });

@@ -1,8 +1,8 @@
 /** The keyed hash by which clients are told apart and owners are named: it never changes. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { halfSipHash64, hex32, hex64, textMessage } from "../../../shared/keys/hash.ts";
-import { KeyHasher, tagOf } from "../../../shared/keys/key.ts";
+import { encodeText, halfSipHash64, hex32, hex64 } from "../../../shared/keys/hash.ts";
+import { KeyHasher, parseTag } from "../../../shared/keys/key.ts";
 
 /** The reference's vectors_hsip64 for inputs of an even length: key bytes 00 to 07, input bytes 00 to n−1. */
 const REFERENCE = [
@@ -12,7 +12,7 @@ const REFERENCE = [
 
 function hashOf(text: string, k0 = 0x03020100, k1 = 0x07060504): string {
   const out = new Int32Array(2);
-  halfSipHash64(k0, k1, textMessage(text), out);
+  halfSipHash64(k0, k1, encodeText(text), out);
   return Buffer.from(out.buffer).toString("hex");
 }
 
@@ -50,14 +50,14 @@ describe("a key's hash", () => {
   });
 
   test("begins with the tag under which POPs keep the key: two signed numbers of 32 bits", () => {
-    expect(tagOf("ffffffff80000000aaaaaaaaaaaaaaaa")).toEqual({ hi: -1, lo: -0x80000000 });
+    expect(parseTag("ffffffff80000000aaaaaaaaaaaaaaaa")).toEqual({ hi: -1, lo: -0x80000000 });
     fc.assert(
       fc.property(fc.string(), (text) => {
         const hasher = new KeyHasher(SECRET, VERSION);
         const hash = hasher.hash(text);
         const afterHash = { hi: hasher.hi, lo: hasher.lo };
         hasher.tag(text);
-        expect([tagOf(hash), afterHash]).toEqual(Array(2).fill({ hi: hasher.hi, lo: hasher.lo }));
+        expect([parseTag(hash), afterHash]).toEqual(Array(2).fill({ hi: hasher.hi, lo: hasher.lo }));
       }),
     );
   });

@@ -3,14 +3,14 @@ import fc from "fast-check";
 import { type Item, parseDictionary, parseList, serializeList } from "structured-headers";
 import { describe, expect, it } from "vitest";
 import {
-  debugHeader,
-  problemBody,
-  type Remaining,
-  rateLimit,
-  rateLimit12,
-  rateLimitPolicy,
-  retryAfter,
-  unavailableBody,
+  buildProblemBody,
+  buildUnavailableBody,
+  formatDebugHeader,
+  formatDraft12Header,
+  formatPolicyHeader,
+  formatRateLimitHeader,
+  formatRetryAfter,
+  type RemainingQuota,
 } from "../../../shared/headers.ts";
 import { LIMIT_MAX, RULE_NAME_MAX } from "../../../shared/rules/rule-schema.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";
@@ -19,7 +19,7 @@ import { rulesOf } from "./rule-with.ts";
 
 const NOW = epochMs(1_700_000_000_000);
 /** What is left under a rule of that name, and comes back in so many seconds. */
-const left = (name: string, remaining: number, seconds: number): Remaining => ({
+const left = (name: string, remaining: number, seconds: number): RemainingQuota => ({
   rule: { name },
   remaining,
   resetAt: epochMs(NOW + Math.round(1_000 * seconds)),
@@ -41,19 +41,21 @@ function read(field: string): [name: unknown, parameters: [string, unknown][]][]
 
 describe("the quota fields", () => {
   it("have one string item for each rule, as in draft-10", () => {
-    expect(rateLimitPolicy([policy("login", 20, 60), policy("site", 300, 3_600)])).toBe(
+    expect(formatPolicyHeader([policy("login", 20, 60), policy("site", 300, 3_600)])).toBe(
       '"login";q=20;w=60, "site";q=300;w=3600',
     );
     // One client's own limit is told to that client only.
-    expect(rateLimitPolicy([{ ...policy("login", 20, 60), limit: 5 }])).toBe('"login";q=5;w=60');
-    expect(rateLimit([left("login", 3, 36.2), left("site", 288, 0)], NOW)).toBe(
+    expect(formatPolicyHeader([{ ...policy("login", 20, 60), limit: 5 }])).toBe('"login";q=5;w=60');
+    expect(formatRateLimitHeader([left("login", 3, 36.2), left("site", 288, 0)], NOW)).toBe(
       '"login";r=3;t=37, "site";r=288;t=0',
     );
   });
 
   it("are in whole numbers, rounded to the safe side, and never below 0", () => {
-    expect(rateLimitPolicy([policy("a", 1, 1.5)])).toBe('"a";q=1;w=2');
-    expect(rateLimit([left("a", -3, -1), left("b", 1.9, 0.001)], NOW)).toBe('"a";r=0;t=0, "b";r=1;t=1');
+    expect(formatPolicyHeader([policy("a", 1, 1.5)])).toBe('"a";q=1;w=2');
+    expect(formatRateLimitHeader([left("a", -3, -1), left("b", 1.9, 0.001)], NOW)).toBe(
+      '"a";r=0;t=0, "b";r=1;t=1',
+    );
   });
 
   it("say what was meant, whatever rules there are, and are never dictionaries", () => {
@@ -68,13 +70,13 @@ describe("the quota fields", () => {
     });
     fc.assert(
       fc.property(fc.array(member, { minLength: 1, maxLength: 64 }), (members) => {
-        const policies = rateLimitPolicy(members.map((one) => policy(one.name, one.limit, one.seconds)));
+        const policies = formatPolicyHeader(members.map((one) => policy(one.name, one.limit, one.seconds)));
         expect(read(policies)).toEqual(
           members.map((one) => [one.name, Object.entries({ q: one.limit, w: one.seconds })]),
         );
         expect(() => parseDictionary(policies)).toThrow();
         const quotas = members.map((one) => left(one.name, one.remaining, one.reset));
-        expect(read(rateLimit(quotas, NOW))).toEqual(
+        expect(read(formatRateLimitHeader(quotas, NOW))).toEqual(
           members.map((one) => [one.name, Object.entries({ r: one.remaining, t: one.reset })]),
         );
       }),
@@ -100,21 +102,25 @@ describe("the quota fields", () => {
       ...{ rule, limit: rule.limit, remaining: 4, resetAt: NOW },
     }));
     const told = (field: string) => Array.from(field.matchAll(/"([^"]*)"/g), ([, name]) => name);
-    for (const field of [rateLimitPolicy(quotas), rateLimit(quotas, NOW), rateLimit12(quotas, NOW)])
+    for (const field of [
+      formatPolicyHeader(quotas),
+      formatRateLimitHeader(quotas, NOW),
+      formatDraft12Header(quotas, NOW),
+    ])
       expect(told(field)).toEqual(expected);
     // A request that only the second rule covers hears of it by the same name.
-    expect(told(rateLimit(quotas.slice(1, 2), NOW))).toEqual(expected.slice(1, 2));
+    expect(told(formatRateLimitHeader(quotas.slice(1, 2), NOW))).toEqual(expected.slice(1, 2));
   });
 });
 
 it("Retry-After is the last of the times, in whole seconds rounded up, at least 1, and never before the t of any rule", () => {
-  expect([[36.001], [2, 37, 5], [0], [], [-5]].map((times) => retryAfter(...times))).toEqual([
+  expect([[36.001], [2, 37, 5], [0], [], [-5]].map((times) => formatRetryAfter(...times))).toEqual([
     ...["37", "37", "1", "1", "1"],
   ]);
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 1e10 }), (ms) => {
-      const [, t] = rateLimit([left("a", 0, ms / 1_000)], NOW).split("t=");
-      expect(Number(retryAfter(ms / 1_000))).toBeGreaterThanOrEqual(Number(t));
+      const [, t] = formatRateLimitHeader([left("a", 0, ms / 1_000)], NOW).split("t=");
+      expect(Number(formatRetryAfter(ms / 1_000))).toBeGreaterThanOrEqual(Number(t));
     }),
   );
 });
@@ -122,19 +128,19 @@ it("Retry-After is the last of the times, in whole seconds rounded up, at least 
 it("the body of a 429 is a problem of the registered type that names the policies violated, and that of a 503 has no type", () => {
   const detail = 'Wait 37 s, "you".';
   const said = { title: "Too many requests", status: 429, detail };
-  expect(JSON.parse(problemBody({ ...said, violated: ["login"] }))).toEqual({
+  expect(JSON.parse(buildProblemBody({ ...said, violated: ["login"] }))).toEqual({
     type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
     ...said,
     "violated-policies": ["login"],
   });
-  expect(JSON.parse(unavailableBody(detail))).toEqual({
+  expect(JSON.parse(buildUnavailableBody(detail))).toEqual({
     ...{ type: "about:blank", title: "Service Unavailable", status: 503, detail },
   });
 });
 
 it("x-onecount tells decision, POP and rule, and no rule when none matched", () => {
-  expect(debugHeader({ decision: "credit", pop: "LHR", rule: "login" })).toBe(
+  expect(formatDebugHeader({ decision: "credit", pop: "LHR", rule: "login" })).toBe(
     "decision=credit; pop=LHR; rule=login",
   );
-  expect(debugHeader({ decision: "unlimited", pop: "local" })).toBe("decision=unlimited; pop=local");
+  expect(formatDebugHeader({ decision: "unlimited", pop: "local" })).toBe("decision=unlimited; pop=local");
 });

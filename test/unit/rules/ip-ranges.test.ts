@@ -1,13 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClientAddress } from "../../../shared/request/address.ts";
-import { IpRanges, readIpRange } from "../../../shared/rules/ip-ranges.ts";
+import { IpRanges, parseIpRange } from "../../../shared/rules/ip-ranges.ts";
 import { cases } from "../../length.ts";
 
 /** Whether an address is in ranges as they are written. */
 function has(written: readonly string[], address: string | null): boolean {
   const ranges = written.map((text) => {
-    const range = readIpRange(text);
+    const range = parseIpRange(text);
     if (range === undefined) throw new Error(text);
     return range;
   });
@@ -51,7 +51,7 @@ describe("a range", () => {
     ...["192.0.2.0/255.255.255.0", "192.0.2", "0300.0.2.1", "127.1", " 192.0.2.1", "192.0.2.1\n"],
     ...["2001:db8::/129", "[2001:db8::1]", "fe80::1%eth0/64", "::ffff:0300.0.2.1", "example.com", "*"],
   ])("%j is none", (text) => {
-    expect(readIpRange(text)).toBeUndefined();
+    expect(parseIpRange(text)).toBeUndefined();
   });
 
   test("has no client without an address, not even the one of all", () => {
@@ -101,7 +101,7 @@ describe("many ranges", () => {
   test("that touch or hold each other, in any order", () => {
     const single = Array.from({ length: 1_000 }, (_, at) => text4(0x0a000000 + 2 * at));
     const pairs = Array.from({ length: 1_000 }, (_, at) => `${text4(0x0b000000 + 2 * at)}/31`);
-    const ranges = new IpRanges([...pairs, ...single].reverse().flatMap((text) => readIpRange(text) ?? []));
+    const ranges = new IpRanges([...pairs, ...single].reverse().flatMap((text) => parseIpRange(text) ?? []));
     const client = new ClientAddress();
     for (let at = 0; at < 2_000; at++) {
       expect(ranges.has(client.read(text4(0x0a000000 + at)))).toBe(at % 2 === 0);

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { parseList } from "structured-headers";
 import { describe, expect, it } from "vitest";
-import { joinHeaders, membersOf } from "../../../shared/joined-headers.ts";
+import { joinHeaders, parseListMembers } from "../../../shared/joined-headers.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 
@@ -114,7 +114,7 @@ it("a list is read as RFC 9651 has it, and nothing else is taken for one", () =>
       } catch {
         expected = undefined;
       }
-      expect(membersOf(field)?.length).toBe(expected?.length);
+      expect(parseListMembers(field)?.length).toBe(expected?.length);
     }),
     { numRuns: cases(10_000) },
   );

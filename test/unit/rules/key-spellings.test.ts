@@ -2,14 +2,14 @@
 import { describe, expect, it } from "vitest";
 import { ClientAddress } from "../../../shared/request/address.ts";
 import { compileMatcher } from "../../../shared/rules/match.ts";
-import { Counting } from "../../../shared/rules/requested.ts";
+import { KeyExtractor } from "../../../shared/rules/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { ruleOf, rulesOf } from "./rule-with.ts";
 import { matching, type Said, traitsOf } from "./traits.ts";
 
 const keyText = (rule: Rule, said: Said): string => {
   const traits = traitsOf(said);
-  return new Counting(rule).textOf(traits, new ClientAddress().read(traits.client));
+  return new KeyExtractor(rule).getKeyText(traits, new ClientAddress().read(traits.client));
 };
 
 describe("spellings of one value are one key", () => {
@@ -143,7 +143,7 @@ it("many rules read a part of a request once, for a client may make it as long a
   };
   const client = new ClientAddress().read(traits.client);
   expect(compileMatcher(all)(traits, client).indexes).toHaveLength(50);
-  const texts = new Set(all.map((rule) => new Counting(rule).textOf(traits, client)));
+  const texts = new Set(all.map((rule) => new KeyExtractor(rule).getKeyText(traits, client)));
   expect([...texts]).toEqual(["header:x-key=1&cookie:sid=2&query:q=3"]);
   expect(read).toEqual(["x-key", "sid", "q"]);
 });
@@ -190,6 +190,6 @@ describe("a caller that names a key", () => {
     [["cookie:sid"], "cookie:sid=%2576", "cookie:sid=%2576"],
     [["header:authorization"], "header:authorization=bearer  a%26", "header:authorization=Bearer a%26"],
   ])("%j: %s is %s", (key, said, expected) => {
-    expect(new Counting(ruleOf({ key })).keyNamed(said)?.text).toBe(expected);
+    expect(new KeyExtractor(ruleOf({ key })).resolveSuppliedKey(said)?.text).toBe(expected);
   });
 });

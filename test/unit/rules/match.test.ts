@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClientAddress } from "../../../shared/request/address.ts";
-import { lenientReading, readingsOf, strictReading } from "../../../shared/request/path.ts";
+import { getPathVariants, normalizePathLenient, normalizePathStrict } from "../../../shared/request/path.ts";
 import { compileMatcher } from "../../../shared/rules/match.ts";
-import { alternativesOf } from "../../../shared/rules/path-pattern.ts";
-import { pathTest } from "../../../shared/rules/path-test.ts";
+import { compilePathMatcher } from "../../../shared/rules/path-matcher.ts";
+import { expandPattern } from "../../../shared/rules/path-pattern.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { cases } from "../../length.ts";
 import { rulesOf as read, ruleOf } from "./rule-with.ts";
@@ -174,9 +174,9 @@ describe("any text for a path", () => {
     fc.assert(
       fc.property(anyPath, (path) => {
         match("GET", path);
-        const strict = strictReading(path);
+        const strict = normalizePathStrict(path);
         expect(strict.startsWith("/")).toBe(true);
-        for (const reading of readingsOf(strict)) {
+        for (const reading of getPathVariants(strict)) {
           expect(reading).not.toMatch(/\/\/|[A-Z]|[^\0-\x7f]/);
           expect(reading === "/" || !reading.endsWith("/")).toBe(true);
         }
@@ -187,8 +187,8 @@ describe("any text for a path", () => {
 
   test("is the same string when it is plain, so that nothing is built for most requests", () => {
     for (const path of ["/", "/login", "/a/b-c_d.e~f", "/.well-known/x"]) {
-      expect(strictReading(path)).toBe(path);
-      expect(lenientReading(path)).toBe(path);
+      expect(normalizePathStrict(path)).toBe(path);
+      expect(normalizePathLenient(path)).toBe(path);
     }
   });
 
@@ -264,9 +264,9 @@ describe("the rules a request falls under", () => {
       .map((segments) => `/${segments.join("/")}`);
     fc.assert(
       fc.property(fc.uniqueArray(pattern, { minLength: 1, maxLength: 8 }), path, (written, asked) => {
-        const readings = readingsOf(strictReading(asked));
+        const readings = getPathVariants(normalizePathStrict(asked));
         const expected = written.flatMap((each, index) =>
-          alternativesOf(each).some((one) => readings.some(pathTest(one))) ? [index] : [],
+          expandPattern(each).some((one) => readings.some(compilePathMatcher(one))) ? [index] : [],
         );
         expect(matcher(rulesOf(...written.map((each) => ({ path: each }))))("GET", asked).indexes).toEqual(
           expected,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { KeyHasher } from "../../../shared/keys/key.ts";
-import { ownerName } from "../../../shared/rules/owner-name.ts";
+import { getOwnerName } from "../../../shared/rules/owner-name.ts";
 
 const version = "0123456789abcdef";
 const key = "00112233445566778899aabbccddeeff";
@@ -9,14 +9,14 @@ const keyOf = (n: number): string => hasher.hash(`ip=10.${n >> 16}.${(n >> 8) & 
 
 describe("the owner of a key", () => {
   test("is one of its own, named by the rule's version and the whole hash", () => {
-    expect(ownerName({ version, owners: 0 }, key)).toBe(`${version}.${key}`);
+    expect(getOwnerName({ version, owners: 0 }, key)).toBe(`${version}.${key}`);
   });
 
   test("with shared owners is chosen by the last 32 bits of the hash", () => {
-    expect(ownerName({ version, owners: 1 }, key)).toBe(`${version}.shared-0`);
-    expect(ownerName({ version, owners: 64 }, key)).toBe(`${version}.shared-63`);
-    expect(ownerName({ version, owners: 4_096 }, key)).toBe(`${version}.shared-${0xeff}`);
-    expect(ownerName({ version, owners: 4_096 }, `${key.slice(0, -8)}ffffffff`)).toBe(
+    expect(getOwnerName({ version, owners: 1 }, key)).toBe(`${version}.shared-0`);
+    expect(getOwnerName({ version, owners: 64 }, key)).toBe(`${version}.shared-63`);
+    expect(getOwnerName({ version, owners: 4_096 }, key)).toBe(`${version}.shared-${0xeff}`);
+    expect(getOwnerName({ version, owners: 4_096 }, `${key.slice(0, -8)}ffffffff`)).toBe(
       `${version}.shared-4095`,
     );
   });
@@ -24,7 +24,7 @@ describe("the owner of a key", () => {
   test("is one of at most N, and each has about as many keys as the others", () => {
     const counts = new Map<string, number>();
     for (let n = 0; n < 16_000; n += 1) {
-      const name = ownerName({ version, owners: 64 }, keyOf(n));
+      const name = getOwnerName({ version, owners: 64 }, keyOf(n));
       counts.set(name, (counts.get(name) ?? 0) + 1);
     }
     expect(counts.size).toBe(64);
@@ -34,6 +34,6 @@ describe("the owner of a key", () => {
 
   test("does not go by the part of the hash that places a key's windows", () => {
     const [a, b] = [key, `ffffffffffffffff${key.slice(16)}`];
-    expect(ownerName({ version, owners: 4_096 }, a)).toBe(ownerName({ version, owners: 4_096 }, b));
+    expect(getOwnerName({ version, owners: 4_096 }, a)).toBe(getOwnerName({ version, owners: 4_096 }, b));
   });
 });

@@ -1,14 +1,14 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { strictReading } from "../../../shared/request/path.ts";
-import { alternativesOf, patternProblem } from "../../../shared/rules/path-pattern.ts";
-import { pathTest } from "../../../shared/rules/path-test.ts";
+import { normalizePathStrict } from "../../../shared/request/path.ts";
+import { compilePathMatcher } from "../../../shared/rules/path-matcher.ts";
+import { expandPattern, findPatternError } from "../../../shared/rules/path-pattern.ts";
 import { cases } from "../../length.ts";
 
 /** Whether a pattern covers a path in its strict reading. */
 function covers(pattern: string, path: string, narrow = false): boolean {
-  const reading = strictReading(path);
-  return alternativesOf(pattern, narrow).some((segments) => pathTest(segments)(reading));
+  const reading = normalizePathStrict(path);
+  return expandPattern(pattern, narrow).some((segments) => compilePathMatcher(segments)(reading));
 }
 
 const platformTakes = (pattern: string, path: string): boolean =>
@@ -60,9 +60,9 @@ describe("beside the platform's URLPattern", () => {
   test("a rule covers what its pattern matches there, with more or fewer slashes where slashes are, and no more", () => {
     fc.assert(
       fc.property(pattern, path, (written, asked) => {
-        fc.pre(patternProblem(written) === undefined && written.split("/").length <= SLASHES + 1);
+        fc.pre(findPatternError(written) === undefined && written.split("/").length <= SLASHES + 1);
         const matcher = new URLPattern({ pathname: written });
-        const reading = strictReading(asked);
+        const reading = normalizePathStrict(asked);
         fc.pre(reading.split("/").length < 6);
         const expected = spellings(reading).some((pathname) => matcher.test({ pathname }));
         expect(covers(written, asked)).toBe(expected);
@@ -74,8 +74,8 @@ describe("beside the platform's URLPattern", () => {
   test("an exception's path covers none but what it matches there, with or without a slash at its end", () => {
     fc.assert(
       fc.property(pattern, path, (written, asked) => {
-        fc.pre(patternProblem(written) === undefined);
-        const reading = strictReading(asked);
+        fc.pre(findPatternError(written) === undefined);
+        const reading = normalizePathStrict(asked);
         if (covers(written, asked, true)) expect(covers(written, asked)).toBe(true);
         // Of slashes beside each other in a pattern, and of parts that are left out between them, one is left.
         fc.pre(!/\/\/|\/\{|\}|\?|\\\//.test(written));
@@ -93,7 +93,7 @@ describe("beside the platform's URLPattern", () => {
     fc.assert(
       fc.property(fc.string({ unit: scrap, maxLength: 10 }), (rest) => {
         const written = `/${rest}`;
-        if (patternProblem(written) === undefined) expect(isValid(written)).toBe(true);
+        if (findPatternError(written) === undefined) expect(isValid(written)).toBe(true);
       }),
       { numRuns: cases(5_000) },
     );
@@ -105,7 +105,7 @@ describe("beside the platform's URLPattern", () => {
       fc.property(fc.string({ unit: scrap, maxLength: 10 }), (rest) => {
         const written = `/${rest}`;
         fc.pre(isValid(written));
-        const problem = patternProblem(written);
+        const problem = findPatternError(written);
         if (problem !== undefined) expect(problem).toMatch(/that repeats|stands for more than/);
       }),
       { numRuns: cases(5_000) },
@@ -130,10 +130,10 @@ test("a pattern is the same wherever its states come to lie in the words that ho
   const padding = fc.integer({ min: 15, max: 70 }).map((length) => `/${"p".repeat(length)}`);
   fc.assert(
     fc.property(pattern, path, padding, (written, asked, before) => {
-      fc.pre(patternProblem(written) === undefined);
+      fc.pre(findPatternError(written) === undefined);
       for (const narrow of [false, true]) {
         // A single `*` is every path, and behind something else it is not.
-        if (narrow && alternativesOf(written, true).some((segments) => segments.length < 2)) continue;
+        if (narrow && expandPattern(written, true).some((segments) => segments.length < 2)) continue;
         expect(covers(before + written, before + asked, narrow)).toBe(covers(written, asked, narrow));
       }
     }),

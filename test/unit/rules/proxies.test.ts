@@ -1,7 +1,11 @@
 /** Who sent a request, where TRUSTED_PROXIES names proxies. */
 import { describe, expect, it } from "vitest";
-import { readProxies, senderOf, type TrustedProxies } from "../../../shared/request/proxies.ts";
-import { formatVariable } from "../../../shared/rules/variables.ts";
+import {
+  parseTrustedProxies,
+  resolveClientIp,
+  type TrustedProxies,
+} from "../../../shared/request/proxies.ts";
+import { formatVariableProblem } from "../../../shared/rules/variables.ts";
 import { traitsOf } from "./traits.ts";
 
 const SECRET = "0123456789abcdef";
@@ -9,7 +13,7 @@ const WORKERS = "2a06:98c0:3600::103";
 const TRUSTED = `10.0.0.0/8, 2001:db8:1::/48 2a06:98c0::/29,worker:Example.com, header:X-Proxy=${SECRET}`;
 
 const sender = (client: string | null, headers: Record<string, string>, trusted: unknown = TRUSTED) =>
-  senderOf(traitsOf({ client, headers }), readProxies(trusted).proxies as TrustedProxies);
+  resolveClientIp(traitsOf({ client, headers }), parseTrustedProxies(trusted).proxies as TrustedProxies);
 
 describe("a request from a trusted network", () => {
   it.each([
@@ -68,7 +72,7 @@ it("a client with the proxy's own address, as any Worker has, cannot name itself
 
 describe("TRUSTED_PROXIES", () => {
   it.each([[undefined], [""], [[]]])("trusts nobody as %j", (said) => {
-    expect(readProxies(said)).toEqual({ problems: [] });
+    expect(parseTrustedProxies(said)).toEqual({ problems: [] });
   });
 
   it.each<[unknown, number]>([
@@ -82,9 +86,9 @@ describe("TRUSTED_PROXIES", () => {
     [true, 1],
     [["10.0.0.0/8", ["10.0.0.1"]], 2],
   ])("trusts nobody as %j, and says where it is wrong without showing a secret", (said, place) => {
-    const { proxies, problems } = readProxies(said);
+    const { proxies, problems } = parseTrustedProxies(said);
     expect(proxies).toBeUndefined();
-    expect(problems.map(formatVariable)).toEqual([
+    expect(problems.map(formatVariableProblem)).toEqual([
       expect.stringMatching(`^TRUSTED_PROXIES: found a wrong entry ${place}; allowed is a list of networks`),
     ]);
   });

@@ -1,6 +1,6 @@
 /** Where an isolate's hub is. */
 import { describe, expect, it } from "vitest";
-import { REGIONS, regionOf } from "../../../shared/places/region.ts";
+import { getRegion, REGIONS } from "../../../shared/places/region.ts";
 
 describe("the region of a request", () => {
   it.each([
@@ -15,18 +15,18 @@ describe("the region of a request", () => {
     ["Santiago", "SA", -70, "sam"],
     ["McMurdo", "AN", 166, "sam"],
   ])("of %s is the nearest hub's", (_city, continent, longitude, region) => {
-    expect(regionOf(continent, longitude)).toBe(region);
+    expect(getRegion(continent, longitude)).toBe(region);
   });
 
   it.each(["EU", "AS", "AF", "OC", "SA", "AN", "NA", "T1", "", undefined])(
     "is known for continent %s without a longitude",
     (continent) => {
-      expect(REGIONS).toContain(regionOf(continent, undefined));
-      expect(regionOf(continent, Number.NaN)).toBe(regionOf(continent, undefined));
+      expect(REGIONS).toContain(getRegion(continent, undefined));
+      expect(getRegion(continent, Number.NaN)).toBe(getRegion(continent, undefined));
     },
   );
 
   it("without a place is eastern North America, where most data centres are", () => {
-    expect(regionOf(undefined, undefined)).toBe("enam");
+    expect(getRegion(undefined, undefined)).toBe("enam");
   });
 });

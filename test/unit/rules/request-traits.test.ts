@@ -1,12 +1,15 @@
 /** What rules see of a request: whatever they ask for is read once, however many of them there are. */
 import { describe, expect, it, vi } from "vitest";
-import { RequestTraits } from "../../../worker/request-traits.ts";
+import { WorkerRequestAttributes } from "../../../worker/request-attributes.ts";
 
 const URL_ASKED = "http://example.com/?a=1&b=2&a=%33";
 
 function traitsOf(headers: Record<string, string>) {
   const request = new Request(URL_ASKED, { headers });
-  return { request, traits: new RequestTraits(request, { hostname: "example.com", pathname: "/" }) };
+  return {
+    request,
+    traits: new WorkerRequestAttributes(request, { hostname: "example.com", pathname: "/" }),
+  };
 }
 
 describe("cookies", () => {
@@ -25,7 +28,7 @@ describe("cookies", () => {
 
 it("names of cookies and parameters that differ in case alone are two names", () => {
   const request = new Request("http://example.com/?id=1&ID=2", { headers: { Cookie: "sid=a; SID=b" } });
-  const traits = new RequestTraits(request, { hostname: "example.com", pathname: "/" });
+  const traits = new WorkerRequestAttributes(request, { hostname: "example.com", pathname: "/" });
   expect([traits.cookie("sid"), traits.cookie("SID"), traits.cookie("Sid")]).toEqual([["a"], ["b"], []]);
   expect([traits.query("id"), traits.query("ID"), traits.query("Id")]).toEqual([["1"], ["2"], []]);
 });

@@ -1,7 +1,7 @@
 /** What a request counts by under a rule, what it costs, and whom a key means that somebody names. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { Counting, customKey, Requested } from "../../../shared/rules/requested.ts";
+import { formatCustomKey, KeyExtractor, ParsedRequest } from "../../../shared/rules/request-key.ts";
 import { cases } from "../../length.ts";
 import { ruleOf } from "./rule-with.ts";
 import { countedBy, namedBy, type Said, shown, traitsOf } from "./traits.ts";
@@ -120,14 +120,14 @@ describe("one key for each client", () => {
     fc.assert(
       fc.property(value, value, (own, read) => {
         fc.pre(read !== "");
-        const requested = new Requested([new Counting(rule)]);
+        const requested = new ParsedRequest([new KeyExtractor(rule)]);
         const custom = requested.read(traitsOf({ headers: { a: read } }), 1, () => own);
-        const text = customKey(own);
-        expect(shown(custom.textOf(0), custom.keyOf(0))).toEqual(shown(text, text));
+        const text = formatCustomKey(own);
+        expect(shown(custom.getKeyText(0), custom.getKey(0))).toEqual(shown(text, text));
         expect(text).not.toBe(countedBy({ key: ["header:a"] }, { headers: { a: read } }).text);
       }),
     );
-    expect(customKey("ip=203.0.113.9")).toBe("key=ip=203.0.113.9");
+    expect(formatCustomKey("ip=203.0.113.9")).toBe("key=ip=203.0.113.9");
   });
 
   test("a key that is named by the text that a request is shown by is that request's, whatever it says and lacks", () => {
@@ -155,7 +155,8 @@ describe("one key for each client", () => {
 });
 
 describe("a key that somebody names", () => {
-  const meantBy = (key: readonly string[], text: string) => new Counting(ruleOf({ key })).keyMeant(text);
+  const meantBy = (key: readonly string[], text: string) =>
+    new KeyExtractor(ruleOf({ key })).resolveLookupKey(text);
 
   test("is the client's in any spelling of its address", () => {
     for (const [key, texts] of [
@@ -236,27 +237,29 @@ describe("what a request costs", () => {
   ])("with %j in its header is %i", (said, expected) => {
     const rule = ruleOf({ cost: { by: "header:X-Cost", max: 10 } });
     const headers = said === undefined ? {} : { "x-cost": said };
-    const requested = new Requested([new Counting(rule)]);
-    expect(requested.read(traitsOf({ headers }), 1).costOf(0)).toBe(expected);
-    expect(requested.read(traitsOf({ headers }), 3).costOf(0)).toBe(3 * expected);
+    const requested = new ParsedRequest([new KeyExtractor(rule)]);
+    expect(requested.read(traitsOf({ headers }), 1).getCost(0)).toBe(expected);
+    expect(requested.read(traitsOf({ headers }), 3).getCost(0)).toBe(3 * expected);
   });
 
   test("is what the rule says, whatever headers say", () => {
-    const counting = new Counting(ruleOf({ cost: 4 }));
-    expect(new Requested([counting]).read(traitsOf({ headers: { "x-cost": "9" } }), 1).costOf(0)).toBe(4);
+    const counting = new KeyExtractor(ruleOf({ cost: 4 }));
+    expect(new ParsedRequest([counting]).read(traitsOf({ headers: { "x-cost": "9" } }), 1).getCost(0)).toBe(
+      4,
+    );
   });
 });
 
 test("a copy of a request stays as it is while the original reads others", () => {
-  const countings = [new Counting(ruleOf({})), new Counting(ruleOf({ key: ["path"], cost: 2 }))];
-  const requested = new Requested(countings).read(traitsOf({ pathname: "/a" }), 2);
+  const countings = [new KeyExtractor(ruleOf({})), new KeyExtractor(ruleOf({ key: ["path"], cost: 2 }))];
+  const requested = new ParsedRequest(countings).read(traitsOf({ pathname: "/a" }), 2);
   const copy = requested.copy();
   requested.read(traitsOf({ pathname: "/b", client: "::1" }), 1, () => "own");
-  expect([0, 1].map((at) => [copy.textOf(at), copy.costOf(at)])).toEqual([
+  expect([0, 1].map((at) => [copy.getKeyText(at), copy.getCost(at)])).toEqual([
     ["ip=203.0.113.9", 2],
     ["path=/a", 4],
   ]);
-  expect([0, 1].map((at) => requested.textOf(at))).toEqual(["key=own", "key=own"]);
+  expect([0, 1].map((at) => requested.getKeyText(at))).toEqual(["key=own", "key=own"]);
 });
 
 describe("clients that the address does not tell apart", () => {
@@ -318,31 +321,31 @@ describe("a preflight", () => {
     for (const fields of [{}, { key: ["ip", "path"] }, { key: ["header:x-api-key"] }]) {
       const text = `preflight&${countedBy(fields, { method: "OPTIONS" }).text}`;
       expect(countedBy(fields, preflight).text).toBe(text);
-      const meant = new Counting(ruleOf(fields)).keyMeant(text);
+      const meant = new KeyExtractor(ruleOf(fields)).resolveLookupKey(text);
       expect(meant && shown(meant.text, meant.key)).toEqual(countedBy(fields, preflight));
       expect(namedBy(fields, text)?.hash).not.toBe(countedBy(fields, preflight).hash);
       expect(countedBy(fields, preflight).hash).not.toBe(countedBy(fields, { method: "OPTIONS" }).hash);
     }
-    const own = new Requested([new Counting(ruleOf({}))]).read(traitsOf(preflight), 1, () => "me");
-    expect([own.textOf(0), own.keyOf(0)]).toEqual(["preflight&key=me", "preflight&key=me"]);
+    const own = new ParsedRequest([new KeyExtractor(ruleOf({}))]).read(traitsOf(preflight), 1, () => "me");
+    expect([own.getKeyText(0), own.getKey(0)]).toEqual(["preflight&key=me", "preflight&key=me"]);
   });
 
   test("counts apart once more while the client has nothing left, and stays where it began to", () => {
     let isSpent = true;
     const asked: unknown[] = [];
-    const requested = new Requested([new Counting(ruleOf({ key: ["path"] }))], (ruleIndex, key) => {
+    const requested = new ParsedRequest([new KeyExtractor(ruleOf({ key: ["path"] }))], (ruleIndex, key) => {
       asked.push([ruleIndex, key]);
       return isSpent;
     });
     requested.read(traitsOf(preflight), 1);
     const text = "preflight:denied&path=/";
-    expect(requested.keyOf(0)).toBe(text);
-    expect(new Counting(ruleOf({ key: ["path"] })).keyMeant(text)?.text).toBe(text);
+    expect(requested.getKey(0)).toBe(text);
+    expect(new KeyExtractor(ruleOf({ key: ["path"] })).resolveLookupKey(text)?.text).toBe(text);
     isSpent = false;
     const copy = requested.copy();
-    expect([requested.keyOf(0), copy.keyOf(0), copy.textOf(0)]).toEqual([text, text, text]);
+    expect([requested.getKey(0), copy.getKey(0), copy.getKeyText(0)]).toEqual([text, text, text]);
     expect(asked).toEqual([[0, "path=/"]]);
-    expect(requested.read(traitsOf(preflight), 1).keyOf(0)).toBe("preflight&path=/");
-    expect(copy.keyOf(0)).toBe(text);
+    expect(requested.read(traitsOf(preflight), 1).getKey(0)).toBe("preflight&path=/");
+    expect(copy.getKey(0)).toBe(text);
   });
 });

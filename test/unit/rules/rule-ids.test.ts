@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { formatEntry } from "../../../package/ids/entry.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { collectPlanVersions, hashShape, parseRuleIds, RuleIds } from "../../../shared/rules/rule-ids.ts";
-import { ALLOWED, ruleSchema } from "../../../shared/rules/rule-schema.ts";
+import { EXPECTED_VALUES, ruleSchema } from "../../../shared/rules/rule-schema.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { EDITS, type Table } from "./edits.ts";
 
@@ -30,7 +30,7 @@ const getVersions = (rules: readonly Rule[]): readonly string[] => rules.map(({ 
 
 describe("an edit", () => {
   it("exists for every field of the schema", () => {
-    expect(Object.keys(EDITS).sort()).toEqual(Object.keys(ALLOWED).sort());
+    expect(Object.keys(EDITS).sort()).toEqual(Object.keys(EXPECTED_VALUES).sort());
     expect(Object.keys(EDITS)).toEqual(expect.arrayContaining(Object.keys(ruleSchema.entries)));
   });
 

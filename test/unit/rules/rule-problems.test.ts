@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
 import {
   ACCESS_LIST_MAX,
-  ALLOWED,
+  EXPECTED_VALUES,
   MATCH_LIST_MAX,
   PLANS_MAX,
   RULES_MAX,
@@ -306,7 +306,7 @@ describe("no JSON throws", () => {
     fc.string({ unit: "binary", maxLength: 20 }),
   );
   const field = fc.constantFrom(
-    ...new Set(Object.keys(ALLOWED).flatMap((path) => path.split("."))),
+    ...new Set(Object.keys(EXPECTED_VALUES).flatMap((path) => path.split("."))),
     "__proto__",
     "plan",
   );

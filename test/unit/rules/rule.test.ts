@@ -1,6 +1,6 @@
 /** What rules mean that are good: their defaults, their plans, and the versions by which owners are named. */
 import { describe, expect, test } from "vitest";
-import { capacity, parseRules } from "../../../shared/rules/rule.ts";
+import { getCapacity, parseRules } from "../../../shared/rules/rule.ts";
 import { ACCESS_LIST_MAX, MATCH_LIST_MAX, PLANS_MAX } from "../../../shared/rules/rule-schema.ts";
 import { LOGIN, problemsOf, ruleOf, rulesOf } from "./rule-with.ts";
 
@@ -64,10 +64,10 @@ describe("a good rule", () => {
   });
 
   test("can grant at once what a full bucket holds, or its limit", () => {
-    expect(capacity(ruleOf({}))).toBe(20);
-    expect(capacity(ruleOf({ algorithm: "token-bucket" }))).toBe(20);
-    expect(capacity(ruleOf({ algorithm: "token-bucket", burst: 7 }))).toBe(7);
-    expect(capacity(ruleOf({ algorithm: "token-bucket", burst: 70 }))).toBe(70);
+    expect(getCapacity(ruleOf({}))).toBe(20);
+    expect(getCapacity(ruleOf({ algorithm: "token-bucket" }))).toBe(20);
+    expect(getCapacity(ruleOf({ algorithm: "token-bucket", burst: 7 }))).toBe(7);
+    expect(getCapacity(ruleOf({ algorithm: "token-bucket", burst: 70 }))).toBe(70);
   });
 
   // That single values are good or bad as the schema says is tested in ../check/rules-schema.test.ts.

@@ -1,7 +1,7 @@
 /** Lengths of time and windows. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { gridOf } from "../../../shared/rules/grid.ts";
+import { getWindowAlignment } from "../../../shared/rules/window-alignment.ts";
 import {
   durationMs,
   epochMs,
@@ -74,12 +74,12 @@ describe("a window", () => {
 
   it("begins at a different moment for each key, within the window's length; on the clock with align = clock", () => {
     const window = durationMs(60_000);
-    expect(gridOf({ window, align: "key" }, -1, NEVER)).toEqual({
+    expect(getWindowAlignment({ window, align: "key" }, -1, NEVER)).toEqual({
       lengthMs: 60_000,
       offsetMs: 0xffffffff % 60_000,
     });
-    expect(gridOf({ window, align: "key" }, 61_000, NEVER).offsetMs).toBe(1_000);
-    expect(gridOf({ window, align: "clock" }, 61_000, NEVER).offsetMs).toBe(0);
+    expect(getWindowAlignment({ window, align: "key" }, 61_000, NEVER).offsetMs).toBe(1_000);
+    expect(getWindowAlignment({ window, align: "clock" }, 61_000, NEVER).offsetMs).toBe(0);
   });
 
   it("is waited for in whole seconds, rounded up, never negative", () => {

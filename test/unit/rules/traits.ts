@@ -1,9 +1,9 @@
 /** Requests as rules see them, for tests: what a test does not say is as plain as can be. */
 import { KeyHasher, type KeyMessage } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
-import type { Traits } from "../../../shared/request/traits.ts";
+import type { RequestAttributes } from "../../../shared/request/attributes.ts";
 import { compileMatcher } from "../../../shared/rules/match.ts";
-import { Counting, Requested } from "../../../shared/rules/requested.ts";
+import { KeyExtractor, ParsedRequest } from "../../../shared/rules/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
 import { ruleOf } from "./rule-with.ts";
@@ -21,7 +21,7 @@ export interface Said {
   readonly query?: string;
 }
 
-export const traitsOf = (said: Said = {}): Traits => ({
+export const traitsOf = (said: Said = {}): RequestAttributes => ({
   method: said.method ?? "GET",
   hostname: said.hostname ?? "example.com",
   pathname: said.pathname ?? "/",
@@ -55,12 +55,12 @@ export const shown = (text: string, key: KeyMessage): ShownKey => ({ text, hash:
 
 /** What a request counts by under a rule with these fields. */
 export function countedBy(fields: object, said: Said): ShownKey {
-  const requested = new Requested([new Counting(ruleOf(fields))]).read(traitsOf(said), 1);
-  return shown(requested.textOf(0), requested.keyOf(0));
+  const requested = new ParsedRequest([new KeyExtractor(ruleOf(fields))]).read(traitsOf(said), 1);
+  return shown(requested.getKeyText(0), requested.getKey(0));
 }
 
 /** What a key that somebody names is counted by, under the same rule. */
 export function namedBy(fields: object, text: string): ShownKey | undefined {
-  const named = new Counting(ruleOf(fields)).keyNamed(text);
+  const named = new KeyExtractor(ruleOf(fields)).resolveSuppliedKey(text);
   return named && shown(named.text, named.key);
 }

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { hostAndPath } from "../../../shared/request/url.ts";
+import { parseHostAndPath } from "../../../shared/request/url.ts";
 import { cases } from "../../length.ts";
 
 /** What `URL` makes of it. */
@@ -20,7 +20,7 @@ describe("host and path of a URL", () => {
     "http://127.0.0.1:8787/",
     "https://example.com:65535/",
   ])("are read from %s", (url) => {
-    expect(hostAndPath(url)).toEqual(parsed(url));
+    expect(parseHostAndPath(url)).toEqual(parsed(url));
   });
 
   test.each([
@@ -42,7 +42,7 @@ describe("host and path of a URL", () => {
     ["a port that is none", "https://example.com:8a/"],
     ["nothing", ""],
   ])("are left to URL for %s", (_, url) => {
-    expect(hostAndPath(url)).toBeUndefined();
+    expect(parseHostAndPath(url)).toBeUndefined();
   });
 
   test("are what URL says, whenever they are read at all", () => {
@@ -50,7 +50,7 @@ describe("host and path of a URL", () => {
     const url = fc.array(piece, { maxLength: 12 }).map((pieces) => `https://a${pieces.join("")}`);
     fc.assert(
       fc.property(url, (text) => {
-        const read = hostAndPath(text);
+        const read = parseHostAndPath(text);
         if (read !== undefined) expect(read).toEqual(parsed(text));
       }),
       { numRuns: cases(20_000) },

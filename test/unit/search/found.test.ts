@@ -6,7 +6,7 @@ import { SmallWorld } from "../../../loadtest/search/small-world.ts";
 import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { START, World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { ONCE_LIFE } from "../../../shared/protocol/messages.ts";
+import { ONCE_GRANT_TTL } from "../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { after, durationMs } from "../../../shared/time.ts";
 import { World as ByHand, isAdmitted, ruleWith } from "../core/by-hand.ts";
@@ -106,7 +106,7 @@ it("under a high limit, too, only a request that needs the room of an isolate's 
   world.ask(1);
   world.pass(HOUR_MS - 1_500 - 1_000);
   expect(tried(world, 1)).toEqual([false, 0]);
-  expect(tried(world, 2)).toEqual([true, ONCE_LIFE]);
+  expect(tried(world, 2)).toEqual([true, ONCE_GRANT_TTL]);
   // The next room comes in 0.5 s, and its time was reported.
   expect(tried(world, 1)).toEqual([false, 0]);
 });
@@ -117,7 +117,7 @@ it("a bucket that is not full again for hours denies nothing for the time of a f
   world.pass(2 * HOUR_MS + 1_000);
   world.ask(1, { cost: 2 });
   world.pass(HOUR_MS - 1_000);
-  expect(tried(world, 2)).toEqual([true, ONCE_LIFE]);
+  expect(tried(world, 2)).toEqual([true, ONCE_GRANT_TTL]);
 });
 
 it("a request whose answer is late is not denied because its own grant has filled the limit", () => {
@@ -126,7 +126,7 @@ it("a request whose answer is late is not denied because its own grant has fille
   world.deliver(world.take("ask"));
   const answer = world.take("answer");
   world.ask(1);
-  world.tick(ONCE_LIFE);
+  world.tick(ONCE_GRANT_TTL);
   world.deliver(answer);
   world.settle();
   expect(isAdmitted(late)).toBe(true);
@@ -150,10 +150,10 @@ it("nobody is denied for a first grant that ends before its request has looked a
   world.deliver(world.take("ask"));
   // Another request's context gets the answer, and sends the next Ask.
   const { client, node, answer } = world.take("answer");
-  client.sender.answered(answer, world.now, 0.5);
+  client.sender.onReply(answer, world.now, 0.5);
   world.send(node);
   world.deliver(world.take("ask"));
-  world.now = after(world.now, ONCE_LIFE);
+  world.now = after(world.now, ONCE_GRANT_TTL);
   world.pass(2_000);
   expect(requests.map(isAdmitted).sort()).toEqual([false, true]);
 });

@@ -5,18 +5,23 @@ import { describe, expect, it } from "vitest";
 import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
 import { decodeAudit, encodeAudit } from "../../../shared/accuracy/audit-row.ts";
 import { AUDIT_KEYS_MAX, AUDIT_WAIT, Auditor } from "../../../shared/accuracy/auditor.ts";
-import { DEMAND_KEPT, DEMANDS_MAX, Demands, PEAKS_TOLD_MAX } from "../../../shared/accuracy/demand.ts";
 import {
-  OBSERVED_LIFE,
+  DEMAND_RETENTION,
+  DEMANDS_MAX,
+  DemandTracker,
+  PEAKS_REPORTED_MAX,
+} from "../../../shared/accuracy/demand.ts";
+import {
   OBSERVED_ROWS_MAX,
+  OBSERVED_TTL,
   OBSERVED_WINDOWS_MAX,
   Observations,
 } from "../../../shared/accuracy/observations.ts";
 import { decodeReport, encodeReport } from "../../../shared/accuracy/report.ts";
-import { LONGEST } from "../../../shared/calendar.ts";
-import type { Judged } from "../../../shared/isolate/notes.ts";
+import { MAX_WINDOW_LENGTH } from "../../../shared/calendar.ts";
+import type { AuditSample } from "../../../shared/isolate/sample-buffer.ts";
 import { encode } from "../../../shared/protocol/codec.ts";
-import { policyOf } from "../../../shared/rules/policy.ts";
+import { buildPolicy } from "../../../shared/rules/policy.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { ruleWith } from "../rules/rule-with.ts";
@@ -52,33 +57,33 @@ class Site {
   }
 
   /** Lets an isolate see so many requests, and report them. */
-  saw(isolate: string, requests: number, part: Partial<Judged> & { at: EpochMs }): this {
+  saw(isolate: string, requests: number, part: Partial<AuditSample> & { at: EpochMs }): this {
     for (let request = 0; request < requests; request += 1) this.note(isolate, part);
     return this.report(isolate, part.at);
   }
 
-  note(isolate: string, part: Partial<Judged> & { at: EpochMs }): void {
+  note(isolate: string, part: Partial<AuditSample> & { at: EpochMs }): void {
     const common = { ...KEY, cost: 1, outcome: "admitted" as const, byHand: false };
-    this.isolate(isolate).note({ ...common, ...part });
+    this.isolate(isolate).record({ ...common, ...part });
   }
 
   report(isolate: string, now: EpochMs): this {
     const observations = this.isolate(isolate);
-    const bytes = observations.take(0, now);
+    const bytes = observations.takeReport(0, now);
     if (bytes === undefined) return this;
     this.deliver(bytes, now);
-    observations.acknowledged(0, bytes);
+    observations.onAcknowledged(0, bytes);
     return this;
   }
 
   deliver(bytes: Uint8Array, now: EpochMs): void {
     const report = decodeReport(bytes);
     if (!report.ok) throw new Error(report.error);
-    this.auditor.take(report.value, now);
+    this.auditor.addReport(report.value, now);
   }
 
   figures(now: EpochMs = LONG_AFTER) {
-    const figures = this.auditor.figures(now);
+    const figures = this.auditor.getAccuracy(now);
     if (figures === undefined) throw new Error("no report came");
     const { rule: _, ...totals } = figures;
     return totals;
@@ -102,7 +107,7 @@ describe("figures of a fixed window", () => {
   it("are those of each month of the calendar, however long it is", () => {
     const calendar = { unit: "month", timeZone: "UTC" } as const;
     const on = (day: string): EpochMs => epochMs(Date.parse(`${day}Z`));
-    const site = new Site(fixed({ calendar, window: LONGEST.month }), on("2027-01-15"));
+    const site = new Site(fixed({ calendar, window: MAX_WINDOW_LENGTH.month }), on("2027-01-15"));
     for (const end of ["2027-02-28T23:59", "2027-03-31T23:59"]) {
       site.saw("a", 10, { at: on(end.replace(/T.*/, "T00:00")) }).saw("b", 2, { at: on(end) });
       site.saw("b", 3, { at: on(end), outcome: "denied" });
@@ -113,7 +118,7 @@ describe("figures of a fixed window", () => {
 
   it("allow nothing silent of a strict rule, also where the release before says how", () => {
     const rule = fixed();
-    const policy = policyOf(rule, { lengthMs: rule.window, offsetMs: durationMs(0) });
+    const policy = buildPolicy(rule, { lengthMs: rule.window, offsetMs: durationMs(0) });
     const reserve = { sources: 4, each: 3, claimed: 0 };
     for (const said of [
       { ...policy, reserve },
@@ -271,7 +276,7 @@ describe("what is not whole is left out", () => {
     site.saw("a", 15, { at: at(0) });
     const late = site.isolate("b");
     site.note("b", { at: at(1_000) });
-    const bytes = late.take(0, at(1_000)) as Uint8Array;
+    const bytes = late.takeReport(0, at(1_000)) as Uint8Array;
     site.deliver(bytes, at(3 * MINUTE));
     expect(site.figures()).toMatchObject({ admitted: 0 });
   });
@@ -281,9 +286,9 @@ describe("what is not whole is left out", () => {
     site.saw("a", 15, { at: at(0) });
     site.note("b", { at: at(1_000), hi: 5 });
     const isolate = site.isolate("b");
-    isolate.take(0, at(2_000));
+    isolate.takeReport(0, at(2_000));
     // It was never acknowledged; what comes after it says so.
-    const lost = epochMs(at(2_000) + OBSERVED_LIFE);
+    const lost = epochMs(at(2_000) + OBSERVED_TTL);
     site.report("b", lost);
     site.saw("a", 12, { at: at(MINUTE) });
     expect(site.figures()).toMatchObject({ admitted: 12, over: 2 });
@@ -341,8 +346,8 @@ describe("a report", () => {
     const site = new Site(fixed());
     for (let key = 0; key <= OBSERVED_WINDOWS_MAX; key += 1) site.note("a", { at: at(0), hi: key });
     const isolate = site.isolate("a");
-    isolate.take(0, at(1_000));
-    const next = isolate.take(0, epochMs(at(1_000) + OBSERVED_LIFE)) as Uint8Array;
+    isolate.takeReport(0, at(1_000));
+    const next = isolate.takeReport(0, epochMs(at(1_000) + OBSERVED_TTL)) as Uint8Array;
     expect(decodeReport(next)).toMatchObject({ value: { seq: 2, lostUntil: at(MINUTE) } });
   });
 
@@ -350,17 +355,17 @@ describe("a report", () => {
     const site = new Site(fixed());
     for (const time of [0, MINUTE, 2 * MINUTE]) {
       for (let row = 0; row < OBSERVED_ROWS_MAX; row += 1) site.note("a", { at: at(time), cost: row + 1 });
-      const bytes = site.isolate("a").take(0, at(time)) as Uint8Array;
+      const bytes = site.isolate("a").takeReport(0, at(time)) as Uint8Array;
       const windows = [{ complete: true, rows: expect.objectContaining({ length: OBSERVED_ROWS_MAX }) }];
       expect(decodeReport(bytes)).toMatchObject({ value: { windows } });
-      site.isolate("a").acknowledged(0, bytes);
+      site.isolate("a").onAcknowledged(0, bytes);
     }
   });
 
   it("counts once, however often it comes", () => {
     const site = new Site(fixed());
     site.note("a", { at: at(0) });
-    const bytes = site.isolate("a").take(0, at(0)) as Uint8Array;
+    const bytes = site.isolate("a").takeReport(0, at(0)) as Uint8Array;
     for (let copy = 0; copy < 3; copy += 1) site.deliver(bytes, at(copy));
     expect(site.figures()).toMatchObject({ admitted: 1 });
   });
@@ -369,14 +374,14 @@ describe("a report", () => {
     const site = new Site(fixed());
     const isolate = site.isolate("a");
     site.note("a", { at: at(0) });
-    const first = isolate.take(0, at(0));
+    const first = isolate.takeReport(0, at(0));
     site.note("a", { at: at(1) });
-    expect(isolate.take(0, at(1))).toBe(first);
-    isolate.acknowledged(0, first as Uint8Array);
-    const second = isolate.take(0, at(2)) as Uint8Array;
+    expect(isolate.takeReport(0, at(1))).toBe(first);
+    isolate.onAcknowledged(0, first as Uint8Array);
+    const second = isolate.takeReport(0, at(2)) as Uint8Array;
     expect(decodeReport(second)).toMatchObject({ value: { seq: 2, windows: [{ rows: [[0, 1, 1, 0, 0]] }] } });
-    isolate.acknowledged(0, second);
-    expect([isolate.take(0, at(3)), isolate.due(at(3))]).toEqual([undefined, []]);
+    isolate.onAcknowledged(0, second);
+    expect([isolate.takeReport(0, at(3)), isolate.getDueRules(at(3))]).toEqual([undefined, []]);
   });
 });
 
@@ -388,22 +393,22 @@ describe("what clients wanted", () => {
     site.saw("a", 4, { at: at(MINUTE / 2) }).saw("a", 3, { at: at(5 * MINUTE) });
     site.figures(at(10 * MINUTE));
     site.auditor = new Auditor(decodeAudit(encodeAudit(site.auditor.state ?? fail())));
-    expect(site.auditor.demand(at(10 * MINUTE))).toEqual({ share: 0.01, clients: 2, peaks: [26, 1] });
+    expect(site.auditor.getDemand(at(10 * MINUTE))).toEqual({ share: 0.01, clients: 2, peaks: [26, 1] });
     // What is older than a day is over, but not what came after it.
-    expect(site.auditor.demand(epochMs(at(4 * MINUTE) + DEMAND_KEPT))?.peaks).toEqual([3]);
-    expect(site.auditor.demand(epochMs(at(20 * MINUTE) + DEMAND_KEPT))?.peaks).toEqual([]);
+    expect(site.auditor.getDemand(epochMs(at(4 * MINUTE) + DEMAND_RETENTION))?.peaks).toEqual([3]);
+    expect(site.auditor.getDemand(epochMs(at(20 * MINUTE) + DEMAND_RETENTION))?.peaks).toEqual([]);
   });
 
   it("is known of fewer clients where there are too many, and says of how many", () => {
-    const demands = new Demands();
+    const demands = new DemandTracker();
     for (let client = 0; client < 3 * DEMANDS_MAX; client += 1) {
       const tag = Math.imul(client, 0x9e3779b1) >>> 0;
-      demands.note(tag.toString(16).padStart(8, "0").padEnd(16, "0"), 1 + (client % 100), epochMs(T0));
+      demands.record(tag.toString(16).padStart(8, "0").padEnd(16, "0"), 1 + (client % 100), epochMs(T0));
     }
-    const { share, clients, peaks } = demands.told(epochMs(T0));
+    const { share, clients, peaks } = demands.summarize(epochMs(T0));
     expect(share).toBe(0.01 / 4);
     expect(clients / (share / 0.01) / (3 * DEMANDS_MAX)).toBeCloseTo(1, 1);
-    expect(peaks).toHaveLength(PEAKS_TOLD_MAX);
+    expect(peaks).toHaveLength(PEAKS_REPORTED_MAX);
   });
 });
 
@@ -445,7 +450,11 @@ describe("an auditor that starts again from what it stored", () => {
     }
     site.saw("a", 4, { at: at(MINUTE + 500) });
     restart();
-    expect([1, 2, 3].map((seq) => site.auditor.knows({ source: "a", seq }))).toEqual([true, true, false]);
+    expect([1, 2, 3].map((seq) => site.auditor.isDuplicate({ source: "a", seq }))).toEqual([
+      true,
+      true,
+      false,
+    ]);
     site.figures(at(3 * MINUTE));
     restart();
     // Six over. Half a second into the next window they may just be back.

@@ -3,13 +3,13 @@ import { expect, it } from "vitest";
 import { BLOCKS_STORED_MAX, BlockStore } from "../../../coordinator/block-store.ts";
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
-import type { News } from "../../../shared/protocol/messages.ts";
-import { keep } from "../../../shared/protocol/news.ts";
+import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { at } from "../core/credit-owner.ts";
 
 const HOUR = 3_600_000;
-const said = (client: number, more: Partial<News>): News => ({
+const said = (client: number, more: Partial<Announcement>): Announcement => ({
   key: client.toString(16).padStart(32, "0"),
   ruleVersion: "0123456789abcdef",
   ...{ epoch: 1, version: 1, claimedMs: durationMs(0), recall: [], barredMs: durationMs(HOUR) },
@@ -20,10 +20,10 @@ const said = (client: number, more: Partial<News>): News => ({
 function start(kv: MemoryRows, ms = 0) {
   const feed = new Feed(`feed-${ms}`);
   const store = new BlockStore({ kv }, feed, at(ms));
-  const hear = (news: News): void => {
-    const kept = [keep(news, at(ms))];
-    feed.take(kept, at(ms));
-    store.take(kept, at(ms));
+  const hear = (news: Announcement): void => {
+    const kept = [retainAnnouncement(news, at(ms))];
+    feed.enqueue(kept, at(ms));
+    store.record(kept, at(ms));
   };
   const told = () =>
     feed.catchUp("", 0, at(ms)).flatMap(({ news }) => news.map(({ key }) => Number(`0x${key}`)));

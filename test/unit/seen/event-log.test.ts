@@ -1,8 +1,8 @@
 /** Lines of the log: their shape, how many of them, and what makes one. */
 import { describe, expect, it } from "vitest";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import type { Ask } from "../../../shared/protocol/messages.ts";
-import { DEGRADED_QUIET, Degraded } from "../../../shared/telemetry/degraded.ts";
+import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
+import { DEGRADED_RECOVERY, DegradedTracker } from "../../../shared/telemetry/degraded.ts";
 import { EventLog, LOG_BURST, LOG_PER_SECOND, type LogEvent } from "../../../shared/telemetry/log.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { T0 as ASKED, ago, B, OneOwner } from "../core/credit-owner.ts";
@@ -15,7 +15,7 @@ const claim: LogEvent = { event: "claim", rule: "login", pop: "LHR", key: KEY, u
 
 describe("a line of the log", () => {
   it("says what, when, under which rule, where and of which key", () => {
-    expect(JSON.parse(newLog().line(() => claim, T0) ?? "")).toEqual({
+    expect(JSON.parse(newLog().formatLine(() => claim, T0) ?? "")).toEqual({
       event: "claim",
       at: "2027-01-15T08:00:00.000Z",
       rule: "login",
@@ -29,7 +29,7 @@ describe("a line of the log", () => {
 describe("a flood of events", () => {
   it("writes LOG_BURST lines at once and LOG_PER_SECOND after, and the next line says how many it left out", () => {
     const log = newLog();
-    const write = (now: number) => log.line(() => claim, at(now));
+    const write = (now: number) => log.formatLine(() => claim, at(now));
     const burst = Array.from({ length: LOG_BURST + 7 }, () => write(0)).filter((line) => line !== undefined);
     expect(burst.length).toBe(LOG_BURST);
     expect(burst.some((line) => line.includes("suppressed"))).toBe(false);
@@ -45,7 +45,7 @@ describe("a flood of events", () => {
     const log = newLog();
     let made = 0;
     for (let line = 0; line < 1_000; line += 1)
-      log.line(() => {
+      log.formatLine(() => {
         made += 1;
         return claim;
       }, T0);
@@ -55,31 +55,31 @@ describe("a flood of events", () => {
 
 describe("a rule whose owners are out of reach", () => {
   it("begins with the first degraded decision and ends with the first one by its owner", () => {
-    const degraded = new Degraded();
-    expect(degraded.decided(0, "owner", at(0))).toEqual([]);
-    expect(degraded.decided(0, "degraded", at(1))).toEqual([{ kind: "start", ruleIndex: 0 }]);
-    expect(degraded.decided(0, "degraded", at(2))).toEqual([]);
-    expect(degraded.decided(0, "credit", at(3))).toEqual([]);
-    expect(degraded.decided(1, "owner", at(4))).toEqual([]);
-    expect(degraded.isOn).toBe(true);
-    expect(degraded.decided(0, "owner", at(5))).toEqual([{ kind: "end", ruleIndex: 0, decisions: 2 }]);
-    expect(degraded.isOn).toBe(false);
+    const degraded = new DegradedTracker();
+    expect(degraded.recordDecision(0, "owner", at(0))).toEqual([]);
+    expect(degraded.recordDecision(0, "degraded", at(1))).toEqual([{ kind: "start", ruleIndex: 0 }]);
+    expect(degraded.recordDecision(0, "degraded", at(2))).toEqual([]);
+    expect(degraded.recordDecision(0, "credit", at(3))).toEqual([]);
+    expect(degraded.recordDecision(1, "owner", at(4))).toEqual([]);
+    expect(degraded.isActive).toBe(true);
+    expect(degraded.recordDecision(0, "owner", at(5))).toEqual([{ kind: "end", ruleIndex: 0, decisions: 2 }]);
+    expect(degraded.isActive).toBe(false);
   });
 
-  it("ends DEGRADED_QUIET after its last one, at the next request whatever its rule", () => {
-    const degraded = new Degraded();
-    degraded.decided(0, "degraded", T0);
-    degraded.decided(0, "degraded", at(500));
-    const end = at(500 + DEGRADED_QUIET);
-    expect(degraded.decided(1, "credit", epochMs(end - 1))).toEqual([]);
-    expect(degraded.decided(1, "credit", end)).toEqual([{ kind: "end", ruleIndex: 0, decisions: 2 }]);
+  it("ends DEGRADED_RECOVERY after its last one, at the next request whatever its rule", () => {
+    const degraded = new DegradedTracker();
+    degraded.recordDecision(0, "degraded", T0);
+    degraded.recordDecision(0, "degraded", at(500));
+    const end = at(500 + DEGRADED_RECOVERY);
+    expect(degraded.recordDecision(1, "credit", epochMs(end - 1))).toEqual([]);
+    expect(degraded.recordDecision(1, "credit", end)).toEqual([{ kind: "end", ruleIndex: 0, decisions: 2 }]);
   });
 
   it("is degraded anew after that, and each rule for itself", () => {
-    const degraded = new Degraded();
-    degraded.decided(0, "degraded", T0);
-    expect(degraded.decided(1, "degraded", at(1))).toEqual([{ kind: "start", ruleIndex: 1 }]);
-    expect(degraded.decided(0, "degraded", at(1 + DEGRADED_QUIET))).toEqual([
+    const degraded = new DegradedTracker();
+    degraded.recordDecision(0, "degraded", T0);
+    expect(degraded.recordDecision(1, "degraded", at(1))).toEqual([{ kind: "start", ruleIndex: 1 }]);
+    expect(degraded.recordDecision(0, "degraded", at(1 + DEGRADED_RECOVERY))).toEqual([
       { kind: "end", ruleIndex: 0, decisions: 1 },
       { kind: "end", ruleIndex: 1, decisions: 1 },
       { kind: "start", ruleIndex: 0 },
@@ -90,7 +90,7 @@ describe("a rule whose owners are out of reach", () => {
 describe("an owner's log", () => {
   const MINUTE = 60_000;
   /** What it writes when somebody asks. */
-  const lines = (owner: OneOwner, fields: Partial<Ask>, ms = 0) => {
+  const lines = (owner: OneOwner, fields: Partial<LeaseRequest>, ms = 0) => {
     const told = owner.ask(fields, ms);
     if (told === "stale") throw new Error(told);
     return told.changes.map(({ event, pop, until }) => [event, pop, until === 0 ? 0 : until - ASKED]);

@@ -1,8 +1,8 @@
 /** What the live page makes of all that the regions' hubs say. */
 import { describe, expect, it } from "vitest";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
-import { Everywhere } from "../../../shared/telemetry/everywhere.ts";
-import type { ChangeTold, Counts, LiveRule } from "../../../shared/telemetry/live.ts";
+import { GlobalView } from "../../../shared/telemetry/global-view.ts";
+import type { Counts, LiveRule, ManualChangeView } from "../../../shared/telemetry/live.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 
 const T0 = Date.UTC(2026, 11, 24);
@@ -27,47 +27,47 @@ const counts = (region: Region, at: number, denied: Readonly<Record<string, numb
 
 describe("denials a second", () => {
   it("are those of now, and unknown until isolates have told what they counted before", () => {
-    const page = new Everywhere();
-    page.take({ kind: "hello", now: T0, pop: "LHR", rules });
+    const page = new GlobalView();
+    page.onMessage({ kind: "hello", now: T0, pop: "LHR", rules });
     // 10 a second under the new version, and 5 elsewhere under the old. Until now 1,000 were, of which a part comes late.
     for (let second = 0; second <= 10; second += 1) {
       const late = second < 2 ? 0 : 400;
-      page.take(counts("weur", 1_000 * second, { a: 600 + late + 10 * second, b: 50 }));
-      page.take(counts("enam", 1_000 * second, { b: 5 * second }));
-      const { deniedPerSecond } = page.totals(T0 + 1_000 * second);
+      page.onMessage(counts("weur", 1_000 * second, { a: 600 + late + 10 * second, b: 50 }));
+      page.onMessage(counts("enam", 1_000 * second, { b: 5 * second }));
+      const { deniedPerSecond } = page.getTotals(T0 + 1_000 * second);
       if (second < 5) expect(deniedPerSecond).toBeUndefined();
       else expect(deniedPerSecond).toBeCloseTo(15, 5);
     }
-    expect(page.totals(T0 + 16_000).deniedPerSecond).toBe(0);
+    expect(page.getTotals(T0 + 16_000).deniedPerSecond).toBe(0);
   });
 
   it("go on when a stream ends and another one begins", () => {
-    const page = new Everywhere();
+    const page = new GlobalView();
     for (let second = 0; second <= 20; second += 1) {
-      if (second % 10 === 0) page.take({ kind: "hello", now: T0 + 1_000 * second, pop: "LHR", rules });
-      page.take(counts("weur", 1_000 * second, { a: 10 * second }));
+      if (second % 10 === 0) page.onMessage({ kind: "hello", now: T0 + 1_000 * second, pop: "LHR", rules });
+      page.onMessage(counts("weur", 1_000 * second, { a: 10 * second }));
     }
-    expect(page.totals(T0 + 20_000).deniedBy).toEqual(new Map([["search", 10]]));
+    expect(page.getTotals(T0 + 20_000).deniedBy).toEqual(new Map([["search", 10]]));
   });
 });
 
 it("says which regions did not tell who is limited there", () => {
-  const page = new Everywhere();
+  const page = new GlobalView();
   const empty = { kind: "roster", texts: [""], hashes: [], numbers: [] } as const;
   const told = { ...empty, texts: [...empty.texts], hashes: [], numbers: [], at: T0 } as const;
-  for (const region of REGIONS.slice(1)) page.take({ ...told, region } as never);
-  expect(page.totals(T0).missing).toEqual([REGIONS[0]]);
-  page.take({ kind: "silent", at: T0, region: REGIONS[1] as Region });
-  expect(page.totals(T0).missing).toEqual(REGIONS.slice(0, 2));
+  for (const region of REGIONS.slice(1)) page.onMessage({ ...told, region } as never);
+  expect(page.getTotals(T0).missing).toEqual([REGIONS[0]]);
+  page.onMessage({ kind: "silent", at: T0, region: REGIONS[1] as Region });
+  expect(page.getTotals(T0).missing).toEqual(REGIONS.slice(0, 2));
 });
 
 it("counts those who are limited under the rules of today: under one that has changed every count began anew", () => {
-  const page = new Everywhere();
+  const page = new GlobalView();
   const hashes = ["1", "2", "3"].map((digit) => digit.repeat(32));
   // Nobody is to come back for an hour.
   const numbers = [1, 2, 3].flatMap((id) => [id, 0, 0, 3_600_000, 0, 1, 0, id, 0, 0, 0, 0]);
-  page.take({ kind: "hello", now: T0, pop: "LHR", rules });
-  page.take({
+  page.onMessage({ kind: "hello", now: T0, pop: "LHR", rules });
+  page.onMessage({
     kind: "roster",
     region: "weur",
     at: T0 as EpochMs,
@@ -75,21 +75,21 @@ it("counts those who are limited under the rules of today: under one that has ch
     hashes,
     numbers,
   });
-  expect(page.totals(T0)).toMatchObject({ clients: 2, rules: [{ rule: "search", clients: 2 }] });
-  expect(page.membersOf("search", {}, new Set([hashes[0] ?? ""]), T0)).toEqual([hashes[1]]);
+  expect(page.getTotals(T0)).toMatchObject({ clients: 2, rules: [{ rule: "search", clients: 2 }] });
+  expect(page.listGroupHashes("search", {}, new Set([hashes[0] ?? ""]), T0)).toEqual([hashes[1]]);
   expect(hashes.map((hash) => page.isLimited(hash, T0))).toEqual([true, true, false]);
-  page.take({ kind: "hello", now: T0, pop: "LHR", rules: rules.slice(0, 1) });
-  expect(page.totals(T0).clients).toBe(1);
+  page.onMessage({ kind: "hello", now: T0, pop: "LHR", rules: rules.slice(0, 1) });
+  expect(page.getTotals(T0).clients).toBe(1);
 });
 
 describe("what was changed by hand and holds", () => {
-  const change = (what: string, at: number, more: Partial<ChangeTold> = {}): ChangeTold => ({
+  const change = (what: string, at: number, more: Partial<ManualChangeView> = {}): ManualChangeView => ({
     ...{ at: T0 + at, by: "25bf8e1a", what, rule: "api", hash: "5f", key: "header:x-api-key=ac*", ...more },
   });
-  const pageOf = (changes: Partial<Record<Region, readonly ChangeTold[]>>): Everywhere => {
-    const page = new Everywhere();
-    for (const [region, told] of Object.entries(changes) as [Region, readonly ChangeTold[]][])
-      page.take({ kind: "limited", at: T0, region, clients: [], adrift: [], changes: told });
+  const pageOf = (changes: Partial<Record<Region, readonly ManualChangeView[]>>): GlobalView => {
+    const page = new GlobalView();
+    for (const [region, told] of Object.entries(changes) as [Region, readonly ManualChangeView[]][])
+      page.onMessage({ kind: "limited", at: T0, region, clients: [], adrift: [], changes: told });
     return page;
   };
 
@@ -98,13 +98,13 @@ describe("what was changed by hand and holds", () => {
       weur: [change("override", 1, { seconds: 60, limit: 400 }), change("block", 2, { seconds: 60 })],
       enam: [change("unblock", 3), change("override", 0, { seconds: 60, limit: 200 })],
     });
-    expect(page.inForce(T0 + 10)).toMatchObject([
+    expect(page.listActiveChanges(T0 + 10)).toMatchObject([
       {
         ...{ what: "override", limit: 400, until: T0 + 60_001 },
         end: { call: "override", body: { rule: "api", key: "5f", by: "hash", limit: null } },
       },
     ]);
-    expect(page.inForce(T0 + 60_001)).toEqual([]);
+    expect(page.listActiveChanges(T0 + 60_001)).toEqual([]);
   });
 
   it("has a group once, with all that were reached by several calls", () => {
@@ -113,7 +113,7 @@ describe("what was changed by hand and holds", () => {
     const page = pageOf({
       weur: [0, 1_000, 2_000].map((at) => change("block", at, { ...group, clients: 200 })),
     });
-    expect(page.inForce(T0 + 10_000)).toMatchObject([
+    expect(page.listActiveChanges(T0 + 10_000)).toMatchObject([
       { common, clients: 600, end: { call: "together", body: { what: "unblock", rule: "api", common } } },
     ]);
   });

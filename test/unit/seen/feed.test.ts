@@ -3,24 +3,24 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import {
+  advanceCursor,
   CLAIMS_LISTED_MAX,
   FEED_RECENT_MAX,
   Feed,
-  type FeedPlace,
+  type FeedCursor,
   FRAME_MAX,
-  follow,
   HUB_COALESCE,
-  type KeptFrame,
+  type HubFrame,
 } from "../../../shared/hub/feed.ts";
-import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
-import { expiresAt } from "../../../shared/owner/account.ts";
-import { type KeptNews, keep } from "../../../shared/protocol/news.ts";
+import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
+import { getAccountExpiry } from "../../../shared/owner/account.ts";
+import { type RetainedAnnouncement, retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { WINDOW_MIN } from "../../../shared/rules/rule-schema.ts";
 import { durationMs, NEVER } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { at, OneOwner, T0 } from "../core/credit-owner.ts";
 
-const news = (key: number, version: number, untilMs = 60_000, epoch = 1): KeptNews => ({
+const news = (key: number, version: number, untilMs = 60_000, epoch = 1): RetainedAnnouncement => ({
   key: key.toString(16).padStart(32, "0"),
   ruleVersion: "0123456789abcdef",
   epoch,
@@ -29,12 +29,12 @@ const news = (key: number, version: number, untilMs = 60_000, epoch = 1): KeptNe
   claimedUntil: at(untilMs),
   ...{ fullUntil: NEVER, barredUntil: NEVER, askFirstUntil: NEVER },
 });
-const told = (frames: readonly KeptFrame[]): string[] =>
+const told = (frames: readonly HubFrame[]): string[] =>
   frames.flatMap((frame) =>
     frame.news.map(({ key, epoch, version }) => `${Number.parseInt(key, 16)}:${epoch}.${version}`),
   );
 /** Every news that a feed took, numbered from 1, and how long after T0. */
-type Published = readonly { readonly said: KeptNews; readonly at: number }[];
+type Published = readonly { readonly said: RetainedAnnouncement; readonly at: number }[];
 /** Between two of them: what holds for the shortest time is over before the last comes. */
 const STEP_MS = 5;
 /** What a watcher that was at `number` has missed, by looking through everything that was ever published. */
@@ -42,7 +42,7 @@ function missedOf(published: Published, number: number, now: number, capacity: n
   const newest = new Map<string, { readonly index: number; readonly until: number; readonly name: string }>();
   for (const [index, { said, at }] of published.entries()) {
     const { key, epoch, version, claimedUntil } = said;
-    const until = Math.max(claimedUntil - T0, at + BLOCK_TRUST);
+    const until = Math.max(claimedUntil - T0, at + BLOCK_TTL);
     newest.delete(key);
     newest.set(key, { index: index + 1, until, name: `${Number.parseInt(key, 16)}:${epoch}.${version}` });
   }
@@ -60,7 +60,7 @@ const standsIn = (published: Published, random: () => number): number[] => {
   const all = [0, 1, ...edges, ...any, published.length - 1, published.length];
   return all.filter((number) => number <= published.length);
 };
-const newcomer = (): FeedPlace => ({ feed: "", number: 0 });
+const newcomer = (): FeedCursor => ({ feed: "", number: 0 });
 
 describe("a hub's feed", () => {
   it("tells the newest of every key, and once: repeated and older news is no news", () => {
@@ -74,7 +74,7 @@ describe("a hub's feed", () => {
 
   it("tells at once what comes alone, and gathers what comes soon after that", () => {
     const feed = new Feed("f");
-    const take = (key: number, ms: number) => feed.take([news(key, 1)], at(ms));
+    const take = (key: number, ms: number) => feed.enqueue([news(key, 1)], at(ms));
     expect(take(1, 0)).toBe(0);
     // They are due already; what comes until then goes with them.
     expect(take(2, 0)).toBeUndefined();
@@ -97,7 +97,7 @@ describe("a hub's feed", () => {
     const feed = new Feed("f");
     expect(feed.publish(news(1, 1, 0), T0)).toBe(true);
     expect(told(feed.flush())).toEqual(["1:1.1"]);
-    expect(feed.holding(9, T0)).toEqual([]);
+    expect(feed.listActive(9, T0)).toEqual([]);
   });
 
   it("keeps the end of a block for as long as a watcher that was away may believe the block, and no longer", () => {
@@ -107,18 +107,18 @@ describe("a hub's feed", () => {
     feed.publish({ ...block, version: 2, barredUntil: NEVER }, at(5));
     // The block, which comes once more by another way, is older than its end.
     expect(feed.publish(block, at(6))).toBe(false);
-    expect(told(feed.catchUp("f", 1, at(4 + BLOCK_TRUST)))).toEqual(["1:1.2"]);
-    expect(told(feed.catchUp("", 0, at(4 + BLOCK_TRUST)))).toEqual(["1:1.2"]);
-    expect(told(feed.catchUp("f", 1, at(5 + BLOCK_TRUST)))).toEqual([]);
+    expect(told(feed.catchUp("f", 1, at(4 + BLOCK_TTL)))).toEqual(["1:1.2"]);
+    expect(told(feed.catchUp("", 0, at(4 + BLOCK_TTL)))).toEqual(["1:1.2"]);
+    expect(told(feed.catchUp("f", 1, at(5 + BLOCK_TTL)))).toEqual([]);
     // What it keeps of releases goes with the rest.
-    for (let key = 2; key < 70; key += 1) feed.publish(news(key, 1), at(5 + BLOCK_TRUST));
+    for (let key = 2; key < 70; key += 1) feed.publish(news(key, 1), at(5 + BLOCK_TTL));
     expect([feed.size, told(feed.catchUp("", 0, T0))[0]]).toEqual([68, "2:1.1"]);
   });
 
   it("shows what holds under the rules that are asked for, newest first, and no more than is wanted", () => {
     const feed = new Feed("f");
     const versions = (limit: number, now = T0) =>
-      feed.claims(["0123456789abcdef", "0".repeat(16)], limit, now).map(({ version }) => version);
+      feed.listClaims(["0123456789abcdef", "0".repeat(16)], limit, now).map(({ version }) => version);
     feed.publish({ ...news(1, 1), label: "ip=203.0.113.*" }, T0);
     feed.publish({ ...news(2, 2), ruleVersion: "f".repeat(16) }, T0);
     feed.publish(news(3, 3, 10), T0);
@@ -130,7 +130,7 @@ describe("a hub's feed", () => {
     expect(versions(9, at(10))).toEqual([4, 1]);
     expect(versions(0)).toEqual([]);
     expect(versions(Number.NaN)).toEqual([]);
-    expect(feed.claims(["0123456789abcdef"], 1, at(20))).toEqual([
+    expect(feed.listClaims(["0123456789abcdef"], 1, at(20))).toEqual([
       { ...news(1, 1), label: "ip=203.0.113.*" },
     ]);
     for (let key = 10; key < 20 + CLAIMS_LISTED_MAX; key += 1) feed.publish(news(key, 1), T0);
@@ -145,15 +145,15 @@ describe("a hub's feed", () => {
       const owner = new OneOwner({ grid });
       const said = owner.news({ epochSeen, want: [1] });
       if (said === undefined) throw new Error("a claim is news");
-      return { said, forgottenAt: expiresAt(owner.account, T0) };
+      return { said, forgottenAt: getAccountExpiry(owner.account, T0) };
     };
     const { said: before, forgottenAt } = claim(4);
     const { said: anew } = claim(0);
     expect([before.epoch, anew.epoch]).toEqual([5, 1]);
-    feed.publish(keep(before, T0), T0);
+    feed.publish(retainAnnouncement(before, T0), T0);
     // Last words of an older life of the owner.
-    expect(feed.publish(keep(anew, at(1_000)), at(1_000))).toBe(false);
-    expect(feed.publish(keep(anew, forgottenAt), forgottenAt)).toBe(true);
+    expect(feed.publish(retainAnnouncement(anew, at(1_000)), at(1_000))).toBe(false);
+    expect(feed.publish(retainAnnouncement(anew, forgottenAt), forgottenAt)).toBe(true);
   });
 
   it("gives a newcomer a snapshot of what still holds, and a watcher that was here what it missed", () => {
@@ -162,8 +162,8 @@ describe("a hub's feed", () => {
     feed.publish(news(2, 1), T0);
     feed.publish(news(3, 1), T0);
     feed.publish(news(2, 2), T0);
-    expect(told(feed.catchUp("", 0, at(BLOCK_TRUST)))).toEqual(["3:1.1", "2:1.2"]);
-    expect(told(feed.catchUp("f", 3, at(BLOCK_TRUST)))).toEqual(["2:1.2"]);
+    expect(told(feed.catchUp("", 0, at(BLOCK_TTL)))).toEqual(["3:1.1", "2:1.2"]);
+    expect(told(feed.catchUp("f", 3, at(BLOCK_TTL)))).toEqual(["2:1.2"]);
     expect(feed.catchUp("f", 4, T0)).toEqual([{ feed: "f", after: 4, upTo: 4, news: [] }]);
   });
 
@@ -184,7 +184,7 @@ describe("a hub's feed", () => {
       [FRAME_MAX, 2 * FRAME_MAX, FRAME_MAX],
       [2 * FRAME_MAX, 2 * FRAME_MAX + 1, 1],
     ]);
-    expect(frames.map((frame) => follow(place, frame))).toEqual(["next", "next", "next"]);
+    expect(frames.map((frame) => advanceCursor(place, frame))).toEqual(["next", "next", "next"]);
     expect(place).toEqual({ feed: "f", number: 2 * FRAME_MAX + 1 });
   });
 
@@ -193,7 +193,7 @@ describe("a hub's feed", () => {
     feed.publish(news(1, 1), T0);
     feed.publish(news(2, 1, 10), T0);
     feed.publish(news(3, 1), T0);
-    const later = at(BLOCK_TRUST);
+    const later = at(BLOCK_TTL);
     feed.publish(news(4, 1), later);
     expect([feed.size, told(feed.catchUp("", 0, later))]).toEqual([3, ["1:1.1", "3:1.1", "4:1.1"]]);
     feed.publish(news(5, 1), later);
@@ -232,24 +232,24 @@ describe("a hub's feed", () => {
     const place = newcomer();
     for (const version of [1, 2]) {
       feed.publish(news(version, 1), T0);
-      for (const frame of feed.flush()) if (version === 1) follow(place, frame);
+      for (const frame of feed.flush()) if (version === 1) advanceCursor(place, frame);
     }
     feed.publish(news(3, 1), T0);
-    expect(feed.flush().map((frame) => follow(place, frame))).toEqual(["gap"]);
+    expect(feed.flush().map((frame) => advanceCursor(place, frame))).toEqual(["gap"]);
     expect(place).toEqual({ feed: "f", number: 1 });
     expect(told(feed.catchUp(place.feed, place.number, T0))).toEqual(["2:1.1", "3:1.1"]);
   });
 
   it("a watcher notices that the hub has restarted, unless it missed nothing of the new incarnation", () => {
-    const place: FeedPlace = { feed: "old", number: 40 };
+    const place: FeedCursor = { feed: "old", number: 40 };
     const feed = new Feed("new");
     feed.publish(news(1, 1), T0);
     const [first] = feed.flush();
     feed.publish(news(2, 1), T0);
     const [second] = feed.flush();
     if (first === undefined || second === undefined) throw new Error("two frames");
-    expect(follow({ ...place }, second)).toBe("gap");
-    expect([follow(place, first), follow(place, second)]).toEqual(["next", "next"]);
+    expect(advanceCursor({ ...place }, second)).toBe("gap");
+    expect([advanceCursor(place, first), advanceCursor(place, second)]).toEqual(["next", "next"]);
     expect(place).toEqual({ feed: "new", number: 2 });
   });
 
@@ -264,12 +264,12 @@ describe("a hub's feed", () => {
         const place = newcomer();
         const known = new Map<string, number>();
         const sentHere = new Map<string, number>();
-        const hear = (frames: readonly KeptFrame[]): boolean => {
+        const hear = (frames: readonly HubFrame[]): boolean => {
           let gap = false;
           for (const frame of frames) {
             for (const { key, version } of frame.news)
               known.set(key, Math.max(version, known.get(key) ?? -1));
-            gap = follow(place, frame) === "gap" || gap;
+            gap = advanceCursor(place, frame) === "gap" || gap;
           }
           return gap;
         };

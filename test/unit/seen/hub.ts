@@ -1,5 +1,5 @@
 /** A hub that can lose its memory, what it stores, and reports to it. */
-import { RegionMemory } from "../../../coordinator/memory.ts";
+import { HubHistory } from "../../../coordinator/hub-history.ts";
 import { ReportStore } from "../../../coordinator/report-store.ts";
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { Reports } from "../../../shared/hub/reports.ts";
@@ -33,7 +33,7 @@ export class Storage extends MemoryRows {
 export class Hub {
   readonly storage = new Storage();
   reports!: Reports;
-  memory!: RegionMemory;
+  memory!: HubHistory;
   store!: ReportStore;
   now!: EpochMs;
 
@@ -45,13 +45,13 @@ export class Hub {
   restart(now = this.now): void {
     this.now = now;
     this.reports = new Reports();
-    this.memory = new RegionMemory({ kv: this.storage });
+    this.memory = new HubHistory({ kv: this.storage });
     this.store = new ReportStore({ kv: this.storage }, this.reports, now, this.memory);
   }
 
   /** As its alarm does. */
   forget(): boolean {
-    const isLeft = this.memory.forget(this.now);
+    const isLeft = this.memory.deleteExpired(this.now);
     this.store.storeNow(this.now);
     return isLeft;
   }
@@ -59,8 +59,9 @@ export class Hub {
   /** A report comes over a connection. */
   take(said: Report): void {
     const { denied: _, ...report } = said;
-    if (this.reports.isNews(report)) this.memory.take(this.reports.lastOf(report.source), said, this.now);
-    this.store.take(report, () => undefined, this.now);
+    if (this.reports.isNewReport(report))
+      this.memory.addReport(this.reports.getLastReport(report.source), said, this.now);
+    this.store.enqueue(report, () => undefined, this.now);
   }
 }
 

@@ -5,7 +5,7 @@ import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { AUDIT_WAIT, Auditor } from "../../../shared/accuracy/auditor.ts";
-import { OBSERVE_PAUSE, Observations } from "../../../shared/accuracy/observations.ts";
+import { OBSERVE_INTERVAL, Observations } from "../../../shared/accuracy/observations.ts";
 import { decodeReport } from "../../../shared/accuracy/report.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import { after, durationMs, epochMs } from "../../../shared/time.ts";
@@ -123,11 +123,11 @@ function audited(written: object, seed: number) {
   const report = (): void => {
     for (const { observed, observations } of isolates) {
       const now = observed.isolate.now();
-      const bytes = observations.take(0, now);
+      const bytes = observations.takeReport(0, now);
       const read = bytes && decodeReport(bytes);
       if (bytes === undefined || !read?.ok) continue;
-      auditor.take(read.value, now);
-      observations.acknowledged(0, bytes);
+      auditor.addReport(read.value, now);
+      observations.onAcknowledged(0, bytes);
     }
   };
   const send = (client: string): void => {
@@ -135,7 +135,7 @@ function audited(written: object, seed: number) {
       Math.floor(random() * isolates.length)
     ] as (typeof isolates)[number];
     const done = ({ judged }: Outcome): void => {
-      for (const one of judged) observations.note(one);
+      for (const one of judged) observations.record(one);
     };
     observed.send(client, done, random() < 0.1 ? 3 : 1);
   };
@@ -151,13 +151,13 @@ function audited(written: object, seed: number) {
     const isPause = Math.floor(world.agenda.now / 20_000) % 3 === 0;
     for (let left = random() < 0.1 ? 40 : 1; left > 0 && !isPause; left -= 1)
       send(`ip=${Math.floor(random() * 3)}`);
-    if (world.agenda.now < reportAt + OBSERVE_PAUSE) continue;
+    if (world.agenda.now < reportAt + OBSERVE_INTERVAL) continue;
     reportAt = world.agenda.now;
     report();
   }
   world.runUntil(world.agenda.now + 1_000);
   report();
-  return auditor.figures(epochMs(world.agenda.now + AUDIT_WAIT + 60_000));
+  return auditor.getAccuracy(epochMs(world.agenda.now + AUDIT_WAIT + 60_000));
 }
 
 describe("an auditor of what the core decides", () => {

@@ -1,7 +1,7 @@
 /** Which keys are counted exactly: a hundredth, the same in every isolate, and for no reason that can be seen. */
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { KeySample, SAMPLED_SHARE } from "../../../shared/accuracy/key-sample.ts";
+import { AUDIT_SAMPLE_RATE, KeySample } from "../../../shared/accuracy/key-sample.ts";
 
 const KEYS = 400_000;
 const random = seededRandom(11);
@@ -26,8 +26,8 @@ const countsBy = (of: (hi: number, lo: number) => number, groups: number): numbe
 
 describe("the sample of keys", () => {
   it("is the share that it should be", () => {
-    const deviation = Math.sqrt(KEYS * SAMPLED_SHARE * (1 - SAMPLED_SHARE));
-    expect(Math.abs(chosen.length - KEYS * SAMPLED_SHARE)).toBeLessThan(5 * deviation);
+    const deviation = Math.sqrt(KEYS * AUDIT_SAMPLE_RATE * (1 - AUDIT_SAMPLE_RATE));
+    expect(Math.abs(chosen.length - KEYS * AUDIT_SAMPLE_RATE)).toBeLessThan(5 * deviation);
     const [none, all] = [new KeySample([1, 2], 0), new KeySample([1, 2], 1)];
     expect(tags.every(([hi, lo]) => !none.has(hi, lo) && all.has(hi, lo))).toBe(true);
   });
@@ -44,7 +44,7 @@ describe("the sample of keys", () => {
     for (const shift of [0, 8, 16, 24]) {
       let count = 0;
       for (let n = 0; n < 65_536; n += 1) if (sample.has(0x5eed, Math.imul(n, 1 << shift))) count += 1;
-      const expected = 65_536 * SAMPLED_SHARE;
+      const expected = 65_536 * AUDIT_SAMPLE_RATE;
       // With n above the bits that are left, keys repeat: then whole groups are in or out.
       if (shift <= 16) expect(Math.abs(count - expected)).toBeLessThan(6 * Math.sqrt(expected));
     }
@@ -53,7 +53,7 @@ describe("the sample of keys", () => {
   it("is another one under another seed: what is in both is what chance puts there", () => {
     const other = new KeySample([word(), word()]);
     const both = chosen.filter(([hi, lo]) => other.has(hi, lo)).length;
-    const expected = chosen.length * SAMPLED_SHARE;
+    const expected = chosen.length * AUDIT_SAMPLE_RATE;
     expect(Math.abs(both - expected)).toBeLessThan(5 * Math.sqrt(expected));
   });
 
@@ -66,7 +66,7 @@ describe("the sample of keys", () => {
       const other = new KeySample(seed);
       const one = new KeySample([hi, lo]);
       const same = tags.filter(([a, b]) => one.has(a, b) && other.has(a, b)).length;
-      expect(same).toBeLessThan(KEYS * SAMPLED_SHARE * 0.05);
+      expect(same).toBeLessThan(KEYS * AUDIT_SAMPLE_RATE * 0.05);
     }
   });
 });

@@ -1,13 +1,13 @@
 /** An isolate that tells its hub of its counts, and of usage if there is some. */
 import { Observations } from "../../../shared/accuracy/observations.ts";
-import { Letters, type UsageTopic } from "../../../shared/hub/letters.ts";
-import { SightingBox } from "../../../shared/spread/sightings.ts";
-import type { Reporting } from "../../../shared/telemetry/reporting.ts";
+import { FlushScheduler, type UsageTopic } from "../../../shared/hub/flush-scheduler.ts";
+import { SpreadSampleBuffer } from "../../../shared/spread/samples.ts";
+import type { Reporter } from "../../../shared/telemetry/reporter.ts";
 
-export const lettersOf = (counts: Reporting, usage?: UsageTopic): Letters =>
-  new Letters({
+export const lettersOf = (counts: Reporter, usage?: UsageTopic): FlushScheduler =>
+  new FlushScheduler({
     counts,
     usage,
-    sightings: new SightingBox(),
+    sightings: new SpreadSampleBuffer(),
     observations: new Observations("", []),
   });

@@ -2,19 +2,19 @@
 
 import { describe, expect, it } from "vitest";
 import {
-  CHANGES_LASTING_MAX,
+  ACTIVE_CHANGES_MAX,
   CHANGES_MAX,
-  EPISODES_KEPT_MS,
-  lasts,
-  RegionMemory,
-} from "../../../coordinator/memory.ts";
+  HISTORY_RETENTION_MS,
+  HubHistory,
+  isChangeActive,
+} from "../../../coordinator/hub-history.ts";
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { HOUR_MS, MINUTE_MS } from "../../../shared/hub/minutes.ts";
-import { keep } from "../../../shared/protocol/news.ts";
-import { Denials, EPISODE_GAP } from "../../../shared/telemetry/denials.ts";
-import type { ChangeTold } from "../../../shared/telemetry/live.ts";
+import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
+import { DENIAL_PERIOD_GAP, DenialTracker } from "../../../shared/telemetry/denials.ts";
+import { LimitedClientSet } from "../../../shared/telemetry/limited-client-set.ts";
+import type { ManualChangeView } from "../../../shared/telemetry/live.ts";
 import { encodeReport, type Report } from "../../../shared/telemetry/report.ts";
-import { Roster } from "../../../shared/telemetry/roster.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { Hub, readReport, reportOf } from "./hub.ts";
@@ -32,7 +32,7 @@ const taggedAs = (client: number): string => client.toString(16).padStart(8, "0"
 class Isolate {
   readonly name: string;
   readonly pop: string;
-  readonly denials = new Denials();
+  readonly denials = new DenialTracker();
   #seq = 0;
   #admitted = 0;
   #denied = 0;
@@ -49,7 +49,7 @@ class Isolate {
     }
     this.#denied += 1;
     const hash = hashOf(client);
-    this.denials.note(
+    this.denials.record(
       { hi: client, lo: 0 },
       now,
       () => ({ rule: RULE, hash, label: `key=${client}`, others: [[OTHER, hash]] }),
@@ -59,7 +59,7 @@ class Isolate {
 
   report(now: EpochMs): Report {
     this.#seq += 1;
-    const denied = this.denials.read(now);
+    const denied = this.denials.listOpen(now);
     const rule = {
       ...{ version: RULE, name: "login", mode: "enforce" as const },
       counts: [0, this.#admitted, 0, 0, this.#denied, 0, 0, 0],
@@ -71,7 +71,7 @@ class Isolate {
 }
 
 const deniedIn = (hub: Hub) =>
-  hub.memory.episodes.told(hub.now).map(({ key, denied, pops }) => ({ key, denied, pops }));
+  hub.memory.episodes.listByRate(hub.now).map(({ key, denied, pops }) => ({ key, denied, pops }));
 
 describe("an episode", () => {
   it("has the sum of what isolates counted, also when they repeat it, and the hub dies in between", () => {
@@ -89,7 +89,7 @@ describe("an episode", () => {
       if (second === 40) hub.restart();
     }
     expect(deniedIn(hub)).toEqual([{ key: "key=7", denied: 120, pops: { LHR: 90, CDG: 30 } }]);
-    const [told] = hub.memory.episodes.told(hub.now);
+    const [told] = hub.memory.episodes.listByRate(hub.now);
     expect(told).toMatchObject({
       since: T0,
       name: "login",
@@ -106,12 +106,12 @@ describe("an episode", () => {
       hub.take(isolate.report(hub.now));
     };
     deny(5);
-    hub.now = later(hub.now, EPISODE_GAP - 1);
+    hub.now = later(hub.now, DENIAL_PERIOD_GAP - 1);
     deny(2);
-    hub.now = later(hub.now, EPISODE_GAP);
+    hub.now = later(hub.now, DENIAL_PERIOD_GAP);
     deny(3);
     expect(deniedIn(hub)).toEqual([{ key: "key=7", denied: 3, pops: { LHR: 3 } }]);
-    expect(hub.memory.history(0, hub.now).episodes.map(({ denied }) => denied)).toEqual([7]);
+    expect(hub.memory.getHistory(0, hub.now).episodes.map(({ denied }) => denied)).toEqual([7]);
   });
 });
 
@@ -119,8 +119,11 @@ describe("a client that somebody let in", () => {
   /** As the hub hears it, and the isolates. */
   const letIn = (hub: Hub, isolates: readonly Isolate[]): void => {
     const said = { ruleVersion: RULE, key: hashOf(7), epoch: 1, version: 2, released: true };
-    hub.memory.heard(keep({ ...said, claimedMs: durationMs(0), recall: [] }, hub.now), hub.now);
-    for (const { denials } of isolates) denials.letIn(taggedAs(7));
+    hub.memory.recordAnnouncement(
+      retainAnnouncement({ ...said, claimedMs: durationMs(0), recall: [] }, hub.now),
+      hub.now,
+    );
+    for (const { denials } of isolates) denials.endOnUnblock(taggedAs(7));
   };
 
   it("has another episode when it is denied again, also 33 seconds later", () => {
@@ -140,7 +143,7 @@ describe("a client that somebody let in", () => {
     isolate.request(7, true, hub.now);
     hub.take(isolate.report(hub.now));
     expect(deniedIn(hub)).toEqual([{ key: "key=7", denied: 30, pops: { LHR: 30 } }]);
-    expect(hub.memory.history(0, hub.now).episodes).toMatchObject([
+    expect(hub.memory.getHistory(0, hub.now).episodes).toMatchObject([
       { denied: 30, since: T0, letInAt: later(T0, 30_000) },
     ]);
   });
@@ -151,45 +154,45 @@ describe("a client that somebody let in", () => {
     isolate.request(7, true, hub.now);
     hub.take(isolate.report(hub.now));
     letIn(hub, [isolate]);
-    expect(hub.memory.forgetClients(new Set([hashOf(7)]))).toBe(1);
-    expect(hub.memory.history(0, hub.now).episodes).toEqual([]);
+    expect(hub.memory.deleteClients(new Set([hashOf(7)]))).toBe(1);
+    expect(hub.memory.getHistory(0, hub.now).episodes).toEqual([]);
   });
 });
 
 describe("what people changed", () => {
-  const change = (what: string, at: EpochMs, more: Partial<ChangeTold> = {}): ChangeTold => ({
+  const change = (what: string, at: EpochMs, more: Partial<ManualChangeView> = {}): ManualChangeView => ({
     ...{ at, by: "25bf8e1a", what, rule: "login", hash: hashOf(7), key: "key=7", ...more },
   });
 
   it("has a bound, also where code of the site blocks one client after the other", () => {
-    const memory = new RegionMemory({ kv: new MemoryRows() });
-    for (let client = 0; client < CHANGES_LASTING_MAX + 10; client += 1)
-      memory.changed(change("block", later(T0, client), { seconds: 86_400, hash: hashOf(client) }));
-    const kept = memory.changes();
-    expect([kept.length, kept.at(-1)?.hash]).toEqual([CHANGES_LASTING_MAX, hashOf(CHANGES_LASTING_MAX + 9)]);
+    const memory = new HubHistory({ kv: new MemoryRows() });
+    for (let client = 0; client < ACTIVE_CHANGES_MAX + 10; client += 1)
+      memory.recordChange(change("block", later(T0, client), { seconds: 86_400, hash: hashOf(client) }));
+    const kept = memory.getChanges();
+    expect([kept.length, kept.at(-1)?.hash]).toEqual([ACTIVE_CHANGES_MAX, hashOf(ACTIVE_CHANGES_MAX + 9)]);
   });
 
   it("is kept for as long as it holds, whatever else is changed", () => {
     const hub = new Hub(T0);
-    hub.memory.changed(change("override", T0, { seconds: 90 * 86_400, limit: 400 }));
+    hub.memory.recordChange(change("override", T0, { seconds: 90 * 86_400, limit: 400 }));
     for (let client = 0; client < 2 * CHANGES_MAX; client += 1)
-      hub.memory.changed(change("unblock", later(T0, client), { hash: hashOf(client) }));
+      hub.memory.recordChange(change("unblock", later(T0, client), { hash: hashOf(client) }));
     hub.now = later(T0, 89 * 24 * HOUR_MS);
     hub.forget();
-    expect(hub.memory.changes()).toMatchObject([{ what: "override", limit: 400 }]);
+    expect(hub.memory.getChanges()).toMatchObject([{ what: "override", limit: 400 }]);
     hub.now = later(T0, 91 * 24 * HOUR_MS);
     hub.forget();
-    expect(hub.memory.changes()).toEqual([]);
+    expect(hub.memory.getChanges()).toEqual([]);
   });
 
   it("holds no more once somebody takes it back, also in another region", () => {
     const [here, there] = [new Hub(T0), new Hub(T0)];
-    here.memory.changed(change("block", T0, { seconds: 30 * 86_400 }));
-    here.memory.changed(change("override", T0, { seconds: 30 * 86_400, limit: 400 }));
+    here.memory.recordChange(change("block", T0, { seconds: 30 * 86_400 }));
+    here.memory.recordChange(change("override", T0, { seconds: 30 * 86_400, limit: 400 }));
     const ending = change("unblock", later(T0, 1_000));
-    there.memory.changed(ending);
-    here.memory.changed(ending, false);
-    expect(here.memory.changes().map((one) => [one.what, lasts(one, later(T0, 2_000))])).toEqual([
+    there.memory.recordChange(ending);
+    here.memory.recordChange(ending, false);
+    expect(here.memory.getChanges().map((one) => [one.what, isChangeActive(one, later(T0, 2_000))])).toEqual([
       ["block", false],
       ["override", true],
     ]);
@@ -200,7 +203,7 @@ describe("who is limited", () => {
   it("is known after a hub has begun anew, and stored in no more rows", () => {
     const hub = new Hub(T0);
     const isolate = new Isolate("a", "LHR");
-    const roster = new Roster();
+    const roster = new LimitedClientSet();
     for (let client = 0; client < 300; client += 1) {
       const tag = { hi: client, lo: 0 };
       const who = () => ({
@@ -209,25 +212,25 @@ describe("who is limited", () => {
         texts: ["login", "", "", "", ""],
         regular: 0,
       });
-      roster.note(tag, later(T0, HOUR_MS), T0, who);
+      roster.recordDenial(tag, later(T0, HOUR_MS), T0, who);
     }
     isolate.request(7, true, T0);
-    hub.memory.roster.take(roster.tell(T0, T0), T0);
+    hub.memory.roster.merge(roster.getDelta(T0, T0), T0);
     hub.take(isolate.report(T0));
     const { writes } = hub.storage;
     hub.now = later(T0, 180_000);
     hub.restart();
-    expect(hub.memory.roster.members(hub.now)).toHaveLength(300);
+    expect(hub.memory.roster.listLimited(hub.now)).toHaveLength(300);
     expect([writes, hub.storage.rows.size]).toEqual([1, 1]);
   });
 });
 
 it("forgets within eight days who is limited, though he is for a month", () => {
   const hub = new Hub(T0);
-  const isolate = new Roster();
+  const isolate = new LimitedClientSet();
   const who = () => ({ id: 7, hash: taggedAs(7), texts: ["login", "GET /", "curl", "", "GB"], regular: 0 });
-  isolate.note({ hi: 7, lo: 0 }, later(T0, 30 * 24 * HOUR_MS), T0, who);
-  hub.memory.roster.take(isolate.tell(T0, T0), T0);
+  isolate.recordDenial({ hi: 7, lo: 0 }, later(T0, 30 * 24 * HOUR_MS), T0, who);
+  hub.memory.roster.merge(isolate.getDelta(T0, T0), T0);
   for (const [day, left] of [
     [6, true],
     [8, false],
@@ -236,7 +239,7 @@ it("forgets within eight days who is limited, though he is for a month", () => {
     expect(hub.forget()).toBe(left);
   }
   hub.restart();
-  expect(hub.memory.roster.members(hub.now)).toEqual([]);
+  expect(hub.memory.roster.listLimited(hub.now)).toEqual([]);
 });
 
 describe("minutes", () => {
@@ -251,14 +254,14 @@ describe("minutes", () => {
       if (second % 50 === 49) hub.restart();
     }
     for (const isolate of isolates) hub.take(isolate.report(hub.now));
-    const { minutes } = hub.memory.history(0, hub.now);
+    const { minutes } = hub.memory.getHistory(0, hub.now);
     expect(minutes.reduce((sum, [, requests]) => sum + requests, 0)).toBe(2 * seconds);
     expect(minutes.reduce((sum, [, , denied]) => sum + denied, 0)).toBe((2 * seconds) / 4);
     // One rule has them all, and another one none.
-    expect(hub.memory.history(0, hub.now, "login")).toMatchObject({ rule: "login", minutes });
-    const { minutes: others } = hub.memory.history(0, hub.now, "site");
+    expect(hub.memory.getHistory(0, hub.now, "login")).toMatchObject({ rule: "login", minutes });
+    const { minutes: others } = hub.memory.getHistory(0, hub.now, "site");
     expect(others).toEqual(minutes.map(([at]) => [at, 0, 0]));
-    expect(hub.memory.moment(minutes[1]?.[0] ?? 0).map(([pop, rule]) => [pop, rule])).toEqual([
+    expect(hub.memory.getDecisionsAt(minutes[1]?.[0] ?? 0).map(([pop, rule]) => [pop, rule])).toEqual([
       ["LHR", "login"],
       ["CDG", "login"],
     ]);
@@ -286,7 +289,7 @@ describe("minutes", () => {
     expect(second.rows).toBeLessThanOrEqual(first.rows + 1);
     expect(second.bytes).toBeLessThan(1.05 * first.bytes);
     expect(second.written).toBeLessThan(1.01 * first.written);
-    const { minutes, hours, episodes } = hub.memory.history(0, hub.now);
+    const { minutes, hours, episodes } = hub.memory.getHistory(0, hub.now);
     expect(minutes).toHaveLength(1_440);
     expect(episodes.length).toBeGreaterThan(3_800);
     expect(hours.slice(0, 2)).toEqual([
@@ -310,15 +313,15 @@ describe("who is denied most", () => {
       hub.take(next.report(hub.now));
       hub.now = later(hub.now, 1_000);
     }
-    hub.now = later(hub.now, EPISODE_GAP);
+    hub.now = later(hub.now, DENIAL_PERIOD_GAP);
     hub.forget();
-    const { episodes } = hub.memory.history(0, hub.now);
+    const { episodes } = hub.memory.getHistory(0, hub.now);
     return new Set(episodes.flatMap(({ key, denied }) => (denied > 1 ? [key] : []))).size;
   };
 
   it.each([
-    { attackers: 1, denials: 50_000, others: 4_400, pauseMs: EPISODE_GAP },
-    { attackers: 90, denials: 2, others: 9_000, pauseMs: EPISODE_GAP },
+    { attackers: 1, denials: 50_000, others: 4_400, pauseMs: DENIAL_PERIOD_GAP },
+    { attackers: 90, denials: 2, others: 9_000, pauseMs: DENIAL_PERIOD_GAP },
     // The others come while it goes on.
     { attackers: 1, denials: 500, others: 6_000, pauseMs: 1_000 },
   ])("is forgotten last: $attackers with $denials denials before $others others", (attack) => {
@@ -364,12 +367,12 @@ it("forgets whom it denied after seven days, and leaves no trace of it", () => {
   isolate.request(7, true, hub.now);
   hub.take(isolate.report(hub.now));
   const change = { by: "25bf8e1a", who: "Anna", what: "block", rule: "login", hash: hashOf(7), key: "key=7" };
-  hub.memory.changed({ ...change, at: hub.now });
+  hub.memory.recordChange({ ...change, at: hub.now });
   const holds = (): boolean =>
     [...hub.storage.rows.values()].some((value) => /key=7|Anna/.test(Buffer.from(flat(value)).toString()));
   expect(hub.forget()).toBe(true);
   expect(holds()).toBe(true);
-  hub.now = later(hub.now, EPISODES_KEPT_MS + 1);
+  hub.now = later(hub.now, HISTORY_RETENTION_MS + 1);
   expect(hub.forget()).toBe(false);
   expect(holds()).toBe(false);
 });

@@ -6,9 +6,9 @@ import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { Reports } from "../../../shared/hub/reports.ts";
-import { refusal } from "../../../shared/isolate/decision.ts";
+import { createRefusal } from "../../../shared/isolate/decision.ts";
 import { OUTCOMES } from "../../../shared/telemetry/live.ts";
-import { METRICS, openMetrics } from "../../../shared/telemetry/openmetrics.ts";
+import { formatOpenMetrics, METRICS } from "../../../shared/telemetry/openmetrics.ts";
 import { DEGRADED_CAUSES } from "../../../shared/telemetry/outcomes.ts";
 import { decodeReport, encodeReport } from "../../../shared/telemetry/report.ts";
 import { Tally } from "../../../shared/telemetry/tally.ts";
@@ -23,22 +23,22 @@ const shadow = ruleWith({ name: "quiet", mode: "shadow", limit: 3, version: "b".
 /** A hub to which one isolate reported all kinds of things. */
 function hubWithReport() {
   const tally = new Tally([rule, shadow]);
-  const denied = { ...refusal(rule), how: "owner" as const };
-  tally.decided(denied);
-  tally.decided({ ...denied, admitted: true });
-  tally.decided({ ...denied, admitted: true });
-  tally.decided({ ...denied, how: "degraded", admitted: true, cause: "overloaded" });
-  tally.decided({ ...refusal(shadow), how: "blocked", admitted: true });
-  tally.passed();
-  tally.faulted();
-  tally.heard(4);
-  tally.busy();
+  const denied = { ...createRefusal(rule), how: "owner" as const };
+  tally.countDecision(denied);
+  tally.countDecision({ ...denied, admitted: true });
+  tally.countDecision({ ...denied, admitted: true });
+  tally.countDecision({ ...denied, how: "degraded", admitted: true, cause: "overloaded" });
+  tally.countDecision({ ...createRefusal(shadow), how: "blocked", admitted: true });
+  tally.countUnlimited();
+  tally.countFault();
+  tally.countAnnouncements(4);
+  tally.countBusyReply();
   const paid = Float64Array.from([0, 5]);
-  tally.takePaidByLoan(paid);
+  tally.drainPaidByLease(paid);
   paid[1] = (paid[1] ?? 0) + 2;
-  tally.takePaidByLoan(paid);
-  for (const ms of [3, 5, 80, 9_000]) tally.answered(ms);
-  const { rules, ...counted } = tally.read(tally.snapshot());
+  tally.drainPaidByLease(paid);
+  for (const ms of [3, 5, 80, 9_000]) tally.countRoundTrip(ms);
+  const { rules, ...counted } = tally.toReading(tally.snapshot());
   const report = decodeReport(
     encodeReport({
       source: "isolate.1",
@@ -60,14 +60,14 @@ function hubWithReport() {
     }),
   );
   const reports = new Reports();
-  if (report.ok) reports.take(report.value, T0);
-  return { ...reports.metrics(T0), found: new Map([["follows", 6]]) };
+  if (report.ok) reports.addReport(report.value, T0);
+  return { ...reports.getMetrics(T0), found: new Map([["follows", 6]]) };
 }
 
 const accuracy = { rule: "quiet", admitted: 50, over: 2, under: 1, worst: 2, bound: 6 };
 
 describe("metrics", () => {
-  const text = openMetrics(
+  const text = formatOpenMetrics(
     [
       ["weur", hubWithReport()],
       ["enam", undefined],
@@ -151,7 +151,7 @@ describe("metrics", () => {
       further: [1, 1],
     }));
     const region = { ...hubWithReport(), rules: counted };
-    const series = openMetrics([["weur", region]], [])
+    const series = formatOpenMetrics([["weur", region]], [])
       .split("\n")
       .filter((line) => line.startsWith("onecount_"))
       .map((line) => line.slice(0, line.lastIndexOf(" ")));
@@ -168,11 +168,11 @@ describe("metrics", () => {
     const tally = new Tally(rules);
     const hows = Array.from({ length: 30 }, () => {
       const decision = observed.request("ip=1");
-      tally.decided(decision);
+      tally.countDecision(decision);
       return decision.how;
     });
-    tally.takePaidByLoan(observed.isolate.clients.paidByLoan);
-    const [counted] = tally.read(tally.snapshot()).rules;
+    tally.drainPaidByLease(observed.isolate.clients.paidByLoan);
+    const [counted] = tally.toReading(tally.snapshot()).rules;
     // Three were silent.
     const lent = hows.filter((how) => how === "credit").length - 3;
     expect(counted?.further).toEqual([lent, 0]);

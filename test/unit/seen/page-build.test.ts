@@ -6,7 +6,7 @@ import { beforeAll, expect, it } from "vitest";
 import { pageInfo } from "../../../loadtest/cluster/page-info.ts";
 import { DEFAULT_POPS, resolvePops } from "../../../loadtest/cluster/pops.ts";
 import { buildPage } from "../../../package/page.ts";
-import { cityOf } from "../../../shared/places/cities.ts";
+import { findCity } from "../../../shared/places/cities.ts";
 import { scratch } from "../project.ts";
 import { rulesOf } from "../rules/rule-with.ts";
 
@@ -35,7 +35,7 @@ it("fetches nothing from elsewhere, and has neither scripts nor styles of its ow
 it("knows where each city of the cluster is, under every name that it goes by", () => {
   const script = readFileSync(join(folder, "page.js"), "utf8");
   for (const code of ["LHR", "CHI", "TYO", "SYD"])
-    expect(script).toContain(`${code}:["${cityOf(code)?.name}",`);
+    expect(script).toContain(`${code}:["${findCity(code)?.name}",`);
 });
 
 const pops = resolvePops(DEFAULT_POPS).map((pop) => ({ ...pop, url: "http://127.0.0.1:1" }));

@@ -1,16 +1,16 @@
 /** What the first screen of the page says in an attack: the headline, the lines, and what an unblock will bring. */
 import { describe, expect, it } from "vitest";
 import { REGIONS } from "../../../shared/places/region.ts";
-import type { EpisodeTold, LimitedClients, LiveRule } from "../../../shared/telemetry/live.ts";
+import type { DenialPeriodView, LimitedClients, LiveRule } from "../../../shared/telemetry/live.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { crowdNow, crowdThen } from "../../../worker/page/crowd.ts";
-import { demandWords, outlookOf, outlookWords } from "../../../worker/page/demand.ts";
-import { episodesOf, limitedNow } from "../../../worker/page/episodes.ts";
-import { headlineOf } from "../../../worker/page/headline.ts";
-import { Hindsight } from "../../../worker/page/hindsight.ts";
-import { answerOf } from "../../../worker/page/hypothesis.ts";
-import { emptyState, fold, type State } from "../../../worker/page/state.ts";
-import { steady } from "../../../worker/page/steady.ts";
+import { describeDemand, describeForecast, getForecast } from "../../../worker/page/demand.ts";
+import { listDenialPeriods, listLimitedNow } from "../../../worker/page/denial-history.ts";
+import { buildHeadline } from "../../../worker/page/headline.ts";
+import { HistoryLoader } from "../../../worker/page/history-loader.ts";
+import { getCurrentOverview, getPastOverview } from "../../../worker/page/limited-overview.ts";
+import { keepStableOrder } from "../../../worker/page/stable-order.ts";
+import { applyMessage, createState, type State } from "../../../worker/page/state.ts";
+import { describeWhatIf } from "../../../worker/page/what-if-text.ts";
 
 const T0 = Date.UTC(2026, 11, 24, 3, 12);
 const ruleOf = (name: string, limit: number): LiveRule => ({
@@ -20,7 +20,7 @@ const ruleOf = (name: string, limit: number): LiveRule => ({
 const RULES = [ruleOf("search", 20), ruleOf("api", 100)];
 
 const hashOf = (client: number): string => client.toString(16).padStart(32, "0");
-const episode = (client: number, more: Partial<EpisodeTold> = {}): EpisodeTold => ({
+const episode = (client: number, more: Partial<DenialPeriodView> = {}): DenialPeriodView => ({
   ...{ rule: RULES[0]?.version ?? "", name: "search", hash: hashOf(client), others: [] },
   key: `ip=203.0.113.${client}`,
   ...{ since: T0, last: T0 + 9_000, denied: 2, perSecond: 1, pops: { LHR: 2 } },
@@ -28,18 +28,19 @@ const episode = (client: number, more: Partial<EpisodeTold> = {}): EpisodeTold =
   ...more,
 });
 
-const limitedAt = (at: number, clients: readonly EpisodeTold[]): LimitedClients => ({
+const limitedAt = (at: number, clients: readonly DenialPeriodView[]): LimitedClients => ({
   ...{ kind: "limited", at, region: "weur", clients, adrift: [], changes: [] },
 });
 
-function stateWith(clients: readonly EpisodeTold[]): State {
-  const state = emptyState();
-  fold(state, { kind: "hello", now: T0, pop: "LHR", rules: RULES });
-  fold(state, limitedAt(T0 + 10_000, clients));
+function stateWith(clients: readonly DenialPeriodView[]): State {
+  const state = createState();
+  applyMessage(state, { kind: "hello", now: T0, pop: "LHR", rules: RULES });
+  applyMessage(state, limitedAt(T0 + 10_000, clients));
   return state;
 }
 const NOW = T0 + 10_000;
-const crowdOf = (state: State, only?: string) => crowdNow(state, limitedNow(state, NOW), NOW, only);
+const crowdOf = (state: State, only?: string) =>
+  getCurrentOverview(state, listLimitedNow(state, NOW), NOW, only);
 const customer = episode(200, {
   ...{
     rule: RULES[1]?.version ?? "",
@@ -60,7 +61,7 @@ describe("the headline", () => {
     ],
   };
   const said = (more: Partial<typeof crowd> = {}, only?: string, isPast = false): string => {
-    const { text, rule } = headlineOf({ ...crowd, ...more }, only, isPast);
+    const { text, rule } = buildHeadline({ ...crowd, ...more }, only, isPast);
     return rule === undefined ? text : `${text} ${rule}`;
   };
 
@@ -89,11 +90,11 @@ describe("who is limited", () => {
   const bots = Array.from({ length: 60 }, (_, client) => episode(client));
 
   it("is not known before a region has said something", () => {
-    const state = emptyState();
-    fold(state, { kind: "hello", now: T0, pop: "LHR", rules: RULES });
-    expect(crowdNow(state, [], T0 + 100).clients).toBeUndefined();
+    const state = createState();
+    applyMessage(state, { kind: "hello", now: T0, pop: "LHR", rules: RULES });
+    expect(getCurrentOverview(state, [], T0 + 100).clients).toBeUndefined();
     // Hubs of the release before never say how many there are.
-    expect(crowdNow(state, [], T0 + 5_000).clients).toBe(0);
+    expect(getCurrentOverview(state, [], T0 + 5_000).clients).toBe(0);
   });
 
   it("is folded by what a Worker of the release before tells, too", () => {
@@ -134,7 +135,7 @@ describe("who is limited", () => {
       0,
     ]);
     for (const region of REGIONS)
-      fold(state, {
+      applyMessage(state, {
         ...{ kind: "roster", at: epochMs(NOW), region, texts },
         hashes: region === "weur" ? [hash, ...others.map((_, bot) => hashOf((1 + bot) * 2 ** 80))] : [],
         numbers: region === "weur" ? [numbers, ...others].flat() : [],
@@ -148,7 +149,7 @@ describe("who is limited", () => {
   });
 
   it("was the same at another time, as far as that is remembered", () => {
-    const then = crowdThen(stateWith([...bots, customer]), T0 - 60_000, T0, undefined);
+    const then = getPastOverview(stateWith([...bots, customer]), T0 - 60_000, T0, undefined);
     expect(then).toMatchObject({ clients: 1, lines: [{ kind: "client" }] });
   });
 });
@@ -161,15 +162,15 @@ it("an attack from ever new addresses does not fill the page, nor hide who was d
     const each = Array.from({ length: bots }, (_, bot) =>
       episode(1_000 + minute * bots + bot, { since, last: since + 9_000 }),
     );
-    fold(state, limitedAt(since + 10_000, each));
+    applyMessage(state, limitedAt(since + 10_000, each));
   }
-  const known = episodesOf(state);
+  const known = listDenialPeriods(state);
   expect(known.length).toBeLessThanOrEqual(5_000 + bots);
   expect(known.at(-1)).toMatchObject({ key: customer.key, denied: 80 });
   const [first, last] = [0, minutes - 1].map((minute) => T0 + 60_000 * minute);
   // Whose names are gone was limited all the same.
-  expect(crowdThen(state, first ?? 0, (first ?? 0) + 60_000).isAtLeast).toBe(true);
-  expect(crowdThen(state, last ?? 0, (last ?? 0) + 60_000).clients).toBe(bots);
+  expect(getPastOverview(state, first ?? 0, (first ?? 0) + 60_000).isAtLeast).toBe(true);
+  expect(getPastOverview(state, last ?? 0, (last ?? 0) + 60_000).clients).toBe(bots);
 });
 
 it("two denials with an unblock between them are two, however short the pause", () => {
@@ -177,38 +178,38 @@ it("two denials with an unblock between them are two, however short the pause", 
   const second = episode(1, { since: T0 + 43_000, last: T0 + 50_000, denied: 7 });
   const state = stateWith([first, second]);
   const elsewhere = { ...second, since: T0 + 44_000, denied: 5 };
-  fold(state, { ...limitedAt(T0 + 50_000, [elsewhere]), region: "enam" });
-  expect(episodesOf(state).map(({ denied }) => denied)).toEqual([12, 2]);
+  applyMessage(state, { ...limitedAt(T0 + 50_000, [elsewhere]), region: "enam" });
+  expect(listDenialPeriods(state).map(({ denied }) => denied)).toEqual([12, 2]);
   const never = { ...first, letInAt: undefined as never };
-  expect(episodesOf(stateWith([never, second])).map(({ denied }) => denied)).toEqual([9]);
+  expect(listDenialPeriods(stateWith([never, second])).map(({ denied }) => denied)).toEqual([9]);
 });
 
 describe("what an unblock will bring", () => {
-  const rowOf = (more: Partial<EpisodeTold>) => {
-    const [row] = limitedNow(stateWith([{ ...customer, ...more }]), NOW);
+  const rowOf = (more: Partial<DenialPeriodView>) => {
+    const [row] = listLimitedNow(stateWith([{ ...customer, ...more }]), NOW);
     if (row === undefined) throw new Error("nobody is limited");
     return row;
   };
 
   it("is said by the client's pace, with a limit that would do", () => {
     const row = rowOf({});
-    const outlook = outlookOf(row, NOW);
-    expect(demandWords(row, NOW)).toBe("asks for about 180 a minute, 100 a minute allowed");
-    expect(outlook && outlookWords(row, outlook)).toBe(
+    const outlook = getForecast(row, NOW);
+    expect(describeDemand(row, NOW)).toBe("asks for about 180 a minute, 100 a minute allowed");
+    expect(outlook && describeForecast(row, outlook)).toBe(
       "It asks for about 180 a minute and may have 100: at this pace it is limited again after about 33 s.",
     );
     expect(outlook?.enough).toBe(200);
   });
 
   it("is unknown where nobody asks", () => {
-    expect(demandWords(rowOf({ perSecond: 0, since: NOW - 9_000 }), NOW)).toBe("100 a minute allowed");
+    expect(describeDemand(rowOf({ perSecond: 0, since: NOW - 9_000 }), NOW)).toBe("100 a minute allowed");
   });
 
   it("is unknown once the client has stopped, though its region has not reported since", () => {
     const row = rowOf({ perSecond: 4, last: NOW });
-    expect(demandWords(row, NOW + 59_000)).toContain("asks for about");
-    expect(demandWords(row, NOW + 60_000)).toBe("100 a minute allowed");
-    expect(outlookOf(row, NOW + 60_000)).toBeUndefined();
+    expect(describeDemand(row, NOW + 59_000)).toContain("asks for about");
+    expect(describeDemand(row, NOW + 60_000)).toBe("100 a minute allowed");
+    expect(getForecast(row, NOW + 60_000)).toBeUndefined();
   });
 
   it("goes by the limit that somebody gave the client", () => {
@@ -221,18 +222,18 @@ describe("what an unblock will bring", () => {
       seconds: 3_600,
       limit: 500,
     };
-    fold(state, {
+    applyMessage(state, {
       ...{ kind: "limited", at: NOW, region: "enam", clients: [], adrift: [] },
       changes: [{ ...change, hash: customer.hash, key: customer.key }],
     });
-    expect(limitedNow(state, NOW)[0]?.quota?.limit).toBe(500);
+    expect(listLimitedNow(state, NOW)[0]?.quota?.limit).toBe(500);
   });
 });
 
 it("lines keep their places while somebody points at them, and new ones come after them", () => {
   const lines = (ids: string) => [...ids].map((id) => ({ id }));
   const order = (before: string, now: string, keepsGone: boolean): string =>
-    steady(lines(before), lines(now), keepsGone)
+    keepStableOrder(lines(before), lines(now), keepsGone)
       .map(({ id }) => id)
       .join("");
   expect(order("abc", "dcab", true)).toBe("abcd");
@@ -242,9 +243,9 @@ it("lines keep their places while somebody points at them, and new ones come aft
 
 it("another limit would not have denied nobody, where somebody is denied by the limit of today", () => {
   const demand = { share: 0.01, clients: 250, peaks: [9, 3] };
-  expect(answerOf(demand, 20, 0)).toMatch(/^Probably nobody would have been denied/);
-  expect(answerOf(demand, 20, 3)).toMatch(/^3 clients are limited now\. .* hardly more than 367 were/);
-  expect(answerOf(demand, 20, 1_801)).toBe(
+  expect(describeWhatIf(demand, 20, 0)).toMatch(/^Probably nobody would have been denied/);
+  expect(describeWhatIf(demand, 20, 3)).toMatch(/^3 clients are limited now\. .* hardly more than 367 were/);
+  expect(describeWhatIf(demand, 20, 1_801)).toBe(
     "1,801 clients are limited now. In the last 24 hours 0 of the 250 clients that were counted exactly wanted more.",
   );
 });
@@ -255,9 +256,9 @@ it("what a hub remembers is asked for again soon, if it did not answer", async (
   let now = NOW;
   let silent: string | undefined = "weur";
   const told = { minutes: [], hours: [], episodes: [episode(1)] };
-  const hindsight = new Hindsight({
+  const hindsight = new HistoryLoader({
     state,
-    ask: async <T>(query: string) => {
+    query: async <T>(query: string) => {
       if (query.startsWith("from=")) asked.push(query);
       const regions = REGIONS.filter((region) => region !== silent);
       const answer = (region: string) =>
@@ -265,13 +266,13 @@ it("what a hub remembers is asked for again soon, if it did not answer", async (
       return Object.fromEntries(regions.map((region) => [region, answer(region) as T]));
     },
     now: () => now,
-    onNews: () => undefined,
+    onUpdate: () => undefined,
   });
   const keepAfter = async (ms: number): Promise<number> => {
     now += ms;
-    hindsight.keep();
+    hindsight.refreshIfDue();
     await new Promise((done) => setImmediate(done));
-    return episodesOf(state).length;
+    return listDenialPeriods(state).length;
   };
   expect(await keepAfter(0)).toBe(0);
   silent = undefined;

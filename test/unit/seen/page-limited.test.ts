@@ -1,17 +1,23 @@
 /** Who is limited, as the page puts it together of what the hubs of all regions say. */
 import { describe, expect, it } from "vitest";
 import type {
-  ChangeTold,
-  EpisodeTold,
-  HistoryTold,
+  DenialPeriodView,
+  HistoryView,
   LimitedClients,
   LiveRule,
+  ManualChangeView,
 } from "../../../shared/telemetry/live.ts";
-import { readPlace, writePlace } from "../../../worker/page/address-bar.ts";
-import { emptyMemory, episodesOf, limitedNow, limitedThen, remember } from "../../../worker/page/episodes.ts";
-import { estimate } from "../../../worker/page/estimate.ts";
-import { sentenceOf } from "../../../worker/page/sentence.ts";
-import { emptyState, fold, type State } from "../../../worker/page/state.ts";
+import { formatUrlState, parseUrlState } from "../../../worker/page/address-bar.ts";
+import { describeClientStatus } from "../../../worker/page/client-status.ts";
+import {
+  createCachedHistory,
+  listDenialPeriods,
+  listLimitedBetween,
+  listLimitedNow,
+  mergeHistory,
+} from "../../../worker/page/denial-history.ts";
+import { estimateOverLimit } from "../../../worker/page/estimate.ts";
+import { applyMessage, createState, type State } from "../../../worker/page/state.ts";
 
 const T0 = Date.UTC(2026, 10, 25, 12);
 const HASH = "5f".repeat(16);
@@ -20,32 +26,32 @@ const RULE: LiveRule = {
   ...{ algorithm: "sliding-window", mode: "enforce", guarantee: "", onFailure: "local" },
 };
 
-const episode = (more: Partial<EpisodeTold>): EpisodeTold => ({
+const episode = (more: Partial<DenialPeriodView>): DenialPeriodView => ({
   ...{ rule: RULE.version, name: "login", hash: HASH, key: "ip=203.0.113.9", others: [] },
   ...{ since: T0, last: T0 + 10_000, denied: 10, perSecond: 1, pops: { LHR: 10 }, about: null },
   ...more,
 });
 const limited = (
   region: LimitedClients["region"],
-  clients: EpisodeTold[],
-  changes: ChangeTold[] = [],
+  clients: DenialPeriodView[],
+  changes: ManualChangeView[] = [],
 ): LimitedClients => ({
   ...{ kind: "limited", at: T0 + 10_000, region, clients, changes, adrift: [] },
 });
-const change = (more: Partial<ChangeTold>): ChangeTold => ({
+const change = (more: Partial<ManualChangeView>): ManualChangeView => ({
   ...{ at: T0 + 20_000, by: "25bf8e1a", what: "unblock", rule: "login", hash: HASH, key: HASH },
   ...more,
 });
 
 function stateWith(...messages: readonly LimitedClients[]): State {
-  const state = emptyState();
-  fold(state, { kind: "hello", now: T0, pop: "LHR", rules: [RULE] });
-  for (const message of messages) fold(state, message);
+  const state = createState();
+  applyMessage(state, { kind: "hello", now: T0, pop: "LHR", rules: [RULE] });
+  for (const message of messages) applyMessage(state, message);
   return state;
 }
 
 const shown = (state: State, now = T0 + 12_000) =>
-  limitedNow(state, now).map(({ key, denied, pops }) => [key, denied, pops.map(([pop]) => pop).join()]);
+  listLimitedNow(state, now).map(({ key, denied, pops }) => [key, denied, pops.map(([pop]) => pop).join()]);
 
 describe("a client that is denied", () => {
   it("is one line with the sum of all regions, at the POPs where it was", () => {
@@ -68,34 +74,34 @@ describe("a client that is denied", () => {
     const state = stateWith(limited("weur", [episode({})]), limited("weur", []));
     expect(shown(state, T0 + 60_000)).toHaveLength(1);
     expect(shown(state, T0 + 71_000)).toEqual([]);
-    const told: HistoryTold = { minutes: [], hours: [], episodes: [episode({ perSecond: 0 })] };
-    const memory = state.memory.get("weur") ?? emptyMemory();
-    remember(memory, told);
-    remember(memory, told);
-    expect(episodesOf(state).map(({ denied }) => denied)).toEqual([10]);
-    expect(limitedThen(state, T0, T0 + 60_000)).toHaveLength(1);
-    expect(limitedThen(state, T0 + 60_000, T0 + 120_000)).toEqual([]);
+    const told: HistoryView = { minutes: [], hours: [], episodes: [episode({ perSecond: 0 })] };
+    const memory = state.memory.get("weur") ?? createCachedHistory();
+    mergeHistory(memory, told);
+    mergeHistory(memory, told);
+    expect(listDenialPeriods(state).map(({ denied }) => denied)).toEqual([10]);
+    expect(listLimitedBetween(state, T0, T0 + 60_000)).toHaveLength(1);
+    expect(listLimitedBetween(state, T0 + 60_000, T0 + 120_000)).toEqual([]);
   });
 
   it("counts once when it leaves the worst of its region and comes back, also if the hub had no room for it", () => {
     const later = episode({ since: T0 + 900, last: T0 + 11_000, denied: 14, pops: { LHR: 14 } });
     const state = stateWith(limited("weur", [episode({})]), limited("weur", []), limited("weur", [later]));
     expect(shown(state)).toEqual([["ip=203.0.113.9", 14, "LHR"]]);
-    const memory = state.memory.get("weur") ?? emptyMemory();
+    const memory = state.memory.get("weur") ?? createCachedHistory();
     // It was over, and only one of its POPs goes on.
     const over = episode({ denied: 60, pops: { LHR: 10, CDG: 50 } });
-    remember(memory, { minutes: [], hours: [], episodes: [over] });
+    mergeHistory(memory, { minutes: [], hours: [], episodes: [over] });
     expect(shown(state)).toEqual([["ip=203.0.113.9", 64, "CDG,LHR"]]);
-    expect(limitedNow(state, T0 + 12_000)).toMatchObject([{ perSecond: 1 }]);
-    fold(state, limited("weur", []));
-    expect(limitedNow(state, T0 + 12_000)).toMatchObject([{ denied: 64, perSecond: 0 }]);
+    expect(listLimitedNow(state, T0 + 12_000)).toMatchObject([{ perSecond: 1 }]);
+    applyMessage(state, limited("weur", []));
+    expect(listLimitedNow(state, T0 + 12_000)).toMatchObject([{ denied: 64, perSecond: 0 }]);
   });
 
   it("is gone at once when somebody lets it in, and back when it is denied after that", () => {
     const changes = [change({ at: T0 + 11_000 })];
     const state = stateWith(limited("weur", [episode({})], changes));
     expect(shown(state)).toEqual([]);
-    fold(state, limited("weur", [episode({ last: T0 + 12_000, denied: 11 })], changes));
+    applyMessage(state, limited("weur", [episode({ last: T0 + 12_000, denied: 11 })], changes));
     expect(shown(state)).toHaveLength(1);
   });
 });
@@ -103,12 +109,12 @@ describe("a client that is denied", () => {
 it("a client that is blocked by hand has a line before it ever comes, until the block is over or taken back", () => {
   const block = change({ what: "block", seconds: 60, who: "Anna", key: "ip=198.51.100.7" });
   const state = stateWith(limited("weur", [], [block]));
-  expect(limitedNow(state, T0 + 30_000)).toMatchObject([
+  expect(listLimitedNow(state, T0 + 30_000)).toMatchObject([
     { key: "ip=198.51.100.7", denied: 0, blocked: { who: "Anna" } },
   ]);
-  expect(limitedNow(state, T0 + 80_001)).toEqual([]);
-  fold(state, limited("weur", [], [block, change({ at: T0 + 25_000 })]));
-  expect(limitedNow(state, T0 + 30_000)).toEqual([]);
+  expect(listLimitedNow(state, T0 + 80_001)).toEqual([]);
+  applyMessage(state, limited("weur", [], [block, change({ at: T0 + 25_000 })]));
+  expect(listLimitedNow(state, T0 + 30_000)).toEqual([]);
 });
 
 describe("a sentence", () => {
@@ -129,9 +135,9 @@ describe("a sentence", () => {
 
   it("says how much of the limit is used, or since when it is denied and until when", () => {
     const state = stateWith(limited("weur", [episode({})]));
-    expect(sentenceOf(state, [], client, accounts, T0)).toBe("admitted, 12 of 300 this minute");
-    const rows = limitedNow(state, T0 + 12_000).map((row) => ({ ...row, until: T0 + 50_000 }));
-    expect(sentenceOf(state, rows, client, [], T0 + 12_000)).toMatch(
+    expect(describeClientStatus(state, [], client, accounts, T0)).toBe("admitted, 12 of 300 this minute");
+    const rows = listLimitedNow(state, T0 + 12_000).map((row) => ({ ...row, until: T0 + 50_000 }));
+    expect(describeClientStatus(state, rows, client, [], T0 + 12_000)).toMatch(
       /^denied by login since \d\d:\d\d, 10 times; next try in 38 s$/,
     );
   });
@@ -139,20 +145,26 @@ describe("a sentence", () => {
 
 it("the address of the page names a client by its hash alone, and a time by the minute", () => {
   const place = { client: { rule: "log in & out", key: "header:x-api-key=secret", hash: HASH }, at: T0 };
-  const written = writePlace(place);
+  const written = formatUrlState(place);
   expect(written).not.toContain("secret");
-  expect(readPlace(written)).toEqual({ client: { rule: "log in & out", key: HASH, hash: HASH }, at: T0 });
-  expect(writePlace({ client: { ...place.client, hash: null }, at: undefined })).toBe("");
-  expect(readPlace("#rule=a&client=203.0.113.9&at=soon")).toEqual({ client: undefined, at: undefined });
+  expect(parseUrlState(written)).toEqual({ client: { rule: "log in & out", key: HASH, hash: HASH }, at: T0 });
+  expect(formatUrlState({ client: { ...place.client, hash: null }, at: undefined })).toBe("");
+  expect(parseUrlState("#rule=a&client=203.0.113.9&at=soon")).toEqual({ client: undefined, at: undefined });
 });
 
 describe("what another limit would have denied", () => {
   const demand = { share: 0.01, clients: 250, peaks: [90, 30, 25, 20, 3, 1] };
 
   it("is what the sample says, with how sure that is", () => {
-    expect(estimate(demand, 20)).toEqual({ over: 3, about: 300, least: 60, most: 877, isAtLeast: false });
-    expect(estimate(demand, 100)).toMatchObject({ over: 0, about: 0, least: 0, most: 367 });
-    expect(estimate(demand, 0).isAtLeast).toBe(true);
+    expect(estimateOverLimit(demand, 20)).toEqual({
+      over: 3,
+      about: 300,
+      least: 60,
+      most: 877,
+      isAtLeast: false,
+    });
+    expect(estimateOverLimit(demand, 100)).toMatchObject({ over: 0, about: 0, least: 0, most: 367 });
+    expect(estimateOverLimit(demand, 0).isAtLeast).toBe(true);
   });
 
   it("has the true number between its edges nineteen times in twenty", () => {
@@ -164,7 +176,10 @@ describe("what another limit would have denied", () => {
     };
     const hits = Array.from({ length: 1_000 }, () => {
       const over = Array.from({ length: truth }, () => random() < share).filter(Boolean).length;
-      const { least, most } = estimate({ share, clients: over, peaks: Array<number>(over).fill(9) }, 8);
+      const { least, most } = estimateOverLimit(
+        { share, clients: over, peaks: Array<number>(over).fill(9) },
+        8,
+      );
       return least <= truth && truth <= most;
     }).filter(Boolean).length;
     expect(hits).toBeGreaterThan(930);

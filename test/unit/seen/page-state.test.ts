@@ -1,11 +1,11 @@
 /** What the live page makes of what it is told. */
 import { describe, expect, it } from "vitest";
-import type { Counts, KeyCount, Keys, LiveNews, LiveRule } from "../../../shared/telemetry/live.ts";
+import type { Counts, KeyCount, Keys, LiveAnnouncement, LiveRule } from "../../../shared/telemetry/live.ts";
 import { EventStreamReader } from "../../../worker/page/event-stream.ts";
-import { type ChosenClient, overview } from "../../../worker/page/overview.ts";
-import { spreadOut } from "../../../worker/page/placement.ts";
-import { SECONDS_KEPT } from "../../../worker/page/series.ts";
-import { emptyState, fold, type State } from "../../../worker/page/state.ts";
+import { buildOverview, type SelectedClient } from "../../../worker/page/overview.ts";
+import { spreadPoints } from "../../../worker/page/placement.ts";
+import { SERIES_SECONDS } from "../../../worker/page/series.ts";
+import { applyMessage, createState, type State } from "../../../worker/page/state.ts";
 
 const NOW = 1_700_000_000_000;
 const HASH = "0123456789abcdef0123456789abcdef";
@@ -19,7 +19,7 @@ const rule = (name: string, version: string): LiveRule => ({
   mode: "enforce",
   guarantee: "at most 10",
 });
-const news = (part: Partial<LiveNews> = {}): LiveNews => ({
+const news = (part: Partial<LiveAnnouncement> = {}): LiveAnnouncement => ({
   rule: "v1",
   key: "ip=203.0.113.9",
   hash: HASH,
@@ -63,12 +63,17 @@ const counts = (at: number, pops: Readonly<Record<string, readonly number[]>>): 
 });
 
 function stateOf(): State {
-  const state = emptyState();
-  fold(state, { kind: "hello", now: NOW, pop: "LHR", rules: [rule("slide", "v1"), rule("site", "v2")] });
+  const state = createState();
+  applyMessage(state, {
+    kind: "hello",
+    now: NOW,
+    pop: "LHR",
+    rules: [rule("slide", "v1"), rule("site", "v2")],
+  });
   return state;
 }
-const tell = (state: State, standing: boolean, ...all: LiveNews[]): readonly LiveNews[] =>
-  fold(state, { kind: "news", at: NOW, standing, news: all });
+const tell = (state: State, standing: boolean, ...all: LiveAnnouncement[]): readonly LiveAnnouncement[] =>
+  applyMessage(state, { kind: "news", at: NOW, standing, news: all });
 
 describe("announcements", () => {
   it("are news once, however many regions tell of them, and never when they stood before", () => {
@@ -93,7 +98,7 @@ describe("announcements", () => {
     tell(state, true, ...many);
     expect(state.claims.size).toBe(5_000);
     expect(state.claims.has(`v1 ${"5999".padStart(32, "0")}`)).toBe(true);
-    fold(state, { kind: "beat", at: NOW + 60_000 });
+    applyMessage(state, { kind: "beat", at: NOW + 60_000 });
     tell(state, true, news({ claimedUntil: NOW + 90_000 }));
     expect(state.claims.size).toBe(1);
   });
@@ -101,40 +106,40 @@ describe("announcements", () => {
   it("come all anew with a new stream", () => {
     const state = stateOf();
     tell(state, true, news());
-    fold(state, { kind: "hello", now: NOW, pop: "CDG", rules: [] });
+    applyMessage(state, { kind: "hello", now: NOW, pop: "CDG", rules: [] });
     expect([state.claims.size, state.pop]).toEqual([0, "CDG"]);
   });
 });
 
 it("a minute from before the page was opened is spread over its seconds", () => {
   const state = stateOf();
-  fold(state, counts(NOW, {}));
-  state.series.recall(NOW - 60_000, NOW, [120, 0, 0, 0, 0]);
-  expect(state.series.totals(10).all).toBe(20);
+  applyMessage(state, counts(NOW, {}));
+  state.series.backfill(NOW - 60_000, NOW, [120, 0, 0, 0, 0]);
+  expect(state.series.getTotals(10).all).toBe(20);
 });
 
 describe("a region", () => {
   it("is silent until something comes from it", () => {
     const state = stateOf();
-    fold(state, { kind: "silent", at: NOW, region: "weur" });
+    applyMessage(state, { kind: "silent", at: NOW, region: "weur" });
     expect([...state.silent.keys()]).toEqual(["weur"]);
-    fold(state, counts(NOW, {}));
+    applyMessage(state, counts(NOW, {}));
     expect(state.silent.size).toBe(0);
   });
 });
 
 describe("requests a second", () => {
   const seconds = (state: State, decision: number): readonly number[] =>
-    (state.series.columns().byDecision[decision] ?? []).filter((value) => value > 0);
+    (state.series.getColumns().byDecision[decision] ?? []).filter((value) => value > 0);
 
   it("are the growth of counts, shared out over the time in between", () => {
     const state = stateOf();
-    fold(state, counts(NOW, { LHR: [0, 100, 0, 0, 0, 0, 0, 0] }));
-    fold(state, counts(NOW + 2_000, { LHR: [0, 120, 0, 0, 6, 0, 0, 0] }));
-    fold(state, { ...counts(NOW + 3_000, {}), region: "apac" });
+    applyMessage(state, counts(NOW, { LHR: [0, 100, 0, 0, 0, 0, 0, 0] }));
+    applyMessage(state, counts(NOW + 2_000, { LHR: [0, 120, 0, 0, 6, 0, 0, 0] }));
+    applyMessage(state, { ...counts(NOW + 3_000, {}), region: "apac" });
     expect(seconds(state, 0)).toEqual([10, 10]);
     expect(seconds(state, 2)).toEqual([3, 3]);
-    expect(state.series.totals(5)).toMatchObject({
+    expect(state.series.getTotals(5)).toMatchObject({
       all: 26,
       denied: 6,
       byDecision: { credit: 20, blocked: 6 },
@@ -146,37 +151,40 @@ describe("requests a second", () => {
     const state = stateOf();
     // An isolate's hub is that of its first client.
     const there = (at: number, all: number): Counts => ({ ...counts(at, { LHR: [0, all] }), region: "afr" });
-    for (const message of [counts(NOW, { LHR: [0, 0] }), there(NOW, 0)]) fold(state, message);
-    fold(state, counts(NOW + 1_000, { LHR: [0, 100] }));
-    fold(state, there(NOW + 1_000, 3));
+    for (const message of [counts(NOW, { LHR: [0, 0] }), there(NOW, 0)]) applyMessage(state, message);
+    applyMessage(state, counts(NOW + 1_000, { LHR: [0, 100] }));
+    applyMessage(state, there(NOW + 1_000, 3));
     expect(state.series.rates.get("LHR")).toBe(103);
-    fold(state, counts(NOW + 2_000, { LHR: [0, 150] }));
+    applyMessage(state, counts(NOW + 2_000, { LHR: [0, 150] }));
     expect(state.series.rates.get("LHR")).toBe(53);
   });
 
   it("are none for what a data centre counted before it was heard of, and none when its counts fall", () => {
     const state = stateOf();
-    fold(state, counts(NOW, { LHR: [0, 100, 0, 0, 0, 0, 0, 0] }));
-    fold(state, counts(NOW + 1_000, { LHR: [0, 40, 0, 0, 0, 0, 0, 0], CDG: [0, 500, 0, 0, 0, 0, 0, 0] }));
-    expect(state.series.totals(60).all).toBe(0);
+    applyMessage(state, counts(NOW, { LHR: [0, 100, 0, 0, 0, 0, 0, 0] }));
+    applyMessage(
+      state,
+      counts(NOW + 1_000, { LHR: [0, 40, 0, 0, 0, 0, 0, 0], CDG: [0, 500, 0, 0, 0, 0, 0, 0] }),
+    );
+    expect(state.series.getTotals(60).all).toBe(0);
   });
 
   it("are kept for two minutes, also after a pause of an hour", () => {
     const state = stateOf();
-    fold(state, counts(NOW, { LHR: [0, 0, 0, 0, 0, 0, 0, 0] }));
-    fold(state, counts(NOW + 3_600_000, { LHR: [0, 3_600, 0, 0, 0, 0, 0, 0] }));
-    const column = state.series.columns().byDecision[0] ?? [];
-    expect(column).toHaveLength(SECONDS_KEPT);
+    applyMessage(state, counts(NOW, { LHR: [0, 0, 0, 0, 0, 0, 0, 0] }));
+    applyMessage(state, counts(NOW + 3_600_000, { LHR: [0, 3_600, 0, 0, 0, 0, 0, 0] }));
+    const column = state.series.getColumns().byDecision[0] ?? [];
+    expect(column).toHaveLength(SERIES_SECONDS);
     expect(column.at(-1)).toBeCloseTo(1);
   });
 });
 
 describe("clients", () => {
-  const see = (state: State, chosen?: ChosenClient, now = NOW) => overview(state, chosen, now);
+  const see = (state: State, chosen?: SelectedClient, now = NOW) => buildOverview(state, chosen, now);
 
   it("are one over all POPs, before and after the claim", () => {
     const state = stateOf();
-    fold(
+    applyMessage(
       state,
       keys("weur", count("LHR", { used: 3, hash: HASH, claimed: true }), count("CDG", { used: 2 })),
     );
@@ -189,7 +197,7 @@ describe("clients", () => {
   it("go to their owners by ways, of which the most used is first", () => {
     const state = stateOf();
     const hashes = ["a", "b", "c"].map((digit) => digit.repeat(32));
-    fold(
+    applyMessage(
       state,
       keys("weur", ...hashes.map((hash, at) => count(at === 0 ? "CDG" : "AMS", { hash, used: 9 - at }))),
     );
@@ -201,36 +209,39 @@ describe("clients", () => {
     const state = stateOf();
     const other = "f".repeat(32);
     const masked = { key: "ip=203.0.113.*" };
-    fold(
+    applyMessage(
       state,
       keys("weur", count("LHR", { ...masked, hash: HASH }), count("CDG", { ...masked, hash: other })),
     );
     // Of which of them this is the count, nobody can tell.
-    fold(state, keys("apac", count("NRT", masked)));
+    applyMessage(state, keys("apac", count("NRT", masked)));
     expect(see(state).clients).toHaveLength(3);
   });
 
   it("that are shown by their hash are known by its beginning before the claim", () => {
     const state = stateOf();
-    fold(state, keys("weur", count("LHR", { key: HASH.slice(0, 16) })));
-    fold(state, keys("apac", count("NRT", { key: HASH, hash: HASH })));
+    applyMessage(state, keys("weur", count("LHR", { key: HASH.slice(0, 16) })));
+    applyMessage(state, keys("apac", count("NRT", { key: HASH, hash: HASH })));
     expect(see(state).clients).toMatchObject([{ used: 2, hash: HASH }]);
   });
 
   it("are counted in their newest window", () => {
     const state = stateOf();
-    fold(state, keys("weur", count("LHR", { used: 9, window: 6 }), count("CDG", { used: 2, window: 7 })));
+    applyMessage(
+      state,
+      keys("weur", count("LHR", { used: 9, window: 6 }), count("CDG", { used: 2, window: 7 })),
+    );
     expect(see(state).clients).toMatchObject([{ used: 2 }]);
   });
 
   it("are found when they are chosen, and blocked where an isolate says so", () => {
     const state = stateOf();
     const blocked = { hash: HASH, claimed: true, blockedUntil: NOW + 5_000 };
-    fold(
+    applyMessage(
       state,
       keys("weur", count("LHR", { ...blocked, blockedSince: NOW - 80 }), count("CDG", { hash: HASH })),
     );
-    fold(state, keys("apac", count("NRT", { ...blocked, blockedSince: NOW - 30 })));
+    applyMessage(state, keys("apac", count("NRT", { ...blocked, blockedSince: NOW - 30 })));
     const chosen = { rule: "slide", key: "ip=203.0.113.9", hash: null };
     const seen = see(state, chosen);
     const blocks = [...(seen.chosen?.pops ?? [])]
@@ -278,13 +289,13 @@ describe("badges on the map", () => {
       { x: 800, y: 340 },
       { x: 25, y: 30 },
     ];
-    const spots = spreadOut(places, apart, size, margin);
+    const spots = spreadPoints(places, apart, size, margin);
     for (const [index, spot] of spots.entries()) {
       expect(spot.x).toBeGreaterThanOrEqual(margin.x);
       expect(spot.y).toBeLessThanOrEqual(size.y - margin.y);
       for (const other of spots.slice(index + 1))
         expect(Math.hypot((spot.x - other.x) / apart.x, (spot.y - other.y) / apart.y)).toBeGreaterThan(0.97);
     }
-    expect(spreadOut(places, apart, size, margin)).toEqual(spots);
+    expect(spreadPoints(places, apart, size, margin)).toEqual(spots);
   });
 });

@@ -1,7 +1,7 @@
 /** How the page follows the stream: what it makes of answers that are none. */
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { NOTHING } from "../../../shared/status.ts";
-import { follow, type StreamStatus } from "../../../worker/page/stream.ts";
+import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
+import { openLiveStream, type StreamStatus } from "../../../worker/page/stream.ts";
 
 afterEach(() => vi.unstubAllGlobals());
 
@@ -12,7 +12,7 @@ const problem = (status: number, detail: string): Response =>
 function saidOf(answer: () => Response): Promise<StreamStatus> {
   vi.stubGlobal("fetch", () => Promise.resolve(answer()));
   return new Promise((resolve) => {
-    const stop = follow({
+    const stop = openLiveStream({
       url: "http://worker/_onecount/v1/live",
       token: "token",
       onMessage: () => undefined,
@@ -27,7 +27,7 @@ function saidOf(answer: () => Response): Promise<StreamStatus> {
 
 describe("the page's stream", () => {
   it.each([
-    ["like a path that does not exist", () => problem(404, NOTHING)],
+    ["like a path that does not exist", () => problem(404, NOT_FOUND_MESSAGE)],
     ["with a page of the site's", () => new Response("<h1>not here</h1>", { status: 404 })],
     ["that it may not", () => new Response(null, { status: 403 })],
   ])("takes the token for refused when the Worker answers %s", async (_, answer) => {

@@ -1,6 +1,6 @@
 /** Data points: few under a flood, and their weights add up. */
 import { describe, expect, it } from "vitest";
-import { POINTS_PER_SECOND, type PointEvent, Points } from "../../../shared/telemetry/points.ts";
+import { DataPointSampler, POINTS_PER_SECOND, type PointEvent } from "../../../shared/telemetry/points.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const T0 = 1_800_000_000_000;
@@ -15,7 +15,7 @@ const denial: PointEvent = {
 
 describe("data points", () => {
   it("say event, rule, data centre, how, and the key's hash; cost and weight; and go by rule", () => {
-    expect(new Points().of(denial, epochMs(T0))).toEqual({
+    expect(new DataPointSampler().sample(denial, epochMs(T0))).toEqual({
       blobs: ["denial", "login", "LHR", "blocked", "0123456789abcdef0123456789abcdef"],
       doubles: [2, 1],
       indexes: ["login"],
@@ -23,11 +23,11 @@ describe("data points", () => {
   });
 
   it("are POINTS_PER_SECOND at most, and each stands for the events of its kind and rule since the last", () => {
-    const points = new Points();
+    const points = new DataPointSampler();
     const weights = new Map<string, number>();
     let written = 0;
     const take = (event: PointEvent, ms: number) => {
-      const point = points.of(event, epochMs(T0 + ms));
+      const point = points.sample(event, epochMs(T0 + ms));
       if (point === undefined) return;
       written += 1;
       const kind = `${point.blobs[0]} ${point.blobs[1]}`;
@@ -51,13 +51,13 @@ describe("data points", () => {
   });
 
   it("compute no hash for a point that is not written", () => {
-    const points = new Points();
+    const points = new DataPointSampler();
     let computed = 0;
     const key = () => {
       computed += 1;
       return "";
     };
-    for (let event = 0; event < 1_000; event += 1) points.of({ ...denial, key }, epochMs(T0));
+    for (let event = 0; event < 1_000; event += 1) points.sample({ ...denial, key }, epochMs(T0));
     expect(computed).toBe(POINTS_PER_SECOND);
   });
 });

@@ -4,10 +4,10 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { REPORT_ROWS_BURST, ReportStore } from "../../../coordinator/report-store.ts";
 import { billFor, playToday } from "../../../loadtest/replay/at-rest.ts";
-import { type Letters, LOOK_PAUSE } from "../../../shared/hub/letters.ts";
-import { REPORTER_KEPT, Reports } from "../../../shared/hub/reports.ts";
+import { type FlushScheduler, POLL_INTERVAL } from "../../../shared/hub/flush-scheduler.ts";
+import { REPORTER_RETENTION, Reports } from "../../../shared/hub/reports.ts";
 import { encodeReport, type Receipt, type Report } from "../../../shared/telemetry/report.ts";
-import { REPORT_IDLE_MAX, Reporting } from "../../../shared/telemetry/reporting.ts";
+import { REPORT_IDLE_MAX, Reporter } from "../../../shared/telemetry/reporter.ts";
 import { Tally } from "../../../shared/telemetry/tally.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { cases, isFull } from "../../length.ts";
@@ -21,37 +21,37 @@ const nth = (number: number, unlimited = 0): Report => reportOf(`r${number}.1`, 
 /** An isolate, with a connection while there is one. */
 class Isolate {
   readonly tally = new Tally([]);
-  readonly reporting: Reporting;
-  readonly #letters: Letters;
+  readonly reporting: Reporter;
+  readonly #letters: FlushScheduler;
   #endsAt: EpochMs = NEVER;
 
   constructor(name: string) {
-    this.reporting = new Reporting(this.tally, name, () => SITUATION);
+    this.reporting = new Reporter(this.tally, name, () => SITUATION);
     this.#letters = lettersOf(this.reporting);
   }
 
   connect(hub: Hub, now: EpochMs): void {
     this.disconnect();
     this.#endsAt = epochMs(now + 27_000);
-    hub.store.recall(this.reporting.source, this.#told, now);
+    hub.store.resendReceipt(this.reporting.source, this.#told, now);
     this.#letters.begin(now, this.#endsAt);
   }
 
   disconnect(): void {
     this.#endsAt = NEVER;
-    this.#letters.lost();
+    this.#letters.onDisconnect();
   }
 
   /** Looks until then what there is to tell. */
   pass(hub: Hub, from: EpochMs, to: EpochMs): void {
-    for (let at = from; at <= Math.min(to, this.#endsAt); at = after(at, LOOK_PAUSE))
-      for (const { body } of this.#letters.take(at)) hub.store.take(readReport(body), this.#told, at);
+    for (let at = from; at <= Math.min(to, this.#endsAt); at = after(at, POLL_INTERVAL))
+      for (const { body } of this.#letters.takeDue(at)) hub.store.enqueue(readReport(body), this.#told, at);
     if (to >= this.#endsAt) this.disconnect();
   }
 
   /** A receipt finds nobody once the connection has ended. */
   #told = (receipt: Receipt): void => {
-    if (this.#endsAt !== NEVER) this.reporting.answered(receipt);
+    if (this.#endsAt !== NEVER) this.reporting.onReply(receipt);
   };
 }
 
@@ -79,7 +79,7 @@ const events: fc.Arbitrary<readonly Event[]> = fc.array(
       weight: 4,
       arbitrary: fc.record({
         kind: fc.constant("time" as const),
-        ms: fc.constantFrom(500, 6_000, 27_000, REPORT_IDLE_MAX + 1, REPORTER_KEPT + 1),
+        ms: fc.constantFrom(500, 6_000, 27_000, REPORT_IDLE_MAX + 1, REPORTER_RETENTION + 1),
       }),
     },
   ),
@@ -93,7 +93,7 @@ describe("reports over connections", () => {
         const hub = new Hub(epochMs(T0));
         // No row to spare: reports are stored when the budget has one again.
         for (let spent = 0; spent < REPORT_ROWS_BURST; spent += 1)
-          hub.store.take(nth(spent), () => {}, epochMs(T0));
+          hub.store.enqueue(nth(spent), () => {}, epochMs(T0));
         const isolates = ["a", "b", "c"].map((name) => new Isolate(name));
         let now = epochMs(T0);
         let sent = 0;
@@ -106,7 +106,8 @@ describe("reports over connections", () => {
           if (event.kind === "time") pass(event.ms);
           else if (event.kind === "restart") hub.restart(now);
           else if (event.kind === "requests") {
-            for (let count = 0; count < event.count; count += 1) isolates[event.isolate]?.tally.passed();
+            for (let count = 0; count < event.count; count += 1)
+              isolates[event.isolate]?.tally.countUnlimited();
             sent += event.count;
           } else if (event.kind === "connect") isolates[event.isolate]?.connect(hub, now);
           else isolates[event.isolate]?.disconnect();
@@ -117,7 +118,7 @@ describe("reports over connections", () => {
           pass(27_000);
         }
         hub.restart(now);
-        expect(hub.reports.metrics(now).unlimited).toBe(sent);
+        expect(hub.reports.getMetrics(now).unlimited).toBe(sent);
       }),
       { numRuns: cases(500) },
     );
@@ -132,13 +133,13 @@ describe("reports over connections", () => {
       ...{ counts: [1, 2, 3, 4, 5, 6, 7, 8], degraded: [1, 2, 3, 4, 5], further: [6, 7] },
     };
     hub.store.store({ ...nth(1), ...counted, rules: [rule] }, epochMs(T0));
-    const later = epochMs(T0 + REPORTER_KEPT);
+    const later = epochMs(T0 + REPORTER_RETENTION);
     hub.store.store(nth(2), later);
     expect(hub.reports.size).toBe(1);
     hub.restart(later);
-    expect(hub.reports.metrics(later)).toMatchObject({ ...counted, rules: [rule] });
+    expect(hub.reports.getMetrics(later)).toMatchObject({ ...counted, rules: [rule] });
     // Its last report may still come again.
-    expect(hub.reports.receiptFor("r1.1")).toMatchObject({ seq: 1, putAway: true });
+    expect(hub.reports.findReceipt("r1.1")).toMatchObject({ seq: 1, putAway: true });
   });
 
   it("are acknowledged to an isolate that left before it heard, as soon as it is back and they are stored", () => {
@@ -146,18 +147,18 @@ describe("reports over connections", () => {
     const told: string[] = [];
     const tell = ({ source, seq }: Receipt) => told.push(`${source} ${seq}`);
     hub.store.store(nth(1), epochMs(T0));
-    hub.store.recall("r1.1", tell, epochMs(T0));
+    hub.store.resendReceipt("r1.1", tell, epochMs(T0));
     expect(told).toEqual(["r1.1 1"]);
     // There is no row to spare, so the next one has to wait.
     for (let number = 2; hub.storage.writes <= REPORT_ROWS_BURST; number += 1)
-      hub.store.take(nth(number), () => {}, epochMs(T0));
-    hub.store.take(nth(99), () => {}, epochMs(T0));
-    hub.store.recall("r99.1", tell, epochMs(T0));
+      hub.store.enqueue(nth(number), () => {}, epochMs(T0));
+    hub.store.enqueue(nth(99), () => {}, epochMs(T0));
+    hub.store.resendReceipt("r99.1", tell, epochMs(T0));
     expect(told).toEqual(["r1.1 1"]);
-    hub.store.take(nth(100), () => {}, epochMs(T0 + 20_000));
+    hub.store.enqueue(nth(100), () => {}, epochMs(T0 + 20_000));
     expect(told).toEqual(["r1.1 1", "r99.1 1"]);
     // Nobody reported under that name.
-    hub.store.recall("r0.1", tell, epochMs(T0));
+    hub.store.resendReceipt("r0.1", tell, epochMs(T0));
     expect(told).toHaveLength(2);
   });
 
@@ -165,10 +166,10 @@ describe("reports over connections", () => {
     const hub = new Hub(epochMs(T0));
     const told: string[] = [];
     for (let number = 0; number < 500; number += 1)
-      hub.store.take(nth(number), ({ source }) => told.push(source), epochMs(T0));
+      hub.store.enqueue(nth(number), ({ source }) => told.push(source), epochMs(T0));
     expect(hub.storage.writes).toBe(REPORT_ROWS_BURST);
     expect(told).toHaveLength(REPORT_ROWS_BURST);
-    hub.store.take(nth(500), ({ source }) => told.push(source), epochMs(T0 + 20_000));
+    hub.store.enqueue(nth(500), ({ source }) => told.push(source), epochMs(T0 + 20_000));
     expect(hub.storage.writes).toBe(REPORT_ROWS_BURST + 1);
     expect(told).toHaveLength(501);
   });
@@ -179,12 +180,12 @@ describe("reports over connections", () => {
       storage.put(`report:r${number}.1`, { at: T0, report: encodeReport(nth(number, 7)) });
     const reports = new Reports();
     const store = new ReportStore({ kv: storage }, reports, epochMs(T0));
-    expect(reports.metrics(epochMs(T0)).unlimited).toBe(21);
+    expect(reports.getMetrics(epochMs(T0)).unlimited).toBe(21);
     store.store(nth(9, 2), epochMs(T0));
     expect([...storage.rows.keys()]).toEqual(["reporters:0"]);
     const again = new Reports();
     new ReportStore({ kv: storage }, again, epochMs(T0));
-    expect(again.metrics(epochMs(T0)).unlimited).toBe(23);
+    expect(again.getMetrics(epochMs(T0)).unlimited).toBe(23);
   });
 
   it.runIf(isFull)("of 500 isolates with a request a second cost less than ten dollars a month", () => {

@@ -2,10 +2,14 @@
 
 import { describe, expect, it } from "vitest";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
-import { summaryOf } from "../../../shared/telemetry/limited-summary.ts";
-import type { RosterTold } from "../../../shared/telemetry/live.ts";
-import { rosterSchema } from "../../../shared/telemetry/report.ts";
-import { LIMITED_FOR, ROSTER_MAX, Roster } from "../../../shared/telemetry/roster.ts";
+import {
+  LIMITED_FOR,
+  LIMITED_SET_MAX,
+  LimitedClientSet,
+} from "../../../shared/telemetry/limited-client-set.ts";
+import { summarizeLimited } from "../../../shared/telemetry/limited-summary.ts";
+import type { LimitedSetDelta } from "../../../shared/telemetry/live.ts";
+import { limitedSetDeltaSchema } from "../../../shared/telemetry/report.ts";
 import { after, durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";
 
@@ -30,12 +34,12 @@ interface Denied {
   readonly isRegular?: boolean;
 }
 
-function deny(roster: Roster, now: EpochMs, denied: Denied): void {
+function deny(roster: LimitedClientSet, now: EpochMs, denied: Denied): void {
   const { client, rule = "search", retryAt = now, path = "", agent = "", isRegular = false } = denied;
   const salt = rule.length;
   const [hi, lo] = [mixed(client, salt), mixed(client, salt + 1)];
   const hash = `${hex(hi)}${hex(lo)}${hex(client)}${hex(salt)}`;
-  roster.note({ hi: hi | 0, lo: lo | 0 }, retryAt, now, () => ({
+  roster.recordDenial({ hi: hi | 0, lo: lo | 0 }, retryAt, now, () => ({
     id: mixed(client, 99),
     hash,
     texts: [rule, path, agent, "", ""],
@@ -44,26 +48,26 @@ function deny(roster: Roster, now: EpochMs, denied: Denied): void {
 }
 
 /** What is told, as it arrives elsewhere. */
-function sent(told: RosterTold): RosterTold {
-  const read = decode(rosterSchema, encode(told));
+function sent(told: LimitedSetDelta): LimitedSetDelta {
+  const read = decode(limitedSetDeltaSchema, encode(told));
   if (!read.ok) throw new Error(read.error);
   return read.value;
 }
 
-const countOf = (roster: Roster, now: EpochMs) => summaryOf(roster.members(now), now);
+const countOf = (roster: LimitedClientSet, now: EpochMs) => summarizeLimited(roster.listLimited(now), now);
 
 describe("limited clients", () => {
   it("count once each, though four isolates in two regions deny them all", () => {
-    const worker = new Roster();
+    const worker = new LimitedClientSet();
     for (const region of [0, 1]) {
-      const hub = new Roster();
+      const hub = new LimitedClientSet();
       for (const isolate of [0, 1]) {
-        const own = new Roster();
+        const own = new LimitedClientSet();
         for (let client = 0; client < 2_000; client += 1)
           deny(own, at(client + region + isolate), { client });
-        hub.take(sent(own.tell(NEVER, at(2_002))), at(2_003));
+        hub.merge(sent(own.getDelta(NEVER, at(2_002))), at(2_003));
       }
-      worker.take(sent(hub.tell(NEVER, at(2_010))), at(2_011));
+      worker.merge(sent(hub.getDelta(NEVER, at(2_010))), at(2_011));
     }
     expect(countOf(worker, at(2_011))).toMatchObject({
       clients: 2_000,
@@ -73,15 +77,15 @@ describe("limited clients", () => {
   });
 
   it("do not come back with an isolate's message once they are forgotten", () => {
-    const [own, hub] = [new Roster(), new Roster()];
+    const [own, hub] = [new LimitedClientSet(), new LimitedClientSet()];
     for (const client of [1, 2]) deny(own, T0, { client });
-    const told = sent(own.tell(NEVER, T0));
-    hub.take(told, T0, (hash) => hash !== told.hashes[0]);
-    expect(hub.members(T0).map(({ hash }) => hash)).toEqual([told.hashes[1]]);
+    const told = sent(own.getDelta(NEVER, T0));
+    hub.merge(told, T0, (hash) => hash !== told.hashes[0]);
+    expect(hub.listLimited(T0).map(({ hash }) => hash)).toEqual([told.hashes[1]]);
   });
 
   it("count once under two rules, and once under each", () => {
-    const roster = new Roster();
+    const roster = new LimitedClientSet();
     for (const rule of ["login", "search"]) deny(roster, T0, { client: 1, rule });
     deny(roster, T0, { client: 2 });
     const { clients, rules } = countOf(roster, T0);
@@ -95,7 +99,7 @@ describe("limited clients", () => {
   });
 
   it("are limited for as long as they are told to wait, also in silence, and for a minute at least", () => {
-    const roster = new Roster();
+    const roster = new LimitedClientSet();
     deny(roster, T0, { client: 1, retryAt: at(3_600_000) });
     deny(roster, T0, { client: 2, retryAt: at(1_000) });
     expect(countOf(roster, at(LIMITED_FOR - 1)).clients).toBe(2);
@@ -104,27 +108,27 @@ describe("limited clients", () => {
   });
 
   it("are gone everywhere once somebody lets them in, whatever older reports say", () => {
-    const [isolate, hub, worker] = [new Roster(), new Roster(), new Roster()];
+    const [isolate, hub, worker] = [new LimitedClientSet(), new LimitedClientSet(), new LimitedClientSet()];
     deny(isolate, T0, { client: 1, retryAt: at(3_600_000) });
-    const before = sent(isolate.tell(NEVER, at(1)));
-    hub.take(before, at(2));
-    worker.take(sent(hub.tell(NEVER, at(2))), at(3));
-    hub.move(before.hashes[0] ?? "", at(1_000), at(1_000));
-    hub.take(before, at(1_001));
-    worker.take(sent(hub.tell(at(3), at(1_002))), at(1_003));
+    const before = sent(isolate.getDelta(NEVER, at(1)));
+    hub.merge(before, at(2));
+    worker.merge(sent(hub.getDelta(NEVER, at(2))), at(3));
+    hub.setLimitedUntil(before.hashes[0] ?? "", at(1_000), at(1_000));
+    hub.merge(before, at(1_001));
+    worker.merge(sent(hub.getDelta(at(3), at(1_002))), at(1_003));
     expect([countOf(hub, at(1_003)).clients, countOf(worker, at(1_003)).clients]).toEqual([0, 0]);
     // Denied again, it is another time of trouble.
     deny(isolate, at(34_000), { client: 1 });
-    hub.take(sent(isolate.tell(at(2), at(34_001))), at(34_002));
+    hub.merge(sent(isolate.getDelta(at(2), at(34_001))), at(34_002));
     expect(countOf(hub, at(34_002)).clients).toBe(1);
   });
 
   it("are told again only when there is news", () => {
-    const roster = new Roster();
+    const roster = new LimitedClientSet();
     let told = 0;
     for (let second = 0; second < 60; second += 1) {
       for (let one = 0; one < 10; one += 1) deny(roster, at(1_000 * second + one), { client: 1 });
-      told += Number(roster.tell(at(1_000 * second), at(1_000 * second + 500)).hashes.length > 0);
+      told += Number(roster.getDelta(at(1_000 * second), at(1_000 * second + 500)).hashes.length > 0);
     }
     // Each 20 s, and each time that it was denied twice as often.
     expect(told).toBeLessThan(15);
@@ -133,26 +137,27 @@ describe("limited clients", () => {
   it.each(isFull ? [3, 10, 40] : [3, 10])(
     "are estimated within 5 percent when they are %d times too many",
     (times) => {
-      const [hub, all] = [new Roster(), times * ROSTER_MAX];
-      const isolates = [new Roster(), new Roster(), new Roster()];
+      const [hub, all] = [new LimitedClientSet(), times * LIMITED_SET_MAX];
+      const isolates = [new LimitedClientSet(), new LimitedClientSet(), new LimitedClientSet()];
       for (let client = 0; client < all; client += 1)
         // One sees few of them, and knows those exactly.
         for (const [index, isolate] of isolates.entries())
           if (index > 0 || client < 1_000) deny(isolate, at(Math.floor((10_000 * client) / all)), { client });
-      for (const isolate of isolates) hub.take(sent(isolate.tell(NEVER, at(10_000))), at(10_001));
+      for (const isolate of isolates) hub.merge(sent(isolate.getDelta(NEVER, at(10_000))), at(10_001));
       const { clients, isEstimate } = countOf(hub, at(10_001));
       expect(isEstimate).toBe(true);
       expect(Math.abs(clients - all) / all).toBeLessThan(0.05);
-      expect(hub.members(at(10_001)).length).toBeLessThanOrEqual(2 * ROSTER_MAX);
+      expect(hub.listLimited(at(10_001)).length).toBeLessThanOrEqual(2 * LIMITED_SET_MAX);
     },
   );
 
   it("are counted exactly again when the flood is over, though some of it go on", () => {
-    const roster = new Roster();
-    for (let client = 0; client < (isFull ? 20 : 5) * ROSTER_MAX; client += 1) deny(roster, T0, { client });
+    const roster = new LimitedClientSet();
+    for (let client = 0; client < (isFull ? 20 : 5) * LIMITED_SET_MAX; client += 1)
+      deny(roster, T0, { client });
     for (let second = 1; second < 180; second += 1) {
       for (let client = 0; client < 100; client += 1) deny(roster, at(1_000 * second), { client });
-      roster.tell(at(1_000 * second), at(1_000 * second));
+      roster.getDelta(at(1_000 * second), at(1_000 * second));
     }
     expect(countOf(roster, at(180_000))).toMatchObject({ clients: 100, isEstimate: false });
   });
@@ -160,7 +165,7 @@ describe("limited clients", () => {
 
 describe("the lines of an attack", () => {
   const attacked = (more: readonly Denied[], botnet: Omit<Denied, "client"> = {}) => {
-    const roster = new Roster();
+    const roster = new LimitedClientSet();
     for (const one of more) for (let times = 0; times < 40; times += 1) deny(roster, at(times), one);
     for (let client = 0; client < 1_799; client += 1) deny(roster, at(100), { client, ...botnet });
     return countOf(roster, at(200));
@@ -182,7 +187,7 @@ describe("the lines of an attack", () => {
   });
 
   it("say of a client that was admitted for long that it is a regular, though it is denied once like all others", () => {
-    const roster = new Roster();
+    const roster = new LimitedClientSet();
     for (let client = 0; client < 100; client += 1) deny(roster, T0, { client, isRegular: client === 42 });
     expect(countOf(roster, at(1)).alone).toMatchObject([{ why: "regular" }]);
     // Where many are regulars the limit is what is wrong.
@@ -193,7 +198,7 @@ describe("the lines of an attack", () => {
   });
 
   it("are one for each client while they are few", () => {
-    const roster = new Roster();
+    const roster = new LimitedClientSet();
     for (let client = 0; client < 20; client += 1) deny(roster, T0, { client, path: "GET /" });
     const { alone, groups } = countOf(roster, T0);
     expect([alone.length, groups.length, alone[0]?.why]).toEqual([20, 0, undefined]);

@@ -1,21 +1,30 @@
 /** What people are shown of leases, grace, strict, spread and automatic thresholds: in the state, and on the live page. */
 import { describe, expect, it, test } from "vitest";
-import { REPORTER_KEPT, Reports } from "../../../shared/hub/reports.ts";
-import { Stories } from "../../../shared/hub/stories.ts";
-import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
-import { clientStates } from "../../../shared/isolate/view.ts";
-import { inspect } from "../../../shared/owner/commands.ts";
-import { decodeAsks, decodeReply, encodeAsks, encodeReply } from "../../../shared/protocol/asks.ts";
+import { REPORTER_RETENTION, Reports } from "../../../shared/hub/reports.ts";
+import { Timelines } from "../../../shared/hub/timelines.ts";
+import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
+import { listClientStates } from "../../../shared/isolate/view.ts";
+import { inspectAccount } from "../../../shared/owner/commands.ts";
+import {
+  decodeAnnouncements,
+  encodeAnnouncements,
+  retainAnnouncement,
+} from "../../../shared/protocol/announcements.ts";
 import { encode } from "../../../shared/protocol/codec.ts";
 import { decodeCommandReply, encodeCommandReply } from "../../../shared/protocol/commands.ts";
-import type { News } from "../../../shared/protocol/messages.ts";
-import { decodeNews, encodeNews, keep } from "../../../shared/protocol/news.ts";
+import {
+  decodeLeaseRequests,
+  decodeReply,
+  encodeLeaseRequests,
+  encodeReply,
+} from "../../../shared/protocol/lease-codec.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { HUB_SOURCE } from "../../../shared/protocol/policy.ts";
-import { LEASE_AUTO } from "../../../shared/rules/policy.ts";
-import { busiest } from "../../../shared/telemetry/busiest.ts";
+import { AUTO_LEASE_FRACTION } from "../../../shared/rules/policy.ts";
+import { findBusiestClients } from "../../../shared/telemetry/busiest.ts";
 import { decodeReport } from "../../../shared/telemetry/report.ts";
 import { durationMs } from "../../../shared/time.ts";
-import { switchesText, switchFacts } from "../../../worker/page/switches.ts";
+import { formatSettings, getSettingFacts } from "../../../worker/page/rule-settings.ts";
 import { ruleWith, World } from "../core/by-hand.ts";
 import { askWith } from "../core/credit-asks.ts";
 import { ago, at, B, MINUTE, OneOwner, T0 } from "../core/credit-owner.ts";
@@ -25,7 +34,7 @@ const leasing = ruleWith({ limit: 1_000, threshold: 1, lease: "auto", grace: 0 }
 const strict = ruleWith({ limit: 20, threshold: 1, strict: 3 });
 
 describe("an owner is shown to have lent", () => {
-  const lending = () => new OneOwner({ limit: 1_000, lease: LEASE_AUTO });
+  const lending = () => new OneOwner({ limit: 1_000, lease: AUTO_LEASE_FRACTION });
 
   it("what isolates got ahead, and what they said that they keep, until they ask again", () => {
     const owner = lending();
@@ -79,30 +88,35 @@ describe("a client that a hub claimed", () => {
   });
 
   it("has that in its story", () => {
-    const stories = new Stories();
+    const stories = new Timelines();
     const owner = new OneOwner();
-    stories.heard(keep(owner.news(hub) as News, T0), T0);
-    expect(stories.of(owner.rule.version, KEY.slice(0, 16))).toMatchObject([{ what: "found", pop: "TYO" }]);
+    stories.recordAnnouncement(retainAnnouncement(owner.news(hub) as Announcement, T0), T0);
+    expect(stories.getEvents(owner.rule.version, KEY.slice(0, 16))).toMatchObject([
+      { what: "found", pop: "TYO" },
+    ]);
   });
 
   it("has in its story that somebody lifted a block, though the hub did not know of that", () => {
-    const stories = new Stories();
+    const stories = new Timelines();
     const owner = new OneOwner();
     owner.command({ kind: "block", until: at(MINUTE) });
-    stories.heard(keep(owner.command({ kind: "unblock" }).news as News, T0), T0);
-    expect(stories.of(owner.rule.version, KEY.slice(0, 16))).toMatchObject([{ what: "released" }]);
+    stories.recordAnnouncement(
+      retainAnnouncement(owner.command({ kind: "unblock" }).news as Announcement, T0),
+      T0,
+    );
+    expect(stories.getEvents(owner.rule.version, KEY.slice(0, 16))).toMatchObject([{ what: "released" }]);
   });
 });
 
 test("what is said of it goes over the wire, and need not be said", () => {
   const ask = askWith({ spent: 9, kept: 3, credit: 12, want: [12] });
-  expect(decodeAsks(encodeAsks([ask]))).toMatchObject({ ok: true, value: [ask] });
+  expect(decodeLeaseRequests(encodeLeaseRequests([ask]))).toMatchObject({ ok: true, value: [ask] });
   const answer = new OneOwner().answer({});
   for (const said of [answer, { ...answer, busy: true }])
     expect(decodeReply(encodeReply([said]), [ask])).toEqual({ ok: true, answers: [said] });
   const news = { key: KEY, ruleVersion: strict.version, epoch: 1, version: 1, claimedMs: MINUTE, recall: [] };
   for (const said of [news, { ...news, found: true, released: true }])
-    expect(decodeNews(encodeNews([said]))).toMatchObject({ ok: true, value: [said] });
+    expect(decodeAnnouncements(encodeAnnouncements([said]))).toMatchObject({ ok: true, value: [said] });
   const owner = new OneOwner({ limit: 20 });
   const { lent, reserved, busy, remaining, retryAt, ...older } = owner.result({ kind: "peek", cost: 21 });
   const further = { lent, reserved, busy, remaining, retryAt };
@@ -116,8 +130,9 @@ test("what is said of it goes over the wire, and need not be said", () => {
 
 describe("an isolate is shown", () => {
   const statesOf = (world: World) =>
-    Array.from(clientStates(world.node(0).clients, world.now), ([, state]) => state);
-  const reported = (world: World) => busiest(world.node(0).clients, new Set(), () => undefined, world.now);
+    Array.from(listClientStates(world.node(0).clients, world.now), ([, state]) => state);
+  const reported = (world: World) =>
+    findBusiestClients(world.node(0).clients, new Set(), () => undefined, world.now);
 
   it("what it holds ahead, and its threshold", () => {
     const world = new World({ rules: [leasing] });
@@ -127,7 +142,7 @@ describe("an isolate is shown", () => {
     expect(ahead).toBeGreaterThan(0);
     expect(state).toMatchObject({ used: 1, credit: 1 + ahead, threshold: 1 });
     expect(reported(world)).toMatchObject([{ used: 1, ahead }]);
-    expect(inspect(world.account(), world.now)).toMatchObject({ count: 1, lent: ahead });
+    expect(inspectAccount(world.account(), world.now)).toMatchObject({ count: 1, lent: ahead });
   });
 
   it("to hold no more than its owner lent it, whenever one looks", () => {
@@ -135,7 +150,7 @@ describe("an isolate is shown", () => {
     const differences = Array.from({ length: 200 }, () => {
       world.ask(0);
       world.tick(100);
-      return (inspect(world.account(), world.now).lent ?? 0) - (statesOf(world)[0]?.ahead ?? 0);
+      return (inspectAccount(world.account(), world.now).lent ?? 0) - (statesOf(world)[0]?.ahead ?? 0);
     });
     expect(Math.min(...differences)).toBe(0);
     expect(Math.max(...differences)).toBeGreaterThan(0);
@@ -148,18 +163,18 @@ describe("an isolate is shown", () => {
     const [key] = reported(world);
     expect(key).not.toHaveProperty("ahead");
     expect(key).not.toHaveProperty("threshold");
-    expect(world.node(0).clients.automaticThresholds(world.now)).toEqual([]);
+    expect(world.node(0).clients.getAutomaticThresholds(world.now)).toEqual([]);
   });
 
   it("the automatic threshold in force, once it has heard how many see a client", () => {
     const rule = ruleWith({ limit: 300, threshold: 6, excessMax: 0.05 });
     const world = new World({ rules: [rule] });
     const { clients } = world.node(0);
-    expect(clients.automaticThresholds(world.now)).toEqual([[rule.name, 6]]);
+    expect(clients.getAutomaticThresholds(world.now)).toEqual([[rule.name, 6]]);
     const news = { key: KEY, ruleVersion: rule.version, epoch: 1, version: 1, recall: [], sources: 16 };
-    clients.hear({ ...news, claimedMs: MINUTE }, world.now, 0);
+    clients.onAnnouncement({ ...news, claimedMs: MINUTE }, world.now, 0);
     // 5 % of 300 are 15: one for each of the others.
-    expect(clients.automaticThresholds(world.now)).toEqual([[rule.name, 2]]);
+    expect(clients.getAutomaticThresholds(world.now)).toEqual([[rule.name, 2]]);
     world.request(0);
     expect(reported(world)[0]).toMatchObject({ threshold: 2 });
   });
@@ -171,10 +186,10 @@ it("a blocked client is shown when its window is over, with nothing used in the 
   world.request(0);
   const look = (ms: number) => {
     const now = at(MINUTE + ms);
-    const shown = Array.from(clientStates(clients, now), ([, { window, used, credit }]) => ({
+    const shown = Array.from(listClientStates(clients, now), ([, { window, used, credit }]) => ({
       ...{ window, used, credit },
     }));
-    const keys = busiest(clients, new Set(), () => undefined, now);
+    const keys = findBusiestClients(clients, new Set(), () => undefined, now);
     return {
       shown,
       reported: keys.map(({ window, used, blockedUntil }) => ({ window, used, blockedUntil })),
@@ -185,7 +200,7 @@ it("a blocked client is shown when its window is over, with nothing used in the 
   const ruleVersion = world.rules[0]?.version ?? "";
   const key = clients.hashers[0]?.hash("ip=c") ?? "";
   const news = { key, ruleVersion, epoch: 1, version: 1, claimedMs: durationMs(0), recall: [] };
-  clients.hear({ ...news, barredMs: durationMs(MINUTE + 1) }, at(MINUTE - 1), 0);
+  clients.onAnnouncement({ ...news, barredMs: durationMs(MINUTE + 1) }, at(MINUTE - 1), 0);
   const blockedUntil = at(2 * MINUTE);
   expect(look(-1).reported).toEqual([{ window, used: 1, blockedUntil }]);
   expect(look(0)).toEqual({
@@ -193,7 +208,7 @@ it("a blocked client is shown when its window is over, with nothing used in the 
     reported: [{ window: window + 1, used: 0, blockedUntil }],
   });
   // Nobody confirmed the block: it is not believed for ever.
-  expect(look(BLOCK_TRUST).reported).toEqual([{ window: window + 1, used: 0, blockedUntil: null }]);
+  expect(look(BLOCK_TTL).reported).toEqual([{ window: window + 1, used: 0, blockedUntil: null }]);
   expect(look(MINUTE)).toEqual({ shown: [], reported: [] });
 });
 
@@ -241,33 +256,33 @@ test("a hub adds up what isolates counted of it, and reads those that did not co
     reportOf("b.1", {}),
     reportOf("c.1", { further: [3, 4] }),
   ])
-    if (report.ok) reports.take(report.value, T0);
-  expect(reports.metrics(T0)).toMatchObject({ rules: [{ further: [4, 6] }], thresholds: new Map() });
+    if (report.ok) reports.addReport(report.value, T0);
+  expect(reports.getMetrics(T0)).toMatchObject({ rules: [{ further: [4, 6] }], thresholds: new Map() });
   const restored = new Reports();
-  expect(reports.tidy(at(REPORTER_KEPT)).gone).toHaveLength(3);
-  restored.restore([], reports.encodeBase(), at(REPORTER_KEPT));
-  expect(restored.metrics(at(REPORTER_KEPT))).toMatchObject({ rules: [{ further: [4, 6] }] });
+  expect(reports.compact(at(REPORTER_RETENTION)).gone).toHaveLength(3);
+  restored.restore([], reports.encodeBase(), at(REPORTER_RETENTION));
+  expect(restored.getMetrics(at(REPORTER_RETENTION))).toMatchObject({ rules: [{ further: [4, 6] }] });
 });
 
 describe("the live page", () => {
   it("names the switches that are on", () => {
-    expect(switchesText({})).toBe("");
-    expect(switchesText({ lease: 0, grace: 0, strict: 0, spread: "off" })).toBe("");
-    expect(switchesText({ excessMax: 0.05, lease: "auto", grace: 2, spread: "auto" })).toBe(
+    expect(formatSettings({})).toBe("");
+    expect(formatSettings({ lease: 0, grace: 0, strict: 0, spread: "off" })).toBe("");
+    expect(formatSettings({ excessMax: 0.05, lease: "auto", grace: 2, spread: "auto" })).toBe(
       "excess_max 0.05 · lease auto · grace 2 · spread auto",
     );
-    expect(switchesText({ lease: 0.1, strict: 4 })).toBe("lease 0.1 · strict 4");
+    expect(formatSettings({ lease: 0.1, strict: 4 })).toBe("lease 0.1 · strict 4");
   });
 
   it("shows of a client what its rule's switches do, and nothing where they are off", () => {
     const row = { ahead: 5, threshold: 2 };
     const account = { lent: 8 };
     for (const off of [{}, { lease: 0, grace: 0, strict: 0 }])
-      expect(switchFacts(off, row, account)).toEqual({ lent: null, threshold: null });
+      expect(getSettingFacts(off, row, account)).toEqual({ lent: null, threshold: null });
     const all = { excessMax: 0.05, lease: "auto", strict: 4 } as const;
-    expect(switchFacts(all, row, account)).toEqual({ lent: "8, 5 left", threshold: "2" });
+    expect(getSettingFacts(all, row, account)).toEqual({ lent: "8, 5 left", threshold: "2" });
     // What isolates reported before the owner was told that it came back.
-    expect(switchFacts({ grace: 2 }, row, { lent: 3 })).toMatchObject({ lent: "3, 3 left" });
-    expect(switchFacts(all, undefined, undefined)).toEqual({ lent: "0", threshold: "–" });
+    expect(getSettingFacts({ grace: 2 }, row, { lent: 3 })).toMatchObject({ lent: "3, 3 left" });
+    expect(getSettingFacts(all, undefined, undefined)).toEqual({ lent: "0", threshold: "–" });
   });
 });

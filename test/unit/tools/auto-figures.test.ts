@@ -4,8 +4,8 @@ import { readOptions } from "../../../loadtest/replay/options.ts";
 import { sweepVirtual } from "../../../loadtest/replay/sweep.ts";
 import { zipf } from "../../../loadtest/simulator/zipf.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { bound } from "../../../shared/rules/bound.ts";
-import { SOURCES_FLOOR } from "../../../shared/rules/threshold.ts";
+import { getWindowBound } from "../../../shared/rules/bound.ts";
+import { MIN_ISOLATE_ESTIMATE } from "../../../shared/rules/threshold.ts";
 import { isFull } from "../../length.ts";
 import { scratch } from "../project.ts";
 
@@ -34,7 +34,8 @@ const keeping = (spread: number): readonly number[] =>
     const [rule] = readRules([{ limit: LIMIT, window: "1m", threshold, grace: "auto" }]);
     // An automatic one does not know of fewer either.
     return (
-      rule !== undefined && bound({ ...rule, sources: Math.max(spread, SOURCES_FLOOR) }) <= LIMIT + EXCESS
+      rule !== undefined &&
+      getWindowBound({ ...rule, sources: Math.max(spread, MIN_ISOLATE_ESTIMATE) }) <= LIMIT + EXCESS
     );
   });
 

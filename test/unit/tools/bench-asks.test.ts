@@ -3,9 +3,9 @@ import { describe, expect, test } from "vitest";
 import { asksMax, asksPerSecondMax, roundTripsMs } from "../../../loadtest/bench/asks-bound.ts";
 import { POPS, RULE } from "../../../loadtest/bench/asks-loads.ts";
 import { playVirtual, type VirtualFigures, type VirtualLoad } from "../../../loadtest/bench/asks-virtual.ts";
-import { BLOCK_TRUST } from "../../../shared/isolate/blocks.ts";
+import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
 import { WAITERS_MAX, WANT_MAX } from "../../../shared/isolate/sender.ts";
-import { WAITERS_MAX_ALL } from "../../../shared/isolate/waiting-room.ts";
+import { WAITERS_MAX_ALL } from "../../../shared/isolate/waiter-limit.ts";
 import { isFull } from "../../length.ts";
 
 test("the bound is 1/RTT for each isolate, and one Ask more that was on its way in the beginning", () => {
@@ -83,7 +83,7 @@ describe("an owner that is farther away than it was", () => {
 describe("a blocked client", () => {
   const figures = [100, 20_000].map((rate) =>
     // By then its owner has heard when the last request was let in.
-    play({ rate, settleMs: 4_000, spanMs: 2 * BLOCK_TRUST }, { limit: 20 }),
+    play({ rate, settleMs: 4_000, spanMs: 2 * BLOCK_TTL }, { limit: 20 }),
   );
 
   test("is denied without I/O, every time", () => {

@@ -7,7 +7,7 @@ import type { Goal } from "../../../loadtest/bench/part.ts";
 import { goalsOf, type ScenarioFigures } from "../../../loadtest/bench/throughput.ts";
 import { QUIET, SCENARIOS, type Scenario } from "../../../loadtest/bench/throughput-scenarios.ts";
 import { WAITERS_MAX } from "../../../shared/isolate/sender.ts";
-import { WAITERS_MAX_ALL } from "../../../shared/isolate/waiting-room.ts";
+import { WAITERS_MAX_ALL } from "../../../shared/isolate/waiter-limit.ts";
 
 const missed = (goals: readonly Goal[]): readonly string[] =>
   goals.flatMap(({ met, text }) => (met ? [] : text));

@@ -10,7 +10,7 @@ import { OTHERS } from "../../../loadtest/bench/others.ts";
 import { ours } from "../../../loadtest/bench/ours.ts";
 import { atLeast, atMost, claimLines, outcome, tabulate } from "../../../loadtest/bench/part.ts";
 import { sharesOf } from "../../../loadtest/bench/profile.ts";
-import { canonicalAddress } from "../../../shared/request/address.ts";
+import { normalizeIpAddress } from "../../../shared/request/address.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const MAIN = fileURLToPath(new URL("../../../loadtest/bench/main.ts", import.meta.url));
@@ -139,8 +139,8 @@ describe("interleaving", () => {
 describe("what is measured", () => {
   test("clients are distinct, each with one spelling, and a fifth of them come by IPv6", () => {
     const addresses = Array.from({ length: CLIENTS }, (_, index) => addressOf(index));
-    expect(new Set(addresses.map(canonicalAddress)).size).toBe(CLIENTS);
-    expect(addresses.map(canonicalAddress)).not.toContain(undefined);
+    expect(new Set(addresses.map(normalizeIpAddress)).size).toBe(CLIENTS);
+    expect(addresses.map(normalizeIpAddress)).not.toContain(undefined);
     expect(addresses.filter((address) => address.includes(":")).length).toBe(CLIENTS / 5);
   });
 

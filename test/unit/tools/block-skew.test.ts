@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 import { BlockSkew, HEARING_MS } from "../../../loadtest/simulator/block-skew.ts";
 import type { Isolate } from "../../../loadtest/simulator/isolate.ts";
 import type { World } from "../../../loadtest/simulator/world.ts";
-import type { Answer, Ask, News } from "../../../shared/protocol/messages.ts";
+import type { Announcement, LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 
 const WINDOW_MS = 60_000;
 const [A, B, C] = [0, 1, 2].map((place) => ({ place }) as Isolate) as [Isolate, Isolate, Isolate];
-const ASK = { key: "client" } as Ask;
+const ASK = { key: "client" } as LeaseRequest;
 
 /** An owner at the place of A, who is 5 ms from everybody, and 10 over the hub. */
 function watching(...seenBy: readonly Isolate[]) {
@@ -21,7 +21,8 @@ function watching(...seenBy: readonly Isolate[]) {
   };
   const watch = new BlockSkew(world as unknown as World, (key) => (key === ASK.key ? client : undefined));
   const word = (version: number, epoch: number, fullMs: number) =>
-    ({ ...ASK, kind: "granted", epoch, version, fullMs, retryMs: [1_000] }) as unknown as Answer & News;
+    ({ ...ASK, kind: "granted", epoch, version, fullMs, retryMs: [1_000] }) as unknown as LeaseReply &
+      Announcement;
   return {
     says: (now: number, version: number, epoch = 1, fullMs = 1_000) => {
       agenda.now = now;

@@ -1,9 +1,9 @@
 /** Stories that once ended badly, told by what one owner and one isolate say to each other. */
 import { expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
-import { Allowance } from "../../../shared/isolate/allowance.ts";
-import { Credit } from "../../../shared/isolate/client.ts";
-import type { News } from "../../../shared/protocol/messages.ts";
+import { LeaseState } from "../../../shared/isolate/client.ts";
+import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { after, durationMs, epochMs } from "../../../shared/time.ts";
 import { askWith, NOW } from "../core/credit-asks.ts";
@@ -57,14 +57,14 @@ it("an owner that dies does not forget what an isolate has told it to hold by it
 
 it("a request was granted, and its client forgiven all, before it is let in: its owner hears of that at once", () => {
   const [rule] = readRules([{ limit: 1, window: "1m", threshold: 1, lease: "auto" }]);
-  const credit = new Credit(new Allowance(rule as Rule));
-  const ask = { ...askWith({ want: [1] }), ...credit.ask(true, NOW) };
+  const credit = new LeaseState(new LocalLimits(rule as Rule));
+  const ask = { ...askWith({ want: [1] }), ...credit.startLeaseRequest(true, NOW) };
   const [owner, mine] = [new OneOwner({ limit: 1, lease: 0.5 }), { source: A, want: [1], refill: true }];
-  expect(credit.answered(ask, owner.answer(mine), NOW, NOW)).toBe(1);
+  expect(credit.onReply(ask, owner.answer(mine), NOW, NOW)).toBe(1);
   const kept = credit.reserve(1, after(NOW, durationMs(1_000)));
-  credit.refilled(NOW);
+  credit.updateLowWaterMark(NOW);
   const { news } = owner.command({ kind: "reset" }, 10);
-  credit.hear(news as News, false, durationMs(0), NOW);
+  credit.onAnnouncement(news as Announcement, false, durationMs(0), NOW);
   credit.settle(kept, 1, NOW);
-  expect(credit.dueAt(NOW)).toBe(NOW);
+  expect(credit.getReportDueAt(NOW)).toBe(NOW);
 });

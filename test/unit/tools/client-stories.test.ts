@@ -10,7 +10,7 @@ import { seededRandom } from "../../../loadtest/tools/random.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { SET_SIZE } from "../../../shared/isolate/entry.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import type { Ask } from "../../../shared/protocol/messages.ts";
+import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const LONDON = CITY_PLACES.filter(({ code }) => code === "LHR");
@@ -259,9 +259,9 @@ it("who is known no more, because strangers pushed him out, gets no silent credi
   const { world } = london([{ limit: 5, window: "1m", threshold: 3, grace: 0 }]);
   const [other] = world.isolates;
   const crowded = world.bear(0, { table: { sets: 1 } });
-  const asks: Ask[] = [];
+  const asks: LeaseRequest[] = [];
   world.witness = new (class extends Witness {
-    override sent(isolate: Isolate, ask: Ask): void {
+    override sent(isolate: Isolate, ask: LeaseRequest): void {
       if (isolate === crowded && ask.key === world.hashers[0]?.hash("ip=c")) asks.push(ask);
     }
   })();

@@ -7,7 +7,7 @@ import { realSite } from "../../../loadtest/clients/real-site.ts";
 import { retryAfter } from "../../../loadtest/clients/retry-after.ts";
 import { forSeeds, type Log, placesOf } from "../../../loadtest/clients/scenario.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { loansMax } from "../../../shared/rules/loans.ts";
+import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 
@@ -43,7 +43,7 @@ it("an isolate ends: the client loses no more than may be lent, and hardly waits
       ),
     ),
   );
-  expect(runs.filter(({ lost, limit }) => lost > loansMax(limit, durationMs(60_000)))).toEqual([]);
+  expect(runs.filter(({ lost, limit }) => lost > getMaxLeased(limit, durationMs(60_000)))).toEqual([]);
   // Only requests that come within a second wait long: one at most, of a client that waits for its answers.
   expect(runs.filter(({ longWaits, everyMs }) => longWaits > SECOND_MS / everyMs)).toEqual([]);
   expect(runs.filter(({ longWaits, oneByOne }) => oneByOne && longWaits > 1)).toEqual([]);

@@ -1,11 +1,11 @@
 /** The model of distance that the cluster runs on. */
 import { describe, expect, test } from "vitest";
 import { resolvePops } from "../../../loadtest/cluster/pops.ts";
-import { CITIES, CITY_ALIASES, type City, cityOf, HUB_CITIES } from "../../../shared/places/cities.ts";
-import { greatCircleKm, roundTripMs } from "../../../shared/places/distance.ts";
-import { REGIONS, regionOf } from "../../../shared/places/region.ts";
+import { CITIES, CITY_ALIASES, type City, findCity, HUB_CITIES } from "../../../shared/places/cities.ts";
+import { estimateRoundTripMs, greatCircleKm } from "../../../shared/places/distance.ts";
+import { getRegion, REGIONS } from "../../../shared/places/region.ts";
 
-const city = (code: string): City => cityOf(code) ?? expect.unreachable(`no city ${code}`);
+const city = (code: string): City => findCity(code) ?? expect.unreachable(`no city ${code}`);
 
 describe("round trips", () => {
   test.each([
@@ -22,9 +22,9 @@ describe("round trips", () => {
   test("a round trip is 5 ms and 0.016 ms for each kilometre, times the factor", () => {
     const [london, tokyo] = [city("LHR"), city("TYO")];
     const ms = 5 + 0.016 * greatCircleKm(london, tokyo);
-    expect(roundTripMs(london, tokyo)).toBeCloseTo(ms);
-    expect(roundTripMs(london, tokyo, 0.5)).toBeCloseTo(ms / 2);
-    expect(roundTripMs(london, tokyo, 0)).toBe(0);
+    expect(estimateRoundTripMs(london, tokyo)).toBeCloseTo(ms);
+    expect(estimateRoundTripMs(london, tokyo, 0.5)).toBeCloseTo(ms / 2);
+    expect(estimateRoundTripMs(london, tokyo, 0)).toBe(0);
   });
 });
 
@@ -48,7 +48,7 @@ describe("the list of cities", () => {
   test("every region has its hub in a city of that region", () => {
     for (const region of REGIONS) {
       const { continent, longitude } = city(HUB_CITIES[region]);
-      expect(regionOf(continent, longitude)).toBe(region);
+      expect(getRegion(continent, longitude)).toBe(region);
     }
   });
 });

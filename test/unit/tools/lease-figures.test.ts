@@ -6,7 +6,7 @@ import { percentile } from "../../../loadtest/replay/measure.ts";
 import type { Isolate } from "../../../loadtest/simulator/isolate.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { drawBelow, seededRandom, seedFor } from "../../../loadtest/tools/random.ts";
-import { RECALL_MAX } from "../../../shared/protocol/messages.ts";
+import { REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";
@@ -91,7 +91,7 @@ test("a client at exactly its limit gets nearly all of it; where the window slid
   expect(fixed?.inSecond).toBe(LIMIT);
   expect(fixed?.waited).toBeLessThan(0.02);
   expect(sliding?.inSecond).toBeGreaterThanOrEqual(LIMIT - 20);
-  expect(sliding?.p99Ms).toBeLessThan(RECALL_MAX);
+  expect(sliding?.p99Ms).toBeLessThan(REVOKE_TIMEOUT);
 });
 
 test("a client above its limit gets no more than that and what was silent, and hardly waits to be denied in a fixed window", () => {
@@ -100,7 +100,7 @@ test("a client above its limit gets no more than that and what was silent, and h
     expect(admittedMost).toBeLessThanOrEqual(LIMIT + 3 * (4 - 1 + 2));
     expect(inSecond).toBeGreaterThanOrEqual(LIMIT - 20);
     expect(waited).toBeLessThan(algorithm === "fixed-window" ? 0.02 : 0.4);
-    expect(p99Ms).toBeLessThan(RECALL_MAX);
+    expect(p99Ms).toBeLessThan(REVOKE_TIMEOUT);
   }
 });
 

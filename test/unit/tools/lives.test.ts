@@ -5,7 +5,7 @@ import { Client } from "../../../loadtest/clients/client.ts";
 import { TODAY } from "../../../loadtest/clients/cores.ts";
 import { lives } from "../../../loadtest/clients/lives.ts";
 import { AHEAD, readRules } from "../../../loadtest/clients/rules.ts";
-import { loansMax } from "../../../shared/rules/loans.ts";
+import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 
@@ -14,7 +14,7 @@ const seeds = [1, 2, 3].slice(0, cases(3));
 
 describe.each([10, 20, 100, 1_000])("of %i an hour", (limit) => {
   it.each([1, 3, 6])("%i ends right after a request take no more than may be lent", (ends) => {
-    const most = loansMax(limit, durationMs(HOUR));
+    const most = getMaxLeased(limit, durationMs(HOUR));
     for (const seed of seeds) {
       const { lost, beyond } = lives(TODAY, { limit, windowMs: HOUR, ends, afterMs: 0, seed });
       expect(lost).toBeLessThanOrEqual(most);

@@ -2,11 +2,11 @@
 import { describe, expect, test } from "vitest";
 import { parsePlanet } from "../../../loadtest/simulator/place-file.ts";
 import { builtInPlaces, choosePops, ownerPlaces } from "../../../loadtest/simulator/places.ts";
-import { cityOf, HUB_CITIES } from "../../../shared/places/cities.ts";
+import { findCity, HUB_CITIES } from "../../../shared/places/cities.ts";
 
 const MARSEILLE = { city: "Marseille", cca2: "FR", region: "Europe", lat: 43.3, lon: 5.37 };
 const read = (list: unknown) => parsePlanet(JSON.stringify(list), "planet.json");
-const [hub] = [cityOf(HUB_CITIES.afr)];
+const [hub] = [findCity(HUB_CITIES.afr)];
 
 describe("a list of data centres", () => {
   test("gives each place, in order, its coordinates, its region and whether it hosts objects", () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { command } from "../../../loadtest/replay/command.ts";
 import type { Report } from "../../../loadtest/replay/report.ts";
 import type { Sweep } from "../../../loadtest/replay/sweep.ts";
-import { type City, cityOf } from "../../../shared/places/cities.ts";
+import { type City, findCity } from "../../../shared/places/cities.ts";
 import { greatCircleKm } from "../../../shared/places/distance.ts";
 import { scratch } from "../project.ts";
 
@@ -53,7 +53,7 @@ describe("a replay in virtual time", () => {
     // With the alarm that is set and the row that it deletes.
     expect(bill?.rowsWritten).toBeCloseTo((3 + 2) / 5, 6);
     // Sydney's hub is the farthest from London: an owner waits for it twice.
-    const km = greatCircleKm(cityOf("LHR") as City, cityOf("SYD") as City);
+    const km = greatCircleKm(findCity("LHR") as City, findCity("SYD") as City);
     const awake = 3 * 0.01 + (2 * (5 + 0.016 * km) + 18 * 25) / 1_000;
     expect(bill?.objectDuration).toBeCloseTo((awake / 5) * 0.128 * 12.5, 3);
   });

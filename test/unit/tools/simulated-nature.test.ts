@@ -3,11 +3,11 @@ import { describe, expect, it } from "vitest";
 import { Clock } from "../../../loadtest/simulator/clock.ts";
 import { Tally } from "../../../loadtest/simulator/faults.ts";
 import { FAIR, Network, openWay, type Way, type Weather } from "../../../loadtest/simulator/network.ts";
-import { Agenda } from "../../../package/replay/agenda.ts";
+import { VirtualScheduler } from "../../../package/replay/scheduler.ts";
 
 describe("the agenda", () => {
   it("lets things happen at their time, and in the order of their entry at one time", () => {
-    const agenda = new Agenda(100);
+    const agenda = new VirtualScheduler(100);
     const happened: string[] = [];
     const enter = (ms: number, what: string) =>
       agenda.after(ms, () => happened.push(`${agenda.now} ${what}`));
@@ -46,7 +46,7 @@ describe("the tally of a run", () => {
 
 describe("a machine's clock", () => {
   it("keeps what it gained when it goes right again", () => {
-    const agenda = new Agenda(0);
+    const agenda = new VirtualScheduler(0);
     const clock = new Clock(agenda);
     clock.drift = 0.01;
     agenda.runUntil(1_000);
@@ -59,7 +59,7 @@ describe("a machine's clock", () => {
   });
 
   it("knows how far it was put back, all in all, whatever it was put forward meanwhile", () => {
-    const agenda = new Agenda(0);
+    const agenda = new VirtualScheduler(0);
     const clock = new Clock(agenda);
     for (const aheadMs of [500, -200, 100, 40]) clock.step(aheadMs);
     expect([clock.aheadMs, clock.putBackMs, clock.strayedSince(0)]).toEqual([40, 760, 1_560]);
@@ -75,7 +75,7 @@ describe("the network", () => {
 
   /** What becomes of a message that takes 10 ms, if something happens to its way before it leaves, or after 5. */
   function carried(weather: Partial<Weather>, before = nothing, meanwhile = nothing) {
-    const agenda = new Agenda(0);
+    const agenda = new VirtualScheduler(0);
     const tally = new Tally();
     const network = new Network(agenda, () => 0.5, tally);
     network.weather = { ...FAIR, ...weather };

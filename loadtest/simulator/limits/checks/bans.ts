@@ -2,10 +2,10 @@
  * A ban lasts until the time that the owner named, across deploys and rollbacks. A penalty ends early only for a higher limit, for an
  * enforced rule if it was earned in shadow mode, or by a manual command. A manual ban ends early only by another manual command.
  */
-import { ACTIVE } from "../../../../shared/isolate/client.ts";
+import { ACTIVE_TIMEOUT } from "../../../../shared/isolate/client.ts";
 import type { Accounts } from "../../../../shared/owner/accounts.ts";
-import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.ts";
-import { denies } from "../../../../shared/rules/rule.ts";
+import type { GrantReply, LeaseReply, LeaseRequest } from "../../../../shared/protocol/messages.ts";
+import { isEnforced } from "../../../../shared/rules/rule.ts";
 import type { CarriedOut, Owner } from "../../owner.ts";
 import type { Request } from "../../request.ts";
 import type { SentAsk } from "../history.ts";
@@ -20,7 +20,7 @@ interface Ban {
   readonly from: number;
   readonly until: number;
   /** `undefined` for a manual ban. */
-  readonly penalty: Granted["penalty"];
+  readonly penalty: GrantReply["penalty"];
   /** The capacity that was in force for the rejected request. */
   readonly capacity: number;
 }
@@ -46,7 +46,9 @@ export class Bans extends LimitChecker {
     const inForce = oracle.made.length > 0 ? getMaxCapacity(oracle.getOwnLimits(ledger, statement, span)) : 0;
     return ({ penalty, capacity }) =>
       penalty !== undefined &&
-      (stated > penalty.limit || inForce > capacity || (penalty.shadow === true && denies(statement.rule)));
+      (stated > penalty.limit ||
+        inForce > capacity ||
+        (penalty.shadow === true && isEnforced(statement.rule)));
   }
 
   /** A message speaks for the requests and calls that its isolate had at about that time, and for no older ones. */
@@ -59,7 +61,7 @@ export class Bans extends LimitChecker {
     });
   }
 
-  override taking(_accounts: Accounts, asks: readonly Ask[]): void {
+  override taking(_accounts: Accounts, asks: readonly LeaseRequest[]): void {
     for (const ask of asks) {
       const sent = this.history.findAsk(ask);
       if (sent !== undefined) this.#addMessage(sent.ledger, listRecentRequests(sent), ask.change?.id);
@@ -96,7 +98,7 @@ export class Bans extends LimitChecker {
     });
   }
 
-  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+  override answers(_owner: Owner, ask: LeaseRequest, answer: LeaseReply): void {
     const sent = this.history.findAsk(ask);
     if (sent === undefined || answer.kind !== "granted" || answer.seq !== ask.seq) return;
     const { barredMs, penalty, quota, changeId, retryMs } = answer;
@@ -118,7 +120,7 @@ export class Bans extends LimitChecker {
   }
 
   /** True if a penalty may have been lifted since a time. */
-  mayBeLifted(ledger: Ledger, penalty: Granted["penalty"], capacity: number, since: number): boolean {
+  mayBeLifted(ledger: Ledger, penalty: GrantReply["penalty"], capacity: number, since: number): boolean {
     const ban = { statedAfter: since, from: since, until: since, penalty, capacity };
     return this.#mayBeLifted(ledger, ban);
   }
@@ -154,7 +156,7 @@ export class Bans extends LimitChecker {
 
 /** The requests that a lease request may speak for. */
 export const listRecentRequests = ({ isolate, ledger, at }: SentAsk): readonly Statement[] => {
-  const since = at - ACTIVE - isolate.clock.strayedSince(at - 2 * ACTIVE);
+  const since = at - ACTIVE_TIMEOUT - isolate.clock.strayedSince(at - 2 * ACTIVE_TIMEOUT);
   return ledger.entries.filter(
     (entry) => entry.isolate === isolate && entry.from <= at && entry.until >= since,
   );

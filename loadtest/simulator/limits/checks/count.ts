@@ -1,8 +1,8 @@
 /** The most that can count against a client at a given time, in a world where nothing fails. */
-import { COMMAND_MAX } from "../../../../shared/protocol/commands.ts";
+import { COMMAND_TIMEOUT } from "../../../../shared/protocol/commands.ts";
 import type { LimitValue } from "../../../../shared/protocol/limit.ts";
-import { RECALL_MAX } from "../../../../shared/protocol/messages.ts";
-import { gridOf } from "../../../../shared/rules/grid.ts";
+import { REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
+import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
 import { epochMs, windowAt, windowStart } from "../../../../shared/time.ts";
 import type { Isolate } from "../../isolate.ts";
 import { SURVEY_MS } from "../../owner.ts";
@@ -62,18 +62,18 @@ function listSpends(
     // A rejected request may have been granted its cost, and the owner learns only later that it was not used.
     const endsAt = until + (charged > 0 ? 0 : 2 * lateMs);
     // The slot of an evicted isolate is charged when it expires.
-    const slotEndsAt = entry.from + (entry.rule.waitMax ?? 0) + 2 * COMMAND_MAX;
-    if (queue !== undefined && history.isEvictedBefore(isolate, until + COMMAND_MAX))
+    const slotEndsAt = entry.from + (entry.rule.waitMax ?? 0) + 2 * COMMAND_TIMEOUT;
+    if (queue !== undefined && history.isEvictedBefore(isolate, until + COMMAND_TIMEOUT))
       spends.push({ at: Math.min(then, slotEndsAt), cost });
     else if (
       endsAt > then &&
-      (isolate.alive || until < Number.POSITIVE_INFINITY || entry.from > then - COMMAND_MAX)
+      (isolate.alive || until < Number.POSITIVE_INFINITY || entry.from > then - COMMAND_TIMEOUT)
     )
       spends.push({ at: then, cost });
   }
   for (const { isolate, cost, from, reportedAt } of ledger.holdings)
     if (from <= then && reportedAt > then - lateMs && isUnreachable(history, isolate, from))
-      spends.push({ at: Math.min(then, from + history.shape.window + RECALL_MAX), cost });
+      spends.push({ at: Math.min(then, from + history.shape.window + REVOKE_TIMEOUT), cost });
   return spends.sort((a, b) => a.at - b.at);
 }
 
@@ -126,7 +126,7 @@ function answersSurvey(history: History, ledger: Ledger, isolate: Isolate, surve
 
 function getWindowStart({ shape }: History, { tag }: Ledger, then: number): number {
   if (shape.algorithm !== "fixed-window") return then - shape.window;
-  const grid = gridOf(shape, tag.lo, epochMs(then));
+  const grid = getWindowAlignment(shape, tag.lo, epochMs(then));
   return windowStart(grid, windowAt(grid, epochMs(then)));
 }
 

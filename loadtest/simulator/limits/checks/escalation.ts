@@ -3,8 +3,8 @@
  * has the length of the client's next step in that request's `block_for`, whatever was deployed in between.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.ts";
-import { denies, type Rule } from "../../../../shared/rules/rule.ts";
+import type { GrantReply, LeaseReply, LeaseRequest } from "../../../../shared/protocol/messages.ts";
+import { isEnforced, type Rule } from "../../../../shared/rules/rule.ts";
 import type { Report } from "../../checks/checker.ts";
 import type { Owner } from "../../owner.ts";
 import { type History, listWaiting } from "../history.ts";
@@ -16,7 +16,7 @@ import { wasFull } from "./count.ts";
 /** Two replies about one penalty name the same end, give or take a write and a tick. */
 const SAME_MS = 12;
 
-type Penalty = NonNullable<Granted["penalty"]>;
+type Penalty = NonNullable<GrantReply["penalty"]>;
 
 interface Earned {
   readonly at: number;
@@ -37,7 +37,7 @@ export class Escalation extends LimitChecker {
     this.#bans = bans;
   }
 
-  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+  override answers(_owner: Owner, ask: LeaseRequest, answer: LeaseReply): void {
     const { history } = this;
     const sent = history.findAsk(ask);
     if (sent === undefined || answer.kind !== "granted" || answer.seq !== ask.seq) return;
@@ -96,7 +96,7 @@ export class Escalation extends LimitChecker {
     if (!wasFull(history, ledger, limits, 0, since)) return "but was under its limit";
     const isOwn = (one: Entry): boolean =>
       oracle.getStatedLimits(ledger, one).includes(penalty.limit) &&
-      (penalty.shadow === true) !== denies(one.rule);
+      (penalty.shadow === true) !== isEnforced(one.rule);
     return waiting.some(isOwn) ? undefined : "which is not the request's limit or mode";
   }
 }

@@ -4,8 +4,8 @@
  */
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import type { Accounts } from "../../../../shared/owner/accounts.ts";
-import type { Answer, Ask, Granted } from "../../../../shared/protocol/messages.ts";
-import { denies } from "../../../../shared/rules/rule.ts";
+import type { GrantReply, LeaseReply, LeaseRequest } from "../../../../shared/protocol/messages.ts";
+import { isEnforced } from "../../../../shared/rules/rule.ts";
 import type { CarriedOut, Owner } from "../../owner.ts";
 import type { Request } from "../../request.ts";
 import { listWaiting } from "../history.ts";
@@ -17,7 +17,7 @@ import { wasFull } from "./count.ts";
 interface Ban {
   readonly from: number;
   until: number;
-  readonly penalty: Granted["penalty"];
+  readonly penalty: GrantReply["penalty"];
 }
 
 export class OwnRoom extends LimitChecker {
@@ -33,7 +33,7 @@ export class OwnRoom extends LimitChecker {
     if (action.kind === "block") bans.push({ from: at, until: action.until, penalty: undefined });
   }
 
-  override answers(_owner: Owner, ask: Ask, answer: Answer): void {
+  override answers(_owner: Owner, ask: LeaseRequest, answer: LeaseReply): void {
     const ledger = this.history.findAsk(ask)?.ledger;
     if (ledger === undefined || answer.kind !== "granted" || answer.penalty === undefined) return;
     const { now } = this.history;
@@ -44,7 +44,7 @@ export class OwnRoom extends LimitChecker {
     });
   }
 
-  override taking(_accounts: Accounts, asks: readonly Ask[]): void {
+  override taking(_accounts: Accounts, asks: readonly LeaseRequest[]): void {
     const { history } = this;
     for (const ask of asks) {
       const sent = history.findAsk(ask);
@@ -62,7 +62,7 @@ export class OwnRoom extends LimitChecker {
 
   #mustLift(ledger: Ledger, entry: Entry, { penalty, from }: Ban): boolean {
     if (penalty === undefined) return false;
-    if (penalty.shadow === true && denies(entry.rule)) return true;
+    if (penalty.shadow === true && isEnforced(entry.rule)) return true;
     const { oracle, network } = this.history;
     const span = this.history.getSpan(ledger, entry.isolate, from - network.newsMs);
     // A manual override outranks the request's limit.

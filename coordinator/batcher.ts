@@ -1,0 +1,35 @@
+/** Batches calls that reach an object at about the same time, so that they share one write to storage. */
+
+import { startTimer } from "./timer.ts";
+
+export class Batcher<Item> {
+  readonly #processBatch: (items: readonly Item[]) => Promise<void>;
+  readonly #minIntervalMs: number;
+  #lastStartedAt = 0;
+  #items: Item[] = [];
+  #pending: Promise<void> | undefined;
+
+  /** @param minIntervalMs the minimum time between the starts of two batches */
+  constructor(processBatch: (items: readonly Item[]) => Promise<void>, minIntervalMs = 0) {
+    this.#processBatch = processBatch;
+    this.#minIntervalMs = minIntervalMs;
+  }
+
+  /** Adds items to the next batch. Resolves once that batch is processed, and rejects if it fails. */
+  add(items: readonly Item[]): Promise<void> {
+    this.#items.push(...items);
+    this.#pending ??= this.#runBatch();
+    return this.#pending;
+  }
+
+  async #runBatch(): Promise<void> {
+    // The platform runs timers after all calls that have arrived.
+    const delayMs = this.#minIntervalMs - Math.abs(Date.now() - this.#lastStartedAt);
+    await new Promise<void>((resolve) => startTimer(resolve, delayMs));
+    this.#lastStartedAt = Date.now();
+    const items = this.#items;
+    this.#items = [];
+    this.#pending = undefined;
+    await this.#processBatch(items);
+  }
+}

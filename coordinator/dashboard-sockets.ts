@@ -1,0 +1,221 @@
+/**
+ * The dashboards that watch a region. A Worker opens a hibernatable WebSocket for each. Dashboards receive
+ * announcements immediately, and counts at most once a second. While a dashboard is open, the hub notifies
+ * the region's isolates, which then report more often.
+ */
+import { CLAIMS_LISTED_MAX, type Feed, type HubFrame } from "../shared/hub/feed.ts";
+import type { Reports } from "../shared/hub/reports.ts";
+import type { Region } from "../shared/places/region.ts";
+import type { RetainedAnnouncement } from "../shared/protocol/announcements.ts";
+import {
+  type AnnouncementBatch,
+  type Counts,
+  type KeyCount,
+  type Keys,
+  LIVE_UPDATE_INTERVAL,
+  type LimitedClients,
+  type LimitedSetMessage,
+  type LiveAnnouncement,
+  WATCHED_FOR,
+} from "../shared/telemetry/live.ts";
+import { type EpochMs, epochMs, later, NEVER } from "../shared/time.ts";
+import type { ChangeStore } from "./change-store.ts";
+import { type HubHistory, isChangeActive } from "./hub-history.ts";
+import { startTimer } from "./timer.ts";
+
+/** The maximum number of a region's clients that are sent to a dashboard. */
+export const KEYS_SHOWN_MAX = 200;
+
+/**
+ * The maximum numbers of a region's limited clients and recent manual changes that are sent to a dashboard.
+ */
+export const LIMITED_SHOWN_MAX = 100;
+export const CHANGES_SHOWN_MAX = 50;
+
+/** The maximum number of clients that dashboards can select in one region. */
+export const SELECTED_CLIENTS_MAX = 16;
+
+const TAG = "live";
+
+/** The data attached to a dashboard's socket. */
+interface DashboardSubscription {
+  /**
+   * True if the dashboard subscribes to this hub's announcements. All hubs have the same announcements, so
+   * one subscription is enough.
+   */
+  readonly news: boolean;
+  /** The selected clients, which are always included. Each has the form `<rule version>.<tag>`. */
+  readonly wanted: readonly string[];
+}
+
+export class DashboardSockets {
+  readonly #ctx: DurableObjectState;
+  readonly #region: Region;
+  readonly #feed: Feed;
+  readonly #reports: Reports;
+  readonly #history: HubHistory;
+  readonly #changes: ChangeStore;
+  /** Sends a frame to the region's isolates. */
+  readonly #broadcast: (frame: HubFrame) => void;
+  /** All dashboards have received the set of limited clients up to this time. */
+  #rosterSentAt: EpochMs = NEVER;
+  #isPushScheduled = false;
+  #isRenewalScheduled = false;
+
+  constructor(
+    ctx: DurableObjectState,
+    region: Region,
+    core: {
+      readonly feed: Feed;
+      readonly reports: Reports;
+      readonly memory: HubHistory;
+      readonly changes: ChangeStore;
+    },
+    broadcast: (frame: HubFrame) => void,
+  ) {
+    this.#ctx = ctx;
+    this.#region = region;
+    this.#feed = core.feed;
+    this.#reports = core.reports;
+    this.#history = core.memory;
+    this.#changes = core.changes;
+    this.#broadcast = broadcast;
+  }
+
+  /**
+   * Handles `GET /live?news=1&wanted=RULE.TAG` with an upgrade: sends the current state, then the changes.
+   */
+  accept(query: URLSearchParams): Response {
+    const { 0: client, 1: server } = new WebSocketPair();
+    this.#ctx.acceptWebSocket(server, [TAG]);
+    const wanted = query.getAll("wanted").slice(0, SELECTED_CLIENTS_MAX);
+    const viewer: DashboardSubscription = { news: query.get("news") === "1", wanted };
+    server.serializeAttachment(viewer);
+    for (const text of this.#buildMessages(NEVER)) send(server, text);
+    if (viewer.news) send(server, JSON.stringify(this.#buildActiveAnnouncements()));
+    this.#renewNotice();
+    return new Response(null, { status: 101, webSocket: client });
+  }
+
+  /** The frame that notifies isolates that a dashboard is open, or `undefined` if none is open. */
+  get watchNotice(): HubFrame | undefined {
+    const viewers = this.#listViewers();
+    if (viewers.length === 0) return undefined;
+    const keys = [...new Set(viewers.flatMap(([, { wanted }]) => wanted))].slice(0, SELECTED_CLIENTS_MAX);
+    return { ...this.#feed.emptyFrame, watched: { forMs: WATCHED_FOR, keys } };
+  }
+
+  /** Called for each report. Dashboards receive its data within a second, batched with other reports. */
+  schedulePush(): void {
+    if (this.#isPushScheduled || this.#listViewers().length === 0) return;
+    this.#isPushScheduled = true;
+    startTimer(() => {
+      this.#isPushScheduled = false;
+      // All dashboards get the same messages, so they are built once.
+      const messages = this.#buildMessages(this.#rosterSentAt);
+      this.#rosterSentAt = epochMs(Date.now());
+      for (const [socket] of this.#listViewers()) for (const text of messages) send(socket, text);
+    }, LIVE_UPDATE_INTERVAL);
+  }
+
+  pushAnnouncements(announcements: readonly RetainedAnnouncement[]): void {
+    if (announcements.length === 0) return;
+    const viewers = this.#listViewers().filter(([, viewer]) => viewer.news);
+    if (viewers.length === 0) return;
+    const message: AnnouncementBatch = {
+      kind: "news",
+      at: Date.now(),
+      standing: false,
+      news: announcements.map(toDashboardAnnouncement),
+    };
+    const text = JSON.stringify(message);
+    for (const [socket] of viewers) send(socket, text);
+  }
+
+  #renewNotice(): void {
+    const { watchNotice } = this;
+    if (watchNotice === undefined) return;
+    this.#broadcast(watchNotice);
+    if (this.#isRenewalScheduled) return;
+    this.#isRenewalScheduled = true;
+    startTimer(() => {
+      this.#isRenewalScheduled = false;
+      this.#renewNotice();
+    }, WATCHED_FOR / 2);
+  }
+
+  /** @param since the time up to which the dashboards already have the set of limited clients */
+  #buildMessages(since: EpochMs): readonly string[] {
+    const roster = this.#history.roster.getDelta(since, epochMs(Date.now()));
+    const rosterMessage: LimitedSetMessage = { kind: "roster", region: this.#region, ...roster };
+    return [this.#buildCounts(), this.#buildKeys(), this.#buildLimitedClients(), rosterMessage].map(
+      (message) => JSON.stringify(message),
+    );
+  }
+
+  #listViewers(): readonly (readonly [WebSocket, DashboardSubscription])[] {
+    return this.#ctx
+      .getWebSockets(TAG)
+      .map((socket) => [socket, socket.deserializeAttachment() as DashboardSubscription]);
+  }
+
+  #buildCounts(): Counts {
+    const now = epochMs(Date.now());
+    return { kind: "counts", at: now, region: this.#region, pops: this.#reports.getTotalsByPop(now) };
+  }
+
+  #buildKeys(): Keys {
+    const now = epochMs(Date.now());
+    const selected = new Set(this.#listViewers().flatMap(([, viewer]) => viewer.wanted));
+    const isSelected = ({ rule, tag }: { rule: string; tag: string }) => selected.has(`${rule}.${tag}`);
+    const keys = this.#reports
+      .listKeys(now)
+      .toSorted((a, b) => Number(isSelected(b)) - Number(isSelected(a)) || b.used - a.used)
+      .slice(0, KEYS_SHOWN_MAX)
+      .map(({ tag, label, ...key }): KeyCount => ({ ...key, key: label ?? key.hash ?? tag }));
+    return { kind: "keys", at: now, region: this.#region, keys };
+  }
+
+  #buildLimitedClients(): LimitedClients {
+    const now = epochMs(Date.now());
+    return {
+      ...{ kind: "limited", at: now, region: this.#region },
+      clients: this.#history.episodes.listByRate(now).slice(0, LIMITED_SHOWN_MAX),
+      ruleChanges: this.#changes.merge([], now),
+      adrift: this.#reports.listUnreachable(now),
+      changes: this.#history
+        .getChanges()
+        .filter(
+          (change, index, { length }) => index >= length - CHANGES_SHOWN_MAX || isChangeActive(change, now),
+        ),
+    };
+  }
+
+  #buildActiveAnnouncements(): AnnouncementBatch {
+    const now = epochMs(Date.now());
+    const news = this.#feed.listActive(CLAIMS_LISTED_MAX, now).map(toDashboardAnnouncement);
+    return { kind: "news", at: now, standing: true, news };
+  }
+}
+
+function toDashboardAnnouncement(announcement: RetainedAnnouncement): LiveAnnouncement {
+  return {
+    rule: announcement.ruleVersion,
+    key: announcement.label ?? announcement.key,
+    hash: announcement.key,
+    epoch: announcement.epoch,
+    version: announcement.version,
+    claimedBy: announcement.claimedBy ?? null,
+    claimedUntil: announcement.claimedUntil || null,
+    blockedUntil: later(announcement.fullUntil, announcement.barredUntil) || null,
+    released: announcement.released === true,
+  };
+}
+
+function send(socket: WebSocket, text: string): void {
+  try {
+    socket.send(text);
+  } catch {
+    // The dashboard has closed the connection. If it is still open, it will reconnect.
+  }
+}

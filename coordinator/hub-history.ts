@@ -1,0 +1,348 @@
+/**
+ * A hub's history of its region: rejected clients, decisions by minute and hour, and manual changes. The rows
+ * are:
+ *
+ *    minutes:0 … 23     the minutes of one hour, retained for a day
+ *    hours:0 … 7        the hours of one day, retained for a week
+ *    episodes:0 … 15    past denial periods
+ *    episodes:most      the older denial periods with the most denials
+ *    changes            manual changes
+ *
+ * The current minute is stored in the same row as the reports that it was built from, so nothing is lost or
+ * counted twice. Completed minutes go into a ring of rows, so a busy day needs no more rows than a quiet one.
+ */
+import * as v from "valibot";
+import {
+  type DenialPeriod,
+  DenialPeriods,
+  denialPeriodSchema,
+  toDenialPeriodView,
+} from "../shared/hub/denial-periods.ts";
+import {
+  type CountedSpan,
+  decodeCells,
+  HOUR_MS,
+  MINUTE_MS,
+  MinuteCells,
+  sumCells,
+} from "../shared/hub/minutes.ts";
+import type { RetainedAnnouncement } from "../shared/protocol/announcements.ts";
+import { decode, encode } from "../shared/protocol/codec.ts";
+import { count } from "../shared/protocol/fields.ts";
+import { LimitedClientSet } from "../shared/telemetry/limited-client-set.ts";
+import type { Cell, HistoryView, ManualChangeView } from "../shared/telemetry/live.ts";
+import { limitedSetDeltaSchema, type Report } from "../shared/telemetry/report.ts";
+import { type EpochMs, epochMs, later, NEVER } from "../shared/time.ts";
+import type { Kv } from "./report-store.ts";
+
+const DAY_MS = 24 * HOUR_MS;
+/** Denial periods and changes can identify people, so they are deleted after this time. */
+export const HISTORY_RETENTION_MS: number = 7 * DAY_MS;
+
+/** The number of denial periods in one row, about 400 bytes each. All rows together hold 4,096. */
+export const DENIAL_PERIODS_PER_ROW = 256;
+const DENIAL_PERIOD_ROWS = 16;
+/** Older releases read this as one more row of denial periods. Its number is lower than all others. */
+const TOP_PERIODS_ROW = "episodes:most";
+
+/** The number of recent manual changes that are retained, in addition to the active ones. */
+export const CHANGES_MAX = 256;
+
+/** True if a manual change is still in effect. */
+export const isChangeActive = ({ at, seconds = 0, isOver }: ManualChangeView, now: number): boolean =>
+  isOver !== true && at + 1_000 * seconds > now;
+
+/**
+ * The maximum number of manual changes retained, including active ones. Code can ban thousands of clients,
+ * and then the oldest changes are dropped.
+ */
+export const ACTIVE_CHANGES_MAX = 1_024;
+
+const CHANGES_ROW = "changes";
+
+/** The spans of one hour or day. `number` counts those hours or days since the Unix epoch. */
+interface SpansRow {
+  readonly number: number;
+  readonly spans: readonly CountedSpan[];
+}
+
+const currentStateSchema = v.object({
+  minute: count,
+  cells: v.instance(Uint8Array),
+  open: v.array(denialPeriodSchema),
+  // Missing in rows of older releases.
+  roster: v.exactOptional(limitedSetDeltaSchema),
+});
+
+/**
+ * A row of ended denial periods (`episodes`). Each is encoded separately, so that one can be appended without
+ * decoding the others.
+ */
+interface DenialPeriodsRow {
+  readonly number: number;
+  readonly episodes: readonly Uint8Array[];
+}
+
+export class HubHistory {
+  readonly episodes = new DenialPeriods();
+  /** The clients that are limited now. */
+  readonly roster = new LimitedClientSet();
+  readonly #kv: Kv;
+  #cells = new MinuteCells();
+  #minute = 0;
+  /** Completed minutes and denial periods that are not stored yet. */
+  #completedMinutes: CountedSpan[] = [];
+  #endedPeriods: DenialPeriod[] = [];
+  /** The number of the current row of denial periods. */
+  #rowNumber: number | undefined;
+
+  constructor({ kv }: { readonly kv: Kv }) {
+    this.#kv = kv;
+  }
+
+  /**
+   * Called when reports are stored. Writes completed minutes and denial periods. Returns the state that is
+   * still in progress, which the caller stores in the same row as the reports.
+   */
+  store(now: EpochMs): Uint8Array {
+    for (const span of this.#completedMinutes.splice(0)) this.#appendSpan("minutes", 24, HOUR_MS, span);
+    this.#storeEndedPeriods(this.#endedPeriods.splice(0));
+    const [, , , cells] = this.#cells.toSpan(0);
+    const roster = this.roster.getDelta(NEVER, now);
+    const open = this.episodes.serializeOpen();
+    return encode({ minute: this.#minute, cells, open, ...(roster.hashes.length > 0 && { roster }) });
+  }
+
+  /** Restores the result of `store`. */
+  restore(stored: unknown, now: EpochMs): void {
+    const decoded = decode(currentStateSchema, stored);
+    if (!decoded.ok) return;
+    this.#minute = decoded.value.minute;
+    this.#cells.add(decoded.value.cells);
+    this.episodes.restore(decoded.value.open);
+    if (decoded.value.roster !== undefined) this.roster.merge(decoded.value.roster, now);
+  }
+
+  /**
+   * Adds an isolate's report.
+   * @param previous the isolate's previous report
+   */
+  addReport(previous: Report | undefined, report: Report, now: EpochMs): void {
+    const minute = Math.floor(now / MINUTE_MS);
+    if (minute !== this.#minute) {
+      this.#completedMinutes.push(...this.#getCurrentSpans());
+      this.#cells = new MinuteCells();
+      this.#minute = minute;
+    }
+    this.#cells.addReport(previous, report);
+    this.episodes.addReport(report, now);
+    this.#endedPeriods.push(...this.episodes.drainEnded(now));
+  }
+
+  /**
+   * Records an announcement. A client that was released manually is no longer limited, and a banned client is
+   * limited until the ban ends.
+   */
+  recordAnnouncement({ ruleVersion, key, released, barredUntil }: RetainedAnnouncement, now: EpochMs): void {
+    if (released === true) this.episodes.endOnUnblock(ruleVersion, key, now);
+    if (released === true || barredUntil > NEVER)
+      this.roster.setLimitedUntil(key, later(barredUntil, now), now);
+  }
+
+  /** Adds a span to the row of its hour or day. */
+  #appendSpan(name: string, rows: number, lengthMs: number, span: CountedSpan): void {
+    const number = Math.floor(span[0] / lengthMs);
+    const row = this.#kv.get(`${name}:${number % rows}`) as SpansRow | undefined;
+    const isNew = row?.number !== number;
+    // Sum up the hour before its row is overwritten.
+    if (isNew && name === "minutes") this.#rollUpHours(number);
+    this.#kv.put(`${name}:${number % rows}`, { number, spans: [...(isNew ? [] : row.spans), span] });
+  }
+
+  /** Stores each completed hour as one span. */
+  #rollUpHours(currentHour: number): void {
+    const known = new Set(this.#readSpans("hours").map(([at]) => at));
+    for (const [, { number, spans }] of this.#kv.list<SpansRow>({ prefix: "minutes:" })) {
+      // A sum older than this would replace a newer day.
+      const isOld = (currentHour - number) * HOUR_MS >= HISTORY_RETENTION_MS;
+      if (number >= currentHour || isOld || known.has(number * HOUR_MS)) continue;
+      const sum = new MinuteCells();
+      for (const [, , , cells] of spans) sum.add(cells);
+      this.#appendSpan("hours", 8, DAY_MS, sum.toSpan(number * HOUR_MS));
+    }
+  }
+
+  #readSpans(name: string): readonly CountedSpan[] {
+    return Array.from(this.#kv.list<SpansRow>({ prefix: `${name}:` })).flatMap(([, { spans }]) => spans);
+  }
+
+  #storeEndedPeriods(ended: readonly DenialPeriod[]): void {
+    if (ended.length === 0) return;
+    this.#rowNumber ??= Math.max(0, ...this.#listPeriodRows().map(([, { number }]) => number));
+    const getRowName = (): string => `episodes:${(this.#rowNumber ?? 0) % DENIAL_PERIOD_ROWS}`;
+    const row = this.#kv.get(getRowName()) as DenialPeriodsRow | undefined;
+    // A reused row contains only older denial periods.
+    const existing = row?.number === this.#rowNumber ? row.episodes : [];
+    let periods = [...existing, ...ended.map((period) => encode(period))];
+    for (;;) {
+      this.#kv.put(getRowName(), {
+        number: this.#rowNumber,
+        episodes: periods.slice(0, DENIAL_PERIODS_PER_ROW),
+      });
+      periods = periods.slice(DENIAL_PERIODS_PER_ROW);
+      if (periods.length === 0) return;
+      this.#rowNumber += 1;
+      this.#preserveTopPeriods(this.#kv.get(getRowName()) as DenialPeriodsRow | undefined);
+    }
+  }
+
+  /**
+   * Before a row is overwritten, saves its denial periods with the most denials, so that a flood of clients
+   * cannot erase the record of an attack.
+   */
+  #preserveTopPeriods(row: DenialPeriodsRow | undefined): void {
+    if (row === undefined) return;
+    const top = (this.#kv.get(TOP_PERIODS_ROW) as DenialPeriodsRow | undefined)?.episodes ?? [];
+    // A denial period that was evicted from a full table and then continued is stored several times. The last
+    // copy has the complete count.
+    const unique = new Map<string, Uint8Array>();
+    for (const period of decodePeriods([...top, ...row.episodes]).sort((a, b) => b.denied - a.denied)) {
+      const name = `${period.rule}.${period.hash}.${period.since}`;
+      if (unique.size < DENIAL_PERIODS_PER_ROW && !unique.has(name)) unique.set(name, encode(period));
+    }
+    this.#kv.put(TOP_PERIODS_ROW, { number: 0, episodes: [...unique.values()] });
+  }
+
+  #listPeriodRows(): readonly (readonly [name: string, row: DenialPeriodsRow])[] {
+    return Array.from(this.#kv.list<DenialPeriodsRow>({ prefix: "episodes:" }));
+  }
+
+  /**
+   * Records a manual change. It supersedes earlier changes of the same clients.
+   * @param isLocal false if another region's hub stores the change
+   */
+  recordChange(change: ManualChangeView, isLocal = true): void {
+    const { at, what, clients } = change;
+    const getTarget = (entry: ManualChangeView): string =>
+      `${entry.what === "override"} ${entry.rule} ${entry.hash}`;
+    // Changing a group takes several calls, which do not replace each other.
+    const isSuperseded = (entry: ManualChangeView): boolean =>
+      getTarget(entry) === getTarget(change) && (clients === undefined || entry.what !== what);
+    const changes = this.getChanges().map((entry) =>
+      isSuperseded(entry) ? { ...entry, isOver: true } : entry,
+    );
+    if (isLocal) changes.push(change);
+    this.#saveChanges(
+      changes
+        .filter((entry, index) => index >= changes.length - CHANGES_MAX || isChangeActive(entry, at))
+        .slice(-ACTIVE_CHANGES_MAX),
+    );
+  }
+
+  #saveChanges(changes: readonly ManualChangeView[]): void {
+    if (changes.length === 0) this.#kv.delete(CHANGES_ROW);
+    else this.#kv.put(CHANGES_ROW, changes);
+  }
+
+  getChanges(): readonly ManualChangeView[] {
+    return (this.#kv.get(CHANGES_ROW) as readonly ManualChangeView[] | undefined) ?? [];
+  }
+
+  /**
+   * Deletes all data about some clients and returns the number of entries. The caller has to store the
+   * reports afterwards.
+   */
+  deleteClients(hashes: ReadonlySet<string>): number {
+    const matchesClient = ({
+      hash,
+      others = [],
+    }: Pick<ManualChangeView, "hash"> & Partial<Pick<DenialPeriod, "others">>) =>
+      // If the rule was edited in the meantime, the client also appears under another hash.
+      hashes.has(hash) || others.some(([, other]) => hashes.has(other));
+    this.#storeEndedPeriods(this.#endedPeriods.splice(0));
+    for (const hash of hashes) this.roster.delete(hash);
+    let deleted = this.episodes.delete(matchesClient);
+    for (const [name, { number, episodes }] of this.#listPeriodRows()) {
+      const retained = episodes.filter((bytes) => !decodePeriods([bytes]).some(matchesClient));
+      if (retained.length < episodes.length) this.#kv.put(name, { number, episodes: retained });
+      deleted += episodes.length - retained.length;
+    }
+    const changes = this.getChanges();
+    const retained = changes.filter((change) => !matchesClient(change));
+    if (retained.length < changes.length) this.#kv.put(CHANGES_ROW, retained);
+    return deleted + changes.length - retained.length;
+  }
+
+  /**
+   * Deletes expired personal data. Returns true if some is left. The caller has to store the reports
+   * afterwards.
+   */
+  deleteExpired(now: EpochMs): boolean {
+    this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.episodes.drainEnded(now)]);
+    const isRetained = (time: number): boolean => time > now - HISTORY_RETENTION_MS;
+    const changes = this.getChanges().filter(
+      (change) => isRetained(change.at) || isChangeActive(change, now),
+    );
+    this.#saveChanges(changes);
+    const known = this.episodes.serializeOpen().length + this.roster.getDelta(NEVER, now).hashes.length;
+    let hasData = changes.length + known > 0;
+    for (const [name, { number, episodes }] of this.#listPeriodRows()) {
+      const retained = episodes.filter((bytes) =>
+        decodePeriods([bytes]).some(({ last }) => isRetained(last)),
+      );
+      if (retained.length === 0) this.#kv.delete(name);
+      else this.#kv.put(name, { number, episodes: retained });
+      hasData ||= retained.length > 0;
+    }
+    return hasData;
+  }
+
+  /**
+   * Returns request counts by minute and hour, and past denial periods, since a given time.
+   * @param rule restricts the result to this rule
+   */
+  getHistory(from: number, now: EpochMs, rule?: string): HistoryView {
+    this.#endedPeriods.push(...this.episodes.drainEnded(now));
+    const toTotals = (spans: readonly CountedSpan[], retentionMs: number) =>
+      spans.flatMap(([at, requests, denied, cells]): [number, number, number][] => {
+        if (at < Math.max(from, now - retentionMs)) return [];
+        return [rule === undefined ? [at, requests, denied] : [at, ...sumCells(decodeCells(cells), rule)]];
+      });
+    const stored = this.#listPeriodRows().flatMap(([, { episodes }]) => decodePeriods(episodes));
+    const ended: readonly DenialPeriod[] = [...stored, ...this.#endedPeriods];
+    return {
+      minutes: toTotals(
+        [...this.#readSpans("minutes"), ...this.#completedMinutes, ...this.#getCurrentSpans()],
+        DAY_MS,
+      ),
+      hours: toTotals(this.#readSpans("hours"), HISTORY_RETENTION_MS),
+      episodes: ended
+        .filter(({ last, name }) => last >= from && (rule === undefined || name === rule))
+        .map(toDenialPeriodView),
+      ...(rule !== undefined && { rule }),
+    };
+  }
+
+  /** The decisions in the minute or hour that began at this time. */
+  getDecisionsAt(at: number): readonly Cell[] {
+    const spans = [...this.#readSpans("minutes"), ...this.#completedMinutes, ...this.#getCurrentSpans()];
+    const minutes = spans.filter(([startedAt]) => startedAt === at);
+    const found =
+      minutes.length > 0 ? minutes : this.#readSpans("hours").filter(([startedAt]) => startedAt === at);
+    return found.flatMap(([, , , cells]) => decodeCells(cells));
+  }
+
+  /** Returns the span of the current minute, or an empty list if that minute has no data. */
+  #getCurrentSpans(): readonly CountedSpan[] {
+    return this.#cells.isEmpty ? [] : [this.#cells.toSpan(this.#minute * MINUTE_MS)];
+  }
+}
+
+const decodePeriods = (stored: readonly Uint8Array[]) =>
+  stored.flatMap((bytes) => {
+    const decoded = decode(denialPeriodSchema, bytes);
+    return decoded.ok ? [decoded.value] : [];
+  });
+
+/** Returns the time of the next scan for expired data. */
+export const getNextCleanupTime = (now: EpochMs): EpochMs => epochMs(now + DAY_MS);

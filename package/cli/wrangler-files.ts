@@ -1,0 +1,93 @@
+/**
+ * Finds the configuration file that `wrangler` reads. Wrangler searches the folder and all its parents for
+ * one file name before it tries the next name.
+ */
+import { readFileSync, statSync } from "node:fs";
+import { basename, dirname, join, relative, resolve } from "node:path";
+
+const CONFIG_NAMES: readonly string[] = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
+
+/**
+ * A build tool writes this file to point to the configuration that it generated. Wrangler then deploys the
+ * generated configuration.
+ */
+const REDIRECT_FILE = ".wrangler/deploy/config.json";
+
+/** Returns the configuration file for the current folder, as a relative path. */
+export function getDefaultConfigFile(): string {
+  const file = findWranglerConfig(".");
+  return file === undefined ? "wrangler.toml" : relative("", file);
+}
+
+export function findWranglerConfig(folder: string): string | undefined {
+  return findFirst(CONFIG_NAMES, (name) => findUp(folder, name)) ?? findGeneratedConfig(folder);
+}
+
+/** Returns the path of the configuration that a build tool generated, if there is one. */
+export function findGeneratedConfig(folder: string): string | undefined {
+  const redirect = findUp(folder, REDIRECT_FILE);
+  if (redirect === undefined) return undefined;
+  try {
+    const { configPath } = JSON.parse(readFileSync(redirect, "utf8")) as { configPath?: unknown };
+    return typeof configPath === "string" ? resolve(dirname(redirect), configPath) : undefined;
+  } catch {
+    // Wrangler itself reports an invalid redirect file before it deploys anything.
+    return undefined;
+  }
+}
+
+/** Returns the Wrangler version that the project has installed, or `undefined` if there is none. */
+export function readWranglerVersion(folder: string): string | undefined {
+  const manifest = findUp(folder, "node_modules/wrangler/package.json");
+  if (manifest === undefined) return undefined;
+  try {
+    const { version } = JSON.parse(readFileSync(manifest, "utf8")) as { version?: unknown };
+    return typeof version === "string" ? version : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Finds the configuration of `cf`, Wrangler's successor. That configuration is a program, so only `cf` can
+ * evaluate it.
+ */
+export function findCfConfig(folder: string): string | undefined {
+  const file = join(folder, "cloudflare.config.ts");
+  return isFile(file) ? file : undefined;
+}
+
+/**
+ * Returns the configuration that `wrangler` reads (`read`), and those in the folder of `file` that it ignores
+ * (`unread`). `file` itself may be among the ignored ones.
+ */
+export function findIgnoredConfigs(file: string): {
+  readonly read: string;
+  readonly unread: readonly string[];
+} {
+  const folder = dirname(file);
+  const read = CONFIG_NAMES.includes(basename(file)) ? findWranglerConfig(folder) : undefined;
+  if (read === undefined) return { read: file, unread: [] };
+  const others = CONFIG_NAMES.map((name) => join(folder, name));
+  return {
+    read: relative("", read),
+    unread: others.filter((other) => isFile(other) && resolve(other) !== read),
+  };
+}
+
+function findUp(folder: string, name: string): string | undefined {
+  const dir = resolve(folder);
+  const file = join(dir, name);
+  if (isFile(file)) return file;
+  return dirname(dir) === dir ? undefined : findUp(dirname(dir), name);
+}
+
+function findFirst<T, R>(items: readonly T[], find: (item: T) => R | undefined): R | undefined {
+  for (const item of items) {
+    const found = find(item);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;

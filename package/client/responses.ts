@@ -1,0 +1,95 @@
+/**
+ * Converts the API's JSON responses to outcomes. Anything that is not a valid decision becomes a failure; the
+ * client never guesses.
+ */
+import { createFailure } from "./http.ts";
+import type { Denied, Failed, Outcome, Quota, Settled, Turn, Usage, Used } from "./outcome.ts";
+
+type Json = Readonly<Record<string, unknown>>;
+
+const isObject = (value: unknown): value is Json =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
+
+export function parseOutcome(body: unknown): Outcome {
+  const decision = isObject(body) ? body.decision : undefined;
+  return parseDecision(decision);
+}
+
+/** Returns one outcome per request, in the same order. */
+export function parseOutcomes(body: unknown, requests: number): readonly Outcome[] {
+  const decisions: unknown = isObject(body) ? body.decisions : undefined;
+  if (Array.isArray(decisions) && decisions.length === requests) return decisions.map(parseDecision);
+  return Array<Outcome>(requests).fill(
+    createFailure("server", `the answer is not one of ${requests} decisions`),
+  );
+}
+
+function parseDecision(decision: unknown): Outcome {
+  if (!isObject(decision)) return createFailure("server", "the answer holds no decision");
+  if (isObject(decision.error)) return parseBatchError(decision.error);
+  const { admitted, rule, how, limit, remaining, resetAt, retryAfterSeconds, quotas } = decision;
+  const { receipt, ticket } = decision;
+  if (
+    typeof admitted !== "boolean" ||
+    typeof rule !== "string" ||
+    typeof how !== "string" ||
+    typeof limit !== "number"
+  )
+    return createFailure("server", "the answer's decision is incomplete");
+  const decided = {
+    ...{ rule, how, limit, remaining: asNumber(remaining), resetAtMs: parseTime(resetAt) },
+    ...(Array.isArray(quotas) && { quotas: quotas.flatMap(readQuotas) }),
+  };
+  if (admitted) return { kind: "admitted", ...decided, ...(typeof receipt === "string" && { receipt }) };
+  const ticketField = typeof ticket === "string" && { ticket };
+  return { kind: "denied", ...decided, retryAfterSeconds: asNumber(retryAfterSeconds), ...ticketField };
+}
+
+export function parseTurn(body: unknown): Turn | Denied | Failed {
+  const outcome = parseOutcome(body);
+  if (outcome.kind !== "admitted") return outcome;
+  const { receipt } = outcome;
+  return receipt === undefined
+    ? createFailure("server", "the answer has no receipt")
+    : { ...outcome, receipt };
+}
+
+export function parseSettled(body: unknown): Settled {
+  const found = isObject(body) ? body.found : undefined;
+  if (typeof found !== "boolean") return createFailure("server", "the answer does not say what came of it");
+  return { kind: "settled", isFound: found };
+}
+
+function readQuotas(quota: unknown): readonly Quota[] {
+  if (!isObject(quota) || typeof quota.rule !== "string") return [];
+  const [limit, remaining] = [asNumber(quota.limit), asNumber(quota.remaining)];
+  const resetAtMs = parseTime(quota.resetAt);
+  if (limit === undefined || remaining === undefined || resetAtMs === undefined) return [];
+  return [{ rule: quota.rule, limit, remaining, resetAtMs }];
+}
+
+export function parseUsage(body: unknown): Usage {
+  const { usage, differs } = isObject(body) ? body : {};
+  if (!Array.isArray(usage) || !usage.every(isUsed))
+    return createFailure("server", "the answer does not say what was used");
+  return { kind: "usage", usage, differs: Array.isArray(differs) ? differs.map(String) : null };
+}
+
+const isUsed = (value: unknown): value is Used =>
+  isObject(value) &&
+  [value.key, value.from].every((value) => typeof value === "string") &&
+  [value.admitted, value.denied].every((value) => typeof value === "number");
+
+/** Converts the error of a batch item that could not be decided. */
+function parseBatchError({ code, message }: Json): Outcome {
+  const reason = code === "bad-request" || code === "unknown-rule" ? "bad-request" : "server";
+  return createFailure(reason, typeof message === "string" ? message : String(code));
+}
+
+const asNumber = (value: unknown): number | undefined => (typeof value === "number" ? value : undefined);
+
+/** Accepts Unix time in milliseconds or an ISO 8601 string. */
+function parseTime(time: unknown): number | undefined {
+  const milliseconds = asNumber(typeof time === "string" ? Date.parse(time) : time);
+  return Number.isFinite(milliseconds) ? milliseconds : undefined;
+}

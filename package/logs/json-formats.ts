@@ -1,0 +1,40 @@
+/** Detects which product wrote a JSON record, by fields that are unique to that product. */
+
+interface JsonFormat {
+  readonly name: string;
+  readonly has: readonly string[];
+  /** Why this format cannot be replayed, and what to use instead. */
+  readonly refusal?: string;
+}
+
+const JSON_FORMATS: readonly JsonFormat[] = [
+  {
+    name: "Cloudflare Workers Trace Events",
+    has: ["EventTimestampMs", "ScriptName"],
+    refusal:
+      "they name no client: push the dataset HTTP requests instead, or keep what wrangler tail --format json prints",
+  },
+  { name: "Cloudflare DNS logs", has: ["QueryName"], refusal: "they hold no HTTP requests" },
+  {
+    name: "AWS CloudTrail",
+    has: ["eventSource", "eventName"],
+    refusal: "it holds calls of AWS's API, no requests of a site",
+  },
+  { name: "Cloudflare Logpush, firewall events", has: ["Action", "Datetime"] },
+  { name: "Cloudflare Logpush, HTTP requests", has: ["EdgeStartTimestamp"] },
+  { name: "Cloudflare Logpush, HTTP requests", has: ["EdgeEndTimestamp"] },
+  { name: "Cloudflare Workers Logs", has: ["$workers"] },
+  { name: "wrangler tail", has: ["eventTimestamp", "event"] },
+  { name: "AWS WAF", has: ["httpSourceName", "httpRequest"] },
+  { name: "Google Cloud", has: ["httpRequest", "logName"] },
+  { name: "Vercel log drain", has: ["deploymentId", "proxy"] },
+  { name: "Traefik", has: ["DownstreamStatus", "RequestPath"] },
+  { name: "Caddy", has: ["logger", "request"] },
+  { name: "Envoy", has: ["downstream_remote_address"] },
+  { name: "pino-http", has: ["req", "res", "level"] },
+  { name: "Elastic Common Schema", has: ["@timestamp", "source", "url"] },
+  { name: "Logstash", has: ["@timestamp", "clientip", "verb"] },
+];
+
+export const detectJsonFormat = (record: object): JsonFormat | undefined =>
+  JSON_FORMATS.find(({ has }) => has.every((name) => Object.hasOwn(record, name)));

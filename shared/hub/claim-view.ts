@@ -1,0 +1,17 @@
+import type { KeyHash } from "../keys/hash.ts";
+import type { EpochMs } from "../time.ts";
+
+/**
+ * A hub's reply to a Worker about a client that is claimed, over the limit or banned. Workers of all releases
+ * read this format.
+ */
+export interface ClaimView {
+  readonly key: KeyHash;
+  readonly ruleVersion: string;
+  /** The readable key, only where `KEY_DISPLAY` allows it. */
+  readonly label?: string | undefined;
+  readonly claimedUntil?: EpochMs | undefined;
+  readonly fullUntil?: EpochMs | undefined;
+  /** The end of an automatic or manual ban. */
+  readonly penaltyUntil?: EpochMs | undefined;
+}

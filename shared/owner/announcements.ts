@@ -1,0 +1,237 @@
+/**
+ * Announcements from an owner to all isolates: the client is claimed, over the limit or banned, or leases are
+ * revoked.
+ */
+
+import type { Override } from "../protocol/commands.ts";
+import type { Announcement, LimitStatus } from "../protocol/messages.ts";
+import { getCapacity } from "../rules/capacity.ts";
+import { isLongWindow } from "../rules/lease-limits.ts";
+import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import type { Account } from "./account.ts";
+import { isAutoBanned } from "./auto-ban.ts";
+import { MESSAGE_AGE_MAX } from "./leases.ts";
+import { countUsage, getLimitValue, getOverLimitUntil, getQuota } from "./quota.ts";
+
+/**
+ * A client is claimed once it has used this fraction of its limit. Below that, reporting each locally allowed
+ * request would cost a call for no benefit.
+ */
+export const CLAIM_FRACTION = 1 / 4;
+
+export const NOTHING_ANNOUNCED = {
+  claimedUntil: NEVER,
+  fullUntil: NEVER,
+  /**
+   * The latest over-limit end time sent since the last announcement, including in a reply to a single
+   * isolate. That isolate keeps rejecting until it receives an update.
+   */
+  saidFullUntil: NEVER,
+  barredUntil: NEVER,
+  /**
+   * Until this time isolates must contact the owner before they allow a request, because a hub saw the client
+   * at many isolates.
+   */
+  foundUntil: NEVER,
+};
+/**
+ * The state in the latest announcement. `fullUntil` ends the time over the limit, and `barredUntil` ends the
+ * ban.
+ */
+export type AnnouncedState = Readonly<typeof NOTHING_ANNOUNCED>;
+
+/**
+ * Builds the status fields that replies and announcements share.
+ * @param overLimitUntil the result of `getOverLimitUntil`
+ */
+export function buildLimitStatus(
+  account: Account,
+  now: EpochMs,
+  overLimitUntil: EpochMs = getOverLimitUntil(account, now),
+): LimitStatus {
+  const { epoch, version, barredUntil, penalty, change } = account;
+  const override = getAnnouncedOverride(account);
+  const ownerOnlyMs = getOwnerOnlyMs(account, now);
+  return {
+    epoch,
+    version,
+    quota: getLimitValue(account),
+    ...(overLimitUntil > now && { fullMs: between(now, overLimitUntil) }),
+    ...(barredUntil > now && { barredMs: between(now, barredUntil) }),
+    ...(barredUntil > now &&
+      (account.policy.blockForMs ?? change?.blockForMs) !== undefined &&
+      !isAutoBanned(account) && { ordered: true }),
+    ...(barredUntil > now &&
+      penalty !== undefined &&
+      isAutoBanned(account) && {
+        penalty: { limit: penalty.limit, ...(penalty.shadow && { shadow: true }) },
+      }),
+    ...(ownerOnlyMs > 0 && { askFirstMs: ownerOnlyMs }),
+    // An override of 0 is not sent as a limit. Isolates learn that the client is over the limit instead.
+    ...(override !== undefined && override.none !== true && { limit: override.limit }),
+    ...(override !== undefined && {
+      overrideMs: between(now, override.byCode === true ? now : later(now, override.until)),
+    }),
+    ...(change !== undefined && { changeId: change.id }),
+  };
+}
+
+/** Returns the client's override, unless it is a limit from code that each request carries itself. */
+export const getAnnouncedOverride = ({ override }: Account): Override | undefined =>
+  override?.unannounced === true ? undefined : override;
+
+/**
+ * Returns how long isolates must not use their local allowance. It is suspended under a rule without leases,
+ * while an override applies that isolates do not know, and for a client that is spread thinly. Such a client
+ * would get a new local allowance at each of the many isolates that it reaches.
+ */
+function getOwnerOnlyMs(account: Account, now: EpochMs): DurationMs {
+  const { policy, announced } = account;
+  const override = getAnnouncedOverride(account);
+  const forwarded = policy.lease === undefined ? announced.claimedUntil : NEVER;
+  const until = [forwarded, announced.foundUntil, override?.until ?? NEVER].reduce(later);
+  return durationMs(Math.max(0, between(now, until)));
+}
+
+/** The events that can cause an announcement. */
+export interface AnnouncementTriggers {
+  /** A request was rejected because the quota is used up. */
+  readonly isDenied?: boolean;
+  /** A lease was newly revoked. */
+  readonly isRecall?: boolean;
+  /** A hub saw the client at many isolates. */
+  readonly isFound?: boolean;
+  /** A command changed the account. */
+  readonly command?: "releases" | "blocks" | "other";
+}
+
+/**
+ * Returns an announcement if one is due, and records it in `account.announced`. It says that the client is
+ * claimed (so isolates must report at once), over the limit or banned, or that leases are revoked.
+ * @param overLimitUntil the result of `getOverLimitUntil`
+ */
+export function announceIfNeeded(
+  account: Account,
+  { isDenied = false, isRecall = false, isFound = false, command }: AnnouncementTriggers,
+  now: EpochMs,
+  overLimitUntil: EpochMs = getOverLimitUntil(account, now),
+): Announcement | undefined {
+  const { policy, barredUntil, announced, shares } = account;
+  const windowMs = policy.grid.lengthMs;
+  const isOverLimitLonger =
+    overLimitUntil > announced.fullUntil && (isDenied || hasUnannouncedOvershoot(account, now));
+  const isOverLimitShorter = overLimitUntil < announced.saidFullUntil && announced.saidFullUntil > now;
+  const isClaimed = isFound || shouldClaim(account, now);
+  const claimEnds = after(now, windowMs);
+  const hasChanged =
+    (isClaimed && announced.claimedUntil <= claimEnds) ||
+    (isFound && announced.foundUntil <= claimEnds) ||
+    barredUntil !== announced.barredUntil;
+  if (!hasChanged && !isOverLimitLonger && !isOverLimitShorter && !isRecall && command === undefined)
+    return undefined;
+  // A command, such as a manual block, does not claim a client that is below the threshold.
+  const keepsClaimEnd = command !== undefined && !isClaimed;
+  const claimedUntil = keepsClaimEnd ? announced.claimedUntil : after(now, durationMs(2 * windowMs));
+  // The quota is used up, but no request has been rejected yet. Isolates reject locally only after the first
+  // rejection, so that rejection must still trigger an announcement.
+  const undenied = overLimitUntil > now && !isOverLimitLonger && announced.fullUntil <= now;
+  account.announced = {
+    claimedUntil,
+    fullUntil: undenied ? NEVER : overLimitUntil,
+    saidFullUntil: overLimitUntil,
+    barredUntil,
+    foundUntil: isFound ? claimedUntil : announced.foundUntil,
+  };
+  const isReleased = command === "releases";
+  return {
+    ...buildAnnouncement(account, now, overLimitUntil),
+    ...(undenied && { undenied }),
+    ...(policy.tellSources === true && { sources: shares.isolateCount }),
+    ...(isFound && announced.claimedUntil <= now && { found: true }),
+    ...(isReleased && { released: true }),
+    // An isolate that missed the announcement of a reset might delay its next report for a whole window.
+    ...(!isReleased &&
+      isLongWindow(windowMs) &&
+      after(account.forgivenUntil, MESSAGE_AGE_MAX) > now && { tell: true }),
+    ...(command === "blocks" && { byHand: true }),
+  };
+}
+
+/** Builds the fields that every announcement of an account has. */
+export function buildAnnouncement(account: Account, now: EpochMs, overLimitUntil?: EpochMs): Announcement {
+  const { key, policy, label, claimedBy, shares, announced } = account;
+  return {
+    key,
+    ruleVersion: policy.version,
+    ...(label !== undefined && { label }),
+    ...(claimedBy !== "" && { claimedBy }),
+    ...buildLimitStatus(account, now, overLimitUntil),
+    claimedMs: between(now, later(now, announced.claimedUntil)),
+    recall: shares.revokedSources,
+  };
+}
+
+/**
+ * Whether local allowances have exceeded the limit without an announcement. No isolate has to contact the
+ * owner in that case, so no rejection triggers one. A thinly spread client could then continue for as long as
+ * it reaches new isolates. This is true only once for each period over the limit.
+ */
+export const hasUnannouncedOvershoot = (account: Account, now: EpochMs): boolean =>
+  account.announced.fullUntil <= now && countUsage(account, [], now) > getCapacity(getQuota(account));
+
+/**
+ * Whether to claim the client. Local allowances at other isolates matter once a fraction of the limit is
+ * used. An override ends them, and so does the first lease request under a rule without leases.
+ */
+function shouldClaim(account: Account, now: EpochMs): boolean {
+  const { policy, shares } = account;
+  if (getAnnouncedOverride(account) !== undefined) return true;
+  // A client that was blocked manually before its first request is not claimed.
+  if (policy.lease === undefined) return shares.all.size > 0;
+  return countUsage(account, [], now) >= getQuota(account).limit * CLAIM_FRACTION;
+}
+
+/**
+ * An owner's decisions that apply to all isolates. The owner logs each one once, however many isolates
+ * receive it.
+ */
+export type AccountEventName = "claim" | "block" | "release";
+
+/** A log event: a client was claimed, blocked or released. */
+export interface AccountEvent {
+  readonly event: AccountEventName;
+  /** The rule's name. */
+  readonly rule: string;
+  readonly key: string;
+  /** The POP whose request caused the event; `undefined` for a command. */
+  readonly pop: string | undefined;
+  /** NEVER for a release. */
+  readonly until: EpochMs;
+  /** The cost that counted at the time of the event. */
+  readonly counted: number;
+}
+
+/**
+ * Returns the log events for a change of the announced state. There is no event when a claim or a block is
+ * extended or expires.
+ * @param before the announced state before the account changed
+ */
+export function getEventsSince(
+  before: AnnouncedState,
+  account: Account,
+  pop: string | undefined,
+  now: EpochMs,
+): readonly AccountEvent[] {
+  const { announced, policy, key } = account;
+  if (announced === before) return [];
+  const events: AccountEvent[] = [];
+  const add = (event: AccountEventName, until: EpochMs): void => {
+    events.push({ event, rule: policy.name, key, pop, until, counted: countUsage(account, [], now) });
+  };
+  const getBlockedUntil = (state: AnnouncedState): EpochMs => later(state.fullUntil, state.barredUntil);
+  const [wasBlocked, isBlocked] = [getBlockedUntil(before) > now, getBlockedUntil(announced) > now];
+  if (announced.claimedUntil > now && before.claimedUntil <= now) add("claim", announced.claimedUntil);
+  if (isBlocked && !wasBlocked) add("block", getBlockedUntil(announced));
+  if (!isBlocked && wasBlocked) add("release", NEVER);
+  return events;
+}

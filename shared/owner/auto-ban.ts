@@ -1,0 +1,71 @@
+/**
+ * Automatic bans (`block_for`). With a list of durations, each repeated ban moves the client one step up the
+ * list. Each decay period without a new ban moves it one step down. The decay period equals the longest
+ * duration in the list.
+ *
+ *     block_for = ["1m", "10m", "1h"]     1m ──again──▶ 10m ──again──▶ 1h ──again──▶ 1h
+ *                                            ◀─1h no ban─   ◀─1h no ban─
+ */
+import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import type { Account } from "./account.ts";
+import { getRequestLimit } from "./quota.ts";
+
+/** A client's most recent automatic ban. */
+export interface AutoBan {
+  readonly until: EpochMs;
+  /**
+   * From this time on, the next ban uses the first duration again. Each decay period before this time is one
+   * step up the list.
+   */
+  readonly forgottenAt: EpochMs;
+  /** The limit of the request that caused the ban. A request with a higher limit lifts the ban. */
+  readonly limit: number;
+  /** The limit of the temporary change that applied instead of `limit`. */
+  readonly changedLimit?: number | undefined;
+  /** The ban was imposed under a rule in shadow mode. */
+  readonly shadow?: boolean | undefined;
+}
+
+/**
+ * Returns the ban for a client that is being rejected. Returns `undefined` if the rule has no `block_for`,
+ * the client is already banned, or its quota is not used up.
+ */
+export function computeAutoBan(
+  { policy, override, barredUntil, penalty, change }: Account,
+  overLimitUntil: EpochMs,
+  now: EpochMs,
+): AutoBan | undefined {
+  const isNew =
+    (policy.blockForMs ?? change?.blockForMs) !== undefined && barredUntil <= now && overLimitUntil !== NEVER;
+  if (!isNew) return undefined;
+  // If the rule has no `block_for`, the temporary change alone sets the duration.
+  const { blockForMs = durationMs(1), blockAgainMs = [] } = policy;
+  const lengths = [blockForMs, ...blockAgainMs];
+  const decayMs = Math.max(...lengths);
+  const pendingDecays = Math.ceil(Math.max(0, between(now, penalty?.forgottenAt ?? NEVER)) / decayMs);
+  const step = Math.min(pendingDecays, blockAgainMs.length);
+  // A temporary change may extend the ban, but not beyond the end of the change.
+  const changedUntil =
+    change?.blockForMs === undefined ? NEVER : earlier(after(now, change.blockForMs), change.until);
+  const until = later(after(now, lengths[step] as DurationMs), changedUntil);
+  return {
+    until,
+    forgottenAt: after(until, durationMs(Math.min(step + 1, blockAgainMs.length) * decayMs)),
+    limit: getRequestLimit({ policy, override }),
+    ...(override === undefined && change?.limit !== undefined && { changedLimit: change.limit }),
+    ...(policy.shadow === true && { shadow: true }),
+  };
+}
+
+/** True if the client's ban is automatic, not manual. */
+export const isAutoBanned = ({ penalty, barredUntil }: Account): boolean => penalty?.until === barredUntil;
+
+/** True if a temporary change to this limit allows more than the limit under which the client earned its penalty. */
+export const exceedsPenalty = ({ penalty }: Account, limit: number): boolean =>
+  penalty !== undefined && limit > (penalty.changedLimit ?? penalty.limit);
+
+/** Lifts an automatic ban and resets its escalation. A manual block stays. */
+export function clearAutoBan(account: Account): void {
+  if (isAutoBanned(account)) account.barredUntil = NEVER;
+  account.penalty = undefined;
+}

@@ -1,0 +1,293 @@
+/**
+ * The owner's lease record for each isolate: the usage that it has reported, and the quota that it holds. The
+ * table also contains the queue slots that callers hold by ticket (`turns`).
+ */
+
+import { type LeaseRequest, REVOKE_TIMEOUT } from "../protocol/messages.ts";
+import { getIsolateId } from "../protocol/policy.ts";
+import { RESPONSE_TIME_MAX } from "../rules/response-cost.ts";
+import { SOURCES_MAX } from "../rules/rule-schema.ts";
+import type { Spending } from "../spending.ts";
+import {
+  after,
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  earlier,
+  epochMs,
+  later,
+  NEVER,
+} from "../time.ts";
+import { SlotQueue } from "./slot-queue.ts";
+
+/**
+ * The longest time that a message can be in flight. A lease request runs in its sender's `waitUntil`, which
+ * ends about 30 s after the response. An isolate that has sent nothing for longer than this can no longer
+ * repeat an old request.
+ */
+export const MESSAGE_AGE_MAX: DurationMs = durationMs(60_000);
+
+/**
+ * During a revocation, the owner checks at this interval whether isolates have missed their deadline. A
+ * longer gap between two checks means that the owner itself was stalled and could not receive messages. The
+ * extra time does not count against the isolates.
+ */
+export const REVOKE_POLL_INTERVAL: DurationMs = durationMs(200);
+
+/**
+ * The maximum number of lease records per account, however fast new isolates appear. 4,096 × about 60 bytes
+ * fits easily into a storage row of 2 MB.
+ */
+export const SOURCES_HARD_MAX = 4_096;
+
+export interface GrantedCost extends Spending {
+  /**
+   * The part that is released if another rule rejects its request. Not stored: after a restart it counts as
+   * spent, unless it is a concurrency slot.
+   */
+  readonly open?: number;
+}
+
+export interface LeaseRecord {
+  seq: number;
+  /** The total cost that the isolate has reported as allowed. */
+  spent: number;
+  /**
+   * Quota that is leased and, as far as the owner knows, not spent. It counts until the isolate reports on
+   * it.
+   */
+  unused: number;
+  /** The grant for requests that were waiting. It is spent by now, or is about to be. */
+  paid: GrantedCost | undefined;
+  /** When the lease and the grant expire. */
+  until: EpochMs;
+  seenAt: EpochMs;
+  /**
+   * When the lease was revoked, plus the time that the owner has been stalled since. NEVER if it was not
+   * revoked, or if the isolate has responded. Not stored.
+   */
+  recalledAt: EpochMs;
+  /**
+   * The isolate knows that others wait for the quota that it has reserved, and will report when that quota is
+   * spent or released. Not stored.
+   */
+  isTelling: boolean;
+  /**
+   * The delay between a grant and its use, according to the isolate's last report. This is about one round
+   * trip. Not stored.
+   */
+  lateMs: DurationMs;
+  /** The isolate did not respond to a revocation. Its lease counts as spent until it does. Not stored. */
+  isLost: boolean;
+}
+
+export class LeaseTable {
+  readonly all: Map<string, LeaseRecord> = new Map();
+  /**
+   * Until this time, an isolate without a record may be one whose record was evicted. The isolate itself then
+   * says how much of its usage the owner already has (`confirmed`).
+   */
+  foldedUntil: EpochMs = NEVER;
+  /** When leases were last revoked. Not stored. */
+  neededAt: EpochMs = NEVER;
+  readonly turns: SlotQueue = new SlotQueue();
+  #checkedAt: EpochMs = NEVER;
+
+  /** Returns the cost that a lease request reports for the first time. */
+  getNewUsage({ source, spent, confirmed }: LeaseRequest, now: EpochMs): number {
+    const known = this.all.get(source)?.spent ?? (this.foldedUntil > now ? confirmed : 0);
+    return Math.max(0, spent - known);
+  }
+
+  /**
+   * Returns everything that isolates may still spend or may have spent since their last report, plus the
+   * queue's reservations.
+   */
+  getPotentialUsage(now: EpochMs): Spending[] {
+    const entries: Spending[] = this.turns.getReservedUsage(now);
+    let spendableNow = 0;
+    const add = (cost: number, lastAt: EpochMs): void => {
+      if (lastAt >= now) spendableNow += cost;
+      else if (cost > 0) entries.push({ at: lastAt, cost });
+    };
+    for (const record of this.all.values()) {
+      const { unused, paid } = record;
+      const last = getLastUsableAt(record);
+      add(unused, last);
+      // A grant may be in flight, or reserved while its request waits for another rule or for its response.
+      // During that time it may be spent at any moment.
+      if (paid !== undefined)
+        add(paid.cost, isAssumedSpent(record) ? paid.at : after(last, RESPONSE_TIME_MAX));
+    }
+    if (spendableNow > 0) entries.push({ at: now, cost: spendableNow });
+    return entries;
+  }
+
+  /**
+   * Returns the part of the potential usage that counts as spent: grants, dated to when they were made, and
+   * the leases of unresponsive isolates. The rest can still be returned.
+   * @param withOpen whether to include cost that another rule or the response may still release. Most of that
+   *   cost will be spent.
+   * @param except the source whose record is left out
+   */
+  getAssumedUsage(now: EpochMs, withOpen = false, except?: string): Spending[] {
+    const entries: Spending[] = [];
+    for (const [source, record] of this.all) {
+      const { unused, paid } = record;
+      if (source === except) continue;
+      const isLost = record.isLost && !isAssumedSpent(record);
+      const last = getLastUsableAt(record);
+      if (isLost && unused > 0) entries.push({ at: last, cost: unused });
+      if (paid === undefined) continue;
+      const open = isLost || withOpen ? 0 : (paid.open ?? 0);
+      // Date a lost grant as `getPotentialUsage` does. Otherwise the owner would wait for quota that it
+      // counts as used itself.
+      const at = isLost ? later(now, last) : isAssumedSpent(record) ? record.seenAt : paid.at;
+      if (paid.cost > open) entries.push({ at, cost: paid.cost - open });
+    }
+    return entries;
+  }
+
+  /** The total of all leases that are not known to be spent, including those of evicted isolates. */
+  get totalLeased(): number {
+    return Array.from(this.all.values(), ({ unused }) => unused).reduce((sum, unused) => sum + unused, 0);
+  }
+
+  /**
+   * Whether any holder can report on its lease now, instead of only reserving it for a request that is not
+   * charged yet.
+   */
+  hasRevocableLeases(except: string, now: EpochMs): boolean {
+    return this.getHolders(except).some((record) => !isRecentlyReserved(record, now));
+  }
+
+  /**
+   * Marks the leases of the other isolates as revoked. An announcement then notifies them. Returns false if
+   * all of them were revoked before, or have just reported that their quota is reserved.
+   */
+  revoke(except: string, now: EpochMs): boolean {
+    const toRevoke = this.getHolders(except).filter(
+      (record) => record.recalledAt === NEVER && !isRecentlyReserved(record, now),
+    );
+    for (const record of toRevoke) record.recalledAt = now;
+    if (toRevoke.length > 0) this.neededAt = now;
+    return toRevoke.length > 0;
+  }
+
+  /** Returns the records of the other isolates that hold quota and can still report on it. */
+  getHolders(except: string): readonly LeaseRecord[] {
+    const holders: LeaseRecord[] = [];
+    for (const [source, record] of this.all)
+      if (getHeldCost(record) > 0 && !record.isLost && source !== except && !isAssumedSpent(record))
+        holders.push(record);
+    return holders;
+  }
+
+  /** The sources whose leases are revoked and that have not responded yet. */
+  get revokedSources(): readonly string[] {
+    const isAwaited = ([, { recalledAt, isLost }]: [string, LeaseRecord]): boolean =>
+      recalledAt !== NEVER && !isLost;
+    return [...this.all].filter(isAwaited).map(([source]) => source);
+  }
+
+  /**
+   * Returns when to check for overdue isolates: after REVOKE_POLL_INTERVAL, or at the next deadline if that
+   * is sooner. Otherwise requests would wait longer than necessary.
+   */
+  getNextCheckAt(now: EpochMs): EpochMs {
+    const deadlines = this.revokedSources.map((source) =>
+      after((this.all.get(source) as LeaseRecord).recalledAt, REVOKE_TIMEOUT),
+    );
+    return epochMs(Math.min(after(now, REVOKE_POLL_INTERVAL), ...deadlines.filter((end) => end > now)));
+  }
+
+  /**
+   * Advances all records to `now`, and returns the usage to charge. That is the grants that isolates will not
+   * report, and the expired leases that they may have spent without reporting. In a window algorithm, those
+   * leases no longer count by then.
+   */
+  advance(windowMs: DurationMs, now: EpochMs): readonly Spending[] {
+    const toCharge: Spending[] = [];
+    const stalledMs = durationMs(Math.max(0, between(after(this.#checkedAt, REVOKE_POLL_INTERVAL), now)));
+    this.#checkedAt = now;
+    for (const [source, record] of this.all) {
+      if (record.recalledAt !== NEVER) {
+        record.recalledAt = after(record.recalledAt, stalledMs);
+        if (after(record.recalledAt, REVOKE_TIMEOUT) <= now) record.isLost = true;
+      }
+      // The lease request behind this grant can no longer be repeated. Once the record holds nothing, it can
+      // be evicted.
+      if (isAssumedSpent(record) && after(record.until, MESSAGE_AGE_MAX) <= now)
+        toCharge.push(...settleGrant(record));
+      if (after(record.until, windowMs) > now) continue;
+      this.all.delete(source);
+      if (getHeldCost(record) > 0) toCharge.push({ at: getLastUsableAt(record), cost: getHeldCost(record) });
+    }
+    return toCharge;
+  }
+
+  /**
+   * Returns true if there is space for this source's record. If the table is full, it first evicts idle
+   * records that hold nothing.
+   */
+  ensureCapacity(source: string, windowMs: DurationMs, now: EpochMs): boolean {
+    if (this.all.has(source) || this.all.size < SOURCES_MAX) return true;
+    for (const [id, record] of this.all) {
+      if (getHeldCost(record) > 0 || between(record.seenAt, now) <= MESSAGE_AGE_MAX) continue;
+      this.all.delete(id);
+      this.foldedUntil = after(now, windowMs);
+    }
+    return this.all.size < SOURCES_HARD_MAX;
+  }
+
+  /**
+   * Marks an isolate's records as lost. An isolate that has forgotten the client cannot report on its earlier
+   * leases.
+   */
+  markLost(isolate: string): void {
+    for (const [source, record] of this.all)
+      if (source.startsWith(isolate) && getIsolateId(source) === isolate) record.isLost = true;
+  }
+
+  /**
+   * Isolates allow requests shortly after the grant, and report that time later. Until then the owner counts
+   * from the time of the grant, so the retry times that it gives can be too early by this much.
+   */
+  get lateMs(): DurationMs {
+    return durationMs(Math.max(0, ...Array.from(this.all.values(), ({ lateMs }) => lateMs)));
+  }
+
+  /** How many isolates are known to have seen the client. */
+  get isolateCount(): number {
+    return new Set(Array.from(this.all.keys(), getIsolateId)).size;
+  }
+}
+
+/** Returns all quota that an isolate is known to hold: its unused lease plus its grant. */
+export const getHeldCost = ({ unused, paid }: LeaseRecord): number => unused + (paid?.cost ?? 0);
+
+/**
+ * Whether the owner counts an isolate's grant as spent without a report (`assumeSpent` in `account.ts`). Only
+ * in that case does the time of the grant equal the record's expiry.
+ */
+export const isAssumedSpent = (record: LeaseRecord): boolean => record.paid?.at === record.until;
+
+/** Moves a grant into the isolate's `spent` total, and returns the usage to charge. */
+export function settleGrant(record: LeaseRecord): readonly Spending[] {
+  const { paid } = record;
+  if (paid === undefined) return [];
+  record.spent += paid.cost;
+  record.paid = undefined;
+  return [{ at: paid.at, cost: paid.cost, spanMs: between(earlier(record.seenAt, paid.at), paid.at) }];
+}
+
+/**
+ * Whether the isolate has just reported that all of its quota is reserved. After a while it is asked again,
+ * because it may have been evicted.
+ */
+const isRecentlyReserved = ({ unused, paid, isTelling, seenAt }: LeaseRecord, now: EpochMs): boolean =>
+  isTelling && unused === 0 && paid?.open === paid?.cost && after(seenAt, REVOKE_TIMEOUT) > now;
+
+/** Returns the last moment at which an isolate can spend what it holds. */
+export const getLastUsableAt = ({ until }: LeaseRecord): EpochMs => epochMs(until - 1);

@@ -1,0 +1,76 @@
+/**
+ * The commands for queue slots: a caller requests a slot, polls for it with its ticket, or settles it. Each
+ * command is idempotent, because a ticket has one slot and a slot is settled once.
+ */
+import type { QueueSlotResult } from "../protocol/command-result.ts";
+import type { ActionByKind, CommandAction } from "../protocol/commands.ts";
+import { getCapacity } from "../rules/capacity.ts";
+import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { type Account, type AccountStep, advanceAccount, chargeAccount, servePending } from "./account.ts";
+import { createQuotaProbe } from "./grant.ts";
+import { getQuota } from "./quota.ts";
+import type { StatedLimit } from "./request-limit.ts";
+
+export type QueueAction = ActionByKind<"acquire" | "settle">;
+
+export const isQueueAction = (action: CommandAction): action is QueueAction =>
+  action.kind === "acquire" || action.kind === "settle";
+
+export interface QueueOutcome {
+  readonly step: AccountStep;
+  readonly turn: QueueSlotResult;
+}
+
+export function acquireSlot(
+  account: Account,
+  action: ActionByKind<"acquire">,
+  limit: StatedLimit,
+  now: EpochMs,
+): QueueOutcome {
+  const { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt } = action;
+  const { turns } = account.shares;
+  const exceedsCapacity = cost > getCapacity(getQuota(account));
+  const slotRequest = { ticket, cost, holdMs, limit, askedAt: cameAt ?? after(now, durationMs(-waitedMs)) };
+  const isNew = turns.find(ticket) === undefined;
+  const isQueueFull = isNew && places !== undefined && turns.getWaiting(now).length >= places;
+  const isQueued = !exceedsCapacity && !isQueueFull && turns.enqueue(slotRequest, waitMs, now);
+  const step = servePending(account, now);
+  const slot = turns.find(ticket);
+  if (slot !== undefined && slot.heldAt !== NEVER) {
+    const wasNotified = slot.isTold;
+    slot.isTold = true;
+    return { step: { ...step, store: step.store || !wasNotified }, turn: { state: "held" } };
+  }
+  const probe = createQuotaProbe(account, now);
+  const retryAt = probe.fitsAt(cost);
+  // A caller that has been waiting keeps waiting, even if its slot was granted and expired before it could be
+  // notified. A caller that does not want to wait still waits for revoked leases. Otherwise it would be
+  // rejected although quota remains.
+  const isWaiting = isQueued && (waitMs > 0 || waitedMs > 0 || !isNew || probe.wouldFit(cost));
+  if (!isWaiting) turns.remove(ticket);
+  return {
+    step: { ...step, store: step.store || (isNew && isWaiting) },
+    turn: { state: isWaiting ? "waits" : "none", ...(!exceedsCapacity && { retryAt }) },
+  };
+}
+
+export function settleSlot(
+  account: Account,
+  { ticket, cost }: ActionByKind<"settle">,
+  now: EpochMs,
+): QueueOutcome {
+  const { policy, shares } = account;
+  advanceAccount(account, now);
+  const slot = shares.turns.remove(ticket);
+  const isHeld = slot !== undefined && slot.heldAt !== NEVER;
+  const spent = isHeld && policy.atOnce !== true ? (cost ?? slot.cost) : 0;
+  // Only cost beyond what the turn held is owed. The rest fitted under the turn's own limit, which may be higher than the latest one.
+  const held = Math.min(spent, slot?.cost ?? 0);
+  if (held > 0) chargeAccount(account, { at: now, cost: held }, now);
+  if (spent > held) chargeAccount(account, { at: now, cost: spent - held }, now, true);
+  const step = servePending(account, now);
+  return {
+    step: { ...step, store: step.store || slot !== undefined },
+    turn: { state: isHeld ? "settled" : "none" },
+  };
+}

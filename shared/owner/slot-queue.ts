@@ -1,0 +1,202 @@
+/**
+ * The owner's queue for one client. A caller requests a slot with a ticket, and slots are granted in the
+ * order of the requests. A granted slot reserves quota until the caller settles it:
+ *
+ *     requested ──no quota──▶ waiting (FIFO) ──quota──▶ reserved ──settled──▶ charged from that time
+ *         └────────────────────quota────────────────────▲   └──not settled──▶ charged when it expires
+ *
+ * A reservation counts for as long as it is held, and the charge counts from the time of settlement. So an
+ * upstream service that counts calls on arrival never sees more than the limit.
+ *
+ * Waiting callers poll with their tickets every few seconds. This survives a restart of the owner, which
+ * restores the queue order from its row.
+ */
+import type { Spending } from "../spending.ts";
+import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import type { StatedLimit } from "./request-limit.ts";
+
+/** The maximum number of slots per client, reserved or waiting. They all fit into a row. */
+export const QUEUE_SLOTS_MAX = 4_096;
+
+/**
+ * How long the owner waits for a caller's next poll. Without this grace period, callers further back would
+ * overtake it whenever the owner restarts.
+ */
+export const POLL_GRACE: DurationMs = durationMs(1_000);
+
+/** How long a caller that stops polling keeps its position. Others may overtake it in the meantime. */
+export const QUEUE_POSITION_TTL: DurationMs = durationMs(60_000);
+
+export interface QueueSlot {
+  /** 16 hex digits, chosen by the caller. */
+  readonly ticket: string;
+  readonly cost: number;
+  readonly askedAt: EpochMs;
+  /** How long the reservation may be held. */
+  readonly holdMs: DurationMs;
+  /** When the reservation began. NEVER while the caller waits. */
+  heldAt: EpochMs;
+  /**
+   * Until this time the caller is connected, or is about to poll again. After a restart it is NEVER until
+   * `expire` runs.
+   */
+  presentUntil: EpochMs;
+  /**
+   * The caller has been notified that it holds the slot. If it is never notified, the slot is released
+   * without a charge.
+   */
+  isTold: boolean;
+  /** The limit of the caller's request. It is not stored, so it is missing after a restart until the caller asks again. */
+  limit?: StatedLimit | undefined;
+}
+
+/** The result of one pass over the queue. */
+export interface GrantedSlots {
+  /** The tickets of the newly reserved slots. */
+  readonly tickets: readonly string[];
+  /** The first waiting caller needs quota that isolates hold, so their leases must be revoked. */
+  readonly needsRecall: boolean;
+}
+
+/** Checks a cost against the account's remaining quota. */
+export interface QuotaProbe {
+  /** Whether the cost fits in addition to everything that is spent, leased and reserved. */
+  fits(cost: number): boolean;
+  /** Whether the cost would fit if isolates returned their leases, or reported when they spent them. */
+  wouldFit(cost: number): boolean;
+  /** When the cost would fit if there is no further usage. */
+  fitsAt(cost: number): EpochMs;
+}
+
+export class SlotQueue {
+  /** All slots, in the order of their requests. */
+  all: QueueSlot[] = [];
+  /** When to check the queue again if no call arrives, or NEVER. */
+  wakeAt: EpochMs = NEVER;
+
+  find(ticket: string): QueueSlot | undefined {
+    return this.all.find((slot) => slot.ticket === ticket);
+  }
+
+  /** The total cost of all reservations. */
+  get reservedCost(): number {
+    return this.all.reduce((sum, { cost, heldAt }) => (heldAt === NEVER ? sum : sum + cost), 0);
+  }
+
+  /** Returns the reservations as usage at `now`. */
+  getReservedUsage(now: EpochMs): Spending[] {
+    const cost = this.reservedCost;
+    return cost === 0 ? [] : [{ at: now, cost }];
+  }
+
+  /** Returns the slots of the callers that are waiting and still connected. */
+  getWaiting(now: EpochMs): readonly QueueSlot[] {
+    return this.all.filter((slot) => isWaiting(slot) && slot.presentUntil > now);
+  }
+
+  /** Returns the total cost of the waiting callers. That quota is not available to others. */
+  getWaitingCost(now: EpochMs): number {
+    return this.getWaiting(now).reduce((sum, { cost }) => sum + cost, 0);
+  }
+
+  /**
+   * When the last reservation expires. Waiting callers are left out, because they only wait while other usage
+   * of the account counts.
+   */
+  get endsAt(): EpochMs {
+    return this.all.map(getReservationExpiry).reduce(later, NEVER);
+  }
+
+  /**
+   * Adds a caller to the queue, or registers its next poll.
+   * @param waitMs how long the caller stays connected. It gets its slot if the slot is granted within that
+   *   time.
+   * @returns false if the queue is full
+   */
+  enqueue(
+    request: Pick<QueueSlot, "ticket" | "cost" | "askedAt" | "holdMs" | "limit">,
+    waitMs: DurationMs,
+    now: EpochMs,
+  ): boolean {
+    const presentUntil = after(now, durationMs(waitMs + POLL_GRACE));
+    const existing = this.find(request.ticket);
+    if (existing !== undefined) {
+      existing.presentUntil = later(existing.presentUntil, presentUntil);
+      // After a restart the slot may have been granted under another request's limit, so it is evaluated
+      // again.
+      if (existing.limit === undefined && !existing.isTold) existing.heldAt = NEVER;
+      existing.limit = request.limit;
+      return true;
+    }
+    if (this.all.length >= QUEUE_SLOTS_MAX) return false;
+    const index = this.all.findIndex(({ askedAt }) => askedAt > request.askedAt);
+    const slot = { ...request, heldAt: NEVER, presentUntil, isTold: false };
+    this.all.splice(index < 0 ? this.all.length : index, 0, slot);
+    return true;
+  }
+
+  /**
+   * Removes a slot that is settled or abandoned. Returns `undefined` if the ticket is unknown or was already
+   * removed.
+   */
+  remove(ticket: string): QueueSlot | undefined {
+    const slot = this.find(ticket);
+    if (slot !== undefined) this.all = this.all.filter((other) => other !== slot);
+    return slot;
+  }
+
+  /** Drops all reservations without a charge. Waiting callers keep their positions. */
+  clearReservations(): void {
+    this.all = this.all.filter(isWaiting);
+  }
+
+  /** Removes expired slots. Returns the reservations that were never settled, which must be charged. */
+  expire(now: EpochMs): readonly Spending[] {
+    for (const slot of this.all) if (slot.presentUntil === NEVER) slot.presentUntil = after(now, POLL_GRACE);
+    const expired = this.all.filter((slot) => getSlotExpiry(slot) <= now);
+    if (expired.length > 0) this.all = this.all.filter((slot) => !expired.includes(slot));
+    return expired
+      .filter(({ isTold }) => isTold)
+      .map((slot) => ({ at: getReservationExpiry(slot), cost: slot.cost }));
+  }
+
+  /** Grants slots in queue order, for as long as each fits under its own limit. */
+  grantWaiting(getProbe: (limit: StatedLimit | undefined) => QuotaProbe, now: EpochMs): GrantedSlots {
+    this.wakeAt = NEVER;
+    const tickets: string[] = [];
+    let needsRecall = false;
+    for (const slot of this.getWaiting(now)) {
+      const probe = getProbe(slot.limit);
+      if (probe.fits(slot.cost)) {
+        slot.heldAt = now;
+        tickets.push(slot.ticket);
+        continue;
+      }
+      // No caller may overtake the first one. Otherwise a large cost would starve.
+      needsRecall = probe.wouldFit(slot.cost);
+      // Check again within POLL_GRACE: waiting callers, or callers that were granted a slot, may disconnect
+      // before the cost fits.
+      this.wakeAt = earlier(
+        later(probe.fitsAt(slot.cost), after(now, durationMs(1))),
+        after(now, POLL_GRACE),
+      );
+      break;
+    }
+    return { tickets, needsRecall };
+  }
+}
+
+const isWaiting = ({ heldAt }: QueueSlot): boolean => heldAt === NEVER;
+
+/** Returns the deadline for settling a reservation, or NEVER for a waiting slot. */
+const getReservationExpiry = ({ heldAt, holdMs }: QueueSlot): EpochMs =>
+  heldAt === NEVER ? NEVER : after(heldAt, holdMs);
+
+/**
+ * Returns when a slot is removed. That depends on whether it is waiting or reserved, and on whether its
+ * caller was notified.
+ */
+function getSlotExpiry(slot: QueueSlot): EpochMs {
+  if (isWaiting(slot)) return after(slot.presentUntil, QUEUE_POSITION_TTL);
+  return slot.isTold ? getReservationExpiry(slot) : slot.presentUntil;
+}

@@ -1,0 +1,60 @@
+/**
+ * Encodes and decodes announcements (owner to hub) and feed frames (hub to isolate). Also converts
+ * announcements to the form in which a hub retains them for later subscribers.
+ */
+import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { type Decoded, decode, encodeEnvelope } from "./codec.ts";
+import { type Announcement, announcementsSchema, type FeedFrame, feedSchema } from "./messages.ts";
+import { LEASE_SCHEMA } from "./schema.ts";
+
+export const encodeAnnouncements = (announcements: readonly Announcement[]): Uint8Array =>
+  encodeEnvelope(LEASE_SCHEMA, announcements);
+export const decodeAnnouncements = (bytes: unknown): Decoded<readonly Announcement[]> =>
+  decode(announcementsSchema, bytes, LEASE_SCHEMA, LEASE_SCHEMA);
+
+export const encodeFeed = (frame: FeedFrame): Uint8Array => encodeEnvelope(LEASE_SCHEMA, frame);
+export const decodeFeed = (bytes: unknown): Decoded<FeedFrame> =>
+  decode(feedSchema, bytes, LEASE_SCHEMA, LEASE_SCHEMA);
+
+/**
+ * An announcement whose durations are converted to timestamps on the hub's clock. NEVER stands for an absent
+ * duration.
+ */
+export interface RetainedAnnouncement
+  extends Omit<Announcement, "claimedMs" | "fullMs" | "barredMs" | "askFirstMs" | "overrideMs"> {
+  readonly claimedUntil: EpochMs;
+  readonly fullUntil: EpochMs;
+  readonly barredUntil: EpochMs;
+  readonly askFirstUntil: EpochMs;
+  /** Missing if the announcement does not say when an override ends. */
+  readonly overrideUntil?: EpochMs;
+}
+
+export function retainAnnouncement(announcement: Announcement, now: EpochMs): RetainedAnnouncement {
+  const { claimedMs, fullMs, barredMs, askFirstMs, overrideMs, ...rest } = announcement;
+  const toDeadline = (ms: DurationMs = durationMs(0)): EpochMs => (ms > 0 ? after(now, ms) : NEVER);
+  return {
+    ...rest,
+    claimedUntil: toDeadline(claimedMs),
+    fullUntil: toDeadline(fullMs),
+    barredUntil: toDeadline(barredMs),
+    askFirstUntil: toDeadline(askFirstMs),
+    ...(overrideMs !== undefined && { overrideUntil: toDeadline(overrideMs) }),
+  };
+}
+
+/** Converts a retained announcement back, with the durations that remain at `now`. */
+export function restoreAnnouncement(retained: RetainedAnnouncement, now: EpochMs): Announcement {
+  const { claimedUntil, fullUntil, barredUntil, askFirstUntil, overrideUntil, ...rest } = retained;
+  // An isolate discards the whole frame if one of its numbers is not a safe integer.
+  const getRemainingMs = (until: EpochMs): DurationMs =>
+    durationMs(Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, between(now, until))));
+  return {
+    ...rest,
+    claimedMs: getRemainingMs(claimedUntil),
+    fullMs: getRemainingMs(fullUntil) || undefined,
+    barredMs: getRemainingMs(barredUntil) || undefined,
+    askFirstMs: getRemainingMs(askFirstUntil) || undefined,
+    ...(overrideUntil !== undefined && { overrideMs: getRemainingMs(overrideUntil) }),
+  };
+}

@@ -1,0 +1,364 @@
+/** The key and cost of a request under each rule that covers it. */
+
+import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
+import type { RequestLimit } from "../protocol/limit.ts";
+import { ClientAddress } from "../request/address.ts";
+import type { RequestAttributes } from "../request/attributes.ts";
+import { type HiddenIpCause, isAlias, readCaller } from "../request/caller.ts";
+import { getPartValue, hasConflictingValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
+import {
+  escapeKeyValue,
+  formatKeyPart,
+  looksLikeIpAddress,
+  looksLikeRequestKey,
+  parseKeyValues,
+  unescapeKeyValue,
+} from "../request/key-text.ts";
+import { isPreflight } from "../request/preflight.ts";
+import type { Rule } from "./rule.ts";
+
+/** The key and cost of a request, by rule index. */
+export interface KeyAndCost {
+  /** Returns the key that is counted. Its bytes may be overwritten after the decision. */
+  getKey(ruleIndex: number): KeyMessage;
+  /** The cost of the request. */
+  getCost(ruleIndex: number): number;
+  /** Returns the limit that applies to this request. If this method is absent, the limit is `"rule"`. */
+  getLimit?(ruleIndex: number): RequestLimit;
+  /**
+   * Returns the client's network, if it is known. A client that uses many keys is recognised by its network.
+   */
+  getNetwork?(): KeyMessage;
+}
+
+/** A request with everything needed to count and report it. */
+export interface CountedRequest extends KeyAndCost {
+  /** The request's attributes. It is `undefined` for an API call, which passes its keys explicitly. */
+  readonly traits?: RequestAttributes | undefined;
+  /** Returns the key in readable form. */
+  getKeyText(ruleIndex: number): string;
+  /** A copy that stays valid after the request. */
+  copy(): CountedRequest;
+}
+
+/** The key, cost and limit that an API call passes for one rule. */
+export interface ExplicitKey {
+  readonly key: KeyMessage;
+  readonly text: string;
+  readonly cost: number;
+  readonly limit: RequestLimit;
+}
+
+/**
+ * Wraps the keys of an API call as a `CountedRequest`.
+ * @param parts the keys, by rule index
+ */
+export const fromExplicitKeys = (parts: ReadonlyMap<number, ExplicitKey>): CountedRequest => {
+  const getPart = (ruleIndex: number): ExplicitKey => parts.get(ruleIndex) as ExplicitKey;
+  const request: CountedRequest = {
+    getKey: (ruleIndex) => getPart(ruleIndex).key,
+    getCost: (ruleIndex) => getPart(ruleIndex).cost,
+    getLimit: (ruleIndex) => getPart(ruleIndex).limit,
+    getKeyText: (ruleIndex) => getPart(ruleIndex).text,
+    copy: () => request,
+  };
+  return request;
+};
+
+/** The largest IPv6 network that one customer usually gets. */
+const NETWORK_PREFIX_BITS = 48;
+/** The prefix of a readable key that is an IP address. */
+const IP_PREFIX = "ip=";
+/** The prefix of a readable key that the application's code or an API call supplied. */
+const CUSTOM_PREFIX = "key=";
+/** The prefix of the key under which CORS preflights are counted. No key part has this name. */
+const PREFLIGHT_PREFIX = "preflight&";
+/**
+ * The prefix for preflights while the client is over its limit. A web page can read the rejection of its
+ * request only if the preflight passes, so these preflights need their own quota.
+ */
+const DENIED_PREFLIGHT_PREFIX = "preflight:denied&";
+/** A client may have a separate counter under each of these prefixes. */
+export const PREFLIGHT_PREFIXES: readonly string[] = [PREFLIGHT_PREFIX, DENIED_PREFLIGHT_PREFIX];
+
+/**
+ * Returns the readable form of a custom key. It never collides with a key that is extracted from a request.
+ */
+export const formatCustomKey = (key: string): string => CUSTOM_PREFIX + escapeKeyValue(key);
+
+/** A key as it is counted, and in readable form. */
+export interface ResolvedKey {
+  readonly key: KeyMessage;
+  readonly text: string;
+}
+
+/** Extracts the key and the cost of requests under one rule. */
+export class KeyExtractor {
+  readonly #rule: Rule;
+  readonly #parts: readonly KeyPart[];
+  /** True if the rule counts only by IP address. */
+  readonly isPlain: boolean;
+  /** The fixed cost of a request, if the rule has one. */
+  readonly cost: number | undefined;
+
+  constructor(rule: Rule) {
+    this.#rule = rule;
+    this.#parts = rule.key.map(parseKeyPart).filter((part) => part !== undefined);
+    this.isPlain = rule.key.length === 1 && rule.key[0] === "ip";
+    this.cost = rule.costBy === undefined ? rule.cost : undefined;
+  }
+
+  /**
+   * True if the request lacks a part of the key. The IP address never counts as missing, because clients
+   * without one share a counter.
+   */
+  isMissingPart(attributes: RequestAttributes): boolean {
+    return this.#parts.some((part) => part.kind !== "ip" && getPartValue(part, attributes) === undefined);
+  }
+
+  /**
+   * True if a key part is unusable because it has several different values. A client can cause that on
+   * purpose.
+   */
+  hasConflictingValues(attributes: RequestAttributes): boolean {
+    return this.#parts.some((part) => hasConflictingValues(part, attributes));
+  }
+
+  getKey(attributes: RequestAttributes, client: ClientAddress): KeyMessage {
+    return this.isPlain || this.isMissingPart(attributes)
+      ? client.toKey(this.#rule.ipv6Prefix)
+      : this.#buildKeyText(attributes, client);
+  }
+
+  /** The readable key: `ip=203.0.113.9`, `header:x-api-key=k1&path=/a`. */
+  getKeyText(attributes: RequestAttributes, client: ClientAddress): string {
+    return this.isPlain || this.isMissingPart(attributes)
+      ? IP_PREFIX + this.#formatAddress(client)
+      : this.#buildKeyText(attributes, client);
+  }
+
+  getCost(attributes: RequestAttributes): number {
+    const { cost, costBy } = this.#rule;
+    if (costBy === undefined) return cost;
+    const value = attributes.header(costBy.header);
+    // A value that is not a positive integer costs the default, so that a client cannot pay less by sending
+    // an invalid header.
+    if (value === undefined || !/^\d+$/.test(value)) return cost;
+    return Math.min(costBy.max, Math.max(cost, Number(value)));
+  }
+
+  /**
+   * Resolves a key that a caller supplied for counting. Returns `undefined` for an empty string.
+   *
+   * A string in the format of `getKeyText` resolves to that key, even if its values are unescaped. So does a
+   * bare IP address under a rule that counts by IP address. Any other string is a custom key. That includes
+   * `key=bob`, because a user with that name must not spend bob's quota.
+   */
+  resolveSuppliedKey(text: string): ResolvedKey | undefined {
+    return text === "" ? undefined : (this.#parseKeyText(text) ?? resolveCustomKey(text));
+  }
+
+  /**
+   * Resolves a key that an operator entered to look up or change a client. It also accepts keys as they are
+   * displayed, such as `key=bob`. Returns `undefined` if the string looks like a request's key but cannot
+   * occur under this rule, so that no client would ever be counted by it.
+   */
+  resolveLookupKey(text: string): ResolvedKey | undefined {
+    return resolveWithPreflightPrefix(text, (keyText) => {
+      if (keyText.startsWith(CUSTOM_PREFIX) && keyText !== CUSTOM_PREFIX)
+        return resolveCustomKey(unescapeKeyValue(keyText.slice(CUSTOM_PREFIX.length)));
+      const parsed = this.#parseKeyText(keyText);
+      if (parsed !== undefined) return parsed;
+      const isInvalid =
+        keyText === "" ||
+        keyText === CUSTOM_PREFIX ||
+        looksLikeRequestKey(keyText) ||
+        (this.isPlain && looksLikeIpAddress(keyText));
+      return isInvalid ? undefined : resolveCustomKey(keyText);
+    });
+  }
+
+  /** Describes the formats that `resolveLookupKey` accepts, for error messages. */
+  get expectedKeyFormat(): string {
+    const customForm = "key=… for one that a caller counts by name";
+    const address = "an address, of IPv6 also its network of /";
+    if (this.isPlain) return `${address}${this.#rule.ipv6Prefix}, or ${customForm}`;
+    const parts = this.#parts.map((part) => `${part.text}=…`).join("&");
+    return `${parts}, ip=… for a client without that, or ${customForm}`;
+  }
+
+  #parseKeyText(text: string): ResolvedKey | undefined {
+    // A client that lacks a key part is counted by IP address, so `ip=…` is valid under every rule.
+    const isBare = this.isPlain && !text.startsWith(IP_PREFIX) && text !== UNKNOWN_ADDRESS && !isAlias(text);
+    const client = this.#parseIpKey(isBare ? IP_PREFIX + text : text);
+    if (client !== undefined)
+      return { key: client.toKey(this.#rule.ipv6Prefix), text: IP_PREFIX + this.#formatAddress(client) };
+    const canonical = this.#canonicalizeParts(text);
+    return canonical === undefined ? undefined : { key: canonical, text: canonical };
+  }
+
+  /**
+   * Parses `ip=203.0.113.9`, `ip=2001:db8::1`, `ip=2001:db8::/64` or `ip=unknown`. Returns `undefined` for
+   * other strings.
+   */
+  #parseIpKey(text: string): ClientAddress | undefined {
+    if (!text.startsWith(IP_PREFIX)) return undefined;
+    const value = text.slice(IP_PREFIX.length);
+    const suffix = `/${this.#rule.ipv6Prefix}`;
+    const isRange = value.endsWith(suffix);
+    const client = new ClientAddress().read(isRange ? value.slice(0, -suffix.length) : value);
+    if (value === UNKNOWN_ADDRESS) return client;
+    if (isAlias(value)) {
+      client.alias = value;
+      return client;
+    }
+    return client.bytes === 0 || (isRange && client.bytes === 4) ? undefined : client;
+  }
+
+  /**
+   * Returns the canonical form of a string that lists all parts of the key, or `undefined` for other strings.
+   */
+  #canonicalizeParts(text: string): string | undefined {
+    const values = this.isPlain ? undefined : parseKeyValues(text, this.#parts);
+    const partTexts = values?.map((value, index) => {
+      const part = this.#parts[index] as KeyPart;
+      if (part.kind !== "ip") return formatKeyPart(part, value);
+      const client = this.#parseIpKey(IP_PREFIX + value);
+      return client && IP_PREFIX + this.#formatAddress(client);
+    });
+    return partTexts?.includes(undefined) ? undefined : partTexts?.join("&");
+  }
+
+  #buildKeyText(attributes: RequestAttributes, client: ClientAddress): string {
+    let text = "";
+    for (const part of this.#parts) {
+      const value = part.kind === "ip" ? this.#formatAddress(client) : (getPartValue(part, attributes) ?? "");
+      text += `${text === "" ? "" : "&"}${part.text}=${escapeKeyValue(value)}`;
+    }
+    return text;
+  }
+
+  #formatAddress = (client: ClientAddress): string => client.format(this.#rule.ipv6Prefix) ?? UNKNOWN_ADDRESS;
+}
+
+function resolveCustomKey(key: string): ResolvedKey {
+  const text = formatCustomKey(key);
+  return { key: text, text };
+}
+
+/** Resolves a key that may have a preflight prefix, and keeps that prefix. */
+function resolveWithPreflightPrefix(
+  text: string,
+  resolve: (keyText: string) => ResolvedKey | undefined,
+): ResolvedKey | undefined {
+  const prefix = [PREFLIGHT_PREFIX, DENIED_PREFLIGHT_PREFIX].find((candidate) => text.startsWith(candidate));
+  if (prefix === undefined) return resolve(text);
+  const resolved = resolve(text.slice(prefix.length));
+  return resolved && { key: prefix + resolved.text, text: prefix + resolved.text };
+}
+
+/** Returns true if this isolate knows that the client is over its limit. */
+export type OverLimitCheck = (ruleIndex: number, key: KeyMessage) => boolean;
+
+/**
+ * A request whose key and cost are extracted on demand. One instance is reused for all requests that are
+ * decided synchronously.
+ */
+export class ParsedRequest implements CountedRequest {
+  readonly client: ClientAddress = new ClientAddress();
+  /** The zone setting that hides the client's IP address, if there is one. */
+  disguise: HiddenIpCause | undefined;
+  readonly #extractors: readonly KeyExtractor[];
+  readonly #isOverLimit: OverLimitCheck;
+  #attributes: RequestAttributes | undefined;
+  #cost = 1;
+  #getCustomKey: ((ruleIndex: number) => string | undefined) | undefined;
+  #limits: ReadonlyMap<number, RequestLimit> | undefined;
+  /**
+   * The keys of a preflight, by rule index. They are cached because they must not change while the request
+   * waits.
+   */
+  #preflightKeys: Map<number, string> | undefined;
+
+  constructor(extractors: readonly KeyExtractor[], isOverLimit: OverLimitCheck = () => false) {
+    this.#extractors = extractors;
+    this.#isOverLimit = isOverLimit;
+  }
+
+  /**
+   * @param cost the number of requests that this request counts as
+   * @param getCustomKey supplies a key for a rule, in place of the rule's own `key`
+   * @param limits the request's own limits, by rule index
+   */
+  read(
+    attributes: RequestAttributes,
+    cost: number,
+    getCustomKey?: (ruleIndex: number) => string | undefined,
+    limits?: ReadonlyMap<number, RequestLimit>,
+  ): this {
+    this.#limits = limits;
+    this.#attributes = attributes;
+    this.#cost = cost;
+    this.#getCustomKey = getCustomKey;
+    this.disguise = readCaller(this.client, attributes);
+    this.#preflightKeys = isPreflight(attributes) ? new Map() : undefined;
+    return this;
+  }
+
+  /** A copy that stays valid when this object reads the next request. */
+  copy(): ParsedRequest {
+    const copy = new ParsedRequest(this.#extractors, this.#isOverLimit);
+    if (this.#attributes !== undefined)
+      copy.read(this.#attributes, this.#cost, this.#getCustomKey, this.#limits);
+    copy.#preflightKeys = this.#preflightKeys;
+    return copy;
+  }
+
+  get traits(): RequestAttributes | undefined {
+    return this.#attributes;
+  }
+
+  getKey(ruleIndex: number): KeyMessage {
+    return this.#preflightKeys === undefined ? this.#getBaseKey(ruleIndex) : this.getKeyText(ruleIndex);
+  }
+
+  getKeyText(ruleIndex: number): string {
+    const cached = this.#preflightKeys?.get(ruleIndex);
+    if (cached !== undefined) return cached;
+    const customKey = this.#getCustomKey?.(ruleIndex);
+    const text =
+      customKey === undefined
+        ? (this.#extractors[ruleIndex] as KeyExtractor).getKeyText(
+            this.#attributes as RequestAttributes,
+            this.client,
+          )
+        : formatCustomKey(customKey);
+    if (this.#preflightKeys === undefined) return text;
+    const isOverLimit = this.#isOverLimit(ruleIndex, this.#getBaseKey(ruleIndex));
+    const prefixed = (isOverLimit ? DENIED_PREFLIGHT_PREFIX : PREFLIGHT_PREFIX) + text;
+    this.#preflightKeys.set(ruleIndex, prefixed);
+    return prefixed;
+  }
+
+  #getBaseKey(ruleIndex: number): KeyMessage {
+    const customKey = this.#getCustomKey?.(ruleIndex);
+    if (customKey !== undefined) return formatCustomKey(customKey);
+    return (this.#extractors[ruleIndex] as KeyExtractor).getKey(
+      this.#attributes as RequestAttributes,
+      this.client,
+    );
+  }
+
+  getLimit(ruleIndex: number): RequestLimit {
+    return this.#limits?.get(ruleIndex) ?? "rule";
+  }
+
+  getNetwork(): KeyMessage {
+    return this.client.toKey(NETWORK_PREFIX_BITS);
+  }
+
+  getCost(ruleIndex: number): number {
+    const extractor = this.#extractors[ruleIndex] as KeyExtractor;
+    return (extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes)) * this.#cost;
+  }
+}

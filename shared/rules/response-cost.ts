@@ -1,0 +1,182 @@
+/**
+ * Response-based charging: which of the handler's responses a rule counts, and at what cost. For example, a
+ * rule limits failed logins by counting responses with status 401.
+ */
+
+import { type DurationMs, durationMs } from "../time.ts";
+import type { Rule } from "./rule.ts";
+
+/**
+ * The longest time that a response may take. Cloudflare gives up on an origin after 100 s. If the isolate is
+ * evicted before the response arrives, the response is never reported, and the reserved cost counts as spent.
+ */
+export const RESPONSE_TIME_MAX: DurationMs = durationMs(120_000);
+
+/**
+ * A response may cost up to this many times the limit. The cost above the limit is deducted from later
+ * windows.
+ */
+export const DEBT_FACTOR_MAX = 100;
+
+/** Conditions on a response. All given fields have to match. */
+export interface ResponseCondition {
+  /** Any of these: a status such as 401, or the first digit of a class, such as 5 for "5xx". */
+  readonly status?: readonly number[];
+  /** Maps lower-case header names to their accepted values. `*` accepts any value. */
+  readonly headers?: Readonly<Record<string, readonly string[]>>;
+}
+
+/**
+ * Where the cost of a request comes from: a response header, a field of the JSON body (known only when the
+ * body ends), or the application's code. Any value other than an integer from 0 to `max` costs `max`.
+ */
+export type ResponseCost = { readonly max: number } & (
+  | { readonly header: string }
+  | { readonly field: string }
+  | { readonly code: true }
+);
+
+/** Returns the cost's source as written in a rule. For a cost from code, returns the name of the option. */
+export function formatCostSource(cost: ResponseCost): string {
+  if ("code" in cost) return "costAfter";
+  return "header" in cost ? `response-header:${cost.header}` : `response-json:${cost.field}`;
+}
+
+/** The parts of a response that rules look at. */
+export interface ResponseAttributes {
+  readonly status: number;
+  /** @param name in lower case */
+  header(name: string): string | null;
+  /**
+   * True if the response has no body, or a body that only a browser reads. Such a response does not have to
+   * state a cost.
+   */
+  readonly isEmpty?: boolean;
+  /** The number of body bytes that are sent, if it is known. It is 0 for HEAD and 304, whatever `Content-Length` says. */
+  readonly sentBytes?: number | undefined;
+  /**
+   * The cost that the application's code returned. The property is absent if the code decides when the
+   * response ends, and `undefined` if the code returned no cost.
+   */
+  readonly ownCost?: string | undefined;
+}
+
+export function isCounted({ status, headers }: ResponseCondition, response: ResponseAttributes): boolean {
+  if (
+    status !== undefined &&
+    !status.some((code) => code === response.status || code === getStatusClass(response))
+  )
+    return false;
+  return Object.entries(headers ?? {}).every(([name, expected]) => {
+    const value = response.header(name);
+    return value !== null && (expected.includes(value) || expected.includes("*"));
+  });
+}
+
+/** True if a request's cost depends on its response, or on when the response ends. */
+export const dependsOnResponse = ({ count, costAfter, atOnce }: ResponseCharging): boolean =>
+  count !== undefined || costAfter !== undefined || atOnce === true;
+
+/** The rule fields that make a request's cost depend on its response. */
+export interface ResponseCharging {
+  readonly count?: ResponseCondition;
+  readonly costAfter?: ResponseCost;
+  readonly atOnce?: true;
+}
+
+/**
+ * Returns a copy of the rule that takes its cost from code after the response. Token buckets, and rules that
+ * already depend on the response, are returned unchanged.
+ */
+export const withCostFromCode = (rule: Rule): Rule =>
+  dependsOnResponse(rule) || rule.algorithm === "token-bucket"
+    ? rule
+    : { ...rule, costAfter: { code: true, max: DEBT_FACTOR_MAX * rule.limit } };
+
+/** Called if a response should state a cost, but the value is missing, invalid or above `max`. */
+type InvalidCostHandler = (value: string | undefined) => void;
+
+/**
+ * Returns the cost once the response headers are known, or `undefined` if it is known only when the body
+ * ends.
+ * @param reserved the cost reserved for the request
+ */
+export function getCostAtHeaders(
+  { count, costAfter, atOnce }: ResponseCharging,
+  response: ResponseAttributes,
+  reserved: number,
+  onInvalidCost: InvalidCostHandler,
+): number | undefined {
+  if (atOnce === true) return undefined;
+  if (count !== undefined && !isCounted(count, response)) return 0;
+  if (costAfter === undefined) return reserved;
+  if ("code" in costAfter)
+    return "ownCost" in response ? getCostFromCode(costAfter, response, reserved, onInvalidCost) : undefined;
+  if (isContentLengthCost(costAfter) && response.sentBytes !== undefined)
+    return parseCost(costAfter, String(response.sentBytes), onInvalidCost);
+  const value = "header" in costAfter ? (response.header(costAfter.header) ?? undefined) : undefined;
+  if (response.isEmpty === true && value === undefined) return reserved;
+  return "field" in costAfter ? undefined : parseCost(costAfter, value, onInvalidCost);
+}
+
+const isContentLengthCost = (cost: ResponseCost): boolean =>
+  "header" in cost && cost.header === "content-length";
+
+/** Without a cost from code, the reserved cost is charged. */
+const getCostFromCode = (
+  cost: ResponseCost,
+  { ownCost }: Pick<ResponseAttributes, "ownCost">,
+  reserved: number,
+  onInvalidCost: InvalidCostHandler,
+): number => (ownCost === undefined ? reserved : parseCost(cost, ownCost, onInvalidCost));
+
+/** The information that rules need when a response ends. */
+export interface ResponseEnd {
+  /** False if the response was cut off, for example because the client disconnected. */
+  readonly isWhole: boolean;
+  /** Returns the raw text of a field's last value in the body. */
+  getField(field: string): string | undefined;
+  /** See `ResponseAttributes.ownCost`. */
+  readonly ownCost?: string | undefined;
+}
+
+/** Returns the cost at the end of a response, for cases in which `getCostAtHeaders` returned `undefined`. */
+export function getCostAtEnd(
+  { costAfter }: ResponseCharging,
+  responseEnd: ResponseEnd,
+  reserved: number,
+  onInvalidCost: InvalidCostHandler,
+): number {
+  if (costAfter === undefined || "header" in costAfter) return 0;
+  if ("code" in costAfter) return getCostFromCode(costAfter, responseEnd, reserved, onInvalidCost);
+  const last = responseEnd.getField(costAfter.field);
+  if (responseEnd.isWhole) return parseCost(costAfter, last, onInvalidCost);
+  // The rest of the response will never come, so at least the reserved cost is charged.
+  return Math.max(reserved, last === undefined ? 0 : parseCost(costAfter, last, onInvalidCost));
+}
+
+/**
+ * Returns the cost if the client disconnected before the response. A disconnect counts as a failed request.
+ * Otherwise an attacker could brute-force passwords for free by not waiting for the response. If the cost
+ * comes from the response, the reserved cost is charged, because the work may already be done.
+ */
+export function getCostOnDisconnect(
+  { count, costAfter, atOnce }: ResponseCharging,
+  reserved: number,
+): number {
+  const countsOnlySuccesses =
+    count?.status?.every((code) => Math.floor(code < 10 ? code : code / 100) < 4) === true;
+  return atOnce === true || (costAfter === undefined && countsOnlySuccesses) ? 0 : reserved;
+}
+
+function parseCost(
+  { max }: ResponseCost,
+  value: string | undefined,
+  onInvalidCost: InvalidCostHandler,
+): number {
+  const cost = value !== undefined && /^\d+$/.test(value) ? Number(value) : Number.POSITIVE_INFINITY;
+  if (cost > max) onInvalidCost(value);
+  return Math.min(cost, max);
+}
+
+const getStatusClass = ({ status }: ResponseAttributes): number => Math.floor(status / 100);

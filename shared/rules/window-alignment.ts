@@ -1,0 +1,31 @@
+/** Determines where a key's windows begin and end under a rule. */
+
+import { getCalendarAlignment } from "../calendar.ts";
+import { durationMs, type EpochMs, type WindowAlignment, windowAt, windowEnd } from "../time.ts";
+import type { Rule } from "./rule.ts";
+
+/**
+ * Returns the length and offset of one key's windows. With `align = "key"`, the key's hash shifts the
+ * windows, so that clients do not all reset at :00. With `align = "clock"`, windows begin at multiples of
+ * their length in Unix time. For calendar windows, the result is correct only for the window that contains
+ * `at`.
+ * @param tagLo the last 32 bits of the key's tag
+ */
+export const getWindowAlignment = (
+  { window, align, calendar }: Pick<Rule, "window" | "align" | "calendar">,
+  tagLo: number,
+  at: EpochMs,
+): WindowAlignment =>
+  calendar === undefined
+    ? { lengthMs: window, offsetMs: durationMs(align === "clock" ? 0 : (tagLo >>> 0) % window) }
+    : getCalendarAlignment(calendar, at);
+
+/** The end of the key's window that contains `at`. */
+export function getKeyWindowEnd(
+  rule: Parameters<typeof getWindowAlignment>[0],
+  tagLo: number,
+  at: EpochMs,
+): EpochMs {
+  const alignment = getWindowAlignment(rule, tagLo, at);
+  return windowEnd(alignment, windowAt(alignment, at));
+}

@@ -1,0 +1,102 @@
+/**
+ * Finds the limiter of a middleware. A limiter created at module scope lives as long as its isolate. But
+ * applications also create middleware inside a handler, where `env` is available:
+ * `app.use((c, next) => rateLimiter({ … })(c, next))`. If that limiter ended with its request, every request
+ * would start with empty counters and none would be rejected. So the first limiter is cached for all
+ * middlewares with the same options.
+ */
+import type { Env } from "../../coordinator/env.ts";
+import type { TableSize } from "../../shared/isolate/client-table.ts";
+import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
+import { ENUM_VARIABLES } from "../../shared/rules/variables.ts";
+import { ConfigLoader } from "../config.ts";
+import { warnMisplacedOnce } from "./misplaced.ts";
+import { findOptionProblems } from "./options.ts";
+
+/**
+ * More limiters than an application needs. The first gets a full-size client table, and the others take at
+ * most 1.3 MB each.
+ */
+const CACHED_LIMITERS_MAX = 16;
+const SMALL_TABLE: TableSize = { sets: 4_096 };
+
+/**
+ * The parts of `env` that a limiter reads. They are compared one by one, because handlers may get a new copy
+ * of `env` each time.
+ */
+const LIMITER_VARIABLES = [
+  ...Object.keys(ENUM_VARIABLES),
+  "RULES",
+  "RULE_IDS",
+  "KEY_SECRET",
+  "CORS_ORIGINS",
+  "TRUSTED_PROXIES",
+  "KEY_OWNER",
+] as (keyof Env)[];
+
+interface LimiterCache {
+  readonly env: Env;
+  /** Keyed by the serialized options, least recently used first. */
+  readonly limiters: Map<string, ConfigLoader>;
+}
+
+/** An isolate has one `env`; only tests give it several. */
+let cache: LimiterCache | undefined;
+
+/**
+ * Serializes options as a cache key, or returns `undefined` if they are not valid JSON. Each middleware calls
+ * its own callbacks, so the key only records that a callback is set.
+ */
+function serializeOptions(options: object): string | undefined {
+  try {
+    return JSON.stringify(options, (_, value: unknown) => (typeof value === "function" ? "function" : value));
+  } catch {
+    return undefined;
+  }
+}
+
+function createLoader(options: object, table?: TableSize): ConfigLoader {
+  const hasApi = "livePage" in options && options.livePage !== undefined;
+  return new ConfigLoader({
+    ...options,
+    hasApi,
+    unread: ["ORIGIN", "ASSETS", ...(hasApi ? [] : ["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"])],
+    problems: findOptionProblems(options),
+    ...(table !== undefined && { table }),
+  });
+}
+
+/** Tracing libraries wrap a binding again for each request. That must not start a new limiter with empty counters. */
+const isSameValue = (a: unknown, b: unknown): boolean =>
+  a === b || (isSecretBinding(a) && isSecretBinding(b));
+
+/** Returns a function that finds the limiter's loader once the bindings are available. */
+export function createLoaderResolver(options: object): (env: Env) => ConfigLoader {
+  // `Date.now()` is 0 while modules are evaluated.
+  let loader = Date.now() === 0 ? createLoader(options) : undefined;
+  return (env) => {
+    loader ??= getCachedLoader(env, options);
+    return loader;
+  };
+}
+
+function getCachedLoader(env: Env, options: object): ConfigLoader {
+  if (cache === undefined || LIMITER_VARIABLES.some((name) => !isSameValue(env[name], cache?.env[name])))
+    cache = { env, limiters: new Map() };
+  const { limiters } = cache;
+  const cacheKey = serializeOptions(options);
+  // The invalid options are logged when the configuration is built.
+  if (cacheKey === undefined) return createLoader(options, SMALL_TABLE);
+  const loader =
+    limiters.get(cacheKey) ?? createLoader(options, limiters.size === 0 ? undefined : SMALL_TABLE);
+  limiters.delete(cacheKey);
+  limiters.set(cacheKey, loader);
+  if (limiters.size > CACHED_LIMITERS_MAX) {
+    limiters.delete(limiters.keys().next().value as string);
+    warnMisplacedOnce(
+      limiters,
+      `requests make limiters that say different things, and ${CACHED_LIMITERS_MAX} are kept: make each once, outside of the handler`,
+    );
+  }
+  return loader;
+}

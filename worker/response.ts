@@ -1,0 +1,242 @@
+/**
+ * Builds the HTTP response for a decision. Headers are passed when a response is constructed, because adding
+ * them later is slower.
+ */
+
+import { isEnabled } from "../coordinator/env.ts";
+import { formatWindow } from "../shared/calendar.ts";
+import {
+  buildForbiddenBody,
+  buildLegacyHeaders,
+  buildOlderDraftHeaders,
+  buildProblemBody,
+  buildUnavailableBody,
+  formatDebugHeader,
+  formatDraft12Header,
+  formatPolicyHeader,
+  formatRateLimitHeader,
+  formatRetryAfter,
+  formatServerTiming,
+  getPolicyName,
+  isNearLimit,
+  PROBLEM_TYPE,
+} from "../shared/headers.ts";
+import type { Decision, Quota } from "../shared/isolate/decision.ts";
+import { joinHeaders } from "../shared/joined-headers.ts";
+import type { Rule } from "../shared/rules/rule.ts";
+import { isSharedCacheable } from "../shared/shared-cache.ts";
+import { getDenialStatus } from "../shared/status.ts";
+import { type EpochMs, epochMs, secondsUntil } from "../shared/time.ts";
+import type { ResolvedConfig } from "./config.ts";
+import { buildCorsHeaders } from "./cors.ts";
+import { getCurrentPop } from "./location.ts";
+import type { RequestContext } from "./request-context.ts";
+import { getResponseInit, type HeaderValues } from "./response-init.ts";
+
+/** This header is a list. Each party that handles the request appends its own entry. */
+export const SERVER_TIMING = "Server-Timing";
+
+/**
+ * Builds the response to a rejected request. The status is the rule's, 403 for a refused client, or 503 if
+ * the owner is unreachable and the rule fails closed.
+ */
+export function buildDenialResponse(
+  requestContext: RequestContext,
+  decision: Decision,
+  now: EpochMs = epochMs(Date.now()),
+): Response {
+  const { contentType, body } = buildDenialBody(decision);
+  const headers: HeaderValues = { "Content-Type": contentType, "Cache-Control": "no-store" };
+  if (decision.refused !== true && decision.tooLarge !== true)
+    headers["Retry-After"] = formatRetryAfter(secondsUntil(decision.retryAt, now));
+  addRateLimitHeaders(requestContext, now, headers);
+  const cors = buildCorsHeaders(requestContext.request, requestContext.config.readers);
+  if (cors !== undefined) Object.assign(headers, cors, { [EXPOSE_HEADERS]: listExposedHeaders(headers) });
+  return new Response(body, getResponseInit(getDenialStatus(decision), headers));
+}
+
+/** The response to every request while the rules are invalid and the operator has chosen to fail closed. */
+export function buildNotConfiguredResponse({ request, config }: RequestContext, status: number): Response {
+  const cors = buildCorsHeaders(request, config.readers);
+  const headers = { "Retry-After": "60", ...(cors && { ...cors, [EXPOSE_HEADERS]: "Retry-After" }) };
+  return new Response("the rate limiter is not configured\n", { status, headers });
+}
+
+export const buildBadUrlResponse = (): Response =>
+  new Response("the host or the path cannot be read\n", { status: 400 });
+
+/** Lists the headers that a cross-origin script may read in addition to the CORS-safelisted ones. */
+export const EXPOSE_HEADERS = "Access-Control-Expose-Headers";
+
+const listExposedHeaders = (headers: HeaderValues): string =>
+  Object.keys(headers)
+    .filter((name) => name !== "Content-Type" && name !== "Cache-Control")
+    .join(", ");
+
+interface DenialBody {
+  readonly contentType: string;
+  readonly body: string;
+}
+
+function buildDenialBody({
+  rule,
+  quotas,
+  unavailable,
+  refused,
+  tooLarge,
+  barred,
+  retryAt,
+}: Decision): DenialBody {
+  const { action } = rule;
+  if (unavailable) {
+    const detail = `The count for "${rule.name}" cannot be reached; the request was refused to be safe.`;
+    return { contentType: PROBLEM_TYPE, body: buildUnavailableBody(detail) };
+  }
+  if (action.kind === "deny" && action.body !== undefined)
+    return { contentType: action.contentType ?? "text/plain; charset=utf-8", body: action.body };
+  if (refused === true)
+    return {
+      contentType: PROBLEM_TYPE,
+      body: buildForbiddenBody(`"${rule.name}" does not admit this client.`),
+    };
+  if (barred !== undefined && tooLarge !== true)
+    return { contentType: PROBLEM_TYPE, body: getBanBody(rule, barred, retryAt) };
+  const limit = quotas.find((quota) => quota.rule === rule)?.limit ?? rule.limit;
+  const body =
+    tooLarge === true && limit > 0
+      ? buildLimitProblem(rule, limit, TOO_LARGE)
+      : getQuotaExceededBody(rule, limit);
+  return { contentType: PROBLEM_TYPE, body };
+}
+
+const TOO_LARGE = " This request costs more than there ever is.";
+
+/** Caches the 429 body of each rule. It is the same for all clients that have the rule's default limit. */
+const bodyCache = new WeakMap<Rule, string>();
+
+function getQuotaExceededBody(rule: Rule, limit: number): string {
+  if (limit !== rule.limit) return buildLimitProblem(rule, limit);
+  const cached = bodyCache.get(rule);
+  if (cached !== undefined) return cached;
+  const body = buildLimitProblem(rule, limit);
+  bodyCache.set(rule, body);
+  return body;
+}
+
+/**
+ * Caches the last body for a banned client. Such a client often keeps sending requests, and formatting a date
+ * is expensive.
+ */
+let lastBanBody: { rule: Rule; why: Decision["barred"]; until: EpochMs; body: string } | undefined;
+
+function getBanBody(rule: Rule, why: Decision["barred"], until: EpochMs): string {
+  if (lastBanBody?.rule !== rule || lastBanBody.why !== why || lastBanBody.until !== until) {
+    const reason = why === "penalty" ? ", as it went over its limit" : "";
+    const body = buildProblem(rule, `blocks this client until ${new Date(until).toISOString()}${reason}.`);
+    lastBanBody = { rule, why, until, body };
+  }
+  return lastBanBody.body;
+}
+
+function buildLimitProblem(rule: Rule, limit: number, suffix = ""): string {
+  const { atOnce, calendar } = rule;
+  const period =
+    atOnce === true ? "at once" : `in ${calendar === undefined ? "" : "a "}${formatWindow(rule)}`;
+  return buildProblem(rule, `admits ${limit} ${period}.${suffix}`);
+}
+
+/** @param message the text that follows the rule's name */
+function buildProblem(rule: Rule, message: string): string {
+  const { name, action } = rule;
+  const detail = `"${name}" ${message}`;
+  const status = action.kind === "deny" ? action.status : 429;
+  return buildProblemBody({ title: "Quota exceeded", status, detail, violated: [getPolicyName(rule)] });
+}
+
+/** Adds the headers that report the decision and the client's remaining quota. */
+export function addRateLimitHeaders(
+  requestContext: RequestContext,
+  now: EpochMs,
+  headers: HeaderValues = {},
+): HeaderValues {
+  const { request, env, config, decision, decidedInMs } = requestContext;
+  if (decision !== undefined && shouldSendQuotas(decision, config.headers))
+    addQuotaHeaders(headers, decision.quotas, config.headers, now);
+  const source = decision?.how ?? "unlimited";
+  if (decidedInMs !== undefined) headers[SERVER_TIMING] = formatServerTiming(source, decidedInMs);
+  if (!isEnabled(env.DEBUG_HEADERS, false)) return headers;
+  const debug = { decision: source, pop: getCurrentPop(request) };
+  headers["x-onecount"] = formatDebugHeader(
+    decision === undefined ? debug : { ...debug, rule: decision.rule.name },
+  );
+  return headers;
+}
+
+/**
+ * False if `addRateLimitHeaders` would add nothing. The caller can then skip reading the clock and leave the
+ * response untouched.
+ */
+export const needsRateLimitHeaders = ({ env, config, decision, decidedInMs }: RequestContext): boolean =>
+  (decision !== undefined && shouldSendQuotas(decision, config.headers)) ||
+  decidedInMs !== undefined ||
+  isEnabled(env.DEBUG_HEADERS, false);
+
+/**
+ * The two quota headers are most of the limiter's cost per request. The `near` style therefore omits them for
+ * a client that has most of its quota left.
+ */
+const shouldSendQuotas = ({ admitted, quotas }: Decision, style: ResolvedConfig["headers"]): boolean =>
+  style === "near" && admitted ? quotas.some(isNearLimit) : style !== "none" && quotas.length > 0;
+
+function addQuotaHeaders(
+  headers: HeaderValues,
+  quotas: readonly Quota[],
+  style: ResolvedConfig["headers"],
+  now: EpochMs,
+): void {
+  if (style === "draft-10" || style === "both" || style === "near") {
+    headers["RateLimit-Policy"] = formatPolicyHeader(quotas, now);
+    headers.RateLimit = formatRateLimitHeader(quotas, now);
+  } else if (style === "draft-12") {
+    headers["RateLimit-Policy"] = formatPolicyHeader(quotas, now);
+    headers.RateLimit = formatDraft12Header(quotas, now);
+  } else if (style === "draft-6" || style === "draft-7")
+    Object.assign(headers, buildOlderDraftHeaders(quotas, now, style === "draft-6"));
+  if (style === "legacy" || style === "both") Object.assign(headers, buildLegacyHeaders(quotas));
+}
+
+/** Returns the handler's response with the quota headers, merged with any that the handler has set. */
+export function withRateLimitHeaders(requestContext: RequestContext, response: Response): Response {
+  if (!needsRateLimitHeaders(requestContext)) return response;
+  const now = epochMs(Date.now());
+  // A shared cache would serve this client's quota to everyone.
+  if (isSharedCacheable(response.headers, now)) return response;
+  const limiterHeaders = addRateLimitHeaders(requestContext, now);
+  // A client that sees no remaining quota might not follow a redirect, so draft-12 advises against the field
+  // on redirects.
+  if (requestContext.config.headers === "draft-12" && response.status >= 300 && response.status < 400)
+    delete limiterHeaders.RateLimit;
+  // A WebSocket response is passed through unchanged, because it cannot be rebuilt.
+  if (Object.keys(limiterHeaders).length === 0 || (response.webSocket ?? null) !== null) return response;
+  let copy: Response;
+  try {
+    // The handler may still use its response, for example to store its headers, so only a copy is changed.
+    copy = new Response(response.body, response);
+  } catch {
+    // The constructor refuses some responses that `fetch` can return, such as one with status 999.
+    return response;
+  }
+  return mergeHeaders(copy, limiterHeaders, now);
+}
+
+function mergeHeaders(response: Response, limiterHeaders: HeaderValues, now: EpochMs): Response {
+  const { headers } = response;
+  for (const [name, value] of Object.entries(joinHeaders(limiterHeaders, headers, now))) {
+    if (name === SERVER_TIMING) headers.append(name, value);
+    else headers.set(name, value);
+  }
+  // The handler has set CORS headers. Let the origins that it allows read the limiter's headers as well.
+  if (headers.has("Access-Control-Allow-Origin"))
+    headers.append(EXPOSE_HEADERS, Object.keys(limiterHeaders).join(", "));
+  return response;
+}
