@@ -6,7 +6,7 @@ import { globSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import type { Plugin } from "vitest/config";
-import { ROOT } from "../package/entries.ts";
+import { ROOT } from "../scripts/entries.ts";
 
 /** All that Vitest asks for by name. The rest is in chunks that these share, so an isolate has one copy of each module. */
 const ENTRIES = ["worker/index.ts", "test/workerd/{quiet,pace}.ts", "test/workerd/**/*.test.ts"];

@@ -2,7 +2,7 @@
  * How many Asks one owner object takes in workerd, its rows written as in production: today's beside that of the
  * release before, each asked by its own isolates.
  */
-import { fail } from "../../package/cli/cli.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import { releasedSource } from "../tools/released.ts";
 import { POPS, RULE } from "./asks-loads.ts";
 import { type RecordedLoad, type Recording, recordReleased, recordToday } from "./asks-recorded.ts";

@@ -3,7 +3,7 @@
  * machine goes, and in virtual time up to a million requests a second. What is promised is set by distance alone. And what
  * one object can bear, beside that of the release before.
  */
-import { formatMs, formatNumber, formatRate } from "../../package/cli/columns.ts";
+import { formatMs, formatNumber, formatRate } from "../../cli/terminal/columns.ts";
 import { WAITERS_MAX } from "../../shared/isolate/sender.ts";
 import { WAITERS_MAX_ALL } from "../../shared/isolate/waiter-limit.ts";
 import { NO_HISTORY } from "../tools/released.ts";

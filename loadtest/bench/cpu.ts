@@ -1,6 +1,6 @@
 /** The processor time that a process has taken. Others who use the machine take their own time, not this. */
 import { readdirSync, readFileSync } from "node:fs";
-import { fail, getErrorMessage } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage } from "../../cli/terminal/run.ts";
 import { sum } from "./part.ts";
 
 /** Of this process, ns. */

@@ -7,7 +7,7 @@
  */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { formatNumber } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../cli/terminal/columns.ts";
 import type { KeyHasher } from "../../shared/keys/key.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { epochMs } from "../../shared/time.ts";

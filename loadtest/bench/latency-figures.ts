@@ -1,5 +1,5 @@
 /** What the runs of a way say, and what a request may wait for the limiter. Pure. */
-import { formatMs } from "../../package/cli/columns.ts";
+import { formatMs } from "../../cli/terminal/columns.ts";
 import { percentile } from "../replay/measure.ts";
 import { median, type Spread, type Summary, summary } from "./interleave.ts";
 import type { Run, Shape } from "./latency-load.ts";

@@ -3,7 +3,7 @@
  * leases, one object call per request, and `rate-limiter-flexible` with Redis. All count in the same place, next to the first
  * POP, and are measured in turn, A B C D A B C D in each round.
  */
-import { formatMs, formatNumber } from "../../package/cli/columns.ts";
+import { formatMs, formatNumber } from "../../cli/terminal/columns.ts";
 import { DEFAULT_POPS } from "../cluster/pops.ts";
 import { seededRandom } from "../tools/random.ts";
 import { roundTripsMs } from "./asks-bound.ts";

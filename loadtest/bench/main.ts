@@ -1,9 +1,9 @@
 /** `npm run bench`: what the limiter takes, next to others, on this machine. */
 import { execFileSync } from "node:child_process";
 import { cpus } from "node:os";
-import { runCli } from "../../package/cli/cli.ts";
-import { formatJson } from "../../package/cli/json.ts";
-import { withProgress } from "../../package/cli/progress.ts";
+import { formatJson } from "../../cli/terminal/json.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
+import { runCli } from "../../cli/terminal/run.ts";
 import { readOptions } from "./options.ts";
 import type { Context, Outcome } from "./part.ts";
 

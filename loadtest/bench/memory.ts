@@ -6,7 +6,7 @@
  */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { formatNumber, formatShortDuration } from "../../package/cli/columns.ts";
+import { formatNumber, formatShortDuration } from "../../cli/terminal/columns.ts";
 import { SETS } from "../../shared/isolate/client-table.ts";
 import { ENTRY_BYTES, SET_SIZE } from "../../shared/isolate/entry.ts";
 import { addressOf } from "./addresses.ts";

@@ -1,7 +1,7 @@
 /** The command line of the benchmark, checked before anything is measured. */
 
-import { fail, parseOptions } from "../../package/cli/cli.ts";
-import { parseIntegerOption } from "../../package/cli/values.ts";
+import { fail, parseOptions } from "../../cli/terminal/run.ts";
+import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { RELEASE, releasedSource } from "../tools/released.ts";
 import type { Context } from "./part.ts";

@@ -1,5 +1,5 @@
 /** What all parts of the benchmark share: their input, their goals, and the one printer of their tables. */
-import { formatTable } from "../../package/cli/columns.ts";
+import { formatTable } from "../../cli/terminal/columns.ts";
 import type { ClaimResult, Figure, Spread } from "./interleave.ts";
 
 /** Takes the share of the work that is done, from 0 to 1. */

@@ -4,7 +4,7 @@
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { formatNumber } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../cli/terminal/columns.ts";
 import { Session } from "../cluster/heap.ts";
 import { AT_ONE_POP, serveSite, siteScenario } from "./middleware.ts";
 import {

@@ -1,6 +1,6 @@
 /** What the limiter costs where nobody is near a limit: a simulated day of many isolates, beside the release before. */
 
-import { formatDollars, formatNumber } from "../../package/cli/columns.ts";
+import { formatDollars, formatNumber } from "../../cli/terminal/columns.ts";
 import { billFor, playRelease, playToday, type Resting } from "../replay/at-rest.ts";
 import { NO_HISTORY } from "../tools/released.ts";
 import { atMost, type Context, type Outcome, outcome, tabulate } from "./part.ts";

@@ -9,7 +9,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
-import { formatMs } from "../../package/cli/columns.ts";
+import { formatMs } from "../../cli/terminal/columns.ts";
 import { bundle } from "../cluster/bundle.ts";
 import { median, summary } from "./interleave.ts";
 import { atMost, type Context, fixed, type Goal, type Outcome, outcome, range, tabulate } from "./part.ts";

@@ -1,6 +1,7 @@
 /** Servers that are compared by their processor time: the requests that each gets, and what is known of its answers. */
-import { fail } from "../../package/cli/cli.ts";
-import { formatNumber } from "../../package/cli/columns.ts";
+
+import { formatNumber } from "../../cli/terminal/columns.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import { type Answer, answerOf, type HttpAnswer } from "./http-answer.ts";
 import { type HttpClient, inFlight } from "./http-client.ts";
 import { type ClaimResult, interleave, type Spread, type Summary } from "./interleave.ts";

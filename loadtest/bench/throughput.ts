@@ -4,8 +4,8 @@
  */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
-import { fail } from "../../package/cli/cli.ts";
-import { formatNumber } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../cli/terminal/columns.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import type { Spread } from "./interleave.ts";
 import { compareSites } from "./middleware.ts";
 import {

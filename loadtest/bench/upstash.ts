@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import { getErrorMessage } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { HOST } from "../cluster/ports.ts";
 import { connectRedis, startRedis } from "./redis-server.ts";
 import type { Scope } from "./scope.ts";

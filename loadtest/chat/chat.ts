@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { ENTRIES, ROOT } from "../../package/entries.ts";
+import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import { bundle } from "../cluster/bundle.ts";
 import { configOf, NO_INTERNET, socket, storage, variable, variables, worker } from "../cluster/config.ts";
 import { DEFAULT_POPS, resolvePops } from "../cluster/pops.ts";

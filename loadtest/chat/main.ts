@@ -1,5 +1,5 @@
 /** `npm run chat`: the chat of the examples on a local cluster, until it is told to stop. */
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { ClusterError } from "../cluster/error.ts";
 import { PORT_MAX } from "../cluster/ports.ts";
 import { type Chat, startChat } from "./chat.ts";

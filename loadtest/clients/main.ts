@@ -1,9 +1,9 @@
 /** `npm run clients`: what clients get from the limiter, judged without a look at the core. */
 
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
-import { formatNumber, formatTable } from "../../package/cli/columns.ts";
-import { parseIntegerOption } from "../../package/cli/values.ts";
-import { readLogs } from "../../package/logs/read.ts";
+import { readLogs } from "../../cli/logs/read.ts";
+import { formatNumber, formatTable } from "../../cli/terminal/columns.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
+import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { seededRandom } from "../tools/random.ts";
 import { NO_HISTORY } from "../tools/released.ts";

@@ -1,6 +1,6 @@
 /** A core behind the clients' view: isolates, owners and hubs of the simulator, without faults. */
 
-import type { VirtualScheduler } from "../../package/replay/scheduler.ts";
+import type { VirtualScheduler } from "../../cli/replay/scheduler.ts";
 import { findCity } from "../../shared/places/cities.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";

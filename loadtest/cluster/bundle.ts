@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Plugin } from "esbuild";
-import { getErrorMessage } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { LEASE_SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { ClusterError } from "./error.ts";
 import { emulateProduction, hasProductionRules } from "./production-rules.ts";

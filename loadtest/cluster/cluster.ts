@@ -8,7 +8,7 @@ import { randomBytes } from "node:crypto";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { buildPage } from "../../package/page.ts";
+import { buildPage } from "../../scripts/page.ts";
 import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
 import type { AccuracyStats } from "../../shared/telemetry/live.ts";
 import { bundleInto, type Limits, popModule, type Schemas, type Sources } from "./bundle.ts";

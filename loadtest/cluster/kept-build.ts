@@ -2,11 +2,11 @@
 import { createHash } from "node:crypto";
 import { cp, mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { ROOT } from "../../package/entries.ts";
+import { ROOT } from "../../scripts/entries.ts";
 
 const KEPT = join("node_modules", ".cache", "onecount-cluster");
 /** All that a build reads: the source, how it is read, and the packages, of which npm writes this list at each change. */
-const READ = ["coordinator", "loadtest/cluster", "package", "shared", "worker"];
+const READ = ["coordinator", "loadtest/cluster", "scripts", "shared", "worker"];
 const READ_BESIDES = [
   "package.json",
   "tsconfig.base.json",

@@ -1,5 +1,5 @@
 /** `npm start`: a cluster of POPs on this machine, until it is told to stop. */
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { type Cluster, type ClusterOptions, startCluster } from "./cluster.ts";
 import { ClusterError } from "./error.ts";
 import { DEFAULT_POPS } from "./pops.ts";

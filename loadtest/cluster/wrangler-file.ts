@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type ParseError, parse as parseJsonc, printParseErrorCode } from "jsonc-parser";
 import { parse, TomlError } from "smol-toml";
-import { findRulesField } from "../../package/check/source.ts";
-import { formatFileError } from "../../package/cli/cli.ts";
-import { findWranglerConfig } from "../../package/cli/wrangler-files.ts";
+import { findRulesField } from "../../cli/check/source.ts";
+import { formatFileError } from "../../cli/terminal/run.ts";
+import { findWranglerConfig } from "../../cli/terminal/wrangler-files.ts";
 import { ClusterError } from "./error.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));

@@ -1,6 +1,6 @@
 /** `npm run loadtest`: a k6 script against a cluster of its own, and what the limiter made of it. */
 
-import { fail, getErrorMessage, runCli } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage, runCli } from "../../cli/terminal/run.ts";
 import { isRoutine } from "../../shared/telemetry/log.ts";
 import { type Cluster, startCluster } from "../cluster/cluster.ts";
 import type { ClusterState } from "../cluster/shapes.ts";

@@ -1,8 +1,8 @@
 /** The command line of the load test, checked before anything is started. */
 
-import { fail, parseOptions } from "../../package/cli/cli.ts";
-import { formatTable } from "../../package/cli/columns.ts";
-import { parseIntegerOption, parseNumberOption } from "../../package/cli/values.ts";
+import { formatTable } from "../../cli/terminal/columns.ts";
+import { fail, parseOptions } from "../../cli/terminal/run.ts";
+import { parseIntegerOption, parseNumberOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { DEFAULT_POPS } from "../cluster/pops.ts";
 import { PLANS, type Plan, type ScriptName } from "./plans.ts";

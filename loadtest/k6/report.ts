@@ -1,6 +1,6 @@
 /** What the limiter did in a run: claims, requests that waited, and what it admitted beyond the limit. */
 
-import { formatCount, formatNumber, formatShortDuration, formatTable } from "../../package/cli/columns.ts";
+import { formatCount, formatNumber, formatShortDuration, formatTable } from "../../cli/terminal/columns.ts";
 import type { ClusterState } from "../cluster/shapes.ts";
 import type { Plan } from "./plans.ts";
 import { boundOf } from "./rules.ts";

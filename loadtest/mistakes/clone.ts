@@ -3,11 +3,11 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { ROOT } from "../../package/entries.ts";
+import { ROOT } from "../../scripts/entries.ts";
 import { type Mistake, planted, type Sources } from "./draw.ts";
 import type { Run, Suite } from "./notice.ts";
 
-const FOLDERS = "{shared,worker,coordinator,package,loadtest}";
+const FOLDERS = "{shared,worker,coordinator,cli,client,scripts,loadtest}";
 const PROJECTS = ["unit", "workerd", "cluster", "package", "browser"];
 const NEAR_MAX = 3;
 /** A run in which no file ends for so long hangs. */

@@ -1,9 +1,9 @@
 /** `npm run mistakes`: whether the tests notice all that the tests of an earlier commit did. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
-import { parseIntegerOption } from "../../package/cli/values.ts";
-import { ROOT } from "../../package/entries.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
+import { parseIntegerOption } from "../../cli/terminal/values.ts";
+import { ROOT } from "../../scripts/entries.ts";
 import { quote } from "../../shared/quote.ts";
 import { scoped } from "../bench/scope.ts";
 import { RELEASE } from "../tools/released.ts";

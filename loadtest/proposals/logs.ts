@@ -2,9 +2,9 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
-import { fail, formatFileError } from "../../package/cli/cli.ts";
-import { getEntryPath } from "../../package/logs/entry.ts";
-import { LineReader } from "../../package/logs/line-reader.ts";
+import { getEntryPath } from "../../cli/logs/entry.ts";
+import { LineReader } from "../../cli/logs/line-reader.ts";
+import { fail, formatFileError } from "../../cli/terminal/run.ts";
 import { dayOf, type Label, type Site } from "./days.ts";
 import type { Labelled } from "./terms.ts";
 

@@ -1,6 +1,7 @@
 /** `npm run proposals -- [LOG...]`: how proposed rules treat clients that were labelled beforehand. */
-import { parseOptions, runCli } from "../../package/cli/cli.ts";
-import { formatTable } from "../../package/cli/columns.ts";
+
+import { formatTable } from "../../cli/terminal/columns.ts";
+import { parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { SITES } from "./days.ts";
 import { type Line, madeUpLog, realLog } from "./logs.ts";
 import { type Outcome, score } from "./score.ts";

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DEFAULT_DESTINATION } from "../../package/propose/destination.ts";
-import { proposeFromLogs } from "../../package/propose/logs.ts";
-import type { Proposal } from "../../package/propose/proposal.ts";
-import { runReplay } from "../../package/replay/run.ts";
+import { DEFAULT_DESTINATION } from "../../cli/propose/destination.ts";
+import { proposeFromLogs } from "../../cli/propose/logs.ts";
+import type { Proposal } from "../../cli/propose/proposal.ts";
+import { runReplay } from "../../cli/replay/run.ts";
 import type { Line } from "./logs.ts";
 import { toldApart } from "./terms.ts";
 

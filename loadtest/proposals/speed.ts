@@ -1,11 +1,11 @@
 /** `node loadtest/proposals/speed.ts LOG`: processor time and peak memory of a replay, beside those of the release before. */
 import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
-import { formatTable } from "../../package/cli/columns.ts";
+import { formatTable } from "../../cli/terminal/columns.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { NO_HISTORY, RELEASE, releasedSource } from "../tools/released.ts";
 
 const HELP = `node loadtest/proposals/speed.ts LOG
@@ -21,7 +21,9 @@ async function usageOf(
   log: string,
   cwd: string,
 ): Promise<readonly [seconds: number, megabytes: number]> {
-  const args = ["--import", TELL_USAGE, join(source, "package/cli.ts"), "replay", log];
+  // Earlier releases keep the CLI in package/.
+  const main = join(source, existsSync(join(source, "cli")) ? "cli/main.ts" : "package/cli.ts");
+  const args = ["--import", TELL_USAGE, main, "replay", log];
   const { stderr } = await promisify(execFile)(process.execPath, args, { cwd });
   const used: NodeJS.ResourceUsage = JSON.parse(stderr.trimEnd().split("\n").at(-1) ?? "");
   return [(used.userCPUTime + used.systemCPUTime) / 1e6, used.maxRSS / 1_024];

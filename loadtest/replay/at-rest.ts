@@ -2,10 +2,11 @@
  * What isolates cost whose clients are all quiet: each holds a connection to its hub, and tells it now and then what it
  * counted. Played second by second with the modules of the product, and with those of the release before.
  */
+
+import { type Bill, estimateBill } from "../../cli/check/prices.ts";
+import { HUB_SECONDS } from "../../cli/check/usage.ts";
 import { HubHistory } from "../../coordinator/hub-history.ts";
 import { ReportStore } from "../../coordinator/report-store.ts";
-import { type Bill, estimateBill } from "../../package/check/prices.ts";
-import { HUB_SECONDS } from "../../package/check/usage.ts";
 import { Observations } from "../../shared/accuracy/observations.ts";
 import { FlushScheduler } from "../../shared/hub/flush-scheduler.ts";
 import { Reports } from "../../shared/hub/reports.ts";

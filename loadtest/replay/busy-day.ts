@@ -1,7 +1,7 @@
 /** What a day of a site takes of the platform: its requests come as those of an access log do, and one rule covers them all. */
-import { SOCKET_MESSAGES_PER_REQUEST, type Usage } from "../../package/check/prices.ts";
-import { estimateUsage } from "../../package/check/usage.ts";
-import type { LogEntry } from "../../package/logs/entry.ts";
+import { SOCKET_MESSAGES_PER_REQUEST, type Usage } from "../../cli/check/prices.ts";
+import { estimateUsage } from "../../cli/check/usage.ts";
+import type { LogEntry } from "../../cli/logs/entry.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
 import { deriveSecret } from "../../worker/secret.ts";

@@ -1,7 +1,7 @@
 /** What a limiter with these rules counts a request under: its rules, keys and windows. */
-import type { LogEntry } from "../../package/logs/entry.ts";
-import { toRequestAttributes } from "../../package/replay/attributes.ts";
-import type { LiveRules } from "../../package/replay/run.ts";
+import type { LogEntry } from "../../cli/logs/entry.ts";
+import { toRequestAttributes } from "../../cli/replay/attributes.ts";
+import type { LiveRules } from "../../cli/replay/run.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import { type CountedRequest, KeyExtractor, ParsedRequest } from "../../shared/rules/request-key.ts";

@@ -1,6 +1,7 @@
 /** `npm run replay`: access logs against a cluster, real or simulated, and what the limiter made of them. */
-import { formatJson } from "../../package/cli/json.ts";
-import { emitReport } from "../../package/replay/command.ts";
+
+import { emitReport } from "../../cli/replay/command.ts";
+import { formatJson } from "../../cli/terminal/json.ts";
 import { formatReport } from "./format.ts";
 import { readOptions } from "./options.ts";
 import { replay } from "./replay.ts";

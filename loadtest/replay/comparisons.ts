@@ -2,8 +2,8 @@
  * The same requests under three ways of counting: this limiter, one that forwards every request to the
  * object of its key, and one that counts in each POP alone.
  */
-import type { Bill } from "../../package/check/prices.ts";
-import { estimateBillPerMillion, type MessageCounts, NO_MESSAGES } from "../../package/check/usage.ts";
+import type { Bill } from "../../cli/check/prices.ts";
+import { estimateBillPerMillion, type MessageCounts, NO_MESSAGES } from "../../cli/check/usage.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { ExactCounter, windowIndex } from "./exact-counter.ts";
 import { type Accuracy, measure } from "./measure.ts";

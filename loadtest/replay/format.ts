@@ -1,5 +1,6 @@
 /** The report as plain text: that of the published replay, and what was measured besides, fit to be pasted. */
-import { PRICES } from "../../package/check/prices.ts";
+import { PRICES } from "../../cli/check/prices.ts";
+import { formatReport as formatSections } from "../../cli/replay/text.ts";
 import {
   formatDollars,
   formatMs,
@@ -7,8 +8,7 @@ import {
   formatRate,
   formatShortDuration,
   formatTable,
-} from "../../package/cli/columns.ts";
-import { formatReport as formatSections } from "../../package/replay/text.ts";
+} from "../../cli/terminal/columns.ts";
 import type { Peak } from "./comparisons.ts";
 import type { Report } from "./report.ts";
 

@@ -1,4 +1,4 @@
-import { runCli } from "../../package/cli/cli.ts";
+import { runCli } from "../../cli/terminal/run.ts";
 import { stoppable } from "../tools/stop.ts";
 import { command } from "./command.ts";
 

@@ -1,5 +1,5 @@
 /** Holds what a limiter decided against the exact counter. Pure. */
-import type { ReplayReport } from "../../package/replay/report.ts";
+import type { ReplayReport } from "../../cli/replay/report.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { mostInAlignedWindow, mostInAnyInterval } from "../clients/bound.ts";

@@ -1,13 +1,14 @@
 /** The command line of the replay, checked before anything is read or started: that of the published one, and more. */
-import { fail, parseOptions } from "../../package/cli/cli.ts";
-import { parseDigits, parseIntegerOption, parseNumberOption } from "../../package/cli/values.ts";
+
 import {
   formatReplayHelp,
   LOGS_MAX,
   OPTION_SPEC,
   type ReplayCliOptions,
   toReplayOptions,
-} from "../../package/replay/options.ts";
+} from "../../cli/replay/options.ts";
+import { fail, parseOptions } from "../../cli/terminal/run.ts";
+import { parseDigits, parseIntegerOption, parseNumberOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { durationMs } from "../../shared/time.ts";

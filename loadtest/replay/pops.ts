@@ -1,6 +1,6 @@
 /** Where the requests go: a cluster started for this run, or one that runs already. */
 
-import { fail, getErrorMessage } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage } from "../../cli/terminal/run.ts";
 import { type ClusterOptions, startCluster } from "../cluster/cluster.ts";
 import { ClusterError } from "../cluster/error.ts";
 import { DEFAULT_POPS } from "../cluster/pops.ts";

@@ -1,11 +1,12 @@
 /** One replay, from the log to the report: as the published one, but a cluster decides, real or simulated. */
-import { fail } from "../../package/cli/cli.ts";
-import { withProgress } from "../../package/cli/progress.ts";
-import type { LogEntry } from "../../package/logs/entry.ts";
-import type { AvailableFields } from "../../package/replay/log-profile.ts";
-import { getMaxAllowedRequests } from "../../package/replay/max-requests.ts";
-import { type LiveRules, runReplay } from "../../package/replay/run.ts";
-import type { TrialTally } from "../../package/replay/tally.ts";
+
+import type { LogEntry } from "../../cli/logs/entry.ts";
+import type { AvailableFields } from "../../cli/replay/log-profile.ts";
+import { getMaxAllowedRequests } from "../../cli/replay/max-requests.ts";
+import { type LiveRules, runReplay } from "../../cli/replay/run.ts";
+import type { TrialTally } from "../../cli/replay/tally.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { REQUESTS_MAX } from "./bounds.ts";
 import { type Charged, chargesUnder } from "./charges.ts";

@@ -1,8 +1,8 @@
 /** The report: that of the published replay, with what was measured of a cluster. */
-import { buildReport } from "../../package/replay/build-report.ts";
-import { getMaxAllowedRequests } from "../../package/replay/max-requests.ts";
-import type { ReplayReport } from "../../package/replay/report.ts";
-import type { ReplayResult } from "../../package/replay/run.ts";
+import { buildReport } from "../../cli/replay/build-report.ts";
+import { getMaxAllowedRequests } from "../../cli/replay/max-requests.ts";
+import type { ReplayReport } from "../../cli/replay/report.ts";
+import type { ReplayResult } from "../../cli/replay/run.ts";
 import type { Counting } from "./comparisons.ts";
 import { type Accuracy, decisionTimes, percentile } from "./measure.ts";
 import type { ReplayOptions } from "./options.ts";

@@ -1,7 +1,7 @@
 /** The rules of a replay: as written, and as they are run at its speed. */
 import { basename } from "node:path";
-import { fail } from "../../package/cli/cli.ts";
-import { type Deployment, findRules, type RuleTable } from "../../package/replay/rules.ts";
+import { type Deployment, findRules, type RuleTable } from "../../cli/replay/rules.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import { formatWindow } from "../../shared/calendar.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { WINDOW_MIN } from "../../shared/rules/rule-schema.ts";

@@ -3,7 +3,7 @@
  * POPs give the same schedule on every machine.
  */
 
-import type { LogEntry } from "../../package/logs/entry.ts";
+import type { LogEntry } from "../../cli/logs/entry.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";
 
 export interface Planned {

@@ -4,7 +4,7 @@
  * pace is seen.
  */
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
-import { getErrorMessage } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { until } from "../tools/until.ts";
 import { ANSWER_MS_MAX, CONNECTIONS_MAX, IDLE_CONNECTION_MS } from "./bounds.ts";

@@ -1,9 +1,10 @@
 /** Runs of one log in virtual time, one for every threshold under every spread. */
-import { withProgress } from "../../package/cli/progress.ts";
-import type { LogEntry } from "../../package/logs/entry.ts";
-import { buildReport } from "../../package/replay/build-report.ts";
-import { getMaxAllowedRequests } from "../../package/replay/max-requests.ts";
-import { type LiveRules, runReplay } from "../../package/replay/run.ts";
+
+import type { LogEntry } from "../../cli/logs/entry.ts";
+import { buildReport } from "../../cli/replay/build-report.ts";
+import { getMaxAllowedRequests } from "../../cli/replay/max-requests.ts";
+import { type LiveRules, runReplay } from "../../cli/replay/run.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { EXCESS_DEFAULT } from "../../shared/rules/rule-schema.ts";
 import { getAutoThresholdAndGrace, getDefaultGrace } from "../../shared/rules/threshold.ts";

@@ -1,7 +1,7 @@
 /** The sweep as a table in Markdown, fit to be pasted into a document. */
 
-import { PRICES } from "../../package/check/prices.ts";
-import { formatCount, formatDollars, formatNumber, formatRate } from "../../package/cli/columns.ts";
+import { PRICES } from "../../cli/check/prices.ts";
+import { formatCount, formatDollars, formatNumber, formatRate } from "../../cli/terminal/columns.ts";
 import { peakText } from "./format.ts";
 import type { Sweep, SweepRow } from "./sweep.ts";
 

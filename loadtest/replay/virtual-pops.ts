@@ -1,6 +1,6 @@
 /** The POPs of a run in virtual time, and where the objects they ask for come to live. */
 
-import { fail } from "../../package/cli/cli.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import { ClusterError } from "../cluster/error.ts";
 import { DEFAULT_POPS, resolvePops } from "../cluster/pops.ts";

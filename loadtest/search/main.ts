@@ -1,7 +1,8 @@
 /** `npm run search`: every order of events in small worlds of the production core, judged by the simulator's checkers. */
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
-import { formatCount, formatNumber, formatShortDuration, formatTable } from "../../package/cli/columns.ts";
-import { parseIntegerOption } from "../../package/cli/values.ts";
+
+import { formatCount, formatNumber, formatShortDuration, formatTable } from "../../cli/terminal/columns.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
+import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { type Finding, formatFinding } from "./finding.ts";
 import { runJobs, type ScriptJob, type ScriptResult } from "./jobs.ts";

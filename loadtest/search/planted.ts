@@ -1,5 +1,5 @@
 /** The bugs that are planted for the simulator, in small worlds: where each is found, or what it needs that they lack. */
-import { fail } from "../../package/cli/cli.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import { quote } from "../../shared/quote.ts";
 import type { Mutant } from "../../test/unit/core/mutant.ts";
 import { MUTANTS } from "../../test/unit/core/mutants.ts";

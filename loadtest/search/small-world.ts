@@ -4,7 +4,7 @@
  *
  * Hubs are left out: news goes to each isolate as a message of its own. Clocks are right, and all jitter is 0.
  */
-import { getErrorMessage } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";

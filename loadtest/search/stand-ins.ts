@@ -1,5 +1,5 @@
 /** The parts of the simulator that would act by themselves, replaced by ones that hand each timer and message to a small world. */
-import { once, VirtualScheduler } from "../../package/replay/scheduler.ts";
+import { once, VirtualScheduler } from "../../cli/replay/scheduler.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { Announcement } from "../../shared/protocol/messages.ts";
 import { Clock } from "../simulator/clock.ts";

@@ -1,6 +1,6 @@
 /** A machine's own clock in virtual time: off by an offset, running fast or slow, and now and then put right or wrong. */
 
-import type { VirtualScheduler } from "../../package/replay/scheduler.ts";
+import type { VirtualScheduler } from "../../cli/replay/scheduler.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 
 export class Clock {

@@ -5,7 +5,7 @@ import {
   formatRate,
   formatShortDuration,
   formatTable,
-} from "../../package/cli/columns.ts";
+} from "../../cli/terminal/columns.ts";
 import type { PlanetReport } from "./planet.ts";
 import type { BoundViolation } from "./planet-clients.ts";
 

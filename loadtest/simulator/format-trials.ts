@@ -1,5 +1,5 @@
 /** What many trials came to, for people and for programs. */
-import { formatNumber } from "../../package/cli/columns.ts";
+import { formatNumber } from "../../cli/terminal/columns.ts";
 import { FAULTS, type Fault, FEATURES, type Feature, ROWS, type Row } from "./faults.ts";
 import type { Found, TrialsReport } from "./trials.ts";
 

@@ -1,6 +1,6 @@
 /** An isolate of a simulated world: what witnesses are told, and how it ends. */
 
-import { VirtualRuntime } from "../../package/replay/virtual-runtime.ts";
+import { VirtualRuntime } from "../../cli/replay/virtual-runtime.ts";
 import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { ClientStoreOptions } from "../../shared/isolate/clients.ts";

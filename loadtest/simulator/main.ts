@@ -1,7 +1,8 @@
 /** `npm run simulate`: the production core in simulated time, and everything that tries to break it. */
-import { runCli } from "../../package/cli/cli.ts";
-import { formatNumber } from "../../package/cli/columns.ts";
-import { withProgress } from "../../package/cli/progress.ts";
+
+import { formatNumber } from "../../cli/terminal/columns.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
+import { runCli } from "../../cli/terminal/run.ts";
 import { formatPlanet, planetHolds } from "./format-planet.ts";
 import { formatTrials, trialsJson } from "./format-trials.ts";
 import {

@@ -3,7 +3,7 @@
  * of the local cluster: each POP to all owners, and to its hub. A way is one direction of a link.
  */
 
-import type { VirtualScheduler } from "../../package/replay/scheduler.ts";
+import type { VirtualScheduler } from "../../cli/replay/scheduler.ts";
 import type { Random } from "../tools/random.ts";
 import type { Tally } from "./faults.ts";
 

@@ -1,7 +1,7 @@
 /** The command line of the simulator, checked before anything runs. */
 
-import { fail, parseOptions, readText } from "../../package/cli/cli.ts";
-import { parseIntegerOption } from "../../package/cli/values.ts";
+import { fail, parseOptions, readText } from "../../cli/terminal/run.ts";
+import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { quote } from "../../shared/quote.ts";
 import { commitHere, seedOfCommit } from "./commit-seed.ts";
 import { FAULT_NAMES, FAULTS, type Fault } from "./faults.ts";

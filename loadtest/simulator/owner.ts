@@ -3,7 +3,7 @@
  * to be durable, and nothing leaves it before.
  */
 
-import { once } from "../../package/replay/scheduler.ts";
+import { once } from "../../cli/replay/scheduler.ts";
 import type { Account } from "../../shared/owner/account.ts";
 import { getAccountName, type OwnerEffects } from "../../shared/owner/accounts.ts";
 import { REGIONS } from "../../shared/places/region.ts";

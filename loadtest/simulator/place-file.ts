@@ -4,7 +4,7 @@
  * The shape is that of https://github.com/Netrvin/cloudflare-colo-list.
  */
 
-import { fail, getErrorMessage } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage } from "../../cli/terminal/run.ts";
 import { type Continent, findCity, HUB_CITIES } from "../../shared/places/cities.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";

@@ -1,6 +1,6 @@
 /** The places of a planet: where its POPs stand, and which of them host objects. */
 
-import { fail } from "../../package/cli/cli.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import { CITIES } from "../../shared/places/cities.ts";
 import { estimateRoundTripMs } from "../../shared/places/distance.ts";
 import { getRegion } from "../../shared/places/region.ts";

@@ -1,5 +1,5 @@
 /** Thinly spread clients at several rates, with and without being looked for: what there is to run, and what it came to. */
-import { formatNumber, formatShortDuration, formatTable } from "../../package/cli/columns.ts";
+import { formatNumber, formatShortDuration, formatTable } from "../../cli/terminal/columns.ts";
 import { getMissProbability, getSpreadPlan } from "../../shared/rules/spread-plan.ts";
 import { type Spread, spreadOf } from "./spread.ts";
 import { type ThinOptions, type ThinReport, type ThinRun, thinRule } from "./thin.ts";

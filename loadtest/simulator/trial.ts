@@ -3,7 +3,7 @@
  * is mended and comes to rest. Checkers look at every step.
  */
 
-import { getErrorMessage } from "../../package/cli/cli.ts";
+import { getErrorMessage } from "../../cli/terminal/run.ts";
 import { SWEEP_INTERVAL } from "../../shared/owner/accounts.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { drawBelow, type Random, seededRandom, seedFor, shuffled } from "../tools/random.ts";

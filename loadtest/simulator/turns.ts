@@ -1,6 +1,6 @@
 /** Callers at several places call a provider that counts by arrival. Messages go astray, and the owner of their turns dies. */
 
-import { VirtualScheduler } from "../../package/replay/scheduler.ts";
+import { VirtualScheduler } from "../../cli/replay/scheduler.ts";
 import { buildPolicy } from "../../shared/rules/policy.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";

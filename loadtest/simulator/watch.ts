@@ -1,6 +1,6 @@
 /** The connection of an isolate to its hub in virtual time, as `worker/hub/connection.ts` is in workerd. */
 
-import { once, type VirtualScheduler } from "../../package/replay/scheduler.ts";
+import { once, type VirtualScheduler } from "../../cli/replay/scheduler.ts";
 import { advanceCursor, type FeedCursor } from "../../shared/hub/feed.ts";
 import {
   WATCH_CONNECT_MAX,

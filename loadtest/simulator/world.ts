@@ -3,7 +3,7 @@
  * source of randomness. The same seed gives the same world to the last message.
  */
 
-import { once, VirtualScheduler } from "../../package/replay/scheduler.ts";
+import { once, VirtualScheduler } from "../../cli/replay/scheduler.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { findCity, HUB_CITIES } from "../../shared/places/cities.ts";

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
 
 /**
  * Kilobytes, compressed: what an isolate has to fetch and parse before its first request. A third of it is what people

@@ -1,11 +1,11 @@
 /** `node loadtest/tools/free-plan.ts LOG`: what a site takes of the Free plan that has as many requests as that allows. */
 
-import { FREE_PLAN } from "../../package/check/prices.ts";
-import { fail, parseOptions, runCli } from "../../package/cli/cli.ts";
-import { formatNumber, formatTable } from "../../package/cli/columns.ts";
-import { withProgress } from "../../package/cli/progress.ts";
-import type { LogEntry } from "../../package/logs/entry.ts";
-import { readLogs } from "../../package/logs/read.ts";
+import { FREE_PLAN } from "../../cli/check/prices.ts";
+import type { LogEntry } from "../../cli/logs/entry.ts";
+import { readLogs } from "../../cli/logs/read.ts";
+import { formatNumber, formatTable } from "../../cli/terminal/columns.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
+import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { dayOf, playDay, type Site } from "../replay/busy-day.ts";
 

@@ -6,7 +6,7 @@
  * `node` package brings; left out for the sake of an older Node outside, they are missed when tests start.
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { parseOptions, runCli } from "../../package/cli/cli.ts";
+import { parseOptions, runCli } from "../../cli/terminal/run.ts";
 
 const LOCKFILE = new URL("../../package-lock.json", import.meta.url);
 

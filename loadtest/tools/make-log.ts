@@ -1,7 +1,7 @@
 /** `node loadtest/tools/make-log.ts LINES > access.log`: an access log of any length, to measure with. */
 import { once } from "node:events";
-import { parseOptions, runCli } from "../../package/cli/cli.ts";
-import { parseIntegerOption } from "../../package/cli/values.ts";
+import { parseOptions, runCli } from "../../cli/terminal/run.ts";
+import { parseIntegerOption } from "../../cli/terminal/values.ts";
 import { accessLines } from "./access-lines.ts";
 
 const LINES_MAX = 1_000_000_000;

@@ -1,6 +1,6 @@
 /** Commands that hold processes and files end by way of their `finally` blocks, also on Ctrl-C. */
 
-import { fail } from "../../package/cli/cli.ts";
+import { fail } from "../../cli/terminal/run.ts";
 import { ClusterError } from "../cluster/error.ts";
 
 /** Runs `work`, whose signal tells it to end. What goes wrong with its servers ends the command with one line. */

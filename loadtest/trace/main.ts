@@ -1,5 +1,5 @@
 /** `npm run trace`: which functions decide a request, in order, as the running code tells. */
-import { parseOptions, runCli } from "../../package/cli/cli.ts";
+import { parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { trace } from "./trace.ts";
 
 const HELP = `npm run trace [-- --all]

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildOnce } from "../../loadtest/cluster/kept-build.ts";
 import { DEFAULT_WRANGLER_FILE, readWranglerFile } from "../../loadtest/cluster/wrangler-file.ts";
-import { buildPage } from "../../package/page.ts";
+import { buildPage } from "../../scripts/page.ts";
 import { runWorkers } from "../cluster/workers.ts";
 
 const WORKER = JSON.stringify(fileURLToPath(new URL("../../worker/index.ts", import.meta.url)));

@@ -25,7 +25,7 @@ import {
   WIDE_DARK,
 } from "./browser.ts";
 
-const CLI = fileURLToPath(new URL("../../package/cli.ts", import.meta.url));
+const CLI = fileURLToPath(new URL("../../cli/main.ts", import.meta.url));
 const START = Date.parse("2026-01-12T07:00:00Z");
 const HOUR = 3_600;
 /** The picture shows the whole morning; for the tests a tenth of its visitors and bursts do. */

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { limiting } from "../../loadtest/cluster/bundle.ts";
 import { NO_HISTORY, releasedSource } from "../../loadtest/tools/released.ts";
-import { ROOT } from "../../package/entries.ts";
+import { ROOT } from "../../scripts/entries.ts";
 import { until } from "./client.ts";
 import { type Site, startWorkers } from "./workers.ts";
 

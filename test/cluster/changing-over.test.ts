@@ -8,8 +8,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import type { Hono } from "hono";
 import { afterAll, describe, expect, it } from "vitest";
-import { type Outcome, RateLimiterClient } from "../../package/client/index.ts";
-import { ENTRIES, ROOT } from "../../package/entries.ts";
+import { type Outcome, RateLimiterClient } from "../../client/index.ts";
+import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import {
   type Answer,
   type Ask,

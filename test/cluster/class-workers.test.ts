@@ -1,7 +1,7 @@
 /** Workers that are classes, called by the runtime itself. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ROOT } from "../../package/entries.ts";
+import { ROOT } from "../../scripts/entries.ts";
 import { startWorkers } from "./workers.ts";
 
 const from = (...path: string[]): string => JSON.stringify(join(ROOT, ...path));
@@ -9,9 +9,9 @@ const from = (...path: string[]): string => JSON.stringify(join(ROOT, ...path));
 /** `/call` reaches the other members of the class from outside, as a service binding does. */
 const CODE = `
 import { env, exports, WorkerEntrypoint } from "cloudflare:workers";
-import { rateLimitOf, withRateLimit } from ${from("package", "index.ts")};
+import { rateLimitOf, withRateLimit } from ${from("worker", "library.ts")};
 import { wrapLikeSentry } from ${from("test", "fixtures", "like-sentry.js")};
-export { KeyOwner, RegionHub } from ${from("package", "index.ts")};
+export { KeyOwner, RegionHub } from ${from("worker", "library.ts")};
 
 const events = [];
 class Api extends WorkerEntrypoint {

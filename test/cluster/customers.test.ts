@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { Plugin } from "esbuild";
 import { describe, expect, it, vi } from "vitest";
-import { ENTRIES, ROOT } from "../../package/entries.ts";
+import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import { POPS } from "./clusters.ts";
 import { startWorkers } from "./workers.ts";
 

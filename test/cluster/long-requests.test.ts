@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { expect, it, vi } from "vitest";
-import { ENTRIES, ROOT } from "../../package/entries.ts";
+import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import { takeViolations } from "./violations.ts";
 import { startWorkers } from "./workers.ts";
 

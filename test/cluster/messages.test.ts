@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { ENTRIES, ROOT } from "../../package/entries.ts";
+import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import { POPS } from "./clusters.ts";
 import { startWorkers } from "./workers.ts";
 

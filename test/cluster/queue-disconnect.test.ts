@@ -2,11 +2,11 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { ROOT } from "../../package/entries.ts";
+import { ROOT } from "../../scripts/entries.ts";
 import { sendOnWire, type WireResponse } from "./wire.ts";
 import { startWorkers } from "./workers.ts";
 
-const index = JSON.stringify(join(ROOT, "package", "index.ts"));
+const index = JSON.stringify(join(ROOT, "worker", "library.ts"));
 const code = `
 import { withRateLimit } from ${index};
 export { KeyOwner, RegionHub } from ${index};

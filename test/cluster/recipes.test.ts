@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, expect, it } from "vitest";
-import { ENTRIES, ROOT } from "../../package/entries.ts";
+import { ENTRIES, ROOT } from "../../scripts/entries.ts";
 import { startWorkers } from "./workers.ts";
 
 /** The site, the model and Turnstile's server in one: the Workers can reach nothing else. */

@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
+import { findRules } from "../../cli/replay/rules.ts";
+import { runReplay } from "../../cli/replay/run.ts";
 import { startCluster } from "../../loadtest/cluster/cluster.ts";
 import { ExactCounter } from "../../loadtest/replay/exact-counter.ts";
 import { schedule } from "../../loadtest/replay/schedule.ts";
 import { sendAll } from "../../loadtest/replay/sender.ts";
 import { drawBelow, seededRandom } from "../../loadtest/tools/random.ts";
-import { findRules } from "../../package/replay/rules.ts";
-import { runReplay } from "../../package/replay/run.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { isFull } from "../length.ts";
 

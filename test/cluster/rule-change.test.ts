@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, describe, expect, it } from "vitest";
+import { RateLimiterClient } from "../../client/index.ts";
 import { type ClusterOptions, LOCAL_TOKEN, startCluster } from "../../loadtest/cluster/cluster.ts";
 import { releasedSource } from "../../loadtest/tools/released.ts";
-import { RateLimiterClient } from "../../package/client/index.ts";
 import { audits, callApi, metricsOf } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { POPS } from "./clusters.ts";
@@ -219,7 +219,7 @@ describe("when every isolate, hub and owner has ended", () => {
       /^onecount_rule_changed_until_seconds{rule="lowered",plan="",limit="1",mode=""} \d{10}\b/m,
     );
     const args = [
-      new URL("../../package/check/main.ts", import.meta.url).pathname,
+      new URL("../../cli/check/main.ts", import.meta.url).pathname,
       "--url",
       cluster.url,
       "--strict",

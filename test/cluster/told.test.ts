@@ -2,8 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, expect, it } from "vitest";
+import { RateLimiterClient } from "../../client/index.ts";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
-import { RateLimiterClient } from "../../package/client/index.ts";
 import { audits, callApi, metricsOf } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { ownCluster, POPS } from "./clusters.ts";

@@ -4,8 +4,8 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, it } from "vitest";
+import { type Denied, RateLimiterClient } from "../../client/index.ts";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
-import { type Denied, RateLimiterClient } from "../../package/client/index.ts";
 import { cases } from "../length.ts";
 import { ownCluster } from "./clusters.ts";
 

@@ -6,7 +6,7 @@
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { fail, getErrorMessage, parseOptions, runCli } from "../../package/cli/cli.ts";
+import { fail, getErrorMessage, parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { quote } from "../../shared/quote.ts";
 import { changed, ROOT, run, serve } from "./tools.ts";
 

@@ -104,7 +104,7 @@ it("“Use it in a Worker” leads from an empty folder to the first 429", async
 
 it("`npx` fetches no stranger's package for who types what these say", async () => {
   const said = ["README.md", "docs/getting-started.md", "docs/frameworks.md", "docs/testing.md"];
-  const found = await run(ROOT, "grep", "-nE", "npx (--no |-y |--yes )?onecount", ...said, "package/cli.ts");
+  const found = await run(ROOT, "grep", "-nE", "npx (--no |-y |--yes )?onecount", ...said, "cli/main.ts");
   expect(found).toMatchObject({ code: 1, stdout: "", stderr: "" });
 });
 

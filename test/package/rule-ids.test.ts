@@ -2,8 +2,8 @@
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, inject, it, vi } from "vitest";
+import { formatTime } from "../../cli/ids/entry.ts";
 import { LATEST_RELEASE, releasedSource } from "../../loadtest/tools/released.ts";
-import { formatTime } from "../../package/ids/entry.ts";
 import { ADMIN_TOKEN, command, DAY_MS, KEY_SECRET, send, TIME_ZONE, WEEK_SECONDS } from "./rule-ids.ts";
 import { changed, configOf, type Dev, projectOf, type Ran, run } from "./tools.ts";
 import { inWorkerd } from "./workerd.ts";

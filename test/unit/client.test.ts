@@ -1,7 +1,7 @@
 /** The client of the HTTP API, against a server that does whatever servers do. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { describe, expect, it } from "vitest";
-import { admittedOr, type Outcome, RateLimiterClient } from "../../package/client/index.ts";
+import { admittedOr, type Outcome, RateLimiterClient } from "../../client/index.ts";
 import { NOT_FOUND_MESSAGE } from "../../shared/status.ts";
 import { serve } from "./server.ts";
 

@@ -7,7 +7,7 @@ const ROOT = new URL("../..", import.meta.url).pathname;
 
 /** Sources by their place, from the project's root. */
 const SOURCES = new Map(
-  ["shared", "coordinator", "worker", "package"]
+  ["shared", "coordinator", "worker", "cli", "client", "scripts"]
     .flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((file) =>
         join(folder, file),
@@ -40,7 +40,10 @@ const isOwn = (target: string): boolean => target.includes("/") && existsSync(jo
 const CORE = ["isolate", "owner", "protocol", "rules", "request", "keys"].map((room) => `shared/${room}/`);
 const ONLOOKERS = ["hub", "telemetry", "accuracy", "spread", "usage"].map((room) => `shared/${room}/`);
 /** What the Worker may have of the objects: how to call them. */
-const CALLS = ["env", "objects", "timer", "asking"].map((name) => `coordinator/${name}.ts`);
+const CALLS = ["env", "objects", "timer", "lease-client"].map((name) => `coordinator/${name}.ts`);
+/** Code that runs outside the Worker. */
+const TOOLING = ["cli/", "client/", "scripts/"];
+const ENTRIES = ["worker/index.ts", "worker/library.ts"];
 const CLASSES = ["coordinator/key-owner.ts", "coordinator/region-hub.ts"];
 
 describe("arrows point towards shared", () => {
@@ -62,14 +65,15 @@ describe("arrows point towards shared", () => {
     const own = ["coordinator/", "shared/"];
     expect(foreign("coordinator/", (target) => isOwn(target) && !isIn(target, own))).toEqual([]);
     const isForeign = (target: string, file: string): boolean => {
-      const more = file === "worker/index.ts" ? [...CALLS, ...CLASSES] : CALLS;
+      const more = ENTRIES.includes(file) ? [...CALLS, ...CLASSES] : CALLS;
       return isOwn(target) && !isIn(target, ["worker/", "shared/", ...more]);
     };
     expect(foreign("worker/", isForeign)).toEqual([]);
   });
 
   it("what is published imports nothing of loadtest or the tests", () => {
-    expect(foreign("package/", (target) => isIn(target, ["loadtest/", "test/"]))).toEqual([]);
+    for (const folder of TOOLING)
+      expect(foreign(folder, (target) => isIn(target, ["loadtest/", "test/"]))).toEqual([]);
   });
 });
 
@@ -79,7 +83,7 @@ it("a type's name means one thing in all of shared, worker and coordinator", () 
   const declared =
     /^(?:export )?(?:default )?(?:declare )?(?:abstract )?(?:type|interface|class|enum) (\w+)/gm;
   for (const [file, text] of SOURCES)
-    if (!isIn(file, ["package/"]))
+    if (!isIn(file, TOOLING))
       for (const [, name = ""] of text.matchAll(declared))
         places.set(name, (places.get(name) ?? new Set()).add(file));
   expect([...places].filter(([, files]) => files.size > 1)).toEqual([]);

@@ -53,7 +53,7 @@ describe.each(PAGES)("%s", (page) => {
     const commands = Array.from(read(page).matchAll(/\bnpm run (?:-s )?([\w-]+)/g), ([, name = ""]) => name);
     const ofExamples = page.startsWith("examples/") ? ["check", "types", "deploy"] : [];
     expect(commands.filter((name) => !(name in scripts) && !ofExamples.includes(name))).toEqual([]);
-    const tops = "worker|coordinator|shared|loadtest|test|package|examples|docs|platform|client|schema";
+    const tops = "worker|coordinator|shared|loadtest|test|cli|scripts|examples|docs|platform|client|schema";
     const paths = text.matchAll(new RegExp(`\`((?:${tops})/[\\w./-]*)\``, "g"));
     const named = Array.from(paths, ([, path = ""]) => path);
     // The recipe for tests names files of the reader's own.
@@ -124,7 +124,7 @@ describe("whoever copies from us", () => {
   const configurations = [
     "wrangler.toml",
     ...filesIn("examples", "wrangler.toml"),
-    ...filesIn("package", "wrangler.toml"),
+    ...filesIn("cli", "wrangler.toml"),
   ].map((file) => [file, read(file)] as const);
   const shown = PAGES.flatMap((page) =>
     Array.from(
@@ -148,7 +148,7 @@ describe("whoever copies from us", () => {
 });
 
 describe("the code", () => {
-  const CODE = ["worker", "coordinator", "shared", "loadtest", "test", "package", "examples"]
+  const CODE = ["worker", "coordinator", "shared", "loadtest", "test", "cli", "client", "scripts", "examples"]
     .filter((folder) => existsSync(join(ROOT, folder)))
     .flatMap((folder) => [...filesIn(folder, ".ts"), ...filesIn(folder, ".js"), ...filesIn(folder, ".toml")]);
 

@@ -2,8 +2,8 @@
 import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { vi } from "vitest";
+import { RateLimiterClient } from "../../client/index.ts";
 import type { Env } from "../../coordinator/env.ts";
-import { RateLimiterClient } from "../../package/client/index.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
 import { buildConfig, deployedConfig } from "../../worker/config.ts";
 import type { FreshWorker } from "./fresh-worker.ts";

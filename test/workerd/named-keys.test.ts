@@ -1,7 +1,7 @@
 /** Who names a rule and a key is under the same lists and plans as the requests of that client. */
 
 import { describe, expect, it } from "vitest";
-import { admittedOr } from "../../package/client/index.ts";
+import { admittedOr } from "../../client/index.ts";
 import type { LimitRequest } from "../../worker/api/limit-request.ts";
 import { clientAt, freshBinding } from "./fresh-api.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";

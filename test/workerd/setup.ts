@@ -1,5 +1,5 @@
 /** Before workerd starts: it is configured with the page's files, so they are built, and what it says of itself is left out. */
-import { buildPage, PAGE_DIST } from "../../package/page.ts";
+import { buildPage, PAGE_DIST } from "../../scripts/page.ts";
 
 /** It tells of each error that crosses a call, also of those that a test waits for: a failing test tells of its own. */
 const OWN_WORDS = /^(uncaught exception; |NOSENTRY )/;

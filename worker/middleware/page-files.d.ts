@@ -1,4 +1,4 @@
-/** The dashboard's files, which the package build embeds in a module; see package/page.ts. */
+/** The dashboard's files, which the package build embeds in a module; see scripts/page.ts. */
 declare module "onecount:page" {
   /** The contents of the files, by file name. */
   export const FILES: Readonly<Record<string, string>>;

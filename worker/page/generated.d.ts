@@ -1,4 +1,4 @@
-/** Map data that the build creates from the world's outlines and the list of cities; see package/page.ts. */
+/** Map data that the build creates from the world's outlines and the list of cities; see scripts/page.ts. */
 declare module "onecount:world" {
   /** All land as one SVG path. */
   export const LAND: string;

@@ -1,6 +1,6 @@
 /** Stands in for "k6/http": requests that do not block, and what k6 measures of them. */
 import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
-import { getErrorMessage } from "../../../package/cli/cli.ts";
+import { getErrorMessage } from "../../../cli/terminal/run.ts";
 import { only, RunnerError, refuseOthers } from "./error.ts";
 import { registry } from "./session.ts";
 

@@ -1,7 +1,7 @@
 /** Runs a k6 script in this process, for who has no k6. It does what the scripts of this repository use, no more. */
 import { registerHooks } from "node:module";
-import { getErrorMessage } from "../../../package/cli/cli.ts";
-import { withProgress } from "../../../package/cli/progress.ts";
+import { withProgress } from "../../../cli/terminal/progress.ts";
+import { getErrorMessage } from "../../../cli/terminal/run.ts";
 import { RunnerError, refuseOthers } from "./error.ts";
 import { type Load, runLoad } from "./executor.ts";
 import { disconnect } from "./module-http.ts";

@@ -1,5 +1,5 @@
 /** What a run was, as text in the manner of k6's own summary. */
-import { formatNumber, formatRate, formatShortDuration, formatTable } from "../../../package/cli/columns.ts";
+import { formatNumber, formatRate, formatShortDuration, formatTable } from "../../../cli/terminal/columns.ts";
 import type { Series } from "./metrics.ts";
 import { checks, registry } from "./session.ts";
 import type { Judged } from "./thresholds.ts";

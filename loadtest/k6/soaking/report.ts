@@ -1,5 +1,5 @@
 /** What a soak has shown, and whether that is good enough. */
-import { formatCount, formatNumber, formatRate, formatTable } from "../../../package/cli/columns.ts";
+import { formatCount, formatNumber, formatRate, formatTable } from "../../../cli/terminal/columns.ts";
 import { type Step, TARGET_SHARE } from "./calibrate.ts";
 import { GROWTH_MAX, type IsolateMemory, isFlat, type MemorySample, memoryOf, residentOf } from "./memory.ts";
 

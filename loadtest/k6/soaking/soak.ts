@@ -5,7 +5,7 @@
  *   fill ─▶ calibrate ─▶ warm up ─▶ minute 1 … minute N ─▶ the load ends ─▶ nobody waits any more
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { fail } from "../../../package/cli/cli.ts";
+import { fail } from "../../../cli/terminal/run.ts";
 import type { Cluster } from "../../cluster/cluster.ts";
 import { type Plan, SOAK_LOGIN } from "../plans.ts";
 import type { K6Outcome } from "../run-k6.ts";

@@ -10,7 +10,7 @@
  *
  * The world has its own random streams, so a seed's main world does not depend on it.
  */
-import { getErrorMessage } from "../../../package/cli/cli.ts";
+import { getErrorMessage } from "../../../cli/terminal/run.ts";
 import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/random.ts";
 import { Chorus } from "../checks/all.ts";
 import type { Report, Violation } from "../checks/checker.ts";

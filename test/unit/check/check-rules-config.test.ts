@@ -1,7 +1,7 @@
 /** What the rules check finds in a configuration: bindings, migrations, sizes, environments. */
 
 import { describe, expect, test } from "vitest";
-import { checkSource } from "../../../package/check/check.ts";
+import { checkSource } from "../../../cli/check/check.ts";
 import { BINDINGS as bindings, MIGRATIONS } from "./project.ts";
 
 describe("the check of a configuration", () => {

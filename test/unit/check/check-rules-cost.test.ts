@@ -1,16 +1,16 @@
 /** What a rule costs under a mix of traffic, in exact figures. */
 
 import { describe, expect, test } from "vitest";
-import { TODAY } from "../../../loadtest/clients/cores.ts";
-import { placesOf } from "../../../loadtest/clients/scenario.ts";
-import { STEADY_WINDOWS, steadyClient } from "../../../loadtest/clients/steady-client.ts";
-import { estimateCalls } from "../../../package/check/calls.ts";
+import { estimateCalls } from "../../../cli/check/calls.ts";
 import {
   DEFAULT_TRAFFIC_MIX,
   estimateHubsMonthUsd,
   estimateIsolateMonthUsd,
   estimateRuleCost,
-} from "../../../package/check/cost.ts";
+} from "../../../cli/check/cost.ts";
+import { TODAY } from "../../../loadtest/clients/cores.ts";
+import { placesOf } from "../../../loadtest/clients/scenario.ts";
+import { STEADY_WINDOWS, steadyClient } from "../../../loadtest/clients/steady-client.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";

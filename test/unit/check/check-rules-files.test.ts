@@ -1,8 +1,8 @@
 /** Files as editors, Windows and programs save them: read right, or refused with the cause. */
 
 import { beforeEach, describe, expect, test } from "vitest";
-import { checkSource } from "../../../package/check/check.ts";
-import { readSource } from "../../../package/check/source.ts";
+import { checkSource } from "../../../cli/check/check.ts";
+import { readSource } from "../../../cli/check/source.ts";
 import { cases } from "../../length.ts";
 import { enterProject, write } from "../project.ts";
 import { BINDINGS, MIGRATIONS, OBJECTS_TOML } from "./project.ts";

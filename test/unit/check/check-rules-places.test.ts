@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { checkSource } from "../../../package/check/check.ts";
-import { readSource } from "../../../package/check/source.ts";
+import { checkSource } from "../../../cli/check/check.ts";
+import { readSource } from "../../../cli/check/source.ts";
 import { scratch } from "../project.ts";
 
 const { file: write } = scratch();

@@ -1,7 +1,7 @@
 /** Rules that are written as they should be and never act, or not as they look: the check says so. */
 import { describe, expect, test } from "vitest";
-import { checkSource } from "../../../package/check/check.ts";
-import { formatRules } from "../../../package/check/format.ts";
+import { checkSource } from "../../../cli/check/check.ts";
+import { formatRules } from "../../../cli/check/format.ts";
 
 const LOGIN = { name: "login", limit: 20, window: "1m" };
 

@@ -1,6 +1,6 @@
 /** Each warning, with a rule that has it and one that has not. */
 import { describe, expect, test } from "vitest";
-import { findRuleWarnings } from "../../../package/check/warnings.ts";
+import { findRuleWarnings } from "../../../cli/check/warnings.ts";
 import { groupRuleVariants } from "../../../shared/rules/check/rule-groups.ts";
 import { rulesOf } from "../rules/rule-with.ts";
 

@@ -176,7 +176,7 @@ bursts = 3
   });
 
   test("has --help, on stdout and with exit 0", () => {
-    const args = [`${REPOSITORY}package/check/main.ts`, "--nonsense", "--help"];
+    const args = [`${REPOSITORY}cli/check/main.ts`, "--nonsense", "--help"];
     const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
     expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     expect(stdout).toMatch(/^Usage: npm run check-rules/);

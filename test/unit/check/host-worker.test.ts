@@ -1,6 +1,6 @@
 /** Settings of the host Worker that defeat the limiter: the cache in front of it, HEAD requests, and unnoticed disconnects. */
 import { beforeEach, describe, expect, it } from "vitest";
-import type { CheckReport } from "../../../package/check/check.ts";
+import type { CheckReport } from "../../../cli/check/check.ts";
 import { enterProject, type Files } from "../project.ts";
 import { check } from "./project.ts";
 

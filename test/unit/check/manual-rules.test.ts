@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "smol-toml";
 import { expect, it } from "vitest";
-import { findRuleWarnings } from "../../../package/check/warnings.ts";
+import { findRuleWarnings } from "../../../cli/check/warnings.ts";
 import { groupRuleVariants } from "../../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 

@@ -1,6 +1,6 @@
 /** The estimated bill, against figures worked out by hand. */
 import { describe, expect, test } from "vitest";
-import { estimateBill, PRICES } from "../../../package/check/prices.ts";
+import { estimateBill, PRICES } from "../../../cli/check/prices.ts";
 
 const NOTHING = { requests: 0, objectRequests: 0, rowsWritten: 0, rowsRead: 0, objectSeconds: 0 };
 

@@ -1,5 +1,5 @@
 /** Configurations of Workers, and the rules check in their projects. */
-import { checkRules } from "../../../package/check/command.ts";
+import { checkRules } from "../../../cli/check/command.ts";
 import { type Files, Ran, write } from "../project.ts";
 
 export const BINDINGS = [

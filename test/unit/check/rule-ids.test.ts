@@ -1,12 +1,12 @@
 /** `onecount ids`, and what `check`, `init` and the replay make of RULE_IDS. test/package/rule-ids.test.ts runs the Workers. */
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { CheckReport } from "../../../package/check/check.ts";
-import { readSource } from "../../../package/check/source.ts";
-import { readScopes } from "../../../package/check/worker-config.ts";
-import { addRuleIds } from "../../../package/ids/command.ts";
-import { planConfigChanges } from "../../../package/init/config-plan.ts";
-import { buildStarterRule } from "../../../package/init/starter-rule.ts";
+import type { CheckReport } from "../../../cli/check/check.ts";
+import { readSource } from "../../../cli/check/source.ts";
+import { readScopes } from "../../../cli/check/worker-config.ts";
+import { addRuleIds } from "../../../cli/ids/command.ts";
+import { planConfigChanges } from "../../../cli/init/config-plan.ts";
+import { buildStarterRule } from "../../../cli/init/starter-rule.ts";
 import { enterProject, type Files, Ran, write } from "../project.ts";
 import { check } from "./project.ts";
 

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
 import { enterProject, write } from "../project.ts";
 
-const SCRIPT = new URL("../../../package/check/rules-file.ts", import.meta.url).pathname;
+const SCRIPT = new URL("../../../cli/check/rules-file.ts", import.meta.url).pathname;
 beforeEach(enterProject);
 
 it("writes the rules of rules.toml to rules.json", () => {

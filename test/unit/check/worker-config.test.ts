@@ -1,7 +1,7 @@
 /** What a configuration deploys, as Wrangler reads it: what is inherited, and which classes there are. */
 import { describe, expect, it } from "vitest";
-import { readClassDeclarations } from "../../../package/check/classes.ts";
-import { readScopes } from "../../../package/check/worker-config.ts";
+import { readClassDeclarations } from "../../../cli/check/classes.ts";
+import { readScopes } from "../../../cli/check/worker-config.ts";
 
 const classesOf = (...args: Parameters<typeof readClassDeclarations>) =>
   Object.fromEntries(readClassDeclarations(...args).classes);

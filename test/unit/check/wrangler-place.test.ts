@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
-import { findWranglerConfig } from "../../../package/cli/wrangler-files.ts";
+import { findWranglerConfig } from "../../../cli/terminal/wrangler-files.ts";
 import { isFull } from "../../length.ts";
 import { scratch } from "../project.ts";
 

@@ -1,8 +1,8 @@
 /** Isolates of a world in virtual time that tell what observers are told of each request. */
 
+import { once } from "../../../cli/replay/scheduler.ts";
 import type { Isolate, IsolateOptions } from "../../../loadtest/simulator/isolate.ts";
 import type { World } from "../../../loadtest/simulator/world.ts";
-import { once } from "../../../package/replay/scheduler.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import {
   RequestDecider,

@@ -16,7 +16,9 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "an answer that is told twice is charged twice",
     seed: 10,
-    edits: [edit("isolate/client.ts", "reservation.cost : 0)\n        : 0;", "reservation.cost : 0) : cost;")],
+    edits: [
+      edit("isolate/client.ts", "reservation.cost : 0)\n        : 0;", "reservation.cost : 0) : cost;"),
+    ],
     caughtBy,
   },
   {

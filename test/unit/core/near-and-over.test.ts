@@ -1,6 +1,6 @@
 /** What an owner does for `warn_at` and `over = "wait"`, and how rules say these. */
 import { describe, expect, it } from "vitest";
-import { findOverLimitWarnings } from "../../../package/check/over-limit.ts";
+import { findOverLimitWarnings } from "../../../cli/check/over-limit.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";

@@ -4,11 +4,11 @@ import { chmodSync, existsSync, readdirSync, readFileSync, statSync } from "node
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { beforeEach, describe, expect, it } from "vitest";
-import { writeChanges } from "../../../package/init/files.ts";
+import { writeChanges } from "../../../cli/init/files.ts";
 import { enterProject, write } from "../project.ts";
 import { init } from "./run.ts";
 
-const COMMAND = fileURLToPath(new URL("../../../package/cli.ts", import.meta.url));
+const COMMAND = fileURLToPath(new URL("../../../cli/main.ts", import.meta.url));
 
 beforeEach(enterProject);
 

@@ -4,10 +4,10 @@ import fc from "fast-check";
 import { parse as parseJsonc } from "jsonc-parser";
 import { parse as parseToml } from "smol-toml";
 import { describe, expect, it } from "vitest";
-import { applyConfigChange } from "../../../package/init/config-change.ts";
-import { planConfigChanges } from "../../../package/init/config-plan.ts";
-import { editConfig } from "../../../package/init/edit-config.ts";
-import { buildStarterRule } from "../../../package/init/starter-rule.ts";
+import { applyConfigChange } from "../../../cli/init/config-change.ts";
+import { planConfigChanges } from "../../../cli/init/config-plan.ts";
+import { editConfig } from "../../../cli/init/edit-config.ts";
+import { buildStarterRule } from "../../../cli/init/starter-rule.ts";
 import { cases } from "../../length.ts";
 import { configs, handOf, writeJsonc, writeToml } from "./written.ts";
 

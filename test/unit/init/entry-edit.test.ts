@@ -1,6 +1,6 @@
 /** How the main modules of Workers get their limiter, whatever they export. */
 import { describe, expect, it } from "vitest";
-import { editEntry } from "../../../package/init/entry-edit.ts";
+import { editEntry } from "../../../cli/init/entry-edit.ts";
 
 const OURS = 'import { withRateLimit } from "onecount";\nexport { KeyOwner } from "onecount";\n';
 

@@ -1,4 +1,4 @@
-import { init as command } from "../../../package/init/command.ts";
+import { init as command } from "../../../cli/init/command.ts";
 import { Ran } from "../project.ts";
 
 /** Runs `onecount init` in the current folder. */

@@ -3,9 +3,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { LogEntry } from "../../../package/logs/entry.ts";
-import { LineReader } from "../../../package/logs/line-reader.ts";
-import { splitRow } from "../../../package/logs/table.ts";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
+import { LineReader } from "../../../cli/logs/line-reader.ts";
+import { splitRow } from "../../../cli/logs/table.ts";
 import { cases } from "../../length.ts";
 
 const FOLDER = new URL("samples", import.meta.url).pathname;

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
+import { LineReader } from "../../../cli/logs/line-reader.ts";
+import { parseEpoch, parseTime } from "../../../cli/logs/log-time.ts";
+import { parseRequestLine, toSendableRequest } from "../../../cli/logs/request-line.ts";
 import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
-import type { LogEntry } from "../../../package/logs/entry.ts";
-import { LineReader } from "../../../package/logs/line-reader.ts";
-import { parseEpoch, parseTime } from "../../../package/logs/log-time.ts";
-import { parseRequestLine, toSendableRequest } from "../../../package/logs/request-line.ts";
 
 const COMMON = '203.0.113.9 - - [17/Dec/2025:09:03:01 +0000] "GET /a?b=c HTTP/1.1" 200 12';
 const COMBINED = `${COMMON} "-" "curl/8"`;

@@ -3,9 +3,9 @@ import { randomUUID } from "node:crypto";
 import { unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { LogEntry } from "../../../package/logs/entry.ts";
-import type { FieldOptions } from "../../../package/logs/field-options.ts";
-import { readLogs } from "../../../package/logs/read.ts";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
+import type { FieldOptions } from "../../../cli/logs/field-options.ts";
+import { readLogs } from "../../../cli/logs/read.ts";
 
 export async function readText(content: string | Buffer, wish: FieldOptions = {}) {
   const path = join(tmpdir(), `onecount-log-${randomUUID()}`);

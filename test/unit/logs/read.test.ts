@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import * as zlib from "node:zlib";
 import { describe, expect, test } from "vitest";
-import { readLogs } from "../../../package/logs/read.ts";
+import { readLogs } from "../../../cli/logs/read.ts";
 import { scratch } from "../project.ts";
 import { readText } from "./read-text.ts";
 
@@ -131,7 +131,7 @@ test("a request that several records tell of counts once", async () => {
 
 test("standard input is a log named -", () => {
   const script = `
-    const { readLogs } = await import(${JSON.stringify(new URL("../../../package/logs/read.ts", import.meta.url).href)});
+    const { readLogs } = await import(${JSON.stringify(new URL("../../../cli/logs/read.ts", import.meta.url).href)});
     const { files } = await readLogs(["-"], {}, ({ client }) => console.log(client));
     console.log(files[0].parsed);`;
   const out = execFileSync(process.execPath, ["--input-type=module", "-e", script], {

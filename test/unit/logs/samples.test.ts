@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
-import type { LogEntry } from "../../../package/logs/entry.ts";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
 import { readText } from "./read-text.ts";
 
 const FOLDER = new URL("samples", import.meta.url).pathname;

@@ -1,9 +1,9 @@
 /** Records are found in any text, however it is cut into pieces. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { RECORD_CHARS_MAX } from "../../../package/logs/bounds.ts";
-import { createSplitter } from "../../../package/logs/split.ts";
-import { JsonSplitter } from "../../../package/logs/split-json.ts";
+import { RECORD_CHARS_MAX } from "../../../cli/logs/bounds.ts";
+import { createSplitter } from "../../../cli/logs/split.ts";
+import { JsonSplitter } from "../../../cli/logs/split-json.ts";
 import { cases } from "../../length.ts";
 
 /** What comes out of a text that comes in such pieces, with the numbers of the lines. */

@@ -1,15 +1,15 @@
 /** The figures behind proposals: against a naive count, in bounded memory, and the same from hubs as from a log. */
 import { expect, it } from "vitest";
+import { ClientClassifier } from "../../../cli/propose/classifier.ts";
+import { DEFAULT_DESTINATION } from "../../../cli/propose/destination.ts";
+import { formatProposalReasons } from "../../../cli/propose/format.ts";
+import { classifyByGroups } from "../../../cli/propose/groups.ts";
+import { PeakTracker, WINDOW_NAMES, WINDOWS } from "../../../cli/propose/peak-rates.ts";
+import { Proposer } from "../../../cli/propose/proposer.ts";
+import { SiteProfiler } from "../../../cli/propose/site-profile.ts";
+import { TopCounter } from "../../../cli/replay/top-counter.ts";
 import { peaks } from "../../../loadtest/proposals/terms.ts";
 import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
-import { ClientClassifier } from "../../../package/propose/classifier.ts";
-import { DEFAULT_DESTINATION } from "../../../package/propose/destination.ts";
-import { formatProposalReasons } from "../../../package/propose/format.ts";
-import { classifyByGroups } from "../../../package/propose/groups.ts";
-import { PeakTracker, WINDOW_NAMES, WINDOWS } from "../../../package/propose/peak-rates.ts";
-import { Proposer } from "../../../package/propose/proposer.ts";
-import { SiteProfiler } from "../../../package/propose/site-profile.ts";
-import { TopCounter } from "../../../package/replay/top-counter.ts";
 import { Auditor } from "../../../shared/accuracy/auditor.ts";
 import { Observations } from "../../../shared/accuracy/observations.ts";
 import { decodeReport } from "../../../shared/accuracy/report.ts";

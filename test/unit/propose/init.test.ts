@@ -1,8 +1,8 @@
 /** `onecount init LOG`: proposed rules go into the project's file, and through the check. */
 import { readFileSync } from "node:fs";
 import { beforeEach, expect, it } from "vitest";
-import { checkSource } from "../../../package/check/check.ts";
-import { readSource } from "../../../package/check/source.ts";
+import { checkSource } from "../../../cli/check/check.ts";
+import { readSource } from "../../../cli/check/source.ts";
 import { init as run } from "../init/run.ts";
 import { enterProject, write } from "../project.ts";
 import { line, times } from "./lines.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { SparseBitSet } from "../../../package/replay/bit-set.ts";
-import { DistinctCounter } from "../../../package/replay/distinct-counter.ts";
-import { createTimeAxis, Timeline } from "../../../package/replay/timeline.ts";
-import { TopCounter } from "../../../package/replay/top-counter.ts";
+import { SparseBitSet } from "../../../cli/replay/bit-set.ts";
+import { DistinctCounter } from "../../../cli/replay/distinct-counter.ts";
+import { createTimeAxis, Timeline } from "../../../cli/replay/timeline.ts";
+import { TopCounter } from "../../../cli/replay/top-counter.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 describe("the number of different texts", () => {

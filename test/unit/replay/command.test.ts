@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { replayLogs } from "../../../package/replay/command.ts";
-import type { ReplayReport } from "../../../package/replay/report.ts";
+import { replayLogs } from "../../../cli/replay/command.ts";
+import type { ReplayReport } from "../../../cli/replay/report.ts";
 import { enterProject, scratch } from "../project.ts";
 
 const USAGE = "npx --no-install onecount replay";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { adaptRuleToLog } from "../../../package/replay/gaps.ts";
-import type { AvailableFields } from "../../../package/replay/log-profile.ts";
+import { adaptRuleToLog } from "../../../cli/replay/gaps.ts";
+import type { AvailableFields } from "../../../cli/replay/log-profile.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { rulesOf as read } from "../rules/rule-with.ts";
 

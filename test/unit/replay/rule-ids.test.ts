@@ -1,5 +1,5 @@
 import { beforeEach, expect, it } from "vitest";
-import { replayLogs } from "../../../package/replay/command.ts";
+import { replayLogs } from "../../../cli/replay/command.ts";
 import { enterProject, write } from "../project.ts";
 
 beforeEach(enterProject);

@@ -2,10 +2,10 @@ import { readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { LogEntry } from "../../../package/logs/entry.ts";
-import { EntryPacker } from "../../../package/replay/packed.ts";
-import { SortedLog } from "../../../package/replay/sorted.ts";
-import { spreadEvenly } from "../../../package/replay/spread-evenly.ts";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
+import { EntryPacker } from "../../../cli/replay/packed.ts";
+import { SortedLog } from "../../../cli/replay/sorted.ts";
+import { spreadEvenly } from "../../../cli/replay/spread-evenly.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 

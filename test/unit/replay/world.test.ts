@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
+import { toRequestAttributes, toResponseAttributes } from "../../../cli/replay/attributes.ts";
+import { ReplaySimulation } from "../../../cli/replay/simulation.ts";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
-import type { LogEntry } from "../../../package/logs/entry.ts";
-import { toRequestAttributes, toResponseAttributes } from "../../../package/replay/attributes.ts";
-import { ReplaySimulation } from "../../../package/replay/simulation.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { formatEntry } from "../../../package/ids/entry.ts";
+import { formatEntry } from "../../../cli/ids/entry.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { collectPlanVersions, hashShape, parseRuleIds, RuleIds } from "../../../shared/rules/rule-ids.ts";
 import { EXPECTED_VALUES, ruleSchema } from "../../../shared/rules/rule-schema.ts";

@@ -5,7 +5,7 @@ import { gzipSync } from "node:zlib";
 import { beforeAll, expect, it } from "vitest";
 import { pageInfo } from "../../../loadtest/cluster/page-info.ts";
 import { DEFAULT_POPS, resolvePops } from "../../../loadtest/cluster/pops.ts";
-import { buildPage } from "../../../package/page.ts";
+import { buildPage } from "../../../scripts/page.ts";
 import { findCity } from "../../../shared/places/cities.ts";
 import { scratch } from "../project.ts";
 import { rulesOf } from "../rules/rule-with.ts";

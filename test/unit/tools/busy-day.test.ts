@@ -1,7 +1,7 @@
 /** A day of a site, from a log that has less: what it takes of the platform, by the rule for all its requests. */
 import { describe, expect, it } from "vitest";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
 import { dayOf, playDay } from "../../../loadtest/replay/busy-day.ts";
-import type { LogEntry } from "../../../package/logs/entry.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
 

@@ -1,8 +1,8 @@
 /** When requests of a log are sent, and where to. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import type { LogEntry } from "../../../cli/logs/entry.ts";
 import { schedule } from "../../../loadtest/replay/schedule.ts";
-import type { LogEntry } from "../../../package/logs/entry.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const entryAt = (at: number, client = "203.0.113.9", wholeSecond = true): LogEntry => ({

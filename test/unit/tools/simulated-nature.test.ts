@@ -1,9 +1,9 @@
 /** What the simulator plays besides the limiter: time, the clocks of machines, and the network between them. */
 import { describe, expect, it } from "vitest";
+import { VirtualScheduler } from "../../../cli/replay/scheduler.ts";
 import { Clock } from "../../../loadtest/simulator/clock.ts";
 import { Tally } from "../../../loadtest/simulator/faults.ts";
 import { FAIR, Network, openWay, type Way, type Weather } from "../../../loadtest/simulator/network.ts";
-import { VirtualScheduler } from "../../../package/replay/scheduler.ts";
 
 describe("the agenda", () => {
   it("lets things happen at their time, and in the order of their entry at one time", () => {

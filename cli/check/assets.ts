@@ -1,0 +1,140 @@
+/**
+ * Cloudflare serves static assets before it runs the Worker, so no rule sees those requests, whatever their
+ * method. If `run_worker_first` is a list of paths and `not_found_handling` is set, the Worker sees only the
+ * listed paths.
+ */
+import { readdirSync, statSync } from "node:fs";
+import { join, relative, sep } from "node:path";
+import { normalizePathStrict } from "../../shared/request/path.ts";
+import type { Finding } from "../../shared/rules/check/finding.ts";
+import { compilePathMatcher } from "../../shared/rules/path-matcher.ts";
+import { EVERY_PATH, expandPattern, isLiteral } from "../../shared/rules/path-pattern.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { formatCount } from "../terminal/columns.ts";
+import type { Assets } from "./worker-config.ts";
+
+export const SERVED_BY_ASSETS = "answered-by-files";
+
+/** A Worker's static assets, and the paths for which the Worker still runs first. */
+export interface ServedAssets {
+  readonly assets: Assets;
+  /** Maps each URL path to the file that serves it. `undefined` if the directory is missing or unknown. */
+  readonly files: ReadonlyMap<string, string> | undefined;
+}
+
+/** Files that the asset server reads but never serves. */
+const UNSERVED_FILES = ["_headers", "_redirects", ".assetsignore", "_worker.js"];
+
+/** @param folder the directory of the Wrangler configuration */
+export function readServedAssets(assets: Assets | undefined, folder: string): ServedAssets | undefined {
+  if (assets === undefined || assets.workerFirst === true) return undefined;
+  if (assets.directory === undefined) return { assets, files: undefined };
+  const root = join(folder, assets.directory);
+  try {
+    const names = readdirSync(root, { recursive: true, encoding: "utf8" });
+    const servable = names.filter(
+      (name) => !UNSERVED_FILES.includes(name) && statSync(join(root, name)).isFile(),
+    );
+    return { assets, files: new Map(servable.map((name) => [toUrlPath(name), join(root, name)])) };
+  } catch {
+    // The directory may not exist until the project is built.
+    return { assets, files: undefined };
+  }
+}
+
+/** `blog/index.html` serves `/blog/`, and `login.html` serves `/login`. */
+function toUrlPath(file: string): string {
+  const path = `/${file.split(sep).map(encodeURIComponent).join("/")}`;
+  return path.replace(/(\/)index\.html$|\.html$/, "$1");
+}
+
+/**
+ * Whether the Worker runs before static assets for this path. Patterns that begin with `!` exclude paths and
+ * take precedence.
+ */
+function isWorkerFirst({ workerFirst }: Assets, path: string): boolean {
+  if (typeof workerFirst === "boolean") return workerFirst;
+  const matchesAny = (patterns: readonly string[]): boolean =>
+    patterns.some((pattern) => globToRegExp(pattern).test(path));
+  const exclusions = workerFirst.filter((pattern) => pattern.startsWith("!"));
+  return !matchesAny(exclusions.map((pattern) => pattern.slice(1))) && matchesAny(workerFirst);
+}
+
+const globToRegExp = (pattern: string): RegExp =>
+  new RegExp(
+    `^${pattern
+      .split("*")
+      .map((text) => text.replace(/[\\^$.+?()[\]{}|]/g, "\\$&"))
+      .join(".*")}$`,
+  );
+
+/**
+ * Whether a rule matches every path. Uncounted assets then get a note instead of a warning, because that is
+ * usually intended.
+ */
+export const coversAllPaths = ({ match }: Rule): boolean =>
+  match.paths.some((path) => path === EVERY_PATH || path === "*" || path === "/*");
+
+/** Warns if a rule for specific paths matches requests that never reach the Worker. */
+export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined): readonly Finding[] {
+  if (served === undefined || coversAllPaths(rule)) return [];
+  const { assets, files } = served;
+  const patterns = rule.match.paths.map((path) => ({ path, alternatives: expandPattern(path) }));
+  const tests = patterns.flatMap(({ alternatives }) => alternatives.map(compilePathMatcher));
+  const warn = (text: string): readonly Finding[] => [
+    { kind: SERVED_BY_ASSETS, at: ["match", "path"], text },
+  ];
+  const matchingFiles = Array.from(files ?? []).filter(
+    ([path]) => !isWorkerFirst(assets, path) && tests.some((covers) => covers(normalizePathStrict(path))),
+  );
+  const [first, ...others] = matchingFiles;
+  if (first !== undefined) {
+    const [path, file] = first;
+    const more =
+      others.length === 0 ? "" : ` (and ${formatCount(others.length, "other file")} some other path)`;
+    return warn(
+      `${relative("", file)} answers ${path} before the Worker does${more}${formatFix(assets, path)}`,
+    );
+  }
+  // The files cannot be listed, so assume that the directory has an `index.html` for the root path.
+  if (
+    files === undefined &&
+    assets.directory !== undefined &&
+    tests.some((covers) => covers("/")) &&
+    !isWorkerFirst(assets, "/")
+  )
+    return warn(
+      `index.html in ${assets.directory} answers / before the Worker does${formatFix(assets, "/")}`,
+    );
+  if (!assets.answersNavigation || typeof assets.workerFirst === "boolean") return [];
+  const unlisted = patterns.find(({ alternatives }) =>
+    alternatives.some((segments) => !isWorkerFirst(assets, toExamplePath(segments))),
+  );
+  if (unlisted === undefined) return [];
+  return warn(
+    `${unlisted.path} never reaches the Worker: with not_found_handling files answer every path that run_worker_first does not name`,
+  );
+}
+
+/**
+ * With `not_found_handling`, creating a `run_worker_first` list hides all unlisted paths from the Worker. The
+ * advice then says to list those paths too.
+ */
+const formatFix = ({ answersNavigation, workerFirst }: Assets, path: string): string =>
+  answersNavigation && typeof workerFirst === "boolean"
+    ? `, and is not limited; list it in run_worker_first of "assets", with every other path that the Worker answers`
+    : `, and is not limited; add it to run_worker_first of "assets": ["${path}"]`;
+
+/** Builds a concrete path that matches the pattern. */
+const toExamplePath = (segments: readonly string[]): string =>
+  `/${segments.map((segment) => (isLiteral(segment) ? segment : "x")).join("/")}`;
+
+/** Returns the note about static assets that applies to all rules. */
+export function getAssetNotes(served: ServedAssets | undefined): readonly string[] {
+  if (served === undefined) return [];
+  const { directory } = served.assets;
+  const files = directory === undefined ? "static files" : `the files of ${directory}`;
+  return [
+    `${files} answer before the Worker does, and no rule limits them, but where run_worker_first names their paths`,
+  ];
+}

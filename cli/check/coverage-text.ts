@@ -1,0 +1,63 @@
+/** Describes in one complete line which requests a rule matches and how it identifies clients. */
+import type { Conditions, Rule } from "../../shared/rules/rule.ts";
+import { IPV6_PREFIX_DEFAULT } from "../../shared/rules/rule-schema.ts";
+import { formatValuePattern, isPattern } from "../../shared/rules/value-pattern.ts";
+import { formatCount } from "../terminal/columns.ts";
+
+/** For example: `POST on /login at example.com from DE or FR, by header:x-api-key`. */
+export function formatCoverage({ match, key, missing, ipv6Prefix, allow, deny, mode }: Rule): string {
+  const { methods, paths, not, ...others } = match;
+  const exclusions = not === undefined ? [] : formatConditions(not);
+  const parts = [
+    paths.length === 0
+      ? "no requests, only callers by name"
+      : [`${methods?.join(", ") ?? "all methods"} on ${paths.join(", ")}`, ...formatConditions(others)].join(
+          " ",
+        ),
+    ...(exclusions.length > 0 ? [`but not ${exclusions.join(" ")}`] : []),
+    ...(key.length === 1 && key[0] === "ip" ? [] : [`by ${key.join(" and ")}`]),
+    ...(missing === "ip" ? [] : [`missing ${missing}`]),
+    ...(ipv6Prefix === IPV6_PREFIX_DEFAULT ? [] : [`IPv6 by /${ipv6Prefix}`]),
+    ...(allow.length > 0 ? [`${formatCount(allow.length, "client")} allowed`] : []),
+    ...(deny.length > 0 ? [`${formatCount(deny.length, "client")} denied`] : []),
+    ...(mode === "shadow" ? ["denies nothing (shadow)"] : []),
+  ];
+  return parts.join(", ");
+}
+
+function formatConditions({
+  methods,
+  paths,
+  hosts,
+  headers,
+  query,
+  country,
+  asn,
+}: Conditions): readonly string[] {
+  const formatList = (label: string, values: readonly (string | number)[] | undefined) =>
+    values === undefined ? [] : [`${label} ${truncateList(values).join(" or ")}`];
+  const formatTable = (label: string, expected: Conditions["headers"] = {}) =>
+    Object.entries(expected).map(
+      ([name, values]) =>
+        `with ${label} ${name}${values.includes("*") ? "" : ` ${hasPattern(values) ? "like" : "="} ${truncateList(values.map(quotePattern)).join(" or ")}`}`,
+    );
+  return [
+    ...formatList("with the method", methods),
+    ...formatList("on", paths),
+    ...formatList("at", hosts),
+    ...formatTable("header", headers),
+    ...formatTable("parameter", query),
+    ...formatList("from", country),
+    ...formatList("from network", asn),
+  ];
+}
+
+const hasPattern = (values: readonly string[]): boolean => values.some(isPattern);
+const quotePattern = (value: string): string => JSON.stringify(formatValuePattern(value));
+
+/** A list may have 256 values, which would make the line unreadable. */
+const MAX_DISPLAYED_VALUES = 8;
+const truncateList = (values: readonly (string | number)[]): readonly (string | number)[] =>
+  values.length <= MAX_DISPLAYED_VALUES
+    ? values
+    : [...values.slice(0, MAX_DISPLAYED_VALUES), `${values.length - MAX_DISPLAYED_VALUES} more`];

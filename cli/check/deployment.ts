@@ -1,0 +1,102 @@
+/** For `check --url`: what a deploy of the project would reset, and what the deployed Worker lacks. */
+import { existsSync } from "node:fs";
+import { quote } from "../../shared/quote.ts";
+import { epochMs } from "../../shared/time.ts";
+import { type DeployedRules, fetchUnreachableHubs } from "../ids/deployed.ts";
+import { chooseProject, describeScope } from "../ids/project.ts";
+import { ResetFinder, type ResetFinding, type ResetFindings } from "../ids/resets.ts";
+import { listStoredRules } from "../ids/stored.ts";
+import { fail } from "../terminal/run.ts";
+import type { CheckArgs } from "./options.ts";
+import { readSource } from "./source.ts";
+
+export interface DeploymentReport extends ResetFindings {
+  /** The file and environment that were compared with the Worker; `undefined` if there is no project here. */
+  readonly compared: string | undefined;
+}
+
+export async function checkDeployment(
+  url: string,
+  deployed: DeployedRules,
+  options: CheckArgs,
+): Promise<DeploymentReport> {
+  const { compared, warnings, notes } = compareProject(deployed, options);
+  const hubs = await fetchUnreachableHubs(url);
+  const { details } = deployed;
+  return {
+    compared,
+    warnings: [
+      ...warnings,
+      ...(details?.problems ?? []).map((text) => ({ kind: "bad-config", text })),
+      ...(details?.missingSecrets ?? []).map(buildSecretWarning),
+      ...hubs.map((region) => ({
+        kind: "hub-unreachable",
+        text: `the hub of the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
+      })),
+    ],
+    notes: [
+      ...notes,
+      ...(details === undefined ? ["the deployed release does not report which secrets it has"] : []),
+    ],
+  };
+}
+
+const CONSEQUENCES: Readonly<Record<string, string>> = {
+  KEY_SECRET: "Keys are hashed under a public default. Setting it resets all counters once",
+  WARN_SECRET: "Nothing is sent to WARN_URL",
+};
+
+const buildSecretWarning = (name: string): ResetFinding => ({
+  kind: "missing-secret",
+  text: `the deployed Worker has no ${name}. ${CONSEQUENCES[name] ?? "It needs one"}. Run: npx wrangler secret put ${name}`,
+});
+
+function compareProject(deployed: DeployedRules, { file, isFileNamed, env }: CheckArgs): DeploymentReport {
+  const skip = (reason: string): DeploymentReport => ({
+    compared: undefined,
+    warnings: [],
+    notes: [`${reason}, so it was not checked whether a deploy would reset counters`],
+  });
+  if (!isFileNamed && env === undefined && !existsSync(file))
+    return skip("there is no Wrangler configuration here");
+  const source = readSource(file);
+  if (source.rulesIn !== undefined)
+    fail(`${file} has only rules. With --url, name the Worker's configuration`);
+  const now = epochMs(Date.now());
+  const project = chooseProject(source, env, now);
+  const { scope, problems, unreadable } = project;
+  if (!project.hasRules) return skip(`${file} has no rules`);
+  const compared = scope.env === undefined ? file : `${file}, ${describeScope(scope)}`;
+  if (problems.length > 0)
+    return {
+      compared: undefined,
+      warnings: problems.map((text) => ({
+        kind: "bad-project",
+        text: `${compared} cannot be compared: ${text}`,
+      })),
+      notes: [],
+    };
+  const stored = listStoredRules(deployed, project);
+  const { warnings, notes } = new ResetFinder(project, stored, source.format, now).find();
+  const [before, after] = [deployed.details?.jurisdiction, scope.vars.JURISDICTION];
+  const moved = {
+    kind: "reset",
+    text: `a deploy would reset the state of all rules, because JURISDICTION changes from ${quote(before)} to ${quote(after)}`,
+  };
+  const unreported = project.rules.filter(
+    (rule) => !rule.isCandidate && !stored.some(({ name }) => name === rule.name),
+  );
+  const isPartial = deployed.details === undefined && project.optionCount > 0 && unreported.length > 0;
+  return {
+    compared: unreadable === undefined ? compared : `${compared} (without edits of rules in code)`,
+    warnings: [...(deployed.details !== undefined && before !== after ? [moved] : []), ...warnings],
+    notes: [
+      ...notes,
+      ...(isPartial
+        ? [
+            `the deployed release reports only the limiter that serves its API, so these rules were not compared: ${unreported.map(({ name }) => name).join(", ")}`,
+          ]
+        : []),
+    ],
+  };
+}

@@ -1,0 +1,235 @@
+/** Formats the check report as human-readable text. */
+import { formatWindow } from "../../shared/calendar.ts";
+import { quote } from "../../shared/quote.ts";
+import { formatVariantName } from "../../shared/rules/check/rule-groups.ts";
+import { formatCostSource, type ResponseCondition } from "../../shared/rules/response-cost.ts";
+import { formatProblem, type Rule } from "../../shared/rules/rule.ts";
+import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
+import { formatVariableProblem } from "../../shared/rules/variables.ts";
+import { formatDuration } from "../../shared/time.ts";
+import { formatCount, formatNumber } from "../terminal/columns.ts";
+import { SERVED_BY_ASSETS } from "./assets.ts";
+import { CACHED } from "./cache.ts";
+import type { CheckedRule, CheckReport } from "./check.ts";
+import type { CostReport, RuleCost } from "./cost.ts";
+import { formatCoverage } from "./coverage-text.ts";
+import { formatLocation } from "./positions.ts";
+import { CALLS_ITSELF, UNCHECKED, UNLIMITED } from "./unlimited.ts";
+import { VARS } from "./variables.ts";
+
+/** Formats each problem with its location, as `FILE:LINE:COLUMN: …`. */
+export function formatProblems(file: string, { problems, bindings, warnings }: CheckReport): string {
+  const lines = problems.map(
+    (problem) =>
+      `${formatLocation(problem.file ?? file, problem)}: ${formatScopePrefix(problem)}${formatProblemText(problem)}`,
+  );
+  for (const { message, ...location } of bindings)
+    lines.push(`${formatLocation(file, location)}: ${formatScopePrefix(location)}${message}`);
+  // These warnings are shown too, because the rules would have no effect there even after the problems are
+  // fixed.
+  for (const warning of warnings) if (warning.kind === UNLIMITED) lines.push(formatWarning(file, warning));
+  return lines.join("\n");
+}
+
+/** Formats the snippets to add, each under a heading that says where to paste it. */
+export const formatAdditions = (file: string, { add }: CheckReport): string =>
+  add.map((snippet) => `\n${formatSnippetHeading(file, snippet)}\n\n${snippet.text}\n`).join("");
+
+/** Says where a snippet belongs. A JSON snippet ends with a comma, so it goes at the start of an object. */
+function formatSnippetHeading(
+  file: string,
+  { text, into, replaces, ...location }: CheckReport["add"][number],
+): string {
+  const table = into.length === 0 ? file : `${quote(into.join("."))} in ${formatLocation(file, location)}`;
+  const where = text.startsWith("[") ? `at the end of ${file}` : `after the first { of ${table}`;
+  const replaced = replaces.map(quote).join(" and ");
+  return `Add this ${where}${replaced === "" ? "" : `, and take out the ${replaced} that it has`}:`;
+}
+
+const formatProblemText = ({ rule, field, found, allowed }: Omit<RuleProblem, "at">): string =>
+  rule === VARS
+    ? formatVariableProblem({ name: field, found, allowed })
+    : formatProblem({ rule, field, found, allowed });
+
+type ScopeFields = Pick<CheckedRule, "env" | "previews">;
+
+/** For example `environment "staging", previews`. Empty for the top level. */
+const formatScope = ({ env, previews }: ScopeFields): string =>
+  [...(env === undefined ? [] : [`environment ${quote(env)}`]), ...(previews ? ["previews"] : [])].join(", ");
+
+const formatScopePrefix = (scope: ScopeFields): string =>
+  formatScope(scope) === "" ? "" : `${formatScope(scope)}, `;
+
+/** One configured rule, with its plans and its candidate. */
+interface RuleGroup {
+  readonly title: string;
+  readonly variants: readonly { readonly rule: CheckedRule; readonly cost: RuleCost | undefined }[];
+}
+
+function groupRules({ rules, cost }: CheckReport): readonly RuleGroup[] {
+  const groups: { title: string; variants: RuleGroup["variants"][number][] }[] = [];
+  for (const [index, rule] of rules.entries()) {
+    const previous = rules[index - 1];
+    const isSame = previous?.name === rule.name && formatScope(previous) === formatScope(rule);
+    const scope = formatScope(rule) === "" ? "" : ` (${formatScope(rule)})`;
+    if (!isSame && rule.isCandidate !== true)
+      groups.push({ title: `${rule.name}${scope}: ${formatCoverage(rule)}`, variants: [] });
+    groups.at(-1)?.variants.push({ rule, cost: cost.rules[index] });
+  }
+  return groups;
+}
+
+/** The summary line: the number of rules and of warnings. */
+export function formatVerdict(file: string, report: CheckReport): string {
+  const { length } = report.warnings;
+  const hasGaps = report.warnings.some(
+    ({ kind }) => kind === UNLIMITED || kind === SERVED_BY_ASSETS || kind === CACHED,
+  );
+  const verdict =
+    length === 0
+      ? "all right"
+      : `${hasGaps ? "but not all is limited, " : ""}${formatCount(length, "warning")}`;
+  return `${file}: ${formatCount(groupRules(report).length, "rule")}, ${verdict}`;
+}
+
+/** Formats one line per rule: which requests it limits, and the maximum that it allows. */
+export function formatGuarantees(report: CheckReport): string {
+  const lines = groupRules(report).map(({ title, variants }) => {
+    const [first] = variants;
+    const isServedByAssets = report.warnings.some(
+      (warning) =>
+        warning.kind === SERVED_BY_ASSETS &&
+        warning.rule === first?.rule.name &&
+        formatScope(warning) === formatScope(first.rule),
+    );
+    const caveats = [
+      ...(isServedByAssets ? [", but not where files answer first"] : []),
+      ...(first?.rule.enforced === false ? [", once ENFORCE is on"] : []),
+    ];
+    return `${title}, ${variants.map(formatGuarantee).join("; ")}${caveats.join("")}`;
+  });
+  return lines.join("\n");
+}
+
+/** The first clause of a guarantee states the maximum that the rule allows. */
+function formatGuarantee({ rule }: RuleGroup["variants"][number]): string {
+  const [maximum = ""] = rule.guarantee.replace(/^mode = shadow: .*?: /, "").split(/;| \(and|, whatever/);
+  const name = formatVariantName(rule);
+  const counted =
+    rule.count === undefined ? "" : `, counting only answers with ${formatResponseTest(rule.count)}`;
+  const tagged = rule.action.kind === "tag" ? `, and more with the header ${rule.action.header}` : "";
+  return `${name === "" ? "" : `${name}: `}${maximum}${counted}${tagged}`;
+}
+
+/** Formats each rule with its guarantee and cost, followed by its plans and its candidate. */
+export function formatRules(report: CheckReport): string {
+  return groupRules(report)
+    .map(({ title, variants }) => {
+      const [first] = variants;
+      const isPlain = first !== undefined && formatVariantName(first.rule) === "";
+      const head = isPlain ? `${title}, ${formatLimits(first.rule)}` : title;
+      return [head, ...variants.flatMap(({ rule, cost }) => formatVariant(rule, cost))].join("\n");
+    })
+    .join("\n\n");
+}
+
+function formatVariant(rule: CheckedRule, cost: RuleCost | undefined): readonly string[] {
+  const name = formatVariantName(rule);
+  const lines = [rule.guarantee, ...rule.switches, ...(cost === undefined ? [] : [formatCost(cost)])];
+  return name === ""
+    ? lines.map((line) => `  ${line}`)
+    : [`  ${name}: ${formatLimits(rule)}`, ...lines.map((line) => `    ${line}`)];
+}
+
+function formatLimits(rule: Rule): string {
+  const {
+    limit,
+    window,
+    lease,
+    grace,
+    strict,
+    spread,
+    algorithm,
+    burst,
+    cost,
+    costBy,
+    costAfter,
+    count: responseTest,
+    owners,
+  } = rule;
+  if (rule.atOnce === true) return `${limit} at once, for ${formatDuration(window)} at most`;
+  const parts = [`${limit} per ${formatWindow(rule)}${formatTimeZone(rule)}`, formatThreshold(rule)];
+  if (grace !== 0) parts.push(`grace ${grace}`);
+  if (lease !== 0) parts.push(`lease ${lease}`);
+  if (strict !== 0) parts.push(`strict ${strict}`);
+  if (spread !== "off") parts.push(`spread ${spread}`);
+  parts.push(algorithm);
+  if (algorithm === "token-bucket") parts.push(`burst ${burst}`);
+  if (costBy !== undefined) parts.push(`cost 1 to ${costBy.max} by header:${costBy.header}`);
+  else if (costAfter !== undefined)
+    parts.push(`cost up to ${costAfter.max} by ${formatCostSource(costAfter)}, ${cost} held`);
+  else if (cost !== 1) parts.push(`cost ${cost}`);
+  if (responseTest !== undefined) parts.push(`only answers with ${formatResponseTest(responseTest)}`);
+  if (owners !== 0) parts.push(`${owners} shared ${owners === 1 ? "owner" : "owners"}`);
+  return parts.join(", ");
+}
+
+const formatTimeZone = ({ calendar }: Rule): string =>
+  calendar === undefined ? "" : ` (${calendar.timeZone})`;
+
+function formatResponseTest({ status = [], headers = {} }: ResponseCondition): string {
+  const statuses = status.map((code) => (code < 10 ? `${code}xx` : code)).join(" or ");
+  const named = Object.entries(headers).map(([name, values]) => `${name}: ${values.join(" or ")}`);
+  return [...(statuses === "" ? [] : [`status ${statuses}`]), ...named].join(" and ");
+}
+
+const formatThreshold = ({ threshold, excessMax }: Rule): string =>
+  excessMax === undefined
+    ? `threshold ${threshold}`
+    : `threshold auto (up to ${threshold}, excess_max ${excessMax})`;
+
+const formatCost = ({ asks, ownerRequests, hubMessages, rowsWritten, usd }: RuleCost): string =>
+  `a million requests: ${formatNumber(asks)} wait for an owner, ${formatNumber(ownerRequests)} owner calls, ` +
+  `${formatNumber(hubMessages)} hub calls, ${formatNumber(rowsWritten)} rows written: $${usd.toFixed(2)}`;
+
+const formatPercent = (share: number): string => `${formatNumber(Math.round(share * 10_000) / 100)} %`;
+
+/** The formula behind every rule's guarantee. It is printed once. */
+export const GUARANTEE_FORMULA = [
+  "guarantee: at most L + (k − 1)(T − 1 + N) in any interval of one window (of fixed windows: in each), for limit L,",
+  "           threshold T, grace N and k isolates that see the client",
+].join("\n");
+
+/** Formats the assumptions behind the cost lines. They are printed once. */
+export function formatCostAssumptions(report: CostReport): string {
+  const { mix, pricesAsOf, isolateMonthUsd, hubsMonthUsd, usageUsd } = report;
+  const { busy, blocked, isolates, pace } = mix;
+  return [
+    `cost: of a million requests, ${formatPercent(1 - busy)} from clients below the threshold, ${formatPercent(busy)} from clients that are claimed,`,
+    `      seen by ${formatCount(isolates, "isolate")} each and using ${formatPercent(pace)} of the limit in a window; ${formatPercent(blocked)} blocked without asking`,
+    "      (--busy, --blocked, --isolates, --pace). Estimates err upwards, see docs/operating.md. Prices of",
+    `      ${pricesAsOf}, monthly allowances left out; besides, $${isolateMonthUsd.toFixed(2)} a month for each isolate that listens,`,
+    `      and up to $${hubsMonthUsd.toFixed(2)} for what hubs keep of it for the live page and the metrics.`,
+    ...(usageUsd === undefined
+      ? []
+      : [
+          `      What clients use: up to $${usageUsd.month.toFixed(2)} a month for each rule with usage = true, and $${usageUsd.clientHours.toFixed(2)}`,
+          "      for each million hours in which a client came.",
+        ]),
+  ].join("\n");
+}
+
+/** Warnings and notes, one line each. */
+export function formatWarningsAndNotes(file: string, { warnings, notes }: CheckReport): string {
+  const lines = warnings.map((warning) => formatWarning(file, warning));
+  return [...lines, ...notes.map((note) => `note: ${note}`)].join("\n");
+}
+
+function formatWarning(file: string, warning: CheckReport["warnings"][number]): string {
+  const { kind, rule, field, text, file: warningFile = file } = warning;
+  const subject =
+    kind === UNLIMITED || kind === UNCHECKED || kind === CALLS_ITSELF || kind === CACHED
+      ? ""
+      : `${formatScopePrefix(warning)}${rule === VARS ? field : `rule ${quote(rule)}${field === "" ? "" : `, ${field}`}`}: `;
+  return `${formatLocation(warningFile, warning)}: warning: ${subject}${text}`;
+}

@@ -1,0 +1,128 @@
+/**
+ * Parses JSON and records source positions. Like `wrangler deploy`, it accepts comments and trailing commas.
+ */
+import {
+  createScanner,
+  findNodeAtLocation,
+  getNodeValue,
+  type Node,
+  type ParseError,
+  parseTree,
+  printParseErrorCode,
+} from "jsonc-parser";
+import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
+import { isTable } from "../../shared/rules/rule-schema.ts";
+import { fail } from "../terminal/run.ts";
+import type { Position, PositionLookup } from "./positions.ts";
+import { formatLookalikeHint } from "./text.ts";
+
+/**
+ * The maximum nesting depth. Rules need at most 7 levels, and the parser overflows the stack somewhere above
+ * 1,000.
+ */
+const DEPTH_MAX = 100;
+
+/**
+ * A top-level array is read as a list of rules. Exits with a one-line error if the text is invalid JSON, or
+ * is neither an object nor an array.
+ */
+export function readJson(
+  file: string,
+  text: string,
+): { config: Record<string, unknown>; places: PositionLookup } {
+  const lines = findLineStarts(text);
+  const failAt = (offset: number, reason: string): never => {
+    const { line, column } = toPosition(lines, offset);
+    return fail(`${file}, line ${line}, column ${column}: ${reason}${formatLookalikeHint(text, line)}`);
+  };
+  const tooDeepOffset = findExcessiveNesting(text);
+  if (tooDeepOffset !== undefined)
+    failAt(tooDeepOffset, `more than ${DEPTH_MAX} lists and tables within each other`);
+  const errors: ParseError[] = [];
+  const root = parseTree(text, errors, { allowTrailingComma: true });
+  const [error] = errors;
+  if (error !== undefined) failAt(error.offset, formatErrorCode(printParseErrorCode(error.error)));
+  const value: unknown = root === undefined ? undefined : getNodeValue(root);
+  const isList = Array.isArray(value);
+  const config = isList ? { rules: value } : value;
+  if (root === undefined || !isTable(config))
+    return fail(`${file}: a table is expected, such as { "rules": […] }`);
+  const [duplicate] = findDuplicateKeyNodes(root);
+  if (duplicate !== undefined)
+    failAt(
+      duplicate.offset,
+      `${JSON.stringify(duplicate.value)} is there twice, and only the last one would count`,
+    );
+  const find = (path: ProblemPath): Position | undefined => {
+    const node = findClosestNode(root, isList ? path.slice(1) : path);
+    return node && toPosition(lines, node.offset);
+  };
+  return { config, places: { find } };
+}
+
+/** `ValueExpected` → `value expected`. */
+const formatErrorCode = (code: string): string => code.replace(/(?<=.)([A-Z])/g, " $1").toLowerCase();
+
+/**
+ * Returns the offset of the first array or object that is nested too deeply. The parser is recursive and
+ * would overflow the stack.
+ */
+function findExcessiveNesting(text: string): number | undefined {
+  const scanner = createScanner(text, true);
+  let depth = 0;
+  while (scanner.getPosition() < text.length) {
+    scanner.scan();
+    const offset = scanner.getTokenOffset();
+    const first = text[offset];
+    if (first === "[" || first === "{") depth += 1;
+    else if (first === "]" || first === "}") depth -= 1;
+    if (depth > DEPTH_MAX) return offset;
+  }
+  return undefined;
+}
+
+/**
+ * Returns a key that occurs twice in one object. Returns `undefined` if there is none, or if the text cannot
+ * be parsed.
+ */
+export function findDuplicateKey(text: string): string | undefined {
+  const root = findExcessiveNesting(text) === undefined ? parseTree(text) : undefined;
+  return root && findDuplicateKeyNodes(root)[0]?.value;
+}
+
+/** Finds the keys that repeat an earlier key of the same object. */
+function findDuplicateKeyNodes(node: Node): readonly Node[] {
+  const inner = node.children ?? [];
+  const keys = new Set<unknown>();
+  const duplicates: Node[] = [];
+  if (node.type === "object")
+    for (const { children: [key] = [] } of inner) {
+      if (key === undefined) continue;
+      if (keys.has(key.value)) duplicates.push(key);
+      keys.add(key.value);
+    }
+  for (const child of inner)
+    if (child.children !== undefined) duplicates.push(...findDuplicateKeyNodes(child));
+  return duplicates;
+}
+
+/** Returns the property or array item at a path. If it is missing, returns its closest existing ancestor. */
+function findClosestNode(root: Node, path: ProblemPath): Node | undefined {
+  for (let length = path.length; length > 0; length--) {
+    const node = findNodeAtLocation(root, path.slice(0, length));
+    if (node !== undefined) return node.parent?.type === "property" ? node.parent : node;
+  }
+  return undefined;
+}
+
+/** Returns the offset at which each line begins. */
+const findLineStarts = (text: string): readonly number[] => [
+  0,
+  ...Array.from(text.matchAll(/\r\n|\r|\n/g), (found) => found.index + found[0].length),
+];
+
+function toPosition(lines: readonly number[], offset: number): Position {
+  const after = lines.findIndex((start) => start > offset);
+  const line = after < 0 ? lines.length : after;
+  return { line, column: offset - (lines[line - 1] ?? 0) + 1 };
+}

@@ -1,0 +1,106 @@
+/** Builds one-line notes with information that is useful before a deploy. */
+import { describeShortToken } from "../../shared/keys/weak-secrets.ts";
+import { quote } from "../../shared/quote.ts";
+import { parseTrustedProxies } from "../../shared/request/proxies.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { parseBoolean } from "../../shared/rules/variables.ts";
+import { formatNumber } from "../terminal/columns.ts";
+import { coversAllPaths } from "./assets.ts";
+import type { CodeAnalysis } from "./bundled.ts";
+import { FREE_PLAN } from "./prices.ts";
+import type { Scopes } from "./scopes.ts";
+import { callsItself } from "./unlimited.ts";
+import { isInSecretsStore } from "./variable-types.ts";
+
+export const getDeployNotes = (
+  { checked, withoutRules }: Scopes,
+  { forwards }: CodeAnalysis,
+): readonly string[] => [
+  ...(checked.every((scope) => isInSecretsStore(scope, "KEY_SECRET"))
+    ? []
+    : [formatKeySecretNote(checked.some(({ vars }) => vars.KEY_SECRET !== undefined))]),
+  ...new Set(
+    checked.flatMap(({ vars }) => [
+      ...getTokenNotes(vars.ADMIN_TOKEN, "ADMIN_TOKEN"),
+      ...getTokenNotes(vars.VIEW_TOKEN, "VIEW_TOKEN"),
+      ...(vars.WARN_SECRET === undefined ? [] : [WARN_SECRET_NOTE]),
+      ...(parseTrustedProxies(vars.TRUSTED_PROXIES).proxies?.secrets.length ? [PROXY_SECRET_NOTE] : []),
+    ]),
+  ),
+  ...checked.flatMap(({ env, vars }) =>
+    parseBoolean(vars.ENFORCE) === false ? [formatEnforceOffNote(env)] : [],
+  ),
+  ...withoutRules.flatMap(({ env, isPreview }) =>
+    env === undefined && !isPreview ? [TOP_WITHOUT_RULES] : [],
+  ),
+  ...(forwards === undefined && checked.some(callsItself) ? [CUSTOM_DOMAIN_NOTE] : []),
+];
+
+const WARN_SECRET_NOTE =
+  "WARN_SECRET stands in the file for anybody to read; make it a secret (wrangler secret put WARN_SECRET)";
+
+const PROXY_SECRET_NOTE =
+  "TRUSTED_PROXIES has a secret that stands in the file for anybody to read; make the variable a secret (wrangler secret put TRUSTED_PROXIES)";
+
+/**
+ * These are notes rather than warnings. The destination may be set by a secret or a queue, or the user may
+ * want only the header.
+ */
+export function getWebhookNotes(rules: readonly Rule[], { checked }: Scopes): readonly string[] {
+  const ruleWithWarnAt = rules.find(({ warnAt }) => warnAt !== undefined);
+  const hooks = checked.filter((scope) => scope.vars.WARN_URL || isInSecretsStore(scope, "WARN_URL"));
+  if (ruleWithWarnAt === undefined)
+    return hooks.length === 0 ? [] : ["WARN_URL gets nothing, as no rule here has warn_at"];
+  if (hooks.length === 0)
+    return [
+      `the rule ${quote(ruleWithWarnAt.name)} has warn_at, and there is no WARN_URL here: without that or the queue WARN_QUEUE only the header x-near-limit tells of it`,
+    ];
+  return hooks.some(
+    (scope) => scope.vars.WARN_SECRET === undefined && !isInSecretsStore(scope, "WARN_SECRET"),
+  )
+    ? [
+        "WARN_SECRET is a secret and cannot be seen here; without it nothing is sent to WARN_URL (openssl rand -base64 32 | wrangler secret put WARN_SECRET)",
+      ]
+    : [];
+}
+
+const TOP_WITHOUT_RULES =
+  "the top level has no RULES: a deploy that names no environment goes out without any";
+
+const CUSTOM_DOMAIN_NOTE =
+  "on a Custom Domain this Worker is the origin: if it is onecount/worker, which passes requests on, it needs the site as the service ORIGIN";
+
+const formatEnforceOffNote = (env: string | undefined): string =>
+  `ENFORCE is off${env === undefined ? "" : ` in the environment ${quote(env)}`}: everything is counted, and nobody is denied`;
+
+const formatKeySecretNote = (isInFile: boolean): string =>
+  isInFile
+    ? "KEY_SECRET stands in the file for anybody to read; make it a secret (wrangler secret put KEY_SECRET)"
+    : "KEY_SECRET is a secret and cannot be seen here; without it keys are hashed under a fixed key that anybody can read (wrangler secret put KEY_SECRET)";
+
+/** Checks only a token in `vars`. A secret is not visible here, so the Worker checks it at run time. */
+function getTokenNotes(token: unknown, name: "ADMIN_TOKEN" | "VIEW_TOKEN"): readonly string[] {
+  if (token === undefined) return [];
+  const inFile = `${name} stands in the file for anybody to read; make it a secret (wrangler secret put ${name})`;
+  return [inFile, describeShortToken(token, name)].filter((note) => note !== undefined);
+}
+
+/**
+ * With a threshold of 1, every request calls a Durable Object, even for a client with little traffic.
+ * `loadtest/tools/free-plan.ts` measures that this uses all of the Free plan's Durable Object requests and
+ * exceeds its row writes. Other rules use about half as much.
+ */
+export function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
+  const costlyRule = rules.find(
+    (rule) => rule.threshold === 1 && rule.limit > 0 && rule.isCandidate !== true && isOnAllTraffic(rule),
+  );
+  if (costlyRule === undefined) return [];
+  return [
+    `the rule ${quote(costlyRule.name)} has threshold = 1 on all traffic: with ${formatNumber(FREE_PLAN.requests)} requests a day it needs all calls of objects that the Free plan has, and more rows; a higher threshold needs half of that`,
+  ];
+}
+
+const isOnAllTraffic = (rule: Rule): boolean => {
+  const { paths: _, ...conditions } = rule.match;
+  return coversAllPaths(rule) && Object.values(conditions).every((condition) => condition === undefined);
+};

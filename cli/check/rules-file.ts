@@ -1,0 +1,50 @@
+/**
+ * `npm run rules`: converts a TOML rules file to the JSON file that the Worker bundles. It is for rules that
+ * no longer fit in a variable.
+ */
+import { writeFileSync } from "node:fs";
+import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
+import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
+import { extractRuleList } from "../../shared/rules/rules-text.ts";
+import { formatCount } from "../terminal/columns.ts";
+import { fail, formatFileError, parseOptions, runCli } from "../terminal/run.ts";
+import { readSource, type Source } from "./source.ts";
+
+const HELP = `Usage: npm run rules -- [FILE.toml] [FILE.json]
+
+Reads the rules ([[rules]] tables) of a TOML file, by default rules.toml, and writes them as the JSON that the Worker
+bundles, by default rules.json. Nothing is written unless every rule is good. To have it done by every deploy:
+
+  [build]
+  command = "npm run rules"
+
+Options:
+  --help   this text
+
+Exit code: 0 if the file was written, else 1.`;
+
+/** Formats the `FILE:LINE:COLUMN: ` prefix of a problem. */
+function formatLocationPrefix(source: Source, at: ProblemPath): string {
+  const position = source.findPosition([source.rulesIn ?? "rules", ...at]);
+  return position === undefined ? `${source.file}: ` : `${source.file}:${position.line}:${position.column}: `;
+}
+
+await runCli(() => {
+  const { positionals } = parseOptions({}, HELP, 2);
+  const [from = "rules.toml", to = "rules.json"] = positionals;
+  const source = readSource(from);
+  const rules = extractRuleList(source.config);
+  const parsed = parseRules(rules);
+  if (!parsed.ok) {
+    for (const problem of parsed.problems)
+      console.error(formatLocationPrefix(source, problem.at) + formatProblem(problem));
+    fail(`${from}: ${formatCount(parsed.problems.length, "problem")}`);
+  }
+  try {
+    writeFileSync(to, `${JSON.stringify({ rules }, undefined, 2)}\n`);
+  } catch (error) {
+    fail(formatFileError(to, error));
+  }
+  console.log(`${to}: ${Array.isArray(rules) ? rules.length : 0} rules of ${from}`);
+  return 0;
+});

@@ -1,0 +1,63 @@
+/**
+ * `check --url`: lists the rules of a running Worker, their temporary changes and who made them, and what a
+ * deploy would reset.
+ */
+import { escapeUnsafe, quote } from "../../shared/quote.ts";
+import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
+import { durationMs, formatDuration } from "../../shared/time.ts";
+import { fetchDeployed } from "../ids/deployed.ts";
+import { formatCount } from "../terminal/columns.ts";
+import { fail } from "../terminal/run.ts";
+import { checkDeployment } from "./deployment.ts";
+import type { CheckArgs } from "./options.ts";
+
+/** Returns the exit code. Call it only inside `runCli`. */
+export async function checkRunningWorker(url: string, options: CheckArgs): Promise<number> {
+  const { strict, json } = options;
+  const deployed = await fetchDeployed(url);
+  const { rules, changes = [] } = deployed;
+  if (changes === null)
+    fail(`${url}: the Worker cannot reach its hub, so it does not know which rules are changed`);
+  const { compared, warnings, notes } = await checkDeployment(url, deployed, options);
+  const lines = rules.flatMap((rule) => [
+    `  ${describeRule(rule)}`,
+    ...changes
+      .filter(({ ruleVersion }) => ruleVersion === (rule.variantId ?? rule.version))
+      .map((change) => `    ${describeChange(change)}`),
+  ]);
+  const summary = `${url}: ${formatCount(rules.length, "rule")} running, ${changes.length || "none"} changed`;
+  const isSafe = compared !== undefined && !warnings.some(({ kind }) => kind === "reset");
+  const findings = [
+    ...(compared === undefined
+      ? []
+      : [`${compared}: a deploy would ${isSafe ? "reset nothing" : "reset state"}`]),
+    ...warnings.map(
+      ({ rule, text }) => `warning: ${rule === undefined ? "" : `rule ${quote(rule)}: `}${text}`,
+    ),
+    ...notes.map((note) => `note: ${note}`),
+  ];
+  console.log(
+    json
+      ? JSON.stringify({ url, rules, changes, compared, warnings, notes }, undefined, 2)
+      : [summary, ...lines, "", ...findings].map(escapeUnsafe).join("\n").trimEnd(),
+  );
+  if (strict && warnings.length > 0) fail(`${url}: ${formatCount(warnings.length, "warning")} (--strict)`);
+  if (strict && changes.length > 0) fail(`${url}: ${formatCount(changes.length, "rule")} changed (--strict)`);
+  return 0;
+}
+
+function describeRule({ name, plan, limit, windowMs, calendar, algorithm, mode }: LiveRule): string {
+  const window = calendar === undefined ? formatDuration(durationMs(windowMs)) : `a ${calendar.unit}`;
+  const quota = algorithm === "concurrent" ? `${limit} at once` : `${limit} in ${window}`;
+  return `${name}${plan === undefined ? "" : `, plan ${plan}`}: ${quota}${mode === "shadow" ? ", shadow" : ""}`;
+}
+
+function describeChange({ who, by, until, limit, blockForMs, mode }: AttributedRuleChange): string {
+  const settings = [
+    limit !== undefined && `limit = ${limit}`,
+    blockForMs !== undefined && `block_for = "${formatDuration(blockForMs)}"`,
+    mode !== undefined && `mode = "${mode}"`,
+  ].filter(Boolean);
+  const end = new Date(until).toISOString().replace(/\.\d+/, "");
+  return `changed by ${who ?? `token ${by}`} until ${end}: ${settings.join(", ")}`;
+}

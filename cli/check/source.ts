@@ -1,0 +1,61 @@
+/** Reads a file that has rules: either a Wrangler configuration or a standalone rules file. */
+import { existsSync } from "node:fs";
+import { basename, dirname, extname, join } from "node:path";
+import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
+import { fail } from "../terminal/run.ts";
+import { readJson } from "./json.ts";
+import type { Position } from "./positions.ts";
+import { readUtf8 } from "./text.ts";
+import { readToml } from "./toml.ts";
+
+export interface Source {
+  readonly file: string;
+  readonly format: "toml" | "json";
+  /** The file's contents. Absent if the source was not read from a file. */
+  readonly text?: string;
+  readonly config: Readonly<Record<string, unknown>>;
+  /** The field that holds the rules in a standalone rules file. `undefined` for a Wrangler configuration. */
+  readonly rulesIn: "RULES" | "rules" | undefined;
+  findPosition(path: ProblemPath): Position | undefined;
+}
+
+/** Exits with a one-line error if the file cannot be read. */
+export function readSource(file: string): Source {
+  const text = readUtf8(file);
+  const extension = extname(file).toLowerCase();
+  const isJson = extension === ".json" || extension === ".jsonc";
+  if (!isJson && extension !== ".toml") fail(`${file}: a .toml, .json or .jsonc file is expected`);
+  const { config, places } = isJson ? readJson(file, text) : readToml(file, text);
+  return {
+    file,
+    format: isJson ? "json" : "toml",
+    text,
+    config,
+    rulesIn: findRulesField(file, config),
+    findPosition: (path) => places.find(path),
+  };
+}
+
+/**
+ * Returns the field that holds the rules if this is a standalone rules file. A Wrangler configuration may
+ * also have a `rules` field, but that one controls how modules are bundled.
+ */
+export function findRulesField(file: string, config: Readonly<Record<string, unknown>>): Source["rulesIn"] {
+  const name = basename(file).toLowerCase();
+  if (name.startsWith("wrangler.") || ["main", "vars", "durable_objects"].some((key) => key in config))
+    return undefined;
+  if ("rules" in config && "RULES" in config)
+    fail(`${file}: it has both rules and RULES, and only one of them would count`);
+  if ("rules" in config) return "rules";
+  if ("RULES" in config) return "RULES";
+  return name.startsWith("rules.") ? "rules" : undefined;
+}
+
+/**
+ * Finds a rules.json next to a Wrangler configuration. The file has an effect only if the Worker's code
+ * imports it.
+ */
+export function findAdjacentRulesFile(file: string): string | undefined {
+  const path = join(dirname(file), "rules.json");
+  return existsSync(path) ? path : undefined;
+}

@@ -1,0 +1,62 @@
+/** Fetches the rules and the health of a deployed Worker, which may run this release or an older one. */
+
+import { type Fetch, sendRequest } from "../../client/http.ts";
+import { escapeUnsafe, quote } from "../../shared/quote.ts";
+import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
+import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
+import { fail } from "../terminal/run.ts";
+
+/** The Worker waits up to 5 s for a hub. */
+const TIMEOUT_MS = 10_000;
+
+/** The response to `GET /v1/rules?details`. */
+export interface DeployedRules {
+  readonly rules: readonly LiveRule[];
+  /** `null` if the Worker did not reach its hub. Releases without temporary changes leave it out. */
+  readonly changes?: readonly AttributedRuleChange[] | null;
+  /** Releases without RULE_IDS leave it out. */
+  readonly details?: DeploymentDetails;
+}
+
+/** Ends the command if the request fails. */
+async function get(url: string, path: string, send: Fetch = fetch): Promise<unknown> {
+  if (!/^https?:\/\/[^/]/.test(url))
+    fail(`--url ${quote(url)}: allowed is the address of the API, such as https://example.com/_onecount`);
+  // The token comes from the environment, because a command-line option would be visible to every user of the
+  // machine.
+  const token =
+    process.env.ONECOUNT_TOKEN ||
+    fail("--url needs the Worker's VIEW_TOKEN or ADMIN_TOKEN in ONECOUNT_TOKEN");
+  const endpoint = url.replace(/\/+$/, "") + path;
+  const request = {
+    fetch: send,
+    url: endpoint,
+    token,
+    timeoutMs: TIMEOUT_MS,
+    method: "GET",
+    body: undefined,
+  };
+  const response = await sendRequest(request);
+  return response.kind === "failed" ? fail(`${endpoint}: ${escapeUnsafe(response.message)}`) : response.json;
+}
+
+export async function fetchDeployed(url: string): Promise<DeployedRules> {
+  const deployed = ((await get(url, "/v1/rules?details")) ?? {}) as DeployedRules;
+  if (!Array.isArray(deployed.rules))
+    fail(`${url}: the answer has no rules; is this the address of the API?`);
+  return deployed;
+}
+
+/** The regions whose hubs the Worker cannot reach. Every release reports them in its metrics. */
+export async function fetchUnreachableHubs(url: string): Promise<readonly string[]> {
+  const fetchTextAsJson: Fetch = async (endpoint, init) => {
+    const response = await fetch(endpoint, init);
+    const text = await response.text();
+    return { status: response.status, text: async () => (response.ok ? JSON.stringify(text) : text) };
+  };
+  const metrics = String(await get(url, "/metrics", fetchTextAsJson));
+  return Array.from(
+    metrics.matchAll(/^onecount_hub_up\{region="(\w+)".*\} 0\b/gm),
+    ([, region = ""]) => region,
+  );
+}

@@ -1,0 +1,121 @@
+/** The rules that a deploy of one environment would have, as far as its files show them. */
+import { quote } from "../../shared/quote.ts";
+import { type CounterIdentity, identifyCounters } from "../../shared/rules/counter-identity.ts";
+import { formatProblem, parseRules } from "../../shared/rules/rule.ts";
+import { parseRuleIds, RuleIds } from "../../shared/rules/rule-ids.ts";
+import { createVersionResolver } from "../../shared/rules/rule-versions.ts";
+import { formatVariableProblem } from "../../shared/rules/variables.ts";
+import type { EpochMs } from "../../shared/time.ts";
+import { analyzeCode } from "../check/bundled.ts";
+import type { Source } from "../check/source.ts";
+import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
+import { fail } from "../terminal/run.ts";
+import { findRuleOptions } from "./rule-options.ts";
+
+export interface Project {
+  readonly scope: Scope;
+  readonly rules: readonly CounterIdentity[];
+  /** The same rules as they would be without RULE_IDS. */
+  readonly rulesWithoutIds: readonly CounterIdentity[];
+  /** False if the environment has no rules. */
+  readonly hasRules: boolean;
+  readonly ids: RuleIds | undefined;
+  readonly problems: readonly string[];
+  /** How many places in the code pass the option `rules`. */
+  readonly optionCount: number;
+  /** Why the Worker may have more rules than these; `undefined` if it has none. */
+  readonly unreadable: string | undefined;
+  /**
+   * Why the rules' versions without RULE_IDS depend on how the code runs; `undefined` if the files alone
+   * determine them.
+   */
+  readonly uncertain: string | undefined;
+  /** One message for each plan whose burst changes when RULE_IDS is added. */
+  readonly rescaledPlans: readonly string[];
+}
+
+export function readProject(source: Source, scope: Scope, now: EpochMs): Project {
+  const main = getEnvironment(source.config, scope.env).main ?? source.config.main;
+  const code = analyzeCode({ ...source, config: { main } });
+  const options = findRuleOptions(code);
+  // Use the same order as the Worker: rules from code come before the RULES variable. If the variable is set,
+  // it replaces a rules file that is only a fallback.
+  const lists = [
+    ...code.files
+      .filter(({ isOption }) => isOption || scope.vars.RULES === undefined)
+      .map(({ source: { config, rulesIn = "rules" } }) => config[rulesIn])
+      .filter((list) => !Array.isArray(list) || list.length > 0),
+    ...(scope.vars.RULES === undefined ? [] : [scope.vars.RULES]),
+  ];
+  const { ids, problems: idProblems } = parseRuleIds(scope.vars.RULE_IDS, now);
+  const versions = createVersionResolver();
+  const parsed = lists.map((list) => parseRules(list, versions, ids));
+  const inCode = options.find(({ isFile }) => !isFile);
+  const inFunction = options.find(({ isFile, isInFunction }) => isFile && isInFunction);
+  const isVisible = code.files.length > 0 || (code.usesPackage === true && code.uncalled === undefined);
+  const rulesWithoutIds = lists.flatMap((list) => identifyCounters(list, parseRules(list, versions).rules));
+  const parsedSeparately = lists.flatMap((list) => identifyCounters(list, parseRules(list).rules));
+  const hasDuplicates = JSON.stringify(rulesWithoutIds) !== JSON.stringify(parsedSeparately);
+  return {
+    scope,
+    rules: parsed.flatMap(({ rules }, index) => identifyCounters(lists[index], rules)),
+    rulesWithoutIds,
+    hasRules: lists.length > 0 || options.length > 0,
+    ids,
+    problems: [
+      ...parsed.flatMap((result) => (result.ok ? [] : result.problems.map(formatProblem))),
+      ...idProblems.map(formatVariableProblem),
+    ],
+    optionCount: options.length,
+    unreadable:
+      inCode !== undefined
+        ? `${inCode.module} has rules in code`
+        : isVisible
+          ? undefined
+          : "the code that creates the limiter was not found, and it may have rules of its own",
+    uncertain:
+      inFunction !== undefined
+        ? `${inFunction.module} passes its rules inside a function`
+        : hasDuplicates
+          ? "two lists have equal rules under different names"
+          : undefined,
+    rescaledPlans: lists.flatMap(findRescaledPlans),
+  };
+}
+
+/**
+ * Reads the environment `env`. Without `env`, reads the top level if it has rules, and otherwise the only
+ * environment that has rules.
+ */
+export function chooseProject(source: Source, env: string | undefined, now: EpochMs): Project {
+  const scopes = readScopes(source.config).filter(({ isPreview }) => !isPreview);
+  const selectedScope = scopes.find((scope) => scope.env === env);
+  if (selectedScope === undefined) return fail(`there is no environment ${quote(env)} in ${source.file}`);
+  const project = readProject(source, selectedScope, now);
+  if (project.hasRules || env !== undefined) return project;
+  const others = scopes.map((scope) => readProject(source, scope, now)).filter(({ hasRules }) => hasRules);
+  if (others.length > 1)
+    fail(
+      `${source.file} has rules for ${others.map(({ scope }) => scope.env).join(", ")}. Choose the deployed one with --env NAME`,
+    );
+  return others[0] ?? project;
+}
+
+function findRescaledPlans(list: unknown): readonly string[] {
+  const before = parseRules(list).rules;
+  return parseRules(list, undefined, new RuleIds()).rules.flatMap(({ name, plan, burst }, index) => {
+    const old = before[index]?.burst;
+    return old === burst
+      ? []
+      : `rule ${quote(name)}, plan ${quote(plan?.name)}: the burst changes from ${old} to ${burst}`;
+  });
+}
+
+const getEnvironment = ({ env }: Config, name: string | undefined): Config =>
+  (name === undefined ? undefined : (env as Record<string, Config> | undefined)?.[name]) ?? {};
+
+/** `the top level`, `environment "live"`, or the previews of either. */
+export function describeScope({ env, isPreview }: Scope): string {
+  const name = env === undefined ? "the top level" : `environment ${quote(env)}`;
+  return isPreview ? `the previews of ${name}` : name;
+}

@@ -1,0 +1,95 @@
+/** `npm run build`: builds the package for publishing, into dist/. */
+import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { build, type Metafile } from "esbuild";
+import { parseOptions, runCli } from "../cli/terminal/run.ts";
+import { writeDeclarations } from "./declarations.ts";
+import { CLI, DIST, ENTRIES, ROOT } from "./entries.ts";
+import { buildPage, createPageFilesPlugin, MAP_DATA_PACKAGES } from "./page.ts";
+
+const HELP = `npm run build
+
+Builds the package into dist/: an ES module for each entry, with source maps and declarations, the command, and the
+files of the live page.
+`;
+
+const PAGE = join(DIST, "page");
+
+/** The syntax level of Node 18, which the client and the CLI must run on. */
+const TARGET = "es2022";
+
+/**
+ * Writes the modules. Entries share chunks, so a Worker that imports two entries gets only one copy of the
+ * shared code.
+ */
+async function bundle(
+  entries: Readonly<Record<string, string>>,
+  platform: "neutral" | "node",
+): Promise<Metafile> {
+  const { metafile } = await build({
+    absWorkingDir: ROOT,
+    entryPoints: entries,
+    outdir: DIST,
+    bundle: true,
+    splitting: true,
+    format: "esm",
+    target: TARGET,
+    platform,
+    // Prefer a dependency's ES module build. Its CommonJS build can leave `require` calls in the bundle.
+    mainFields: ["module", "main"],
+    ...(platform === "neutral" && { conditions: ["workerd", "worker", "browser"] }),
+    external: ["cloudflare:workers"],
+    plugins: [createPageFilesPlugin(PAGE)],
+    chunkNames: platform === "node" ? "cli-[hash]" : "chunk-[hash]",
+    sourcemap: true,
+    // Names and line numbers are enough for the CLI's stack traces. Its source text would be half of the
+    // package.
+    sourcesContent: platform === "neutral",
+    metafile: true,
+    logLevel: "warning",
+  });
+  return metafile;
+}
+
+/**
+ * Collects the licence texts of the bundled packages. Those licences require that the text is distributed
+ * with the code.
+ */
+function collectLicences(metafiles: readonly Metafile[]): string {
+  const inputs = metafiles.flatMap(({ outputs }) =>
+    Object.values(outputs).flatMap(({ inputs }) =>
+      Object.entries(inputs).flatMap(([path, { bytesInOutput }]) => (bytesInOutput > 0 ? [path] : [])),
+    ),
+  );
+  const names = new Set(
+    inputs.flatMap((path) => /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []),
+  );
+  return [...names, ...MAP_DATA_PACKAGES]
+    .sort()
+    .map((name) => `${name}\n\n${readLicence(join(ROOT, "node_modules", name))}`)
+    .join("\n----\n\n");
+}
+
+function readLicence(folder: string): string {
+  const file = readdirSync(folder).find((name) => /^licen[cs]e/i.test(name));
+  if (file === undefined) throw new Error(`${folder} has no licence to pass on`);
+  return readFileSync(join(folder, file), "utf8");
+}
+
+await runCli(async () => {
+  parseOptions({}, HELP);
+  if (existsSync(DIST)) rmSync(DIST, { recursive: true });
+  // Build the dashboard first, because one entry embeds its files.
+  const metafiles = [await buildPage(PAGE), await bundle(ENTRIES, "neutral"), await bundle(CLI, "node")];
+  chmodSync(join(DIST, "cli.js"), 0o755);
+  writeDeclarations(DIST);
+  writeFileSync(
+    join(DIST, "LICENSES.txt"),
+    `What the bundles contain of other packages.\n\n${collectLicences(metafiles)}`,
+  );
+  console.log(
+    `dist: ${readdirSync(DIST)
+      .filter((file) => /\.js$/.test(file))
+      .join(" ")}`,
+  );
+});

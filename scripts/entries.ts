@@ -1,0 +1,25 @@
+/** The package's entry points, named as in `exports` of package.json. */
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+export const ROOT = fileURLToPath(new URL("..", import.meta.url));
+export const DIST = join(ROOT, "dist");
+
+/** Maps each bundle in dist/ to its source file. */
+export const ENTRIES = {
+  index: "worker/library.ts",
+  itty: "worker/middleware/itty.ts",
+  hono: "worker/middleware/hono.ts",
+  "live-page": "worker/middleware/live-page.ts",
+  client: "client/index.ts",
+  worker: "worker/index.ts",
+} as const;
+
+/** The CLI cannot be imported, so it has no declarations. */
+export const CLI = { cli: "cli/main.ts" } as const;
+
+/**
+ * Packages from which an entry imports types, but no code. A project that uses such an entry already has the
+ * package.
+ */
+export const PEERS = ["hono", "itty-router"] as const;
