@@ -1,10 +1,10 @@
 /** Sends an owner's announcements to the hubs of all regions. */
 
+import type { Env } from "../platform/env.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { encodeAnnouncements } from "../shared/protocol/announcements.ts";
 import type { Announcement } from "../shared/protocol/messages.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
-import type { Env } from "./env.ts";
 
 export class Announcer {
   readonly #env: Env;

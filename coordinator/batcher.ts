@@ -1,6 +1,6 @@
 /** Batches calls that reach an object at about the same time, so that they share one write to storage. */
 
-import { startTimer } from "./timer.ts";
+import { startTimer } from "../platform/timer.ts";
 
 export class Batcher<Item> {
   readonly #processBatch: (items: readonly Item[]) => Promise<void>;

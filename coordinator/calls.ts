@@ -3,10 +3,11 @@
  * pending call stays in memory and is billed. A `fetch` can be cancelled, so methods are called through
  * `fetch`, with the method's name as the path.
  */
+
+import { startTimer } from "../platform/timer.ts";
 import { decodeEnvelope, encodeEnvelope } from "../shared/protocol/codec.ts";
 import { SCHEMA } from "../shared/protocol/schema.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
-import { startTimer } from "./timer.ts";
 
 /** The maximum time that an object waits for another object. */
 export const CALL_TIMEOUT: DurationMs = durationMs(10_000);

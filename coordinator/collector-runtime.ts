@@ -3,6 +3,7 @@
  * rule's other collector.
  */
 
+import type { Env } from "../platform/env.ts";
 import { type DurationMs, durationMs, epochMs } from "../shared/time.ts";
 import { COLLECTOR_REGIONS, getPeerCollector } from "../shared/usage/collectors.ts";
 import {
@@ -16,7 +17,6 @@ import {
   type UsageResultRow,
 } from "../shared/usage/parts.ts";
 import { Collector } from "./collector.ts";
-import type { Env } from "./env.ts";
 import { ErasedClients } from "./erased-clients.ts";
 import { ResultTooLargeError } from "./usage-sums.ts";
 

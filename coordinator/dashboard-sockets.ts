@@ -3,6 +3,8 @@
  * announcements immediately, and counts at most once a second. While a dashboard is open, the hub notifies
  * the region's isolates, which then report more often.
  */
+
+import { startTimer } from "../platform/timer.ts";
 import { CLAIMS_LISTED_MAX, type Feed, type HubFrame } from "../shared/hub/feed.ts";
 import type { Reports } from "../shared/hub/reports.ts";
 import type { Region } from "../shared/places/region.ts";
@@ -21,7 +23,6 @@ import {
 import { type EpochMs, epochMs, later, NEVER } from "../shared/time.ts";
 import type { ChangeStore } from "./change-store.ts";
 import { type HubHistory, isChangeActive } from "./hub-history.ts";
-import { startTimer } from "./timer.ts";
 
 /** The maximum number of a region's clients that are sent to a dashboard. */
 export const KEYS_SHOWN_MAX = 200;

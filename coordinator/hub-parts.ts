@@ -1,4 +1,6 @@
 /** The components of a hub's state, in memory and in storage. */
+
+import type { Env } from "../platform/env.ts";
 import { Feed, type HubFrame } from "../shared/hub/feed.ts";
 import { Reports } from "../shared/hub/reports.ts";
 import { Timelines } from "../shared/hub/timelines.ts";
@@ -8,7 +10,6 @@ import { epochMs } from "../shared/time.ts";
 import { BlockStore } from "./block-store.ts";
 import { ChangeStore } from "./change-store.ts";
 import { DashboardSockets } from "./dashboard-sockets.ts";
-import type { Env } from "./env.ts";
 import { ErasedClients } from "./erased-clients.ts";
 import { HubHistory } from "./hub-history.ts";
 import { HubLeaseClient } from "./lease-client.ts";

@@ -2,11 +2,12 @@
  * Reports an owner's events to operators: log lines for claims, blocks and releases, and a data point for
  * each claim. Only the deciding owner writes them, so each event appears once worldwide.
  */
+
+import type { Env } from "../platform/env.ts";
 import type { AccountEvent } from "../shared/owner/announcements.ts";
 import { EventLog, type OwnerEvent } from "../shared/telemetry/log.ts";
 import { DataPointSampler, type PointEvent } from "../shared/telemetry/points.ts";
 import { type EpochMs, NEVER } from "../shared/time.ts";
-import type { Env } from "./env.ts";
 
 /** Rate-limits the log lines and data points of one object. */
 export class Journal {

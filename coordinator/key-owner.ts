@@ -11,6 +11,8 @@
  * The object's name determines its role. Other instances of this class audit a rule, collect usage, or serve
  * as hubs if the Worker declares no hub class (see `objects.ts`).
  */
+
+import { sleep, withTimeout } from "../platform/timer.ts";
 import { getAuditorName } from "../shared/accuracy/report.ts";
 import { BLOCK_TTL } from "../shared/isolate/blocks.ts";
 import { Accounts, getAccountName, type LeaseCall, type OwnerEffects } from "../shared/owner/accounts.ts";
@@ -45,7 +47,6 @@ import { Journal } from "./journal.ts";
 import { getObjectName, requireName } from "./object-name.ts";
 import { RegionHub } from "./region-hub.ts";
 import { hasReports } from "./report-store.ts";
-import { sleep, withTimeout } from "./timer.ts";
 import { WARNING_PREFIX, WarningSender } from "./warnings.ts";
 
 /**

@@ -1,8 +1,8 @@
 /** Sends lease requests from a hub to owners. */
 
+import type { Env } from "../platform/env.ts";
 import { decodeReply, encodeLeaseRequests } from "../shared/protocol/lease-codec.ts";
 import type { LeaseReply, LeaseRequest } from "../shared/protocol/messages.ts";
-import type { Env } from "./env.ts";
 
 export class HubLeaseClient {
   readonly #env: Pick<Env, "KEY_OWNER">;

@@ -2,8 +2,9 @@
  * Resolves the Durable Object namespaces: owners, which hold the counters, and hubs, which relay
  * announcements to isolates.
  */
+
+import type { Env } from "../platform/env.ts";
 import { JURISDICTIONS, type Jurisdiction } from "../shared/rules/variables.ts";
-import type { Env } from "./env.ts";
 
 /** The Worker's exported classes by name. Each class in its configuration has a namespace of objects. */
 export type WorkerExports = Readonly<Record<string, unknown>>;

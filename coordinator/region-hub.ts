@@ -14,6 +14,8 @@
  * announcements would expire anyway, and until then the owners reject the affected clients.
  */
 import * as platform from "cloudflare:workers";
+import { type Env, omitVariables } from "../platform/env.ts";
+import { sleep, startTimer } from "../platform/timer.ts";
 import { ChangeSync } from "../shared/hub/change-sync.ts";
 import type { ClaimView } from "../shared/hub/claim-view.ts";
 import type { HubFrame } from "../shared/hub/feed.ts";
@@ -48,12 +50,10 @@ import {
 import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../shared/time.ts";
 import { ACCEPTS_USAGE_HEADER, parseRuleParts, stringifyUsageCut } from "../shared/usage/parts.ts";
 import { handleCall, withCallTimeout } from "./calls.ts";
-import { type Env, omitVariables } from "./env.ts";
 import { getNextCleanupTime } from "./hub-history.ts";
 import { FOUND_ROW, HubParts } from "./hub-parts.ts";
 import { requireName } from "./object-name.ts";
 import { resolveNamespaces } from "./objects.ts";
-import { sleep, startTimer } from "./timer.ts";
 
 /** The WebSocket tag that distinguishes isolates' connections from those of dashboards. */
 const WATCH_TAG = "watch";

@@ -3,6 +3,8 @@
  * seconds.
  */
 
+import type { Env } from "../platform/env.ts";
+import { sleep, withTimeout } from "../platform/timer.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
 import {
   COLLECTOR_REGIONS,
@@ -18,8 +20,6 @@ import {
   USAGE_INTERVAL,
   type UsagePart,
 } from "../shared/usage/parts.ts";
-import type { Env } from "./env.ts";
-import { sleep, withTimeout } from "./timer.ts";
 
 /**
  * How long to wait for a collector. A collector that misses a delivery fetches the parts from the other

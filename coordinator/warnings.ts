@@ -9,11 +9,11 @@
  * attempt. Each client has at most one stored warning: a new warning replaces an undelivered one.
  */
 
+import { type Env, isEnabled, readSecret } from "../platform/env.ts";
 import { WARNING_RETRY_MIN } from "../shared/owner/warning.ts";
 import type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
 import { CALL_TIMEOUT } from "./calls.ts";
-import { type Env, isEnabled, readSecret } from "./env.ts";
 import type { Kv } from "./report-store.ts";
 
 /** A warning's row name is this prefix followed by the account's name. */

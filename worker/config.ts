@@ -1,13 +1,13 @@
 /** Builds a limiter from bindings, variables and options, or lists everything that is wrong with them. */
 
+import { type ObjectNamespaces, resolveNamespaces } from "../coordinator/objects.ts";
 import {
   describeInvalidVariable,
   type Env,
   findInvalidVariables,
   isEnabled,
   omitVariables,
-} from "../coordinator/env.ts";
-import { type ObjectNamespaces, resolveNamespaces } from "../coordinator/objects.ts";
+} from "../platform/env.ts";
 import bundled from "../rules.json";
 import { HEADER_STYLES, type HeaderStyle } from "../shared/headers.ts";
 import { describeShortToken, NO_KEY_SECRET } from "../shared/keys/weak-secrets.ts";

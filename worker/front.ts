@@ -2,7 +2,7 @@
  * The request handler of the deployable Worker, which runs in front of an origin. It serves the API and the
  * dashboard, and rate-limits every other request.
  */
-import type { Env } from "../coordinator/env.ts";
+import type { Env } from "../platform/env.ts";
 import type { HostAndPath } from "../shared/request/url.ts";
 import { epochMs } from "../shared/time.ts";
 import { isApiPath } from "./api/api.ts";

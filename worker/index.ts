@@ -1,6 +1,6 @@
 /** The deployable Worker: a limiter in front of an origin, and the two Durable Object classes it needs. */
 
-import { type Env, omitVariables } from "../coordinator/env.ts";
+import { type Env, omitVariables } from "../platform/env.ts";
 import { deployedConfig, type ResolvedConfig } from "./config.ts";
 import { handleRequest } from "./front.ts";
 

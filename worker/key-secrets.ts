@@ -1,5 +1,5 @@
 /** Reads the secrets that decide which counter a request belongs to. */
-import { type Env, readSecret } from "../coordinator/env.ts";
+import { type Env, readSecret } from "../platform/env.ts";
 import { isSecretBinding } from "../shared/rules/variable-kinds.ts";
 
 export type KeySecrets =

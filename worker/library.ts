@@ -3,12 +3,12 @@
  * export.
  */
 
+export { KeyOwner } from "../coordinator/key-owner.ts";
+export { RegionHub } from "../coordinator/region-hub.ts";
 /**
  * The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`.
  */
-export type { Env as RateLimitEnv } from "../coordinator/env.ts";
-export { KeyOwner } from "../coordinator/key-owner.ts";
-export { RegionHub } from "../coordinator/region-hub.ts";
+export type { Env as RateLimitEnv } from "../platform/env.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
 export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 export { RateLimiter } from "./api/service-binding.ts";

@@ -11,8 +11,8 @@
  * already have sent the lease request.
  */
 
-import { type Env, isEnabled } from "../coordinator/env.ts";
-import { sleep } from "../coordinator/timer.ts";
+import { type Env, isEnabled } from "../platform/env.ts";
+import { sleep } from "../platform/timer.ts";
 import { KeySample } from "../shared/accuracy/key-sample.ts";
 import type { TableSize } from "../shared/isolate/client-table.ts";
 import { ClientStore } from "../shared/isolate/clients.ts";

@@ -3,7 +3,7 @@
  * forever.
  */
 
-import type { Env } from "../coordinator/env.ts";
+import type { Env } from "../platform/env.ts";
 import type { HostAndPath } from "../shared/request/url.ts";
 import type { ResolvedConfig } from "./config.ts";
 

@@ -19,7 +19,7 @@
  * - A request is decided even if its client disconnects, because others may wait behind it.
  */
 
-import { type Env, isEnabled } from "../coordinator/env.ts";
+import { type Env, isEnabled } from "../platform/env.ts";
 import type { Decision } from "../shared/isolate/decision.ts";
 import type { HostAndPath } from "../shared/request/url.ts";
 import { getCapacity } from "../shared/rules/capacity.ts";

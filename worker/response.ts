@@ -3,7 +3,7 @@
  * them later is slower.
  */
 
-import { isEnabled } from "../coordinator/env.ts";
+import { isEnabled } from "../platform/env.ts";
 import { formatWindow } from "../shared/calendar.ts";
 import {
   buildForbiddenBody,

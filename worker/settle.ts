@@ -10,7 +10,7 @@
  * holds nothing back.
  */
 
-import { withTimeout } from "../coordinator/timer.ts";
+import { withTimeout } from "../platform/timer.ts";
 import {
   getCostAtEnd,
   getCostAtHeaders,

@@ -12,8 +12,8 @@
  * maximum too, so that a flood does not cause a call for each request. It also limits the total for all
  * clients.
  */
-import type { Env } from "../coordinator/env.ts";
-import { sleep, withTimeout } from "../coordinator/timer.ts";
+import type { Env } from "../platform/env.ts";
+import { sleep, withTimeout } from "../platform/timer.ts";
 import type { Client } from "../shared/isolate/client.ts";
 import type { Decision, Quota } from "../shared/isolate/decision.ts";
 import { COMMAND_TIMEOUT } from "../shared/protocol/commands.ts";

@@ -7,7 +7,7 @@ const ROOT = new URL("../..", import.meta.url).pathname;
 
 /** Sources by their place, from the project's root. */
 const SOURCES = new Map(
-  ["shared", "coordinator", "worker", "cli", "client", "scripts"]
+  ["shared", "platform", "coordinator", "worker", "cli", "client", "scripts"]
     .flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((file) =>
         join(folder, file),
@@ -40,7 +40,7 @@ const isOwn = (target: string): boolean => target.includes("/") && existsSync(jo
 const CORE = ["isolate", "owner", "protocol", "rules", "request", "keys"].map((room) => `shared/${room}/`);
 const ONLOOKERS = ["hub", "telemetry", "accuracy", "spread", "usage"].map((room) => `shared/${room}/`);
 /** What the Worker may have of the objects: how to call them. */
-const CALLS = ["env", "objects", "timer", "lease-client"].map((name) => `coordinator/${name}.ts`);
+const CALLS = ["objects", "lease-client"].map((name) => `coordinator/${name}.ts`);
 /** Code that runs outside the Worker. */
 const TOOLING = ["cli/", "client/", "scripts/"];
 const ENTRIES = ["worker/index.ts", "worker/library.ts"];
@@ -62,11 +62,11 @@ describe("arrows point towards shared", () => {
   });
 
   it("coordinator imports nothing but itself and shared; worker calls to objects besides", () => {
-    const own = ["coordinator/", "shared/"];
+    const own = ["coordinator/", "platform/", "shared/"];
     expect(foreign("coordinator/", (target) => isOwn(target) && !isIn(target, own))).toEqual([]);
     const isForeign = (target: string, file: string): boolean => {
       const more = ENTRIES.includes(file) ? [...CALLS, ...CLASSES] : CALLS;
-      return isOwn(target) && !isIn(target, ["worker/", "shared/", ...more]);
+      return isOwn(target) && !isIn(target, ["worker/", "platform/", "shared/", ...more]);
     };
     expect(foreign("worker/", isForeign)).toEqual([]);
   });

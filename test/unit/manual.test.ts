@@ -148,7 +148,18 @@ describe("whoever copies from us", () => {
 });
 
 describe("the code", () => {
-  const CODE = ["worker", "coordinator", "shared", "loadtest", "test", "cli", "client", "scripts", "examples"]
+  const CODE = [
+    "worker",
+    "coordinator",
+    "platform",
+    "shared",
+    "loadtest",
+    "test",
+    "cli",
+    "client",
+    "scripts",
+    "examples",
+  ]
     .filter((folder) => existsSync(join(ROOT, folder)))
     .flatMap((folder) => [...filesIn(folder, ".ts"), ...filesIn(folder, ".js"), ...filesIn(folder, ".toml")]);
 

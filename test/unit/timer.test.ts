@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from "vitest";
-import { sleep, withTimeout } from "../../coordinator/timer.ts";
+import { sleep, withTimeout } from "../../platform/timer.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 

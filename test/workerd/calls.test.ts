@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { CALL_TIMEOUT, withCallTimeout } from "../../coordinator/calls.ts";
 import { KeyOwner } from "../../coordinator/key-owner.ts";
 import { RegionHub } from "../../coordinator/region-hub.ts";
-import { sleep } from "../../coordinator/timer.ts";
+import { sleep } from "../../platform/timer.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";

@@ -3,7 +3,7 @@ import { createExecutionContext } from "cloudflare:test";
 import { env, RpcStub } from "cloudflare:workers";
 import { Hono } from "hono";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
 import { buildConfig, deployedConfig } from "../../worker/config.ts";
 import { rateLimiter } from "../../worker/middleware/hono.ts";

@@ -1,4 +1,4 @@
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 
 declare global {
   namespace Cloudflare {

@@ -3,7 +3,7 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { vi } from "vitest";
 import { RateLimiterClient } from "../../client/index.ts";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { RateLimiter } from "../../worker/api/service-binding.ts";
 import { buildConfig, deployedConfig } from "../../worker/config.ts";
 import type { FreshWorker } from "./fresh-worker.ts";

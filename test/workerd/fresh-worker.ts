@@ -1,7 +1,7 @@
 /** The deployable Worker as a new isolate would have it, with variables and bindings of the test's choice. */
 import { createExecutionContext, waitOnExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { buildConfig } from "../../worker/config.ts";
 import { handleRequest } from "../../worker/front.ts";
 

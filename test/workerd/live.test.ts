@@ -2,7 +2,7 @@
 import { runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it } from "vitest";
-import { sleep } from "../../coordinator/timer.ts";
+import { sleep } from "../../platform/timer.ts";
 import { WATCH_CONNECT_MAX } from "../../shared/hub/watch-schedule.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";

@@ -2,7 +2,7 @@
 
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { DEGRADED_RECOVERY } from "../../shared/telemetry/degraded.ts";
 import { ConfigLoader } from "../../worker/config.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";

@@ -2,7 +2,7 @@
 import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { SYNC_PERIOD } from "../../shared/hub/change-sync.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { handleApiRequest } from "../../worker/api/api.ts";

@@ -5,7 +5,7 @@ import { env } from "cloudflare:workers";
 import { Packr } from "msgpackr/pack";
 import { describe, expect, it, vi } from "vitest";
 import { Announcer } from "../../coordinator/announcer.ts";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { decodeAnnouncements, encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import { encode } from "../../shared/protocol/codec.ts";

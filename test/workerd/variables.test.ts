@@ -2,7 +2,7 @@
 import { createExecutionContext } from "cloudflare:test";
 import { env, exports } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { type Env, VARIABLE_KINDS } from "../../coordinator/env.ts";
+import { type Env, VARIABLE_KINDS } from "../../platform/env.ts";
 import { buildConfig, ConfigLoader, deployedConfig } from "../../worker/config.ts";
 import worker from "../../worker/index.ts";
 import { createLoaderResolver } from "../../worker/middleware/limiter-cache.ts";

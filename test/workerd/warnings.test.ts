@@ -2,8 +2,8 @@
 import { runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
 import { WarningSender } from "../../coordinator/warnings.ts";
+import type { Env } from "../../platform/env.ts";
 import { getAccountName } from "../../shared/owner/accounts.ts";
 import { encodeCommand } from "../../shared/protocol/commands.ts";
 import { epochMs } from "../../shared/time.ts";

@@ -1,6 +1,6 @@
 import { env, withExports } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { buildConfig, type ResolvedConfig } from "../../worker/config.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 

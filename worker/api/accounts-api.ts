@@ -2,7 +2,7 @@
  * Inspects and manually changes the accounts that owners keep for a client. Every call throws `BadRequest` if
  * it is invalid, and `Unavailable` if an owner is unreachable.
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";

@@ -1,7 +1,7 @@
 /** Fetches live accuracy statistics from the auditor of each rule. */
 
-import type { Env } from "../../coordinator/env.ts";
-import { withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import { getAuditorName } from "../../shared/accuracy/report.ts";
 import { mergeTotals } from "../../shared/accuracy/totals.ts";
 import type { Rule } from "../../shared/rules/rule.ts";

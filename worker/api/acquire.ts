@@ -3,8 +3,8 @@
  * first-served queue until quota is available, and settles when its work is done. The owner keeps the queue
  * (`shared/owner/slot-queue.ts`). This file long-polls the owner until the caller gets a slot or its wait ends.
  */
-import type { Env } from "../../coordinator/env.ts";
-import { sleep } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep } from "../../platform/timer.ts";
 import { hex64 } from "../../shared/keys/hash.ts";
 import type { QueueSlotResult } from "../../shared/protocol/command-result.ts";
 import { COMMAND_TIMEOUT, type CommandResult } from "../../shared/protocol/commands.ts";

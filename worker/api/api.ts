@@ -4,7 +4,7 @@
  * `routes.ts`.
  */
 import type { IRequest } from "itty-router";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { UNAVAILABLE_RETRY } from "../../shared/isolate/request-decider.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";

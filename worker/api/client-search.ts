@@ -2,7 +2,7 @@
  * Finds a person's data across all rules, and erases it. Operators usually identify a person by a bare value,
  * such as an IP address, without naming the key part that a rule reads it from.
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { quote } from "../../shared/quote.ts";
 import { PREFLIGHT_PREFIXES } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";

@@ -1,7 +1,7 @@
 /** Sends commands to the owner of a key, and decodes its replies. */
 
-import type { Env } from "../../coordinator/env.ts";
-import { withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import type { Decoded } from "../../shared/protocol/codec.ts";
 import {
   COMMAND_TIMEOUT,

@@ -1,5 +1,5 @@
 /** The field `details` of `GET /v1/rules?details`, which `onecount check --url` and `onecount ids --url` read. */
-import { type Env, readSecret } from "../../coordinator/env.ts";
+import { type Env, readSecret } from "../../platform/env.ts";
 import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
 import type { ResolvedConfig } from "../config.ts";
 

@@ -2,8 +2,8 @@
  * Erases all stored data about one person. Owners come first, because hubs are notified of that reset. The
  * other Durable Objects that may hold data follow.
  */
-import type { Env } from "../../coordinator/env.ts";
-import { sleep } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep } from "../../platform/timer.ts";
 import { getAuditorName } from "../../shared/accuracy/report.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";

@@ -4,8 +4,8 @@
  * attacker behind the same IP address cannot lock out an operator.
  */
 
-import type { Env } from "../../coordinator/env.ts";
-import { sleep } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep } from "../../platform/timer.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import type { DurationMs } from "../../shared/time.ts";

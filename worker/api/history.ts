@@ -1,6 +1,6 @@
 /** Fetches the history from all hubs. Each hub stores the history of its own region. */
-import type { Env } from "../../coordinator/env.ts";
-import { withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";
 import type { DurationMs } from "../../shared/time.ts";

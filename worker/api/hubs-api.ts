@@ -1,6 +1,6 @@
 /** The API's calls to hubs. They read announcements about clients, and report manual changes. */
-import type { Env } from "../../coordinator/env.ts";
-import { withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import type { ClaimView } from "../../shared/hub/claim-view.ts";
 import { CLAIMS_LISTED_MAX } from "../../shared/hub/feed.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";

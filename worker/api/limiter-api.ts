@@ -7,7 +7,7 @@
  *    accounts (block, reset) ─┼▶ resolve the rule and the key ───┤
  *    people (find, forget) ───┘                                  └▶ the key's owner: command.ts
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { ClientConnection, Limiter } from "../limiter.ts";
 import type { WaitUntilContext } from "../owners/owner-transport.ts";

@@ -3,8 +3,8 @@
  * and adds the owners' state for the selected client. The message types are in `shared/telemetry/live.ts`.
  */
 
-import type { Env } from "../../coordinator/env.ts";
-import { sleep } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep } from "../../platform/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { LiveClient, LiveMessage } from "../../shared/telemetry/live.ts";
 import { LIVE_UPDATE_INTERVAL } from "../../shared/telemetry/live.ts";

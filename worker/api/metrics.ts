@@ -1,7 +1,7 @@
 /** Serves the counters of all regions' hubs for Prometheus. */
 
-import type { Env } from "../../coordinator/env.ts";
-import { withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { AccuracyStats, AttributedRuleChange } from "../../shared/telemetry/live.ts";
 import {

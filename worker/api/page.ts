@@ -4,7 +4,7 @@
  * user's site.
  */
 
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import type { ResolvedConfig } from "../config.ts";

@@ -2,7 +2,7 @@
  * Refunds counted cost. The refund is local if only this isolate knows of the cost, and otherwise goes to the
  * key's owner. It never exceeds what was counted.
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { forbidRepeat, sendCommand } from "./command.ts";
 import type { NamedKey, NamedKeys } from "./named-keys.ts";
 import type { ResolvedRequest } from "./requests-api.ts";

@@ -2,7 +2,7 @@
  * Decides requests for which the caller supplies the rule, the key and the cost. Every call throws
  * `BadRequest` if it is invalid, and `Unavailable` if the key's owner is unreachable.
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { createUncountedDecision, type Decision, type Quota } from "../../shared/isolate/decision.ts";
 import { withLimit } from "../../shared/protocol/limit.ts";
 import { getCapacity, type Rule } from "../../shared/rules/rule.ts";

@@ -4,7 +4,7 @@
  */
 import type { IRequest, IttyRouterType } from "itty-router";
 import { IttyRouter } from "itty-router/IttyRouter";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";
 import type { BulkChangeResult } from "../../shared/telemetry/live.ts";

@@ -7,7 +7,7 @@
  * There is no leader, so a change can be made while some hubs are unreachable. If two changes race, the later
  * one wins at every hub.
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import { keepNewestChanges, stampNextChange } from "../../shared/protocol/change.ts";
 import { withLimit } from "../../shared/protocol/limit.ts";

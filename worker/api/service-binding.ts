@@ -4,7 +4,7 @@
  * requires a token.
  */
 import { WorkerEntrypoint } from "cloudflare:workers";
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { epochMs } from "../../shared/time.ts";
 import { deployedConfig } from "../config.ts";
 import { type ManualChange, pickLoggedFields, runAudited } from "./change-log.ts";

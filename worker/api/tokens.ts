@@ -1,5 +1,5 @@
 /** Reads the tokens of the HTTP API, which may be in the Secrets Store. */
-import { type Env, readSecret } from "../../coordinator/env.ts";
+import { type Env, readSecret } from "../../platform/env.ts";
 import { describeShortToken } from "../../shared/keys/weak-secrets.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { writeLog } from "../log.ts";

@@ -3,8 +3,8 @@
  * periods on which the collectors disagree.
  */
 import * as v from "valibot";
-import type { Env } from "../../coordinator/env.ts";
-import { withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import { quote } from "../../shared/quote.ts";
 import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../../shared/usage/collectors.ts";

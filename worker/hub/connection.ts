@@ -9,8 +9,8 @@
  * request opens a new connection.
  */
 
-import type { Env } from "../../coordinator/env.ts";
-import { sleep, withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep, withTimeout } from "../../platform/timer.ts";
 import { advanceCursor } from "../../shared/hub/feed.ts";
 import {
   FINAL_POLL_DELAY,

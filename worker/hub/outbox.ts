@@ -7,8 +7,8 @@
  * would count them twice.
  */
 
-import type { Env } from "../../coordinator/env.ts";
-import { sleep, withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep, withTimeout } from "../../platform/timer.ts";
 import { Observations } from "../../shared/accuracy/observations.ts";
 import { getAuditorName } from "../../shared/accuracy/report.ts";
 import {

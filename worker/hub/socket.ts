@@ -1,7 +1,7 @@
 /** Connections to hubs. */
 
-import type { Env } from "../../coordinator/env.ts";
-import { withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import { WATCH_CONNECT_MAX } from "../../shared/hub/watch-schedule.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { countCall } from "../owners/call-budget.ts";

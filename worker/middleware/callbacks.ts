@@ -2,7 +2,7 @@
  * Calls the application's callbacks. If a callback throws or returns an invalid value, the only consequence
  * is a log line.
  */
-import { withTimeout } from "../../coordinator/timer.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import { quote } from "../../shared/quote.ts";
 import { isLimitInRange } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";

@@ -5,7 +5,7 @@
  * would start with empty counters and none would be rejected. So the first limiter is cached for all
  * middlewares with the same options.
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { ENUM_VARIABLES } from "../../shared/rules/variables.ts";

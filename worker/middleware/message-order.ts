@@ -2,7 +2,7 @@
  * Returns the decisions of one connection in the order of its messages. The messages may come from different requests, and a request that
  * is cancelled never finishes its decision. Each message therefore has an expiry time, after which later ones no longer wait for it.
  */
-import { withTimeout } from "../../coordinator/timer.ts";
+import { withTimeout } from "../../platform/timer.ts";
 import { between, type EpochMs, epochMs } from "../../shared/time.ts";
 
 /**

@@ -2,7 +2,7 @@
  * Rate-limits the messages of open connections in the isolate that holds them. Messages use the isolate's
  * leases and local allowance, as requests do.
  */
-import type { Env } from "../../coordinator/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { WAIT_MAX } from "../../shared/isolate/sender.ts";
 import { quote } from "../../shared/quote.ts";
 import { after, epochMs } from "../../shared/time.ts";

@@ -6,7 +6,7 @@
  *                                                                                     └─▶ rejected ─▶ `onDenied`
  */
 
-import { type Env, omitVariables } from "../../coordinator/env.ts";
+import { type Env, omitVariables } from "../../platform/env.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { quote } from "../../shared/quote.ts";
 import { isSharedCacheable } from "../../shared/shared-cache.ts";

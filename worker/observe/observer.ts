@@ -3,7 +3,7 @@
  * for the hub. A request that is allowed locally spends a few nanoseconds here.
  */
 
-import { type Env, isEnabled } from "../../coordinator/env.ts";
+import { type Env, isEnabled } from "../../platform/env.ts";
 import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import { maskKey } from "../../shared/keys/display.ts";

@@ -9,8 +9,8 @@
  * polls the plain data that they share instead. Only code in its own context wakes it immediately.
  */
 
-import type { Env } from "../../coordinator/env.ts";
-import { sleep, withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep, withTimeout } from "../../platform/timer.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
 import {

@@ -4,9 +4,9 @@
  * see `shared/isolate/lease-batcher.ts`.
  */
 
-import type { Env } from "../../coordinator/env.ts";
 import { HubLeaseClient } from "../../coordinator/lease-client.ts";
-import { sleep, withTimeout } from "../../coordinator/timer.ts";
+import type { Env } from "../../platform/env.ts";
+import { sleep, withTimeout } from "../../platform/timer.ts";
 import { LeaseBatcher, type LeaseBatchItem } from "../../shared/isolate/lease-batcher.ts";
 import {
   type AttemptOutcome,
