@@ -112,7 +112,7 @@ const speaking = (schema: number): Plugin => ({
   setup: ({ onLoad }) =>
     onLoad({ filter: /[/\\]shared[/\\]protocol[/\\]schema\.ts$/ }, () => {
       // The conversation is the same: a release writes a new schema of that only when the one before reads it.
-      const numbers = { SCHEMA: schema, SCHEMA_MIN, CREDIT_SCHEMA: LEASE_SCHEMA };
+      const numbers = { SCHEMA: schema, SCHEMA_MIN, LEASE_SCHEMA };
       const contents = Object.entries(numbers).map(([name, number]) => `export const ${name} = ${number};`);
       return { contents: contents.join("\n") };
     }),

@@ -24,8 +24,10 @@ const METHODS: Readonly<Record<string, Renames>> = {
 };
 
 function addAliases(target: object, renames: Renames): void {
-  for (const [released, current] of Object.entries(renames))
-    if (Object.hasOwn(target, released)) Reflect.set(target, current, Reflect.get(target, released));
+  for (const [released, current] of Object.entries(renames)) {
+    const descriptor = Object.getOwnPropertyDescriptor(target, released);
+    if (descriptor !== undefined) Object.defineProperty(target, current, descriptor);
+  }
 }
 
 /** Returns the module's exports under both names. The module's classes are modified in place. */
