@@ -3,6 +3,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from "node:path";
 import { build, type Metafile } from "esbuild";
 import { parseOptions, runCli } from "../cli/terminal/run.ts";
+import { findTemporaryEntries, TEMPORARY_FOLDER } from "./chunks.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { CLI, DIST, ENTRIES, ROOT } from "./entries.ts";
 import { buildPage, createPageFilesPlugin, MAP_DATA_PACKAGES } from "./page.ts";
@@ -80,7 +81,12 @@ await runCli(async () => {
   parseOptions({}, HELP);
   if (existsSync(DIST)) rmSync(DIST, { recursive: true });
   // Build the dashboard first, because one entry embeds its files.
-  const metafiles = [await buildPage(PAGE), await bundle(ENTRIES, "neutral"), await bundle(CLI, "node")];
+  const metafiles = [
+    await buildPage(PAGE),
+    await bundle({ ...ENTRIES, ...findTemporaryEntries(ENTRIES) }, "neutral"),
+    await bundle(CLI, "node"),
+  ];
+  rmSync(join(DIST, TEMPORARY_FOLDER), { recursive: true });
   chmodSync(join(DIST, "cli.js"), 0o755);
   writeDeclarations(DIST);
   writeFileSync(

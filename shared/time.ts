@@ -84,3 +84,9 @@ export function formatDuration(length: DurationMs): string {
   }
   return `${length}ms`;
 }
+
+/**
+ * How far an isolate's clock may run ahead of an owner's. Cloudflare's machines keep NTP time, so 1 s is
+ * generous.
+ */
+export const CLOCK_SKEW_MAX: DurationMs = durationMs(1_000);

@@ -13,11 +13,19 @@
  * retained for as long as any isolate could still trust its cached block.
  */
 import { BLOCK_TTL } from "../isolate/blocks.ts";
-import { CLOCK_SKEW_MAX } from "../owner/account.ts";
 import type { RetainedAnnouncement } from "../protocol/announcements.ts";
 import type { FeedFrame } from "../protocol/messages.ts";
 import { WINDOW_MIN } from "../rules/rule-schema.ts";
-import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import {
+  after,
+  between,
+  CLOCK_SKEW_MAX,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  later,
+  NEVER,
+} from "../time.ts";
 
 /**
  * The maximum number of announcements retained for subscribers that connect, about 700 bytes each and 11 MB

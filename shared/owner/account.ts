@@ -32,7 +32,7 @@ import { getCapacity } from "../rules/capacity.ts";
 import { getLeaseTtl } from "../rules/lease-limits.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
-import { after, between, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
+import { after, between, CLOCK_SKEW_MAX, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
 import { type FormerLimit, getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
 import {
   type AnnouncedState,
@@ -61,12 +61,6 @@ import {
   projectAccount,
 } from "./quota.ts";
 import { applyRequestLimit, viewAccount } from "./request-limit.ts";
-
-/**
- * How far an isolate's clock may run ahead of an owner's. Cloudflare's machines keep NTP time, so 1 s is
- * generous.
- */
-export const CLOCK_SKEW_MAX: DurationMs = durationMs(1_000);
 
 /**
  * When the lease budget is exhausted, an isolate waits at least this long before it requests a new lease. By
