@@ -119,8 +119,11 @@ export class Accounts {
 
   /** News that asks all isolates to report what they spent of a client, known here or not. */
   survey(client: Pick<Command, "rule" | "key">, now: EpochMs): News {
-    // Of one that nobody has asked for there is no epoch to learn.
-    return survey(this.#accounts.get(accountName(client)) ?? { ...new Account(client), epoch: 0 }, now);
+    // Of one that nobody has asked for there is no epoch to learn. Its version is the time, or hubs would drop a second survey as a repeat.
+    return survey(
+      this.#accounts.get(accountName(client)) ?? { ...new Account(client), epoch: 0, version: now },
+      now,
+    );
   }
 
   /** Carries out a command. One that leaves nothing to be kept opens no account. */

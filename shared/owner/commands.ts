@@ -91,9 +91,11 @@ export function carryOut(account: Account, command: Command, now: EpochMs): Comm
   const wasOut = wasFull || (wasBarred && account.barredUntil <= now);
   const isReleased = letsIn(action) || (wasOut && fullUntil(account, now) <= now);
   const what = isReleased ? "releases" : action.kind === "block" ? "blocks" : "other";
-  // Nobody denies a client for what was given back, unless nothing was left before.
-  const isSilent = action.kind === "refund" && !isReleased;
-  const news = isSilent ? undefined : newsOf(account, { command: what }, now);
+  // A refund matters only to isolates that reject the client. They may do so under another limit than the refund's, or for too long.
+  const isQuiet = action.kind === "refund" && !isReleased;
+  const { saidFullUntil, barredUntil } = account.announced;
+  const isRejected = later(saidFullUntil, barredUntil) > now;
+  const news = isQuiet && !isRejected ? undefined : newsOf(account, isQuiet ? {} : { command: what }, now);
   const reply = replyOf();
   // Asks that wait may fit by now, or can be denied.
   const served = nextAt(account) === NEVER ? NO_STEP : serve(account, now);

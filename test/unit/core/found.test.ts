@@ -30,6 +30,8 @@ it.each([
   [1_337, "a new penalty may end at the same time as one that was lifted"],
   [2_200, "a client with a number of 0 and a manual override fails open"],
   [6_234, "a request earns a penalty behind another one that used up the limit"],
+  [30_478, "a second survey of a client without an account reaches the isolates"],
+  [31_011, "a change of a plan with a limit of 0 lifts a penalty"],
   [5_000_545, "a penalty may be lifted and earned again within milliseconds"],
   [5_002_948, "a stale duplicate may state a penalty that the real owner has lifted"],
 ])("in limit world %i %s", (seed) => {
@@ -43,6 +45,12 @@ it.each([
     ["sleep", "command", "idle", "reorder", "hub"],
     "drawn",
     "a slot's cost is no debt under a lower limit",
+  ],
+  [
+    41_820,
+    ["reorder", "sleep", "hub", "idle", "command"],
+    "all",
+    "a refund under a higher limit ends a block",
   ],
 ] as const)("in limit world %i with the faults %j and changes %s, %s", (seed, faults, changes, _title) => {
   expect(runTrial({ seed, faults, changes, limits: "only" }).violation).toBeUndefined();

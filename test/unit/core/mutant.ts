@@ -28,7 +28,7 @@ export interface Mutant {
   /** Whether windows may be those of the calendar; they are not unless given. */
   readonly calendar?: "drawn";
   /** Whether somebody changes rules for everybody; nobody does unless given. */
-  readonly changes?: "all";
+  readonly changes?: "all" | "drawn";
   /** Set if the trials play their limit worlds instead of their main worlds. */
   readonly limits?: "only";
 }

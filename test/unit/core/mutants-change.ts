@@ -31,7 +31,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a change is heard late: an isolate believes the blocks from before",
-    seed: 8,
+    seed: 9,
     // Either one makes an isolate ask under a raised limit.
     edits: [NO_DOUBT, edit("isolate/blocks.ts", "isWithin(this.getLimit(now), this.#quota)", "now > 0")],
     caughtBy: ["room"],

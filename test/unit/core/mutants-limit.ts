@@ -149,10 +149,11 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an override scales the rounded burst of a number",
-    seed: 1_531,
+    seed: 520,
     edits: [edit("protocol/limit.ts", "rule.burstRatio ?? ", "")],
     caughtBy: ["own-limit", "own-room"],
-    ...WITH_COMMANDS,
+    limits: "only",
+    changes: "drawn",
   },
   {
     name: "an edit of the threshold resets the counter",
@@ -259,6 +260,15 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [edit("owner/commands.ts", "takeBack(account.slots, action.cost,", "takeBack(account.slots, 0,")],
     caughtBy: ["own-room", "escalation"],
     ...NO_FAULTS,
+  },
+  {
+    name: "a refund under a higher limit leaves a block in place",
+    seed: 41_820,
+    edits: [edit("owner/commands.ts", "isQuiet && !isRejected", "isQuiet")],
+    caughtBy: ["own-room"],
+    limits: "only",
+    faults: ["reorder", "sleep", "hub", "idle", "command"],
+    changes: "all",
   },
   {
     name: "a refund gives back twice the cost",

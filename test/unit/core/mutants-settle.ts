@@ -64,8 +64,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/turn-commands.ts",
-        "charge(account, { at: now, cost: spent }",
-        "charge(account, { at: given?.heldAt ?? now, cost: spent }",
+        "charge(account, { at: now, cost: held }",
+        "charge(account, { at: given?.heldAt ?? now, cost: held }",
       ),
     ],
     caughtBy: ["turns"],

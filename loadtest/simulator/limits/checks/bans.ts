@@ -10,7 +10,6 @@ import type { CarriedOut, Owner } from "../../owner.ts";
 import type { Request } from "../../request.ts";
 import type { SentAsk } from "../history.ts";
 import type { Ledger, Statement } from "../ledger.ts";
-import { getMaxCapacity } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
 /** A ban as a command or a reply stated it. */
@@ -21,8 +20,8 @@ interface Ban {
   readonly until: number;
   /** `undefined` for a manual ban. */
   readonly penalty: Granted["penalty"];
-  /** The capacity that was in force for the rejected request. */
-  readonly capacity: number;
+  /** The limit that was in force for the rejected request. */
+  readonly limitInForce: number;
 }
 
 /** Something that reached the owner and may lift a ban. */
@@ -43,10 +42,15 @@ export class Bans extends LimitChecker {
     const { oracle } = this.history;
     const stated = Math.max(...oracle.getStatedLimits(ledger, statement));
     const span = this.history.getSpan(ledger, statement.isolate, statement.from);
-    const inForce = oracle.made.length > 0 ? getMaxCapacity(oracle.getOwnLimits(ledger, statement, span)) : 0;
-    return ({ penalty, capacity }) =>
+    const inForce =
+      oracle.made.length > 0
+        ? Math.max(...oracle.getOwnLimits(ledger, statement, span).map(({ limit }) => limit))
+        : 0;
+    return ({ penalty, limitInForce }) =>
       penalty !== undefined &&
-      (stated > penalty.limit || inForce > capacity || (penalty.shadow === true && denies(statement.rule)));
+      (stated > penalty.limit ||
+        inForce > limitInForce ||
+        (penalty.shadow === true && denies(statement.rule)));
   }
 
   /** A message speaks for the requests and calls that its isolate had at about that time, and for no older ones. */
@@ -92,7 +96,7 @@ export class Bans extends LimitChecker {
       from: this.history.now,
       until,
       penalty: undefined,
-      capacity: 0,
+      limitInForce: 0,
     });
   }
 
@@ -106,20 +110,20 @@ export class Bans extends LimitChecker {
     if (barredMs === undefined || penalty === undefined || retryMs.length === 0) return;
     // A stale duplicate of the owner may still state a penalty that the real one has lifted.
     if (this.history.world.tally.faults.stale > 0) return;
-    const capacity = answer.overrideMs === undefined ? (quota?.capacity ?? 0) : 0;
+    const limitInForce = answer.overrideMs === undefined ? (quota?.limit ?? 0) : 0;
     const ban = {
       statedAfter: sent.at,
       from: this.history.now,
       until: sent.at + barredMs,
       penalty,
-      capacity,
+      limitInForce,
     };
     getList(this.#bans, sent.ledger).push(ban);
   }
 
   /** True if a penalty may have been lifted since a time. */
-  mayBeLifted(ledger: Ledger, penalty: Granted["penalty"], capacity: number, since: number): boolean {
-    const ban = { statedAfter: since, from: since, until: since, penalty, capacity };
+  mayBeLifted(ledger: Ledger, penalty: Granted["penalty"], limitInForce: number, since: number): boolean {
+    const ban = { statedAfter: since, from: since, until: since, penalty, limitInForce };
     return this.#mayBeLifted(ledger, ban);
   }
 

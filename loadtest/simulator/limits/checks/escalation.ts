@@ -22,7 +22,7 @@ interface Earned {
   readonly at: number;
   readonly until: number;
   readonly penalty: Penalty;
-  readonly capacity: number;
+  readonly limitInForce: number;
   /** When the client is back at the first step, as far as the replies tell. */
   readonly forgottenAt: readonly number[];
 }
@@ -50,11 +50,12 @@ export class Escalation extends LimitChecker {
     const step = lengths.indexOf(barredMs);
     const until = now + barredMs;
     const forgottenAt = until + Math.min(step + 1, lengths.length - 1) * Math.max(...lengths);
-    const capacity = overrideMs === undefined ? (quota?.capacity ?? 0) : 0;
-    const earned = { at: now, until, penalty, capacity, forgottenAt: [forgottenAt] };
+    const limitInForce = overrideMs === undefined ? (quota?.limit ?? 0) : 0;
+    const earned = { at: now, until, penalty, limitInForce, forgottenAt: [forgottenAt] };
     const last = this.#last.get(ledger);
     const mayBeFirst =
-      last === undefined || this.#bans.mayBeLifted(ledger, last.penalty, last.capacity, last.at - SAME_MS);
+      last === undefined ||
+      this.#bans.mayBeLifted(ledger, last.penalty, last.limitInForce, last.at - SAME_MS);
     if (
       last !== undefined &&
       Math.abs(until - last.until) < SAME_MS &&
