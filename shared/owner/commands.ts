@@ -94,8 +94,8 @@ export function carryOut(account: Account, command: Command, now: EpochMs): Comm
   // A refund matters only to isolates that reject the client. They may do so under another limit than the refund's, or for too long.
   const isQuiet = action.kind === "refund" && !isReleased;
   const { saidFullUntil, barredUntil } = account.announced;
-  const isRejected = later(saidFullUntil, barredUntil) > now;
-  const news = isQuiet && !isRejected ? undefined : newsOf(account, isQuiet ? {} : { command: what }, now);
+  const isSilent = isQuiet && later(saidFullUntil, barredUntil) <= now;
+  const news = isSilent ? undefined : newsOf(account, isQuiet ? {} : { command: what }, now);
   const reply = replyOf();
   // Asks that wait may fit by now, or can be denied.
   const served = nextAt(account) === NEVER ? NO_STEP : serve(account, now);

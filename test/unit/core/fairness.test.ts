@@ -230,8 +230,7 @@ it("an isolate that an answer told of a longer block hears when that ends earlie
   expect(owner.news({ ...full, want: [1] })).toMatchObject({ fullMs: 60_000 });
   // The isolate has admitted as much silently, and hears when that counts no more.
   expect(owner.answer({ ...full, source: B }, 10_000)).toMatchObject({ fullMs: 60_000 });
-  owner.result({ kind: "refund", cost: 4 }, 20_000);
-  expect(owner.news({ source: C }, 20_000)).toMatchObject({ fullMs: 40_000 });
+  expect(owner.command({ kind: "refund", cost: 4 }, 20_000).news).toMatchObject({ fullMs: 40_000 });
 });
 
 it("a request waits for an isolate that has ended for 0.6 s, and not for 0.75, though others are asked or report meanwhile", () => {

@@ -264,7 +264,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a refund under a higher limit leaves a block in place",
     seed: 41_820,
-    edits: [edit("owner/commands.ts", "isQuiet && !isRejected", "isQuiet")],
+    edits: [edit("owner/commands.ts", "isQuiet && later(saidFullUntil, barredUntil) <= now", "isQuiet")],
     caughtBy: ["own-room"],
     limits: "only",
     faults: ["reorder", "sleep", "hub", "idle", "command"],
