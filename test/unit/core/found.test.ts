@@ -34,6 +34,7 @@ it.each([
   [31_011, "a change of a plan with a limit of 0 lifts a penalty"],
   [5_000_545, "a penalty may be lifted and earned again within milliseconds"],
   [5_002_948, "a stale duplicate may state a penalty that the real owner has lifted"],
+  [6_000_029, "a grant from just before a reset counts on"],
 ])("in limit world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN, limits: "only" }).violation).toBeUndefined();
 });

@@ -1,7 +1,7 @@
 /** The most that can count against a client at a given time, in a world where nothing fails. */
 import { COMMAND_MAX } from "../../../../shared/protocol/commands.ts";
 import type { LimitValue } from "../../../../shared/protocol/limit.ts";
-import { RECALL_MAX } from "../../../../shared/protocol/messages.ts";
+import { ONCE_LIFE, RECALL_MAX } from "../../../../shared/protocol/messages.ts";
 import { gridOf } from "../../../../shared/rules/grid.ts";
 import { epochMs, windowAt, windowStart } from "../../../../shared/time.ts";
 import type { Isolate } from "../../isolate.ts";
@@ -50,7 +50,8 @@ function listSpends(
   except: Entry | undefined,
 ): readonly Spend[] {
   const lateMs = getLateMs(history);
-  const resetAt = ledger.getLastReset(then) - lateMs;
+  // A grant that no isolate reports is taken for spent only when it expires, so it may count after a reset, as in `checks/room.ts`.
+  const resetAt = ledger.getLastReset(then) - lateMs - ONCE_LIFE;
   const allowed = ledger.allowed
     .filter(({ until }) => until > resetAt && until <= then)
     .map(({ until, charged }) => ({ at: until, cost: charged }));
