@@ -178,7 +178,8 @@ export class RequestDecider {
     // A rejection also reports the remaining quota under the other rules, and other requests may have used
     // some of it in the meantime.
     for (const other of waiting.parts) this.#clients.check(other, now);
-    // The owner may have denied it by a limit that holds no more. That is not worth another round trip if the rule now rejects nobody.
+    // The owner may have rejected the request under a limit that has changed since, so it is evaluated again.
+    // A rule that is now off or in shadow mode needs no second round trip.
     const { heard, change } = part.allowance;
     if (waiter.state === "denied" && waiting.changeId !== heard?.id && change?.mode === undefined)
       return this.#evaluate(waiting, now);

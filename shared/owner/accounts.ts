@@ -158,9 +158,10 @@ export class Accounts {
    * client has an account.
    */
   buildSurvey(client: Pick<Command, "rule" | "key">, now: EpochMs): Announcement {
-    // A client without an account has no epoch for isolates to learn.
+    // A client without an account has no epoch for isolates to learn. The version is the current time.
+    // Otherwise hubs would drop a second survey as a duplicate.
     return buildSurvey(
-      this.#accounts.get(getAccountName(client)) ?? { ...new Account(client), epoch: 0 },
+      this.#accounts.get(getAccountName(client)) ?? { ...new Account(client), epoch: 0, version: now },
       now,
     );
   }

@@ -132,10 +132,12 @@ export function applyCommand(account: Account, command: Command, now: EpochMs): 
   const wasBlocked = wasOverLimit || (wasBanned && account.barredUntil <= now);
   const isReleased = isReleaseAction(action) || (wasBlocked && getOverLimitUntil(account, now) <= now);
   const effect = isReleased ? "releases" : action.kind === "block" ? "blocks" : "other";
-  // A refund needs no announcement unless the client was over the limit, because only then are isolates
-  // rejecting it.
-  const isSilent = action.kind === "refund" && !isReleased;
-  const news = isSilent ? undefined : announceIfNeeded(account, { command: effect }, now);
+  // A refund matters only to isolates that reject the client. Their block may be based on another limit than
+  // the refund's, or may now last too long.
+  const isQuiet = action.kind === "refund" && !isReleased;
+  const { saidFullUntil, barredUntil } = account.announced;
+  const isSilent = isQuiet && later(saidFullUntil, barredUntil) <= now;
+  const news = isSilent ? undefined : announceIfNeeded(account, isQuiet ? {} : { command: effect }, now);
   const reply = buildReply();
   // Pending lease requests may now fit, or can now be rejected.
   const served = getNextWakeAt(account) === NEVER ? EMPTY_STEP : servePending(account, now);

@@ -64,7 +64,8 @@ export function settleSlot(
   const slot = shares.turns.remove(ticket);
   const isHeld = slot !== undefined && slot.heldAt !== NEVER;
   const spent = isHeld && policy.atOnce !== true ? (cost ?? slot.cost) : 0;
-  // Only cost beyond what the turn held is owed. The rest fitted under the turn's own limit, which may be higher than the latest one.
+  // Only the cost beyond the slot's reservation becomes a debt. The rest fitted under the slot's own limit,
+  // which may be higher than the latest one.
   const held = Math.min(spent, slot?.cost ?? 0);
   if (held > 0) chargeAccount(account, { at: now, cost: held }, now);
   if (spent > held) chargeAccount(account, { at: now, cost: spent - held }, now, true);

@@ -70,8 +70,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/queue-commands.ts",
-        "charge(account, { at: now, cost: spent }",
-        "charge(account, { at: given?.heldAt ?? now, cost: spent }",
+        "chargeAccount(account, { at: now, cost: held }",
+        "chargeAccount(account, { at: slot?.heldAt ?? now, cost: held }",
       ),
     ],
     caughtBy: ["turns"],
