@@ -1,8 +1,9 @@
 /** Checks the rules of a parsed file and returns the findings as data. */
-import { explainBound } from "../../shared/rules/bound.ts";
+
 import { explainRuleOptions } from "../../shared/rules/check/explain-options.ts";
 import { buildFormatSuffixNotes } from "../../shared/rules/check/formats.ts";
 import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
+import { explainBound } from "../../shared/rules/guarantee.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { epochMs } from "../../shared/time.ts";

@@ -1,4 +1,5 @@
 /** Formats the check report as human-readable text. */
+import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { formatWindow } from "../../shared/calendar.ts";
 import { quote } from "../../shared/quote.ts";
 import { formatVariantName } from "../../shared/rules/check/rule-groups.ts";
@@ -164,7 +165,7 @@ function formatLimits(rule: Rule): string {
   if (strict !== 0) parts.push(`strict ${strict}`);
   if (spread !== "off") parts.push(`spread ${spread}`);
   parts.push(algorithm);
-  if (algorithm === "token-bucket") parts.push(`burst ${burst}`);
+  if (ALGORITHMS[algorithm].hasBurst) parts.push(`burst ${burst}`);
   if (costBy !== undefined) parts.push(`cost 1 to ${costBy.max} by header:${costBy.header}`);
   else if (costAfter !== undefined)
     parts.push(`cost up to ${costAfter.max} by ${formatCostSource(costAfter)}, ${cost} held`);

@@ -1,4 +1,5 @@
 /** Warns about the fields that control what happens to a client near or over its limit. */
+import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import type { Finding } from "../../shared/rules/check/finding.ts";
 import { isEnforced, type Rule } from "../../shared/rules/rule.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
@@ -48,7 +49,7 @@ function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding[] {
       "over",
       "requests that isolates admit by themselves go past those that wait; leave threshold and lease out",
     );
-  if (window <= waitMax || algorithm === "token-bucket" || !isEnforced(rule)) return [];
+  if (window <= waitMax || ALGORITHMS[algorithm].refillsEvenly || !isEnforced(rule)) return [];
   const text = `after a burst there is no room for ${formatDuration(window)}, and requests wait ${formatDuration(waitMax)} at most, so most get 429; shorten the window, or set algorithm to "token-bucket"`;
   return warn("wait-too-short", "over", text);
 }

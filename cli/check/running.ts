@@ -2,6 +2,7 @@
  * `check --url`: lists the rules of a running Worker, their temporary changes and who made them, and what a
  * deploy would reset.
  */
+import { isConcurrencyLimit } from "../../shared/algorithms/table.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
 import { durationMs, formatDuration } from "../../shared/time.ts";
@@ -48,7 +49,7 @@ export async function checkRunningWorker(url: string, options: CheckArgs): Promi
 
 function describeRule({ name, plan, limit, windowMs, calendar, algorithm, mode }: LiveRule): string {
   const window = calendar === undefined ? formatDuration(durationMs(windowMs)) : `a ${calendar.unit}`;
-  const quota = algorithm === "concurrent" ? `${limit} at once` : `${limit} in ${window}`;
+  const quota = isConcurrencyLimit(algorithm) ? `${limit} at once` : `${limit} in ${window}`;
   return `${name}${plan === undefined ? "" : `, plan ${plan}`}: ${quota}${mode === "shadow" ? ", shadow" : ""}`;
 }
 

@@ -1,4 +1,5 @@
 /** Compares a project with its deployed Worker, and explains for each rule why a deploy would reset its state. */
+import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
 import { quote } from "../../shared/quote.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
 import { type CounterShape, hashShape, type RuleIdEntry } from "../../shared/rules/rule-ids.ts";
@@ -35,7 +36,7 @@ export function findShapeChanges(
     ipv6_prefix: shape.ipv6Prefix,
     [projectShape.atOnce ? "hold_max" : "window"]: shape.calendar?.unit ?? shape.window,
     time_zone: shape.calendar?.timeZone,
-    algorithm: shape.atOnce ? "concurrent" : shape.algorithm,
+    algorithm: toConfiguredAlgorithm(shape.algorithm, shape.atOnce),
     align: shape.align,
     owners: shape.owners,
   });

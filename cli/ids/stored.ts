@@ -1,4 +1,5 @@
 /** The rules for which a deployed Worker has stored counters, normalized to one format for all releases. */
+import { isConcurrencyLimit, toOwnerAlgorithm } from "../../shared/algorithms/table.ts";
 import type { CounterIdentity } from "../../shared/rules/counter-identity.ts";
 import type { CounterShape } from "../../shared/rules/rule-ids.ts";
 import { hashVersion } from "../../shared/rules/rule-versions.ts";
@@ -42,12 +43,11 @@ function completeOldRule(rule: LiveRule, all: readonly LiveRule[], project: Proj
     const isPlain = !plans.has(plan) && Object.hasOwn(sameName?.plans ?? {}, plan);
     plans.set(!isPlain && plan.includes("*") ? `like:${plan}` : plan, planVersion);
   }
-  const isConcurrent = algorithm === "concurrent";
   const reported = {
     ...(calendar === undefined ? { window: windowMs } : {}),
     calendar,
-    algorithm: isConcurrent ? "sliding-window" : algorithm,
-    atOnce: isConcurrent || undefined,
+    algorithm: toOwnerAlgorithm(algorithm),
+    atOnce: isConcurrencyLimit(algorithm) || undefined,
   } as Partial<CounterShape>;
   return {
     name,

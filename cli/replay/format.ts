@@ -1,4 +1,5 @@
 /** The report's wording, shared by the terminal output and the HTML page. */
+import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { formatCount, formatNumber } from "../terminal/columns.ts";
 import { DISTINCT_PATHS_MAX } from "./client-history.ts";
@@ -59,7 +60,7 @@ export const formatPeakUsage = (
   { peak }: ClientReport,
   { limit, algorithm, admittedPerWindowMax }: RuleReport,
 ): string =>
-  algorithm === "token-bucket" || admittedPerWindowMax > limit
+  ALGORITHMS[algorithm].hasBurst || admittedPerWindowMax > limit
     ? formatPercent(peak, 1)
     : `${formatNumber(Math.round(peak * limit))} of ${formatNumber(limit)}`;
 

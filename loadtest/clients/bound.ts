@@ -1,5 +1,6 @@
 /** The guarantee, checked on what a client was admitted: by how much the most that was let in is above the bound. */
-import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { getCapacity } from "../simulator/checks/capacity.ts";
 import type { Admitted } from "./client.ts";
 import { silentCredit } from "./rules.ts";
 

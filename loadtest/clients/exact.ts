@@ -2,7 +2,8 @@
  * What an exact limiter would know: everything that was admitted, and when. It says how much surely fits. News takes a
  * moment, so what a far isolate denies may be right by what was true then; beyond that nothing is forgiven.
  */
-import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { getCapacity } from "../simulator/checks/capacity.ts";
 
 /** A message from the farthest isolate to the owner and back takes no longer, ms. */
 export const NEWS_MS = 150;

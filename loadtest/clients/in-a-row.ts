@@ -2,7 +2,8 @@
  * Requests in a row at one POP: exactly the first L of them pass. Nobody else is there, so no news is late and nothing
  * excuses a wrong answer.
  */
-import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { getCapacity } from "../simulator/checks/capacity.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { begin, type Client, type Wish } from "./client.ts";
 import { AHEAD, NOTHING_AHEAD, type RuleCase } from "./rules.ts";

@@ -2,7 +2,8 @@
  * Clients that take Retry-After at its word: they come again just when they were told to, and are admitted. What is
  * admitted silently elsewhere cannot be known to who says it.
  */
-import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { getCapacity } from "../simulator/checks/capacity.ts";
 import { drawBelow } from "../tools/random.ts";
 import { begin } from "./client.ts";
 import { ALGORITHMS, ruleFor } from "./ends-of-windows.ts";

@@ -27,6 +27,7 @@
  * lease was used.
  */
 
+import type { UsageEstimate } from "../algorithms/usage-estimate.ts";
 import { getUsageExpiry } from "../calendar.ts";
 import { isWithinLimit, type LimitValue, maxLimit } from "../protocol/limit.ts";
 import {
@@ -42,7 +43,6 @@ import type { DurationMs, EpochMs } from "../time.ts";
 import { after, between, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
 import { BlockState } from "./blocks.ts";
 import type { LocalLimits } from "./local-limits.ts";
-import { createUsageEstimate, type UsageEstimate } from "./quota-estimate.ts";
 import { type Reservation, Reservations } from "./reservation.ts";
 import { type LeaseSender, WAIT_MAX } from "./sender.ts";
 
@@ -178,11 +178,13 @@ export class LeaseState {
 
   /** @param tagLo the last 32 bits of the client's tag */
   constructor(limits: LocalLimits, tagLo = 0) {
-    const { rule, isBucket } = limits;
+    const { rule, algorithm } = limits;
     this.blocks = new BlockState(limits);
     // A token bucket can take longer than one window to refill.
-    this.#recent = new RecentSpending(rule.window, RECENT_SLOTS, isBucket, rule.calendar);
-    this.#estimate = createUsageEstimate(limits, tagLo, this.#recent, (now) => this.blocks.getLimit(now));
+    this.#recent = new RecentSpending(rule.window, RECENT_SLOTS, algorithm.refillsEvenly, rule.calendar);
+    this.#estimate = algorithm.createEstimate(limits, tagLo, this.#recent, (now) =>
+      this.blocks.getLimit(now),
+    );
   }
 
   /**
@@ -352,7 +354,7 @@ export class LeaseState {
     const idleMs = isLong ? Math.min(IDLE_MAX, Math.max(IDLE_MIN, IDLE_GAPS * this.#gapMs)) : IDLE_MAX;
     const idleAt = after(later(this.#usedAt, this.#grantedAt), durationMs(idleMs));
     // Without a report, the owner charges a token bucket for everything that may have been spent.
-    if (this.allowance.isBucket) return earlier(idleAt, this.#leaseUntil);
+    if (this.allowance.algorithm.refillsEvenly) return earlier(idleAt, this.#leaseUntil);
     return isLong ? idleAt : NEVER;
   }
 

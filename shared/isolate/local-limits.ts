@@ -8,6 +8,9 @@
  * The values also follow a temporary rule change or a per-request limit (`forRequest`). In both cases the
  * local allowance never exceeds that of the deployed rule.
  */
+
+import type { AlgorithmDefinition } from "../algorithms/definition.ts";
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { keepNewestChanges, type RuleChange } from "../protocol/change.ts";
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import { getLocalAllowance } from "../rules/bound.ts";
@@ -19,6 +22,7 @@ import {
   MIN_ISOLATE_ESTIMATE,
 } from "../rules/threshold.ts";
 import { getVariantId } from "../rules/variant-id.ts";
+import { getKeyWindowEnd } from "../rules/window-alignment.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 import { ACTIVE_TIMEOUT } from "./client.ts";
 
@@ -47,7 +51,7 @@ export class LocalLimits {
   limit = 0;
   /** The largest cost that fits under the limit. */
   capacity = 0;
-  readonly isBucket: boolean;
+  readonly algorithm: AlgorithmDefinition;
   /** The time without allowed requests after which the full quota is available again. */
   readonly emptyMs: DurationMs;
   /**
@@ -80,11 +84,10 @@ export class LocalLimits {
     this.requestLimit = requestLimit;
     this.codeLimit = codeLimit;
     this.heard = base?.heard;
-    const { algorithm, limit, window, lease } = rule;
+    const { window, lease } = rule;
     this.#applyLimit(base?.change);
-    this.isBucket = algorithm === "token-bucket";
-    this.emptyMs =
-      this.isBucket && limit > 0 ? durationMs(Math.ceil((getCapacity(rule) * window) / limit)) : window;
+    this.algorithm = ALGORITHMS[rule.algorithm];
+    this.emptyMs = this.algorithm.getRecoveryMs(rule, window);
     this.tellMs = durationMs(lease === 0 ? Math.min(ACTIVE_TIMEOUT, Math.floor(window / 8)) : 0);
     this.#isolates = base === undefined ? new IsolateEstimate(window) : base.#isolates;
   }
@@ -99,6 +102,14 @@ export class LocalLimits {
     const limits = new LocalLimits(this.rule, this.base, limit, limit === "unknown" ? lastCodeLimit : limit);
     limits.refresh(now);
     return limits;
+  }
+
+  /**
+   * Returns the end of the client's window that contains `at`.
+   * @param tagLo the last 32 bits of the client's tag
+   */
+  getWindowEnd(tagLo: number, at: EpochMs): EpochMs {
+    return getKeyWindowEnd(this.rule, tagLo, at);
   }
 
   /** Returns true if requests under both limits can share one lease request. */

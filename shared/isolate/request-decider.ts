@@ -416,7 +416,7 @@ export class RequestDecider {
     // A request that was allowed a full window ago no longer counts, except in a token bucket, so its
     // reservation can expire without a charge. A response that arrives later is still charged if it counts.
     const isFree =
-      rule.atOnce === true || (rule.window <= RESPONSE_TIME_MAX && rule.algorithm !== "token-bucket");
+      rule.atOnce === true || (rule.window <= RESPONSE_TIME_MAX && !part.allowance.algorithm.refillsEvenly);
     const until = after(now, isFree ? rule.window : durationMs(Math.min(RESPONSE_TIME_MAX, rule.window)));
     const reservation = isDenied(part)
       ? createPlaceholderReservation(cost)

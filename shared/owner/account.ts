@@ -22,6 +22,7 @@
  * crashes is restored from its row. A reply that grants quota is never sent before that row is written.
  */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { getMaxWindowLength } from "../calendar.ts";
 import type { ChangeTerms } from "../protocol/change.ts";
 import type { Override } from "../protocol/commands.ts";
@@ -316,8 +317,8 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
   const quota = getQuota(account);
   if (spending.at < account.forgivenUntil) return;
   const { slots } = account;
-  const { isFlow, add } = getAlgorithm(quota);
-  const carriesDebt = (carries && !isFlow) || quota.carries === true;
+  const { add } = getAlgorithm(quota);
+  const carriesDebt = (carries && !ALGORITHMS[quota.algorithm].refillsEvenly) || quota.carries === true;
   for (const part of carriesDebt ? splitIntoInstallments(slots, spending, quota) : [spending])
     add(slots, part, quota, now);
 }

@@ -1,12 +1,12 @@
 /**
- * The rate limiting algorithms. Each decides which of a client's usage counts, and until when. To add an
- * algorithm for owners, add an entry to `ALGORITHMS` and define its capacity in `rules/capacity.ts`. Isolates
- * estimate the remaining quota per algorithm in `isolate/quota-estimate.ts`.
+ * How owners count under each algorithm: which of a client's usage counts, and until when. Everything else
+ * about an algorithm is defined in `shared/algorithms/`.
  *
  * An owner gets few requests, so it can afford to log when each unit was spent instead of estimating. Up to
  * USAGE_ENTRIES_MAX timestamps are exact. Beyond that, two neighbouring entries are merged. Merged usage may
  * count for too long, but never for too short a time.
  */
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { getCalendarWindow } from "../calendar.ts";
 import type { Algorithm, RulePolicy } from "../protocol/policy.ts";
 import { DEBT_FACTOR_MAX } from "../rules/response-cost.ts";
@@ -46,11 +46,6 @@ export interface ClientQuota extends RulePolicy {
 
 export interface CountingAlgorithm {
   /**
-   * True for a token bucket: quota refills evenly, at the rate of the limit in force at the time. The refill
-   * pays off debt, and log entries are in units of cost × window.
-   */
-  readonly isFlow: boolean;
-  /**
    * Records usage, which may be reported late. `slots` is the owner's usage log, sorted by time. Its format
    * belongs to this algorithm.
    */
@@ -77,7 +72,6 @@ export interface CountingAlgorithm {
 /** Creates an algorithm in which each usage entry counts in full until it expires. */
 function createWindowAlgorithm(getExpiry: (at: EpochMs, policy: RulePolicy) => EpochMs): CountingAlgorithm {
   return {
-    isFlow: false,
     add(slots, spending, policy, now) {
       const expiryFor = (at: EpochMs): EpochMs => getExpiry(at, policy);
       insertSpending(slots, spending, expiryFor);
@@ -149,7 +143,6 @@ export function* splitIntoInstallments(
  * what one window refills, and the rest is forgiven.
  */
 const tokenBucket: CountingAlgorithm = {
-  isFlow: true,
   add(slots, spending, policy) {
     // In a full log, the first entry summarizes all earlier usage and has consumed the refill up to its time.
     const at = slots.length < USAGE_ENTRIES_MAX ? spending.at : later(spending.at, (slots[0] as Spending).at);
@@ -226,7 +219,7 @@ function computeDeficit(slots: readonly Spending[], quota: ClientQuota, time: Ep
   return sum;
 }
 
-const ALGORITHMS: Readonly<Record<Algorithm, CountingAlgorithm>> = {
+const COUNTING: Readonly<Record<Algorithm, CountingAlgorithm>> = {
   "sliding-window": createWindowAlgorithm((at, { grid }) => after(at, grid.lengthMs)),
   "fixed-window": createWindowAlgorithm((at, { grid, calendar }) =>
     calendar === undefined ? windowEnd(grid, windowAt(grid, at)) : getCalendarWindow(calendar, at).end,
@@ -234,11 +227,12 @@ const ALGORITHMS: Readonly<Record<Algorithm, CountingAlgorithm>> = {
   "token-bucket": tokenBucket,
 };
 
-export const getAlgorithm = ({ algorithm }: RulePolicy): CountingAlgorithm => ALGORITHMS[algorithm];
+export const getAlgorithm = ({ algorithm }: RulePolicy): CountingAlgorithm => COUNTING[algorithm];
 
 /** Removes `cost` from the newest usage entries. */
 export function refundUsage(slots: Spending[], cost: number, policy: RulePolicy): void {
-  let remaining = getAlgorithm(policy).isFlow ? cost * policy.grid.lengthMs : cost;
+  // With an even refill, log entries are in units of cost × window.
+  let remaining = ALGORITHMS[policy.algorithm].refillsEvenly ? cost * policy.grid.lengthMs : cost;
   while (remaining > 0) {
     const last = slots.pop();
     if (last === undefined) return;

@@ -3,7 +3,9 @@
  * current window's count plus a linearly fading share of the previous one. The counters are converted to
  * usage entries that expire at the same rate.
  */
+
 import * as v from "valibot";
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { count, time } from "../protocol/fields.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import type { Spending } from "../spending.ts";
@@ -42,7 +44,7 @@ export function convertLegacyCounters(
   { window, current, previous, fill, fillAt }: LegacyCounters,
   policy: RulePolicy,
 ): Spending[] {
-  if (policy.algorithm === "token-bucket") return fill > 0 ? [{ at: fillAt, cost: fill }] : [];
+  if (ALGORITHMS[policy.algorithm].refillsEvenly) return fill > 0 ? [{ at: fillAt, cost: fill }] : [];
   return [...spreadOverWindow(previous, window - 1, policy), ...spreadOverWindow(current, window, policy)];
 }
 
@@ -66,7 +68,7 @@ function spreadOverWindow(
   const step = Math.ceil(sum / LEGACY_STEPS);
   const slots: Spending[] = [];
   // With a fixed window, usage at the exact end would count in the next window.
-  const last = epochMs(windowEnd(grid, window) - (algorithm === "fixed-window" ? 1 : 0));
+  const last = epochMs(windowEnd(grid, window) - (ALGORITHMS[algorithm].hasFixedWindows ? 1 : 0));
   for (let newerCost = 0; newerCost < sum; newerCost += step) {
     const at = Math.ceil(grid.lengthMs * (1 - newerCost / sum));
     slots.push({

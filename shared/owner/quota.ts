@@ -1,4 +1,5 @@
 /** A client's quota: the limit in force, how much of it is used, and when a given cost fits. */
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { type LimitValue, resolveLimit } from "../protocol/limit.ts";
 import { ONCE_GRANT_TTL } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
@@ -50,7 +51,7 @@ export function recordFormerLimit(account: Account, at: EpochMs): void {
   // Only a token bucket needs this. In a window algorithm, usage counts until it expires, whatever the limit
   // was.
   const { limit, burst = limit } = quota;
-  if (getAlgorithm(quota).isFlow && (former.at(-1)?.until ?? NEVER) < at)
+  if (ALGORITHMS[quota.algorithm].refillsEvenly && (former.at(-1)?.until ?? NEVER) < at)
     account.former = [...former, { limit, burst, until: at }].slice(-FORMER_LIMITS_MAX);
 }
 

@@ -2,13 +2,13 @@
  * The part of a rule that an owner needs. Every lease request carries it, so an owner needs no configuration.
  */
 import * as v from "valibot";
+import { ALGORITHM_NAMES } from "../algorithms/table.ts";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
-import { ALGORITHM_NAMES } from "../rules/algorithm-names.ts";
 import type { DurationMs } from "../time.ts";
 import { count, flag, hex, isPositive, length, list, positive } from "./fields.ts";
 
+export type { Algorithm } from "../algorithms/table.ts";
 export type { KeyHash } from "../keys/hash.ts";
-export type { Algorithm } from "../rules/capacity.ts";
 
 const fields = v.object({
   /** 16 hex digits that identify the rule's counters. */

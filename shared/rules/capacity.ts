@@ -1,11 +1,9 @@
 /** The largest amount that a rule can grant at once. */
+
+import { ALGORITHMS, type Algorithm } from "../algorithms/table.ts";
 import type { Calendar } from "../calendar.ts";
 import type { DurationMs } from "../time.ts";
-import type { ALGORITHM_NAMES } from "./algorithm-names.ts";
 import { LIMIT_TIMES_WINDOW_MAX } from "./rule-schema.ts";
-
-/** The rate limiting algorithms that an owner supports. */
-export type Algorithm = (typeof ALGORITHM_NAMES)[number];
 
 /**
  * Returns the largest cost that can ever be granted: the size of the token bucket, or the limit. A request
@@ -16,8 +14,7 @@ export const getCapacity = (rule: {
   readonly limit: number;
   readonly burst?: number | undefined;
   readonly none?: boolean | undefined;
-}): number =>
-  rule.none === true ? 0 : rule.algorithm === "token-bucket" ? (rule.burst ?? rule.limit) : rule.limit;
+}): number => (rule.none === true ? 0 : ALGORITHMS[rule.algorithm].getCapacity(rule));
 
 /**
  * True if limit × window is small enough for owners to compute exactly. Calendar windows need no such

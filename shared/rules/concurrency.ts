@@ -3,10 +3,9 @@
  * `hold_max`, the longest time that a request may hold its slot. Every request goes to the owner, and nothing
  * is charged when a request ends.
  */
+import { isConcurrencyLimit } from "../algorithms/table.ts";
 import { quote } from "../quote.ts";
 import { createProblem, type ProblemPath, type RuleProblem } from "./rule-problem.ts";
-
-const CONCURRENT = "concurrent";
 
 /** Fields about windows or charging, which do not apply to a concurrency limit. */
 const UNSUPPORTED_FIELDS: readonly string[] = [
@@ -24,7 +23,7 @@ export interface RewrittenRule {
 /** Rewrites the rule to the form that `ruleSchema` reads. */
 export function rewriteConcurrentRule(raw: Readonly<Record<string, unknown>>, label: string): RewrittenRule {
   const { hold_max: holdMax, ...rest } = raw;
-  if (raw.algorithm !== CONCURRENT) {
+  if (!isConcurrencyLimit(raw.algorithm)) {
     const hasHoldMax = holdMax !== undefined;
     const expected = 'nothing without algorithm = "concurrent"';
     return {

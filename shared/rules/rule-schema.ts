@@ -3,10 +3,10 @@
  * schema.
  */
 import * as v from "valibot";
+import { ALGORITHM_NAMES } from "../algorithms/table.ts";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import { parseKeyPart } from "../request/key-parts.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../time.ts";
-import { ALGORITHM_NAMES } from "./algorithm-names.ts";
 import { parseIpRange } from "./ip-ranges.ts";
 import { findPatternError, RULE_PATH_MAX } from "./path-pattern.ts";
 import { isPattern, parseValuePattern } from "./value-pattern.ts";

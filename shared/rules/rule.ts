@@ -12,12 +12,12 @@
  * is part of its owners' names, so a different version would reset the counters.
  */
 import * as v from "valibot";
+import type { Algorithm } from "../algorithms/table.ts";
 import type { Calendar } from "../calendar.ts";
 import { withLimit } from "../protocol/limit.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
 import { findCalendarProblems, resolveCalendarWindow } from "./calendar-window.ts";
-import type { Algorithm } from "./capacity.ts";
 import { rewriteConcurrentRule } from "./concurrency.ts";
 import { assignDisplayNames } from "./display-names.ts";
 import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";

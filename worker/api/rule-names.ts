@@ -5,8 +5,8 @@
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import { quote } from "../../shared/quote.ts";
 import { isKeyInPlan } from "../../shared/rules/allow-deny.ts";
-import { explainBound } from "../../shared/rules/bound.ts";
 import { compilePlanMatcher } from "../../shared/rules/conditions.ts";
+import { explainBound } from "../../shared/rules/guarantee.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getVariantId } from "../../shared/rules/variant-id.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";

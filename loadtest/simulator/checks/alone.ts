@@ -1,7 +1,7 @@
 /** What `on_failure = "local"` lets one isolate admit by itself: no more than the limit in any interval of one window. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { getCapacity } from "../../../shared/rules/rule.ts";
 import type { Request } from "../request.ts";
+import { getCapacity } from "./capacity.ts";
 import { Checker } from "./checker.ts";
 import { type Admission, TICKS_MS } from "./truth.ts";
 

@@ -1,8 +1,9 @@
 /** The changes of one rule: when each was made, when each isolate has to go by it, and which limits may therefore have decided a request. */
 import type { RuleChange } from "../../../shared/protocol/change.ts";
 import { withLimit } from "../../../shared/protocol/limit.ts";
-import { getCapacity, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import type { Isolate } from "../isolate.ts";
+import { getCapacity } from "./capacity.ts";
 
 export interface Limit {
   readonly limit: number;

@@ -1,9 +1,10 @@
 /** What was commanded for one client by hand, as far as it holds whatever becomes of the owner. */
 import { isReleaseAction } from "../../../shared/owner/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
-import { getCapacity, type Rule } from "../../../shared/rules/rule.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER } from "../../../shared/time.ts";
 import type { CarriedOut } from "../owner.ts";
+import { getCapacity } from "./capacity.ts";
 
 /** All that was spent before is forgiven. */
 export interface Reset {

@@ -8,9 +8,9 @@ import { getQuota } from "../../../shared/owner/quota.ts";
 import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
 import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { RESPONSE_TIME_MAX } from "../../../shared/rules/response-cost.ts";
-import { getCapacity } from "../../../shared/rules/rule.ts";
 import { type EpochMs, NEVER, windowAt } from "../../../shared/time.ts";
 import { type CarriedOut, type Owner, sumLeases } from "../owner.ts";
+import { getCapacity } from "./capacity.ts";
 import { Checker } from "./checker.ts";
 import { barredBy } from "./orders.ts";
 

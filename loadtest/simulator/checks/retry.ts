@@ -1,9 +1,10 @@
 /** `Retry-After` is a promise: who is denied, and comes again then, is let in, if nobody else came for the client. */
-import { getCapacity } from "../../../shared/rules/rule.ts";
+
 import { between } from "../../../shared/time.ts";
 import { drawBelow } from "../../tools/random.ts";
 import type { Isolate } from "../isolate.ts";
 import type { Request } from "../request.ts";
+import { getCapacity } from "./capacity.ts";
 import { Checker } from "./checker.ts";
 import { goOn } from "./encore.ts";
 import { silenceOf } from "./truth.ts";

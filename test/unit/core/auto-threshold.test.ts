@@ -16,7 +16,8 @@ import {
 } from "../../../shared/protocol/lease-codec.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { type Algorithm, HUB_SOURCE } from "../../../shared/protocol/policy.ts";
-import { explainBound, getWindowBound } from "../../../shared/rules/bound.ts";
+import { getWindowBound } from "../../../shared/rules/bound.ts";
+import { explainBound } from "../../../shared/rules/guarantee.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { getAutoLocalAllowance } from "../../../shared/rules/threshold.ts";

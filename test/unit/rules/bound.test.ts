@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { explainBound, getBucketBound, getWindowBound } from "../../../shared/rules/bound.ts";
+import { getBucketBound, getWindowBound } from "../../../shared/rules/bound.ts";
+import { explainBound } from "../../../shared/rules/guarantee.ts";
 import { ruleOf } from "./rule-with.ts";
 
 describe("the bound on what is admitted in any interval of one window", () => {

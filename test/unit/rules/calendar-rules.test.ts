@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { MAX_WINDOW_LENGTH } from "../../../shared/calendar.ts";
 import { formatPolicyHeader } from "../../../shared/headers.ts";
-import { explainBound } from "../../../shared/rules/bound.ts";
 import { isMadeRedundantBy } from "../../../shared/rules/check/redundant-rules.ts";
+import { explainBound } from "../../../shared/rules/guarantee.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
 

@@ -1,0 +1,74 @@
+/** Fixed window: each request counts until the end of the window in which it was allowed. */
+import { getWindowBound } from "../rules/bound.ts";
+import { between, type EpochMs, epochMs, later, NEVER } from "../time.ts";
+import type { AlgorithmDefinition } from "./definition.ts";
+import {
+  type EstimateLimits,
+  getReportedUsage,
+  type OwnerQuotaReport,
+  type UsageEstimate,
+} from "./usage-estimate.ts";
+
+const createEstimate = (limits: EstimateLimits, tagLo: number): UsageEstimate =>
+  new WindowUsage(limits, tagLo);
+
+export const fixedWindow: AlgorithmDefinition = {
+  refillsEvenly: false,
+  hasFixedWindows: true,
+  hasBurst: false,
+  allowsLeases: true,
+  getCapacity: ({ limit }) => limit,
+  getRecoveryMs: (_quota, window) => window,
+  // An interval that is not aligned touches one more window.
+  getMaxAllowed: ({ limit }, windows, isAligned) => limit * (Math.ceil(windows) + (isAligned ? 0 : 1)),
+  getBound: getWindowBound,
+  // The first isolate's local allowance is part of the limit.
+  countOvershootingIsolates: (isolateCount) => isolateCount - 1,
+  describeBound: ({ limit, period, windowOvershoot }) => [
+    `at most ${limit} in every ${period} worldwide, ${windowOvershoot}`,
+    "a client may use up two windows back to back, at the edge between them",
+  ],
+  createEstimate,
+  createHistoryEstimate: createEstimate,
+};
+
+/**
+ * An upper bound, in ms, for the error in a time that an owner reports. Message delay makes such a time late,
+ * and clock skew can make it early.
+ */
+const MESSAGE_DELAY_MAX = 1_000;
+
+class WindowUsage implements UsageEstimate {
+  readonly #limits: EstimateLimits;
+  readonly #tagLo: number;
+  #cost = 0;
+  #end: EpochMs = NEVER;
+
+  constructor(limits: EstimateLimits, tagLo: number) {
+    this.#limits = limits;
+    this.#tagLo = tagLo;
+  }
+
+  spend(cost: number, at: EpochMs): void {
+    if (at >= this.#end) {
+      this.#end = this.#limits.getWindowEnd(this.#tagLo, at);
+      this.#cost = 0;
+    }
+    // Usage that is recorded late may belong to an earlier window.
+    if (between(at, this.#end) <= this.#limits.rule.window) this.#cost += cost;
+  }
+
+  applyReport(report: OwnerQuotaReport): void {
+    const delayMs = Math.min(MESSAGE_DELAY_MAX, this.#limits.rule.window / 2);
+    this.#end = this.#limits.getWindowEnd(this.#tagLo, epochMs(report.overAt - delayMs));
+    this.#cost = getReportedUsage(report) + report.since;
+  }
+
+  getUsed(now: EpochMs): number {
+    return this.#end > now ? this.#cost : 0;
+  }
+
+  getResetAt(now: EpochMs): EpochMs {
+    return later(now, this.#end);
+  }
+}

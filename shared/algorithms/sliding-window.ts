@@ -1,0 +1,65 @@
+/** Sliding window: each request counts for one window's length from the time it was allowed. */
+import { getWindowBound } from "../rules/bound.ts";
+import type { RecentSpending } from "../spending.ts";
+import { after, durationMs, type EpochMs, epochMs, later, NEVER } from "../time.ts";
+import type { AlgorithmDefinition } from "./definition.ts";
+import {
+  type EstimateLimits,
+  getReportedUsage,
+  type OwnerQuotaReport,
+  type UsageEstimate,
+} from "./usage-estimate.ts";
+
+export const slidingWindow: AlgorithmDefinition = {
+  refillsEvenly: false,
+  hasFixedWindows: false,
+  hasBurst: false,
+  allowsLeases: true,
+  getCapacity: ({ limit }) => limit,
+  getRecoveryMs: (_quota, window) => window,
+  getMaxAllowed: ({ limit }, windows) => limit * Math.ceil(windows),
+  getBound: getWindowBound,
+  // The first isolate's local allowance is part of the limit.
+  countOvershootingIsolates: (isolateCount) => isolateCount - 1,
+  describeBound: ({ limit, window, windowOvershoot }) => [
+    `at most ${limit} in any ${window} worldwide, ${windowOvershoot}`,
+  ],
+  createEstimate: (limits, _tagLo, local) => new SlidingUsage(limits, local),
+  createHistoryEstimate: undefined,
+};
+
+class SlidingUsage implements UsageEstimate {
+  readonly #limits: EstimateLimits;
+  /** The usage in this isolate. Usage before `#from` is ignored, because the counter was reset. */
+  readonly #local: RecentSpending;
+  #from: EpochMs = NEVER;
+  /** The usage in other isolates according to the owner, and when the last of it expires. */
+  #remote = 0;
+  #remoteUntil: EpochMs = NEVER;
+  #lastSpentAt: EpochMs = NEVER;
+
+  constructor(limits: EstimateLimits, local: RecentSpending) {
+    this.#limits = limits;
+    this.#local = local;
+  }
+
+  spend(_cost: number, at: EpochMs): void {
+    this.#lastSpentAt = at;
+  }
+
+  applyReport(report: OwnerQuotaReport, now: EpochMs): void {
+    const cost = getReportedUsage(report) + report.since;
+    if (cost < this.#local.used(now, this.#from)) this.#from = after(now, durationMs(1));
+    this.#remote = cost - this.#local.used(now, this.#from);
+    this.#remoteUntil = report.overAt;
+    if (report.since === 0) this.#lastSpentAt = epochMs(report.overAt - this.#limits.rule.window);
+  }
+
+  getUsed(now: EpochMs): number {
+    return this.#local.used(now, this.#from) + (this.#remoteUntil > now ? this.#remote : 0);
+  }
+
+  getResetAt(now: EpochMs): EpochMs {
+    return later(now, after(this.#lastSpentAt, this.#limits.rule.window));
+  }
+}

@@ -1,0 +1,90 @@
+/** Token bucket: it holds up to `burst` tokens, and refills evenly with `limit` tokens per window. */
+import { getBucketBound } from "../rules/bound.ts";
+import { after, between, durationMs, type EpochMs, later, NEVER } from "../time.ts";
+import type { AlgorithmDefinition, LimitAndBurst } from "./definition.ts";
+import {
+  type EstimateLimits,
+  type GetLimit,
+  getReportedUsage,
+  type OwnerQuotaReport,
+  type UsageEstimate,
+} from "./usage-estimate.ts";
+
+const getBucketSize = ({ limit, burst }: LimitAndBurst): number => burst ?? limit;
+
+export const tokenBucket: AlgorithmDefinition = {
+  refillsEvenly: true,
+  hasFixedWindows: false,
+  hasBurst: true,
+  // A lease that is returned would come on top of the burst.
+  allowsLeases: false,
+  getCapacity: getBucketSize,
+  getRecoveryMs: (quota, window) =>
+    quota.limit > 0 ? durationMs(Math.ceil((getBucketSize(quota) * window) / quota.limit)) : window,
+  getMaxAllowed: (quota, windows) => getBucketSize(quota) + quota.limit * windows,
+  getBound: (inputs) => getBucketBound({ ...inputs, windows: 1 }),
+  // The bucket may be empty at the start, so every isolate's local allowance is overshoot.
+  countOvershootingIsolates: (isolateCount) => isolateCount,
+  describeBound({ limit, burst, localAllowance, window, targetOvershoot }) {
+    const limitText = `in any time τ at most ${burst} + ${limit}·τ/${window} worldwide`;
+    if (localAllowance === 0) return [`${limitText}, whatever number of isolates sees the client`];
+    const target =
+      targetOvershoot === undefined
+        ? ""
+        : `${targetOvershoot}, for each window of ${window} that τ touches; at worst `;
+    return [
+      `${limitText}, ${target}plus ${localAllowance} for each isolate and each window of ${window} that τ touches (and ${localAllowance} if an isolate had to forget the client)`,
+      `what isolates admitted without asking may leave the bucket at most ${limit} in debt`,
+    ];
+  },
+  createEstimate: (limits, _tagLo, _local, getLimit) => new BucketUsage(limits, getLimit),
+  createHistoryEstimate: (limits) => new BucketUsage(limits, () => limits),
+};
+
+/**
+ * Tracks a token bucket's deficit as owners do: in units of cost × window, refilled by `limit` per
+ * millisecond.
+ */
+class BucketUsage implements UsageEstimate {
+  readonly #limits: EstimateLimits;
+  readonly #getLimit: GetLimit;
+  #deficit = 0;
+  #updatedAt: EpochMs = NEVER;
+
+  constructor(limits: EstimateLimits, getLimit: GetLimit) {
+    this.#limits = limits;
+    this.#getLimit = getLimit;
+  }
+
+  #getRate(now: EpochMs): number {
+    return Math.max(1, this.#getLimit(now).limit);
+  }
+
+  spend(cost: number, at: EpochMs): void {
+    const { window } = this.#limits.rule;
+    this.#deficit = this.#getDeficit(at) + cost * window;
+    this.#updatedAt = later(this.#updatedAt, at);
+  }
+
+  applyReport(report: OwnerQuotaReport, now: EpochMs): void {
+    this.#deficit = between(now, report.overAt) * Math.max(1, report.quota.limit);
+    // Both the reset time and the used amount are rounded up. For an empty bucket, only the reset time gives
+    // the deficit.
+    if (report.remaining > 0)
+      this.#deficit = Math.min(this.#deficit, getReportedUsage(report) * this.#limits.rule.window);
+    this.#updatedAt = now;
+    this.spend(report.since, now);
+  }
+
+  getUsed(now: EpochMs): number {
+    return Math.ceil(this.#getDeficit(now) / this.#limits.rule.window);
+  }
+
+  getResetAt(now: EpochMs): EpochMs {
+    return after(now, durationMs(Math.ceil(this.#getDeficit(now) / this.#getRate(now))));
+  }
+
+  #getDeficit(time: EpochMs): number {
+    return Math.max(0, this.#deficit - this.#getRate(time) * Math.max(0, between(this.#updatedAt, time)));
+  }
+}

@@ -1,0 +1,37 @@
+/** How an isolate tracks a client's usage between the owner's replies, to report the remaining quota. */
+import type { DurationMs, EpochMs } from "../time.ts";
+
+/** An isolate's estimate of how much of a client's quota is used. */
+export interface UsageEstimate {
+  spend(cost: number, at: EpochMs): void;
+  applyReport(report: OwnerQuotaReport, now: EpochMs): void;
+  /** Returns the cost that currently counts against the quota. */
+  getUsed(now: EpochMs): number;
+  /** Returns when the full quota is available again, if nothing more is spent. */
+  getResetAt(now: EpochMs): EpochMs;
+}
+
+/** The owner's report of a client's quota across all isolates. `overAt` is when the quota resets. */
+export interface OwnerQuotaReport {
+  readonly remaining: number;
+  /** The limit that `remaining` refers to. */
+  readonly quota: { readonly limit: number; readonly capacity: number };
+  readonly overAt: EpochMs;
+  /** The cost allowed here since the lease request was sent. */
+  readonly since: number;
+}
+
+export const getReportedUsage = ({ remaining, quota }: OwnerQuotaReport): number =>
+  quota.capacity - remaining;
+
+/** Returns the limit in force. */
+export type GetLimit = (now: EpochMs) => { readonly limit: number };
+
+/** The part of an isolate's `LocalLimits` that an estimate reads. */
+export interface EstimateLimits {
+  readonly rule: { readonly window: DurationMs };
+  /** The limit in force. */
+  readonly limit: number;
+  /** Returns the end of the client's window that contains `at`. */
+  getWindowEnd(tagLo: number, at: EpochMs): EpochMs;
+}
