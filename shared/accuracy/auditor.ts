@@ -137,7 +137,10 @@ export class Auditor {
   #ensureState({ rule, stepMs }: AccuracyReport, now: EpochMs): AuditState {
     // An edited rule keeps its auditor. Decisions under the old limit are irrelevant to the new limit, so
     // reset.
-    if (this.#state !== undefined && !hasSameLimits(this.#state.policy, rule)) this.#state = undefined;
+    if (this.#state !== undefined && !hasSameLimits(this.#state.policy, rule)) {
+      this.#state = undefined;
+      this.#rowCount = 0;
+    }
     this.#state ??= {
       policy: rule,
       stepMs,

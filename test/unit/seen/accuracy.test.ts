@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
 import { decodeAudit, encodeAudit } from "../../../shared/accuracy/audit-row.ts";
-import { AUDIT_KEYS_MAX, AUDIT_WAIT, Auditor } from "../../../shared/accuracy/auditor.ts";
+import { AUDIT_KEYS_MAX, AUDIT_ROWS_MAX, AUDIT_WAIT, Auditor } from "../../../shared/accuracy/auditor.ts";
 import {
   DEMAND_RETENTION,
   DEMANDS_MAX,
@@ -534,4 +534,16 @@ describe("the exact count", () => {
     expect(denied).toBeGreaterThan(500);
     expect(site.figures()).toMatchObject({ admitted: 160 + 6 * 300, over: 0, under: 0 });
   });
+});
+
+it("an edit of the limit frees the rows that the auditor held for the old limit", () => {
+  const getAllowedAfterEdit = (rowsBefore: number) => {
+    const before = new Site(fixed());
+    for (let row = 0; row < rowsBefore; row += 1) before.saw("old", 1, { at: at(0) });
+    const edited = new Site(fixed({ limit: 20 }));
+    edited.auditor = before.auditor;
+    edited.saw("new", 1, { at: at(1) }).saw("new", 3, { at: at(10 * MINUTE) });
+    return edited.auditor.getAccuracy(LONG_AFTER)?.admitted;
+  };
+  expect([0, AUDIT_ROWS_MAX].map(getAllowedAfterEdit)).toEqual([3, 3]);
 });
