@@ -6,7 +6,7 @@
  */
 import { getCalendarAlignment } from "./calendar.ts";
 import { getCapacity } from "./rules/capacity.ts";
-import type { Rule } from "./rules/rule.ts";
+import type { Rule } from "./rules/rule-types.ts";
 import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
 
 /** The draft's problem type for an exceeded quota. */

@@ -4,7 +4,9 @@
  */
 
 import { type DurationMs, durationMs } from "../time.ts";
-import type { Rule } from "./rule.ts";
+import type { ResponseCondition, ResponseCost, Rule } from "./rule-types.ts";
+
+export type { ResponseCondition, ResponseCost } from "./rule-types.ts";
 
 /**
  * The longest time that a response may take. Cloudflare gives up on an origin after 100 s. If the isolate is
@@ -17,24 +19,6 @@ export const RESPONSE_TIME_MAX: DurationMs = durationMs(120_000);
  * windows.
  */
 export const DEBT_FACTOR_MAX = 100;
-
-/** Conditions on a response. All given fields have to match. */
-export interface ResponseCondition {
-  /** Any of these: a status such as 401, or the first digit of a class, such as 5 for "5xx". */
-  readonly status?: readonly number[];
-  /** Maps lower-case header names to their accepted values. `*` accepts any value. */
-  readonly headers?: Readonly<Record<string, readonly string[]>>;
-}
-
-/**
- * Where the cost of a request comes from: a response header, a field of the JSON body (known only when the
- * body ends), or the application's code. Any value other than an integer from 0 to `max` costs `max`.
- */
-export type ResponseCost = { readonly max: number } & (
-  | { readonly header: string }
-  | { readonly field: string }
-  | { readonly code: true }
-);
 
 /** Returns the cost's source as written in a rule. For a cost from code, returns the name of the option. */
 export function formatCostSource(cost: ResponseCost): string {

@@ -20,8 +20,8 @@
  */
 import { quote } from "../quote.ts";
 import { type EpochMs, epochMs } from "../time.ts";
-import type { Rule } from "./rule.ts";
 import { isTable } from "./rule-schema.ts";
+import type { Rule } from "./rule-types.ts";
 import { hashVersion } from "./rule-versions.ts";
 import type { VariableProblem } from "./variables.ts";
 

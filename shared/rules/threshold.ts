@@ -7,8 +7,8 @@
  */
 
 import type { Algorithm } from "../protocol/policy.ts";
-import type { Rule } from "./rule.ts";
 import { THRESHOLD_DEFAULT } from "./rule-schema.ts";
+import type { Rule } from "./rule-types.ts";
 
 /**
  * The initial and lowest estimate of how many isolates see a hot client. It is about the number for a client
