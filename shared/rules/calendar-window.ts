@@ -2,6 +2,7 @@
  * Rules with calendar windows (`window = "month"`). Such a rule is rewritten to a fixed-window rule that is
  * aligned to the clock. Its window length is that of the longest possible day or month.
  */
+import { CALENDAR_ALGORITHM, findAlgorithm, isConcurrencyLimit } from "../algorithms/table.ts";
 import { CALENDAR_UNITS, type Calendar, type CalendarUnit, MAX_WINDOW_LENGTH } from "../calendar.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
@@ -19,14 +20,14 @@ export function findCalendarProblems(raw: RawFields, label: string): readonly Ru
   const report = (name: string, expected: string): RuleProblem =>
     createProblem(label, name, quote(raw[name]), expected, [name]);
   if (isCalendarUnit(holdMax)) return [report("hold_max", EXPECTED_VALUES.hold_max)];
-  const isOnCalendar = algorithm !== "concurrent" && isCalendarUnit(window);
+  const isOnCalendar = !isConcurrencyLimit(algorithm) && isCalendarUnit(window);
   const usesCalendar = isOnCalendar || (isTable(candidate) && isCalendarUnit(candidate.window));
   const problems: RuleProblem[] = [];
   if (timeZone !== undefined && !usesCalendar)
     problems.push(report("time_zone", 'nothing without window = "day" or "month", which begin at midnight'));
   if (!isOnCalendar) return problems;
   const reason = `with window = "${window}": all of the limit is back when the ${window} ends`;
-  if (algorithm === "sliding-window" || algorithm === "token-bucket")
+  if (findAlgorithm(algorithm)?.hasFixedWindows === false)
     problems.push(report("algorithm", `"fixed-window" ${reason}`));
   if (align === "key") problems.push(report("align", `"clock" ${reason}, for every client`));
   return problems;
@@ -45,7 +46,7 @@ export function resolveCalendarWindow(raw: RuleConfig): RuleWithResolvedWindow {
     ...raw,
     window: MAX_WINDOW_LENGTH[window],
     calendar: { unit: window, timeZone },
-    algorithm: "fixed-window",
+    algorithm: CALENDAR_ALGORITHM,
     align: "clock",
     burst: undefined,
   };

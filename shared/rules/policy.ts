@@ -3,6 +3,7 @@
  * request and command carries the policy.
  */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
@@ -31,7 +32,7 @@ export const buildPolicy = (rule: Rule, alignment: WindowAlignment): RulePolicy 
   ...(rule.excessMax !== undefined && getLocalAllowance(rule) > 0 && { tellSources: true }),
   ...(rule.grace > 0 && { grace: rule.grace }),
   ...(rule.lease !== 0 && { lease: rule.lease === "auto" ? AUTO_LEASE_FRACTION : rule.lease }),
-  ...(rule.algorithm === "token-bucket" && { burst: Math.max(1, rule.burst) }),
+  ...(ALGORITHMS[rule.algorithm].hasBurst && { burst: Math.max(1, rule.burst) }),
   ...(rule.blockFor !== undefined && { blockForMs: rule.blockFor }),
   ...(rule.blockAgain !== undefined && { blockAgainMs: rule.blockAgain }),
   ...(rule.warnAt !== undefined && rule.mode === "enforce" && { warnAt: rule.warnAt }),

@@ -3,6 +3,7 @@
  * rule limits failed logins by counting responses with status 401.
  */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { type DurationMs, durationMs } from "../time.ts";
 import type { ResponseCondition, ResponseCost, Rule } from "./rule-types.ts";
 
@@ -73,7 +74,7 @@ export interface ResponseCharging {
  * already depend on the response, are returned unchanged.
  */
 export const withCostFromCode = (rule: Rule): Rule =>
-  dependsOnResponse(rule) || rule.algorithm === "token-bucket"
+  dependsOnResponse(rule) || ALGORITHMS[rule.algorithm].refillsEvenly
     ? rule
     : { ...rule, costAfter: { code: true, max: DEBT_FACTOR_MAX * rule.limit } };
 

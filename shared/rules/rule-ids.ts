@@ -18,6 +18,7 @@
  * Invariant: the same name and shape give the same id in every release. Otherwise an upgrade would reset all
  * counters.
  */
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { quote } from "../quote.ts";
 import { type EpochMs, epochMs } from "../time.ts";
 import { isTable } from "./rule-schema.ts";
@@ -187,7 +188,7 @@ export class RuleIds {
  * bucket would misread those rows, so the rule cannot keep its version.
  */
 export const isEmptyBucket = ({ algorithm, limit }: Rule): boolean =>
-  algorithm === "token-bucket" && limit === 0;
+  ALGORITHMS[algorithm].refillsEvenly && limit === 0;
 
 /** The version of each plan, by its key in an entry. */
 export const collectPlanVersions = (variants: readonly Rule[]): RuleIdEntry["plans"] =>

@@ -2,7 +2,15 @@
  * Validation errors in configured rules. Each states its location, the value that was found and the values
  * that are expected.
  */
+
 import * as v from "valibot";
+import {
+  ALGORITHMS,
+  CALENDAR_ALGORITHM,
+  isConcurrencyLimit,
+  STRICTEST_ALGORITHM,
+  toOwnerAlgorithm,
+} from "../algorithms/table.ts";
 import { quote } from "../quote.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
 import { getCapacity } from "./capacity.ts";
@@ -144,8 +152,9 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
   const burst = tryParse(entries.burst, raw.burst);
   const window = getWindowLength(tryParse(entries.window, raw.window));
   const isOnCalendar = typeof tryParse(entries.window, raw.window) === "string";
-  const configuredAlgorithm = isOnCalendar ? "fixed-window" : tryParse(entries.algorithm, raw.algorithm);
-  const algorithm = configuredAlgorithm === "concurrent" ? "sliding-window" : configuredAlgorithm;
+  const configuredAlgorithm = isOnCalendar ? CALENDAR_ALGORITHM : tryParse(entries.algorithm, raw.algorithm);
+  const algorithm = toOwnerAlgorithm(configuredAlgorithm);
+  const definition = algorithm && ALGORITHMS[algorithm];
   const configuredThreshold = tryParse(entries.threshold, raw.threshold);
   const excessMax = tryParse(entries.excess_max, raw.excess_max);
   const cost = tryParse(entries.cost, raw.cost);
@@ -153,7 +162,7 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
   const report = (at: ProblemPath, found: number | string, allowed: string) =>
     problems.push(createProblem(label, formatFieldPath(at), quote(found), allowed, at));
 
-  const isWindowed = algorithm !== undefined && algorithm !== "token-bucket";
+  const isWindowed = definition?.hasBurst === false;
   if (burst !== undefined && isWindowed) {
     report(["burst"], burst, `nothing with algorithm = "${algorithm}", for only a token-bucket has a burst`);
   }
@@ -180,7 +189,7 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
   const isCostFromResponse = typeof cost === "object" && !cost.by.startsWith("header:");
   if (
     raw.over === "wait" &&
-    (raw.block_for || raw.count || isCostFromResponse || configuredAlgorithm === "concurrent")
+    (raw.block_for || raw.count || isCostFromResponse || isConcurrencyLimit(configuredAlgorithm))
   )
     report(
       ["over"],
@@ -191,9 +200,8 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
   if (excessMax !== undefined && configuredThreshold !== "auto" && isThresholdValid)
     report(["excess_max"], excessMax, 'nothing without threshold = "auto", the one that keeps to it');
   if (limit === undefined) return problems;
-  // If the algorithm is invalid, compute the automatic threshold as for a token bucket.
   const thresholdInputs = {
-    algorithm: algorithm ?? "token-bucket",
+    algorithm: algorithm ?? STRICTEST_ALGORITHM,
     limit,
     excessMax: excessMax ?? EXCESS_DEFAULT,
   };
@@ -216,7 +224,7 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
     report(["threshold"], threshold, `a whole number from 1 to the limit, ${limit}`);
   }
   const lease = tryParse(entries.lease, raw.lease);
-  if (lease !== undefined && lease !== 0 && lease !== "auto" && algorithm === "token-bucket") {
+  if (lease !== undefined && lease !== 0 && lease !== "auto" && definition?.allowsLeases === false) {
     const reason =
       'with algorithm = "token-bucket": what it lends and gets back would come on top of its burst';
     report(["lease"], lease, `0 or "auto", which is 0, ${reason}`);
@@ -232,7 +240,7 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
     report(["grace"], grace, `a whole number from 0 to ${maxGraceLabel}, ${maxGrace}`);
   const strict = tryParse(entries.strict, raw.strict) ?? false;
   const sources = strict === true ? STRICT_SOURCES : Number(strict);
-  if (sources > 0 && algorithm === "token-bucket")
+  if (sources > 0 && definition?.refillsEvenly)
     report(["strict"], sources, 'nothing with algorithm = "token-bucket": write threshold = 1');
   else if (sources > 0 && configuredThreshold === "auto")
     report(["strict"], sources, 'nothing with threshold = "auto": write threshold = 1 instead of both');

@@ -2,8 +2,9 @@
  * The fields of a rule in `[[vars.RULES]]`, with their ranges and defaults. `rule.ts` parses rules with this
  * schema.
  */
+
 import * as v from "valibot";
-import { ALGORITHM_NAMES } from "../algorithms/table.ts";
+import { CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORITHM } from "../algorithms/table.ts";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import { parseKeyPart } from "../request/key-parts.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../time.ts";
@@ -98,7 +99,6 @@ export const PLAN_SELECTOR_FIELD = "by";
 /** The field in `limits` for plans whose names are patterns. */
 export const PLAN_PATTERNS_FIELD = "like";
 
-const ALGORITHMS = [...ALGORITHM_NAMES, "concurrent"] as const;
 const ON_FAILURE = ["local", "open", "closed"] as const;
 const ALIGN = ["key", "clock"] as const;
 const SPREAD = ["auto", "off"] as const;
@@ -150,7 +150,7 @@ export const EXPECTED_VALUES = {
   excess_max: 'a share of the limit above 0 and up to 1, only with threshold = "auto"',
   lease: `"auto", 0, or a share of what is left, up to ${LEASE_MAX}; 0 with algorithm = "token-bucket"`,
   grace: '"auto", or a whole number from 0 to what is left of the limit above threshold - 1',
-  algorithm: formatChoices(ALGORITHMS),
+  algorithm: formatChoices(CONFIGURED_ALGORITHM_NAMES),
   hold_max: `${describeDurationRange(WINDOW_MIN, WINDOW_MAX, '"30s" or "10m"')}, only with algorithm = "concurrent"`,
   burst: `a whole number from 1 to ${LIMIT_MAX}, only with algorithm = "token-bucket"`,
   cost: 'a whole number from 1 to the limit, or to the burst of a token bucket; or a table such as { by = "header:x-cost", max = 10 }',
@@ -491,7 +491,7 @@ export const ruleSchema = v.object({
   grace: v.optional(
     v.union([v.literal("auto"), v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(LIMIT_MAX))]),
   ),
-  algorithm: v.optional(v.picklist(ALGORITHMS), "sliding-window"),
+  algorithm: v.optional(v.picklist(CONFIGURED_ALGORITHM_NAMES), DEFAULT_ALGORITHM),
   hold_max: v.optional(durationSchema(WINDOW_MIN, WINDOW_MAX)),
   burst: v.optional(limitAbove0),
   cost: v.optional(

@@ -11,8 +11,15 @@
  * Invariant: the same text gives the same versions in every isolate and after every upgrade. A rule's version
  * is part of its owners' names, so a different version would reset the counters.
  */
+
 import * as v from "valibot";
-import type { Algorithm } from "../algorithms/table.ts";
+import {
+  ALGORITHMS,
+  DEFAULT_ALGORITHM,
+  findAlgorithm,
+  isConcurrencyLimit,
+  toOwnerAlgorithm,
+} from "../algorithms/table.ts";
 import { withLimit } from "../protocol/limit.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
@@ -308,8 +315,9 @@ function buildVariants(config: RuleConfig, build = buildRule): readonly Rule[] {
 function buildSharedVariants(config: RuleConfig): readonly Rule[] {
   return buildVariants(config, (variant, variantFields) => {
     const rule = buildRule(variant, variantFields);
-    if (config.algorithm !== "token-bucket") return rule;
-    if (rule.limit === 0) return { ...rule, algorithm: "token-bucket" };
+    const algorithm = toOwnerAlgorithm(config.algorithm);
+    if (!ALGORITHMS[algorithm].refillsEvenly) return rule;
+    if (rule.limit === 0) return { ...rule, algorithm };
     if (config.burst === undefined || config.limit === 0) return rule;
     const scaled = withLimit({ limit: config.limit, burst: config.burst }, rule.limit).burst;
     const burst = Math.min(scaled, LIMIT_MAX, Math.floor(LIMIT_TIMES_WINDOW_MAX / rule.window));
@@ -317,17 +325,10 @@ function buildSharedVariants(config: RuleConfig): readonly Rule[] {
   });
 }
 
-/**
- * Returns the algorithm that the owner uses. A concurrency limit uses a sliding window that is as long as a
- * request may take.
- */
-const toOwnerAlgorithm = (algorithm: RuleConfig["algorithm"]): Algorithm =>
-  algorithm === "concurrent" ? "sliding-window" : algorithm;
-
 /** With a limit of 0, a token bucket cannot refill, and isolates must have no local allowance. */
 const applyZeroLimit = (config: RuleConfig): RuleConfig => ({
   ...config,
-  algorithm: config.algorithm === "token-bucket" ? "sliding-window" : config.algorithm,
+  algorithm: findAlgorithm(config.algorithm)?.refillsEvenly ? DEFAULT_ALGORITHM : config.algorithm,
   burst: 0,
   threshold: 1,
   lease: 0,
@@ -354,9 +355,9 @@ function buildRule(input: RuleConfig, variantFields: Pick<Rule, "plan" | "isCand
     ...(calendar !== undefined && { calendar }),
     ...(config.strict === false ? resolveThresholdAndGrace(config) : { threshold: 1, grace: 0 }),
     ...(config.threshold === "auto" && { excessMax: config.excess_max ?? EXCESS_DEFAULT }),
-    lease: algorithm === "token-bucket" ? 0 : config.lease,
+    lease: ALGORITHMS[toOwnerAlgorithm(algorithm)].allowsLeases ? config.lease : 0,
     algorithm: toOwnerAlgorithm(algorithm),
-    ...(algorithm === "concurrent" && { atOnce: true as const }),
+    ...(isConcurrencyLimit(algorithm) && { atOnce: true as const }),
     burst,
     ...toCostFields(config.cost),
     ...(config.count !== undefined && { count: omitUndefined(config.count) }),

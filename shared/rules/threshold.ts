@@ -6,6 +6,7 @@
  * excess_max · L for every k up to the estimate k̂.
  */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import type { Algorithm } from "../protocol/policy.ts";
 import { THRESHOLD_DEFAULT } from "./rule-schema.ts";
 import type { Rule } from "./rule-types.ts";
@@ -32,9 +33,7 @@ export function getAutoLocalAllowance(
   { algorithm, limit, excessMax }: AutoThresholdInputs,
   isolateCount: number,
 ): number {
-  // With windows, the first isolate's local allowance is part of the limit. A token bucket may be empty at
-  // the start, so there every isolate's allowance is overshoot.
-  const overshootingIsolates = algorithm === "token-bucket" ? isolateCount : isolateCount - 1;
+  const overshootingIsolates = ALGORITHMS[algorithm].countOvershootingIsolates(isolateCount);
   return Math.min(limit - 1, Math.floor((excessMax * limit) / overshootingIsolates));
 }
 

@@ -1,4 +1,5 @@
 /** Warns about valid fields that have no effect because of another field of the same rule. */
+import { ALGORITHMS } from "../../algorithms/table.ts";
 import type { Rule } from "../rule.ts";
 import { isTable } from "../rule-schema.ts";
 import type { Finding } from "./finding.ts";
@@ -37,7 +38,7 @@ export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Findin
     );
   if (has("ipv6_prefix") && !kinds.includes("ip") && rule.missing !== "ip")
     warn(["ipv6_prefix"], "has no effect, as nobody is counted by address; take it out");
-  if (has("align") && rule.algorithm === "token-bucket")
+  if (has("align") && ALGORITHMS[rule.algorithm].refillsEvenly)
     warn(["align"], "has no effect with a token bucket, which has no windows; take it out");
   return findings;
 }

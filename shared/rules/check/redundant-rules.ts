@@ -21,7 +21,7 @@
  *    windows         its limit, in τ = its window
  *    token bucket    all traffic that passes a bucket that is no larger and refills no faster
  */
-import { unreachable } from "../../assert.ts";
+import { ALGORITHMS } from "../../algorithms/table.ts";
 import { type Calendar, MIN_WINDOW_LENGTH } from "../../calendar.ts";
 import { getLocalAllowance } from "../bound.ts";
 import { dependsOnResponse } from "../response-cost.ts";
@@ -63,8 +63,8 @@ const isAtLeastAsStrict = (other: Rule, rule: Rule): boolean =>
   LENIENCY[other.onFailure] <= LENIENCY[rule.onFailure];
 
 function reachesLimitFirst(other: Rule, rule: Rule): boolean {
-  if (rule.algorithm !== "token-bucket") return rule.limit >= getMaxAllowedInWindow(other, rule);
-  if (other.algorithm !== "token-bucket" || other.burst > rule.burst) return false;
+  if (!ALGORITHMS[rule.algorithm].refillsEvenly) return rule.limit >= getMaxAllowedInWindow(other, rule);
+  if (!ALGORITHMS[other.algorithm].refillsEvenly || other.burst > rule.burst) return false;
   // Compares two rates by cross-multiplication, because limit times window is exact below 2^53.
   return other.limit * rule.window <= rule.limit * other.window;
 }
@@ -80,18 +80,8 @@ function getMaxAllowedInWindow(other: Rule, rule: Rule): number {
   if (calendar !== undefined && isSameCalendar(calendar, rule.calendar)) return other.limit;
   const windowRatio =
     rule.window / (calendar === undefined ? other.window : MIN_WINDOW_LENGTH[calendar.unit]);
-  switch (other.algorithm) {
-    case "token-bucket":
-      return other.burst + other.limit * windowRatio;
-    case "sliding-window":
-      return other.limit * Math.ceil(windowRatio);
-    case "fixed-window": {
-      const nested = rule.window % other.window === 0 || other.window % rule.window === 0;
-      const aligned =
-        rule.algorithm === "fixed-window" && nested && isClockAligned(rule) && isClockAligned(other);
-      return other.limit * (Math.ceil(windowRatio) + (aligned ? 0 : 1));
-    }
-    default:
-      return unreachable(other.algorithm);
-  }
+  const nested = rule.window % other.window === 0 || other.window % rule.window === 0;
+  const aligned =
+    ALGORITHMS[rule.algorithm].hasFixedWindows && nested && isClockAligned(rule) && isClockAligned(other);
+  return ALGORITHMS[other.algorithm].getMaxAllowed(other, windowRatio, aligned);
 }
