@@ -1,6 +1,6 @@
 /**
  * KeyOwner is the Durable Object that holds a key's counter for all isolates. It loads and stores accounts,
- * replies to batches of lease requests, and sends announcements. `shared/owner/account.ts` and `grant.ts`
+ * replies to batches of lease requests, and sends announcements. `shared/owner/lease-requests.ts` and `grant.ts`
  * make the decisions, and `accounts.ts` holds the accounts of one object.
  *
  *     lease request ──▶ accounts ──▶ changed rows are written ──▶ replies, and announcements to all hubs

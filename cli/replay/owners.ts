@@ -11,7 +11,7 @@ import {
   getNextWakeAt,
   handleLeaseRequest,
   servePending,
-} from "../../shared/owner/account.ts";
+} from "../../shared/owner/lease-requests.ts";
 import { getAccountName } from "../../shared/owner/accounts.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";

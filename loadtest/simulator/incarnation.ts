@@ -1,6 +1,6 @@
 /** One life of an owner object's memory, and the calls that wait for an answer in it. */
 
-import type { Account, AddressedReply } from "../../shared/owner/account.ts";
+import type { Account, AddressedReply } from "../../shared/owner/lease-requests.ts";
 import { Accounts, getAccountName } from "../../shared/owner/accounts.ts";
 import type { LeaseReply } from "../../shared/protocol/messages.ts";
 

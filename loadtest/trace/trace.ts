@@ -31,7 +31,7 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
   ],
   "shared/isolate/clients.ts": ["ClientStore.check", "ClientStore.getOrCreateRecord", HEARD],
   "shared/isolate/blocks.ts": ["BlockState.getBlockedUntil"],
-  "shared/isolate/client.ts": [
+  "shared/isolate/lease-state.ts": [
     "LeaseState.spend",
     "LeaseState.check",
     "LeaseState.startLeaseRequest",
@@ -41,7 +41,7 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
   "worker/owners/owner-client.ts": ["OwnerClient.flush"],
   "worker/owners/owner-transport.ts": ["OwnerTransport.send"],
   "coordinator/key-owner.ts": ["KeyOwner.ask"],
-  "shared/owner/account.ts": ["handleLeaseRequest", "servePending"],
+  "shared/owner/lease-requests.ts": ["handleLeaseRequest", "servePending"],
   "shared/owner/grant.ts": ["computeGrant"],
   "shared/owner/announcements.ts": ["announceIfNeeded"],
   "shared/owner/row.ts": ["encodeRow"],

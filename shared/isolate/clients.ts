@@ -12,7 +12,7 @@ import { isLimitInRange } from "../rules/capacity.ts";
 import type { KeyAndCost } from "../rules/request-key.ts";
 import type { Rule } from "../rules/rule.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
-import { type Client, LeaseState, type Verdict } from "./client.ts";
+import { type Client, LeaseState, type Verdict } from "./lease-state.ts";
 import { ClientTable, LINKS_MAX, type TableSize } from "./client-table.ts";
 import type { Quota } from "./decision.ts";
 import { FairClaims } from "./fair-claims.ts";

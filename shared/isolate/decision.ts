@@ -1,7 +1,7 @@
 /** The decision on a request, as returned to the runtime layer and reported to the client. */
 import type { Rule } from "../rules/rule.ts";
 import { type EpochMs, NEVER } from "../time.ts";
-import type { Client } from "./client.ts";
+import type { Client } from "./lease-state.ts";
 import type { DecisionSource } from "./decision-source.ts";
 import type { RulePart } from "./part.ts";
 import type { Reservation } from "./reservation.ts";

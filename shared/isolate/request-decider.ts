@@ -18,7 +18,7 @@ import { dependsOnResponse, RESPONSE_TIME_MAX } from "../rules/response-cost.ts"
 import { isEnforced, type Rule } from "../rules/rule.ts";
 import type { RuleSet } from "../rules/rule-set.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { Client } from "./client.ts";
+import type { Client } from "./lease-state.ts";
 import type { ClientStore, GetLabel } from "./clients.ts";
 import {
   createAdmission,

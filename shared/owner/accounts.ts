@@ -23,7 +23,7 @@ import {
   getNextWakeAt,
   handleLeaseRequest,
   servePending,
-} from "./account.ts";
+} from "./lease-requests.ts";
 import { type AccountEvent, getEventsSince } from "./announcements.ts";
 import {
   applyCommand,

@@ -8,7 +8,7 @@ import type { Announcement, LimitStatus } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { isLongWindow } from "../rules/lease-limits.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { Account } from "./account.ts";
+import type { Account } from "./lease-requests.ts";
 import { isAutoBanned } from "./auto-ban.ts";
 import { MESSAGE_AGE_MAX } from "./leases.ts";
 import { countUsage, getLimitValue, getOverLimitUntil, getQuota } from "./quota.ts";

@@ -7,7 +7,7 @@
  *                                            ◀─1h no ban─   ◀─1h no ban─
  */
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
-import type { Account } from "./account.ts";
+import type { Account } from "./lease-requests.ts";
 import { getRequestLimit } from "./quota.ts";
 
 /** A client's most recent automatic ban. */

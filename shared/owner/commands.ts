@@ -24,7 +24,7 @@ import {
   expireOverdue,
   getNextWakeAt,
   servePending,
-} from "./account.ts";
+} from "./lease-requests.ts";
 import { refundUsage } from "./algorithms.ts";
 import { announceIfNeeded, buildAnnouncement } from "./announcements.ts";
 import { clearAutoBan, computeAutoBan } from "./auto-ban.ts";

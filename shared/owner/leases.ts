@@ -268,7 +268,7 @@ export class LeaseTable {
 export const getHeldCost = ({ unused, paid }: LeaseRecord): number => unused + (paid?.cost ?? 0);
 
 /**
- * Whether the owner counts an isolate's grant as spent without a report (`assumeSpent` in `account.ts`). Only
+ * Whether the owner counts an isolate's grant as spent without a report (`assumeSpent` in `lease-requests.ts`). Only
  * in that case does the time of the grant equal the record's expiry.
  */
 export const isAssumedSpent = (record: LeaseRecord): boolean => record.paid?.at === record.until;

@@ -6,7 +6,7 @@ import type { QueueSlotResult } from "../protocol/command-result.ts";
 import type { ActionByKind, CommandAction } from "../protocol/commands.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
-import { type Account, type AccountStep, advanceAccount, chargeAccount, servePending } from "./account.ts";
+import { type Account, type AccountStep, advanceAccount, chargeAccount, servePending } from "./lease-requests.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { getQuota } from "./quota.ts";
 import type { StatedLimit } from "./request-limit.ts";

@@ -12,7 +12,7 @@ import type { Override } from "../protocol/commands.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
-import type { Account } from "./account.ts";
+import type { Account } from "./lease-requests.ts";
 import { exceedsPenalty, isAutoBanned } from "./auto-ban.ts";
 import { adoptRuleChange } from "./change.ts";
 import { expireTemporaryLimits, getRequestLimit } from "./quota.ts";

@@ -16,7 +16,7 @@ import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
-import { Account, getAccountExpiry } from "./account.ts";
+import { Account, getAccountExpiry } from "./lease-requests.ts";
 import { type LeaseRecord, SOURCES_HARD_MAX } from "./leases.ts";
 import { convertLegacyCounters, getLegacyReportExpiry, meterSchema, ROLLBACK_FIELDS } from "./legacy-row.ts";
 import { getRequestLimit } from "./quota.ts";

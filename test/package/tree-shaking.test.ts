@@ -33,6 +33,6 @@ it("owner code is bundled only if the Worker exports KeyOwner", async () => {
   const worker =
     'import { withRateLimit } from "onecount"; export default withRateLimit(() => new Response());';
   const withOwner = await bundleWorker(`${worker} export { KeyOwner } from "onecount";`);
-  expect(withOwner.sources.filter(isOwnerCode)).toContain("shared/owner/account.ts");
+  expect(withOwner.sources.filter(isOwnerCode)).toContain("shared/owner/lease-requests.ts");
   expect((await bundleWorker(worker)).sources.filter(isOwnerCode)).toEqual([]);
 });

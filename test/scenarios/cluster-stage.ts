@@ -1,6 +1,6 @@
 /** The stage in the local cluster: the deployable Worker and its objects in workerd, over HTTP. */
 import type { Cluster } from "../../loadtest/cluster/cluster.ts";
-import { IDLE_MAX } from "../../shared/isolate/client.ts";
+import { IDLE_MAX } from "../../shared/isolate/lease-state.ts";
 import { newAddress, ownerOf, send, until } from "../cluster/client.ts";
 import type { OwnerSeen, PopName, Stage, StageFault } from "./stage.ts";
 

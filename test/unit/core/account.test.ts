@@ -1,6 +1,6 @@
 /** One client's account: what its owner answers, stores and announces, whichever Asks come, and when. */
 import { describe, expect, it } from "vitest";
-import { getAccountExpiry } from "../../../shared/owner/account.ts";
+import { getAccountExpiry } from "../../../shared/owner/lease-requests.ts";
 import { CLOCK_SKEW_MAX, windowAt } from "../../../shared/time.ts";
 import { askWith } from "./credit-asks.ts";
 import { A, ago, at, B, C, MINUTE, OneOwner, T0 } from "./credit-owner.ts";

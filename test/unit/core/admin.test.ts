@@ -5,7 +5,7 @@ import "./seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BlockState } from "../../../shared/isolate/blocks.ts";
-import { getAccountExpiry } from "../../../shared/owner/account.ts";
+import { getAccountExpiry } from "../../../shared/owner/lease-requests.ts";
 import { BLOCK_MAX, OVERRIDE_MAX } from "../../../shared/owner/commands.ts";
 import { ROW_RETENTION_MAX } from "../../../shared/owner/row.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";

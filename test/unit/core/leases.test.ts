@@ -1,7 +1,7 @@
 /** What owners lend ahead of requests: granted, used, asked for again and handed back; nobody is denied for it. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { IDLE_GAPS, IDLE_MAX, IDLE_MIN, REFILL_AT } from "../../../shared/isolate/client.ts";
+import { IDLE_GAPS, IDLE_MAX, IDLE_MIN, REFILL_AT } from "../../../shared/isolate/lease-state.ts";
 import { ONCE_GRANT_TTL, SHORT_WAIT_MAX } from "../../../shared/protocol/messages.ts";
 import { getWindowBound } from "../../../shared/rules/bound.ts";
 import { getMaxLeased } from "../../../shared/rules/lease-limits.ts";

@@ -1,6 +1,6 @@
 /** A client that more isolates see than its owner lists one by one. */
 import { describe, expect, it } from "vitest";
-import { handleLeaseRequest } from "../../../shared/owner/account.ts";
+import { handleLeaseRequest } from "../../../shared/owner/lease-requests.ts";
 import { MESSAGE_AGE_MAX, SOURCES_HARD_MAX } from "../../../shared/owner/leases.ts";
 import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
 import { SOURCES_MAX } from "../../../shared/rules/rule-schema.ts";

@@ -4,7 +4,7 @@ import { edit, type Mutant } from "./mutant.ts";
 const CHANGED = { faults: [], changes: "all" } as const;
 
 const NO_DOUBT = edit(
-  "isolate/client.ts",
+  "isolate/lease-state.ts",
   "this.blocks.invalidate(now);\n    this.#returnUnusableLease(now);",
   "this.#returnUnusableLease(now);",
 );
@@ -26,7 +26,7 @@ export const CHANGE_MUTANTS: readonly Mutant[] = [
     name: "a change is heard late: an isolate uses up its loan first",
     seed: 141,
     edits: [
-      edit("isolate/client.ts", "isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now))", "now > 0"),
+      edit("isolate/lease-state.ts", "isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now))", "now > 0"),
     ],
     caughtBy: ["bound"],
     ...CHANGED,

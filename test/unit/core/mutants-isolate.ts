@@ -38,7 +38,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     trace: "two rules with one unit each: neither keeps what the other needs",
     edits: [
       edit(
-        "isolate/client.ts",
+        "isolate/lease-state.ts",
         "= this.#undecided.release(reservation);",
         "= cost > 0 && this.#undecided.release(reservation);",
       ),
@@ -92,7 +92,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     seed: 67,
     edits: [
       edit(
-        "isolate/client.ts",
+        "isolate/lease-state.ts",
         "return this.claimedUntil > now || this.#recent.used(now) > this.allowance.quiet;",
         "return now < 0;",
       ),
@@ -122,7 +122,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "an Ask does not say what is left for requests that come meanwhile",
     seed: 3,
     edits: [
-      edit("isolate/client.ts", "      credit: this.#ceiling,\n", "      credit: this.#spent + kept,\n"),
+      edit("isolate/lease-state.ts", "      credit: this.#ceiling,\n", "      credit: this.#spent + kept,\n"),
     ],
     caughtBy: ["lending", "spending", "bound"],
   },

@@ -11,7 +11,7 @@ const APPLY = "  Object.assign(account, changes, { policy: request.rule });";
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a request spends a lease that was granted under a higher limit",
-    edits: [edit("isolate/client.ts", SPENDABLE, "now > 0")],
+    edits: [edit("isolate/lease-state.ts", SPENDABLE, "now > 0")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
   },
@@ -19,7 +19,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     name: "a lease outlasts a lower override",
     seed: 20,
     edits: [
-      edit("isolate/client.ts", SPENDABLE, `this.blocks.getOverride(now) !== undefined || ${SPENDABLE}`),
+      edit("isolate/lease-state.ts", SPENDABLE, `this.blocks.getOverride(now) !== undefined || ${SPENDABLE}`),
     ],
     caughtBy: ["own-limit"],
     ...WITH_COMMANDS,
@@ -76,7 +76,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 56,
     edits: [
       edit(
-        "owner/account.ts",
+        "owner/lease-requests.ts",
         "const decision = computeGrant(\n      view,\n      request,",
         "const decision = computeGrant(account, request,",
       ),

@@ -33,9 +33,9 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 14,
     trace: "the same Ask gets the same answer",
     edits: [
-      edit("owner/account.ts", "{ again: request.source }", "{}"),
+      edit("owner/lease-requests.ts", "{ again: request.source }", "{}"),
       edit(
-        "owner/account.ts",
+        "owner/lease-requests.ts",
         "if (priorGrant === undefined) record.paid = toGrantedCost(now, kept, keptOpen);",
         "",
       ),
@@ -118,9 +118,9 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "credit that cannot pay for the requests that wait is kept from everybody",
     seed: 70,
     edits: [
-      edit("owner/account.ts", "unused: request.want.length > 0 ? 0 : Math.max", "unused: Math.max"),
+      edit("owner/lease-requests.ts", "unused: request.want.length > 0 ? 0 : Math.max", "unused: Math.max"),
       edit(
-        "isolate/client.ts",
+        "isolate/lease-state.ts",
         "const unused = hasWaiters || this.#shouldReturn ?",
         "const unused = this.#shouldReturn ?",
       ),

@@ -10,21 +10,21 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
   {
     name: "an answer that never came cost nothing",
     seed: 10,
-    edits: [edit("isolate/client.ts", "      else this.#add(reservation.cost, reservation.until);", "")],
+    edits: [edit("isolate/lease-state.ts", "      else this.#add(reservation.cost, reservation.until);", "")],
     caughtBy,
   },
   {
     name: "an answer that is told twice is charged twice",
     seed: 10,
     edits: [
-      edit("isolate/client.ts", "reservation.cost : 0)\n        : 0;", "reservation.cost : 0) : cost;"),
+      edit("isolate/lease-state.ts", "reservation.cost : 0)\n        : 0;", "reservation.cost : 0) : cost;"),
     ],
     caughtBy,
   },
   {
     name: "what an answer cost more is forgotten if it comes late",
     seed: 10,
-    edits: [edit("isolate/client.ts", "return extra > 0 &&", "return now < 0 &&")],
+    edits: [edit("isolate/lease-state.ts", "return extra > 0 &&", "return now < 0 &&")],
     caughtBy,
   },
   {

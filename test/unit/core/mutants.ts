@@ -31,7 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "nobody answers a recall",
     seed: 4,
     trace: "a recall names whom it means, and they answer",
-    edits: [edit("isolate/client.ts", "    if (isRevoked) {", "    if (isRevoked && now < 0) {")],
+    edits: [edit("isolate/lease-state.ts", "    if (isRevoked) {", "    if (isRevoked && now < 0) {")],
     // Who comes back after a silence still lacks what nobody returned.
     caughtBy: ["room", "decided", "forgotten"],
     faults: FAIR,
@@ -54,7 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "what was spent counts from when the owner hears of it",
     seed: 4,
     trace: "ages",
-    edits: [edit("owner/account.ts", "const at = after(now, durationMs(-agoMs));", "const at = now;")],
+    edits: [edit("owner/lease-requests.ts", "const at = after(now, durationMs(-agoMs));", "const at = now;")],
     caughtBy: ["room"],
     faults: FAIR,
   },
@@ -70,7 +70,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "a late copy of an old Ask is taken for news",
     seed: 48,
     trace: "old seq ignored",
-    edits: [edit("owner/account.ts", "request.seq < previous.seq", "request.seq < 0")],
+    edits: [edit("owner/lease-requests.ts", "request.seq < previous.seq", "request.seq < 0")],
     caughtBy: ["bound", "lending", "spending"],
     faults: LOSSY,
   },
@@ -80,7 +80,7 @@ export const MUTANTS: readonly Mutant[] = [
     trace: "silent credit counts everything admitted here",
     edits: [
       edit(
-        "isolate/client.ts",
+        "isolate/lease-state.ts",
         "this.allowance.silent - floor - this.getUsedOrReserved(now)",
         "this.allowance.silent - floor - Math.max(0, this.getUsedOrReserved(now) - this.#confirmed)",
       ),
@@ -94,7 +94,7 @@ export const MUTANTS: readonly Mutant[] = [
     trace: "lent credit ends after one window",
     edits: [
       edit(
-        "isolate/client.ts",
+        "isolate/lease-state.ts",
         "return this.#leaseUntil > now ? Math.max",
         "return this.#leaseUntil > 0 ? Math.max",
       ),
@@ -158,7 +158,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an answer leaves before its row is durable",
-    edits: [edit("owner/account.ts", "const store = isGranted || isBanned ||", "const store = isBanned ||")],
+    edits: [edit("owner/lease-requests.ts", "const store = isGranted || isBanned ||", "const store = isBanned ||")],
     caughtBy: ["durable"],
   },
   {
@@ -186,24 +186,24 @@ export const MUTANTS: readonly Mutant[] = [
     seed: 84,
     edits: [
       edit(
-        "isolate/client.ts",
+        "isolate/lease-state.ts",
         "else if (this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed))",
         "else if (now < 0)",
       ),
-      edit("isolate/client.ts", "return this.claimedUntil > now || this.#recent", "return this.#recent"),
+      edit("isolate/lease-state.ts", "return this.claimedUntil > now || this.#recent", "return this.#recent"),
     ],
     caughtBy: ["known", "room"],
   },
   {
     name: "who is barred may use what was lent",
     seed: 21,
-    edits: [edit("isolate/client.ts", "this.blocks.isBanned(now)\n      ? 0\n      :", "now < 0 ? 0 :")],
+    edits: [edit("isolate/lease-state.ts", "this.blocks.isBanned(now)\n      ? 0\n      :", "now < 0 ? 0 :")],
     caughtBy: ["penalty"],
   },
   {
     name: "after a reset what was forgiven counts once it is reported late",
     seed: 2,
-    edits: [edit("owner/account.ts", "if (spending.at < account.forgivenUntil) return;", "")],
+    edits: [edit("owner/lease-requests.ts", "if (spending.at < account.forgivenUntil) return;", "")],
     caughtBy: ["room"],
     faults: COMMANDED,
   },
@@ -258,7 +258,7 @@ export const MUTANTS: readonly Mutant[] = [
     seed: 8,
     edits: [
       edit(
-        "owner/account.ts",
+        "owner/lease-requests.ts",
         "const countedUntil = emptyAt > now ? emptyAt : NEVER;",
         "const countedUntil = emptyAt;",
       ),

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { backoff } from "../../../shared/backoff.ts";
-import type { Client } from "../../../shared/isolate/client.ts";
-import { LeaseState } from "../../../shared/isolate/client.ts";
+import type { Client } from "../../../shared/isolate/lease-state.ts";
+import { LeaseState } from "../../../shared/isolate/lease-state.ts";
 import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import {
   CONTEXT_MAX,

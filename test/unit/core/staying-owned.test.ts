@@ -1,6 +1,6 @@
 /** A client that is busy stays claimed over the end of its window; one that goes quiet does not. */
 import { describe, expect, it } from "vitest";
-import { getAccountExpiry } from "../../../shared/owner/account.ts";
+import { getAccountExpiry } from "../../../shared/owner/lease-requests.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { getWindowBound } from "../../../shared/rules/bound.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";

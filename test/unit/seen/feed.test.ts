@@ -13,7 +13,7 @@ import {
   type HubFrame,
 } from "../../../shared/hub/feed.ts";
 import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
-import { getAccountExpiry } from "../../../shared/owner/account.ts";
+import { getAccountExpiry } from "../../../shared/owner/lease-requests.ts";
 import { type RetainedAnnouncement, retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { WINDOW_MIN } from "../../../shared/rules/rule-schema.ts";
 import { durationMs, NEVER } from "../../../shared/time.ts";

@@ -1,7 +1,7 @@
 /** Stories that once ended badly, told by what one owner and one isolate say to each other. */
 import { expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
-import { LeaseState } from "../../../shared/isolate/client.ts";
+import { LeaseState } from "../../../shared/isolate/lease-state.ts";
 import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
