@@ -14,7 +14,7 @@
  */
 import type { Env } from "../platform/env.ts";
 import { sleep, withTimeout } from "../platform/timer.ts";
-import type { Client } from "../shared/isolate/lease-state.ts";
+import type { Client } from "../shared/isolate/client.ts";
 import type { Decision, Quota } from "../shared/isolate/decision.ts";
 import { COMMAND_TIMEOUT } from "../shared/protocol/commands.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";

@@ -11,7 +11,8 @@
  * - Requests wait once the remaining quota is little more than one unit per isolate, because leases must then
  *   be revoked from other isolates. The first request at each isolate also waits, unless `grace` covers it.
  */
-import { ACTIVE_TIMEOUT, REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/lease-state.ts";
+import { REFILL_AT, REFILL_AT_LONG } from "../../shared/isolate/lease-state.ts";
+import { ACTIVE_TIMEOUT } from "../../shared/isolate/timeouts.ts";
 import { LEASE_FRACTION, LEASE_FRACTION_LONG } from "../../shared/owner/grant.ts";
 import { getMaxLeased, isLongWindow } from "../../shared/rules/lease-limits.ts";
 import type { Rule } from "../../shared/rules/rule.ts";

@@ -6,7 +6,6 @@ import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
 import { type CounterIdentity, identifyCounters } from "../../shared/rules/counter-identity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { hashShape, parseRuleIds, type RuleIdEntry, variesPerRequest } from "../../shared/rules/rule-ids.ts";
-import type { VariableProblem } from "../../shared/rules/variables.ts";
 import { type EpochMs, formatDuration } from "../../shared/time.ts";
 import { formatEntryLine, formatTime } from "../ids/entry.ts";
 import type { ConfiguredRuleSet } from "./rule-sets.ts";
@@ -14,18 +13,8 @@ import type { Source } from "./source.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
-/** The maximum size of one Worker variable. The platform rejects a deploy that exceeds it. */
-export const VARIABLE_BYTES_MAX = 5 * 1024;
-
 /** If a rule with a window up to this length is reset, its counters are correct again within an hour. */
 const SHORT_WINDOW_MAX_MS = 3_600_000;
-
-export function findIdsSizeProblems(value: unknown): readonly VariableProblem[] {
-  const bytes = new TextEncoder().encode(typeof value === "string" ? value : JSON.stringify(value)).length;
-  if (bytes <= VARIABLE_BYTES_MAX) return [];
-  const allowed = `${VARIABLE_BYTES_MAX} bytes, the size of one variable. Delete the entries of rules that may be reset once`;
-  return [{ name: "RULE_IDS", found: `${bytes} bytes as JSON`, allowed }];
-}
 
 /**
  * The paths of the warnings are relative to the list of rules. A standalone rules file has no variables, so

@@ -15,9 +15,9 @@ import { readServedAssets, type ServedAssets } from "./assets.ts";
 import { type BindingProblem, findBindingProblems } from "./bindings.ts";
 import type { CodeAnalysis } from "./bundled.ts";
 import { withHint } from "./hints.ts";
-import { VARIABLE_BYTES_MAX } from "./rule-ids.ts";
 import { type ScopeSelection, type Scopes, selectScopes } from "./scopes.ts";
 import type { Source } from "./source.ts";
+import { VARIABLE_BYTES_MAX } from "./variable-size.ts";
 import { findScopeVariableProblems } from "./variables.ts";
 import type { Scope } from "./worker-config.ts";
 

@@ -10,7 +10,7 @@ import { findCorsProblems } from "../../worker/cors.ts";
 import type { CodeAnalysis } from "./bundled.ts";
 import { withHint } from "./hints.ts";
 import { findDuplicateKey } from "./json.ts";
-import { findIdsSizeProblems } from "./rule-ids.ts";
+import { findIdsSizeProblems } from "./variable-size.ts";
 import { findTypeProblems } from "./variable-types.ts";
 import type { Scope } from "./worker-config.ts";
 

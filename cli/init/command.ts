@@ -4,7 +4,7 @@ import { relative } from "node:path";
 import { createInterface } from "node:readline/promises";
 import { quote } from "../../shared/quote.ts";
 import { LOGS_MAX, toFieldOptions } from "../replay/options.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
 import { findCfConfig, findGeneratedConfig, findWranglerConfig } from "../terminal/wrangler-files.ts";
 import type { ManualStep } from "./entries.ts";

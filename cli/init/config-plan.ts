@@ -2,7 +2,7 @@
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { canReachOwner, findBindingProblems } from "../check/bindings.ts";
 import { type Assets, type Config, readScopes, type Scope } from "../check/worker-config.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 import type { ConfigChange } from "./config-change.ts";
 import type { StarterRule } from "./starter-rule.ts";
 import { findWorkerFirstPatterns } from "./static-files.ts";

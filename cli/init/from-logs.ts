@@ -12,7 +12,8 @@ import {
 } from "../propose/destination.ts";
 import { formatProposalReasons } from "../propose/format.ts";
 import { proposeFromLogs } from "../propose/logs.ts";
-import { getTrustedProxies, type RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
+import { getTrustedProxies } from "../replay/rules.ts";
 import { fail } from "../terminal/run.ts";
 import { readTextIfExists } from "./files.ts";
 import type { InitPlan } from "./project.ts";

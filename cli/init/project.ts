@@ -9,7 +9,7 @@ import { findBindingProblems } from "../check/bindings.ts";
 import { analyzeCode } from "../check/bundled.ts";
 import { readSource, type Source } from "../check/source.ts";
 import { type Config, readScopes } from "../check/worker-config.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 import { fail } from "../terminal/run.ts";
 import { readWranglerVersion } from "../terminal/wrangler-files.ts";
 import { applyConfigChange } from "./config-change.ts";

@@ -5,7 +5,7 @@
 import { basename, dirname, join } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import type { Source } from "../check/source.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 import { readWranglerVersion } from "../terminal/wrangler-files.ts";
 import type { ConfigChange } from "./config-change.ts";
 import { DEFAULT_PROJECT_CONTEXT, planConfigChanges } from "./config-plan.ts";

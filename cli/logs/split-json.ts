@@ -11,7 +11,7 @@
  *     stray, to the line's end   broken, to the line's end
  */
 import { JSON_DEPTH_MAX, RECORD_CHARS_MAX } from "./bounds.ts";
-import type { SplitCallback, Splitter } from "./split.ts";
+import type { SplitCallback, Splitter } from "./splitter.ts";
 
 const LINE_END = 0x0a;
 const QUOTE = 0x22;

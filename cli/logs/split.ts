@@ -1,17 +1,8 @@
 /** Splits streamed text into lines or JSON records. */
+
 import { HEAD_CHARS, RECORD_CHARS_MAX } from "./bounds.ts";
 import { JsonSplitter } from "./split-json.ts";
-
-/**
- * Receives a line or a record, with the number of its first line. `text` is `undefined` if it was too long.
- */
-export type SplitCallback = (text: string | undefined, lineNumber: number, isRecord: boolean) => void;
-
-export interface Splitter {
-  push(text: string): void;
-  /** Flushes the last line, which does not need a line ending. */
-  end(): void;
-}
+import type { SplitCallback, Splitter } from "./splitter.ts";
 
 /**
  * Buffers the start of the text, and uses it to decide between splitting into lines and into JSON records.

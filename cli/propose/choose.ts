@@ -6,7 +6,7 @@ import { proposeLimit } from "../../shared/proposals/limit.ts";
 import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { findRuleWarnings } from "../check/warnings.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 import { formatCount } from "../terminal/columns.ts";
 import type { ClientClassifier, GroupPeaks, Suspect } from "./classifier.ts";
 import { GROUP_DEFINITIONS, type RequestGroup } from "./groups.ts";

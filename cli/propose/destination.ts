@@ -2,7 +2,7 @@
 import type { RuleList } from "../check/check.ts";
 import type { Source } from "../check/source.ts";
 import { formatTomlBlock } from "../init/toml-text.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 
 export interface RulesDestination {
   readonly file: string;

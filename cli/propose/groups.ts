@@ -7,7 +7,7 @@ import { parseRules } from "../../shared/rules/rule.ts";
 import { getEndpointKey, type LogEntry } from "../logs/entry.ts";
 import { Memo } from "../logs/memo.ts";
 import { toRequestAttributes } from "../replay/attributes.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 import type { Window } from "./peak-rates.ts";
 import { AUTH_FAILURE_STATUSES, type SiteProfile, WRITE_METHODS } from "./site-profile.ts";
 

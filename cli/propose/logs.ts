@@ -1,8 +1,8 @@
 /** Proposes rules from access logs without replaying them. */
 
+import { formatLogText } from "../logs/display.ts";
 import type { FieldOptions } from "../logs/field-options.ts";
 import { readLogs } from "../logs/read.ts";
-import { formatLogText } from "../replay/format.ts";
 import { SortedLog } from "../replay/sorted.ts";
 import { TopCounter } from "../replay/top-counter.ts";
 import { withProgress } from "../terminal/progress.ts";

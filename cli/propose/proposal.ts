@@ -1,6 +1,6 @@
 /** The rules proposed for a log, with their reasons. This is part of the replay's result. */
 import type { ProposalStats } from "../../shared/proposals/limit.ts";
-import type { RuleTable } from "../replay/rules.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 import type { SuspicionReason } from "./suspicion.ts";
 
 export interface ProposedRule extends ProposalStats {

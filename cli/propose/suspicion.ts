@@ -7,7 +7,7 @@
  *    agent, no nights (no pause)   only count as second reasons, because feed readers and monitors show both
  */
 import { formatRate } from "../../shared/proposals/limit.ts";
-import { formatLogText } from "../replay/format.ts";
+import { formatLogText } from "../logs/display.ts";
 import { formatCount, formatNumber } from "../terminal/columns.ts";
 import { type ClientActivity, DISTINCT_PATHS_MAX } from "./client-activity.ts";
 import type { RequestGroup } from "./groups.ts";

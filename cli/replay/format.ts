@@ -1,6 +1,7 @@
 /** The report's wording, shared by the terminal output and the HTML page. */
+
 import { ALGORITHMS } from "../../shared/algorithms/table.ts";
-import { escapeUnsafe } from "../../shared/quote.ts";
+import { formatLogText } from "../logs/display.ts";
 import { formatCount, formatNumber } from "../terminal/columns.ts";
 import { DISTINCT_PATHS_MAX } from "./client-history.ts";
 import type { LogGap } from "./gaps.ts";
@@ -12,13 +13,6 @@ import type {
   RequestCount,
   RuleReport,
 } from "./report.ts";
-
-/** The maximum number of characters to show of a text from the log. */
-const DISPLAY_CHARS_MAX = 120;
-
-/** Truncates a text from the log and escapes its control characters, so that it is safe to display. */
-export const formatLogText = (text: string): string =>
-  escapeUnsafe(text.length > DISPLAY_CHARS_MAX ? `${text.slice(0, DISPLAY_CHARS_MAX - 1)}…` : text);
 
 /** Under a rule that counts by IP address, a client is shown as just that address. */
 export const formatClientName = (key: string): string =>

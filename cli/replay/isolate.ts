@@ -1,5 +1,5 @@
 /** An isolate in virtual time. It reads requests as a Worker does, and reaches the owners without latency. */
-import type { Client } from "../../shared/isolate/lease-state.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import type { ClientStoreOptions } from "../../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../../shared/isolate/decision.ts";
 import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";

@@ -4,15 +4,15 @@
  */
 
 import { getMaxWindowLength } from "../../shared/calendar.ts";
+import { Account } from "../../shared/owner/account.ts";
+import { getAccountName } from "../../shared/owner/accounts.ts";
 import {
-  Account,
   type AccountStep,
   getAccountExpiry,
   getNextWakeAt,
   handleLeaseRequest,
   servePending,
 } from "../../shared/owner/lease-requests.ts";
-import { getAccountName } from "../../shared/owner/accounts.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import type { VirtualScheduler } from "./scheduler.ts";

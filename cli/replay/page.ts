@@ -1,5 +1,6 @@
 /** Renders the report as one self-contained HTML page, which loads no scripts, fonts or images. */
 import { createHash } from "node:crypto";
+import { formatLogText } from "../logs/display.ts";
 import { buildProposalSections, formatPasteTitle } from "../propose/format.ts";
 import type { Proposal } from "../propose/proposal.ts";
 import { formatCount, formatNumber, formatShortDuration } from "../terminal/columns.ts";
@@ -11,7 +12,6 @@ import {
   formatGap,
   formatKeyScope,
   formatLimit,
-  formatLogText,
   formatPeakUsage,
   formatPercent,
   formatTimestamp,

@@ -1,4 +1,5 @@
 /** Finds the rules to replay: those that `check` finds for one deployment. */
+
 import { existsSync } from "node:fs";
 import { parseTrustedProxies, type TrustedProxies } from "../../shared/request/proxies.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
@@ -13,9 +14,7 @@ import { formatCount } from "../terminal/columns.ts";
 import { fail } from "../terminal/run.ts";
 import { getDefaultConfigFile } from "../terminal/wrangler-files.ts";
 import type { TrialLimit } from "./quota.ts";
-
-/** A rule's raw configuration, by field name. */
-export type RuleTable = Readonly<Record<string, unknown>>;
+import type { RuleTable } from "./rule-table.ts";
 
 export interface Deployment {
   /** Where the rules come from, for display. */

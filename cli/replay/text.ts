@@ -1,5 +1,6 @@
 /** Formats the report as plain text, starting with a summary of what each rule would do. */
 
+import { formatLogText } from "../logs/display.ts";
 import { formatProposal } from "../propose/format.ts";
 import { formatCount, formatNumber, formatShortDuration, formatTable } from "../terminal/columns.ts";
 import {
@@ -7,7 +8,6 @@ import {
   formatClientName,
   formatGap,
   formatLimit,
-  formatLogText,
   formatPeakUsage,
   formatPercent,
   formatTimestamp,

@@ -11,7 +11,8 @@ import { fail } from "../terminal/run.ts";
 import { type AdaptedRule, adaptRuleToLog, type LogGap } from "./gaps.ts";
 import type { AvailableFields } from "./log-profile.ts";
 import type { TrialLimit } from "./quota.ts";
-import type { Deployment, RuleTable } from "./rules.ts";
+import type { RuleTable } from "./rule-table.ts";
+import type { Deployment } from "./rules.ts";
 
 /** A rule whose rejections are reported. */
 export interface ReportedRule {

@@ -3,7 +3,7 @@
  * lease requests when they are due. It only executes what the core decides. `worker/limiter.ts` does the same
  * in a Worker.
  */
-import type { Client } from "../../shared/isolate/lease-state.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import { ClientStore, type ClientStoreOptions } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { RequestDecider, type WaitingRequest } from "../../shared/isolate/request-decider.ts";

@@ -1,6 +1,7 @@
 /** The rules of a replay: as written, and as they are run at its speed. */
 import { basename } from "node:path";
-import { type Deployment, findRules, type RuleTable } from "../../cli/replay/rules.ts";
+import type { RuleTable } from "../../cli/replay/rule-table.ts";
+import { type Deployment, findRules } from "../../cli/replay/rules.ts";
 import { fail } from "../../cli/terminal/run.ts";
 import { formatWindow } from "../../shared/calendar.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";

@@ -1,6 +1,6 @@
 /** An order of events as text: one line for each event, with all that it led to. */
 import type { Decision } from "../../shared/isolate/decision.ts";
-import type { Account } from "../../shared/owner/lease-requests.ts";
+import type { Account } from "../../shared/owner/account.ts";
 import type { Announcement, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import { NEVER } from "../../shared/time.ts";
 import type { Isolate } from "../simulator/isolate.ts";

@@ -1,7 +1,8 @@
 /** One life of an owner object's memory, and the calls that wait for an answer in it. */
 
-import type { Account, AddressedReply } from "../../shared/owner/lease-requests.ts";
+import type { Account } from "../../shared/owner/account.ts";
 import { Accounts, getAccountName } from "../../shared/owner/accounts.ts";
+import type { AddressedReply } from "../../shared/owner/lease-requests.ts";
 import type { LeaseReply } from "../../shared/protocol/messages.ts";
 
 export class Incarnation {

@@ -2,7 +2,7 @@
 
 import { VirtualRuntime } from "../../cli/replay/virtual-runtime.ts";
 import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
-import type { Client } from "../../shared/isolate/lease-state.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import type { ClientStoreOptions } from "../../shared/isolate/clients.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";

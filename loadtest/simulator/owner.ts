@@ -4,7 +4,7 @@
  */
 
 import { once } from "../../cli/replay/scheduler.ts";
-import type { Account } from "../../shared/owner/lease-requests.ts";
+import type { Account } from "../../shared/owner/account.ts";
 import { getAccountName, type OwnerEffects } from "../../shared/owner/accounts.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";

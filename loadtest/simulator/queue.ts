@@ -1,6 +1,6 @@
 /** The queue of a rule with `over = "wait"` in virtual time. It follows `worker/wait-queue.ts` and `worker/api/acquire.ts`. */
 import { once } from "../../cli/replay/scheduler.ts";
-import type { Client } from "../../shared/isolate/lease-state.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import type { RulePart } from "../../shared/isolate/part.ts";
 import { COMMAND_TIMEOUT, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";

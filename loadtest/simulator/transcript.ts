@@ -1,6 +1,6 @@
 /** A run as text, one line for everything that matters, in order. */
 import type { Decision } from "../../shared/isolate/decision.ts";
-import type { Account } from "../../shared/owner/lease-requests.ts";
+import type { Account } from "../../shared/owner/account.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import type { Announcement, LeaseReply, LeaseRequest, LimitStatus } from "../../shared/protocol/messages.ts";

@@ -1,6 +1,6 @@
 /** What a run tells whoever watches it. Every method may be left as it is. */
 import type { Decision } from "../../shared/isolate/decision.ts";
-import type { Account } from "../../shared/owner/lease-requests.ts";
+import type { Account } from "../../shared/owner/account.ts";
 import type { Accounts } from "../../shared/owner/accounts.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";

@@ -13,7 +13,7 @@ import type { LimitStatus } from "../protocol/messages.ts";
 import { isEnforced } from "../rules/rule.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
 import type { LocalLimits } from "./local-limits.ts";
-import { CONTENTION_PERIOD } from "./sender.ts";
+import { CONTENTION_PERIOD } from "./timeouts.ts";
 
 /**
  * How long a block is cached without confirmation. If a `released` announcement is lost, the client is

@@ -1,20 +1,15 @@
 /** The decision on a request, as returned to the runtime layer and reported to the client. */
+
 import type { Rule } from "../rules/rule.ts";
 import { type EpochMs, NEVER } from "../time.ts";
-import type { Client } from "./lease-state.ts";
+import type { Client } from "./client.ts";
 import type { DecisionSource } from "./decision-source.ts";
 import type { RulePart } from "./part.ts";
+import type { Quota } from "./quota.ts";
 import type { Reservation } from "./reservation.ts";
 import type { FailureCause } from "./sender.ts";
 
-/** The client's quota under one rule. */
-export interface Quota {
-  readonly rule: Rule;
-  /** The client's limit: the rule's, unless another one applies to this client. */
-  readonly limit: number;
-  readonly remaining: number;
-  readonly resetAt: EpochMs;
-}
+export type { Quota };
 
 /** Cost that is reserved for an allowed request under one rule until its response is known. */
 export interface ReservedCharge {

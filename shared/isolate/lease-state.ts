@@ -44,7 +44,7 @@ import { after, between, durationMs, earlier, later, NEVER, soonest } from "../t
 import { BlockState } from "./blocks.ts";
 import type { LocalLimits } from "./local-limits.ts";
 import { type Reservation, Reservations } from "./reservation.ts";
-import { type LeaseSender, WAIT_MAX } from "./sender.ts";
+import { ACTIVE_TIMEOUT, WAIT_MAX } from "./timeouts.ts";
 
 /**
  * A refill is requested when this fraction of the lease remains, and the remainder covers requests in the
@@ -59,9 +59,6 @@ export const REFILL_AT_LONG: number = 1 / 4;
  * lease request for each unit that expires.
  */
 export const REFILL_INTERVAL: DurationMs = durationMs(250);
-
-/** A client that has sent no request for this long gets no new lease. */
-export const ACTIVE_TIMEOUT: DurationMs = durationMs(3_000);
 
 /**
  * In long windows, a lease is returned once the client has been idle for this many of its usual request gaps,
@@ -96,8 +93,8 @@ export type UsageSnapshot = Pick<
   "epochSeen" | "spent" | "confirmed" | "recent" | "kept" | "credit" | "refill"
 >;
 
-/** An isolate's full record of a client. */
-export interface Client {
+/** A client's identity and lease state. `Client` adds the sender, which reads both. */
+export interface ClientState {
   /** The plan of the first request, if plans share the counter. `credit.allowance` has the latest one. */
   readonly rule: Rule;
   /** The 128-bit key hash that names the owner. The first 64 bits are the tag. */
@@ -112,7 +109,6 @@ export interface Client {
   /** The client's entry in the table, or −1 once the entry has been removed. */
   slot: number;
   readonly credit: LeaseState;
-  readonly sender: LeaseSender;
   /**
    * Returns the amount by which the client's local allowance is reduced because entries were evicted from its
    * set.

@@ -24,7 +24,7 @@ import {
 import { getVariantId } from "../rules/variant-id.ts";
 import { getKeyWindowEnd } from "../rules/window-alignment.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
-import { ACTIVE_TIMEOUT } from "./lease-state.ts";
+import { ACTIVE_TIMEOUT } from "./timeouts.ts";
 
 export class LocalLimits {
   readonly rule: Rule;

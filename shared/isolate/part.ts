@@ -1,10 +1,11 @@
 /** The state of a request under one of its rules: the client, the cost, and the progress of the decision. */
 import type { RequestLimit } from "../protocol/limit.ts";
 import type { EpochMs } from "../time.ts";
-import type { Client, Verdict } from "./lease-state.ts";
-import type { Quota } from "./decision.ts";
+import type { Client } from "./client.ts";
 import type { DecisionSource } from "./decision-source.ts";
+import type { Verdict } from "./lease-state.ts";
 import type { LocalLimits } from "./local-limits.ts";
+import type { Quota } from "./quota.ts";
 import type { Reservation } from "./reservation.ts";
 import type { FailureCause } from "./sender.ts";
 

@@ -9,9 +9,9 @@ import { isLongWindow } from "../rules/lease-limits.ts";
 import { getCapacity } from "../rules/rule.ts";
 import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
 import type { ClientTable } from "./client-table.ts";
-import type { Quota } from "./decision.ts";
 import type { LocalLimits } from "./local-limits.ts";
 import type { RulePart } from "./part.ts";
+import type { Quota } from "./quota.ts";
 
 /** Estimates the client's quota after the request is decided. */
 export function estimateQuota(part: RulePart, table: ClientTable, now: EpochMs): Quota {

@@ -18,7 +18,7 @@ import { dependsOnResponse, RESPONSE_TIME_MAX } from "../rules/response-cost.ts"
 import { isEnforced, type Rule } from "../rules/rule.ts";
 import type { RuleSet } from "../rules/rule-set.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { Client } from "./lease-state.ts";
+import type { Client } from "./client.ts";
 import type { ClientStore, GetLabel } from "./clients.ts";
 import {
   createAdmission,
@@ -26,11 +26,11 @@ import {
   type Decision,
   NO_RULES,
   NONE_DUE,
-  type Quota,
   type ReservedCharge,
 } from "./decision.ts";
 import type { DecisionSource } from "./decision-source.ts";
 import { createPart, getPartPriority, isDenied, isRefused, type RulePart } from "./part.ts";
+import type { Quota } from "./quota.ts";
 import {
   estimateQuota,
   getDeniedQuota,
@@ -41,7 +41,8 @@ import {
 import { createPlaceholderReservation } from "./reservation.ts";
 import { type AuditSample, SampleBuffer } from "./sample-buffer.ts";
 import type { SampledRequest } from "./sampler.ts";
-import { type FailureCause, WAIT_MAX, type Waiter } from "./sender.ts";
+import type { FailureCause, Waiter } from "./sender.ts";
+import { WAIT_MAX } from "./timeouts.ts";
 import { WaiterLimit } from "./waiter-limit.ts";
 
 /**

@@ -8,7 +8,8 @@
  */
 
 import { between, type EpochMs, NEVER } from "../time.ts";
-import { WAIT_MAX, type Waiter } from "./sender.ts";
+import type { Waiter } from "./sender.ts";
+import { WAIT_MAX } from "./timeouts.ts";
 
 /**
  * The maximum number of waiting requests in one isolate, across all keys. `on_failure` decides any beyond

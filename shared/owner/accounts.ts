@@ -14,16 +14,7 @@ import type { Command, CommandReply, CommandResult } from "../protocol/commands.
 import type { Announcement, LeaseRequest } from "../protocol/messages.ts";
 import type { QuotaWarning } from "../protocol/quota-warning.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER, soonest } from "../time.ts";
-import {
-  Account,
-  type AccountStep,
-  type AddressedReply,
-  expireOverdue,
-  getAccountExpiry,
-  getNextWakeAt,
-  handleLeaseRequest,
-  servePending,
-} from "./lease-requests.ts";
+import { Account } from "./account.ts";
 import { type AccountEvent, getEventsSince } from "./announcements.ts";
 import {
   applyCommand,
@@ -33,6 +24,15 @@ import {
   inspectMissingAccount,
   needsSurvey,
 } from "./commands.ts";
+import {
+  type AccountStep,
+  type AddressedReply,
+  expireOverdue,
+  getAccountExpiry,
+  getNextWakeAt,
+  handleLeaseRequest,
+  servePending,
+} from "./lease-requests.ts";
 import { OwnerLoad } from "./load.ts";
 import { decodeRow, encodeRow, getUnreadableRowExpiry, ROW_RETENTION_MAX } from "./row.ts";
 import { takeDueWarning } from "./warning.ts";

@@ -8,7 +8,7 @@ import type { Announcement, LimitStatus } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { isLongWindow } from "../rules/lease-limits.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { Account } from "./lease-requests.ts";
+import type { Account, AnnouncedState } from "./account.ts";
 import { isAutoBanned } from "./auto-ban.ts";
 import { MESSAGE_AGE_MAX } from "./leases.ts";
 import { countUsage, getLimitValue, getOverLimitUntil, getQuota } from "./quota.ts";
@@ -18,27 +18,6 @@ import { countUsage, getLimitValue, getOverLimitUntil, getQuota } from "./quota.
  * request would cost a call for no benefit.
  */
 export const CLAIM_FRACTION = 1 / 4;
-
-export const NOTHING_ANNOUNCED = {
-  claimedUntil: NEVER,
-  fullUntil: NEVER,
-  /**
-   * The latest over-limit end time sent since the last announcement, including in a reply to a single
-   * isolate. That isolate keeps rejecting until it receives an update.
-   */
-  saidFullUntil: NEVER,
-  barredUntil: NEVER,
-  /**
-   * Until this time isolates must contact the owner before they allow a request, because a hub saw the client
-   * at many isolates.
-   */
-  foundUntil: NEVER,
-};
-/**
- * The state in the latest announcement. `fullUntil` ends the time over the limit, and `barredUntil` ends the
- * ban.
- */
-export type AnnouncedState = Readonly<typeof NOTHING_ANNOUNCED>;
 
 /**
  * Builds the status fields that replies and announcements share.

@@ -6,25 +6,10 @@
  *     block_for = ["1m", "10m", "1h"]     1m ──again──▶ 10m ──again──▶ 1h ──again──▶ 1h
  *                                            ◀─1h no ban─   ◀─1h no ban─
  */
-import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
-import type { Account } from "./lease-requests.ts";
-import { getRequestLimit } from "./quota.ts";
 
-/** A client's most recent automatic ban. */
-export interface AutoBan {
-  readonly until: EpochMs;
-  /**
-   * From this time on, the next ban uses the first duration again. Each decay period before this time is one
-   * step up the list.
-   */
-  readonly forgottenAt: EpochMs;
-  /** The limit of the request that caused the ban. A request with a higher limit lifts the ban. */
-  readonly limit: number;
-  /** The limit of the temporary change that applied instead of `limit`. */
-  readonly changedLimit?: number | undefined;
-  /** The ban was imposed under a rule in shadow mode. */
-  readonly shadow?: boolean | undefined;
-}
+import { after, between, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
+import type { Account, AutoBan } from "./account.ts";
+import { getRequestLimit } from "./quota.ts";
 
 /**
  * Returns the ban for a client that is being rejected. Returns `undefined` if the rule has no `block_for`,

@@ -5,7 +5,7 @@
 import { type ChangeTerms, getChangeTime } from "../protocol/change.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { type EpochMs, earlier } from "../time.ts";
-import type { Account } from "./lease-requests.ts";
+import type { Account } from "./account.ts";
 import { clearAutoBan, exceedsPenalty } from "./auto-ban.ts";
 import { expireTemporaryLimits, getQuota, recordFormerLimit } from "./quota.ts";
 

@@ -16,8 +16,13 @@ import type { Announcement } from "../protocol/messages.ts";
 import { getCapacity, isLimitInRange } from "../rules/capacity.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, epochMs, later, NEVER, windowAt } from "../time.ts";
+import type { Account } from "./account.ts";
+import { refundUsage } from "./algorithms.ts";
+import { announceIfNeeded, buildAnnouncement } from "./announcements.ts";
+import { clearAutoBan, computeAutoBan } from "./auto-ban.ts";
+import { adoptRuleChange } from "./change.ts";
+import { computeGrant, type GrantContext, RETRY_NOW } from "./grant.ts";
 import {
-  type Account,
   type AccountStep,
   chargeAccount,
   EMPTY_STEP,
@@ -25,11 +30,6 @@ import {
   getNextWakeAt,
   servePending,
 } from "./lease-requests.ts";
-import { refundUsage } from "./algorithms.ts";
-import { announceIfNeeded, buildAnnouncement } from "./announcements.ts";
-import { clearAutoBan, computeAutoBan } from "./auto-ban.ts";
-import { adoptRuleChange } from "./change.ts";
-import { computeGrant, type GrantContext, RETRY_NOW } from "./grant.ts";
 import { isAssumedSpent, settleGrant } from "./leases.ts";
 import { acquireSlot, isQueueAction, settleSlot } from "./queue-commands.ts";
 import {

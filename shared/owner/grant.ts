@@ -8,7 +8,7 @@ import { getCapacity } from "../rules/capacity.ts";
 import { getMaxLeased, isLongWindow } from "../rules/lease-limits.ts";
 import { AUTO_LEASE_FRACTION } from "../rules/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, earlier } from "../time.ts";
-import type { Account } from "./lease-requests.ts";
+import type { Account } from "./account.ts";
 import { countUsage, findEarliestFit, getQuota, SLOT_RETRY_DELAY } from "./quota.ts";
 import type { QuotaProbe } from "./slot-queue.ts";
 

@@ -1,5 +1,6 @@
 /**
- * One client's account at its owner. The owner leases quota to isolates, and never more than the limit.
+ * Handles the lease requests for one client's `Account`. The owner leases quota to isolates, and never more
+ * than the limit.
  *
  * The state is the usage log (`slots`), one lease record per isolate (`shares`), and the lease requests that
  * wait for a reply (`waiting`).
@@ -24,8 +25,6 @@
 
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { getMaxWindowLength } from "../calendar.ts";
-import type { ChangeTerms } from "../protocol/change.ts";
-import type { Override } from "../protocol/commands.ts";
 import type { Announcement, GrantReply, LeaseReply, LeaseRequest } from "../protocol/messages.ts";
 import { ONCE_GRANT_TTL, REVOKE_TIMEOUT } from "../protocol/messages.ts";
 import { getIsolateId, isHubSource, type RulePolicy } from "../protocol/policy.ts";
@@ -34,15 +33,10 @@ import { getLeaseTtl } from "../rules/lease-limits.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { after, between, CLOCK_SKEW_MAX, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
-import { type FormerLimit, getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
-import {
-  type AnnouncedState,
-  announceIfNeeded,
-  buildLimitStatus,
-  hasUnannouncedOvershoot,
-  NOTHING_ANNOUNCED,
-} from "./announcements.ts";
-import { type AutoBan, computeAutoBan } from "./auto-ban.ts";
+import type { Account, PendingRequest } from "./account.ts";
+import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
+import { announceIfNeeded, buildLimitStatus, hasUnannouncedOvershoot } from "./announcements.ts";
+import { computeAutoBan } from "./auto-ban.ts";
 import {
   computeGrant,
   createQuotaProbe,
@@ -51,7 +45,7 @@ import {
   type PendingCosts,
   RETRY_NOW,
 } from "./grant.ts";
-import { type GrantedCost, getHeldCost, getLastUsableAt, type LeaseRecord, LeaseTable } from "./leases.ts";
+import { type GrantedCost, getHeldCost, getLastUsableAt, type LeaseRecord } from "./leases.ts";
 import {
   expireTemporaryLimits,
   findEarliestFit,
@@ -68,71 +62,6 @@ import { applyRequestLimit, viewAccount } from "./request-limit.ts";
  * then it has to report its latest usage anyway.
  */
 export const LEASE_RETRY_DELAY: DurationMs = durationMs(3_000);
-
-export class Account {
-  readonly key: string;
-  policy: RulePolicy;
-  label: string | undefined;
-  /** The POP that sent the first lease request. Empty until one arrives. */
-  claimedBy: string;
-  /** Increases each time the account is loaded. A reply from an older epoch is invalid. */
-  epoch: number;
-  /** Increases whenever the owner may send replies or announcements, so that receivers can order them. */
-  version = 0;
-  /** The usage log: when the client spent how much. Only the rule's algorithm interprets it. */
-  slots: Spending[] = [];
-  readonly shares: LeaseTable = new LeaseTable();
-  barredUntil: EpochMs = NEVER;
-  penalty: AutoBan | undefined;
-  /** The end of the window for which a `warn_at` warning was issued. */
-  warnedUntil: EpochMs = NEVER;
-  override: Override | undefined;
-  /** The newest temporary rule change that arrived with a lease request or a command. */
-  change: ChangeTerms | undefined;
-  /** Earlier limits, oldest first. Only recorded for a token bucket. */
-  former: readonly FormerLimit[] = [];
-  /**
-   * The time of the last manual reset. Usage before it does not count, however late an isolate reports it.
-   */
-  forgivenUntil: EpochMs = NEVER;
-  /** When a command last changed the account. */
-  commandedAt: EpochMs = NEVER;
-  /**
-   * Lease requests that wait for quota that others hold, oldest first. Not stored: after a restart the
-   * isolates retry.
-   */
-  waiting: PendingRequest[] = [];
-  /** The state that was last announced. Not stored: after a restart it is announced again. */
-  announced: AnnouncedState = NOTHING_ANNOUNCED;
-  /** True until a row with this epoch is written. */
-  epochUnwritten = true;
-  /**
-   * True if the Durable Object is under such high load that isolates should send fewer lease requests. Not
-   * stored.
-   */
-  isBusy = false;
-
-  /** Creates an empty account. Its epoch is higher than any that the requesting isolate has seen. */
-  constructor({ rule, key, label, pop = "", epochSeen = 0 }: AccountInit) {
-    this.key = key;
-    this.policy = rule;
-    this.label = label;
-    this.claimedBy = pop;
-    this.epoch = epochSeen + 1;
-  }
-}
-
-/** A lease request that waits for its reply. The HTTP requests behind it wait at their isolate. */
-interface PendingRequest {
-  readonly ask: LeaseRequest;
-  /** The cost that the isolate has reserved (the lease request's `kept`). A reset sets it to 0. */
-  kept: number;
-  /** The IDs of the calls that delivered this lease request. Each call gets the reply. */
-  readonly calls: number[];
-  readonly answerBy: EpochMs;
-  /** When to evaluate the request again if no other message arrives. */
-  readonly wakeAt: EpochMs;
-}
 
 export interface AddressedReply {
   readonly calls: readonly number[];
@@ -151,13 +80,6 @@ export interface AccountStep {
   /** The tickets whose queue slots were just granted. */
   readonly turns?: readonly string[];
 }
-
-/**
- * The data that creates an account. It comes from a lease request, or from a command, which has no POP and no
- * epoch.
- */
-export type AccountInit = Pick<LeaseRequest, "rule" | "key" | "label"> &
-  Partial<Pick<LeaseRequest, "pop" | "epochSeen">>;
 
 export const EMPTY_STEP: AccountStep = { answers: [], store: false, news: undefined };
 

@@ -4,12 +4,13 @@
  */
 import type { QueueSlotResult } from "../protocol/command-result.ts";
 import type { ActionByKind, CommandAction } from "../protocol/commands.ts";
+import type { StatedLimit } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
-import { type Account, type AccountStep, advanceAccount, chargeAccount, servePending } from "./lease-requests.ts";
+import type { Account } from "./account.ts";
 import { createQuotaProbe } from "./grant.ts";
+import { type AccountStep, advanceAccount, chargeAccount, servePending } from "./lease-requests.ts";
 import { getQuota } from "./quota.ts";
-import type { StatedLimit } from "./request-limit.ts";
 
 export type QueueAction = ActionByKind<"acquire" | "settle">;
 

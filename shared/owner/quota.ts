@@ -6,7 +6,7 @@ import { getCapacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { after, durationMs, earlier, epochMs, later, NEVER, soonest } from "../time.ts";
-import type { Account } from "./lease-requests.ts";
+import type { Account } from "./account.ts";
 import { type ClientQuota, getAlgorithm } from "./algorithms.ts";
 
 /**

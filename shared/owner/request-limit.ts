@@ -8,11 +8,12 @@
  * A token bucket keeps no history of these limits. Each request sees the bucket as if its own limit had
  * always applied.
  */
+
 import type { Override } from "../protocol/commands.ts";
-import type { LeaseRequest } from "../protocol/messages.ts";
+import type { StatedLimit } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
-import type { Account } from "./lease-requests.ts";
+import type { Account } from "./account.ts";
 import { exceedsPenalty, isAutoBanned } from "./auto-ban.ts";
 import { adoptRuleChange } from "./change.ts";
 import { expireTemporaryLimits, getRequestLimit } from "./quota.ts";
@@ -22,9 +23,6 @@ const HOUR: DurationMs = durationMs(3_600_000);
 const CODE_LIMIT_TTL_MAX: DurationMs = durationMs(62 * 24 * HOUR);
 /** A limit from code is renewed when less than this fraction of its TTL remains. */
 const RENEW_BELOW = 3 / 4;
-
-/** The fields of a lease request or a command that state its limit. */
-export type StatedLimit = Pick<LeaseRequest, "rule" | "change" | "codeLimit" | "keepsLimit">;
 
 /**
  * Applies a request's policy and limit. Returns true if the limit or an automatic ban changed, so that the

@@ -11,9 +11,10 @@
  * Waiting callers poll with their tickets every few seconds. This survives a restart of the owner, which
  * restores the queue order from its row.
  */
+
+import type { StatedLimit } from "../protocol/messages.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER } from "../time.ts";
-import type { StatedLimit } from "./request-limit.ts";
 
 /** The maximum number of slots per client, reserved or waiting. They all fit into a row. */
 export const QUEUE_SLOTS_MAX = 4_096;

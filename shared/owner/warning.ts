@@ -5,7 +5,7 @@
 import type { QuotaWarning } from "../protocol/quota-warning.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { after, type DurationMs, durationMs, type EpochMs } from "../time.ts";
-import type { Account } from "./lease-requests.ts";
+import type { Account } from "./account.ts";
 import { getAlgorithm } from "./algorithms.ts";
 import { countUsage, getQuota } from "./quota.ts";
 

@@ -294,3 +294,6 @@ export const feedSchema = v.object({
 });
 /** A message from a hub to each subscribed isolate. `news` holds the announcements. */
 export type FeedFrame = Readonly<v.InferOutput<typeof feedSchema>>;
+
+/** The fields of a lease request or a command that state its limit. */
+export type StatedLimit = Pick<LeaseRequest, "rule" | "change" | "codeLimit" | "keepsLimit">;

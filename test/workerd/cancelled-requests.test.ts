@@ -5,7 +5,7 @@
 import { env } from "cloudflare:workers";
 import { beforeEach, expect, it, vi } from "vitest";
 import { BATCH_WAIT_MAX } from "../../shared/isolate/lease-batcher.ts";
-import { WAIT_MAX } from "../../shared/isolate/sender.ts";
+import { WAIT_MAX } from "../../shared/isolate/timeouts.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { Tally } from "../../shared/telemetry/tally.ts";
 import { epochMs } from "../../shared/time.ts";

@@ -3,7 +3,7 @@
  * leases and local allowance, as requests do.
  */
 import type { Env } from "../../platform/env.ts";
-import { WAIT_MAX } from "../../shared/isolate/sender.ts";
+import { WAIT_MAX } from "../../shared/isolate/timeouts.ts";
 import { quote } from "../../shared/quote.ts";
 import { after, epochMs } from "../../shared/time.ts";
 import type { LimitRequest } from "../api/limit-request.ts";

@@ -11,7 +11,7 @@
 
 import type { Env } from "../../platform/env.ts";
 import { sleep, withTimeout } from "../../platform/timer.ts";
-import type { Client } from "../../shared/isolate/lease-state.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
 import {
   type AttemptOutcome,

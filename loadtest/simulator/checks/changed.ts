@@ -3,7 +3,7 @@
  * goes back to an older change, and a rule that only watches, or is off, denies nobody. `bound.ts` and `room.ts` hold the limits.
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import type { Isolate } from "../isolate.ts";

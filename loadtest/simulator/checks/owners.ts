@@ -1,7 +1,7 @@
 /** What owners may do: lend no more than there is, say nothing that is not durable, and keep to a penalty. */
 import { isDeepStrictEqual } from "node:util";
 import { getAlignmentAt } from "../../../shared/calendar.ts";
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { type Accounts, getAccountName } from "../../../shared/owner/accounts.ts";
 import type { LeaseRecord } from "../../../shared/owner/leases.ts";
 import { getQuota } from "../../../shared/owner/quota.ts";

@@ -1,6 +1,6 @@
 /** A client that is barred gets nothing: from its owner at once, and at an isolate from when that has heard of it. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import type {
   Announcement,

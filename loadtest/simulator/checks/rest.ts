@@ -1,7 +1,8 @@
 /** What must be so once everything is mended and has come to rest, and what must be forgotten after a long silence. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { DEADLINE_AUTO_MAX, WAIT_MAX } from "../../../shared/isolate/sender.ts";
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import { DEADLINE_AUTO_MAX } from "../../../shared/isolate/sender.ts";
+import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import { type LeaseRequest, REVOKE_TIMEOUT } from "../../../shared/protocol/messages.ts";
 import type { Isolate } from "../isolate.ts";

@@ -3,7 +3,7 @@
  * that was lent and not spent is no excuse, unless an isolate that holds it cannot be heard.
  */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import { isReleaseAction } from "../../../shared/owner/commands.ts";
 import { isAssumedSpent } from "../../../shared/owner/leases.ts";

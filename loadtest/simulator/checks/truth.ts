@@ -1,7 +1,7 @@
 /** What really happened, seen from outside: every admission with its time. Checkers compare with it what the core believes. */
 
 import { getCalendarWindow } from "../../../shared/calendar.ts";
-import type { Client } from "../../../shared/isolate/lease-state.ts";
+import type { Client } from "../../../shared/isolate/client.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";

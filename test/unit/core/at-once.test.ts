@@ -1,7 +1,7 @@
 /** Rules on how many requests are under way at once, judged by a count of their own. */
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import type { Client } from "../../../shared/isolate/lease-state.ts";
+import type { Client } from "../../../shared/isolate/client.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later } from "../../../shared/time.ts";
 import { isAdmitted, type Request, rulesOf, World } from "./by-hand.ts";

@@ -5,13 +5,13 @@
  */
 import "./seed.ts";
 import { readRules } from "../../../loadtest/clients/rules.ts";
-import type { Client } from "../../../shared/isolate/lease-state.ts";
+import type { Client } from "../../../shared/isolate/client.ts";
 import { ClientStore, type ClientStoreOptions } from "../../../shared/isolate/clients.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { RequestDecider, type WaitingRequest } from "../../../shared/isolate/request-decider.ts";
 import type { FailureCause, LeaseSender, SentLeaseRequest } from "../../../shared/isolate/sender.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { Accounts, getAccountName, type OwnerEffects } from "../../../shared/owner/accounts.ts";
 import { inspectAccount } from "../../../shared/owner/commands.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";

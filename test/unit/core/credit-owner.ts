@@ -1,6 +1,6 @@
 /** One client's owner for tests: its memory, its row, and what it says. */
 
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { Accounts, getAccountName, type OwnerEffects } from "../../../shared/owner/accounts.ts";
 import type { AccountEvent } from "../../../shared/owner/announcements.ts";
 import { inspectAccount } from "../../../shared/owner/commands.ts";

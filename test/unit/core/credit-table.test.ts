@@ -6,7 +6,7 @@ import { ClientTable, type RecordHooks } from "../../../shared/isolate/client-ta
 import { ClientStore } from "../../../shared/isolate/clients.ts";
 import { ENTRY_BYTES, SET_SIZE } from "../../../shared/isolate/entry.ts";
 import { RequestDecider } from "../../../shared/isolate/request-decider.ts";
-import { WAIT_MAX } from "../../../shared/isolate/sender.ts";
+import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
 import { getAvailableAt } from "../../../shared/isolate/view.ts";
 import { KeyHasher, parseTag } from "../../../shared/keys/key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";

@@ -2,7 +2,7 @@
  * A client, isolates of both releases and its owner, which is upgraded and rolled back: what they say passes as bytes. A
  * request is decided before time goes on, but for what an owner takes to answer.
  */
-import type { Client } from "../../../shared/isolate/lease-state.ts";
+import type { Client } from "../../../shared/isolate/client.ts";
 import { ClientStore } from "../../../shared/isolate/clients.ts";
 import { RequestDecider } from "../../../shared/isolate/request-decider.ts";
 import { KeyHasher } from "../../../shared/keys/key.ts";

@@ -1,6 +1,6 @@
 /** An override that a site's code gives, and that every isolate repeats. */
 import { expect, it } from "vitest";
-import { Account } from "../../../shared/owner/lease-requests.ts";
+import { Account } from "../../../shared/owner/account.ts";
 import { applyCommand } from "../../../shared/owner/commands.ts";
 import { decodeRow, encodeRow } from "../../../shared/owner/row.ts";
 import { buildPolicy } from "../../../shared/rules/policy.ts";

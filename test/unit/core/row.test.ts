@@ -2,8 +2,9 @@
 import "./seed.ts";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
-import { Account, getAccountExpiry, handleLeaseRequest } from "../../../shared/owner/lease-requests.ts";
+import { Account } from "../../../shared/owner/account.ts";
 import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
+import { getAccountExpiry, handleLeaseRequest } from "../../../shared/owner/lease-requests.ts";
 import type { LeaseRecord } from "../../../shared/owner/leases.ts";
 import { SOURCES_HARD_MAX } from "../../../shared/owner/leases.ts";
 import {

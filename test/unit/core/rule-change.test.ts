@@ -8,7 +8,7 @@ import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { Account } from "../../../shared/owner/lease-requests.ts";
+import { Account } from "../../../shared/owner/account.ts";
 import { getAlgorithm, USAGE_ENTRIES_MAX } from "../../../shared/owner/algorithms.ts";
 import { getQuota } from "../../../shared/owner/quota.ts";
 import { type RuleChange, stampNextChange } from "../../../shared/protocol/change.ts";

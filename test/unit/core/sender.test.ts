@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { backoff } from "../../../shared/backoff.ts";
-import type { Client } from "../../../shared/isolate/lease-state.ts";
+import type { Client } from "../../../shared/isolate/client.ts";
 import { LeaseState } from "../../../shared/isolate/lease-state.ts";
 import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import {
@@ -16,12 +16,12 @@ import {
   type SenderContext,
   type SenderStep,
   type SentLeaseRequest,
-  WAIT_MAX,
   WAITERS_MAX,
   WANT_MAX,
   WATCHER_TIMEOUT,
   type Waiter,
 } from "../../../shared/isolate/sender.ts";
+import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
 import { parseTag } from "../../../shared/keys/key.ts";
 import type { GrantReply, LeaseReply } from "../../../shared/protocol/messages.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";

@@ -1,6 +1,6 @@
 /** What an isolate does with news of claims and blocks. */
 import { describe, expect, it } from "vitest";
-import type { Client } from "../../../shared/isolate/lease-state.ts";
+import type { Client } from "../../../shared/isolate/client.ts";
 import type { ClientStore } from "../../../shared/isolate/clients.ts";
 import { getAvailableAt, listClientStates } from "../../../shared/isolate/view.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";

@@ -1,9 +1,9 @@
 /** Clients come and go all the time: what is kept of those that are gone must not add up. */
 import { describe, expect, it } from "vitest";
 import { FEED_RECENT_MAX, FEED_SWEEP_MIN, Feed } from "../../../shared/hub/feed.ts";
-import type { Client } from "../../../shared/isolate/lease-state.ts";
+import type { Client } from "../../../shared/isolate/client.ts";
 import type { ClientStore } from "../../../shared/isolate/clients.ts";
-import { WAIT_MAX } from "../../../shared/isolate/sender.ts";
+import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
 import { getBacklog } from "../../../shared/isolate/view.ts";
 import { KeyHasher, parseTag } from "../../../shared/keys/key.ts";
 import { type RetainedAnnouncement, retainAnnouncement } from "../../../shared/protocol/announcements.ts";

@@ -2,7 +2,7 @@
 import "../core/seed.ts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Account } from "../../../shared/owner/lease-requests.ts";
+import type { Account } from "../../../shared/owner/account.ts";
 import { getAlgorithm } from "../../../shared/owner/algorithms.ts";
 import { SOURCES_HARD_MAX } from "../../../shared/owner/leases.ts";
 import { decodeRow } from "../../../shared/owner/row.ts";

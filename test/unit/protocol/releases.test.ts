@@ -1,6 +1,6 @@
 /** Isolates, owners and hubs of this release and of the one before, side by side: what was counted or blocked by one holds for the other. */
 import { describe, expect, it } from "vitest";
-import { ACTIVE_TIMEOUT } from "../../../shared/isolate/lease-state.ts";
+import { ACTIVE_TIMEOUT } from "../../../shared/isolate/timeouts.ts";
 import {
   decodeAnnouncements as decodeNewsOfToday,
   encodeAnnouncements,

@@ -2,7 +2,7 @@
  * A ban lasts until the time that the owner named, across deploys and rollbacks. A penalty ends early only for a higher limit, for an
  * enforced rule if it was earned in shadow mode, or by a manual command. A manual ban ends early only by another manual command.
  */
-import { ACTIVE_TIMEOUT } from "../../../../shared/isolate/lease-state.ts";
+import { ACTIVE_TIMEOUT } from "../../../../shared/isolate/timeouts.ts";
 import type { Accounts } from "../../../../shared/owner/accounts.ts";
 import type { GrantReply, LeaseReply, LeaseRequest } from "../../../../shared/protocol/messages.ts";
 import { isEnforced } from "../../../../shared/rules/rule.ts";

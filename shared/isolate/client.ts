@@ -1,0 +1,7 @@
+/** An isolate's full record of a client. */
+import type { ClientState } from "./lease-state.ts";
+import type { LeaseSender } from "./sender.ts";
+
+export interface Client extends ClientState {
+  readonly sender: LeaseSender;
+}

@@ -1,0 +1,11 @@
+import type { Rule } from "../rules/rule.ts";
+import type { EpochMs } from "../time.ts";
+
+/** The client's quota under one rule. */
+export interface Quota {
+  readonly rule: Rule;
+  /** The client's limit: the rule's, unless another one applies to this client. */
+  readonly limit: number;
+  readonly remaining: number;
+  readonly resetAt: EpochMs;
+}

@@ -1,0 +1,118 @@
+/** The state of one client at its owner. `lease-requests.ts` explains how the state changes. */
+import type { ChangeTerms } from "../protocol/change.ts";
+import type { Override } from "../protocol/commands.ts";
+import type { LeaseRequest } from "../protocol/messages.ts";
+import type { RulePolicy } from "../protocol/policy.ts";
+import type { Spending } from "../spending.ts";
+import { type EpochMs, NEVER } from "../time.ts";
+import type { FormerLimit } from "./algorithms.ts";
+import { LeaseTable } from "./leases.ts";
+
+export class Account {
+  readonly key: string;
+  policy: RulePolicy;
+  label: string | undefined;
+  /** The POP that sent the first lease request. Empty until one arrives. */
+  claimedBy: string;
+  /** Increases each time the account is loaded. A reply from an older epoch is invalid. */
+  epoch: number;
+  /** Increases whenever the owner may send replies or announcements, so that receivers can order them. */
+  version = 0;
+  /** The usage log: when the client spent how much. Only the rule's algorithm interprets it. */
+  slots: Spending[] = [];
+  readonly shares: LeaseTable = new LeaseTable();
+  barredUntil: EpochMs = NEVER;
+  penalty: AutoBan | undefined;
+  /** The end of the window for which a `warn_at` warning was issued. */
+  warnedUntil: EpochMs = NEVER;
+  override: Override | undefined;
+  /** The newest temporary rule change that arrived with a lease request or a command. */
+  change: ChangeTerms | undefined;
+  /** Earlier limits, oldest first. Only recorded for a token bucket. */
+  former: readonly FormerLimit[] = [];
+  /**
+   * The time of the last manual reset. Usage before it does not count, however late an isolate reports it.
+   */
+  forgivenUntil: EpochMs = NEVER;
+  /** When a command last changed the account. */
+  commandedAt: EpochMs = NEVER;
+  /**
+   * Lease requests that wait for quota that others hold, oldest first. Not stored: after a restart the
+   * isolates retry.
+   */
+  waiting: PendingRequest[] = [];
+  /** The state that was last announced. Not stored: after a restart it is announced again. */
+  announced: AnnouncedState = NOTHING_ANNOUNCED;
+  /** True until a row with this epoch is written. */
+  epochUnwritten = true;
+  /**
+   * True if the Durable Object is under such high load that isolates should send fewer lease requests. Not
+   * stored.
+   */
+  isBusy = false;
+
+  /** Creates an empty account. Its epoch is higher than any that the requesting isolate has seen. */
+  constructor({ rule, key, label, pop = "", epochSeen = 0 }: AccountInit) {
+    this.key = key;
+    this.policy = rule;
+    this.label = label;
+    this.claimedBy = pop;
+    this.epoch = epochSeen + 1;
+  }
+}
+
+/**
+ * The data that creates an account. It comes from a lease request, or from a command, which has no POP and no
+ * epoch.
+ */
+export type AccountInit = Pick<LeaseRequest, "rule" | "key" | "label"> &
+  Partial<Pick<LeaseRequest, "pop" | "epochSeen">>;
+
+/** A lease request that waits for its reply. The HTTP requests behind it wait at their isolate. */
+export interface PendingRequest {
+  readonly ask: LeaseRequest;
+  /** The cost that the isolate has reserved (the lease request's `kept`). A reset sets it to 0. */
+  kept: number;
+  /** The IDs of the calls that delivered this lease request. Each call gets the reply. */
+  readonly calls: number[];
+  readonly answerBy: EpochMs;
+  /** When to evaluate the request again if no other message arrives. */
+  readonly wakeAt: EpochMs;
+}
+
+/** A client's most recent automatic ban. */
+export interface AutoBan {
+  readonly until: EpochMs;
+  /**
+   * From this time on, the next ban uses the first duration again. Each decay period before this time is one
+   * step up the list.
+   */
+  readonly forgottenAt: EpochMs;
+  /** The limit of the request that caused the ban. A request with a higher limit lifts the ban. */
+  readonly limit: number;
+  /** The limit of the temporary change that applied instead of `limit`. */
+  readonly changedLimit?: number | undefined;
+  /** The ban was imposed under a rule in shadow mode. */
+  readonly shadow?: boolean | undefined;
+}
+
+export const NOTHING_ANNOUNCED = {
+  claimedUntil: NEVER,
+  fullUntil: NEVER,
+  /**
+   * The latest over-limit end time sent since the last announcement, including in a reply to a single
+   * isolate. That isolate keeps rejecting until it receives an update.
+   */
+  saidFullUntil: NEVER,
+  barredUntil: NEVER,
+  /**
+   * Until this time isolates must contact the owner before they allow a request, because a hub saw the client
+   * at many isolates.
+   */
+  foundUntil: NEVER,
+};
+/**
+ * The state in the latest announcement. `fullUntil` ends the time over the limit, and `barredUntil` ends the
+ * ban.
+ */
+export type AnnouncedState = Readonly<typeof NOTHING_ANNOUNCED>;
