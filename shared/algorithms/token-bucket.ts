@@ -25,7 +25,7 @@ export const tokenBucket: AlgorithmDefinition = {
   getBound: (inputs) => getBucketBound({ ...inputs, windows: 1 }),
   // The bucket may be empty at the start, so every isolate's local allowance is overshoot.
   countOvershootingIsolates: (isolateCount) => isolateCount,
-  describeBound({ limit, burst, localAllowance, window, targetOvershoot }) {
+  describeBound: ({ limit, burst, localAllowance, window, targetOvershoot }) => {
     const limitText = `in any time τ at most ${burst} + ${limit}·τ/${window} worldwide`;
     if (localAllowance === 0) return [`${limitText}, whatever number of isolates sees the client`];
     const target =
