@@ -12,7 +12,7 @@ import {
   retainAnnouncement,
 } from "../shared/protocol/announcements.ts";
 import { type EpochMs, epochMs, NEVER } from "../shared/time.ts";
-import type { Kv } from "./report-store.ts";
+import type { Kv } from "./kv.ts";
 
 const PREFIX = "blocked:";
 

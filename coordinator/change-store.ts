@@ -5,7 +5,7 @@ import type { HubFrame } from "../shared/hub/feed.ts";
 import { keepNewestChanges } from "../shared/protocol/change.ts";
 import type { AttributedRuleChange } from "../shared/telemetry/live.ts";
 import type { EpochMs } from "../shared/time.ts";
-import type { Kv } from "./report-store.ts";
+import type { Kv } from "./kv.ts";
 
 const ROW = "rule-changes";
 

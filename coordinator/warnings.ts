@@ -14,7 +14,7 @@ import { WARNING_RETRY_MIN } from "../shared/owner/warning.ts";
 import type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
 import { CALL_TIMEOUT } from "./calls.ts";
-import type { Kv } from "./report-store.ts";
+import type { Kv } from "./kv.ts";
 
 /** A warning's row name is this prefix followed by the account's name. */
 export const WARNING_PREFIX = "warning:";

@@ -1,6 +1,5 @@
 /** The bindings and variables in wrangler.toml, as seen by the Worker and its objects. */
-import type { KeyOwner } from "../coordinator/key-owner.ts";
-import type { RegionHub } from "../coordinator/region-hub.ts";
+import type { DurableObject } from "cloudflare:workers";
 import {
   describeType,
   isSecretBinding,
@@ -10,7 +9,22 @@ import {
 } from "../shared/rules/variable-kinds.ts";
 import { VARIABLE_TABLE } from "../shared/rules/variable-table.ts";
 import { formatVariableProblem, parseBoolean } from "../shared/rules/variables.ts";
+import type { KeyOwnerMethods, RegionHubMethods } from "./object-methods.ts";
 import { withTimeout } from "./timer.ts";
+
+/** The event handlers that both Durable Object classes implement. */
+export interface LimiterObject extends DurableObject<Env> {
+  alarm(): Promise<void>;
+  fetch(request: Request): Response | Promise<Response>;
+  webSocketMessage(socket: WebSocket, message: ArrayBuffer | string): void;
+  webSocketClose(socket: WebSocket, code: number): void;
+}
+
+/** An instance of `KeyOwner`. */
+export interface KeyOwnerObject extends LimiterObject, KeyOwnerMethods {}
+
+/** An instance of `RegionHub`. */
+export interface RegionHubObject extends LimiterObject, RegionHubMethods {}
 
 /**
  * Projects without bindings for objects use `Partial<RateLimitEnv>`. Both bindings stay required here,
@@ -20,9 +34,9 @@ import { withTimeout } from "./timer.ts";
  */
 export interface Env<Secret extends string | SecretBinding = string> {
   /** The owners: one Durable Object for each key that has reached the threshold. */
-  readonly KEY_OWNER: DurableObjectNamespace<KeyOwner>;
+  readonly KEY_OWNER: DurableObjectNamespace<KeyOwnerObject>;
   /** The hubs: one Durable Object for each region, named by its location hint. */
-  readonly REGION_HUB: DurableObjectNamespace<RegionHub>;
+  readonly REGION_HUB: DurableObjectNamespace<RegionHubObject>;
   /** `[[vars.RULES]]`: a list of rules, or the same as JSON text. */
   readonly RULES?: unknown;
   /**

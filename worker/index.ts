@@ -4,8 +4,7 @@ import { type Env, omitVariables } from "../platform/env.ts";
 import { deployedConfig, type ResolvedConfig } from "./config.ts";
 import { handleRequest } from "./front.ts";
 
-export { KeyOwner } from "../coordinator/key-owner.ts";
-export { RegionHub } from "../coordinator/region-hub.ts";
+export { KeyOwner, RegionHub } from "../presets/objects.ts";
 export { RateLimiter } from "./api/service-binding.ts";
 
 const worker: { fetch(request: Request, env: Env, ctx: ExecutionContext): Response | Promise<Response> } = {

@@ -3,12 +3,11 @@
  * export.
  */
 
-export { KeyOwner } from "../coordinator/key-owner.ts";
-export { RegionHub } from "../coordinator/region-hub.ts";
 /**
  * The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`.
  */
 export type { Env as RateLimitEnv } from "../platform/env.ts";
+export { KeyOwner, RegionHub } from "../presets/objects.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
 export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 export { RateLimiter } from "./api/service-binding.ts";

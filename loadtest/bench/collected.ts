@@ -1,6 +1,6 @@
 /** What a collector takes to say what clients used in a month: of a thousand clients, and of ten times as many. */
 import { DatabaseSync } from "node:sqlite";
-import { Collector } from "../../coordinator/collector.ts";
+import { Collector } from "../../plugins/usage/collector.ts";
 import { median } from "./interleave.ts";
 import { atMost, type Context, type Outcome, outcome, tabulate } from "./part.ts";
 

@@ -6,7 +6,16 @@ import { ROOT } from "../../scripts/entries.ts";
 
 const KEPT = join("node_modules", ".cache", "onecount-cluster");
 /** All that a build reads: the source, how it is read, and the packages, of which npm writes this list at each change. */
-const READ = ["coordinator", "loadtest/cluster", "platform", "scripts", "shared", "worker"];
+const READ = [
+  "coordinator",
+  "loadtest/cluster",
+  "platform",
+  "plugins",
+  "presets",
+  "scripts",
+  "shared",
+  "worker",
+];
 const READ_BESIDES = [
   "package.json",
   "tsconfig.base.json",

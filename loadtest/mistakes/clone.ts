@@ -7,7 +7,7 @@ import { ROOT } from "../../scripts/entries.ts";
 import { type Mistake, planted, type Sources } from "./draw.ts";
 import type { Run, Suite } from "./notice.ts";
 
-const FOLDERS = "{shared,worker,coordinator,platform,cli,client,scripts,loadtest}";
+const FOLDERS = "{shared,worker,coordinator,platform,plugins,presets,cli,client,scripts,loadtest}";
 const PROJECTS = ["unit", "workerd", "cluster", "package", "browser"];
 const NEAR_MAX = 3;
 /** A run in which no file ends for so long hangs. */

@@ -5,8 +5,8 @@
 
 import { type Bill, estimateBill } from "../../cli/check/prices.ts";
 import { HUB_SECONDS } from "../../cli/check/usage.ts";
-import { HubHistory } from "../../coordinator/hub-history.ts";
-import { ReportStore } from "../../coordinator/report-store.ts";
+import { HubHistory } from "../../plugins/metrics/hub-history.ts";
+import { ReportStore } from "../../plugins/metrics/report-store.ts";
 import { Observations } from "../../shared/accuracy/observations.ts";
 import { FlushScheduler } from "../../shared/hub/flush-scheduler.ts";
 import { Reports } from "../../shared/hub/reports.ts";

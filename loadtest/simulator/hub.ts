@@ -1,4 +1,4 @@
-/** A hub object in virtual time, as `coordinator/region-hub.ts` is in production: what owners say, to every isolate of its region, and to those who come later. */
+/** A hub object in virtual time, as `coordinator/hub-role.ts` is in production: what owners say, to every isolate of its region, and to those who come later. */
 
 import { BlockStore } from "../../coordinator/block-store.ts";
 import { ChangeStore } from "../../coordinator/change-store.ts";

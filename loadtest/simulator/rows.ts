@@ -1,5 +1,5 @@
 /** An object's key-value storage, in memory. */
-import type { Kv } from "../../coordinator/report-store.ts";
+import type { Kv } from "../../coordinator/kv.ts";
 
 export class MemoryRows implements Kv {
   readonly #rows = new Map<string, unknown>();

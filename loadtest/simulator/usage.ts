@@ -2,7 +2,7 @@
  * Isolates tell two collectors what clients used, over a hub. Deliveries are lost, come twice or late, collectors die, and one is cut off
  * for a while. Once all is mended both have to say exactly what the isolates counted, client by client and hour by hour.
  */
-import { Collector } from "../../coordinator/collector.ts";
+import { Collector } from "../../plugins/usage/collector.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import {
   type AckedSeqs,

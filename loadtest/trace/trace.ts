@@ -40,7 +40,7 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
   "shared/isolate/sender.ts": ["LeaseSender.enqueue", "LeaseSender.next", "LeaseSender.onAttemptEnd"],
   "worker/owners/owner-client.ts": ["OwnerClient.flush"],
   "worker/owners/owner-transport.ts": ["OwnerTransport.send"],
-  "coordinator/key-owner.ts": ["KeyOwner.ask"],
+  "coordinator/owner-role.ts": ["OwnerRole.ask"],
   "shared/owner/lease-requests.ts": ["handleLeaseRequest", "servePending"],
   "shared/owner/grant.ts": ["computeGrant"],
   "shared/owner/announcements.ts": ["announceIfNeeded"],

@@ -63,9 +63,9 @@ export async function startTraced(rules: readonly object[]): Promise<TracedWorke
 const noting = (all: Called[]): Plugin => ({
   name: "notes",
   setup: ({ onLoad }) =>
-    onLoad({ filter: /[/\\](?:coordinator|shared|worker)[/\\].*\.ts$/ }, async ({ path }) => {
+    onLoad({ filter: /[/\\](?:coordinator|plugins|presets|shared|worker)[/\\].*\.ts$/ }, async ({ path }) => {
       const file = relative(ROOT, path).replaceAll(sep, "/");
-      if (!/^(?:coordinator|shared|worker)\//.test(file)) return undefined;
+      if (!/^(?:coordinator|plugins|presets|shared|worker)\//.test(file)) return undefined;
       const text = await readFile(path, "utf8");
       // Files are read side by side: from here on nothing waits.
       const first = all.length;

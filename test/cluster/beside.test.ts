@@ -17,8 +17,8 @@ const whole = (source: string): string => {
 /** One limiter for each path: two made by the module, others by the first request that needs them, and two with the variable's rules. */
 const limitersOf = (source: string): string => `
   import { withRateLimit } from "${source}/worker/middleware/plain.ts";
-  export { KeyOwner } from "${source}/coordinator/key-owner.ts";
-  export { RegionHub } from "${source}/coordinator/region-hub.ts";
+  export { KeyOwner } from "${source}/${source === before ? "coordinator/key-owner.ts" : "presets/objects.ts"}";
+  export { RegionHub } from "${source}/${source === before ? "coordinator/region-hub.ts" : "presets/objects.ts"}";
   const limited = (name, limit = 3) =>
     withRateLimit(() => new Response(name), { rules: [{ name, limit, window: "1h", threshold: 1 }] });
   const shared = () => withRateLimit(() => new Response("shared"));

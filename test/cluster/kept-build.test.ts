@@ -8,7 +8,16 @@ import { buildOnce } from "../../loadtest/cluster/kept-build.ts";
 let root: string;
 beforeAll(async () => {
   root = await mkdtemp(join(tmpdir(), "onecount-kept-"));
-  for (const folder of ["coordinator", "loadtest/cluster", "platform", "scripts", "shared/keys", "worker"])
+  for (const folder of [
+    "coordinator",
+    "loadtest/cluster",
+    "platform",
+    "plugins",
+    "presets",
+    "scripts",
+    "shared/keys",
+    "worker",
+  ])
     await mkdir(join(root, folder), { recursive: true });
   await writeFile(join(root, "shared/keys/key.ts"), "1");
 });

@@ -7,7 +7,7 @@ const ROOT = new URL("../..", import.meta.url).pathname;
 
 /** Sources by their place, from the project's root. */
 const SOURCES = new Map(
-  ["shared", "platform", "coordinator", "worker", "cli", "client", "scripts"]
+  ["shared", "platform", "coordinator", "worker", "plugins", "presets", "cli", "client", "scripts"]
     .flatMap((folder) =>
       readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((file) =>
         join(folder, file),
@@ -44,7 +44,7 @@ const CALLS = ["objects", "lease-client"].map((name) => `coordinator/${name}.ts`
 /** Code that runs outside the Worker. */
 const TOOLING = ["cli/", "client/", "scripts/"];
 const ENTRIES = ["worker/index.ts", "worker/library.ts"];
-const CLASSES = ["coordinator/key-owner.ts", "coordinator/region-hub.ts"];
+const CLASSES = ["presets/objects.ts"];
 
 describe("arrows point towards shared", () => {
   it("the core imports nothing but itself and pure packages, and has nothing asynchronous", () => {

@@ -53,7 +53,8 @@ describe.each(PAGES)("%s", (page) => {
     const commands = Array.from(read(page).matchAll(/\bnpm run (?:-s )?([\w-]+)/g), ([, name = ""]) => name);
     const ofExamples = page.startsWith("examples/") ? ["check", "types", "deploy"] : [];
     expect(commands.filter((name) => !(name in scripts) && !ofExamples.includes(name))).toEqual([]);
-    const tops = "worker|coordinator|shared|loadtest|test|cli|scripts|examples|docs|platform|client|schema";
+    const tops =
+      "worker|coordinator|shared|loadtest|test|cli|scripts|examples|docs|platform|client|schema|plugins|presets";
     const paths = text.matchAll(new RegExp(`\`((?:${tops})/[\\w./-]*)\``, "g"));
     const named = Array.from(paths, ([, path = ""]) => path);
     // The recipe for tests names files of the reader's own.
@@ -152,6 +153,8 @@ describe("the code", () => {
     "worker",
     "coordinator",
     "platform",
+    "plugins",
+    "presets",
     "shared",
     "loadtest",
     "test",

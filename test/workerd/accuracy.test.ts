@@ -2,7 +2,7 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { AUDIT_REPORTS_MAX, AUDIT_RETENTION } from "../../coordinator/audit.ts";
+import { AUDIT_REPORTS_MAX, AUDIT_RETENTION } from "../../plugins/accuracy/audit.ts";
 import { AUDIT_WAIT } from "../../shared/accuracy/auditor.ts";
 import { KeySample } from "../../shared/accuracy/key-sample.ts";
 import { OBSERVE_INTERVAL } from "../../shared/accuracy/observations.ts";

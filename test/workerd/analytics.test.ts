@@ -1,7 +1,7 @@
 /** Points for Analytics Engine. workerd has none of it: the binding is an object that remembers what it gets. */
 
 import { describe, expect, it } from "vitest";
-import { Journal } from "../../coordinator/journal.ts";
+import { createClaimPointWriter } from "../../plugins/metrics/claim-points.ts";
 import { epochMs, NEVER } from "../../shared/time.ts";
 import { getCurrentPop } from "../../worker/location.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
@@ -54,7 +54,7 @@ describe("a point for each denial", () => {
 describe("a point for each claim", () => {
   it("is the owner's, with the data centre that claimed", () => {
     const { points, ANALYTICS } = dataset();
-    const journal = new Journal({ ANALYTICS: ANALYTICS as unknown as AnalyticsEngineDataset });
+    const writer = createClaimPointWriter({ ANALYTICS: ANALYTICS as unknown as AnalyticsEngineDataset });
     const claim = {
       rule: "test",
       key: "0123456789abcdef0123456789abcdef",
@@ -63,7 +63,7 @@ describe("a point for each claim", () => {
       until: NEVER,
     };
     for (const event of ["claim", "block", "release"] as const)
-      journal.write({ ...claim, event }, epochMs(Date.now()));
+      writer.onAccountEvent({ ...claim, event }, epochMs(Date.now()));
     expect(points).toEqual([
       { blobs: ["claim", "test", "LHR", "owner", claim.key], doubles: [3, 1], indexes: ["test"] },
     ]);

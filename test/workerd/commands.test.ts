@@ -2,8 +2,8 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
-import type { KeyOwner } from "../../coordinator/key-owner.ts";
-import { RegionHub } from "../../coordinator/region-hub.ts";
+import type { KeyOwner } from "../../presets/objects.ts";
+import { RegionHub } from "../../presets/objects.ts";
 import { BLOCK_TTL } from "../../shared/isolate/blocks.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { encode } from "../../shared/protocol/codec.ts";

@@ -3,7 +3,7 @@
 import { env } from "cloudflare:workers";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { resolveNamespaces } from "../../coordinator/objects.ts";
-import { UsageRelay } from "../../coordinator/usage-relay.ts";
+import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { toEpochHour } from "../../shared/usage/parts.ts";

@@ -1,6 +1,6 @@
 import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
-import type { KeyOwner } from "../../coordinator/key-owner.ts";
+import type { KeyOwner } from "../../presets/objects.ts";
 import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../shared/protocol/codec.ts";
 import { decodeReply } from "../../shared/protocol/lease-codec.ts";

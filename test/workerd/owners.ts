@@ -1,6 +1,6 @@
 /** Owner objects, and what an isolate would ask of them. */
 import { env } from "cloudflare:workers";
-import type { KeyOwner } from "../../coordinator/key-owner.ts";
+import type { KeyOwner } from "../../presets/objects.ts";
 import { decodeReply, encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
 import type { GrantReply, LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 import type { RulePolicy } from "../../shared/protocol/policy.ts";

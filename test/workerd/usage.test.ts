@@ -1,8 +1,8 @@
 /** What clients used, on its way from an isolate over a hub to collectors, and how it is asked for. */
 import { env } from "cloudflare:workers";
 import { expect, it, vi } from "vitest";
-import { UsageRelay } from "../../coordinator/usage-relay.ts";
 import { sleep } from "../../platform/timer.ts";
+import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
 import { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";

@@ -2,7 +2,7 @@
  * Asks an owner object what isolates asked one elsewhere, as fast as it answers. It has the frames beforehand, so that
  * little is measured but the object and the way to it.
  */
-import type { KeyOwner } from "../../../coordinator/key-owner.ts";
+import type { KeyOwner } from "../../../presets/objects.ts";
 
 interface Env {
   readonly OWNER: DurableObjectNamespace<KeyOwner>;

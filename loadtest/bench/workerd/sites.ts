@@ -12,8 +12,7 @@ import { withRateLimit } from "../../../worker/middleware/plain.ts";
 import type { Frame, Limiter } from "../sites.ts";
 import type { Counter, Quota } from "./counter.ts";
 
-export { KeyOwner } from "../../../coordinator/key-owner.ts";
-export { RegionHub } from "../../../coordinator/region-hub.ts";
+export { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 export { Counter } from "./counter.ts";
 
 const { FRAME, LIMITER, LIMIT, WINDOW_S, COUNTER, BINDING, UPSTASH } = env as unknown as Quota & {

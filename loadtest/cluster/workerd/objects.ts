@@ -2,8 +2,7 @@
  * The production objects with distance around them. All delays are awaited timers inside the object, so
  * other events of the object run meanwhile, and a caller gets the errors of the real object, resets too.
  */
-import { KeyOwner } from "../../../coordinator/key-owner.ts";
-import { RegionHub } from "../../../coordinator/region-hub.ts";
+import { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
 import { type CoreEnv, OVERLOADED } from "./env.ts";

@@ -3,9 +3,8 @@
  * in a certain city.
  */
 import { WorkerEntrypoint } from "cloudflare:workers";
-import type { KeyOwner } from "../../../coordinator/key-owner.ts";
-import type { RegionHub } from "../../../coordinator/region-hub.ts";
 import type { Env } from "../../../platform/env.ts";
+import type { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { type Backlog, getBacklog, getTagAt, listClientStates } from "../../../shared/isolate/view.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
 import type { AccuracyStats } from "../../../shared/telemetry/live.ts";

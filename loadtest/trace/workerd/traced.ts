@@ -1,10 +1,10 @@
 /** The deployable Worker, with a list of what happened since somebody asked for it last: functions that were called, and messages. */
-import { KeyOwner as DeployedOwner } from "../../../coordinator/key-owner.ts";
+import { KeyOwner as DeployedOwner } from "../../../presets/objects.ts";
 import { decodeLeaseRequests, decodeReply } from "../../../shared/protocol/lease-codec.ts";
 import worker from "../../../worker/index.ts";
 import { toldAnswer, toldAsk } from "../messages.ts";
 
-export { RegionHub } from "../../../coordinator/region-hub.ts";
+export { RegionHub } from "../../../presets/objects.ts";
 
 /** A number is a function's place: see `traced-worker.ts`. */
 const events: (number | string)[] = [];

@@ -111,7 +111,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 35,
     edits: [
       {
-        file: "coordinator/collector.ts",
+        file: "plugins/usage/collector.ts",
         find: "Math.min(Number(row?.value ?? 0), this.#lastFlushed)",
         replace: "this.#lastFlushed",
       },

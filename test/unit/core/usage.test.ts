@@ -1,9 +1,9 @@
 /** What clients use over days: an isolate tells two collectors, which keep no more than they have to. */
 import { describe, expect, it } from "vitest";
-import { Collector } from "../../../coordinator/collector.ts";
 import { MemoryDatabase } from "../../../loadtest/simulator/database.ts";
 import { playUsage } from "../../../loadtest/simulator/usage.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
+import { Collector } from "../../../plugins/usage/collector.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { HOUR_MS, type UsagePart, type UsageResultRow } from "../../../shared/usage/parts.ts";
 import { UsageBuffer } from "../../../shared/usage/usage-buffer.ts";

@@ -1,7 +1,8 @@
 /** A hub that can lose its memory, what it stores, and reports to it. */
-import { HubHistory } from "../../../coordinator/hub-history.ts";
-import { ReportStore } from "../../../coordinator/report-store.ts";
+
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
+import { HubHistory } from "../../../plugins/metrics/hub-history.ts";
+import { ReportStore } from "../../../plugins/metrics/report-store.ts";
 import { Reports } from "../../../shared/hub/reports.ts";
 import { decodeReport, type Report } from "../../../shared/telemetry/report.ts";
 import type { EpochMs } from "../../../shared/time.ts";

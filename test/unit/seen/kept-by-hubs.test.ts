@@ -1,7 +1,7 @@
 /** What a hub stores of a person says when it has to be looked at again: a hub that nobody calls deletes it by its alarm alone. */
 import { expect, it } from "vitest";
 import { BlockStore } from "../../../coordinator/block-store.ts";
-import { ErasedClients } from "../../../coordinator/erased-clients.ts";
+import { ErasedClients } from "../../../plugins/common/erased-clients.ts";
 import { Feed } from "../../../shared/hub/feed.ts";
 import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { durationMs, epochMs } from "../../../shared/time.ts";

@@ -1,14 +1,14 @@
 /** What a hub remembers: counts once whatever dies or repeats itself, in rows that are as many on the second day as on the first. */
 
 import { describe, expect, it } from "vitest";
+import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import {
   ACTIVE_CHANGES_MAX,
   CHANGES_MAX,
   HISTORY_RETENTION_MS,
   HubHistory,
   isChangeActive,
-} from "../../../coordinator/hub-history.ts";
-import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
+} from "../../../plugins/metrics/hub-history.ts";
 import { HOUR_MS, MINUTE_MS } from "../../../shared/hub/minutes.ts";
 import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import { DENIAL_PERIOD_GAP, DenialTracker } from "../../../shared/telemetry/denials.ts";

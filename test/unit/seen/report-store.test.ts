@@ -2,8 +2,8 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { REPORT_ROWS_BURST, ReportStore } from "../../../coordinator/report-store.ts";
 import { billFor, playToday } from "../../../loadtest/replay/at-rest.ts";
+import { REPORT_ROWS_BURST, ReportStore } from "../../../plugins/metrics/report-store.ts";
 import { type FlushScheduler, POLL_INTERVAL } from "../../../shared/hub/flush-scheduler.ts";
 import { REPORTER_RETENTION, Reports } from "../../../shared/hub/reports.ts";
 import { encodeReport, type Receipt, type Report } from "../../../shared/telemetry/report.ts";

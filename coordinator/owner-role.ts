@@ -1,5 +1,5 @@
 /**
- * KeyOwner is the Durable Object that holds a key's counter for all isolates. It loads and stores accounts,
+ * The owner is the Durable Object that holds a key's counter for all isolates. It loads and stores accounts,
  * replies to batches of lease requests, and sends announcements. `shared/owner/lease-requests.ts` and `grant.ts`
  * make the decisions, and `accounts.ts` holds the accounts of one object.
  *
@@ -7,27 +7,22 @@
  *
  * Invariant: every grant that an isolate has received is stored. The platform holds back each reply until
  * earlier writes are confirmed. If the object restarts, it continues from its rows.
- *
- * The object's name determines its role. Other instances of this class audit a rule, collect usage, or serve
- * as hubs if the Worker declares no hub class (see `objects.ts`).
  */
 
+import type { Env } from "../platform/env.ts";
+import type { OwnerMethods } from "../platform/object-methods.ts";
 import { sleep, withTimeout } from "../platform/timer.ts";
-import { getAuditorName } from "../shared/accuracy/report.ts";
 import { BLOCK_TTL } from "../shared/isolate/blocks.ts";
 import { Accounts, getAccountName, type LeaseCall, type OwnerEffects } from "../shared/owner/accounts.ts";
+import type { AccountEvent } from "../shared/owner/announcements.ts";
 import { isReleaseAction } from "../shared/owner/commands.ts";
 import { isQueueAction, type QueueAction } from "../shared/owner/queue-commands.ts";
-import { createPlaceholderRow, ROW_RETENTION_MAX } from "../shared/owner/row.ts";
-import { REGIONS } from "../shared/places/region.ts";
-// Imported from here because the package declares `inspect` and should not need a codec's types for it.
 import type { CommandResult } from "../shared/protocol/command-result.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import { decodeCommand, encodeCommandReply } from "../shared/protocol/commands.ts";
 import { decodeLeaseRequests, encodeRefusal, encodeReply } from "../shared/protocol/lease-codec.ts";
 import { type Announcement, type LeaseReply, REVOKE_TIMEOUT } from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
-import type { AccuracyStats } from "../shared/telemetry/live.ts";
 import {
   after,
   between,
@@ -38,15 +33,12 @@ import {
   epochMs,
   NEVER,
 } from "../shared/time.ts";
-import type { UsageQuery, UsageResultRow } from "../shared/usage/parts.ts";
+import type { Alarm } from "./alarm.ts";
 import { Announcer } from "./announcer.ts";
-import { AUDIT_RETENTION, AuditStore } from "./audit.ts";
 import { Batcher } from "./batcher.ts";
-import { CollectorRuntime } from "./collector-runtime.ts";
 import { Journal } from "./journal.ts";
-import { getObjectName, requireName } from "./object-name.ts";
-import { RegionHub } from "./region-hub.ts";
-import { hasReports } from "./report-store.ts";
+import type { ObjectHost, ObjectPluginName, OwnerObserver } from "./plugin.ts";
+import type { ObjectPluginSet } from "./plugin-set.ts";
 import { WARNING_PREFIX, WarningSender } from "./warnings.ts";
 
 /**
@@ -64,17 +56,12 @@ const SURVEY_MIN_INTERVAL: DurationMs = durationMs(100);
  */
 export const DELIVERY_DELAY: DurationMs = durationMs(100);
 
-/**
- * Usage is written to its table once an hour. A collector without new data looks for expired rows once a day.
- */
-const USAGE_FLUSH_INTERVAL: DurationMs = durationMs(3_600_000);
-const USAGE_SWEEP_INTERVAL: DurationMs = durationMs(86_400_000);
-
-const ROW_PREFIX = "account:";
+/** An account's row name is this prefix followed by the account's name. */
+export const ROW_PREFIX = "account:";
 
 type SurveyTarget = Pick<Command, "rule" | "key">;
 
-export class KeyOwner extends RegionHub {
+export class OwnerRole implements OwnerMethods {
   /** Accounts are loaded from storage on first use. */
   readonly #accounts = new Accounts();
   /** The resolvers of lease requests that have no reply yet, by their call number in `#accounts`. */
@@ -88,15 +75,24 @@ export class KeyOwner extends RegionHub {
   #serveAt: EpochMs = NEVER;
   /** Batches the clients for the next survey of local allowance usage. */
   readonly #surveys = new Batcher<SurveyTarget>((clients) => this.#survey(clients), SURVEY_MIN_INTERVAL);
-  readonly #announcer = new Announcer(this.env);
-  readonly #journal = new Journal(this.env);
-  readonly #warnings = new WarningSender(this.ctx, this.env);
-  /** Only for objects that audit a rule: see `getAuditorName`. */
-  readonly #audit = new AuditStore(this.ctx.storage);
-  /** Only for objects that collect usage: see `shared/usage/collectors.ts`. */
-  readonly #collector = new CollectorRuntime(this.ctx.storage, this.env, getObjectName(this.ctx));
-  #isAlarmSet = false;
+  readonly #journal = new Journal();
+  readonly #ctx: DurableObjectState;
+  readonly #env: Env;
+  readonly #alarm: Alarm;
+  readonly #announcer: Announcer;
+  readonly #warnings: WarningSender;
+  readonly #plugins: ObjectPluginSet;
+  readonly #observers: Partial<Record<ObjectPluginName, OwnerObserver | undefined>> = {};
   #unreadableReported = false;
+
+  constructor({ ctx, env, alarm }: ObjectHost, plugins: ObjectPluginSet) {
+    this.#ctx = ctx;
+    this.#env = env;
+    this.#alarm = alarm;
+    this.#announcer = new Announcer(env);
+    this.#warnings = new WarningSender(ctx, env);
+    this.#plugins = plugins;
+  }
 
   /**
    * Handles a batch of lease requests. Loads their accounts, and replies once the changes are stored. A reply
@@ -149,7 +145,7 @@ export class KeyOwner extends RegionHub {
     const { reply } = effects;
     const { action } = command.value;
     if (action.kind === "reset" && action.forget)
-      this.ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command.value));
+      this.#ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command.value));
     const awaitsDelivery = news.length > 0 && action.kind !== "block";
     await this.#applyEffects({ ...effects, news: awaitsDelivery ? [] : news }, now);
     const isDelivered = !awaitsDelivery || (await this.#announceAndWait(news));
@@ -189,7 +185,7 @@ export class KeyOwner extends RegionHub {
    */
   async #announceAndWait(announcements: readonly Announcement[]): Promise<boolean> {
     const sent = this.#announcer.announce(announcements);
-    this.ctx.waitUntil(sent);
+    this.#ctx.waitUntil(sent);
     const delivered = sent.then(async (reachedAllHubs) => {
       await sleep(DELIVERY_DELAY);
       return reachedAllHubs;
@@ -198,66 +194,11 @@ export class KeyOwner extends RegionHub {
   }
 
   /**
-   * Receives an isolate's observations for the rule that this object audits. They are stored before this
-   * returns true, and duplicates count once. Returns false for an unreadable report, which need not be
-   * resent.
-   */
-  async observe(report: Uint8Array): Promise<boolean> {
-    const now = epochMs(Date.now());
-    const isReadable = this.#audit.observe(report, now);
-    if (isReadable) await this.#ensureAlarm(after(now, AUDIT_RETENTION));
-    return isReadable;
-  }
-
-  /** The accuracy of the rule that this object audits; `null` before there is any data. */
-  accuracy(): AccuracyStats | null {
-    return this.#audit.getStats(epochMs(Date.now())) ?? null;
-  }
-
-  /**
-   * Stores usage parts that a hub relays from isolates. Returns the last stored sequence number of each
-   * source.
-   */
-  async used(parts: string): Promise<string> {
-    requireName(this.ctx);
-    if (!this.#isAlarmSet) this.#writeRollbackGuard();
-    const { answer, later } = this.#collector.ingest(parts);
-    if (later !== undefined) this.ctx.waitUntil(later);
-    await this.#ensureAlarm(after(epochMs(Date.now()), USAGE_FLUSH_INTERVAL));
-    return answer;
-  }
-
-  /** The parts that the other collector is missing. */
-  usageSince(through: string): { readonly parts: string; readonly through: string } {
-    return this.#collector.getMissingParts(through);
-  }
-
-  /**
-   * Deletes all data about a client in this collector, auditor or hub. Returns the number of deleted entries.
-   */
-  override async forget(names: readonly string[]): Promise<number> {
-    const isAuditor = getObjectName(this.ctx)?.startsWith(getAuditorName("")) === true;
-    if (!this.#collector.isCollector && !isAuditor) return super.forget(names);
-    let deleted = 0;
-    for (const name of names)
-      deleted += isAuditor ? this.#audit.deleteClient(name) : this.#collector.deleteClient(name);
-    return deleted;
-  }
-
-  /** Hubs receive usage from isolates as text. */
-  override usage(text: string): Promise<string>;
-  /** Collectors return usage, or `null` if the result would have more than `USAGE_RESULT_ROWS_MAX` rows. */
-  override usage(query: UsageQuery): readonly UsageResultRow[] | null;
-  override usage(input: string | UsageQuery): Promise<string> | readonly UsageResultRow[] | null {
-    return typeof input === "string" ? super.usage(input) : this.#collector.read(input);
-  }
-
-  /**
    * Writes the rows first. The platform then holds back replies and announcements until the rows are durable.
    */
   async #applyEffects(effects: OwnerEffects, now: EpochMs): Promise<void> {
     const { rows, alarmAt, answers, news, changes, turns, warnings } = effects;
-    for (const [name, row] of rows) this.ctx.storage.kv.put(ROW_PREFIX + name, row);
+    for (const [name, row] of rows) this.#ctx.storage.kv.put(ROW_PREFIX + name, row);
     let retryAt: EpochMs | undefined;
     for (const [name, warning] of warnings) retryAt = this.#warnings.add(name, warning, now);
     for (const { calls, answer } of answers) {
@@ -268,12 +209,21 @@ export class KeyOwner extends RegionHub {
     }
     for (const ticket of turns) this.#slotWaiters.get(ticket)?.();
     this.#scheduleServe();
-    if (alarmAt !== undefined) await this.#ensureAlarm(alarmAt);
+    if (alarmAt !== undefined) await this.#alarm.ensure(alarmAt);
     // The existing alarm may be weeks away.
     if (retryAt !== undefined)
-      await this.ctx.storage.setAlarm(Math.min(retryAt, (await this.ctx.storage.getAlarm()) ?? retryAt));
-    if (news.length > 0) this.ctx.waitUntil(this.#announcer.announce(news));
-    for (const change of changes) this.#journal.write(change, now);
+      await this.#ctx.storage.setAlarm(Math.min(retryAt, (await this.#ctx.storage.getAlarm()) ?? retryAt));
+    if (news.length > 0) this.#ctx.waitUntil(this.#announcer.announce(news));
+    for (const change of changes) this.#publishEvent(change, now);
+  }
+
+  /** Never throws. */
+  #publishEvent(event: AccountEvent, now: EpochMs): void {
+    this.#journal.write(event, now);
+    this.#plugins.notify(({ name, observeOwner }) => {
+      this.#observers[name] ??= observeOwner?.(this.#env);
+      this.#observers[name]?.onAccountEvent(event, now);
+    });
   }
 
   /**
@@ -290,7 +240,7 @@ export class KeyOwner extends RegionHub {
       const now = epochMs(Date.now());
       await this.#applyEffects(this.#accounts.servePending(now), now);
     };
-    setTimeout(() => this.ctx.waitUntil(serve()), Math.max(1, between(epochMs(Date.now()), at)));
+    setTimeout(() => this.#ctx.waitUntil(serve()), Math.max(1, between(epochMs(Date.now()), at)));
   }
 
   /**
@@ -303,13 +253,13 @@ export class KeyOwner extends RegionHub {
     const announcements = Array.from(uniqueClients.values(), (client) =>
       this.#accounts.buildSurvey(client, now),
     );
-    this.ctx.waitUntil(this.#announcer.announce(announcements));
+    this.#ctx.waitUntil(this.#announcer.announce(announcements));
     await sleep(SURVEY_TIMEOUT);
   }
 
   /** All accounts in memory and storage, for display. */
   async inspect(): Promise<readonly CommandResult[]> {
-    for (const [rowName] of this.ctx.storage.kv.list({ prefix: ROW_PREFIX }))
+    for (const [rowName] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX }))
       this.#load(rowName.slice(ROW_PREFIX.length));
     await this.#surveys.add(
       Array.from(this.#accounts.values(), ({ policy, key }) => ({ rule: policy, key })),
@@ -318,45 +268,22 @@ export class KeyOwner extends RegionHub {
   }
 
   /** Scans all rows and deletes expired ones. The storage of an idle object ends up empty. */
-  override async alarm(): Promise<void> {
-    // An object woken by an alarm may not know its name, and hubs of the previous release did not store it.
-    const name = getObjectName(this.ctx);
-    if (REGIONS.some((region) => region === name) || hasReports(this.ctx.storage)) return super.alarm();
-    this.#isAlarmSet = false;
-    if (this.#collector.isCollector) {
-      if (!this.#collector.compact()) return this.ctx.storage.deleteAll();
-      this.#writeRollbackGuard();
-      return this.#ensureAlarm(after(epochMs(Date.now()), USAGE_SWEEP_INTERVAL));
-    }
-    const auditUntil = this.#audit.getExpiry();
-    if (auditUntil > epochMs(Date.now())) return this.#ensureAlarm(auditUntil);
-    if (auditUntil !== NEVER) this.#audit.clear();
+  async handleAlarm(): Promise<void> {
     const { expired, unreadable, nextAt } = this.#accounts.sweep(this.#listRows(), epochMs(Date.now()));
     if (unreadable !== undefined) this.#reportUnreadable(unreadable);
-    for (const name of expired) this.ctx.storage.kv.delete(ROW_PREFIX + name);
+    for (const name of expired) this.#ctx.storage.kv.delete(ROW_PREFIX + name);
     const wakeAt = this.#warnings.retryDue(epochMs(Date.now())) ?? nextAt;
-    if (wakeAt === undefined) await this.ctx.storage.deleteAll();
-    else await this.#ensureAlarm(earlier(wakeAt, nextAt ?? wakeAt));
-  }
-
-  /**
-   * Protects the usage tables from a rollback. The previous release does not know these tables, and its alarm
-   * would delete everything unless it finds the row of an unexpired account. This writes such a row.
-   */
-  #writeRollbackGuard(): void {
-    this.ctx.storage.kv.put(
-      `${ROW_PREFIX}usage`,
-      createPlaceholderRow(ROW_RETENTION_MAX, epochMs(Date.now())),
-    );
+    if (wakeAt === undefined) await this.#ctx.storage.deleteAll();
+    else await this.#alarm.ensure(earlier(wakeAt, nextAt ?? wakeAt));
   }
 
   *#listRows(): Iterable<readonly [name: string, row: unknown]> {
-    for (const [rowName, row] of this.ctx.storage.kv.list({ prefix: ROW_PREFIX }))
+    for (const [rowName, row] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX }))
       yield [rowName.slice(ROW_PREFIX.length), row];
   }
 
   #load(name: string): void {
-    const row = this.ctx.storage.kv.get(ROW_PREFIX + name);
+    const row = this.#ctx.storage.kv.get(ROW_PREFIX + name);
     if (row !== undefined && !this.#accounts.load(name, row)) this.#reportUnreadable(name);
   }
 
@@ -367,19 +294,9 @@ export class KeyOwner extends RegionHub {
     console.error(JSON.stringify({ event: "unreadable-row", rule: name.slice(0, name.indexOf(".")) }));
   }
 
-  /**
-   * Sets the alarm unless there is one. An earlier alarm does no harm, because it sets the next one itself.
-   */
-  async #ensureAlarm(time: EpochMs): Promise<void> {
-    if (this.#isAlarmSet) return;
-    this.#isAlarmSet = true;
-    if ((await this.ctx.storage.getAlarm()) !== null) return;
-    await this.ctx.storage.setAlarm(time);
-  }
-
   /** A newer object owns this key, so this one must neither reply nor keep its state. */
   #abort(): never {
-    this.ctx.abort("a newer object owns this key");
+    this.#ctx.abort("a newer object owns this key");
     throw new Error("a newer object owns this key");
   }
 }

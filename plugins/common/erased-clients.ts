@@ -2,8 +2,9 @@
  * Tombstones for clients whose data was erased on request. Isolates resend earlier counts while they reject a
  * client, and collectors fill each other's gaps, so erased data could come back. The tombstones prevent that.
  */
-import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../shared/time.ts";
-import type { Kv } from "./report-store.ts";
+
+import type { Kv } from "../../coordinator/kv.ts";
+import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../../shared/time.ts";
 
 const ROW = "forgotten";
 

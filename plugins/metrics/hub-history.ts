@@ -12,12 +12,13 @@
  * counted twice. Completed minutes go into a ring of rows, so a busy day needs no more rows than a quiet one.
  */
 import * as v from "valibot";
+import type { Kv } from "../../coordinator/kv.ts";
 import {
   type DenialPeriod,
   DenialPeriods,
   denialPeriodSchema,
   toDenialPeriodView,
-} from "../shared/hub/denial-periods.ts";
+} from "../../shared/hub/denial-periods.ts";
 import {
   type CountedSpan,
   decodeCells,
@@ -25,15 +26,14 @@ import {
   MINUTE_MS,
   MinuteCells,
   sumCells,
-} from "../shared/hub/minutes.ts";
-import type { RetainedAnnouncement } from "../shared/protocol/announcements.ts";
-import { decode, encode } from "../shared/protocol/codec.ts";
-import { count } from "../shared/protocol/fields.ts";
-import { LimitedClientSet } from "../shared/telemetry/limited-client-set.ts";
-import type { Cell, HistoryView, ManualChangeView } from "../shared/telemetry/live.ts";
-import { limitedSetDeltaSchema, type Report } from "../shared/telemetry/report.ts";
-import { type EpochMs, epochMs, later, NEVER } from "../shared/time.ts";
-import type { Kv } from "./report-store.ts";
+} from "../../shared/hub/minutes.ts";
+import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
+import { decode, encode } from "../../shared/protocol/codec.ts";
+import { count } from "../../shared/protocol/fields.ts";
+import { LimitedClientSet } from "../../shared/telemetry/limited-client-set.ts";
+import type { Cell, HistoryView, ManualChangeView } from "../../shared/telemetry/live.ts";
+import { limitedSetDeltaSchema, type Report } from "../../shared/telemetry/report.ts";
+import { type EpochMs, later, NEVER } from "../../shared/time.ts";
 
 const DAY_MS = 24 * HOUR_MS;
 /** Denial periods and changes can identify people, so they are deleted after this time. */
@@ -343,6 +343,3 @@ const decodePeriods = (stored: readonly Uint8Array[]) =>
     const decoded = decode(denialPeriodSchema, bytes);
     return decoded.ok ? [decoded.value] : [];
   });
-
-/** Returns the time of the next scan for expired data. */
-export const getNextCleanupTime = (now: EpochMs): EpochMs => epochMs(now + DAY_MS);

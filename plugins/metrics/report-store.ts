@@ -3,10 +3,11 @@
  * share one write. If the hub crashes before the write, nothing is lost: reports are cumulative, and isolates
  * resend any report that has no receipt.
  */
-import { Budget } from "../shared/budget.ts";
-import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "../shared/hub/reports.ts";
-import { decodeReport, encodeReport, type Receipt, type Report } from "../shared/telemetry/report.ts";
-import { type EpochMs, epochMs } from "../shared/time.ts";
+import type { Kv } from "../../coordinator/kv.ts";
+import { Budget } from "../../shared/budget.ts";
+import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "../../shared/hub/reports.ts";
+import { decodeReport, encodeReport, type Receipt, type Report } from "../../shared/telemetry/report.ts";
+import { type EpochMs, epochMs } from "../../shared/time.ts";
 
 /**
  * The number of writes that an idle hub may make in a burst. A busy hub is limited to REPORT_ROWS_PER_SECOND
@@ -43,17 +44,6 @@ export interface DerivedState {
   store(now: EpochMs): Uint8Array;
   restore(stored: unknown, now: EpochMs): void;
 }
-
-/** The part of an object's storage that is used here. */
-export interface Kv {
-  get(name: string): unknown;
-  put(name: string, value: unknown): void;
-  delete(name: string): boolean;
-  list<T>(options: { readonly prefix: string }): Iterable<readonly [name: string, value: T]>;
-}
-
-/** True if the object is a hub that has stored reports from isolates. */
-export const hasReports = ({ kv }: { readonly kv: Kv }): boolean => kv.get(`${ROWS_PREFIX}0`) !== undefined;
 
 /** Called once the report is stored. */
 type ReceiptCallback = (receipt: Receipt) => void;

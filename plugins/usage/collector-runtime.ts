@@ -3,9 +3,9 @@
  * rule's other collector.
  */
 
-import type { Env } from "../platform/env.ts";
-import { type DurationMs, durationMs, epochMs } from "../shared/time.ts";
-import { COLLECTOR_REGIONS, getPeerCollector } from "../shared/usage/collectors.ts";
+import type { Env } from "../../platform/env.ts";
+import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
+import { COLLECTOR_REGIONS, getPeerCollector } from "../../shared/usage/collectors.ts";
 import {
   HOUR_MS,
   parseUsageAck,
@@ -15,9 +15,9 @@ import {
   type UsagePart,
   type UsageQuery,
   type UsageResultRow,
-} from "../shared/usage/parts.ts";
+} from "../../shared/usage/parts.ts";
+import { ErasedClients } from "../common/erased-clients.ts";
 import { Collector } from "./collector.ts";
-import { ErasedClients } from "./erased-clients.ts";
 import { ResultTooLargeError } from "./usage-sums.ts";
 
 /**

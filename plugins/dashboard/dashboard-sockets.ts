@@ -4,11 +4,12 @@
  * the region's isolates, which then report more often.
  */
 
-import { startTimer } from "../platform/timer.ts";
-import { CLAIMS_LISTED_MAX, type Feed, type HubFrame } from "../shared/hub/feed.ts";
-import type { Reports } from "../shared/hub/reports.ts";
-import type { Region } from "../shared/places/region.ts";
-import type { RetainedAnnouncement } from "../shared/protocol/announcements.ts";
+import type { HubHost } from "../../coordinator/plugin.ts";
+import { send } from "../../coordinator/sockets.ts";
+import { startTimer } from "../../platform/timer.ts";
+import { CLAIMS_LISTED_MAX, type HubFrame } from "../../shared/hub/feed.ts";
+import type { Reports } from "../../shared/hub/reports.ts";
+import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import {
   type AnnouncementBatch,
   type Counts,
@@ -19,10 +20,9 @@ import {
   type LimitedSetMessage,
   type LiveAnnouncement,
   WATCHED_FOR,
-} from "../shared/telemetry/live.ts";
-import { type EpochMs, epochMs, later, NEVER } from "../shared/time.ts";
-import type { ChangeStore } from "./change-store.ts";
-import { type HubHistory, isChangeActive } from "./hub-history.ts";
+} from "../../shared/telemetry/live.ts";
+import { type EpochMs, epochMs, later, NEVER } from "../../shared/time.ts";
+import { type HubHistory, isChangeActive } from "../metrics/hub-history.ts";
 
 /** The maximum number of a region's clients that are sent to a dashboard. */
 export const KEYS_SHOWN_MAX = 200;
@@ -50,37 +50,18 @@ interface DashboardSubscription {
 }
 
 export class DashboardSockets {
-  readonly #ctx: DurableObjectState;
-  readonly #region: Region;
-  readonly #feed: Feed;
+  readonly #hub: HubHost;
   readonly #reports: Reports;
   readonly #history: HubHistory;
-  readonly #changes: ChangeStore;
-  /** Sends a frame to the region's isolates. */
-  readonly #broadcast: (frame: HubFrame) => void;
   /** All dashboards have received the set of limited clients up to this time. */
   #rosterSentAt: EpochMs = NEVER;
   #isPushScheduled = false;
   #isRenewalScheduled = false;
 
-  constructor(
-    ctx: DurableObjectState,
-    region: Region,
-    core: {
-      readonly feed: Feed;
-      readonly reports: Reports;
-      readonly memory: HubHistory;
-      readonly changes: ChangeStore;
-    },
-    broadcast: (frame: HubFrame) => void,
-  ) {
-    this.#ctx = ctx;
-    this.#region = region;
-    this.#feed = core.feed;
-    this.#reports = core.reports;
-    this.#history = core.memory;
-    this.#changes = core.changes;
-    this.#broadcast = broadcast;
+  constructor(hub: HubHost, reports: Reports, history: HubHistory) {
+    this.#hub = hub;
+    this.#reports = reports;
+    this.#history = history;
   }
 
   /**
@@ -88,7 +69,7 @@ export class DashboardSockets {
    */
   accept(query: URLSearchParams): Response {
     const { 0: client, 1: server } = new WebSocketPair();
-    this.#ctx.acceptWebSocket(server, [TAG]);
+    this.#hub.ctx.acceptWebSocket(server, [TAG]);
     const wanted = query.getAll("wanted").slice(0, SELECTED_CLIENTS_MAX);
     const viewer: DashboardSubscription = { news: query.get("news") === "1", wanted };
     server.serializeAttachment(viewer);
@@ -103,7 +84,7 @@ export class DashboardSockets {
     const viewers = this.#listViewers();
     if (viewers.length === 0) return undefined;
     const keys = [...new Set(viewers.flatMap(([, { wanted }]) => wanted))].slice(0, SELECTED_CLIENTS_MAX);
-    return { ...this.#feed.emptyFrame, watched: { forMs: WATCHED_FOR, keys } };
+    return { ...this.#hub.feed.emptyFrame, watched: { forMs: WATCHED_FOR, keys } };
   }
 
   /** Called for each report. Dashboards receive its data within a second, batched with other reports. */
@@ -136,7 +117,7 @@ export class DashboardSockets {
   #renewNotice(): void {
     const { watchNotice } = this;
     if (watchNotice === undefined) return;
-    this.#broadcast(watchNotice);
+    this.#hub.broadcast(watchNotice);
     if (this.#isRenewalScheduled) return;
     this.#isRenewalScheduled = true;
     startTimer(() => {
@@ -148,21 +129,21 @@ export class DashboardSockets {
   /** @param since the time up to which the dashboards already have the set of limited clients */
   #buildMessages(since: EpochMs): readonly string[] {
     const roster = this.#history.roster.getDelta(since, epochMs(Date.now()));
-    const rosterMessage: LimitedSetMessage = { kind: "roster", region: this.#region, ...roster };
+    const rosterMessage: LimitedSetMessage = { kind: "roster", region: this.#hub.region, ...roster };
     return [this.#buildCounts(), this.#buildKeys(), this.#buildLimitedClients(), rosterMessage].map(
       (message) => JSON.stringify(message),
     );
   }
 
   #listViewers(): readonly (readonly [WebSocket, DashboardSubscription])[] {
-    return this.#ctx
+    return this.#hub.ctx
       .getWebSockets(TAG)
       .map((socket) => [socket, socket.deserializeAttachment() as DashboardSubscription]);
   }
 
   #buildCounts(): Counts {
     const now = epochMs(Date.now());
-    return { kind: "counts", at: now, region: this.#region, pops: this.#reports.getTotalsByPop(now) };
+    return { kind: "counts", at: now, region: this.#hub.region, pops: this.#reports.getTotalsByPop(now) };
   }
 
   #buildKeys(): Keys {
@@ -174,15 +155,15 @@ export class DashboardSockets {
       .toSorted((a, b) => Number(isSelected(b)) - Number(isSelected(a)) || b.used - a.used)
       .slice(0, KEYS_SHOWN_MAX)
       .map(({ tag, label, ...key }): KeyCount => ({ ...key, key: label ?? key.hash ?? tag }));
-    return { kind: "keys", at: now, region: this.#region, keys };
+    return { kind: "keys", at: now, region: this.#hub.region, keys };
   }
 
   #buildLimitedClients(): LimitedClients {
     const now = epochMs(Date.now());
     return {
-      ...{ kind: "limited", at: now, region: this.#region },
+      ...{ kind: "limited", at: now, region: this.#hub.region },
       clients: this.#history.episodes.listByRate(now).slice(0, LIMITED_SHOWN_MAX),
-      ruleChanges: this.#changes.merge([], now),
+      ruleChanges: this.#hub.listRuleChanges(now),
       adrift: this.#reports.listUnreachable(now),
       changes: this.#history
         .getChanges()
@@ -194,7 +175,7 @@ export class DashboardSockets {
 
   #buildActiveAnnouncements(): AnnouncementBatch {
     const now = epochMs(Date.now());
-    const news = this.#feed.listActive(CLAIMS_LISTED_MAX, now).map(toDashboardAnnouncement);
+    const news = this.#hub.feed.listActive(CLAIMS_LISTED_MAX, now).map(toDashboardAnnouncement);
     return { kind: "news", at: now, standing: true, news };
   }
 }
@@ -211,12 +192,4 @@ function toDashboardAnnouncement(announcement: RetainedAnnouncement): LiveAnnoun
     blockedUntil: later(announcement.fullUntil, announcement.barredUntil) || null,
     released: announcement.released === true,
   };
-}
-
-function send(socket: WebSocket, text: string): void {
-  try {
-    socket.send(text);
-  } catch {
-    // The dashboard has closed the connection. If it is still open, it will reconnect.
-  }
 }

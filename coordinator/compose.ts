@@ -1,0 +1,99 @@
+/**
+ * Creates the Durable Object classes from a list of plug-ins. The classes hold no logic: `dispatch.ts` routes
+ * each method to one of the object's roles (`roles.ts`).
+ */
+import * as platform from "cloudflare:workers";
+import { type Env, type KeyOwnerObject, omitVariables, type RegionHubObject } from "../platform/env.ts";
+import { handleCall, withCallTimeout } from "./calls.ts";
+import { HUB_METHODS, OWNER_METHODS } from "./dispatch.ts";
+import type { ObjectPlugin } from "./object-plugin.ts";
+import { resolveNamespaces } from "./objects.ts";
+import { ObjectPluginSet } from "./plugin-set.ts";
+import { ObjectRoles } from "./roles.ts";
+
+export type { ObjectPlugin } from "./object-plugin.ts";
+
+export type KeyOwnerClass = new (ctx: DurableObjectState, env: Env) => KeyOwnerObject;
+export type RegionHubClass = new (ctx: DurableObjectState, env: Env) => RegionHubObject;
+
+/**
+ * Creates the Durable Object class that holds the counters. Export it as `KeyOwner`. Its objects also serve as
+ * hubs, unless the Worker declares a `RegionHub`.
+ *
+ * @example
+ * import { createKeyOwner } from "onecount/core";
+ * import { usageObjects } from "onecount/usage";
+ * export const KeyOwner = createKeyOwner([usageObjects]);
+ */
+export function createKeyOwner(plugins: readonly ObjectPlugin[] = []): KeyOwnerClass {
+  return createObjectClass(new ObjectPluginSet(plugins, "createKeyOwner"), {
+    ...HUB_METHODS,
+    ...OWNER_METHODS,
+    alarm: (roles) => roles.handleAlarm(),
+  }) as KeyOwnerClass;
+}
+
+/**
+ * Creates a separate Durable Object class for hubs. Export it as `RegionHub`, and pass the same plug-ins as to
+ * `createKeyOwner`.
+ *
+ * @example
+ * import { createRegionHub } from "onecount/core";
+ * import { usageObjects } from "onecount/usage";
+ * export const RegionHub = createRegionHub([usageObjects]);
+ */
+export function createRegionHub(plugins: readonly ObjectPlugin[] = []): RegionHubClass {
+  return createObjectClass(new ObjectPluginSet(plugins, "createRegionHub"), {
+    ...HUB_METHODS,
+    alarm: (roles) => roles.handleHubAlarm(),
+  }) as RegionHubClass;
+}
+
+function createObjectClass(
+  plugins: ObjectPluginSet,
+  methods: Readonly<Record<string, (roles: ObjectRoles, ...args: never[]) => unknown>>,
+): new (
+  ctx: DurableObjectState,
+  env: Env,
+) => platform.DurableObject<Env> {
+  return class ComposedObject extends platform.DurableObject<Env> {
+    readonly #roles = new ObjectRoles(this.ctx, this.env, plugins);
+
+    constructor(ctx: DurableObjectState, env: Env) {
+      const validEnv = omitVariables(env);
+      super(ctx, { ...validEnv, ...resolveNamespaces(validEnv, platform.exports, withCallTimeout) });
+    }
+
+    // The methods must be on the prototype. Otherwise RPC and `super` in a subclass could not reach them.
+    static {
+      for (const [name, method] of Object.entries(methods))
+        Object.defineProperty(ComposedObject.prototype, name, {
+          configurable: true,
+          writable: true,
+          value(this: ComposedObject, ...args: never[]): unknown {
+            return method(this.#roles, ...args);
+          },
+        });
+    }
+
+    /** A `POST` is a call from another object (`calls.ts`). Any other request opens a WebSocket to a hub. */
+    override fetch(request: Request): Response | Promise<Response> {
+      if (request.method === "POST") return handleCall(this, request);
+      if (request.headers.get("Upgrade") === "websocket")
+        return this.#roles.hub.acceptSocket(new URL(request.url));
+      return new Response("a WebSocket upgrade is expected\n", {
+        status: 426,
+        headers: { Upgrade: "websocket" },
+      });
+    }
+
+    override webSocketMessage(socket: WebSocket, message: ArrayBuffer | string): void {
+      this.#roles.hub.receiveMessage(socket, message);
+    }
+
+    override webSocketClose(socket: WebSocket, code: number): void {
+      // The codes 1005 and 1006 are reserved, and must not be sent.
+      socket.close(code === 1005 || code === 1006 ? 1000 : code);
+    }
+  };
+}

@@ -1,0 +1,278 @@
+/**
+ * The hub of a region. It relays announcements and rule changes to the region's isolates, and detects clients
+ * whose traffic is spread over many isolates.
+ *
+ *     owners ──announce──▶ feed ──────────────▶ isolates, each over a hibernatable WebSocket
+ *     isolates ──sighted─▶ owners of clients whose traffic is spread over many isolates
+ *              ──report──▶ the metrics plug-in
+ *              ──usage───▶ the usage plug-in
+ *
+ * Isolates also send reports and usage over their WebSockets.
+ *
+ * Rule changes and manual bans are stored. The rest of the feed is lost in a restart. Those announcements
+ * would expire anyway, and until then the owners reject the affected clients.
+ */
+import type { HubCoreMethods } from "../platform/object-methods.ts";
+import { startTimer } from "../platform/timer.ts";
+import { ChangeSync } from "../shared/hub/change-sync.ts";
+import { Feed, type HubFrame } from "../shared/hub/feed.ts";
+import { REGIONS } from "../shared/places/region.ts";
+import { decodeAnnouncements, retainAnnouncement } from "../shared/protocol/announcements.ts";
+import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
+import { type SpreadClaim, SpreadDetector } from "../shared/spread/hub.ts";
+import { decodeSpreadSamples, encodeSpreadSamples } from "../shared/spread/samples.ts";
+import type { AttributedRuleChange } from "../shared/telemetry/live.ts";
+import { type EpochMs, epochMs } from "../shared/time.ts";
+import { BlockStore } from "./block-store.ts";
+import { ChangeStore } from "./change-store.ts";
+import { HubLeaseClient } from "./lease-client.ts";
+import { buildEmptyReceipt, hasPluginData } from "./missing-plugins.ts";
+import { getObjectName, requireName } from "./object-name.ts";
+import type { HubExtension, HubHost, HubObserver, ObjectHost, ObjectPluginName } from "./plugin.ts";
+import type { ObjectPluginSet } from "./plugin-set.ts";
+import { send, sendFrames } from "./sockets.ts";
+
+/** The WebSocket tag that distinguishes isolates' connections from those of dashboards. */
+const WATCH_TAG = "watch";
+
+/**
+ * The row that counts the clients found by spread detection. A counter in memory would reset each time the
+ * hub hibernates.
+ */
+const FOUND_ROW = "found";
+
+type HubExtensionFactory = (hub: HubHost) => HubExtension;
+
+export class HubRole implements HubCoreMethods {
+  readonly #host: HubHost;
+  readonly #plugins: ObjectPluginSet;
+  readonly #extensions = new Map<HubExtensionFactory, HubExtension>();
+  readonly #feed = new Feed(crypto.randomUUID());
+  readonly #blocks: BlockStore;
+  readonly #changes: ChangeStore;
+  readonly #changeSync = new ChangeSync();
+  readonly #spread: SpreadDetector;
+  readonly #owners: HubLeaseClient;
+  #unreadableReported = false;
+
+  constructor(host: ObjectHost, plugins: ObjectPluginSet) {
+    const { ctx, env } = host;
+    const objectName = getObjectName(ctx);
+    const region = REGIONS.find((name) => name === objectName) ?? REGIONS[0];
+    this.#plugins = plugins;
+    this.#blocks = new BlockStore(ctx.storage, this.#feed, epochMs(Date.now()));
+    this.#changes = new ChangeStore(ctx.storage);
+    this.#spread = new SpreadDetector(region, ctx.storage.kv.get(FOUND_ROW));
+    this.#owners = new HubLeaseClient(env);
+    this.#host = {
+      ...host,
+      region,
+      feed: this.#feed,
+      listRuleChanges: (now) => this.#changes.merge([], now),
+      getSpreadCounts: () => this.#spread.found,
+      getWatchNotice: () => this.#getWatchNotice(),
+      broadcast: (frame) => this.#broadcast([frame]),
+      broadcastText: (text) => {
+        for (const socket of ctx.getWebSockets(WATCH_TAG)) send(socket, text);
+      },
+      notifyChange: () => this.#notify((observer) => observer.onChange?.()),
+      use: (extendHub) => this.#use(extendHub),
+    };
+  }
+
+  /** Returns a plug-in's extension of this hub, or `undefined` if the object lacks the plug-in. */
+  findExtension(name: ObjectPluginName): HubExtension | undefined {
+    const extendHub = this.#plugins.get(name)?.extendHub;
+    return extendHub && this.#use(extendHub);
+  }
+
+  #use<Extension extends HubExtension>(extendHub: (hub: HubHost) => Extension): Extension {
+    if (!this.#extensions.has(extendHub)) this.#extensions.set(extendHub, extendHub(this.#host));
+    return this.#extensions.get(extendHub) as Extension;
+  }
+
+  #listExtensions(): readonly HubExtension[] {
+    return [...this.#plugins.list()].flatMap(({ name }) => this.findExtension(name) ?? []);
+  }
+
+  /** Never throws, even if an extension cannot be created. */
+  #notify(hook: (observer: HubObserver) => void): void {
+    this.#plugins.notify(({ extendHub }) => extendHub && hook(this.#use(extendHub)));
+  }
+
+  #getWatchNotice(): HubFrame | undefined {
+    let notice: HubFrame | undefined;
+    this.#notify((observer) => {
+      notice ??= observer.getWatchNotice?.();
+    });
+    return notice;
+  }
+
+  /** An owner that receives an older schema number treats the announcements as not delivered. */
+  announce(frame: Uint8Array): number {
+    const now = epochMs(Date.now());
+    const decoded = decodeAnnouncements(frame);
+    if (!decoded.ok) {
+      const { error, schema } = decoded;
+      if (!this.#unreadableReported)
+        console.error(JSON.stringify({ event: "unreadable-announcement", error, schema }));
+      this.#unreadableReported = true;
+      return LEASE_SCHEMA;
+    }
+    const announcements = decoded.value.map((announcement) => retainAnnouncement(announcement, now));
+    const delayMs = this.#feed.enqueue(announcements, now);
+    if (delayMs !== undefined) startTimer(() => this.#flush(), delayMs);
+    if (this.#blocks.record(announcements, now)) this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
+    this.#notify((observer) => observer.onAnnouncements?.(announcements, now));
+    return LEASE_SCHEMA;
+  }
+
+  #flush(): void {
+    const frames = this.#feed.flush();
+    this.#broadcast(frames);
+    const announcements = frames.flatMap((frame) => frame.news);
+    this.#notify((observer) => observer.onDelivered?.(announcements));
+  }
+
+  #broadcast(frames: readonly HubFrame[]): void {
+    sendFrames(this.#host.ctx.getWebSockets(WATCH_TAG), frames);
+  }
+
+  /** Deletes expired personal data. The alarm does so even if the hub is never called again. */
+  async handleAlarm(): Promise<void> {
+    const now = epochMs(Date.now());
+    const hasData = [
+      this.#blocks.deleteExpired(now),
+      this.#changes.merge([], now).length > 0,
+      ...this.#listExtensions().map((extension) => extension.deleteExpired?.(now)),
+    ].includes(true);
+    const hasOrphanedData = this.#hasOrphanedData();
+    if (hasOrphanedData) this.#plugins.reportMissing("metrics");
+    if (hasData || hasOrphanedData) await this.#host.alarm.scheduleCleanup(now);
+  }
+
+  /** True if the hub holds data of the metrics plug-in, but lacks the plug-in. */
+  #hasOrphanedData(): boolean {
+    return this.#plugins.get("metrics") === undefined && hasPluginData(this.#host.ctx.storage, "metrics");
+  }
+
+  async forget(hashes: readonly string[]): Promise<number> {
+    const now = epochMs(Date.now());
+    let deleted = 0;
+    for (const extension of this.#listExtensions()) deleted += extension.deleteClient?.(hashes, now) ?? 0;
+    if (this.#hasOrphanedData()) this.#plugins.throwMissing("metrics");
+    this.#host.notifyChange();
+    // The metrics plug-in has stored tombstones, which have to expire.
+    if (this.#plugins.get("metrics") !== undefined) await this.#host.alarm.scheduleCleanup(now);
+    return deleted;
+  }
+
+  ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[] {
+    const now = epochMs(Date.now());
+    const previous = this.#changes.merge([], now);
+    const merged = this.#changes.merge(changes, now);
+    if (merged === previous) return merged;
+    this.#broadcast([{ ...this.#feed.emptyFrame, changes: merged }]);
+    this.#host.notifyChange();
+    this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
+    return merged;
+  }
+
+  /** Exchanges rule changes with another hub if that is due, in case one of the two missed a call. */
+  #syncChanges(now: EpochMs): void {
+    const { ctx, env } = this.#host;
+    const own = this.#changes.merge([], now);
+    const peer = this.#changeSync.choosePeer(requireName(ctx), own, now);
+    if (peer === undefined) return;
+    const exchange = async (): Promise<void> => {
+      this.ruleChanges(await env.REGION_HUB.getByName(peer, { locationHint: peer }).ruleChanges(own));
+    };
+    this.#runInBackground(exchange());
+  }
+
+  /** Claims the clients that have enough samples, and forwards the samples that other hubs count. */
+  sighted(frame: Uint8Array, isForwarded = false): void {
+    const decoded = decodeSpreadSamples(frame);
+    if (!decoded.ok) return;
+    const { claims, forward } = this.#spread.addSamples(decoded.value, epochMs(Date.now()), isForwarded);
+    for (const claim of claims) {
+      const claiming = this.#owners
+        .requestLeases(claim.owner, [claim.ask])
+        .then(() => this.#onSpreadClaimed(claim));
+      this.#runInBackground(claiming, () => this.#spread.onClaimFailed(claim));
+    }
+    for (const [region, samples] of forward) {
+      const hub = this.#host.env.REGION_HUB.getByName(region, { locationHint: region });
+      this.#runInBackground(hub.sighted(encodeSpreadSamples(samples), true));
+    }
+  }
+
+  #onSpreadClaimed(claim: SpreadClaim): void {
+    this.#spread.onClaimDelivered(claim);
+    this.#host.ctx.storage.kv.put(FOUND_ROW, this.#spread.found);
+  }
+
+  /** A failed call reduces accuracy, but never increases the maximum overshoot. */
+  #runInBackground(call: Promise<unknown>, onError = (): void => undefined): void {
+    this.#host.ctx.waitUntil(call.catch(onError));
+  }
+
+  /**
+   * Accepts two kinds of WebSocket:
+   *
+   * - `GET /live` is for a dashboard.
+   * - `GET /watch?feed=ID&number=N&schema=S&source=ID` is for an isolate. The isolate receives the frames that
+   *   it missed since frame N, and all later frames. An isolate that cannot read the current schema is refused.
+   */
+  acceptSocket({ pathname, searchParams: query }: URL): Response {
+    if (pathname === "/live") return this.#acceptDashboard(query);
+    // Isolates with an older schema would log each frame as unreadable. They retry periodically, and rely on
+    // the owners in the meantime.
+    if (!(Number(query.get("schema")) >= LEASE_SCHEMA))
+      return new Response(`a watcher has to read schema ${LEASE_SCHEMA}\n`, { status: 400 });
+    const number = Number(query.get("number") ?? "0");
+    const { 0: client, 1: server } = new WebSocketPair();
+    this.#host.ctx.acceptWebSocket(server, [WATCH_TAG]);
+    const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
+    const now = epochMs(Date.now());
+    const missed = this.#changes.attachToFirstFrame(
+      this.#feed.catchUp(query.get("feed") ?? "", cursor, now),
+      now,
+    );
+    this.#syncChanges(now);
+    const notice = this.#getWatchNotice();
+    sendFrames([server], notice === undefined ? missed : [...missed, notice]);
+    const headers = new Headers();
+    this.#notify((observer) => observer.onConnect?.(server, query, headers, now));
+    return new Response(null, { status: 101, webSocket: client, headers });
+  }
+
+  #acceptDashboard(query: URLSearchParams): Response {
+    return (
+      this.findExtension("dashboard")?.acceptDashboard?.(query) ??
+      new Response(`${this.#plugins.reportMissing("dashboard")}\n`, { status: 501 })
+    );
+  }
+
+  /**
+   * Receives a report as a binary message, or usage as a text message. Acknowledgements are text, because
+   * isolates parse binary messages as announcements. A missing plug-in never closes the connection, because
+   * the isolate needs it for announcements.
+   */
+  receiveMessage(socket: WebSocket, message: ArrayBuffer | string): void {
+    if (typeof message === "string") {
+      const usage = this.findExtension("usage");
+      if (usage === undefined) this.#plugins.reportMissing("usage");
+      else if (!usage.receiveUsage?.(socket, message))
+        socket.close(1008, "a watcher only listens, and reports");
+      return;
+    }
+    const frame = new Uint8Array(message);
+    const metrics = this.findExtension("metrics");
+    if (metrics !== undefined) metrics.receiveReport?.(socket, frame);
+    else {
+      this.#plugins.reportMissing("metrics");
+      send(socket, JSON.stringify(buildEmptyReceipt(frame)));
+    }
+  }
+}

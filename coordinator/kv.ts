@@ -1,0 +1,7 @@
+/** The part of an object's key-value storage that the stores use, so that tests can replace it. */
+export interface Kv {
+  get(name: string): unknown;
+  put(name: string, value: unknown): void;
+  delete(name: string): boolean;
+  list<T>(options: { readonly prefix: string }): Iterable<readonly [name: string, value: T]>;
+}

@@ -1,0 +1,95 @@
+/**
+ * The hooks through which plug-ins extend the Durable Objects. A plug-in can observe owners, extend hubs, and
+ * add a role of its own, such as the usage collector.
+ */
+import type { Env } from "../platform/env.ts";
+import type { AuditorMethods, CollectorMethods, HubPluginMethods } from "../platform/object-methods.ts";
+import type { Feed, HubFrame } from "../shared/hub/feed.ts";
+import type { AccountEvent } from "../shared/owner/announcements.ts";
+import type { Region } from "../shared/places/region.ts";
+import type { RetainedAnnouncement } from "../shared/protocol/announcements.ts";
+import type { AttributedRuleChange } from "../shared/telemetry/live.ts";
+import type { EpochMs } from "../shared/time.ts";
+import type { Alarm } from "./alarm.ts";
+import type { ObjectPlugin } from "./object-plugin.ts";
+
+export type ObjectPluginName = ObjectPlugin["name"];
+
+/** Each factory is called when an object first needs its result. */
+export interface ObjectPluginDefinition extends ObjectPlugin {
+  /** These plug-ins are added automatically. */
+  readonly requires?: readonly ObjectPlugin[];
+  readonly observeOwner?: (env: Env) => OwnerObserver;
+  readonly extendHub?: (hub: HubHost) => HubExtension;
+  readonly createRole?: (host: ObjectHost) => PluginRole;
+}
+
+export const defineObjectPlugin = (definition: Omit<ObjectPluginDefinition, "kind">): ObjectPlugin => ({
+  kind: "objects",
+  ...definition,
+});
+
+/** The parts of a Durable Object that all its roles share. */
+export interface ObjectHost {
+  readonly ctx: DurableObjectState;
+  readonly env: Env;
+  readonly alarm: Alarm;
+}
+
+export interface OwnerObserver {
+  /** Called for each claim, block and release. An error is logged, and does not affect the reply. */
+  onAccountEvent(event: AccountEvent, now: EpochMs): void;
+}
+
+/** What a hub offers to its extensions. */
+export interface HubHost extends ObjectHost {
+  readonly region: Region;
+  readonly feed: Pick<Feed, "emptyFrame" | "isNewest" | "listActive" | "listClaims">;
+  listRuleChanges(now: EpochMs): readonly AttributedRuleChange[];
+  /** Returns the number of clients that spread detection has claimed, by rule name. */
+  getSpreadCounts(): ReadonlyMap<string, number>;
+  /** Returns the frame that notifies isolates of an open dashboard, or `undefined` if none is open. */
+  getWatchNotice(): HubFrame | undefined;
+  /** Sends the region's isolates a frame that is not part of the feed. */
+  broadcast(frame: HubFrame): void;
+  broadcastText(text: string): void;
+  /** Calls `onChange` of all extensions. */
+  notifyChange(): void;
+  /** Returns this hub's extension from a factory. The factory's plug-in must be listed in `requires`. */
+  use<Extension extends HubExtension>(extendHub: (hub: HubHost) => Extension): Extension;
+}
+
+/** The hooks that run while a hub relays announcements. An error is logged, and the hub continues. */
+export interface HubObserver {
+  /** Called after the feed has received the announcements. */
+  onAnnouncements?(announcements: readonly RetainedAnnouncement[], now: EpochMs): void;
+  /** Called after the hub has sent the announcements to its isolates. */
+  onDelivered?(announcements: readonly RetainedAnnouncement[]): void;
+  /** Called when rule changes or another extension's data have changed. */
+  onChange?(): void;
+  /** Called when an isolate has connected. The hook may add headers to the upgrade response. */
+  onConnect?(socket: WebSocket, query: URLSearchParams, headers: Headers, now: EpochMs): void;
+  getWatchNotice?(): HubFrame | undefined;
+}
+
+/** The methods of this interface serve the plug-in's own callers, so an error fails that call. */
+export interface HubExtension extends HubObserver, Partial<HubPluginMethods> {
+  /** Handles a report that arrived over an isolate's WebSocket. */
+  receiveReport?(socket: WebSocket, frame: Uint8Array): void;
+  /** Handles usage that arrived over an isolate's WebSocket. Returns false if the text is not usage. */
+  receiveUsage?(socket: WebSocket, text: string): boolean;
+  /** Accepts the WebSocket of a dashboard. */
+  acceptDashboard?(query: URLSearchParams): Response;
+  /** Deletes a client's data. Returns the number of deleted entries. */
+  deleteClient?(hashes: readonly string[], now: EpochMs): number;
+  /** Deletes expired data. Returns true if data remains, so that the hub scans again later. */
+  deleteExpired?(now: EpochMs): boolean;
+}
+
+/** A role that objects of `KeyOwner` have instead of being owners. */
+export interface PluginRole extends Partial<AuditorMethods>, Partial<CollectorMethods> {
+  /** Deletes a client's data. Returns the number of deleted entries. */
+  deleteClient(name: string): number;
+  /** Handles the alarm. Returns false if the object has no data of this role, so that the owner handles it. */
+  handleAlarm(): Promise<boolean>;
+}

@@ -1,0 +1,99 @@
+/**
+ * The roles of one Durable Object. The object's name determines which role it is called in:
+ *
+ *     a region, such as weur        hub        `hub-role.ts`
+ *     accuracy:<rule version>       auditor    the accuracy plug-in
+ *     usage:<a or b>:<rule name>    collector  the usage plug-in
+ *     any other name                owner      `owner-role.ts`
+ *
+ * Each role is created on first use, so an owner does not pay for the others.
+ */
+import type { Env } from "../platform/env.ts";
+import { REGIONS } from "../shared/places/region.ts";
+import { epochMs } from "../shared/time.ts";
+import { Alarm } from "./alarm.ts";
+import { HubRole } from "./hub-role.ts";
+import {
+  findRolePlugin,
+  hasPluginData,
+  hasReports,
+  ROLE_PLUGINS,
+  type RolePluginName,
+} from "./missing-plugins.ts";
+import { getObjectName, requireName } from "./object-name.ts";
+import { OwnerRole } from "./owner-role.ts";
+import type { ObjectHost, PluginRole } from "./plugin.ts";
+import type { ObjectPluginSet } from "./plugin-set.ts";
+
+export class ObjectRoles {
+  readonly plugins: ObjectPluginSet;
+  readonly #host: ObjectHost;
+  readonly #pluginRoles: Partial<Record<RolePluginName, PluginRole | undefined>> = {};
+  #owner: OwnerRole | undefined;
+  #hub: HubRole | undefined;
+  #hubName: string | undefined;
+
+  constructor(ctx: DurableObjectState, env: Env, plugins: ObjectPluginSet) {
+    this.#host = { ctx, env, alarm: new Alarm(ctx.storage) };
+    this.plugins = plugins;
+  }
+
+  get owner(): OwnerRole {
+    this.#owner ??= new OwnerRole(this.#host, this.plugins);
+    return this.#owner;
+  }
+
+  /** Aborts an object that does not know its name. */
+  get hub(): HubRole {
+    this.#hubName ??= requireName(this.#host.ctx);
+    return this.#loadHub();
+  }
+
+  #loadHub(): HubRole {
+    this.#hub ??= new HubRole(this.#host, this.plugins);
+    return this.#hub;
+  }
+
+  /** Returns a plug-in's role, or `undefined` if the object lacks the plug-in. */
+  findRole(name: RolePluginName): PluginRole | undefined {
+    this.#pluginRoles[name] ??= this.plugins.get(name)?.createRole?.(this.#host);
+    return this.#pluginRoles[name];
+  }
+
+  /** Deletes all data about a client in this collector, auditor or hub. Returns the number of deleted entries. */
+  async forget(names: readonly string[]): Promise<number> {
+    const plugin = findRolePlugin(getObjectName(this.#host.ctx));
+    if (plugin === undefined) return this.hub.forget(names);
+    const role = this.findRole(plugin);
+    if (role === undefined)
+      return hasPluginData(this.#host.ctx.storage, plugin) ? this.plugins.throwMissing(plugin) : 0;
+    let deleted = 0;
+    for (const name of names) deleted += role.deleteClient(name);
+    return deleted;
+  }
+
+  /** Handles the alarm of a hub, which needs no name for that. */
+  handleHubAlarm(): Promise<void> {
+    this.#host.alarm.onFired();
+    return this.#loadHub().handleAlarm();
+  }
+
+  /** Handles the alarm of an object that may have any role. */
+  async handleAlarm(): Promise<void> {
+    const { ctx, alarm } = this.#host;
+    // An object woken by an alarm may not know its name, and hubs of the previous release did not store it.
+    const name = getObjectName(ctx);
+    if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) return this.handleHubAlarm();
+    alarm.onFired();
+    // The owner comes last, because it deletes the whole storage if it finds no account.
+    for (const plugin of ROLE_PLUGINS) {
+      const role = this.findRole(plugin);
+      if (await role?.handleAlarm()) return;
+      if (role === undefined && hasPluginData(ctx.storage, plugin)) {
+        this.plugins.reportMissing(plugin);
+        return alarm.scheduleCleanup(epochMs(Date.now()));
+      }
+    }
+    return this.owner.handleAlarm();
+  }
+}

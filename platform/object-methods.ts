@@ -1,0 +1,122 @@
+/**
+ * The RPC methods of the two Durable Object classes. Every object has all of them, whichever plug-ins it was
+ * created with, because Workers and objects are deployed separately. `coordinator/missing-plugins.ts` defines
+ * how an object replies if it lacks the plug-in for a method.
+ */
+import type { ClaimView } from "../shared/hub/claim-view.ts";
+import type { RegionMetrics } from "../shared/hub/region-metrics.ts";
+import type { CommandResult } from "../shared/protocol/command-result.ts";
+import type {
+  AccuracyStats,
+  AttributedRuleChange,
+  Cell,
+  HistoryView,
+  ManualChangeView,
+  TimelineEvent,
+} from "../shared/telemetry/live.ts";
+import type { UsageQuery, UsageResultRow } from "../shared/usage/parts.ts";
+
+/** The methods of an owner, which holds the counters of one or more keys. */
+export interface OwnerMethods {
+  /** Handles a batch of lease requests, and replies once the changes are stored. */
+  ask(frame: Uint8Array): Promise<Uint8Array>;
+  /** Executes a command. Returns the account's new state, or the reason why the command was refused. */
+  command(frame: Uint8Array): Promise<Uint8Array>;
+  /** Returns all accounts in memory and storage, for display. */
+  inspect(): Promise<readonly CommandResult[]>;
+}
+
+/** The methods of a hub that need no plug-in. */
+export interface HubCoreMethods {
+  /** Receives an owner's announcements. Returns the newest schema that this hub can read. */
+  announce(frame: Uint8Array): number;
+  /** Stores rule changes and sends them to the region's isolates. Returns all stored changes. */
+  ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[];
+  /** Receives spread samples, which reveal clients whose traffic is spread over many isolates. */
+  sighted(frame: Uint8Array, isForwarded?: boolean): void;
+  /**
+   * Deletes a client's data.
+   * @param hashes the client's key hashes under all rules
+   * @returns the number of deleted entries
+   */
+  forget(hashes: readonly string[]): Promise<number>;
+}
+
+/** The methods of a hub that plug-ins implement. */
+export interface HubPluginMethods {
+  /** Receives an isolate's report. Returns the receipt once the report is stored. */
+  report(frame: Uint8Array): Uint8Array;
+  /** Returns the totals of this region's isolates. */
+  metrics(): RegionMetrics;
+  /**
+   * Returns the region's history.
+   * @param from Unix time in milliseconds
+   * @param rule restricts the result to this rule
+   */
+  history(from: number, rule?: string): HistoryView;
+  /**
+   * Returns decisions by POP and rule.
+   * @param at the start of a minute or an hour
+   */
+  moment(at: number): readonly Cell[];
+  /** Records a manual change. */
+  changed(change: ManualChangeView): Promise<void>;
+  /**
+   * Records a manual change that was made in another region. It only supersedes this region's earlier
+   * changes.
+   */
+  replaced(change: ManualChangeView): void;
+  /**
+   * Returns the busiest clients of each isolate. Isolates report them only while a dashboard is open, so this
+   * may have to request them and wait.
+   */
+  busiest(): Promise<readonly { readonly rule: string; readonly tag: string; readonly used: number }[]>;
+  /**
+   * Returns a client's timeline, oldest event first.
+   * @param tag the first 16 digits of the key's hash
+   */
+  story(ruleVersion: string, tag: string): readonly TimelineEvent[];
+  /**
+   * Returns the clients that are currently claimed, over the limit or banned, newest first. After a restart,
+   * the hub knows only manual bans and later announcements.
+   * @param ruleVersions 16 hex digits each
+   * @param limit at most CLAIMS_LISTED_MAX
+   */
+  claims(ruleVersions: readonly string[], limit: number): readonly ClaimView[];
+  /**
+   * Receives usage from an isolate. Resolves once a collector has stored it, or with an empty string if no
+   * collector has.
+   */
+  usage(text: string): Promise<string>;
+}
+
+/** The methods of an auditor, which measures the accuracy of one rule. */
+export interface AuditorMethods {
+  /**
+   * Receives an isolate's observations. They are stored before this returns true, and duplicates count once.
+   * Returns false for an unreadable report, which need not be resent.
+   */
+  observe(report: Uint8Array): Promise<boolean>;
+  /** Returns the rule's accuracy, or `null` before there is any data. */
+  accuracy(): AccuracyStats | null;
+}
+
+/** The methods of a collector, which stores the usage of one rule. */
+export interface CollectorMethods {
+  /** Stores usage parts that a hub relays. Returns the last stored sequence number of each source. */
+  used(parts: string): Promise<string>;
+  /** Returns the parts that the other collector is missing. */
+  usageSince(through: string): { readonly parts: string; readonly through: string };
+  /** Returns usage, or `null` if the result would have more than `USAGE_RESULT_ROWS_MAX` rows. */
+  usage(query: UsageQuery): readonly UsageResultRow[] | null;
+}
+
+export interface RegionHubMethods extends HubCoreMethods, HubPluginMethods {}
+
+/** The name of a `KeyOwner` object determines which of these methods it is meant to receive. */
+export interface KeyOwnerMethods extends OwnerMethods, RegionHubMethods, AuditorMethods, CollectorMethods {
+  /** Hubs receive usage from isolates as text. */
+  usage(text: string): Promise<string>;
+  /** Collectors return usage, or `null` if the result would have more than `USAGE_RESULT_ROWS_MAX` rows. */
+  usage(query: UsageQuery): readonly UsageResultRow[] | null;
+}

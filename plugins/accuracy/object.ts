@@ -1,0 +1,32 @@
+/** The Durable Object half of the accuracy plug-in: one auditor for each rule version (see `getAuditorName`). */
+import type { ObjectPlugin } from "../../coordinator/object-plugin.ts";
+import { defineObjectPlugin, type ObjectHost, type PluginRole } from "../../coordinator/plugin.ts";
+import { after, epochMs, NEVER } from "../../shared/time.ts";
+import { AUDIT_RETENTION, AuditStore } from "./audit.ts";
+
+function createAuditorRole({ ctx, alarm }: ObjectHost): PluginRole {
+  const store = new AuditStore(ctx.storage);
+  return {
+    async observe(report) {
+      const now = epochMs(Date.now());
+      const isReadable = store.observe(report, now);
+      if (isReadable) await alarm.ensure(after(now, AUDIT_RETENTION));
+      return isReadable;
+    },
+    accuracy: () => store.getStats(epochMs(Date.now())) ?? null,
+    deleteClient: (tag) => store.deleteClient(tag),
+    async handleAlarm() {
+      const expiresAt = store.getExpiry();
+      const isRetained = expiresAt > epochMs(Date.now());
+      if (isRetained) await alarm.ensure(expiresAt);
+      else if (expiresAt !== NEVER) store.clear();
+      return isRetained;
+    },
+  };
+}
+
+/** Stores the observations from which accuracy is measured. Pass it to `createKeyOwner`. */
+export const accuracyObjects: ObjectPlugin = /* @__PURE__ */ defineObjectPlugin({
+  name: "accuracy",
+  createRole: createAuditorRole,
+});

@@ -1,0 +1,76 @@
+/** The Durable Object half of the API plug-in. Hubs answer its queries about clients, and record manual changes. */
+import type { ObjectPlugin } from "../../coordinator/object-plugin.ts";
+import { defineObjectPlugin, type HubExtension, type HubHost } from "../../coordinator/plugin.ts";
+import { sleep } from "../../platform/timer.ts";
+import type { ClaimView } from "../../shared/hub/claim-view.ts";
+import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
+import { Timelines } from "../../shared/hub/timelines.ts";
+import { getTagDigits } from "../../shared/keys/key.ts";
+import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
+import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../../shared/time.ts";
+import { createMetricsHub } from "../metrics/metrics-hub.ts";
+import { metricsObjects } from "../metrics/object.ts";
+
+/** How long isolates need to report their clients on request: one polling interval plus a round trip. */
+const REPORT_WAIT: DurationMs = durationMs(POLL_INTERVAL + 300);
+
+function createApiHub(hub: HubHost): HubExtension {
+  const metrics = hub.use(createMetricsHub);
+  const timelines = new Timelines();
+  metrics.addReportListener(({ keys, pop }, now) => {
+    for (const key of keys) timelines.recordSeen(key, pop, now);
+  });
+  return {
+    onAnnouncements(announcements, now) {
+      for (const announcement of announcements) timelines.recordAnnouncement(announcement, now);
+    },
+    deleteClient(hashes) {
+      for (const hash of hashes) timelines.delete(getTagDigits(hash));
+      return 0;
+    },
+    story: (ruleVersion, tag) => timelines.getEvents(ruleVersion, tag),
+    claims(ruleVersions, limit) {
+      const now = epochMs(Date.now());
+      return hub.feed
+        .listClaims(ruleVersions, limit, now)
+        .map((announcement) => toClaimView(announcement, now));
+    },
+    async busiest() {
+      if (hub.getWatchNotice() === undefined) {
+        hub.broadcast({ ...hub.feed.emptyFrame, watched: { forMs: REPORT_WAIT, keys: [] } });
+        await sleep(REPORT_WAIT);
+      }
+      return metrics.reports.listKeys(epochMs(Date.now()));
+    },
+    async changed(change) {
+      metrics.hubHistory.recordChange(change);
+      hub.notifyChange();
+      await hub.alarm.scheduleCleanup(epochMs(Date.now()));
+    },
+    replaced(change) {
+      metrics.hubHistory.recordChange(change, false);
+      hub.notifyChange();
+    },
+  };
+}
+
+/**
+ * Converts an announcement for display. An announcement stays valid until its last deadline, so earlier
+ * deadlines may have passed. Those are omitted.
+ */
+function toClaimView({ key, ruleVersion, label, ...until }: RetainedAnnouncement, now: EpochMs): ClaimView {
+  const unlessExpired = (time: EpochMs): EpochMs | undefined => (time > now ? time : undefined);
+  return {
+    ...{ key, ruleVersion, label },
+    claimedUntil: unlessExpired(later(until.claimedUntil, until.askFirstUntil)),
+    fullUntil: unlessExpired(until.fullUntil),
+    penaltyUntil: unlessExpired(until.barredUntil),
+  };
+}
+
+/** Serves the HTTP API's queries, and includes `metricsObjects`. Pass it to `createKeyOwner` and `createRegionHub`. */
+export const apiObjects: ObjectPlugin = /* @__PURE__ */ defineObjectPlugin({
+  name: "api",
+  requires: [metricsObjects],
+  extendHub: createApiHub,
+});

@@ -1,0 +1,15 @@
+/** Writes a data point to Analytics Engine for each claim. Only the owner does, so each claim appears once worldwide. */
+import type { OwnerObserver } from "../../coordinator/plugin.ts";
+import type { Env } from "../../platform/env.ts";
+import { DataPointSampler } from "../../shared/telemetry/points.ts";
+
+export function createClaimPointWriter({ ANALYTICS }: Pick<Env, "ANALYTICS">): OwnerObserver {
+  const sampler = new DataPointSampler();
+  return {
+    onAccountEvent({ event, rule, key, pop = "", counted }, now) {
+      if (event !== "claim" || ANALYTICS === undefined) return;
+      const point = sampler.sample({ event, rule, pop, how: "owner", cost: counted, key: () => key }, now);
+      if (point !== undefined) ANALYTICS.writeDataPoint(point);
+    },
+  };
+}

@@ -1,0 +1,132 @@
+/**
+ * Collects the reports of a region's isolates in its hub, and builds the region's history from them. The two
+ * belong to one plug-in because they are stored in the same row.
+ */
+import type { HubExtension, HubHost } from "../../coordinator/plugin.ts";
+import { send } from "../../coordinator/sockets.ts";
+import type { RegionMetrics } from "../../shared/hub/region-metrics.ts";
+import { Reports } from "../../shared/hub/reports.ts";
+import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
+import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import type { Cell, HistoryView } from "../../shared/telemetry/live.ts";
+import {
+  ACCEPTS_REPORTS_HEADER,
+  decodeReport,
+  encodeReceipt,
+  type ReceiptReply,
+  type Report,
+  stringifyReceipt,
+} from "../../shared/telemetry/report.ts";
+import { type EpochMs, epochMs } from "../../shared/time.ts";
+import { ErasedClients } from "../common/erased-clients.ts";
+import { HubHistory } from "./hub-history.ts";
+import { ReportStore } from "./report-store.ts";
+
+export class MetricsHub implements HubExtension {
+  readonly reports: Reports = new Reports();
+  readonly hubHistory: HubHistory;
+  readonly #hub: HubHost;
+  readonly #store: ReportStore;
+  readonly #erasedClients: ErasedClients;
+  readonly #reportListeners: ((report: Report, now: EpochMs) => void)[] = [];
+
+  constructor(hub: HubHost) {
+    const { storage } = hub.ctx;
+    this.#hub = hub;
+    this.hubHistory = new HubHistory(storage);
+    this.#store = new ReportStore(storage, this.reports, epochMs(Date.now()), this.hubHistory);
+    this.#erasedClients = new ErasedClients(storage);
+  }
+
+  addReportListener(listener: (report: Report, now: EpochMs) => void): void {
+    this.#reportListeners.push(listener);
+  }
+
+  onAnnouncements(announcements: readonly RetainedAnnouncement[], now: EpochMs): void {
+    // A repeated announcement may be older than the latest denial.
+    for (const announcement of announcements)
+      if (this.#hub.feed.isNewest(announcement)) this.hubHistory.recordAnnouncement(announcement, now);
+  }
+
+  /** Sends the isolate the receipt for its last stored report. */
+  onConnect(socket: WebSocket, query: URLSearchParams, headers: Headers, now: EpochMs): void {
+    headers.set(ACCEPTS_REPORTS_HEADER, "1");
+    this.#store.resendReceipt(query.get("source") ?? "", (receipt) => sendReceipt(socket, receipt), now);
+  }
+
+  report(frame: Uint8Array): Uint8Array {
+    const decoded = decodeReport(frame);
+    if (!decoded.ok) return encodeReceipt({ error: decoded.error, speaks: SCHEMA }, SCHEMA_MIN);
+    const receipt = this.#store.store(this.#recordHistory(decoded.value), epochMs(Date.now()));
+    this.#publishReport(decoded.value);
+    return encodeReceipt(receipt);
+  }
+
+  receiveReport(socket: WebSocket, frame: Uint8Array): void {
+    const decoded = decodeReport(frame);
+    if (!decoded.ok) {
+      sendReceipt(socket, { error: decoded.error, speaks: SCHEMA });
+      return;
+    }
+    const report = this.#recordHistory(decoded.value);
+    this.#store.enqueue(report, (receipt) => sendReceipt(socket, receipt), epochMs(Date.now()));
+    this.#publishReport(decoded.value);
+  }
+
+  /**
+   * Records a report in the region's history. Returns the report without its rejected and limited clients,
+   * because the result is rewritten to storage with every report of the region.
+   */
+  #recordHistory(received: Report): Report {
+    const now = epochMs(Date.now());
+    const { denied: allDenied, roster, ...rest } = received;
+    const erased = this.#erasedClients;
+    const denied = allDenied?.filter(({ hash, since }) => erased.allows(hash, since));
+    if (roster !== undefined)
+      this.hubHistory.roster.merge(roster, now, (...client) => erased.allows(...client));
+    const report = { ...rest, ...(denied && { denied }) };
+    const previous = this.reports.getLastReport(report.source);
+    if (this.reports.isNewReport(report)) this.hubHistory.addReport(previous, report, now);
+    if (report.denied !== undefined)
+      this.#hub.ctx.waitUntil(this.#hub.alarm.scheduleCleanup(now).catch(() => undefined));
+    return rest;
+  }
+
+  #publishReport(report: Report): void {
+    const now = epochMs(Date.now());
+    // This comes first, because it creates the other extensions, which then add their listeners.
+    this.#hub.notifyChange();
+    for (const listener of this.#reportListeners) listener(report, now);
+  }
+
+  metrics(): RegionMetrics {
+    return { ...this.reports.getMetrics(epochMs(Date.now())), found: this.#hub.getSpreadCounts() };
+  }
+
+  history(from: number, rule?: string): HistoryView {
+    return this.hubHistory.getHistory(from, epochMs(Date.now()), rule);
+  }
+
+  moment(at: number): readonly Cell[] {
+    return this.hubHistory.getDecisionsAt(at);
+  }
+
+  deleteClient(hashes: readonly string[], now: EpochMs): number {
+    this.#erasedClients.add(hashes, now);
+    const deleted = this.hubHistory.deleteClients(new Set(hashes));
+    this.#store.storeNow(now);
+    return deleted;
+  }
+
+  deleteExpired(now: EpochMs): boolean {
+    const hasHistory = this.hubHistory.deleteExpired(now);
+    this.#store.storeNow(now);
+    const hasTombstones = this.#erasedClients.add([], now);
+    return hasHistory || hasTombstones;
+  }
+}
+
+/** Other plug-ins pass this function to `HubHost.use` to read reports and history. */
+export const createMetricsHub = (hub: HubHost): MetricsHub => new MetricsHub(hub);
+
+const sendReceipt = (socket: WebSocket, reply: ReceiptReply): void => send(socket, stringifyReceipt(reply));

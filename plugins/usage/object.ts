@@ -1,0 +1,83 @@
+/** The Durable Object half of the usage plug-in. Hubs relay usage from isolates to the two collectors of each rule. */
+import { getObjectName, requireName } from "../../coordinator/object-name.ts";
+import type { ObjectPlugin } from "../../coordinator/object-plugin.ts";
+import { ROW_PREFIX } from "../../coordinator/owner-role.ts";
+import {
+  defineObjectPlugin,
+  type HubExtension,
+  type HubHost,
+  type ObjectHost,
+  type PluginRole,
+} from "../../coordinator/plugin.ts";
+import { send } from "../../coordinator/sockets.ts";
+import { createPlaceholderRow, ROW_RETENTION_MAX } from "../../shared/owner/row.ts";
+import { after, type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
+import { ACCEPTS_USAGE_HEADER, parseRuleParts, stringifyUsageCut } from "../../shared/usage/parts.ts";
+import { CollectorRuntime } from "./collector-runtime.ts";
+import { UsageRelay } from "./usage-relay.ts";
+
+/** Usage is written to its table once an hour. */
+const USAGE_FLUSH_INTERVAL: DurationMs = durationMs(3_600_000);
+
+function createUsageHub({ ctx, env, broadcastText }: HubHost): HubExtension {
+  const relay = new UsageRelay(env);
+  /** Returns false if the text is not usage. */
+  const enqueue = (text: string, onAck: (ack: string) => void): boolean => {
+    const ruleParts = parseRuleParts(text);
+    if (ruleParts === undefined) return false;
+    const relaying = relay.enqueue(ruleParts, onAck);
+    if (relaying !== undefined) ctx.waitUntil(relaying);
+    return true;
+  };
+  return {
+    usage: (text) =>
+      new Promise((resolve) => {
+        if (!enqueue(text, resolve)) resolve("");
+      }),
+    receiveUsage: (socket, text) => enqueue(text, (ack) => send(socket, ack)),
+    onConnect: (_socket, _query, headers) => headers.set(ACCEPTS_USAGE_HEADER, "1"),
+    deleteClient(_hashes, now) {
+      // Isolates start new parts, so that collectors can tell later usage from the erased usage.
+      broadcastText(stringifyUsageCut(now));
+      return 0;
+    },
+  };
+}
+
+function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
+  const collector = new CollectorRuntime(ctx.storage, env, getObjectName(ctx));
+  /**
+   * Protects the usage tables from a rollback. The previous release does not know these tables, and its alarm
+   * would delete everything unless it finds the row of an unexpired account. This writes such a row.
+   */
+  const writeRollbackGuard = (): void =>
+    ctx.storage.kv.put(`${ROW_PREFIX}usage`, createPlaceholderRow(ROW_RETENTION_MAX, epochMs(Date.now())));
+  return {
+    async used(parts) {
+      requireName(ctx);
+      if (!alarm.isSet) writeRollbackGuard();
+      const { answer, later } = collector.ingest(parts);
+      if (later !== undefined) ctx.waitUntil(later);
+      await alarm.ensure(after(epochMs(Date.now()), USAGE_FLUSH_INTERVAL));
+      return answer;
+    },
+    usageSince: (through) => collector.getMissingParts(through),
+    usage: (query) => collector.read(query),
+    deleteClient: (key) => collector.deleteClient(key),
+    async handleAlarm() {
+      if (!collector.isCollector) return false;
+      if (collector.compact()) {
+        writeRollbackGuard();
+        await alarm.scheduleCleanup(epochMs(Date.now()));
+      } else await ctx.storage.deleteAll();
+      return true;
+    },
+  };
+}
+
+/** Stores the usage of rules with `usage = true`. Pass it to `createKeyOwner` and `createRegionHub`. */
+export const usageObjects: ObjectPlugin = /* @__PURE__ */ defineObjectPlugin({
+  name: "usage",
+  extendHub: createUsageHub,
+  createRole: createCollectorRole,
+});
