@@ -1,7 +1,8 @@
-/** Generates the field table in docs/rules.md from the same descriptions as the JSON Schema. */
+/** Generates the field table in docs/rules.md from the definitions of the fields. */
 import { parse } from "smol-toml";
-import { EXPECTED_VALUES, type Field, isTable } from "../../shared/rules/rule-schema.ts";
-import { FIELDS } from "./fields.ts";
+import * as v from "valibot";
+import { isTable } from "../../shared/rules/rule-schema.ts";
+import { FIELDS, type FieldDoc } from "./fields.ts";
 
 const BEGIN = "<!-- fields: written by `npm run schema` -->";
 const END = "<!-- end of fields -->";
@@ -13,28 +14,33 @@ export function updateFieldDocs(document: string): string {
   const after = rest?.split(END)[1];
   if (before === undefined || after === undefined)
     throw new Error(`the document has no place for the fields, between ${BEGIN} and ${END}`);
-  const rows = Object.keys(FIELDS).map((name) => formatFieldRow(name as Field));
+  const rows = FIELDS.map(formatFieldRow);
   return `${before}${BEGIN}\n\n${[TABLE_HEADER, ...rows].join("\n")}\n\n${END}${after}`;
 }
 
-function formatFieldRow(name: Field): string {
-  const { meaning, otherwise: defaultText } = FIELDS[name];
-  const cells = [`\`${name}\``, meaning, formatExample(name), defaultText ?? "needed"];
+function formatFieldRow(doc: FieldDoc): string {
+  const cells = [`\`${doc.path}\``, doc.meaning, formatExample(doc), formatDefault(doc)];
   return `| ${cells.map(formatCell).join(" | ")} |`;
+}
+
+/** Returns the `@default` text, or else the value that the validator fills in. An empty list or table is omitted. */
+function formatDefault({ definition, defaultText }: FieldDoc): string {
+  if (defaultText !== undefined) return defaultText;
+  if (definition.type !== "optional") return "needed";
+  const value: unknown = v.getDefault(definition);
+  if (value === undefined || (value instanceof Object && Object.keys(value).length === 0)) return "";
+  return typeof value === "number" ? `${value}` : `\`${formatToml(value)}\``;
 }
 
 /** Matches a description that is only a list of enum values. */
 const CHOICE = /^(?:"[\w-]+"|, | or )+$/;
 
 /** Returns the field's enum values, or else one example value. The schema has the full range. */
-function formatExample(name: Field): string {
-  if (CHOICE.test(EXPECTED_VALUES[name])) return EXPECTED_VALUES[name];
-  const value = name
+function formatExample({ path, definition, example }: FieldDoc): string {
+  if (CHOICE.test(definition.expected)) return definition.expected;
+  const value = path
     .split(".")
-    .reduce<unknown>(
-      (parent, key) => (isTable(parent) ? parent[key] : undefined),
-      parse(FIELDS[name].example),
-    );
+    .reduce<unknown>((parent, key) => (isTable(parent) ? parent[key] : undefined), parse(example));
   return `\`${formatToml(value)}\``;
 }
 

@@ -1,20 +1,24 @@
-/** `npm run schema`: writes the JSON Schema for rules, and the field table in docs/rules.md. */
+/** `npm run schema`: writes the files that are generated from the definitions of the rule fields. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { updateFieldDocs } from "./docs.ts";
+import { buildOptionTypes } from "./option-type.ts";
 import { buildRulesFileSchema } from "./rules-schema.ts";
 
 const SCHEMA = new URL("../../schema/rules.schema.json", import.meta.url);
+const TYPES = new URL("../../worker/rules-option.ts", import.meta.url);
 const DOCS = new URL("../../docs/rules.md", import.meta.url);
 
 const HELP = `Usage: npm run schema
 
-Writes schema/rules.schema.json, for editors, and the fields in docs/rules.md, from the schema that reads rules.`;
+Reads the rule fields in shared/rules/rule-fields.ts, and writes schema/rules.schema.json for editors, the types in
+worker/rules-option.ts, and the field table in docs/rules.md.`;
 
 await runCli(() => {
   parseOptions({}, HELP);
   mkdirSync(new URL(".", SCHEMA), { recursive: true });
   writeFileSync(SCHEMA, `${JSON.stringify(buildRulesFileSchema(), undefined, 2)}\n`);
+  writeFileSync(TYPES, buildOptionTypes());
   writeFileSync(DOCS, updateFieldDocs(readFileSync(DOCS, "utf8")));
-  console.log("schema/rules.schema.json and docs/rules.md are written");
+  console.log("Wrote schema/rules.schema.json, worker/rules-option.ts and docs/rules.md");
 });

@@ -6,8 +6,9 @@ import { CALENDAR_ALGORITHM, findAlgorithm, isConcurrencyLimit } from "../algori
 import { CALENDAR_UNITS, type Calendar, type CalendarUnit, MAX_WINDOW_LENGTH } from "../calendar.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
+import { EXPECTED_VALUES, type RuleConfig } from "./rule-fields.ts";
 import { createProblem, type RuleProblem } from "./rule-problem.ts";
-import { EXPECTED_VALUES, isTable, type RuleConfig } from "./rule-schema.ts";
+import { isTable } from "./rule-schema.ts";
 
 type RawFields = Readonly<Record<string, unknown>>;
 

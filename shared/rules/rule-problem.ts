@@ -14,19 +14,17 @@ import {
 import { quote } from "../quote.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
 import { getCapacity } from "./capacity.ts";
+import type { FieldTable } from "./field.ts";
 import { findPatternError } from "./path-pattern.ts";
 import { DEBT_FACTOR_MAX } from "./response-cost.ts";
+import { EXPECTED_VALUES, type Field, RULE_FIELDS, type RuleConfig, ruleSchema } from "./rule-fields.ts";
 import {
   EXCESS_DEFAULT,
-  EXPECTED_VALUES,
-  type Field,
   isTable,
   LIMIT_MAX,
   LIMIT_TIMES_WINDOW_MAX,
   PLAN_PATTERNS_FIELD,
   REFILL_MAX,
-  type RuleConfig,
-  ruleSchema,
 } from "./rule-schema.ts";
 import { getAutoThresholdAndGrace, getDefaultThreshold, MIN_ISOLATE_ESTIMATE } from "./threshold.ts";
 import { formatValuePattern, isPattern } from "./value-pattern.ts";
@@ -99,30 +97,29 @@ export function describeFound(field: string, value: unknown): string {
   return problem === undefined ? quote(value) : `${quote(value)}, ${problem}`;
 }
 
+/** The error for an unknown field of a rule lists these fields after `count`. */
+const LISTED_AFTER_COUNT = ["missing", "limits", "allow", "deny", "candidate", "action"];
+
+const RULE_FIELD_NAMES = Object.keys(RULE_FIELDS)
+  .filter((name) => !LISTED_AFTER_COUNT.includes(name))
+  .flatMap((name) => (name === "count" ? [name, ...LISTED_AFTER_COUNT] : name));
+
 /** Finds unknown fields in the rule and its nested tables. The problems' paths are relative to the rule. */
 export function findUnknownFields(raw: Record<string, unknown>, label: string): RuleProblem[] {
   const problems: RuleProblem[] = [];
-  const report = (table: unknown, prefix: string, fields = prefix) => {
+  const visit = (table: unknown, path: string[], fields: FieldTable, known = Object.keys(fields)): void => {
     if (!isTable(table)) return;
-    const known = Object.keys(EXPECTED_VALUES)
-      .filter((field) => field.startsWith(fields) && !field.slice(fields.length).includes("."))
-      .map((field) => field.slice(fields.length))
-      .filter((field) => prefix === fields || field !== "not");
     for (const name of Object.keys(table)) {
       if (known.includes(name)) continue;
-      const field = /^[\w-]{1,40}$/.test(name) ? name : quote(name);
-      const at = [...prefix.split(".").slice(0, -1), name];
+      const field = [...path, /^[\w-]{1,40}$/.test(name) ? name : quote(name)].join(".");
       problems.push(
-        createProblem(label, `${prefix}${field}`, "an unknown field", `one of ${known.join(", ")}`, at),
+        createProblem(label, field, "an unknown field", `one of ${known.join(", ")}`, [...path, name]),
       );
     }
+    for (const [name, { fields: nested, allowsOtherNames }] of Object.entries(fields))
+      if (nested !== undefined && !allowsOtherNames) visit(table[name], [...path, name], nested);
   };
-  report(raw, "");
-  report(raw.match, "match.");
-  if (isTable(raw.match)) report(raw.match.not, "match.not.", "match.");
-  report(raw.cost, "cost.");
-  report(raw.candidate, "candidate.");
-  report(raw.action, "action.");
+  visit(raw, [], RULE_FIELDS, RULE_FIELD_NAMES);
   return problems;
 }
 

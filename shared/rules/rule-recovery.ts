@@ -3,23 +3,16 @@
  *
  * Fields that tune counting and the response fall back to their defaults. Fields that define the covered
  * requests, the key and the limit have no safe default, because a guess could reject clients that are under
- * their limit. A rule with an error in one of those fields is skipped.
+ * their limit. A rule with an error in one of those fields is skipped. Each field states this with its
+ * option `onInvalid` in rule-fields.ts.
  */
-import type { ProblemPath, RuleProblem } from "./rule-problem.ts";
-import { isTable, ruleSchema } from "./rule-schema.ts";
 
-/** Fields without a safe default. */
-const ESSENTIAL_FIELDS: readonly string[] = [
-  "match",
-  "key",
-  "limit",
-  "limits",
-  "window",
-  "time_zone",
-  "mode",
-];
-/** Fields from which only the invalid item is removed, because the rest stays useful. */
-const PRUNABLE_FIELDS: readonly string[] = ["allow", "deny", "action"];
+import type { FieldDefinition } from "./field.ts";
+import { RULE_FIELDS } from "./rule-fields.ts";
+import type { ProblemPath, RuleProblem } from "./rule-problem.ts";
+import { isTable } from "./rule-schema.ts";
+
+const DEFINITIONS = new Map<string, FieldDefinition>(Object.entries(RULE_FIELDS));
 
 /** Removes the invalid fields. Returns `undefined` if that could change the meaning of the rule. */
 export function removeInvalidFields(
@@ -29,9 +22,10 @@ export function removeInvalidFields(
   const invalidPaths = new Set<string>();
   for (const { at } of problems) {
     const field = String(at[0]);
+    const definition = DEFINITIONS.get(field);
     // An unknown field may be a misspelling of an essential one.
-    if (ESSENTIAL_FIELDS.includes(field) || !Object.hasOwn(ruleSchema.entries, field)) return undefined;
-    invalidPaths.add(JSON.stringify(PRUNABLE_FIELDS.includes(field) ? at : [field]));
+    if (definition === undefined || definition.onInvalid === "skip-rule") return undefined;
+    invalidPaths.add(JSON.stringify(definition.onInvalid === "remove-item" ? at : [field]));
   }
   return removePaths(raw, [], invalidPaths) as Record<string, unknown>;
 }

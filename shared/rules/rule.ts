@@ -27,6 +27,7 @@ import { findCalendarProblems, resolveCalendarWindow } from "./calendar-window.t
 import { rewriteConcurrentRule } from "./concurrency.ts";
 import { assignDisplayNames } from "./display-names.ts";
 import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";
+import { type ConditionsConfig, type RuleConfig, ruleSchema } from "./rule-fields.ts";
 import type { RuleIds } from "./rule-ids.ts";
 import {
   createProblem,
@@ -41,7 +42,6 @@ import {
 } from "./rule-problem.ts";
 import { removeInvalidFields } from "./rule-recovery.ts";
 import {
-  type ConditionsConfig,
   EXCESS_DEFAULT,
   IPV6_PREFIX_DEFAULT,
   isTable,
@@ -49,8 +49,6 @@ import {
   LIMIT_TIMES_WINDOW_MAX,
   RESPONSE_JSON_PREFIX,
   RULES_MAX,
-  type RuleConfig,
-  ruleSchema,
   VARIANTS_MAX,
 } from "./rule-schema.ts";
 import type { Conditions, Rule, RuleAction } from "./rule-types.ts";

@@ -8,7 +8,8 @@ import { updateFieldDocs } from "../../../scripts/schema/docs.ts";
 import { FIELDS } from "../../../scripts/schema/fields.ts";
 import { buildRulesFileSchema } from "../../../scripts/schema/rules-schema.ts";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
-import { EXPECTED_VALUES, isTable } from "../../../shared/rules/rule-schema.ts";
+import { EXPECTED_VALUES } from "../../../shared/rules/rule-fields.ts";
+import { isTable } from "../../../shared/rules/rule-schema.ts";
 import { cases } from "../../length.ts";
 
 const textOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
@@ -48,22 +49,25 @@ test("every field is described, and tables refuse fields that nobody knows", () 
   expect(found.filter((field) => !known.includes(field.replace("match.not.", "match.")))).toEqual([]);
 });
 
-test.each(Object.entries(FIELDS))("the example of %s is good", (field, { example }) => {
-  const table = parse(example);
-  const wanted = field
-    .split(".")
-    .reduce<unknown>((held, key) => (isTable(held) ? held[key] : undefined), table);
-  expect(wanted).toBeDefined();
-  const rule = {
-    ...LOGIN,
-    ...(field === "burst" && { algorithm: "token-bucket" }),
-    ...(field === "hold_max" && { algorithm: "concurrent", window: undefined, threshold: undefined }),
-    ...table,
-  };
-  const parsed = parseRules([rule]);
-  expect(parsed.ok ? [] : parsed.problems.map(formatProblem)).toEqual([]);
-  expect({ valid: isRule(rule), errors: isRule.errors }).toEqual({ valid: true, errors: null });
-});
+test.each(FIELDS.map(({ path, example }) => [path, example]))(
+  "the example of %s is good",
+  (field, example) => {
+    const table = parse(example);
+    const wanted = field
+      .split(".")
+      .reduce<unknown>((held, key) => (isTable(held) ? held[key] : undefined), table);
+    expect(wanted).toBeDefined();
+    const rule = {
+      ...LOGIN,
+      ...(field === "burst" && { algorithm: "token-bucket" }),
+      ...(field === "hold_max" && { algorithm: "concurrent", window: undefined, threshold: undefined }),
+      ...table,
+    };
+    const parsed = parseRules([rule]);
+    expect(parsed.ok ? [] : parsed.problems.map(formatProblem)).toEqual([]);
+    expect({ valid: isRule(rule), errors: isRule.errors }).toEqual({ valid: true, errors: null });
+  },
+);
 
 describe("a file", () => {
   test("of this repository is good", () => {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { formatEntry } from "../../../cli/ids/entry.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
+import { EXPECTED_VALUES, ruleSchema } from "../../../shared/rules/rule-fields.ts";
 import { collectPlanVersions, hashShape, parseRuleIds, RuleIds } from "../../../shared/rules/rule-ids.ts";
-import { EXPECTED_VALUES, ruleSchema } from "../../../shared/rules/rule-schema.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { EDITS, type Table } from "./edits.ts";
 

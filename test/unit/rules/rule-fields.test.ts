@@ -1,0 +1,77 @@
+/** The definitions of the rule fields, and what is derived from them. */
+import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { build } from "esbuild";
+import * as v from "valibot";
+import { expect, test } from "vitest";
+import { FIELDS, parseFieldComment } from "../../../scripts/schema/fields.ts";
+import { toJsonSchema } from "../../../scripts/schema/json-schema.ts";
+import { buildOptionTypes } from "../../../scripts/schema/option-type.ts";
+import { parseRules } from "../../../shared/rules/rule.ts";
+import { LOGIN } from "./rule-with.ts";
+
+const resolvePath = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+
+test("worker/rules-option.ts is up to date (otherwise run `npm run schema`)", () => {
+  expect(readFileSync(resolvePath("worker/rules-option.ts"), "utf8")).toBe(buildOptionTypes());
+});
+
+test("a bundle contains the error texts of the fields but not their documentation, even unminified", async () => {
+  const { outputFiles } = await build({
+    entryPoints: [resolvePath("shared/rules/rule.ts")],
+    bundle: true,
+    format: "esm",
+    write: false,
+  });
+  const code = outputFiles.map(({ text }) => text).join("");
+  expect(code).toContain("a list of methods in upper case");
+  // Only the start is compared, because a comment may wrap.
+  expect(FIELDS.filter(({ meaning }) => code.includes(meaning.slice(0, 40))).map(({ path }) => path)).toEqual(
+    [],
+  );
+});
+
+test("the error for an unknown field lists the fields in their released order", () => {
+  const parsed = parseRules([{ ...LOGIN, bogus: 1 }]);
+  expect(parsed.ok ? "" : parsed.problems[0]?.allowed).toMatch(
+    /^one of name, match, key, ipv6_prefix, .* count, missing, limits, allow, deny, candidate, action, block_for, /,
+  );
+});
+
+test("a doc comment is split into its parts, with constants inserted", () => {
+  const comment = [
+    "",
+    " * The first line,",
+    " * and the second.",
+    " * @remarks Up to {@duration WINDOW_MAX}, or {@maxLimit 30d}.",
+    " * @default {@link THRESHOLD_DEFAULT}",
+    " * @example",
+    " * a = 1",
+    " * b = 2",
+    " ",
+  ].join("\n");
+  expect(parseFieldComment("a", comment)).toEqual({
+    meaning: "The first line, and the second.",
+    remarks: "Up to 30d, or 868749.",
+    defaultText: "4",
+    example: "a = 1\nb = 2",
+  });
+});
+
+test.each([
+  ["", "has to start with the field's meaning"],
+  ["Text.", "needs an @example"],
+  ["Text.\n@exmaple a = 1", "has @exmaple, but only"],
+  ["{@link MISSING}\n@example a = 1", "has {@link MISSING}, which cannot be resolved"],
+])("the doc comment %j is rejected", (comment, message) => {
+  expect(() => parseFieldComment("a", comment)).toThrow(`the doc comment of \`a\` ${message}`);
+});
+
+test.each([
+  [v.date(), 'schema "date"'],
+  [v.pipe(v.string(), v.email()), 'action "email"'],
+  [v.pipe(v.string(), v.regex(/a/i)), "without flags"],
+  [v.pipe(v.string(), v.regex(/a/), v.regex(/b/)), "only one pattern"],
+])("a validator that cannot be translated to JSON Schema is an error (%#)", (schema, message) => {
+  expect(() => toJsonSchema(schema)).toThrow(message);
+});
