@@ -14,8 +14,10 @@ interface FieldOptions {
    * option, the field falls back to its default.
    * - `skip-rule`: the field has no safe default, so the whole rule is skipped.
    * - `remove-item`: only the invalid item is removed, because the rest stays useful.
+   * - `remove-unknown`: only an unknown name is removed from the table. After any other error, the field falls
+   *   back to its default.
    */
-  readonly onInvalid?: "skip-rule" | "remove-item";
+  readonly onInvalid?: "skip-rule" | "remove-item" | "remove-unknown";
 }
 
 /** A valibot schema with the additional properties that `field` gives it. */

@@ -454,7 +454,8 @@ export const count = field(
     ),
   ),
   'a table such as { status = [401, 403] } or { headers = { x-login = "failed" } }: what an answer has to be, with one of them at least',
-  { fields: COUNT_FIELDS, allowsOtherNames: true },
+  // Without the whole `count`, a misspelled name would make the rule charge every response.
+  { fields: COUNT_FIELDS, onInvalid: "remove-unknown" },
 );
 
 const banSchema = durationSchema(BLOCK_FOR_MIN, BLOCK_FOR_MAX);

@@ -25,9 +25,15 @@ export function removeInvalidFields(
     const definition = DEFINITIONS.get(field);
     // An unknown field may be a misspelling of an essential one.
     if (definition === undefined || definition.onInvalid === "skip-rule") return undefined;
-    invalidPaths.add(JSON.stringify(definition.onInvalid === "remove-item" ? at : [field]));
+    invalidPaths.add(JSON.stringify(removesOnlyItem(definition, at) ? at : [field]));
   }
   return removePaths(raw, [], invalidPaths) as Record<string, unknown>;
+}
+
+/** True if only the value at this path is removed, and the rest of its top-level field stays. */
+function removesOnlyItem({ onInvalid, fields = {} }: FieldDefinition, [, name]: ProblemPath): boolean {
+  if (onInvalid === "remove-unknown") return name !== undefined && !Object.hasOwn(fields, name);
+  return onInvalid === "remove-item";
 }
 
 function removePaths(value: unknown, path: ProblemPath, invalidPaths: ReadonlySet<string>): unknown {
