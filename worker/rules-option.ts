@@ -132,8 +132,10 @@ export interface RuleOption {
    */
   readonly limit?: number;
   /**
-   * Other limits, by plan. Plans count apart, and a plan below the threshold has its own limit as threshold.
-   * A table such as { by = "header:x-plan", free = 100, pro = 1000 }, with 1 to 16 plans.
+   * Other limits, by plan. With RULE_IDS, a client keeps its counter when its plan changes. Plans have
+   * separate counters without RULE_IDS, if `by` is "host", "path" or "method", or while the rule's entry in
+   * RULE_IDS lists them. If a plan's limit is below the threshold, that limit is its threshold. A table such
+   * as { by = "header:x-plan", free = 100, pro = 1000 }, with 1 to 16 plans.
    */
   readonly limits?: Readonly<Record<string, string | number | Readonly<Record<string, number | undefined>> | undefined>> | undefined;
   /**

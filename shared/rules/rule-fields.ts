@@ -257,7 +257,9 @@ const LIMITS_FIELDS = { by: limitsBy, like: limitsLike };
 
 /**
  * Other limits, by plan.
- * @remarks Plans count apart, and a plan below the threshold has its own limit as threshold.
+ * @remarks With RULE_IDS, a client keeps its counter when its plan changes. Plans have separate counters
+ * without RULE_IDS, if `by` is "host", "path" or "method", or while the rule's entry in RULE_IDS lists them. If
+ * a plan's limit is below the threshold, that limit is its threshold.
  * @default one limit
  * @example limits = { by = "header:x-plan", free = 100, pro = 1000 }
  */

@@ -7,7 +7,9 @@ import { expect, test } from "vitest";
 import { FIELDS, parseFieldComment } from "../../../scripts/schema/fields.ts";
 import { toJsonSchema } from "../../../scripts/schema/json-schema.ts";
 import { buildOptionTypes } from "../../../scripts/schema/option-type.ts";
+import { formatChoices } from "../../../shared/rules/field.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
+import { RuleIds } from "../../../shared/rules/rule-ids.ts";
 import { LOGIN } from "./rule-with.ts";
 
 const resolvePath = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
@@ -74,4 +76,20 @@ test.each([
   [v.pipe(v.string(), v.regex(/a/), v.regex(/b/)), "only one pattern"],
 ])("a validator that cannot be translated to JSON Schema is an error (%#)", (schema, message) => {
   expect(() => toJsonSchema(schema)).toThrow(message);
+});
+
+test("the schema's description of plans matches when they share counters", () => {
+  const countVersions = (by: string, ids?: RuleIds): number => {
+    const { rules } = parseRules([{ ...LOGIN, limits: { by, pro: 100 } }], undefined, ids);
+    return new Set(rules.map(({ version }) => version)).size;
+  };
+  const selectors = ["code", "header:x-plan", "country", "asn", "host", "path", "method"];
+  expect(selectors.filter((by) => countVersions(by) === 1)).toEqual([]);
+  const separate = selectors.filter((by) => countVersions(by, new RuleIds()) > 1);
+  const schema = JSON.parse(readFileSync(resolvePath("schema/rules.schema.json"), "utf8"));
+  const { description } = schema.definitions.rule.properties.limits;
+  expect(description).toContain("With RULE_IDS, a client keeps its counter when its plan changes.");
+  expect(description).toContain(
+    `separate counters without RULE_IDS, if \`by\` is ${formatChoices(separate)},`,
+  );
 });
