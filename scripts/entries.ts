@@ -7,10 +7,10 @@ export const DIST = join(ROOT, "dist");
 
 /** Maps each bundle in dist/ to its source file. */
 export const ENTRIES = {
-  index: "worker/library.ts",
-  itty: "worker/middleware/itty.ts",
-  hono: "worker/middleware/hono.ts",
-  "live-page": "worker/middleware/live-page.ts",
+  index: "presets/library.ts",
+  itty: "presets/itty.ts",
+  hono: "presets/hono.ts",
+  "live-page": "presets/live-page.ts",
   client: "client/index.ts",
   worker: "worker/index.ts",
 } as const;

@@ -18,7 +18,7 @@ import { DIST, ROOT } from "./entries.ts";
 export const MAP_DATA_PACKAGES: readonly string[] = ["world-atlas"];
 
 export const PAGE_DIST = join(DIST, "page");
-const SOURCE = join(ROOT, "worker/page");
+const SOURCE = join(ROOT, "plugins/dashboard/page");
 
 const HELP = `node scripts/page.ts [FOLDER]
 

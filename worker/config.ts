@@ -10,6 +10,7 @@ import {
 } from "../platform/env.ts";
 import bundled from "../rules.json";
 import { HEADER_STYLES, type HeaderStyle } from "../shared/headers.ts";
+import type { TableSize } from "../shared/isolate/client-table.ts";
 import { describeShortToken, NO_KEY_SECRET } from "../shared/keys/weak-secrets.ts";
 import { parseTrustedProxies, type TrustedProxies } from "../shared/request/proxies.ts";
 import { identifyCounters, type LimiterIdentity } from "../shared/rules/counter-identity.ts";
@@ -20,15 +21,14 @@ import { createVersionResolver } from "../shared/rules/rule-versions.ts";
 import { isSecretBinding } from "../shared/rules/variable-kinds.ts";
 import { findVariableProblems, formatVariableProblem } from "../shared/rules/variables.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
-import { TokenGuessThrottle } from "./api/guesses.ts";
-import { Tokens } from "./api/tokens.ts";
 import { ALLOW_ANY_ORIGIN, type CorsPolicy, findCorsProblems, parseCorsOrigins } from "./cors.ts";
 import { type KeySecrets, loadKeySecrets } from "./key-secrets.ts";
 import { Limiter } from "./limiter.ts";
 import { writeLog } from "./log.ts";
-import { getDeploymentMark } from "./origin.ts";
-import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import type { WaitUntilContext } from "./owners/wait-until.ts";
 import { loadPlatform, type Platform } from "./platform.ts";
+import type { Plugin } from "./plugin.ts";
+import { findPluginProblems, type PluginList, parsePlugins } from "./plugin-list.ts";
 import { deriveSecret } from "./secret.ts";
 import type { Settings } from "./settings.ts";
 import { findSharedNames } from "./shared-names.ts";
@@ -37,8 +37,12 @@ import { describeMissingObjects } from "./undeclared.ts";
 export type ResolvedConfig = {
   /** Marks requests that this deployment sends to its origin. */
   readonly mark: string;
-  readonly guesses: TokenGuessThrottle;
-  readonly tokens: Tokens;
+  readonly plugins: PluginList;
+  /**
+   * Creates a limiter for a plug-in's own rules. It gets no variables and no observers, because those apply only to the
+   * user's rules.
+   */
+  readonly createInternalLimiter: (rules: readonly Rule[], table: TableSize) => Limiter;
   /**
    * The variables whose value has the wrong type. Remove them from a request's `env` with `omitVariables`.
    */
@@ -71,6 +75,16 @@ export type ResolvedConfig = {
 const selectRawRules = (env: Env, settings: Settings): unknown =>
   settings.rules ?? env.RULES ?? settings.bundled;
 
+/**
+ * Returns the mark of this deployment, which is a Durable Object id. All isolates and versions of a Worker
+ * get the same id, and no two Workers do, because the platform derives ids from a secret key.
+ */
+function getDeploymentMark({ KEY_OWNER }: Env): string {
+  // Without Durable Objects each isolate has its own mark, so a request that comes back to another isolate is
+  // not detected there.
+  return KEY_OWNER?.idFromName?.("this deployment").toString() ?? crypto.randomUUID();
+}
+
 const readIds = (env: Env): ParsedRuleIds => parseRuleIds(env.RULE_IDS, epochMs(Date.now()));
 
 /**
@@ -86,6 +100,7 @@ export async function buildConfig(
   settings: Settings = {},
   parsed = parseRules(selectRawRules(bindings, settings), undefined, readIds(bindings).ids),
   loaded?: KeySecrets,
+  plugins: PluginList = parsePlugins(settings.plugins),
 ): Promise<ResolvedConfig> {
   const keySecrets = loaded ?? (await loadKeySecrets(bindings));
   const invalidNames = findInvalidVariables(bindings).filter((name) => !settings.unread?.includes(name));
@@ -114,6 +129,7 @@ export async function buildConfig(
     ...proxyProblems,
   ];
   problems.push(...invalidValues.map(formatVariableProblem), ...(settings.problems ?? []));
+  problems.push(...findPluginProblems(plugins, parsed.rules));
   // Failed token attempts are counted even without a limiter. If the configured key cannot be read, they are
   // hashed with a random key, never with the public default.
   const keySecret = keySecrets.ok ? keySecrets.keySecret : crypto.randomUUID();
@@ -123,8 +139,11 @@ export async function buildConfig(
   };
   const common = {
     mark: getDeploymentMark(env),
-    guesses: new TokenGuessThrottle(env, secrets),
-    tokens: new Tokens(),
+    plugins,
+    createInternalLimiter: (ownRules: readonly Rule[], table: TableSize) => {
+      const { KEY_OWNER, REGION_HUB } = env;
+      return new Limiter({ KEY_OWNER, REGION_HUB }, ownRules, secrets, { builtIn: plugins.builtIn }, table);
+    },
     unusable: invalidNames,
     backgroundOf,
     objects,
@@ -140,15 +159,19 @@ export async function buildConfig(
   const failsClosed = leftOut.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
   if (!keySecrets.ok || objects.KEY_OWNER === undefined || rules.length === 0 || failsClosed)
     return { ok: false, ...common };
-  return { ok: true, limiter: new Limiter(env, rules, secrets, settings.table), leftOut, ...common };
+  const limiter = new Limiter(env, rules, secrets, { ...plugins, bindings }, settings.table);
+  return { ok: true, limiter, leftOut, ...common };
 }
 
+/** The settings of the deployable Worker: its variables, or else the bundled rules file. */
+export const DEPLOYED_SETTINGS: Settings = { bundled, hasApi: true };
+
 /**
- * The limiters that were created at module scope, in module order, which is the same in every isolate. The
+ * The settings of the limiters that were created at module scope, in module order, which is the same in every isolate. The
  * deployable Worker's limiter is last, because a Worker that creates other limiters may not use it. Limiters
  * created during requests are not listed, because each isolate may create them in a different order.
  */
-const moduleConfigs: ConfigLoader[] = [];
+const moduleSettings: Settings[] = [DEPLOYED_SETTINGS];
 /** Maps each rule version to the name of its rule; see rule-versions.ts. */
 const versionNames = new Map<string, string>();
 
@@ -171,6 +194,7 @@ const NO_CONTEXT: WaitUntilContext = { waitUntil: () => {} };
  */
 export class ConfigLoader {
   readonly #settings: Settings;
+  readonly #plugins: PluginList;
   #config: ResolvedConfig | undefined;
   /** The secrets that `#config` was built with. */
   #secrets: KeySecrets | undefined;
@@ -182,30 +206,30 @@ export class ConfigLoader {
   /** The time at which plans merge (`merge_at`) and the rules must be parsed again; see rule-ids.ts. */
   #expiresAt: EpochMs | undefined;
 
-  constructor(settings: Settings = {}) {
+  /** @param preset the plug-ins that run in addition to `settings.plugins` */
+  constructor(settings: Settings = {}, preset: readonly Plugin[] = []) {
     this.#settings = settings;
-    // `Date.now()` is 0 while modules are evaluated. The deployable Worker's loader is created before all
-    // others.
-    if (moduleConfigs.length === 0 || Date.now() === 0) moduleConfigs.splice(-1, 0, this);
+    this.#plugins = parsePlugins(settings.plugins, preset);
+    // `Date.now()` is 0 while modules are evaluated.
+    if (Date.now() === 0 && settings !== DEPLOYED_SETTINGS) moduleSettings.splice(-1, 0, settings);
   }
 
   /** Parses the rules of all earlier limiters first, because rule versions depend on that order. */
   #parseRules(env: Env, ids: RuleIds | undefined): ParsedRules {
-    const parse = (loader: ConfigLoader, isOrdered: boolean): ParsedRules =>
-      parseRules(selectRawRules(env, loader.#settings), createVersionResolver(versionNames, isOrdered), ids);
-    for (const loader of moduleConfigs) {
-      const parsed = parse(loader, true);
-      if (loader === this) return parsed;
+    const parse = (settings: Settings, isOrdered: boolean): ParsedRules =>
+      parseRules(selectRawRules(env, settings), createVersionResolver(versionNames, isOrdered), ids);
+    for (const settings of moduleSettings) {
+      const parsed = parse(settings, true);
+      if (settings === this.#settings) return parsed;
     }
-    return findSharedNames(parse(this, false));
+    return findSharedNames(parse(this.#settings, false));
   }
 
   /** Lists the limiters that were created at module scope, and the one with these settings. */
   static listLimiters(env: Env, ownSettings: Settings): readonly LimiterIdentity[] {
     const { ids } = readIds(env);
-    const ordered = moduleConfigs.map((loader) => loader.#settings);
-    return [...new Set([...ordered, ownSettings])].map((settings) => {
-      const isOrdered = ordered.includes(settings);
+    return [...new Set([...moduleSettings, ownSettings])].map((settings) => {
+      const isOrdered = moduleSettings.includes(settings);
       const rawRules = selectRawRules(env, settings);
       const { rules } = parseRules(rawRules, createVersionResolver(versionNames, isOrdered), ids);
       const hasOwnRules = settings.rules !== undefined;
@@ -273,7 +297,7 @@ export class ConfigLoader {
     const { ids } = readIds(env);
     const built =
       this.#getReusableConfig(secrets) ??
-      (await buildConfig(env, this.#settings, this.#parseRules(env, ids), secrets));
+      (await buildConfig(env, this.#settings, this.#parseRules(env, ids), secrets, this.#plugins));
     // Another request may have finished in the meantime.
     const existing = this.#getReusableConfig(secrets);
     if (existing !== undefined) return existing;
@@ -305,6 +329,3 @@ export class ConfigLoader {
     if (problems.length > 0) writeLog("warn", () => ({ event: "weak-secret", problems }));
   }
 }
-
-/** The configuration of the deployable Worker: from its variables, or else from the bundled rules file. */
-export const deployedConfig = new ConfigLoader({ bundled, hasApi: true });

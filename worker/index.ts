@@ -1,11 +1,12 @@
 /** The deployable Worker: a limiter in front of an origin, and the two Durable Object classes it needs. */
 
 import { type Env, omitVariables } from "../platform/env.ts";
-import { deployedConfig, type ResolvedConfig } from "./config.ts";
-import { handleRequest } from "./front.ts";
+import { deployedConfig } from "../presets/deployed-config.ts";
+import { handleRequest } from "../presets/front.ts";
+import type { ResolvedConfig } from "./config.ts";
 
 export { KeyOwner, RegionHub } from "../presets/objects.ts";
-export { RateLimiter } from "./api/service-binding.ts";
+export { RateLimiter } from "../presets/service-binding.ts";
 
 const worker: { fetch(request: Request, env: Env, ctx: ExecutionContext): Response | Promise<Response> } = {
   fetch(request, env, ctx) {

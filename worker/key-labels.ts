@@ -7,7 +7,7 @@ import { type KeyHasher, parseTag } from "../shared/keys/key.ts";
 import type { CountedRequest, KeyAndCost } from "../shared/rules/request-key.ts";
 import type { RuleSet } from "../shared/rules/rule-set.ts";
 import { epochMs } from "../shared/time.ts";
-import { Labels } from "./observe/labels.ts";
+import { Labels } from "./labels.ts";
 
 export class KeyLabels {
   /**

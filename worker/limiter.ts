@@ -4,16 +4,17 @@
  *
  *    an HTTP request ─▶ decide: match rules ─┐                    ┌─▶ rejected
  *                                            ├─▶ decideWithRules ─┤
- *    a caller's keys (api/named-keys.ts) ────┘                    └─▶ allowed ─▶ charge, by the response (settle.ts)
+ *    a caller's keys (calls/named-keys.ts) ────┘                    └─▶ allowed ─▶ charge, by the response (settle.ts)
  *
  * A decision needs no I/O if the isolate has a lease or local allowance left, or knows that the client is
  * blocked. Otherwise the request waits for the client's owner (owners/owner-client.ts). Another request may
  * already have sent the lease request.
+ *
+ * The limiter observes nothing itself. It reports its events to plug-ins (plugin-runner.ts).
  */
 
 import { type Env, isEnabled } from "../platform/env.ts";
 import { sleep } from "../platform/timer.ts";
-import { KeySample } from "../shared/accuracy/key-sample.ts";
 import type { TableSize } from "../shared/isolate/client-table.ts";
 import { ClientStore } from "../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../shared/isolate/decision.ts";
@@ -32,19 +33,19 @@ import { type CountedRequest, KeyExtractor, ParsedRequest } from "../shared/rule
 import type { Rule } from "../shared/rules/rule.ts";
 import { RuleSet } from "../shared/rules/rule-set.ts";
 import { buildSpreadSample } from "../shared/spread/build-sample.ts";
-import { findBusiestClients } from "../shared/telemetry/busiest.ts";
-import { Tally } from "../shared/telemetry/tally.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
+import { DegradedLog } from "./degraded-log.ts";
+import { HiddenIpWarnings } from "./hidden-ip-warnings.ts";
 import { HubConnection } from "./hub/connection.ts";
 import { Outbox } from "./hub/outbox.ts";
 import { KeyLabels } from "./key-labels.ts";
 import { getCurrentPop, readLocation, UNKNOWN_POP } from "./location.ts";
-import { HiddenIpWarnings } from "./observe/hidden-ip-warnings.ts";
-import { Observer } from "./observe/observer.ts";
-import { UnreadCostWarnings } from "./observe/unread-costs.ts";
-import { UsageMeter } from "./observe/usage.ts";
 import { OwnerClient } from "./owners/owner-client.ts";
-import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import type { WaitUntilContext } from "./owners/wait-until.ts";
+import type { IsolateHooks, UsageRecorder } from "./plugin-hooks.ts";
+import { type LimiterPlugins, PluginRunner } from "./plugin-runner.ts";
+import type { DerivedSecrets } from "./secret.ts";
+import { UnreadCostWarnings } from "./unread-costs.ts";
 import { WaitQueue, type WaitQueueResult } from "./wait-queue.ts";
 
 /** Overrides from application code for how a request is counted. */
@@ -75,13 +76,7 @@ const CATCH_UP_POLL_MS = 10;
 
 const NO_OVERRIDES: CountingOverrides = {};
 
-/** Two secrets derived from KEY_SECRET. Each has 256 bits, as eight 32-bit integers. */
-export interface DerivedSecrets {
-  /** The secret for hashing keys. */
-  readonly keys: Uint32Array;
-  /** Chooses the keys that are also counted exactly, to measure accuracy. */
-  readonly sample: Uint32Array;
-}
+const notifyUnmatched = (hooks: IsolateHooks): void => hooks.onUnmatched?.();
 
 export class Limiter {
   readonly rules: readonly Rule[];
@@ -100,8 +95,8 @@ export class Limiter {
   readonly #owners: OwnerClient;
   readonly #waitQueue: WaitQueue;
   readonly #hubConnection: HubConnection;
-  readonly #observer: Observer;
-  readonly #tally: Tally;
+  readonly #degradedLog: DegradedLog;
+  readonly #plugins: PluginRunner;
   readonly #outbox: Outbox;
   /** The key and cost extractor of each rule. */
   readonly countings: readonly KeyExtractor[];
@@ -109,15 +104,21 @@ export class Limiter {
   noRules: RuleSet;
   /** The request that is being decided. The object is reused for every request. */
   readonly #currentRequest: ParsedRequest;
-  /** Meters usage for rules with `usage`. It is `undefined` if no rule has that option. */
-  readonly usage: UsageMeter | undefined;
+  /** Meters usage for rules with `usage`. It is `undefined` if no rule has that option, or without the plug-in. */
+  readonly usage: UsageRecorder | undefined;
   readonly #hiddenIpWarnings = new HiddenIpWarnings();
   readonly unreadCosts: UnreadCostWarnings = new UnreadCostWarnings();
   /**
    * Construct it within a request, because it generates random numbers.
    * @param table the size of the client table, if it should be smaller than the default
    */
-  constructor(env: Env, rules: readonly Rule[], secrets: DerivedSecrets, table?: TableSize) {
+  constructor(
+    env: Env,
+    rules: readonly Rule[],
+    secrets: DerivedSecrets,
+    plugins: LimiterPlugins,
+    table?: TableSize,
+  ) {
     const random = crypto.getRandomValues(new Uint32Array(3));
     const enforce = isEnabled(env.ENFORCE, true);
     this.rules = rules;
@@ -141,35 +142,31 @@ export class Limiter {
     this.#currentRequest = new ParsedRequest(this.countings, this.#isSpent);
     this.shown = new KeyLabels(this.clients, env.KEY_DISPLAY);
     const { labelOf } = this.shown;
-    const sample = new KeySample(secrets.sample);
-    this.usage = rules.some(({ usage }) => usage === true)
-      ? new UsageMeter(rules, this.isolate, secrets.keys, labelOf)
-      : undefined;
-    this.#requests = new RequestDecider(this.clients, {
-      enforce,
-      ...(this.usage !== undefined && { meter: this.usage }),
-      sampled: (hi, lo) => sample.has(hi, lo),
-      ...(labelOf !== undefined && { labelOf }),
-    });
-    this.#observer = new Observer(
-      this.clients,
+    this.#degradedLog = new DegradedLog(this.clients);
+    const runner = new PluginRunner(plugins, {
       env,
-      (keyAndCost, ruleIndex) => labelOf?.(keyAndCost, ruleIndex) ?? null,
-    );
-    this.#tally = new Tally(rules);
-    this.#owners = new OwnerClient(env, this.#tally);
-    this.#waitQueue = new WaitQueue(env);
-    this.#outbox = new Outbox(env, this.#tally, this.usage, {
       isolate: this.isolate,
       clients: this.clients,
+      labels: this.shown,
+      secrets,
+      degraded: this.#degradedLog,
       getDisconnectedMs: (now) => this.#hubConnection.getDisconnectedMs(now),
-      getDenialStatus: (since, now) => this.#observer.getDenialStatus(since, now),
-      findBusiest: (selected, now) =>
-        findBusiestClients(this.clients, selected, (slot) => this.shown.getBySlot(slot), now),
     });
+    this.#plugins = runner;
+    this.usage = runner.usage;
+    this.#requests = new RequestDecider(this.clients, {
+      enforce,
+      ...(runner.meter !== undefined && { meter: runner.meter }),
+      ...(runner.audit !== undefined && { sampled: runner.audit.isSampled }),
+      ...(labelOf !== undefined && { labelOf }),
+    });
+    this.#owners = new OwnerClient(env, (...args) => runner.emit((hooks) => hooks.onOwnerReply?.(...args)));
+    this.#waitQueue = new WaitQueue(env);
+    this.#outbox = new Outbox(env, runner.channels);
     this.#hubConnection = new HubConnection(this.clients, this.#owners, env, this.#outbox, {
-      onUnblock: (hash, now) => this.#observer.onUnblock(hash, now),
-      onAnnouncements: (news) => this.#tally.countAnnouncements(news),
+      onUnblock: (...args) => runner.emit((hooks) => hooks.onUnblock?.(...args)),
+      onAnnouncements: (count) => runner.emit((hooks) => hooks.onAnnouncements?.(count)),
+      onWatched: (...args) => runner.emit((hooks) => hooks.onWatched?.(...args)),
       onRuleChanges: (...args) => this.#applyRuleChanges(...args),
     });
   }
@@ -209,7 +206,7 @@ export class Limiter {
     connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision> {
     if (set.isEmpty) {
-      this.#tally.countUnlimited();
+      this.#plugins.emit(notifyUnmatched);
       return undefined;
     }
     if (set.refusedBy !== undefined)
@@ -258,11 +255,11 @@ export class Limiter {
     }
     const now = epochMs(Date.now());
     if (outcome.over !== undefined && outcome.rule.usage)
-      this.usage?.count(requested, outcome.over, false, now);
+      this.#plugins.meter?.count(requested, outcome.over, false, now);
     return this.#afterDecision(outcome, set, requested, now, ctx);
   }
 
-  /** Runs after each decision. Sends the lease requests that are due, and records telemetry. */
+  /** Runs after each decision. Sends the lease requests that are due, and notifies the plug-ins. */
   #afterDecision(
     decision: Decision,
     set: RuleSet,
@@ -271,11 +268,10 @@ export class Limiter {
     ctx: WaitUntilContext,
   ): Decision {
     for (const client of decision.due) this.#owners.flush(client, ctx);
-    // If all rules allowed the request locally, the decision is counted under the first rule.
-    this.#tally.countDecision(decision, decision.how === "credit" ? set.indexes[0] : undefined);
-    this.#observer.recordDecision(decision, requested, now);
+    this.#degradedLog.recordDecision(decision, requested, now);
+    this.#plugins.onDecision(decision, set, requested, now, ctx);
     const { judged, picked } = this.#requests;
-    if (judged.length > 0) this.#outbox.judged(judged.splice(0));
+    if (judged.length > 0) this.#plugins.recordAuditSamples(judged.splice(0));
     if (picked.length > 0) this.#recordSpreadSamples(picked.splice(0), requested, now);
     this.flushOutbox(now, ctx);
     return decision;
@@ -309,7 +305,7 @@ export class Limiter {
     const updated = this.#requests.onResponse(decision, getCharge, now);
     for (const client of updated.due) this.#owners.flush(client, ctx);
     const { judged, picked } = this.#requests;
-    if (judged.length > 0) this.#outbox.judged(judged.splice(0));
+    if (judged.length > 0) this.#plugins.recordAuditSamples(judged.splice(0));
     for (const sample of picked.splice(0)) {
       const client = decision.held?.find(({ part }) => part.index === sample.ruleIndex)?.client;
       if (client !== undefined) this.#recordSpreadSample(sample, client.key, client.label, now);
@@ -320,7 +316,7 @@ export class Limiter {
 
   /** Records that a request was allowed because of an internal error. */
   recordFault(): void {
-    this.#tally.countFault();
+    this.#plugins.emit((hooks) => hooks.onFault?.());
   }
 
   /**

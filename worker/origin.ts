@@ -10,16 +10,6 @@ import type { ResolvedConfig } from "./config.ts";
 /** Carries the mark of every deployment that has forwarded the request. */
 const PASSED_HEADER = "x-onecount-passed";
 
-/**
- * Returns the mark of this deployment, which is a Durable Object id. All isolates and versions of a Worker
- * get the same id, and no two Workers do, because the platform derives ids from a secret key.
- */
-export function getDeploymentMark({ KEY_OWNER }: Env): string {
-  // Without Durable Objects each isolate has its own mark, so a request that comes back to another isolate is
-  // not detected there.
-  return KEY_OWNER?.idFromName?.("this deployment").toString() ?? crypto.randomUUID();
-}
-
 export const isLoop = (request: Request, { mark }: ResolvedConfig): boolean =>
   request.headers.get(PASSED_HEADER)?.includes(mark) === true;
 

@@ -3,7 +3,7 @@
  * and `waitUntil`.
  */
 import type { WorkerExports } from "../coordinator/objects.ts";
-import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import type { WaitUntilContext } from "./owners/wait-until.ts";
 
 export interface Platform {
   /** The Worker's exports, or `undefined` if the platform does not provide them. */

@@ -29,7 +29,7 @@ import { getBodyLength } from "./body-length.ts";
 import type { ResolvedConfig } from "./config.ts";
 import { type CountingOverrides, NEAR_LIMIT_HEADER } from "./limiter.ts";
 import { writeLog } from "./log.ts";
-import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import type { WaitUntilContext } from "./owners/wait-until.ts";
 import { WorkerRequestAttributes } from "./request-attributes.ts";
 import {
   buildBadUrlResponse,
@@ -38,22 +38,13 @@ import {
   withRateLimitHeaders,
 } from "./response.ts";
 import {
-  type CostFunction,
+  type AppCallbacks,
   dropIfAbandoned,
+  type SettlingRequest,
   settleFailure,
   settleResponse,
   trackReservations,
 } from "./settle.ts";
-
-/** The application's callbacks that are still needed after a request is decided. */
-export interface AppCallbacks {
-  /** Two limiters with the same function count by the same keys. */
-  readonly keyOf: unknown;
-  /**
-   * Returns the function that computes the request's cost from its response, or `undefined` if there is none.
-   */
-  costAfter(request: Request): CostFunction | undefined;
-}
 
 /** Copies a request with other headers. The copy keeps `cf`, the signal, the redirect mode, and properties that code has added. */
 export function copyRequest(request: Request, headers: Headers): Request {
@@ -79,7 +70,7 @@ function hideUnsentLength(request: Request): ConstructorParameters<typeof Worker
 }
 
 /** The state of one request while it passes through the limiter, including its decision. */
-export class RequestContext {
+export class RequestContext implements SettlingRequest {
   /**
    * Never read. When V8 collects the last instance of a class, it drops the class's hidden class and all code
    * that was optimized for it. Without this instance, the whole request path would be recompiled every few

@@ -30,7 +30,7 @@ import { type EpochMs, epochMs, secondsUntil } from "../shared/time.ts";
 import type { ResolvedConfig } from "./config.ts";
 import { buildCorsHeaders } from "./cors.ts";
 import { getCurrentPop } from "./location.ts";
-import type { RequestContext } from "./request-context.ts";
+import type { RequestState } from "./request-state.ts";
 import { getResponseInit, type HeaderValues } from "./response-init.ts";
 
 /** This header is a list. Each party that handles the request appends its own entry. */
@@ -41,7 +41,7 @@ export const SERVER_TIMING = "Server-Timing";
  * the owner is unreachable and the rule fails closed.
  */
 export function buildDenialResponse(
-  requestContext: RequestContext,
+  requestContext: RequestState,
   decision: Decision,
   now: EpochMs = epochMs(Date.now()),
 ): Response {
@@ -56,7 +56,7 @@ export function buildDenialResponse(
 }
 
 /** The response to every request while the rules are invalid and the operator has chosen to fail closed. */
-export function buildNotConfiguredResponse({ request, config }: RequestContext, status: number): Response {
+export function buildNotConfiguredResponse({ request, config }: RequestState, status: number): Response {
   const cors = buildCorsHeaders(request, config.readers);
   const headers = { "Retry-After": "60", ...(cors && { ...cors, [EXPOSE_HEADERS]: "Retry-After" }) };
   return new Response("the rate limiter is not configured\n", { status, headers });
@@ -155,7 +155,7 @@ function buildProblem(rule: Rule, message: string): string {
 
 /** Adds the headers that report the decision and the client's remaining quota. */
 export function addRateLimitHeaders(
-  requestContext: RequestContext,
+  requestContext: RequestState,
   now: EpochMs,
   headers: HeaderValues = {},
 ): HeaderValues {
@@ -176,7 +176,7 @@ export function addRateLimitHeaders(
  * False if `addRateLimitHeaders` would add nothing. The caller can then skip reading the clock and leave the
  * response untouched.
  */
-export const needsRateLimitHeaders = ({ env, config, decision, decidedInMs }: RequestContext): boolean =>
+export const needsRateLimitHeaders = ({ env, config, decision, decidedInMs }: RequestState): boolean =>
   (decision !== undefined && shouldSendQuotas(decision, config.headers)) ||
   decidedInMs !== undefined ||
   isEnabled(env.DEBUG_HEADERS, false);
@@ -206,7 +206,7 @@ function addQuotaHeaders(
 }
 
 /** Returns the handler's response with the quota headers, merged with any that the handler has set. */
-export function withRateLimitHeaders(requestContext: RequestContext, response: Response): Response {
+export function withRateLimitHeaders(requestContext: RequestState, response: Response): Response {
   if (!needsRateLimitHeaders(requestContext)) return response;
   const now = epochMs(Date.now());
   // A shared cache would serve this client's quota to everyone.

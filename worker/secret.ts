@@ -14,3 +14,11 @@ export async function deriveSecret(
   const text = new TextEncoder().encode(`${purpose}:${secret || DEVELOPMENT_SECRET}`);
   return new Uint32Array(await crypto.subtle.digest("SHA-256", text));
 }
+
+/** Two secrets derived from KEY_SECRET. Each has 256 bits, as eight 32-bit integers. */
+export interface DerivedSecrets {
+  /** The secret for hashing keys. */
+  readonly keys: Uint32Array;
+  /** Chooses the keys that are also counted exactly, to measure accuracy. */
+  readonly sample: Uint32Array;
+}

@@ -1,5 +1,6 @@
 import type { HeaderStyle } from "../shared/headers.ts";
 import type { TableSize } from "../shared/isolate/client-table.ts";
+import type { Plugin } from "./plugin.ts";
 import type { RulesOption } from "./rules-option.ts";
 
 /** Settings that a Worker can pass in code instead of in variables. */
@@ -26,6 +27,8 @@ export interface Settings {
    * request.
    */
   readonly costAfter?: unknown;
+  /** The plug-ins to run. */
+  readonly plugins?: readonly Plugin[] | undefined;
   /** The style of the quota headers. The default is the variable HEADERS, or else `draft-10`. */
   readonly headers?: HeaderStyle | undefined;
   /**

@@ -24,7 +24,7 @@ import type { Rule } from "../shared/rules/rule.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
 import { getBodyLength } from "./body-length.ts";
 import { type BodyObserver, observeBody } from "./observe-body.ts";
-import type { RequestContext } from "./request-context.ts";
+import type { RequestState } from "./request-state.ts";
 
 /**
  * The result of the application's `costAfter` callback. `said` is the cost as text, the form in which
@@ -38,6 +38,23 @@ export interface CallbackCost {
 
 /** @param response a copy without the body, because reading the body would take it from the client */
 export type CostFunction = (response: Response) => CallbackCost;
+
+/** The application's callbacks that are still needed after a request is decided. */
+export interface AppCallbacks {
+  /** Two limiters with the same function count by the same keys. */
+  readonly keyOf: unknown;
+  /**
+   * Returns the function that computes the request's cost from its response, or `undefined` if there is none.
+   */
+  costAfter(request: Request): CostFunction | undefined;
+}
+
+/** A request whose reservations can be settled. */
+export interface SettlingRequest extends RequestState {
+  readonly siteCode: AppCallbacks | undefined;
+  onHandlerEnd: (() => void) | undefined;
+  reportFault(error: unknown): void;
+}
 
 /** A request whose handler produced no response is charged as if it had this one. */
 const FAILED_RESPONSE: ResponseAttributes = { status: 502, header: () => null, isEmpty: true };
@@ -59,7 +76,7 @@ const ROUND_TRIP_MAX: DurationMs = durationMs(1_000);
  * the client disconnects. With the flag `enable_request_signal`, a disconnect is noticed immediately. Without
  * it, a disconnect is noticed when there is a response.
  */
-export function trackReservations(requestContext: RequestContext): void {
+export function trackReservations(requestContext: SettlingRequest): void {
   if (requestContext.decision?.held === undefined) return;
   const ended = new Promise<void>((resolve) => {
     requestContext.onHandlerEnd = resolve;
@@ -81,7 +98,7 @@ export function trackReservations(requestContext: RequestContext): void {
  * what it has reserved.
  * @returns true if the request was dropped
  */
-export function dropIfAbandoned(requestContext: RequestContext, waitedMs: number): boolean {
+export function dropIfAbandoned(requestContext: SettlingRequest, waitedMs: number): boolean {
   const { decision, request } = requestContext;
   if (decision?.held === undefined || waitedMs <= ROUND_TRIP_MAX || !request.signal.aborted) return false;
   charge(requestContext, () => 0);
@@ -90,7 +107,7 @@ export function dropIfAbandoned(requestContext: RequestContext, waitedMs: number
 }
 
 /** Releases the request's concurrency slots. Rules that charge by the response keep their reservations. */
-export function releaseSlots(requestContext: RequestContext): void {
+export function releaseSlots(requestContext: SettlingRequest): void {
   charge(requestContext, ({ atOnce }) => (atOnce === true ? 0 : undefined));
 }
 
@@ -98,7 +115,7 @@ export function releaseSlots(requestContext: RequestContext): void {
  * Marks the handler's work as ended, by a response, a failure or a disconnect. Returns true only for the
  * first of these events, and only if the request has reservations.
  */
-function markHandlerEnded(requestContext: RequestContext): boolean {
+function markHandlerEnded(requestContext: SettlingRequest): boolean {
   const { onHandlerEnd: siteEnded } = requestContext;
   requestContext.onHandlerEnd = undefined;
   siteEnded?.();
@@ -106,7 +123,7 @@ function markHandlerEnded(requestContext: RequestContext): boolean {
 }
 
 /** Settles an allowed request whose handler produced no response. */
-export function settleFailure(requestContext: RequestContext): void {
+export function settleFailure(requestContext: SettlingRequest): void {
   if (!markHandlerEnded(requestContext)) return;
   charge(requestContext, (rule, reserved, onMissingCost) =>
     getCostAtHeaders(rule, FAILED_RESPONSE, reserved, onMissingCost),
@@ -118,7 +135,7 @@ export function settleFailure(requestContext: RequestContext): void {
 }
 
 /** Settles an allowed request by the handler's response. Returns the response for the client. */
-export function settleResponse(requestContext: RequestContext, response: Response): Response {
+export function settleResponse(requestContext: SettlingRequest, response: Response): Response {
   if (!markHandlerEnded(requestContext)) return response;
   const { request } = requestContext;
   const callbackCost = getCostSources(requestContext).some((cost) => "code" in cost)
@@ -147,7 +164,7 @@ export function settleResponse(requestContext: RequestContext, response: Respons
  * observed as it streams.
  */
 function settleAtEnd(
-  requestContext: RequestContext,
+  requestContext: SettlingRequest,
   response: Response,
   callbackCost: CallbackCost | undefined,
 ): Response {
@@ -206,7 +223,7 @@ function copyWithoutBody(response: Response): Response {
 }
 
 /** Lists where the rules with a reservation read the cost of a response. */
-const getCostSources = ({ config, decision }: RequestContext): readonly ResponseCost[] =>
+const getCostSources = ({ config, decision }: SettlingRequest): readonly ResponseCost[] =>
   (decision?.held ?? []).flatMap(({ part }) =>
     config.ok ? (config.limiter.rules[part.index]?.costAfter ?? []) : [],
   );
@@ -223,7 +240,7 @@ type ChargeFunction = (
  * Settles the request's reservations and updates the quotas in its decision. An internal error never prevents
  * the response from reaching the client.
  */
-function charge(requestContext: RequestContext, getCharge: ChargeFunction): void {
+function charge(requestContext: SettlingRequest, getCharge: ChargeFunction): void {
   const { config, decision, background } = requestContext;
   if (!config.ok || decision?.held === undefined) return;
   const { limiter } = config;

@@ -18,10 +18,10 @@ import type { Client } from "../shared/isolate/client.ts";
 import type { Decision, Quota } from "../shared/isolate/decision.ts";
 import { COMMAND_TIMEOUT } from "../shared/protocol/commands.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
-import { acquireSlot, newTicket } from "./api/acquire.ts";
-import { sendCommand } from "./api/command.ts";
-import { parseKeyHash } from "./api/named-keys.ts";
-import type { WaitUntilContext } from "./owners/owner-transport.ts";
+import { acquireSlot, newTicket } from "./calls/acquire.ts";
+import { sendCommand } from "./calls/command.ts";
+import { parseKeyHash } from "./calls/named-key.ts";
+import type { WaitUntilContext } from "./owners/wait-until.ts";
 
 /**
  * The maximum number of queued requests for one client. The owner rewrites all of them whenever one changes.

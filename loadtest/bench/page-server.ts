@@ -2,8 +2,8 @@
 import { readFile } from "node:fs/promises";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { extname, join } from "node:path";
+import { API_HEADERS, PREFLIGHT_HEADERS } from "../../plugins/dashboard/page-headers.ts";
 import type { LiveMessage } from "../../shared/telemetry/live.ts";
-import { API_HEADERS, PREFLIGHT_HEADERS } from "../../worker/api/page-headers.ts";
 import { HOST } from "../cluster/ports.ts";
 import { Feed, type FeedOptions } from "./page-feed.ts";
 

@@ -122,7 +122,7 @@ const speaking = (schema: number): Plugin => ({
 export const limiting = (limits: Limits, found: Set<string>): Plugin => ({
   name: "limits",
   setup: ({ onLoad }) =>
-    onLoad({ filter: /[/\\]shared[/\\].*\.ts$/ }, async ({ path }) => {
+    onLoad({ filter: /[/\\](?:shared|plugins)[/\\].*\.ts$/ }, async ({ path }) => {
       let contents = await readFile(path, "utf8");
       for (const [name, value] of Object.entries(limits)) {
         const known = new RegExp(

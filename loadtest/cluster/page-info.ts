@@ -1,6 +1,7 @@
 /** What the page is told of the cluster that it is in. Pure. */
+
+import type { ClusterInfo, DemoRule, ExampleRequest } from "../../plugins/dashboard/page/cluster-info.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import type { ClusterInfo, DemoRule, ExampleRequest } from "../../worker/page/cluster-info.ts";
 import type { Pop } from "./shapes.ts";
 
 /** A slide is played one request after the other, within one window. */

@@ -7,18 +7,17 @@ import { type Bill, estimateBill } from "../../cli/check/prices.ts";
 import { HUB_SECONDS } from "../../cli/check/usage.ts";
 import { HubHistory } from "../../plugins/metrics/hub-history.ts";
 import { ReportStore } from "../../plugins/metrics/report-store.ts";
-import { Observations } from "../../shared/accuracy/observations.ts";
 import { FlushScheduler } from "../../shared/hub/flush-scheduler.ts";
 import { Reports } from "../../shared/hub/reports.ts";
 import { FINAL_POLL_DELAY, WatchSchedule } from "../../shared/hub/watch-schedule.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { SpreadSampleBuffer } from "../../shared/spread/samples.ts";
 import { WATCHED_FOR } from "../../shared/telemetry/live.ts";
 import { decodeReport, type Receipt } from "../../shared/telemetry/report.ts";
 import { Reporter as Reporting } from "../../shared/telemetry/reporter.ts";
 import { Tally } from "../../shared/telemetry/tally.ts";
+import { createReportTopic } from "../../shared/telemetry/topic.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { START } from "../simulator/world.ts";
 import { type Random, seededRandom } from "../tools/random.ts";
@@ -89,13 +88,7 @@ const SITUATION = { pop: "LHR", watchAgeMs: 0, entries: 0, capacity: 8, replacem
 
 const reporterOfToday: MakeReporter = (tally, name) => {
   const counts = new Reporting(tally, name, () => SITUATION);
-  const observations = new Observations(name, []);
-  const letters = new FlushScheduler({
-    counts,
-    usage: undefined,
-    sightings: new SpreadSampleBuffer(),
-    observations,
-  });
+  const letters = new FlushScheduler([createReportTopic(counts)]);
   let endsAt: EpochMs = NEVER;
   return {
     get source() {

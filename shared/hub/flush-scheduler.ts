@@ -1,7 +1,7 @@
 /**
- * Decides what an isolate has to send, and when. The topics are its decision counters, client usage, spread
- * samples (for clients that are spread thinly over many isolates) and accuracy observations (for clients that
- * are counted exactly). Each topic batches its data for its own interval. Unacknowledged data is sent again:
+ * Decides what an isolate has to send, and when. The core has one topic, spread samples (for clients that are spread thinly
+ * over many isolates), and plug-ins add others. Each topic batches its data for its own interval. Unacknowledged data is sent
+ * again:
  *
  *    idle ──new data──▶ batching ──interval──▶ sent ──acknowledged──▶ idle
  *                          ▲                    │
@@ -10,10 +10,6 @@
  * Messages have sequence numbers, so a duplicate counts only once. Spread samples are the exception: a
  * duplicate causes a client to be claimed slightly sooner.
  */
-import { OBSERVE_INTERVAL, type Observations } from "../accuracy/observations.ts";
-import { encodeSpreadSamples, type SpreadSample, type SpreadSampleBuffer } from "../spread/samples.ts";
-import { decodeReceipt, parseReceipt } from "../telemetry/report.ts";
-import type { Reporter } from "../telemetry/reporter.ts";
 import { between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 
 /** The interval between two checks for data to send. */
@@ -24,39 +20,42 @@ const CONTEXT_MAX: DurationMs = durationMs(30_000);
 
 const NO_DELAY: DurationMs = durationMs(0);
 
-/**
- * An outgoing message. `method` is the receiver's RPC method: an auditor's `observe`, or one of the hub's.
- */
-export type OutboundMessage =
-  | { readonly method: "report"; readonly body: Uint8Array }
-  | { readonly method: "usage"; readonly body: string }
-  | { readonly method: "sighted"; readonly body: Uint8Array; readonly sightings: readonly SpreadSample[] }
-  | { readonly method: "observe"; readonly body: Uint8Array; readonly ruleIndex: number };
-
-/** Client usage, for rules that track it. */
-export interface UsageTopic {
-  /** How long usage may be batched, or `undefined` if there is nothing to send. */
-  readonly pause: DurationMs | undefined;
-  /** Returns all unacknowledged usage as messages. */
-  getPendingMessages(): readonly string[];
-  onMessage(text: string): void;
+export interface OutboundMessage {
+  /** The `method` of the message's topic. */
+  readonly method: string;
+  readonly body: Uint8Array | string;
 }
 
-export interface OutboundTopics {
-  readonly counts: Reporter;
-  readonly usage: UsageTopic | undefined;
-  readonly sightings: SpreadSampleBuffer;
-  readonly observations: Observations;
+/** A call's result, or `undefined` if the call failed or timed out. */
+export type CallReply = { readonly value: unknown } | undefined;
+
+/** One kind of data that an isolate sends. */
+export interface OutboundTopic<Message extends OutboundMessage = OutboundMessage> {
+  /** The receiver's RPC method. It identifies the topic. */
+  readonly method: string;
+  /** True if the data is withheld while the isolate has never listened to a hub. */
+  readonly needsHub?: boolean;
+  /** True if there is data that must not wait for the next request. */
+  needsContext(now: EpochMs): boolean;
+  /** How long the data may be batched, or `undefined` if there is none. A topic without this method is sent at every poll. */
+  getInterval?(now: EpochMs): DurationMs | undefined;
+  takeMessages(now: EpochMs): readonly Message[];
+  /** Handles the outcome of a call. Returns the error, if the receiver could not decode the message. */
+  onReply(message: Message, reply: CallReply, now: EpochMs): string | undefined;
+  /** Receives every text from the hub's WebSocket, and ignores those of other topics. Returns an error as `onReply` does. */
+  onMessage?(text: string): string | undefined;
+  /** Called when the connection or the context has ended, so that the last message may not have arrived. */
+  onInterrupted?(): void;
 }
 
 export class FlushScheduler {
-  readonly #topics: OutboundTopics;
+  readonly #topics: readonly OutboundTopic[];
   #startedAt: EpochMs = NEVER;
   #endsAt: EpochMs = NEVER;
   /** When each topic was last sent, or last had nothing to send. */
-  readonly #flushedAt = new Map<OutboundMessage["method"], EpochMs>();
+  readonly #flushedAt = new Map<string, EpochMs>();
 
-  constructor(topics: OutboundTopics) {
+  constructor(topics: readonly OutboundTopic[]) {
     this.#topics = topics;
   }
 
@@ -68,7 +67,7 @@ export class FlushScheduler {
       this.#flushedAt.clear();
     }
     this.#endsAt = endsAt;
-    this.#topics.counts.markLost();
+    this.onDisconnect();
   }
 
   /** Called when the context stops polling early, so that another context can begin. */
@@ -85,94 +84,47 @@ export class FlushScheduler {
     return remainingMs > 0 && remainingMs <= CONTEXT_MAX;
   }
 
-  /**
-   * Returns true if there is data to send and no context is polling. Decision counters alone can wait for the
-   * next request.
-   */
+  /** Returns true if there is data that must not wait for the next request, and no context is polling. */
   needsContext(now: EpochMs): boolean {
     if (this.#isPolling(now)) return false;
-    const { usage, sightings, observations } = this.#topics;
-    return usage?.pause !== undefined || sightings.size > 0 || observations.getDueRules(now).length > 0;
+    for (const topic of this.#topics) if (topic.needsContext(now)) return true;
+    return false;
   }
 
   /**
    * Returns the messages to send now. A context's final poll sends everything, because the next request may
    * not arrive for a long time.
-   * @param withCounts false to withhold the decision counters from the hub
+   * @param hasHub false to withhold the topics with `needsHub`
    */
-  takeDue(now: EpochMs, withCounts: boolean = true): readonly OutboundMessage[] {
-    const isFinalPoll = now >= this.#endsAt;
-    const { counts, usage, sightings, observations } = this.#topics;
-    const messages: OutboundMessage[] = [];
-    const isDue = (method: OutboundMessage["method"], intervalMs: DurationMs | undefined): boolean =>
-      this.#isDue(method, isFinalPoll && intervalMs !== undefined ? NO_DELAY : intervalMs, now);
-    if (withCounts && isDue("report", counts.getInterval(now)))
-      messages.push({ method: "report", body: counts.nextReport(now) });
-    if (isDue("usage", usage?.pause))
-      for (const body of usage?.getPendingMessages() ?? []) messages.push({ method: "usage", body });
-    if (sightings.size > 0) {
-      const samples = sightings.drain();
-      messages.push({ method: "sighted", body: encodeSpreadSamples(samples), sightings: samples });
-    }
-    const dueRules = observations.getDueRules(now);
-    if (isDue("observe", dueRules.length > 0 ? OBSERVE_INTERVAL : undefined))
-      for (const ruleIndex of dueRules) {
-        const body = observations.takeReport(ruleIndex, now);
-        if (body !== undefined) messages.push({ method: "observe", body, ruleIndex });
-      }
-    return messages;
+  takeDue(now: EpochMs, hasHub: boolean = true): readonly OutboundMessage[] {
+    return this.#topics.flatMap((topic) =>
+      (hasHub || topic.needsHub !== true) && this.#isDue(topic, now) ? topic.takeMessages(now) : [],
+    );
   }
 
-  #isDue(method: OutboundMessage["method"], intervalMs: DurationMs | undefined, now: EpochMs): boolean {
-    const flushedAt = this.#flushedAt.get(method) ?? this.#startedAt;
-    if (intervalMs !== undefined && between(flushedAt, now) < intervalMs) return false;
-    this.#flushedAt.set(method, now);
+  #isDue(topic: OutboundTopic, now: EpochMs): boolean {
+    if (topic.getInterval === undefined) return true;
+    const intervalMs = topic.getInterval(now);
+    const flushedAt = this.#flushedAt.get(topic.method) ?? this.#startedAt;
+    const isFinalPoll = now >= this.#endsAt;
+    if (intervalMs !== undefined && between(flushedAt, now) < (isFinalPoll ? NO_DELAY : intervalMs))
+      return false;
+    this.#flushedAt.set(topic.method, now);
     return intervalMs !== undefined;
   }
 
-  /**
-   * Handles the outcome of a call.
-   * @param reply the call's result, or `undefined` if the call failed or timed out
-   * @returns the error, if the hub could not decode a report
-   */
-  onReply(
-    message: OutboundMessage,
-    reply: { readonly value: unknown } | undefined,
-    now: EpochMs,
-  ): string | undefined {
-    const { counts, usage, sightings, observations } = this.#topics;
-    switch (message.method) {
-      case "report": {
-        const receipt = decodeReceipt(reply?.value);
-        counts.markLost();
-        return receipt.ok ? counts.onReply(receipt.value) : undefined;
-      }
-      case "usage":
-        usage?.onMessage(String(reply?.value));
-        return undefined;
-      case "sighted":
-        if (reply === undefined) sightings.requeue(message.sightings, now);
-        return undefined;
-      case "observe":
-        if (reply?.value === true) observations.onAcknowledged(message.ruleIndex, message.body);
-        else if (reply !== undefined) observations.onRefused(message.ruleIndex, message.body, now);
-        return undefined;
-    }
+  /** Handles the outcome of a call. Returns the error, if the receiver could not decode the message. */
+  onReply(message: OutboundMessage, reply: CallReply, now: EpochMs): string | undefined {
+    return this.#topics.find(({ method }) => method === message.method)?.onReply(message, reply, now);
   }
 
-  /**
-   * Handles a receipt that arrived over the WebSocket. Returns the error, if the hub could not decode a
-   * report.
-   */
+  /** Handles a text that arrived over the WebSocket. Returns the error, if the hub could not decode a message. */
   onMessage(text: string): string | undefined {
-    const receipt = parseReceipt(text);
-    if (receipt !== undefined) return this.#topics.counts.onReply(receipt);
-    this.#topics.usage?.onMessage(text);
-    return undefined;
+    return this.#topics.map((topic) => topic.onMessage?.(text)).find((error) => error !== undefined);
   }
 
-  /** Called when the connection has ended. The last report may not have arrived. */
+  /** Called when the connection has ended. The last messages may not have arrived. */
   onDisconnect(): void {
-    this.#topics.counts.markLost();
+    for (const topic of this.#topics) topic.onInterrupted?.();
   }
 }

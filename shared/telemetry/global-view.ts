@@ -5,11 +5,11 @@
  */
 import type { Region } from "../places/region.ts";
 import { REGIONS } from "../places/region.ts";
+import type { CommonAttributes } from "../protocol/bulk-change.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../time.ts";
 import { GROUP_ATTRIBUTES, LimitedClientSet, type LimitedSetEntry } from "./limited-client-set.ts";
 import { type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
 import {
-  type CommonAttributes,
   type Counts,
   type LimitedClients,
   type LiveMessage,

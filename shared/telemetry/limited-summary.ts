@@ -2,9 +2,10 @@
  * Summarises all limited clients for the dashboard: how many there are, which are similar, and which are
  * outliers.
  */
+
+import type { CommonAttributes } from "../protocol/bulk-change.ts";
 import type { EpochMs } from "../time.ts";
 import { GROUP_ATTRIBUTES, type LimitedSetEntry } from "./limited-client-set.ts";
-import type { CommonAttributes } from "./live.ts";
 
 /** The maximum number of groups listed, and the maximum number of clients listed individually. */
 const GROUPS_LISTED_MAX = 20;

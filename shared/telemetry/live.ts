@@ -6,10 +6,10 @@
  *                          KeyOwner ──────client────────────────────▶
  */
 
-import type { Calendar } from "../calendar.ts";
 import type { Region } from "../places/region.ts";
 import type { RuleChange } from "../protocol/change.ts";
 import type { CommandResult } from "../protocol/command-result.ts";
+import type { RuleSettings } from "../rules/rule-settings.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { durationMs } from "../time.ts";
 
@@ -24,28 +24,6 @@ export const WATCHED_FOR: DurationMs = durationMs(30_000);
  * immediately.
  */
 export const LIVE_UPDATE_INTERVAL: DurationMs = durationMs(1_000);
-
-/**
- * The maximum number of clients in one bulk change. Each client has an owner for each plan of its rule, and a
- * request may make at most 1,000 calls.
- */
-export const BULK_CHANGE_MAX = 50;
-
-/**
- * The settings of a rule that affect its guarantee or its latency. A setting is disabled if it is missing, 0
- * or `off`.
- */
-export interface RuleSettings {
-  /** With an automatic threshold: the maximum overshoot, as a fraction of the limit. */
-  readonly excessMax?: number | undefined;
-  readonly lease?: "auto" | number;
-  readonly grace?: number;
-  /** The value as configured in the rule. A strict rule's threshold is 1, whatever this number is. */
-  readonly strict?: number;
-  readonly spread?: "auto" | "off";
-  /** Set only for calendar windows. */
-  readonly calendar?: Calendar | undefined;
-}
 
 /** A rule of the Worker that serves the dashboard. */
 export interface LiveRule extends RuleSettings {
@@ -281,19 +259,6 @@ export interface ManualChangeView {
 /** A change of a rule or of one of its plans, and who made it. */
 export interface AttributedRuleChange extends RuleChange, Pick<ManualChangeView, "by" | "who" | "rule"> {
   readonly plan?: string | undefined;
-}
-
-/**
- * The attributes that a group of clients has in common. An attribute is missing if it differs among them, or
- * must not be displayed.
- */
-export interface CommonAttributes {
-  /** Method and path, user agent and country, where DENIED_DETAILS allows them. */
-  readonly path?: string;
-  readonly agent?: string;
-  readonly country?: string;
-  /** The common prefix of their IP addresses, such as `ip=203.0.113.*`, if KEY_DISPLAY allows it. */
-  readonly network?: string;
 }
 
 /**

@@ -93,6 +93,14 @@ export interface UnreadCostEvent {
   readonly problem: string;
 }
 
+/** A plug-in threw or rejected. The request was decided as usual. */
+export interface PluginFaultEvent {
+  readonly event: "plugin-failed";
+  /** The plug-in's name. */
+  readonly plugin: string;
+  readonly error: string;
+}
+
 /** A fault in the limiter itself: a request failed open, or a hub could not decode an isolate's report. */
 export interface FaultEvent {
   readonly event: "limiter-fault" | "report-refused";
@@ -116,7 +124,8 @@ export type LogEvent =
   | MisplacedLimiterEvent
   | WrongTokenEvent
   | UnreadCostEvent
-  | FaultEvent;
+  | FaultEvent
+  | PluginFaultEvent;
 
 const ROUTINE = /"event":"(?:claim|block|release|weak-secret)"/;
 

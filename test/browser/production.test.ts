@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from "vitest";
 import { PAGE_TOKEN, type PageServer, servePage } from "../../loadtest/bench/page-server.ts";
 import { buildOnce } from "../../loadtest/cluster/kept-build.ts";
+import { PAGE_HEADERS } from "../../plugins/dashboard/page-headers.ts";
 import { buildPage } from "../../scripts/page.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { LiveAnnouncement, LiveMessage } from "../../shared/telemetry/live.ts";
-import { PAGE_HEADERS } from "../../worker/api/page-headers.ts";
 import {
   closePages,
   describeInBrowser,

@@ -14,8 +14,8 @@ const source = (path: string): string =>
 
 /** Each program lets the test move its clock, and call the service binding. */
 const createProgram = (handler: string): string => `
-import { withRateLimit } from ${source("worker/middleware/plain.ts")};
-import { livePage } from ${source("worker/middleware/live-page.ts")};
+import { withRateLimit } from ${source("presets/plain.ts")};
+import { livePage } from ${source("plugins/dashboard/isolate.ts")};
 import deployable from ${source("worker/index.ts")};
 export * from ${source("worker/index.ts")};
 const handler = ${handler};

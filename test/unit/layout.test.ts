@@ -43,7 +43,7 @@ const ONLOOKERS = ["hub", "telemetry", "accuracy", "spread", "usage"].map((room)
 const CALLS = ["objects", "lease-client"].map((name) => `coordinator/${name}.ts`);
 /** Code that runs outside the Worker. */
 const TOOLING = ["cli/", "client/", "scripts/"];
-const ENTRIES = ["worker/index.ts", "worker/library.ts"];
+const ENTRIES = ["worker/index.ts"];
 const CLASSES = ["presets/objects.ts"];
 
 describe("arrows point towards shared", () => {
@@ -65,7 +65,7 @@ describe("arrows point towards shared", () => {
     const own = ["coordinator/", "platform/", "shared/"];
     expect(foreign("coordinator/", (target) => isOwn(target) && !isIn(target, own))).toEqual([]);
     const isForeign = (target: string, file: string): boolean => {
-      const more = ENTRIES.includes(file) ? [...CALLS, ...CLASSES] : CALLS;
+      const more = ENTRIES.includes(file) ? [...CALLS, ...CLASSES, "presets/"] : CALLS;
       return isOwn(target) && !isIn(target, ["worker/", "platform/", "shared/", ...more]);
     };
     expect(foreign("worker/", isForeign)).toEqual([]);

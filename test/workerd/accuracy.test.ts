@@ -3,6 +3,7 @@ import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "c
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { AUDIT_REPORTS_MAX, AUDIT_RETENTION } from "../../plugins/accuracy/audit.ts";
+import { fetchAccuracy } from "../../plugins/api/accuracy.ts";
 import { AUDIT_WAIT } from "../../shared/accuracy/auditor.ts";
 import { KeySample } from "../../shared/accuracy/key-sample.ts";
 import { OBSERVE_INTERVAL } from "../../shared/accuracy/observations.ts";
@@ -16,7 +17,6 @@ import { KeyHasher } from "../../shared/keys/key.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { durationMs } from "../../shared/time.ts";
-import { fetchAccuracy } from "../../worker/api/accuracy.ts";
 import { deriveSecret } from "../../worker/secret.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 

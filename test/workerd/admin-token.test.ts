@@ -1,7 +1,7 @@
 /** Who may use the HTTP API, and what everyone else sees of it: nothing. */
 
 import { describe, expect, it, vi } from "vitest";
-import { verifyToken } from "../../worker/api/admin-token.ts";
+import { verifyToken } from "../../plugins/api/admin-token.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { wholeOf } from "./seen.ts";
 

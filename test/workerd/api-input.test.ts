@@ -1,8 +1,8 @@
 /** Calls by name: optional fields, dates, and what a failed call says about repeating it. */
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { messageLimiter } from "../../worker/middleware/messages.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { messageLimiter } from "../../presets/messages.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { clientAt, freshBinding } from "./fresh-api.ts";
 import { fetchOf, freshSite } from "./fresh-site.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";

@@ -1,7 +1,7 @@
 /** A mistake in the configuration is told in the log, and takes no more protection away than it has to. */
 import { withExports } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 

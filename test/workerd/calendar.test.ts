@@ -1,7 +1,7 @@
 /** A quota by the day, in a time zone, in the deployable Worker. */
 
 import { expect, it, vi } from "vitest";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { logged } from "./seen.ts";

@@ -2,19 +2,20 @@
  * State that outlives a cancelled request. Dropping all fake timers stands for the cancellation: code that waits for one never goes on,
  * and no `finally` runs. `test/cluster/long-requests.test.ts` has workerd cancel real requests.
  */
+
 import { env } from "cloudflare:workers";
 import { beforeEach, expect, it, vi } from "vitest";
+import { DELAYED_GUESSES_MAX, GUESS_DELAY } from "../../plugins/api/guesses.ts";
+import { createUsageChannel } from "../../plugins/usage/channel.ts";
+import { UsageMeter } from "../../plugins/usage/meter.ts";
+import { messageLimiter } from "../../presets/messages.ts";
 import { BATCH_WAIT_MAX } from "../../shared/isolate/lease-batcher.ts";
 import { WAIT_MAX } from "../../shared/isolate/timeouts.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
-import { Tally } from "../../shared/telemetry/tally.ts";
 import { epochMs } from "../../shared/time.ts";
 import { USAGE_INTERVAL } from "../../shared/usage/parts.ts";
-import { DELAYED_GUESSES_MAX, GUESS_DELAY } from "../../worker/api/guesses.ts";
 import { HubConnection } from "../../worker/hub/connection.ts";
 import { Outbox } from "../../worker/hub/outbox.ts";
-import { messageLimiter } from "../../worker/middleware/messages.ts";
-import { UsageMeter } from "../../worker/observe/usage.ts";
 import { OwnerTransport } from "../../worker/owners/owner-transport.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf } from "./owners.ts";
@@ -42,8 +43,13 @@ beforeEach(() => {
 
 async function connectToHub() {
   const clients = { invalidateBlocks: vi.fn(), records: vi.fn(() => []) };
-  const outbox = new Outbox(env, new Tally([]), undefined, { isolate: "isolate" } as never);
-  const hearing = { onUnblock: vi.fn(), onAnnouncements: vi.fn(), onRuleChanges: vi.fn() };
+  const outbox = new Outbox(env, []);
+  const hearing = {
+    onUnblock: vi.fn(),
+    onAnnouncements: vi.fn(),
+    onWatched: vi.fn(),
+    onRuleChanges: vi.fn(),
+  };
   const watch = new HubConnection(clients as never, {} as never, env, outbox, hearing);
   watch.ensureConnected("weur", now(), BACKGROUND);
   await vi.waitUntil(() => watch.getDisconnectedMs(now()) === 0, { interval: 1 });
@@ -80,7 +86,7 @@ it("the next request sends the usage that a cancelled request left behind", asyn
   const usage = new UsageMeter([rule], "isolate", new Uint32Array(8));
   const hub = { usage: vi.fn(async () => "") };
   const objects = { REGION_HUB: { getByName: () => hub } };
-  const outbox = new Outbox(objects as never, new Tally([rule]), usage, { isolate: "isolate" } as never);
+  const outbox = new Outbox(objects as never, [createUsageChannel(objects as never, usage)]);
   usage.add(0, { hi: 1, lo: 2, key: "0000000100000002" }, 7, now());
   outbox.ensureFlushing("weur", now(), BACKGROUND);
   await cancelRequests();

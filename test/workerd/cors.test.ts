@@ -4,10 +4,10 @@ import { Hono } from "hono";
 import { cors } from "hono/cors";
 import { AutoRouter, cors as ittyCors } from "itty-router";
 import { describe, expect, it } from "vitest";
+import { rateLimiter } from "../../presets/hono.ts";
+import { rateLimit } from "../../presets/itty.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { buildConfig } from "../../worker/config.ts";
-import { rateLimiter } from "../../worker/middleware/hono.ts";
-import { rateLimit } from "../../worker/middleware/itty.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 

@@ -1,14 +1,17 @@
 /** A site's code says whose a request is and which limit it has. */
+
 import { createExecutionContext } from "cloudflare:test";
 import { env, RpcStub } from "cloudflare:workers";
 import { Hono } from "hono";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
-import { RateLimiter } from "../../worker/api/service-binding.ts";
-import { buildConfig, deployedConfig } from "../../worker/config.ts";
-import { rateLimiter } from "../../worker/middleware/hono.ts";
+import { deployedConfig } from "../../presets/deployed-config.ts";
+import { rateLimiter } from "../../presets/hono.ts";
+import { withRateLimit } from "../../presets/plain.ts";
+import { PRESET_PLUGINS } from "../../presets/plugins.ts";
+import { RateLimiter } from "../../presets/service-binding.ts";
+import { buildConfig } from "../../worker/config.ts";
 import type { Customer, Options } from "../../worker/middleware/options.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { REFUSE } from "../../worker/small-body.ts";
 import { freshSite, type Site } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
@@ -39,7 +42,7 @@ function faults(): () => readonly string[] {
 async function deployment(bindings: Record<string, unknown> = {}, options: Options = {}) {
   const variables = { KEY_SECRET: crypto.randomUUID(), RULES };
   const all = { ...env, ...variables } as unknown as Env;
-  vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(all));
+  vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(all, { plugins: PRESET_PLUGINS }));
   const ann: { limit: Customer["limit"] } = { limit: undefined };
   const customerOf = () => ({ key: "ann", ...ann });
   // The limiters of one isolate know each other by their bindings.

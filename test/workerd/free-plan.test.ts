@@ -1,10 +1,11 @@
 /** A site on the Free plan that has used up its day: the platform fails every call of an object until midnight UTC. */
 
 import { beforeEach, describe, expect, it } from "vitest";
+import { describeHubErrors } from "../../plugins/dashboard/page/refusals.ts";
+import { createState } from "../../plugins/dashboard/page/state.ts";
+import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { LiveMessage } from "../../shared/telemetry/live.ts";
-import { describeHubErrors } from "../../worker/page/refusals.ts";
-import { applyMessage, createState } from "../../worker/page/state.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { type Line, logged, statusesOf } from "./seen.ts";
 

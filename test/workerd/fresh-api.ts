@@ -1,17 +1,20 @@
 /** The two ways to ask by name. */
+
 import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { vi } from "vitest";
 import { RateLimiterClient } from "../../client/index.ts";
 import type { Env } from "../../platform/env.ts";
-import { RateLimiter } from "../../worker/api/service-binding.ts";
-import { buildConfig, deployedConfig } from "../../worker/config.ts";
+import { deployedConfig } from "../../presets/deployed-config.ts";
+import { PRESET_PLUGINS } from "../../presets/plugins.ts";
+import { RateLimiter } from "../../presets/service-binding.ts";
+import { buildConfig } from "../../worker/config.ts";
 import type { FreshWorker } from "./fresh-worker.ts";
 
 /** The service binding as a new isolate would have it, with bindings of the test's choice. */
 export async function freshBinding(overrides: object): Promise<RateLimiter> {
   const bindings = { ...env, ...overrides } as unknown as Env;
-  vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(bindings));
+  vi.spyOn(deployedConfig, "for").mockReturnValue(await buildConfig(bindings, { plugins: PRESET_PLUGINS }));
   return new RateLimiter(createExecutionContext(), bindings);
 }
 

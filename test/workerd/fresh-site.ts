@@ -3,10 +3,10 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { AutoRouter, Router } from "itty-router";
-import { rateLimiter } from "../../worker/middleware/hono.ts";
-import { rateLimit } from "../../worker/middleware/itty.ts";
+import { rateLimiter } from "../../presets/hono.ts";
+import { rateLimit } from "../../presets/itty.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import type { Options } from "../../worker/middleware/options.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
 
 export interface Site {
   fetch(path?: string, init?: RequestInit & { ip?: string }): Promise<Response>;

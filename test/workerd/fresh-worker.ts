@@ -1,9 +1,11 @@
 /** The deployable Worker as a new isolate would have it, with variables and bindings of the test's choice. */
+
 import { createExecutionContext, waitOnExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import type { Env } from "../../platform/env.ts";
+import { handleRequest } from "../../presets/front.ts";
+import { PRESET_PLUGINS } from "../../presets/plugins.ts";
 import { buildConfig } from "../../worker/config.ts";
-import { handleRequest } from "../../worker/front.ts";
 
 export interface FreshWorker {
   /** Sends one request and waits for its answer; background work goes on. */
@@ -41,7 +43,7 @@ export async function freshWorker(overrides: Partial<Record<keyof Env, unknown>>
     KEY_SECRET: crypto.randomUUID(),
     ...overrides,
   } as unknown as Env;
-  const config = await buildConfig(bindings);
+  const config = await buildConfig(bindings, { plugins: PRESET_PLUGINS });
   const contexts: ExecutionContext[] = [];
   return {
     async fetch(path, { ip = "203.0.113.9", ...init } = {}) {

@@ -1,7 +1,7 @@
 /** Whoever guesses the admin token is slowed and stands in the log; whoever has it notices nothing. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { GUESS_DELAY, GUESS_LOG_RESET_AFTER, GUESS_RULE_VERSION } from "../../worker/api/guesses.ts";
+import { GUESS_DELAY, GUESS_LOG_RESET_AFTER, GUESS_RULE_VERSION } from "../../plugins/api/guesses.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
 import { wholeOf } from "./seen.ts";
 

@@ -5,8 +5,8 @@
 
 import { Hono } from "hono";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { RateLimiter } from "../../worker/api/service-binding.ts";
-import { rateLimiter } from "../../worker/middleware/hono.ts";
+import { rateLimiter } from "../../presets/hono.ts";
+import type { RateLimiter } from "../../presets/service-binding.ts";
 import type { Options } from "../../worker/middleware/options.ts";
 import { freshBinding } from "./fresh-api.ts";
 import { fetchOf, freshSite, SITES, type Site } from "./fresh-site.ts";

@@ -1,6 +1,6 @@
 /** Clients that hang up while the site works on their requests: the requests' signals say so, as they do on Cloudflare. */
 import { expect, it } from "vitest";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
 

@@ -1,6 +1,6 @@
 /** The limiter reuses response heads, and handlers reuse responses. No client may get another client's headers. */
 import { expect, it } from "vitest";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 

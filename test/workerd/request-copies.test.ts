@@ -3,8 +3,8 @@ import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { Hono } from "hono";
 import { expect, it } from "vitest";
-import { rateLimiter } from "../../worker/middleware/hono.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { rateLimiter } from "../../presets/hono.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { fetchOf } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
 

@@ -1,11 +1,13 @@
 /** Each request brings its own limit. Several isolates, also of different deploys, share real owners and hubs. */
+
 import { createExecutionContext } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Env } from "../../platform/env.ts";
+import { handleApiRequest } from "../../plugins/api/api.ts";
+import { PRESET_PLUGINS } from "../../presets/plugins.ts";
 import { SYNC_PERIOD } from "../../shared/hub/change-sync.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import { handleApiRequest } from "../../worker/api/api.ts";
 import { ConfigLoader } from "../../worker/config.ts";
 import { Callbacks } from "../../worker/middleware/callbacks.ts";
 import type { Customer } from "../../worker/middleware/options.ts";
@@ -27,7 +29,7 @@ function createProject() {
   async function startIsolate(rule: object, bindings: object = {}) {
     const RULES = [{ name, match: { path: `/${name}` }, ...rule }];
     const all = { ...env, ...shared, RULES, ...bindings } as unknown as Env;
-    const config = await new ConfigLoader({ hasApi: true }).for(all);
+    const config = await new ConfigLoader({ hasApi: true }, PRESET_PLUGINS).for(all);
     if (!config.ok) throw new Error(config.problems.join("; "));
     const { limiter } = config;
 

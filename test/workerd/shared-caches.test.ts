@@ -1,8 +1,8 @@
 /** A shared cache must never serve one client's quota to other clients. */
 import { Hono } from "hono";
 import { expect, it } from "vitest";
-import { rateLimiter } from "../../worker/middleware/hono.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { rateLimiter } from "../../presets/hono.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { fetchOf, freshSite } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
 

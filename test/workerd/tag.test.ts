@@ -1,7 +1,7 @@
 /** Rules that tag: the origin is told of a request over the limit, by a header that is the limiter's alone. */
 
 import { describe, expect, it } from "vitest";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import { freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { origin } from "./seen.ts";

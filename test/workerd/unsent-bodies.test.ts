@@ -2,10 +2,10 @@
 import { Hono } from "hono";
 import { AutoRouter, Router } from "itty-router";
 import { describe, expect, it } from "vitest";
-import { rateLimiter } from "../../worker/middleware/hono.ts";
-import { rateLimit } from "../../worker/middleware/itty.ts";
+import { rateLimiter } from "../../presets/hono.ts";
+import { rateLimit } from "../../presets/itty.ts";
+import { withRateLimit } from "../../presets/plain.ts";
 import type { Options } from "../../worker/middleware/options.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { fetchOf, freshSite } from "./fresh-site.ts";
 import { ruleOf } from "./fresh-worker.ts";
 

@@ -1,12 +1,15 @@
 /** What clients used, on its way from an isolate over a hub to collectors, and how it is asked for. */
+
 import { env } from "cloudflare:workers";
 import { expect, it, vi } from "vitest";
 import { sleep } from "../../platform/timer.ts";
+import { fetchUsageReport, parsePeriod } from "../../plugins/api/usage.ts";
+import { createUsageChannel } from "../../plugins/usage/channel.ts";
+import { UsageMeter } from "../../plugins/usage/meter.ts";
 import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
 import { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
-import { Tally } from "../../shared/telemetry/tally.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import {
   HOUR_MS,
@@ -16,9 +19,7 @@ import {
   stringifyUsageAck,
   toEpochHour,
 } from "../../shared/usage/parts.ts";
-import { fetchUsageReport, parsePeriod } from "../../worker/api/usage.ts";
 import { Outbox } from "../../worker/hub/outbox.ts";
-import { UsageMeter } from "../../worker/observe/usage.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";
 
@@ -26,10 +27,9 @@ import { passing } from "./passing.ts";
 function telling(rule: Rule, hub: object = {}) {
   const usage = new UsageMeter([rule], "isolate", new Uint32Array(8));
   const env = { REGION_HUB: { getByName: () => hub } };
-  // It has no counts to report, so nobody asks for the rest.
   return {
     usage,
-    outbox: new Outbox(env as never, new Tally([rule]), usage, { isolate: "isolate" } as never),
+    outbox: new Outbox(env as never, [createUsageChannel(env as never, usage)]),
   };
 }
 

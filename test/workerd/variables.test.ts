@@ -3,10 +3,11 @@ import { createExecutionContext } from "cloudflare:test";
 import { env, exports } from "cloudflare:workers";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { type Env, VARIABLE_KINDS } from "../../platform/env.ts";
-import { buildConfig, ConfigLoader, deployedConfig } from "../../worker/config.ts";
+import { deployedConfig } from "../../presets/deployed-config.ts";
+import { withRateLimit } from "../../presets/plain.ts";
+import { buildConfig, ConfigLoader } from "../../worker/config.ts";
 import worker from "../../worker/index.ts";
 import { createLoaderResolver } from "../../worker/middleware/limiter-cache.ts";
-import { withRateLimit } from "../../worker/middleware/plain.ts";
 import { fetchOf, freshSite } from "./fresh-site.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Connects this isolate to its hub. The isolate receives owners' announcements over the connection, and
- * `outbox.ts` sends counters and usage over it. A connection runs under the `waitUntil` of the request that
+ * `outbox.ts` sends the data of plug-ins over it. A connection runs under the `waitUntil` of the request that
  * opened it, and `shared/hub/watch-schedule.ts` decides when it opens and closes. An isolate without requests
  * receives nothing. That reduces accuracy, but the maximum overshoot still holds.
  *
@@ -29,7 +29,7 @@ import type { DurationMs } from "../../shared/time.ts";
 import { after, between, durationMs, type EpochMs, epochMs, later, NEVER } from "../../shared/time.ts";
 import { canCall } from "../owners/call-budget.ts";
 import type { OwnerClient } from "../owners/owner-client.ts";
-import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { type FlushSession, isCancelled, type Outbox } from "./outbox.ts";
 import { openHubSocket } from "./socket.ts";
 
@@ -50,6 +50,8 @@ export interface FeedHandlers {
   /** Called when a client was unblocked manually. */
   onUnblock(hash: KeyHash, now: EpochMs): void;
   onAnnouncements(count: number): void;
+  /** Called while a dashboard is open, with the clients that it shows. */
+  onWatched(until: EpochMs, subscribed: readonly string[], now: EpochMs): void;
   onRuleChanges(onRuleChanges: readonly RuleChange[], now: EpochMs): void;
 }
 
@@ -202,14 +204,13 @@ export class HubConnection {
     const { watched, changes } = frame.value;
     this.catchesUpBy = NEVER;
     if (changes !== undefined) this.#handlers.onRuleChanges(changes, now);
-    if (watched !== undefined) this.#outbox.markWatched(after(now, watched.forMs), watched.keys);
+    if (watched !== undefined) this.#handlers.onWatched(after(now, watched.forMs), watched.keys, now);
     for (const announcement of frame.value.news) {
       if (announcement.released === true) this.#handlers.onUnblock(announcement.key, now);
       const client = this.#clients.onAnnouncement(announcement, now, Math.random());
       if (client !== undefined) this.#owners.flush(client, ctx);
     }
     this.#handlers.onAnnouncements(frame.value.news.length);
-    this.#outbox.markDirty();
     return advanceCursor(this.#schedule.place, frame.value);
   }
 }

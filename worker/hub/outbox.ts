@@ -1,7 +1,7 @@
 /**
- * Sends everything that this isolate reports to its hub and its auditors. `shared/hub/flush-scheduler.ts`
- * decides what to send and when. Counters and usage go over the WebSocket to the hub, at a twentieth of the
- * price of an RPC call. Without a connection they are sent by RPC, like everything else.
+ * Sends everything that this isolate reports: the core's spread samples, and the data of plug-ins.
+ * `shared/hub/flush-scheduler.ts` decides what to send and when. A channel can use the WebSocket to the hub, at a twentieth of
+ * the price of an RPC call. Without a connection its messages are sent by RPC, like all others.
  *
  * An isolate stays with one hub, in the region of its first request. Its counters are cumulative, so two hubs
  * would count them twice.
@@ -9,27 +9,19 @@
 
 import type { Env } from "../../platform/env.ts";
 import { sleep, withTimeout } from "../../platform/timer.ts";
-import { Observations } from "../../shared/accuracy/observations.ts";
-import { getAuditorName } from "../../shared/accuracy/report.ts";
 import {
   FlushScheduler,
   type OutboundMessage,
+  type OutboundTopic,
   POLL_INTERVAL,
-  type UsageTopic,
 } from "../../shared/hub/flush-scheduler.ts";
-import type { ClientStore } from "../../shared/isolate/clients.ts";
-import type { AuditSample } from "../../shared/isolate/sample-buffer.ts";
 import type { Region } from "../../shared/places/region.ts";
-import type { Rule } from "../../shared/rules/rule.ts";
 import { type SpreadSample, SpreadSampleBuffer } from "../../shared/spread/samples.ts";
-import type { IsolateStatus, ReportedKey } from "../../shared/telemetry/report.ts";
-import { Reporter } from "../../shared/telemetry/reporter.ts";
-import type { Tally } from "../../shared/telemetry/tally.ts";
+import { createSpreadTopic, type SpreadMessage } from "../../shared/spread/topic.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
-import { USAGE_INTERVAL } from "../../shared/usage/parts.ts";
 import { writeLog } from "../log.ts";
 import { canCall, countCall } from "../owners/call-budget.ts";
-import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
 
 /**
  * How long a context without a connection keeps sending. The platform ends the context 30 s after the
@@ -38,10 +30,7 @@ import type { WaitUntilContext } from "../owners/owner-transport.ts";
 export const FLUSH_SESSION_MAX: DurationMs = durationMs(27_000);
 
 /** The timeout of a call. A distant hub needs a few hundred ms for a cold start. */
-const CALL_TIMEOUT: DurationMs = durationMs(5_000);
-
-/** The hub replies only after it has stored the usage, and it first batches usage for USAGE_INTERVAL. */
-const USAGE_CALL_TIMEOUT: DurationMs = durationMs(USAGE_INTERVAL + CALL_TIMEOUT);
+export const CALL_TIMEOUT: DurationMs = durationMs(5_000);
 
 /**
  * A context whose timer has not fired for this long counts as cancelled. A false positive costs one extra
@@ -49,24 +38,21 @@ const USAGE_CALL_TIMEOUT: DurationMs = durationMs(USAGE_INTERVAL + CALL_TIMEOUT)
  */
 const LIVENESS_TIMEOUT: DurationMs = durationMs(3 * POLL_INTERVAL);
 
-/** The sources of the parts of a report that are not counters. */
-export interface ReportSources {
-  /** The isolate's id. */
-  readonly isolate: string;
-  readonly clients: ClientStore;
-  /** Milliseconds since the last connection to the hub; null before the first. */
-  getDisconnectedMs(now: EpochMs): number | null;
-  /**
-   * Returns the rejected clients and the unreachable owners.
-   * @param since the hub already has everything before this time
-   */
-  getDenialStatus(since: EpochMs, now: EpochMs): Pick<IsolateStatus, "denied" | "roster" | "adrift">;
-  /**
-   * Returns the busiest clients.
-   * @param subscribed the clients that a dashboard shows, each as `<rule version>.<tag>`
-   */
-  findBusiest(subscribed: ReadonlySet<string>, now: EpochMs): ReportedKey[];
+/** A topic, and the way to its receiver. */
+export interface OutboxChannel<Message extends OutboundMessage = OutboundMessage> {
+  readonly topic: OutboundTopic<Message>;
+  /** True if the hub also accepts the messages over its WebSocket. */
+  readonly usesSocket?: boolean;
+  /** The default is CALL_TIMEOUT. */
+  readonly timeoutMs?: DurationMs;
+  /** Returns the id under which the hub finds the last receipt, which it repeats on a new connection. */
+  getSource?(): string;
+  /** Sends a message by RPC. Use a new stub for every call, because a stub can stay broken after an error. */
+  call(message: Message, region: Region): Promise<unknown>;
 }
+
+export const getHub = ({ REGION_HUB }: Env, region: Region): ReturnType<Env["REGION_HUB"]["getByName"]> =>
+  REGION_HUB.getByName(region, { locationHint: region });
 
 /** A request context that sends the outbox's messages until it ends or another session starts. */
 export interface FlushSession {
@@ -84,48 +70,21 @@ export const isCancelled = ({ aliveAt }: FlushSession, now: EpochMs): boolean =>
   now - aliveAt > LIVENESS_TIMEOUT;
 
 export class Outbox {
-  readonly #env: Env;
-  readonly #rules: readonly Rule[];
-  readonly #reporter: Reporter;
   readonly #spreadSamples = new SpreadSampleBuffer();
-  readonly #observations: Observations;
+  readonly #channels: readonly OutboxChannel[];
   readonly #scheduler: FlushScheduler;
   /** The hub of this isolate, once it listens to one. */
   #hub: Region | undefined;
   #session: FlushSession | undefined;
-  #subscribed: ReadonlySet<string> = new Set();
 
-  constructor(
-    env: Env,
-    tally: Tally,
-    usage: UsageTopic | undefined,
-    { isolate, clients, getDisconnectedMs, getDenialStatus, findBusiest }: ReportSources,
-  ) {
-    this.#env = env;
-    this.#rules = tally.rules;
-    this.#observations = new Observations(isolate, tally.rules);
-    this.#reporter = new Reporter(tally, isolate, (watched, now, since) => ({
-      pop: clients.pop,
-      watchAgeMs: getDisconnectedMs(now),
-      entries: clients.table.size,
-      capacity: clients.table.capacity,
-      replacements: clients.table.replacements,
-      paidByLoan: clients.paidByLoan,
-      thresholds: clients.getAutomaticThresholds(now),
-      keys: watched ? findBusiest(this.#subscribed, now) : [],
-      ...getDenialStatus(since, now),
-    }));
-    this.#scheduler = new FlushScheduler({
-      counts: this.#reporter,
-      usage,
-      sightings: this.#spreadSamples,
-      observations: this.#observations,
-    });
-  }
-
-  /** Adds the request outcomes of clients that are counted exactly. */
-  judged(judged: readonly AuditSample[]): void {
-    for (const sample of judged) this.#observations.record(sample);
+  /** @param channels the channels of the plug-ins */
+  constructor(env: Env, channels: readonly OutboxChannel[]) {
+    const spread: OutboxChannel<SpreadMessage> = {
+      topic: createSpreadTopic(this.#spreadSamples),
+      call: ({ body }, region) => getHub(env, region).sighted(body),
+    };
+    this.#channels = [...channels, spread];
+    this.#scheduler = new FlushScheduler(this.#channels.map(({ topic }) => topic));
   }
 
   /** Adds a spread sample of a client that may be spread thinly over many isolates. */
@@ -133,9 +92,9 @@ export class Outbox {
     this.#spreadSamples.add(sample);
   }
 
-  /** The id of the current tally, by which the hub finds its last receipt. */
+  /** The id by which the hub finds its last receipt. It is empty if no channel gets receipts. */
   get source(): string {
-    return this.#reporter.source;
+    return this.#channels.find(({ getSource }) => getSource !== undefined)?.getSource?.() ?? "";
   }
 
   /**
@@ -172,8 +131,6 @@ export class Outbox {
       now = epochMs(Date.now());
       session.aliveAt = now;
       if (session.socket === undefined && !canCall(session.background, now)) return this.#abandon();
-      // The limiter for wrong admin tokens never connects to a hub. Its counters are withheld, because hubs
-      // count only the application's requests.
       for (const message of this.#scheduler.takeDue(now, this.#hub !== undefined))
         this.#send(message, session);
     }
@@ -188,8 +145,9 @@ export class Outbox {
   }
 
   #send(message: OutboundMessage, { hub, socket, background: ctx }: FlushSession): void {
-    const isForHub = message.method === "report" || message.method === "usage";
-    if (socket === undefined || !isForHub) ctx.waitUntil(this.#call(message, hub, ctx));
+    const channel = this.#channels.find(({ topic }) => topic.method === message.method) as OutboxChannel;
+    if (socket === undefined || channel.usesSocket !== true)
+      ctx.waitUntil(this.#call(channel, message, hub, ctx));
     else
       try {
         socket.send(message.body);
@@ -198,23 +156,16 @@ export class Outbox {
       }
   }
 
-  async #call(message: OutboundMessage, region: Region, ctx: WaitUntilContext): Promise<void> {
-    const timeoutMs = message.method === "usage" ? USAGE_CALL_TIMEOUT : CALL_TIMEOUT;
+  async #call(
+    channel: OutboxChannel,
+    message: OutboundMessage,
+    region: Region,
+    ctx: WaitUntilContext,
+  ): Promise<void> {
     // A hub of an older release may lack the method, which counts as a failed call.
-    const call = async () => ({ value: await countCall(ctx, () => this.#invokeRpc(message, region)) });
-    const reply = await withTimeout(call(), timeoutMs).catch(() => undefined);
+    const call = async () => ({ value: await countCall(ctx, () => channel.call(message, region)) });
+    const reply = await withTimeout(call(), channel.timeoutMs ?? CALL_TIMEOUT).catch(() => undefined);
     this.#logRefusal(this.#scheduler.onReply(message, reply, epochMs(Date.now())));
-  }
-
-  /** Creates a new stub for every call, because a stub can stay broken after an error. */
-  #invokeRpc(message: OutboundMessage, region: Region): Promise<unknown> {
-    if (message.method === "observe") {
-      const { version } = this.#rules[message.ruleIndex] as Rule;
-      return this.#env.KEY_OWNER.getByName(getAuditorName(version)).observe(message.body);
-    }
-    const hub = this.#env.REGION_HUB.getByName(region, { locationHint: region });
-    if (message.method === "report") return hub.report(message.body);
-    return message.method === "usage" ? hub.usage(message.body) : hub.sighted(message.body);
   }
 
   /** Handles a text message from the hub's WebSocket. */
@@ -230,20 +181,5 @@ export class Outbox {
   onDisconnect(session: FlushSession): void {
     session.socket = undefined;
     if (session === this.#session) this.#scheduler.onDisconnect();
-  }
-
-  /**
-   * Records that a dashboard is open.
-   * @param until when the notice expires unless it is renewed
-   * @param subscribed the clients that the dashboard shows
-   */
-  markWatched(until: EpochMs, subscribed: readonly string[]): void {
-    this.#subscribed = new Set(subscribed);
-    this.#reporter.markWatched(until, epochMs(Date.now()));
-  }
-
-  /** Records that something the dashboard shows has changed without a request. */
-  markDirty(): void {
-    this.#reporter.markDirty();
   }
 }

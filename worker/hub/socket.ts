@@ -5,7 +5,7 @@ import { withTimeout } from "../../platform/timer.ts";
 import { WATCH_CONNECT_MAX } from "../../shared/hub/watch-schedule.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { countCall } from "../owners/call-budget.ts";
-import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
 
 /**
  * Opens a WebSocket, which the caller must accept. Returns `undefined` on failure or timeout. Never rejects.

@@ -8,8 +8,8 @@ import { isLimitInRange } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import type { CountingOverrides, Limiter } from "../limiter.ts";
-import type { AppCallbacks, RequestContext } from "../request-context.ts";
-import type { CostFunction } from "../settle.ts";
+import type { RequestContext } from "../request-context.ts";
+import type { AppCallbacks, CostFunction } from "../settle.ts";
 import {
   type CustomKey,
   peekRequestBody,

@@ -1,6 +1,7 @@
 import type { Context, MiddlewareHandler } from "hono";
 import { CDN_CACHE_HEADERS, isSharedCacheable } from "../../shared/shared-cache.ts";
 import { epochMs } from "../../shared/time.ts";
+import type { Plugin } from "../plugin.ts";
 import { copyRequest, RequestContext } from "../request-context.ts";
 import { EXPOSE_HEADERS } from "../response.ts";
 import { attachLimiterResult, copyLimiterResult } from "./limiter-result.ts";
@@ -29,7 +30,15 @@ declare module "hono" {
  * options. See `withRateLimit` for what happens if the Durable Objects are missing.
  */
 export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}): MiddlewareHandler {
-  const middleware = new Middleware(options);
+  return createHonoMiddleware(options, []);
+}
+
+/** @param preset the plug-ins that run in addition to `options.plugins` */
+export function createHonoMiddleware<Env>(
+  options: Options<Env, Context>,
+  preset: readonly Plugin[],
+): MiddlewareHandler {
+  const middleware = new Middleware(options, preset);
   return async (c, next) => {
     copyLimiterResult(c, c.req.raw);
     const pending = middleware.enter(c.req.raw, c.env, getExecutionContext(c), c);

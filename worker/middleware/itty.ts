@@ -1,4 +1,5 @@
 import type { IRequest, RequestHandler, ResponseHandler } from "itty-router";
+import type { Plugin } from "../plugin.ts";
 import { RequestContext } from "../request-context.ts";
 import { releaseSlots } from "../settle.ts";
 import { attachLimiterResult } from "./limiter-result.ts";
@@ -26,7 +27,15 @@ export type { RateLimitInfo };
 export function rateLimit<Env = unknown>(
   options: Options<Env, IRequest> = {},
 ): { before: RequestHandler[]; finally: ResponseHandler[] } {
-  const middleware = new Middleware(options);
+  return createIttyStages(options, []);
+}
+
+/** @param preset the plug-ins that run in addition to `options.plugins` */
+export function createIttyStages<Env>(
+  options: Options<Env, IRequest>,
+  preset: readonly Plugin[],
+): ReturnType<typeof rateLimit> {
+  const middleware = new Middleware(options, preset);
   /**
    * The request stores its `RequestContext` under this symbol until it has a response. Stages receive either
    * the request or one of several proxies of it. A property is visible through all of them, whereas a WeakMap

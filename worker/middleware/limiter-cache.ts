@@ -5,13 +5,17 @@
  * would start with empty counters and none would be rejected. So the first limiter is cached for all
  * middlewares with the same options.
  */
+
 import type { Env } from "../../platform/env.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
 import { ENUM_VARIABLES } from "../../shared/rules/variables.ts";
 import { ConfigLoader } from "../config.ts";
+import type { Plugin } from "../plugin.ts";
+import { findRequestHandler, parsePlugins } from "../plugin-list.ts";
+import type { Settings } from "../settings.ts";
 import { warnMisplacedOnce } from "./misplaced.ts";
-import { findOptionProblems } from "./options.ts";
+import { findOptionProblems, type Options } from "./options.ts";
 
 /**
  * More limiters than an application needs. The first gets a full-size client table, and the others take at
@@ -43,27 +47,39 @@ interface LimiterCache {
 /** An isolate has one `env`; only tests give it several. */
 let cache: LimiterCache | undefined;
 
+/** The options of any middleware. */
+type LoaderOptions = Pick<Options, "livePage" | "timeoutMs"> & Settings;
+
 /**
  * Serializes options as a cache key, or returns `undefined` if they are not valid JSON. Each middleware calls
  * its own callbacks, so the key only records that a callback is set.
  */
-function serializeOptions(options: object): string | undefined {
+function serializeOptions(options: LoaderOptions, preset: readonly Plugin[]): string | undefined {
   try {
-    return JSON.stringify(options, (_, value: unknown) => (typeof value === "function" ? "function" : value));
+    // Only the names count. Otherwise an observer that changes its own fields would start a new limiter with empty counters.
+    const { builtIn, observers, problems } = parsePlugins(options.plugins, preset);
+    const plugins = [...[...builtIn, ...observers].map(({ name }) => name), ...problems];
+    return JSON.stringify({ ...options, plugins }, (_, value: unknown) =>
+      typeof value === "function" ? "function" : value,
+    );
   } catch {
     return undefined;
   }
 }
 
-function createLoader(options: object, table?: TableSize): ConfigLoader {
-  const hasApi = "livePage" in options && options.livePage !== undefined;
-  return new ConfigLoader({
-    ...options,
-    hasApi,
-    unread: ["ORIGIN", "ASSETS", ...(hasApi ? [] : ["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"])],
-    problems: findOptionProblems(options),
-    ...(table !== undefined && { table }),
-  });
+function createLoader(options: LoaderOptions, preset: readonly Plugin[], table?: TableSize): ConfigLoader {
+  const hasApi =
+    (options.livePage ?? findRequestHandler(parsePlugins(options.plugins, preset))) !== undefined;
+  return new ConfigLoader(
+    {
+      ...options,
+      hasApi,
+      unread: ["ORIGIN", "ASSETS", ...(hasApi ? [] : ["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"])],
+      problems: findOptionProblems(options),
+      ...(table !== undefined && { table }),
+    },
+    preset,
+  );
 }
 
 /** Tracing libraries wrap a binding again for each request. That must not start a new limiter with empty counters. */
@@ -71,24 +87,27 @@ const isSameValue = (a: unknown, b: unknown): boolean =>
   a === b || (isSecretBinding(a) && isSecretBinding(b));
 
 /** Returns a function that finds the limiter's loader once the bindings are available. */
-export function createLoaderResolver(options: object): (env: Env) => ConfigLoader {
+export function createLoaderResolver(
+  options: LoaderOptions,
+  preset: readonly Plugin[] = [],
+): (env: Env) => ConfigLoader {
   // `Date.now()` is 0 while modules are evaluated.
-  let loader = Date.now() === 0 ? createLoader(options) : undefined;
+  let loader = Date.now() === 0 ? createLoader(options, preset) : undefined;
   return (env) => {
-    loader ??= getCachedLoader(env, options);
+    loader ??= getCachedLoader(env, options, preset);
     return loader;
   };
 }
 
-function getCachedLoader(env: Env, options: object): ConfigLoader {
+function getCachedLoader(env: Env, options: LoaderOptions, preset: readonly Plugin[]): ConfigLoader {
   if (cache === undefined || LIMITER_VARIABLES.some((name) => !isSameValue(env[name], cache?.env[name])))
     cache = { env, limiters: new Map() };
   const { limiters } = cache;
-  const cacheKey = serializeOptions(options);
+  const cacheKey = serializeOptions(options, preset);
   // The invalid options are logged when the configuration is built.
-  if (cacheKey === undefined) return createLoader(options, SMALL_TABLE);
+  if (cacheKey === undefined) return createLoader(options, preset, SMALL_TABLE);
   const loader =
-    limiters.get(cacheKey) ?? createLoader(options, limiters.size === 0 ? undefined : SMALL_TABLE);
+    limiters.get(cacheKey) ?? createLoader(options, preset, limiters.size === 0 ? undefined : SMALL_TABLE);
   limiters.delete(cacheKey);
   limiters.set(cacheKey, loader);
   if (limiters.size > CACHED_LIMITERS_MAX) {

@@ -2,14 +2,18 @@
  * Rate-limits the messages of open connections in the isolate that holds them. Messages use the isolate's
  * leases and local allowance, as requests do.
  */
+
 import type { Env } from "../../platform/env.ts";
 import { WAIT_MAX } from "../../shared/isolate/timeouts.ts";
 import { quote } from "../../shared/quote.ts";
 import { after, epochMs } from "../../shared/time.ts";
-import type { LimitRequest } from "../api/limit-request.ts";
-import { LimiterApi } from "../api/limiter-api.ts";
-import type { LimitDecision } from "../api/results.ts";
+import type { LimitRequest } from "../calls/limit-request.ts";
+import { NamedKeys } from "../calls/named-keys.ts";
+import { RequestsApi } from "../calls/requests-api.ts";
+import type { LimitDecision } from "../calls/results.ts";
+import { RuleLookup } from "../calls/rule-names.ts";
 import { type CallBudget, canCall, createBudget, shareBudget } from "../owners/call-budget.ts";
+import type { Plugin } from "../plugin.ts";
 import { createLoaderResolver } from "./limiter-cache.ts";
 import { MessageOrder, type PendingMessage } from "./message-order.ts";
 import type { Options } from "./options.ts";
@@ -31,7 +35,7 @@ export interface MessageDecision extends LimitDecision {
   readonly reconnect?: true;
 }
 
-export interface MessageLimiterOptions extends Pick<Options, "rules"> {
+export interface MessageLimiterOptions extends Pick<Options, "rules" | "plugins"> {
   /**
    * Decisions have `reconnect: true` once the limiter has made this many calls for a connection. The default of 500 leaves half of the
    * Free plan's 1,000 calls to your own code. Paid plans allow 10,000.
@@ -68,11 +72,16 @@ const connections = new WeakMap<object, ConnectionState>();
  *        if (reconnect) socket.close(1012, "please reconnect");
  *      });
  */
-export function messageLimiter({
-  reconnectAfterCalls = RECONNECT_AFTER_CALLS,
-  ...options
-}: MessageLimiterOptions = {}): LimitMessage {
-  const getLoader = createLoaderResolver(options);
+export function messageLimiter(options: MessageLimiterOptions = {}): LimitMessage {
+  return createMessageLimiter(options, []);
+}
+
+/** @param preset the plug-ins that run in addition to `options.plugins` */
+export function createMessageLimiter(
+  { reconnectAfterCalls = RECONNECT_AFTER_CALLS, ...options }: MessageLimiterOptions,
+  preset: readonly Plugin[],
+): LimitMessage {
+  const getLoader = createLoaderResolver(options, preset);
   const decide = async (
     env: Env,
     { request, ...message }: LimitedMessage,
@@ -93,8 +102,12 @@ export function messageLimiter({
     const waitMax = limiter.rules.find(({ name }) => name === message.rule)?.waitMax;
     if (waitMax !== undefined) pending.expiresAt = after(after(pending.expiresAt, waitMax), WAIT_MAX);
     limiter.keepHubConnected(request, epochMs(Date.now()), ctx);
-    const byName = new LimiterApi(limiter, { ...env, ...objects }, ctx, limiter.region);
-    const decision = await byName.requests.limit(message);
+    const requests = new RequestsApi(
+      { ...env, ...objects },
+      new RuleLookup(limiter.rules),
+      new NamedKeys(limiter, ctx),
+    );
+    const decision = await requests.limit(message);
     const hasCalls = budget.calls < reconnectAfterCalls && canCall(ctx, epochMs(Date.now()));
     return hasCalls ? decision : { ...decision, reconnect: true };
   };

@@ -13,7 +13,9 @@ import { isSharedCacheable } from "../../shared/shared-cache.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { ConfigLoader, ResolvedConfig } from "../config.ts";
 import { writeLog } from "../log.ts";
-import type { WaitUntilContext } from "../owners/owner-transport.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
+import type { Plugin } from "../plugin.ts";
+import { findRequestHandler, parsePlugins } from "../plugin-list.ts";
 import { parseTarget } from "../request-attributes.ts";
 import { RequestContext } from "../request-context.ts";
 import { buildDenialResponse, EXPOSE_HEADERS, SERVER_TIMING } from "../response.ts";
@@ -25,10 +27,10 @@ import { warnMisplacedOnce } from "./misplaced.ts";
 import type { LivePage, Options } from "./options.ts";
 
 /**
- * The argument of the package's `livePage`. Its public type is `object`, because applications must not depend
+ * The argument of `livePage` and of a plug-in's `serve`. Its public type is `object`, because applications must not depend
  * on its shape.
  */
-export interface DashboardContext {
+export interface ServeContext {
   readonly env: Env;
   readonly config: ResolvedConfig;
   readonly background: WaitUntilContext;
@@ -44,9 +46,10 @@ export class Middleware<AppEnv, Context> {
   readonly #livePage: LivePage | undefined;
   #hasLoggedFault = false;
 
-  constructor(options: Options<AppEnv, Context>) {
-    this.#livePage = options.livePage;
-    this.#getLoader = createLoaderResolver(options);
+  /** @param preset the plug-ins that run in addition to `options.plugins` */
+  constructor(options: Options<AppEnv, Context>, preset: readonly Plugin[]) {
+    this.#livePage = options.livePage ?? findRequestHandler(parsePlugins(options.plugins, preset));
+    this.#getLoader = createLoaderResolver(options, preset);
     this.#callbacks = new Callbacks(options);
     this.order = this.#callbacks.order;
     registerResultReader(this);
@@ -85,7 +88,7 @@ export class Middleware<AppEnv, Context> {
       env,
       config,
       background,
-    } satisfies DashboardContext);
+    } satisfies ServeContext);
     if (dashboardResponse !== undefined) return dashboardResponse;
     const requestContext = new RequestContext(request, env, config, background, this.#callbacks);
     const args = this.#callbacks.buildArgs(request, appEnv, context);

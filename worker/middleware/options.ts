@@ -1,6 +1,8 @@
 /** The options of the middlewares, and the arguments of their callbacks. */
+
 import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
 import { quote } from "../../shared/quote.ts";
+import type { Plugin } from "../plugin.ts";
 import type { Settings } from "../settings.ts";
 import type { CustomKey, REFUSE, SmallBody } from "../small-body.ts";
 
@@ -58,7 +60,12 @@ export type LivePage = (request: Request, limiter: object) => Promise<Response> 
  * plain Worker.
  */
 export interface Options<Env = unknown, Context = unknown>
-  extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems" | "unread"> {
+  extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems" | "unread" | "plugins"> {
+  /**
+   * Plug-ins of this package, such as `usage` from `onecount/usage`, and your own observers. The entries `onecount`,
+   * `onecount/hono` and `onecount/itty` always run `metrics`, `accuracy` and `usage`. `onecount/core` runs only this list.
+   */
+  readonly plugins?: readonly Plugin<Env>[] | undefined;
   /**
    * Returns a custom response for a rejected request. `Retry-After` and the quota headers are added unless
    * the response already has them.
@@ -134,7 +141,7 @@ export interface Options<Env = unknown, Context = unknown>
 const OPTION_NAMES: Record<keyof Options, true> = {
   ...{ rules: true, headers: true, corsOrigins: true },
   ...{ onDenied: true, keyOf: true, costOf: true, costAfter: true, livePage: true, skip: true },
-  ...{ customerOf: true, timeoutMs: true },
+  ...{ customerOf: true, timeoutMs: true, plugins: true },
 };
 
 const TIMEOUT_MS = 1_000;

@@ -1,3 +1,4 @@
+import type { Plugin } from "../plugin.ts";
 import { RequestContext } from "../request-context.ts";
 import { type EntrypointClass, isClass, limitEntrypoint } from "./entrypoint.ts";
 import { attachLimiterResult, getLimiterResult, registerResultReader } from "./limiter-result.ts";
@@ -82,7 +83,16 @@ export function withRateLimit<Env = unknown, Message = unknown, TestRequest = un
   options?: Options<Env, Request>,
 ): LimitedHandler<Env, Message, TestRequest>;
 export function withRateLimit<Env>(wrapped: object, options: Options<Env, Request> = {}): object {
-  const middleware = new Middleware(options);
+  return limitHandler(wrapped, options, []);
+}
+
+/** @param preset the plug-ins that run in addition to `options.plugins` */
+export function limitHandler<Env>(
+  wrapped: object,
+  options: Options<Env, Request>,
+  preset: readonly Plugin[],
+): object {
+  const middleware = new Middleware(options, preset);
   const limit = (
     appFetch: Fetch<Env>,
     request: Request,

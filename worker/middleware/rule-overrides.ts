@@ -8,7 +8,7 @@ import { isPreflight } from "../../shared/request/preflight.ts";
 import type { CountedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
-import { findPlanRule, RuleLookup } from "../api/rule-names.ts";
+import { findPlanRule, RuleLookup } from "../calls/rule-names.ts";
 import type { CountingOverrides, Limiter } from "../limiter.ts";
 import { type CustomKey, REFUSE } from "../small-body.ts";
 

@@ -8,7 +8,7 @@
  */
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { writeLog } from "../log.ts";
-import type { WaitUntilContext } from "./owner-transport.ts";
+import type { WaitUntilContext } from "./wait-until.ts";
 
 /** Matches "Too many API requests by single Worker invocation." and "Too many subrequests." */
 const LIMIT_REACHED = /too many (?:api requests|subrequests)/i;

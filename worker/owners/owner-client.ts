@@ -20,10 +20,10 @@ import {
   type SentLeaseRequest,
 } from "../../shared/isolate/sender.ts";
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
-import type { Tally } from "../../shared/telemetry/tally.ts";
 import { between, earlier, epochMs } from "../../shared/time.ts";
 import { canCall } from "./call-budget.ts";
-import { OwnerTransport, type WaitUntilContext } from "./owner-transport.ts";
+import { OwnerTransport } from "./owner-transport.ts";
+import type { WaitUntilContext } from "./wait-until.ts";
 
 /** The context of a request that sends lease requests for a client. */
 interface SendLoopContext extends SenderContext {
@@ -34,13 +34,14 @@ interface SendLoopContext extends SenderContext {
 
 export class OwnerClient {
   readonly #transport: OwnerTransport;
-  readonly #tally: Tally;
+  readonly #onReply: (roundTripMs: number, isBusy: boolean) => void;
   /** The callback that wakes the request waiting in each context, if there is one. */
   readonly #wakeCallbacks = new WeakMap<WaitUntilContext, () => void>();
 
-  constructor(env: Env, tally: Tally) {
+  /** @param onReply called for each reply to a lease request */
+  constructor(env: Env, onReply: (roundTripMs: number, isBusy: boolean) => void) {
     this.#transport = new OwnerTransport(env);
-    this.#tally = tally;
+    this.#onReply = onReply;
   }
 
   /** Sends what is due for a client in the background of this request. Cheap when nothing is due. */
@@ -81,10 +82,11 @@ export class OwnerClient {
     const deliver = (outcome: AttemptOutcome): void => {
       isDone = true;
       const now = epochMs(Date.now());
-      if (outcome.kind === "answered") {
-        this.#tally.countRoundTrip(between(sentAt, now));
-        if (outcome.answer.kind === "granted" && outcome.answer.busy === true) this.#tally.countBusyReply();
-      }
+      if (outcome.kind === "answered")
+        this.#onReply(
+          between(sentAt, now),
+          outcome.answer.kind === "granted" && outcome.answer.busy === true,
+        );
       sender.onAttemptEnd(call, outcome, now, Math.random());
     };
     // A lease request that the owner may hold is not batched, because it would delay the whole batch.

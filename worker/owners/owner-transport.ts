@@ -15,17 +15,13 @@ import {
 } from "../../shared/isolate/sender.ts";
 import { between, type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
 import { canCall, countCall } from "./call-budget.ts";
+import type { WaitUntilContext } from "./wait-until.ts";
 
 /**
  * Longer than any rule's deadline. After this time nothing keeps the request's context alive, and the call
  * ends with the context.
  */
 export const LEASE_CALL_TIMEOUT: DurationMs = durationMs(15_000);
-
-/** The part of a request's execution context that calls to owners and hubs need. */
-export interface WaitUntilContext {
-  waitUntil(work: Promise<unknown>): void;
-}
 
 const FAILED: AttemptOutcome = { kind: "failed" };
 

@@ -6,9 +6,9 @@ import { Hono, type MiddlewareHandler } from "hono";
 import { rateLimiter as honoRateLimiter } from "hono-rate-limiter";
 import { AutoRouter } from "itty-router";
 import wranglersBinding from "miniflare/dist/src/workers/ratelimit/ratelimit.worker.js";
-import { rateLimiter } from "../../../worker/middleware/hono.ts";
-import { rateLimit } from "../../../worker/middleware/itty.ts";
-import { withRateLimit } from "../../../worker/middleware/plain.ts";
+import { rateLimiter } from "../../../presets/hono.ts";
+import { rateLimit } from "../../../presets/itty.ts";
+import { withRateLimit } from "../../../presets/plain.ts";
 import type { Frame, Limiter } from "../sites.ts";
 import type { Counter, Quota } from "./counter.ts";
 

@@ -1,9 +1,9 @@
 /** The cluster's API: what it shows (`/api/state`, `/api/traffic`) and what it can be made to suffer (`/api/send`, `/api/fault`). */
 import { AutoRouter, type IRequest } from "itty-router";
+import { CLUSTER_PAGE_HEADERS } from "../../../plugins/dashboard/page-headers.ts";
 import type { CommandResult } from "../../../shared/protocol/commands.ts";
 import { escapeUnsafe, quote } from "../../../shared/quote.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
-import { CLUSTER_PAGE_HEADERS } from "../../../worker/api/page-headers.ts";
 import { parseFault } from "../fault.ts";
 import { parseSend } from "../send.ts";
 import type { ClusterState, ClusterWaiting, PopState } from "../shapes.ts";

@@ -1,5 +1,5 @@
 /** The clients that `POST /api/send` plays: their requests, and what became of them. */
-import type { SendTrafficResult } from "../../../worker/page/cluster-info.ts";
+import type { SendTrafficResult } from "../../../plugins/dashboard/page/cluster-info.ts";
 import { addressOf, type SendRequest } from "../send.ts";
 import { type CoreEnv, clientsOf } from "./env.ts";
 import { pops } from "./places.ts";

@@ -1,7 +1,8 @@
 /** What the launcher binds to the services inside workerd. The POPs get the production bindings besides. */
+
+import type { ClusterInfo } from "../../../plugins/dashboard/page/cluster-info.ts";
 import type { Backlog } from "../../../shared/isolate/view.ts";
 import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
-import type { ClusterInfo } from "../../../worker/page/cluster-info.ts";
 import type { ClusterSetup, Pop, PopKey } from "../shapes.ts";
 import type { HubLink } from "./hub-link.ts";
 import type { ClusterKeyOwner, ClusterRegionHub } from "./objects.ts";

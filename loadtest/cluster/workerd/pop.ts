@@ -4,15 +4,15 @@
  */
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { Env } from "../../../platform/env.ts";
+import { fetchAccuracy } from "../../../plugins/api/accuracy.ts";
+import { verifyToken } from "../../../plugins/api/admin-token.ts";
+import { getApiPrefix, isApiPath } from "../../../plugins/api/api.ts";
+import { deployedConfig } from "../../../presets/deployed-config.ts";
 import type { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { type Backlog, getBacklog, getTagAt, listClientStates } from "../../../shared/isolate/view.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
 import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { fetchAccuracy } from "../../../worker/api/accuracy.ts";
-import { verifyToken } from "../../../worker/api/admin-token.ts";
-import { getApiPrefix, isApiPath } from "../../../worker/api/api.ts";
-import { deployedConfig } from "../../../worker/config.ts";
 import worker from "../../../worker/index.ts";
 import type { Limiter } from "../../../worker/limiter.ts";
 import { parseForwardableTarget } from "../../../worker/request-attributes.ts";

@@ -1,10 +1,10 @@
 /** Clients that are spread thinly: how they are picked, gathered and claimed. */
+
 import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { CITY_PLACES } from "../../../loadtest/simulator/plan.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { Observations } from "../../../shared/accuracy/observations.ts";
 import { FlushScheduler } from "../../../shared/hub/flush-scheduler.ts";
 import { Sampler } from "../../../shared/isolate/sampler.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
@@ -25,8 +25,7 @@ import {
   type SpreadSample,
   SpreadSampleBuffer,
 } from "../../../shared/spread/samples.ts";
-import { Reporter } from "../../../shared/telemetry/reporter.ts";
-import { Tally } from "../../../shared/telemetry/tally.ts";
+import { createSpreadTopic } from "../../../shared/spread/topic.ts";
 import { durationMs, type EpochMs, epochMs, windowAt } from "../../../shared/time.ts";
 import { ruleWith } from "../rules/rule-with.ts";
 import { Observed, type Outcome } from "./credit-observed.ts";
@@ -160,15 +159,8 @@ describe("what an isolate picks", () => {
 
 describe("an isolate's box", () => {
   it("is told with the next look, a client of one window once", () => {
-    const tally = new Tally([]);
-    const counts = new Reporter(tally, "x", () => {
-      throw new Error("nothing was counted");
-    });
     const sightings = new SpreadSampleBuffer();
-    const letters = new FlushScheduler({
-      ...{ counts, sightings, usage: undefined },
-      observations: new Observations("x", []),
-    });
+    const letters = new FlushScheduler([createSpreadTopic(sightings)]);
     letters.begin(at(0), at(27_000));
     for (const index of [1, 1, 2]) sightings.add(sighting(keyOf(index)));
     const told = letters.takeDue(at(1)).map((letter) => decodeSpreadSamples(letter.body));

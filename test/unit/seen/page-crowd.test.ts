@@ -1,16 +1,17 @@
 /** What the first screen of the page says in an attack: the headline, the lines, and what an unblock will bring. */
 import { describe, expect, it } from "vitest";
+import { describeDemand, describeForecast, getForecast } from "../../../plugins/dashboard/page/demand.ts";
+import { listDenialPeriods, listLimitedNow } from "../../../plugins/dashboard/page/denial-history.ts";
+import { buildHeadline } from "../../../plugins/dashboard/page/headline.ts";
+import { HistoryLoader } from "../../../plugins/dashboard/page/history-loader.ts";
+import { getCurrentOverview, getPastOverview } from "../../../plugins/dashboard/page/limited-overview.ts";
+import { keepStableOrder } from "../../../plugins/dashboard/page/stable-order.ts";
+import { createState, type State } from "../../../plugins/dashboard/page/state.ts";
+import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
+import { describeWhatIf } from "../../../plugins/dashboard/page/what-if-text.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import type { DenialPeriodView, LimitedClients, LiveRule } from "../../../shared/telemetry/live.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { describeDemand, describeForecast, getForecast } from "../../../worker/page/demand.ts";
-import { listDenialPeriods, listLimitedNow } from "../../../worker/page/denial-history.ts";
-import { buildHeadline } from "../../../worker/page/headline.ts";
-import { HistoryLoader } from "../../../worker/page/history-loader.ts";
-import { getCurrentOverview, getPastOverview } from "../../../worker/page/limited-overview.ts";
-import { keepStableOrder } from "../../../worker/page/stable-order.ts";
-import { applyMessage, createState, type State } from "../../../worker/page/state.ts";
-import { describeWhatIf } from "../../../worker/page/what-if-text.ts";
 
 const T0 = Date.UTC(2026, 11, 24, 3, 12);
 const ruleOf = (name: string, limit: number): LiveRule => ({

@@ -1,5 +1,17 @@
 /** Who is limited, as the page puts it together of what the hubs of all regions say. */
 import { describe, expect, it } from "vitest";
+import { formatUrlState, parseUrlState } from "../../../plugins/dashboard/page/address-bar.ts";
+import { describeClientStatus } from "../../../plugins/dashboard/page/client-status.ts";
+import {
+  createCachedHistory,
+  listDenialPeriods,
+  listLimitedBetween,
+  listLimitedNow,
+  mergeHistory,
+} from "../../../plugins/dashboard/page/denial-history.ts";
+import { estimateOverLimit } from "../../../plugins/dashboard/page/estimate.ts";
+import { createState, type State } from "../../../plugins/dashboard/page/state.ts";
+import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
 import type {
   DenialPeriodView,
   HistoryView,
@@ -7,17 +19,6 @@ import type {
   LiveRule,
   ManualChangeView,
 } from "../../../shared/telemetry/live.ts";
-import { formatUrlState, parseUrlState } from "../../../worker/page/address-bar.ts";
-import { describeClientStatus } from "../../../worker/page/client-status.ts";
-import {
-  createCachedHistory,
-  listDenialPeriods,
-  listLimitedBetween,
-  listLimitedNow,
-  mergeHistory,
-} from "../../../worker/page/denial-history.ts";
-import { estimateOverLimit } from "../../../worker/page/estimate.ts";
-import { applyMessage, createState, type State } from "../../../worker/page/state.ts";
 
 const T0 = Date.UTC(2026, 10, 25, 12);
 const HASH = "5f".repeat(16);

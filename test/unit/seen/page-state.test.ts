@@ -1,11 +1,13 @@
 /** What the live page makes of what it is told. */
 import { describe, expect, it } from "vitest";
+import { EventStreamReader } from "../../../plugins/dashboard/page/event-stream.ts";
+import { buildOverview } from "../../../plugins/dashboard/page/overview.ts";
+import { spreadPoints } from "../../../plugins/dashboard/page/placement.ts";
+import type { SelectedClient } from "../../../plugins/dashboard/page/selected-client.ts";
+import { SERIES_SECONDS } from "../../../plugins/dashboard/page/series.ts";
+import { createState, type State } from "../../../plugins/dashboard/page/state.ts";
+import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
 import type { Counts, KeyCount, Keys, LiveAnnouncement, LiveRule } from "../../../shared/telemetry/live.ts";
-import { EventStreamReader } from "../../../worker/page/event-stream.ts";
-import { buildOverview, type SelectedClient } from "../../../worker/page/overview.ts";
-import { spreadPoints } from "../../../worker/page/placement.ts";
-import { SERIES_SECONDS } from "../../../worker/page/series.ts";
-import { applyMessage, createState, type State } from "../../../worker/page/state.ts";
 
 const NOW = 1_700_000_000_000;
 const HASH = "0123456789abcdef0123456789abcdef";

@@ -1,7 +1,7 @@
 /** How the page follows the stream: what it makes of answers that are none. */
 import { afterEach, describe, expect, it, vi } from "vitest";
+import { openLiveStream, type StreamStatus } from "../../../plugins/dashboard/page/stream.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
-import { openLiveStream, type StreamStatus } from "../../../worker/page/stream.ts";
 
 afterEach(() => vi.unstubAllGlobals());
 

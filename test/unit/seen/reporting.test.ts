@@ -254,7 +254,7 @@ function play(events: readonly Event[]) {
       letters.onReply(letter, undefined, at(now));
       return;
     }
-    sent.push(letter.body);
+    sent.push(letter.body as Uint8Array);
     const receipt = hub.store.store(readReport(letter.body), at(now));
     if (fate === "twice") hub.store.store(readReport(letter.body), at(now));
     letters.onReply(letter, fate === "unheard" ? undefined : { value: encodeReceipt(receipt) }, at(now));

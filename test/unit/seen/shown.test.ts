@@ -1,5 +1,6 @@
 /** What people are shown of leases, grace, strict, spread and automatic thresholds: in the state, and on the live page. */
 import { describe, expect, it, test } from "vitest";
+import { formatSettings, getSettingFacts } from "../../../plugins/dashboard/page/rule-settings.ts";
 import { REPORTER_RETENTION, Reports } from "../../../shared/hub/reports.ts";
 import { Timelines } from "../../../shared/hub/timelines.ts";
 import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
@@ -24,7 +25,6 @@ import { AUTO_LEASE_FRACTION } from "../../../shared/rules/policy.ts";
 import { findBusiestClients } from "../../../shared/telemetry/busiest.ts";
 import { decodeReport } from "../../../shared/telemetry/report.ts";
 import { durationMs } from "../../../shared/time.ts";
-import { formatSettings, getSettingFacts } from "../../../worker/page/rule-settings.ts";
 import { ruleWith, World } from "../core/by-hand.ts";
 import { askWith } from "../core/credit-asks.ts";
 import { ago, at, B, MINUTE, OneOwner, T0 } from "../core/credit-owner.ts";

@@ -1,0 +1,38 @@
+/** The isolate half of the accuracy plug-in. It sends the requests of 1 % of the clients to each rule's auditor. */
+import { KeySample } from "../../shared/accuracy/key-sample.ts";
+import { Observations } from "../../shared/accuracy/observations.ts";
+import { getAuditorName } from "../../shared/accuracy/report.ts";
+import { createObservationTopic, type ObservationMessage } from "../../shared/accuracy/topic.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import type { OutboxChannel } from "../../worker/hub/outbox.ts";
+import type { BuiltInPlugin } from "../../worker/plugin.ts";
+import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/plugin-hooks.ts";
+
+function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): IsolateHooks {
+  const sampledKeys = new KeySample(secrets.sample);
+  const observations = new Observations(isolate, rules);
+  const channel: OutboxChannel<ObservationMessage> = {
+    topic: createObservationTopic(observations),
+    call: ({ ruleIndex, body }) =>
+      env.KEY_OWNER.getByName(getAuditorName((rules[ruleIndex] as Rule).version)).observe(body),
+  };
+  return {
+    channel,
+    audit: {
+      isSampled: (hi, lo) => sampledKeys.has(hi, lo),
+      record: (sample) => observations.record(sample),
+    },
+  };
+}
+
+const definition: PluginDefinition = { kind: "built-in", name: "accuracy", attach };
+
+/**
+ * Counts 1 % of the clients exactly as well, and compares the decisions. `/metrics` and the dashboard show the result. The
+ * Durable Objects need `accuracyObjects`.
+ *
+ * @example
+ * export const KeyOwner = createKeyOwner([metricsObjects, accuracyObjects]);
+ * export default withRateLimit(handler, { plugins: [metrics, accuracy, api] });
+ */
+export const accuracy: BuiltInPlugin = definition;

@@ -1,0 +1,160 @@
+/**
+ * Inspects and manually changes the accounts that owners keep for a client. Every call throws `BadRequest` if
+ * it is invalid, and `Unavailable` if an owner is unreachable.
+ */
+import type { Env } from "../../platform/env.ts";
+import { getTagDigits } from "../../shared/keys/key.ts";
+import type { CommandAction } from "../../shared/protocol/commands.ts";
+import { quote } from "../../shared/quote.ts";
+import { isLimitInRange } from "../../shared/rules/capacity.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { LIMIT_TIMES_WINDOW_MAX } from "../../shared/rules/rule-schema.ts";
+import { after, durationMs, epochMs, formatDuration } from "../../shared/time.ts";
+import { sendCommand } from "../../worker/calls/command.ts";
+import {
+  BadRequest,
+  parseBlockSeconds,
+  parseKey,
+  parseOverride,
+  Unavailable,
+} from "../../worker/calls/limit-request.ts";
+import { type NamedKey, parseKeyHash } from "../../worker/calls/named-key.ts";
+import type { NamedKeys } from "../../worker/calls/named-keys.ts";
+import type { AccountState } from "../../worker/calls/results.ts";
+import type { IndexedRule, RuleLookup } from "../../worker/calls/rule-names.ts";
+
+/** In all methods, `byHash` means that `key` is the key's displayed hash instead of the key itself. */
+export class AccountsApi {
+  readonly #env: Env;
+  readonly #rules: RuleLookup;
+  readonly #keys: NamedKeys;
+
+  constructor(env: Env, rules: RuleLookup, keys: NamedKeys) {
+    this.#env = env;
+    this.#rules = rules;
+    this.#keys = keys;
+  }
+
+  /** Returns the key's account, or one account for each plan that has its own counter. */
+  inspect(rule: string, key: string, byHash = false): Promise<readonly AccountState[]> {
+    return this.#sendToOwners(rule, key, { kind: "peek" }, byHash);
+  }
+
+  /**
+   * Returns the ids under which hubs know a key, as `<rule version>.<tag>`. There is one for each of the
+   * rule's counters.
+   */
+  getTags(rule: string, key: string, byHash: boolean): readonly string[] {
+    return this.#rules
+      .listCounters(rule)
+      .map(
+        (counter) => `${counter.rule.version}.${getTagDigits(this.#resolveKey(counter, key, byHash).hash)}`,
+      );
+  }
+
+  /** Resets the key's counter and lifts its block. */
+  reset(rule: string, key: string, byHash = false): Promise<readonly AccountState[]> {
+    return this.#sendToOwners(rule, key, { kind: "reset" }, byHash);
+  }
+
+  /**
+   * Bans a key for a time, regardless of its counter.
+   * @param input `{ seconds }`
+   */
+  async block(rule: string, key: string, input: unknown, byHash = false): Promise<readonly AccountState[]> {
+    return this.#sendToOwners(
+      rule,
+      key,
+      { kind: "block", until: secondsFromNow(parseBlockSeconds(input)) },
+      byHash,
+    );
+  }
+
+  /** Lifts any block or ban on a key. */
+  unblock(rule: string, key: string, byHash = false): Promise<readonly AccountState[]> {
+    return this.#sendToOwners(rule, key, { kind: "unblock" }, byHash);
+  }
+
+  /**
+   * Gives a key its own limit for a time.
+   * @param input `{ limit, seconds }`, or `null` to remove the override
+   */
+  async override(
+    rule: string,
+    key: string,
+    input: unknown,
+    byHash = false,
+  ): Promise<readonly AccountState[]> {
+    if (input === null) return this.#sendToOwners(rule, key, { kind: "override", limit: null }, byHash);
+    const { limit, seconds } = parseOverride(input);
+    const override = { limit: Math.max(1, limit), ...(limit === 0 && { none: true }) };
+    return this.#sendToOwners(
+      rule,
+      key,
+      { kind: "override", ...override, until: secondsFromNow(seconds) },
+      byHash,
+    );
+  }
+
+  /** The key's hash under a rule, for logs. */
+  getHash(rule: string, key: string, byHash = false): string {
+    return this.#resolveKey(this.#rules.listByName(rule)[0], key, byHash).hash;
+  }
+
+  /**
+   * Sends a command to the key's owner, or to one owner per plan. If only some owners carry it out, this
+   * throws `Unavailable` instead of `BadRequest`, because the command has partly taken effect.
+   */
+  async #sendToOwners(
+    name: string,
+    key: string,
+    action: CommandAction,
+    byHash: boolean,
+  ): Promise<readonly AccountState[]> {
+    const rules = this.#rules.listCounters(name);
+    for (const { rule } of rules) assertOverrideFits(rule, action);
+    const results = await Promise.allSettled(
+      rules.map(async (counter) => {
+        const plan = counter.rule.plan?.name;
+        const result = await sendCommand(
+          this.#env,
+          counter.rule,
+          this.#resolveKey(counter, key, byHash),
+          action,
+        );
+        return plan === undefined ? result : { ...result, plan };
+      }),
+    );
+    const failed = results.filter((result) => result.status === "rejected");
+    if (failed.length === 0)
+      return results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));
+    const errors = failed.map(({ reason }): unknown => reason);
+    const error = errors.find((reason) => !(reason instanceof BadRequest)) ?? errors[0];
+    if (error instanceof BadRequest && failed.length < results.length)
+      throw new Unavailable(`it was done for some plans only: ${error.message}`);
+    throw error;
+  }
+
+  #resolveKey({ index, rule }: IndexedRule, key: string, byHash: boolean): NamedKey {
+    if (byHash) return { ...parseKeyHash(key), change: this.#keys.getRuleChange(index) };
+    const found = this.#keys.find(index, parseKey(key), false);
+    if (found !== undefined) return found;
+    const allowed = this.#keys.describeValidKeys(index);
+    throw new BadRequest(`found key ${quote(key)}; allowed under rule ${quote(rule.name)} is ${allowed}`);
+  }
+}
+
+/**
+ * Rejects an override before anything is sent. Otherwise one plan's owner could refuse it while another
+ * applies it.
+ */
+function assertOverrideFits({ name, window, calendar }: Rule, action: CommandAction): void {
+  if (action.kind !== "override" || action.limit === null) return;
+  const max = Math.floor(LIMIT_TIMES_WINDOW_MAX / window);
+  if (!isLimitInRange(action.limit, window, calendar))
+    throw new BadRequest(
+      `an override, "limit": found ${action.limit}; allowed under rule ${quote(name)} is at most ${max}, for its window is ${formatDuration(window)}`,
+    );
+}
+
+const secondsFromNow = (seconds: number) => after(epochMs(Date.now()), durationMs(1_000 * seconds));

@@ -1,0 +1,63 @@
+/**
+ * The audit log. Each manual change writes one log line, in which keys are hashed, and appears on the
+ * dashboard.
+ */
+
+import { BadRequest } from "../../worker/calls/limit-request.ts";
+import type { AccountState } from "../../worker/calls/results.ts";
+
+export interface ManualChange {
+  /** The caller: `service-binding`, or a token id (the start of the token's hash). */
+  readonly by: string;
+  /** The operator's name, if the call includes one. It is not verified. */
+  readonly who?: string;
+  /** The kind of change: `reset`, `block`, `unblock`, `override`. */
+  readonly what: string;
+  readonly rule: string;
+  /** The key's hash. */
+  readonly key: string;
+  /** The duration of a block or an override. */
+  readonly seconds?: number;
+  readonly limit?: number | null;
+  /** For a bulk change: how many clients it reached. `key` then describes what they have in common. */
+  readonly clients?: number;
+}
+
+/** Picks the parameters of a change that are logged: its duration and its limit. */
+export function pickLoggedFields(params: unknown): Pick<ManualChange, "seconds" | "limit"> {
+  const { seconds, limit } = (params ?? {}) as { seconds?: unknown; limit?: unknown };
+  return {
+    ...(typeof seconds === "number" && { seconds }),
+    ...(typeof limit === "number" && { limit }),
+  };
+}
+
+/**
+ * Applies a change and logs it. It is also logged if its outcome is unknown, for example because the owner
+ * did not reply. An invalid call changes nothing and is not logged.
+ * @param getChange called only if there is something to log, because it looks up the key
+ * @param notify called after a successful change, with the key's display form
+ */
+export async function runAudited(
+  getChange: () => ManualChange,
+  apply: () => Promise<readonly AccountState[]>,
+  notify: (change: ManualChange, displayKey: string | undefined) => void,
+): Promise<readonly AccountState[]> {
+  try {
+    const accounts = await apply();
+    writeAuditLog(getChange(), "done");
+    notify(getChange(), accounts[0]?.key);
+    return accounts;
+  } catch (error) {
+    if (!(error instanceof BadRequest)) writeAuditLog(getChange(), "unknown");
+    throw error;
+  }
+}
+
+/** @param change a change of a rule has no key, and may have additional fields */
+export function writeAuditLog(
+  change: Omit<ManualChange, "key"> & { readonly plan?: string | undefined },
+  outcome: "done" | "unknown",
+): void {
+  console.log(JSON.stringify({ event: "audit", at: new Date().toISOString(), ...change, outcome }));
+}

@@ -1,0 +1,109 @@
+/**
+ * Finds a person's data across all rules, and erases it. Operators usually identify a person by a bare value,
+ * such as an IP address, without naming the key part that a rule reads it from.
+ */
+import type { Env } from "../../platform/env.ts";
+import { quote } from "../../shared/quote.ts";
+import { PREFLIGHT_PREFIXES } from "../../shared/rules/request-key.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import type { FoundClient } from "../../shared/telemetry/live.ts";
+import { BadRequest } from "../../worker/calls/limit-request.ts";
+import type { NamedKey } from "../../worker/calls/named-key.ts";
+import type { NamedKeys } from "../../worker/calls/named-keys.ts";
+import type { AccountsApi } from "./accounts-api.ts";
+import { eraseClients, type ForgetResult } from "./forget.ts";
+import { findUnreached, type UnreachedRule } from "./unreached.ts";
+
+/** The response to `POST /v1/forget`. */
+export interface Erasure {
+  readonly found: ForgetResult;
+  /** False if some rules may still hold data of the client. */
+  readonly complete: boolean;
+  readonly unreached: readonly UnreachedRule[];
+}
+
+export class ClientSearch {
+  readonly #env: Env;
+  readonly #rules: readonly Rule[];
+  readonly #keys: NamedKeys;
+  readonly #accounts: AccountsApi;
+
+  constructor(env: Env, rules: readonly Rule[], keys: NamedKeys, accounts: AccountsApi) {
+    this.#env = env;
+    this.#rules = rules;
+    this.#keys = keys;
+    this.#accounts = accounts;
+  }
+
+  /**
+   * Searches every rule for a client, by a value that an operator entered. Returns the client's hash and
+   * accounts under each rule. The accounts are empty if an owner is unreachable.
+   */
+  async find(text: string): Promise<readonly FoundClient[]> {
+    const firstIndexPerName = this.#rules.flatMap((rule, index) =>
+      this.#rules.findIndex(({ name }) => name === rule.name) === index ? [index] : [],
+    );
+    const found = await Promise.all(firstIndexPerName.map((index) => this.#findUnderRule(index, text)));
+    return found.filter((client) => client !== undefined);
+  }
+
+  /**
+   * A value may correspond to several keys of a rule. Prefers the first that has a count, a block or an
+   * override.
+   */
+  async #findUnderRule(index: number, text: string): Promise<FoundClient | undefined> {
+    const rule = this.#rules[index]?.name ?? "";
+    // Several candidates may resolve to the same client. Deduplicate them by hash, so that each owner is
+    // called once.
+    const keys = new Map(
+      this.#getCandidateKeys(index, text).map((key) => [this.#keys.find(index, key, false)?.hash, key]),
+    );
+    const found = await Promise.all(
+      Array.from(keys, async ([hash, key]) => {
+        return hash && { rule, hash, key, accounts: await this.#accounts.inspect(rule, key).catch(() => []) };
+      }),
+    );
+    const candidates = found.filter((client) => typeof client === "object");
+    const isKnown = ({ accounts }: FoundClient): boolean =>
+      accounts.some(({ count, blockedUntil, override }) => count > 0 || blockedUntil || override);
+    return candidates.find(isKnown) ?? candidates[0];
+  }
+
+  /**
+   * Lists the keys of a rule that a value may correspond to. A request that lacks the rule's key part is
+   * counted by its IP address.
+   */
+  #getCandidateKeys(index: number, text: string): readonly string[] {
+    const part = this.#rules[index]?.key[0];
+    return text.startsWith(`${part}=`) ? [text] : [`${part}=${text}`, text, `ip=${text}`];
+  }
+
+  /** Erases a client under every rule where the text determines its keys, and names the other rules. */
+  async forget(text: string): Promise<Erasure> {
+    const isValid = (index: number): boolean => this.#keys.find(index, text, false) !== undefined;
+    const clients = this.#rules.map((rule, index) => {
+      const texts = this.#getCandidateKeys(index, text).flatMap((candidate) => [
+        candidate,
+        ...PREFLIGHT_PREFIXES.map((prefix) => prefix + candidate),
+      ]);
+      const named = texts.flatMap((candidate) => this.#keys.find(index, candidate, false) ?? []);
+      const usage = texts.flatMap((candidate) => this.#keys.getUsageKey(index, candidate) ?? []);
+      return { rule, named, usage: [...new Set(usage)] };
+    });
+    if (clients.every(({ named }) => named.length === 0))
+      throw new BadRequest(`found key ${quote(text)}, which no client of any rule can have`);
+    for (const [index, client] of clients.entries()) {
+      // `limit` counts any text, also one that no request could have as its key.
+      if (!isValid(index)) client.named.push(this.#keys.find(index, text, true) as NamedKey);
+      client.named = [...new Map(client.named.map((key) => [key.hash, key])).values()];
+    }
+    const found = await eraseClients(
+      this.#env,
+      clients.filter(({ rule }) => rule.sharesId !== true),
+    );
+    // The hub's message misses this isolate if it is not connected yet.
+    this.#keys.cutUsage();
+    const unreached = findUnreached(this.#rules, text, isValid);
+    return { found, complete: unreached.length === 0, unreached };
+  }
+}

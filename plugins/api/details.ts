@@ -1,0 +1,21 @@
+/** The field `details` of `GET /v1/rules?details`, which `onecount check --url` and `onecount ids --url` read. */
+import { type Env, readSecret } from "../../platform/env.ts";
+import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
+import type { ResolvedConfig } from "../../worker/config.ts";
+
+export async function describeDeployment(env: Env, config: ResolvedConfig): Promise<DeploymentDetails> {
+  const needed = ["KEY_SECRET", ...(env.WARN_URL ? (["WARN_URL", "WARN_SECRET"] as const) : [])] as const;
+  const missingSecrets: string[] = [];
+  const problems = new Set(config.problems);
+  const results = await Promise.allSettled(needed.map((name) => readSecret(env, name)));
+  for (const [index, result] of results.entries()) {
+    if (result.status === "rejected") problems.add((result.reason as Error).message);
+    else if (!result.value) missingSecrets.push(needed[index] as string);
+  }
+  return {
+    limiters: config.listLimiters(),
+    jurisdiction: env.JURISDICTION,
+    missingSecrets,
+    problems: [...problems],
+  };
+}

@@ -1,0 +1,30 @@
+/** Fetches the history from all hubs. Each hub stores the history of its own region. */
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
+import { REGIONS } from "../../shared/places/region.ts";
+import { quote } from "../../shared/quote.ts";
+import type { DurationMs } from "../../shared/time.ts";
+import { durationMs } from "../../shared/time.ts";
+import { BadRequest } from "../../worker/calls/limit-request.ts";
+
+/** A hub that does not reply within this time is omitted. */
+export const HISTORY_CALL_MAX: DurationMs = durationMs(3_000);
+
+/**
+ * `?from=` returns all events since that time, optionally for one `rule`. `?at=` returns the details of one
+ * minute or hour.
+ */
+export async function fetchHistory({ REGION_HUB }: Env, query: Readonly<Record<string, unknown>>) {
+  const { from = "0", at, rule } = query;
+  const time = Number(at ?? from);
+  if (!/^\d+$/.test(String(at ?? from)) || !Number.isSafeInteger(time))
+    throw new BadRequest(`the query: found ${quote(at ?? from)}; allowed is Unix time in milliseconds`);
+  const replies = REGIONS.map(async (region) => {
+    const hub = REGION_HUB.getByName(region, { locationHint: region });
+    const call: Promise<unknown> =
+      at === undefined ? hub.history(time, rule as string | undefined) : hub.moment(time);
+    return [region, await withTimeout(call, HISTORY_CALL_MAX).catch(() => undefined)] as const;
+  });
+  // JSON leaves out a region that is `undefined`.
+  return { regions: Object.fromEntries(await Promise.all(replies)) };
+}

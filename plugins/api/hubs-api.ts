@@ -1,0 +1,77 @@
+/** The API's calls to hubs. They read announcements about clients, and report manual changes. */
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
+import type { ClaimView } from "../../shared/hub/claim-view.ts";
+import { CLAIMS_LISTED_MAX } from "../../shared/hub/feed.ts";
+import { REGIONS, type Region } from "../../shared/places/region.ts";
+import { COMMAND_TIMEOUT } from "../../shared/protocol/commands.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import type { TimelineEvent } from "../../shared/telemetry/live.ts";
+import { callWithTimeout } from "../../worker/calls/command.ts";
+import type { Claim } from "../../worker/calls/results.ts";
+import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
+import type { ManualChange } from "./change-log.ts";
+
+export class HubsApi {
+  readonly #env: Env;
+  readonly #background: WaitUntilContext;
+  readonly #region: Region;
+
+  /** @param region the region whose hub is queried */
+  constructor(env: Env, background: WaitUntilContext, region: Region) {
+    this.#env = env;
+    this.#background = background;
+    this.#region = region;
+  }
+
+  /**
+   * Returns a key's timeline as this region's hub has recorded it, oldest first.
+   * @param tags the result of `AccountsApi.getTags`
+   */
+  async fetchTimeline(tags: readonly string[]): Promise<readonly TimelineEvent[]> {
+    const hub = this.#env.REGION_HUB.getByName(this.#region, { locationHint: this.#region });
+    const timelines = await Promise.all(
+      tags.map((name) => {
+        const [version = "", tag = ""] = name.split(".");
+        return callWithTimeout("the region's hub", () => hub.story(version, tag));
+      }),
+    );
+    return timelines.flat().toSorted((a, b) => a.at - b.at);
+  }
+
+  /** Lists the keys that are claimed under these rules, as far as this region's hub knows. Newest first. */
+  async fetchClaims(rules: readonly Rule[]): Promise<readonly Claim[]> {
+    const byVersion = new Map(rules.filter(({ sharesId }) => !sharesId).map((rule) => [rule.version, rule]));
+    const hub = this.#env.REGION_HUB.getByName(this.#region, { locationHint: this.#region });
+    const announcements = await callWithTimeout("the region's hub", () =>
+      hub.claims([...byVersion.keys()], CLAIMS_LISTED_MAX),
+    );
+    return announcements.flatMap((item) => {
+      const found = byVersion.get(item.ruleVersion);
+      return found === undefined ? [] : [toClaim(item, found)];
+    });
+  }
+
+  /**
+   * Reports a manual change to the hubs, for the dashboard.
+   * @param displayKey the display form of the client's key
+   */
+  publishChange({ key, ...change }: ManualChange, displayKey = key): void {
+    const message = { ...change, at: Date.now(), hash: key, key: displayKey };
+    for (const region of REGIONS) {
+      const hub = this.#env.REGION_HUB.getByName(region, { locationHint: region });
+      // This region's hub stores the change. The others only mark the changes that it replaces. A hub of an
+      // older release lacks these methods.
+      const call = async () => (region === this.#region ? hub.changed(message) : hub.replaced(message));
+      this.#background.waitUntil(withTimeout(call(), COMMAND_TIMEOUT).catch(() => undefined));
+    }
+  }
+}
+
+const toClaim = (announcement: ClaimView, rule: Rule): Claim => ({
+  rule: rule.name,
+  ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
+  key: announcement.label ?? announcement.key,
+  claimedUntil: announcement.claimedUntil ?? null,
+  blockedUntil: Math.max(announcement.fullUntil ?? 0, announcement.penaltyUntil ?? 0) || null,
+});

@@ -1,0 +1,24 @@
+/** The isolate half of the API plug-in. */
+import type { ServeContext } from "../../worker/middleware/middleware.ts";
+import type { BuiltInPlugin } from "../../worker/plugin.ts";
+import type { PluginDefinition } from "../../worker/plugin-hooks.ts";
+import { parseTarget } from "../../worker/request-attributes.ts";
+import { handleApiRequest, isApiPath } from "./api.ts";
+
+function serve(request: Request, context: object): Promise<Response> | undefined {
+  const { env, config, background } = context as ServeContext;
+  const target = parseTarget(request);
+  if (target === undefined || !isApiPath(target, env)) return undefined;
+  return handleApiRequest(request, target, env, config, background);
+}
+
+const definition: PluginDefinition = { kind: "built-in", name: "api", serve };
+
+/**
+ * Serves the HTTP API under `API_PREFIX`, to callers that have `ADMIN_TOKEN` or `VIEW_TOKEN`. A route that needs another
+ * plug-in responds with 501 and names it.
+ *
+ * @example
+ * export default withRateLimit(handler, { plugins: [api] });
+ */
+export const api: BuiltInPlugin = definition;

@@ -1,0 +1,85 @@
+/**
+ * All operations for which the caller supplies the rule name and the key, instead of having them read from an
+ * HTTP request. Both the service binding (`service-binding.ts`) and the HTTP API (`api.ts`) use this class,
+ * which they call `byName`.
+ *
+ *    requests (limit, peek) ──┐                                  ┌▶ this isolate's limiter
+ *    accounts (block, reset) ─┼▶ resolve the rule and the key ───┤
+ *    people (find, forget) ───┘                                  └▶ the key's owner: command.ts
+ */
+import type { Env } from "../../platform/env.ts";
+import type { Region } from "../../shared/places/region.ts";
+import { parseKey, parseUsageRecord } from "../../worker/calls/limit-request.ts";
+import { NamedKeys } from "../../worker/calls/named-keys.ts";
+import { RequestsApi } from "../../worker/calls/requests-api.ts";
+import type { Claim } from "../../worker/calls/results.ts";
+import { RuleLookup } from "../../worker/calls/rule-names.ts";
+import type { ClientConnection, Limiter } from "../../worker/limiter.ts";
+import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
+import { AccountsApi } from "./accounts-api.ts";
+import { ClientSearch } from "./client-search.ts";
+import { HubsApi } from "./hubs-api.ts";
+import { fetchUsageReport, parsePeriod, type UsageReport } from "./usage.ts";
+
+export class LimiterApi {
+  readonly rules: RuleLookup;
+  readonly requests: RequestsApi;
+  readonly accounts: AccountsApi;
+  readonly people: ClientSearch;
+  readonly hubs: HubsApi;
+  readonly #limiter: Limiter;
+  readonly #keys: NamedKeys;
+  readonly #env: Env;
+
+  /**
+   * @param background the `waitUntil` context of the current call
+   * @param region the region whose hub is queried
+   */
+  constructor(
+    limiter: Limiter,
+    env: Env,
+    background: WaitUntilContext,
+    region: Region,
+    connection?: ClientConnection,
+  ) {
+    this.#limiter = limiter;
+    this.#env = env;
+    this.#keys = new NamedKeys(limiter, background, connection);
+    this.rules = new RuleLookup(limiter.rules);
+    this.requests = new RequestsApi(env, this.rules, this.#keys);
+    this.accounts = new AccountsApi(env, this.rules, this.#keys);
+    this.people = new ClientSearch(env, limiter.rules, this.#keys, this.accounts);
+    this.hubs = new HubsApi(env, background, region);
+  }
+
+  /**
+   * Lists the claimed keys.
+   * @param rule defaults to all rules
+   */
+  listClaims(rule: string | undefined): Promise<readonly Claim[]> {
+    const rules =
+      rule === undefined ? this.#limiter.rules : this.rules.listByName(rule).map((entry) => entry.rule);
+    return this.hubs.fetchClaims(rules);
+  }
+
+  /**
+   * Reports the clients' usage under a rule that records usage.
+   * @param query `from`, `to` and `by`
+   */
+  getUsage(
+    rule: string,
+    key: string | undefined,
+    query: Readonly<Record<string, unknown>>,
+  ): Promise<UsageReport> {
+    const { index } = this.rules.getUsageRule(rule);
+    this.#keys.requireUsage();
+    const client = key === undefined ? undefined : this.#keys.getUsageKey(index, parseKey(key));
+    return fetchUsageReport(this.#env, rule, parsePeriod(query), client);
+  }
+
+  /** Records usage that happened elsewhere. */
+  recordUsage(input: unknown): void {
+    const { rule, key, amount } = parseUsageRecord(input);
+    this.#keys.recordUsage(this.rules.getUsageRule(rule).index, key, amount);
+  }
+}

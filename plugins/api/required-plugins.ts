@@ -1,0 +1,9 @@
+/** Refuses calls that need a missing plug-in. They would otherwise report that nothing has happened. */
+import { MissingPlugin } from "../../worker/calls/limit-request.ts";
+import type { BuiltInPlugin } from "../../worker/plugin.ts";
+import { describeMissingPlugin, hasPlugin } from "../../worker/plugin-list.ts";
+import type { ApiCall } from "./api-call.ts";
+
+export function requirePlugin({ config }: ApiCall, name: BuiltInPlugin["name"]): void {
+  if (!hasPlugin(config.plugins, name)) throw new MissingPlugin(describeMissingPlugin("this route", name));
+}

@@ -1,0 +1,152 @@
+/**
+ * Changes a rule temporarily for all clients. See `shared/protocol/change.ts`.
+ *
+ *    read the nearest hub ──▶ another operator's change is active, or many clients would be rejected? ──▶ 409, until confirmed
+ *                        └──▶ write to all hubs, which notify their isolates ──▶ audit log
+ *
+ * There is no leader, so a change can be made while some hubs are unreachable. If two changes race, the later
+ * one wins at every hub.
+ */
+import type { Env } from "../../platform/env.ts";
+import { REGIONS, type Region } from "../../shared/places/region.ts";
+import { keepNewestChanges, stampNextChange } from "../../shared/protocol/change.ts";
+import { withLimit } from "../../shared/protocol/limit.ts";
+import { quote } from "../../shared/quote.ts";
+import { isLimitInRange } from "../../shared/rules/capacity.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { getVariantId } from "../../shared/rules/variant-id.ts";
+import type { AttributedRuleChange } from "../../shared/telemetry/live.ts";
+import { durationMs, epochMs, formatDuration } from "../../shared/time.ts";
+import { callWithTimeout } from "../../worker/calls/command.ts";
+import { BadRequest, parseRuleChange, Unavailable } from "../../worker/calls/limit-request.ts";
+import type { ApiCall } from "./api-call.ts";
+import { writeAuditLog } from "./change-log.ts";
+
+/** A change must be confirmed if it would immediately put at least this many clients at their limit. */
+export const CONFIRM_CLIENTS_MIN = 10;
+
+type Hub = ReturnType<Env["REGION_HUB"]["getByName"]>;
+
+/** Returns `undefined` if the hub is unreachable, or runs a release that lacks the method. */
+const callHub = <T>(env: Env, region: Region, call: (hub: Hub) => Promise<T>): Promise<T | undefined> =>
+  callWithTimeout(region, () => call(env.REGION_HUB.getByName(region, { locationHint: region }))).catch(
+    () => undefined,
+  );
+
+/** Sends changes to a hub. Returns all changes that the hub stores. */
+const syncChanges = (env: Env, region: Region, changes: readonly AttributedRuleChange[] = []) =>
+  callHub<readonly AttributedRuleChange[]>(env, region, (hub) => hub.ruleChanges(changes));
+
+const isActive = ({ until }: AttributedRuleChange): boolean => until > Date.now();
+
+/**
+ * Returns the active changes to this Worker's rules, according to this region's hub. Returns `null` if that
+ * hub is unreachable.
+ */
+export const fetchActiveChanges = async ({
+  env,
+  region,
+  byName,
+}: ApiCall): Promise<readonly AttributedRuleChange[] | null> =>
+  (await syncChanges(env, region))?.filter((change) => isActive(change) && byName.rules.hasTarget(change)) ??
+  null;
+
+export async function changeRule(name: string, input: unknown, call: ApiCall): Promise<unknown> {
+  const { env, region, byName, by } = call;
+  const { seconds, plan, confirm, block_for: blockForMs, ...fields } = parseRuleChange(input);
+  const change = { by, rule: name, ...fields, ...(blockForMs && { blockForMs }) };
+  const rules = byName.rules
+    .listByName(name)
+    .flatMap(({ rule }) => (!plan || rule.plan?.name === plan ? rule : []));
+  if (rules.length === 0)
+    throw new BadRequest(`a change, "plan": found ${quote(plan)}; the rule has no such plan`);
+  for (const rule of rules) assertChangeFits(rule, change);
+  const syncAllHubs = (changes?: readonly AttributedRuleChange[]) =>
+    Promise.all(REGIONS.map((hubRegion) => syncChanges(env, hubRegion, changes)));
+  const selectRelevant = (
+    stored: readonly (readonly AttributedRuleChange[] | undefined)[],
+  ): readonly AttributedRuleChange[] =>
+    keepNewestChanges(stored.flatMap((item) => item ?? [])).filter((item) =>
+      rules.some((rule) => getVariantId(rule) === item.ruleVersion),
+    );
+
+  const nearest = await syncChanges(env, region);
+  const known = selectRelevant(nearest ? [nearest] : await syncAllHubs());
+  const replaced = known.filter(isActive);
+  const lastId = Math.max(0, ...known.map(({ id }) => id));
+  if (confirm !== true && confirm !== lastId) {
+    const other = replaced.find(({ who, by }) => !who || who !== change.who || by !== change.by);
+    const clients = await countAffectedClients(change, env, rules, replaced);
+    const detail = [
+      other &&
+        `${other.who ?? other.by} has changed this rule until ${new Date(other.until).toISOString()}; `,
+      clients >= CONFIRM_CLIENTS_MIN ? `at least ${clients} clients would be denied at once; ` : "",
+    ].join("");
+    if (detail !== "")
+      return Response.json(
+        {
+          status: 409,
+          detail: `${detail}to go on, add "confirm": ${lastId}`,
+          clients,
+          changes: replaced,
+          confirm: lastId,
+        },
+        { status: 409, headers: { "Content-Type": "application/problem+json" } },
+      );
+  }
+
+  const times = stampNextChange(known, durationMs(1_000 * seconds), epochMs(Date.now()), Math.random());
+  const stored = await syncAllHubs(
+    rules.map((rule) => ({ ...change, ...times, plan: rule.plan?.name, ruleVersion: getVariantId(rule) })),
+  );
+  const unreachable = REGIONS.filter((_, index) => !stored[index]).join(", ");
+  writeAuditLog({ ...change, what: "change", plan, seconds }, unreachable ? "unknown" : "done");
+  if (unreachable)
+    throw new Unavailable(`the change may not hold in ${unreachable}, as no hub answered there; repeat it`);
+  return { changes: selectRelevant(stored).filter(isActive), replaced };
+}
+
+type ChangedFields = Pick<AttributedRuleChange, "limit" | "blockForMs" | "mode">;
+
+function assertChangeFits(rule: Rule, { limit, blockForMs }: ChangedFields): void {
+  const { window, calendar, blockFor } = rule;
+  if (limit && !isLimitInRange(Math.max(limit, withLimit(rule, limit).burst), window, calendar))
+    throw new BadRequest(
+      `a change, "limit": found ${limit}; that is too much to count in ${formatDuration(window)}`,
+    );
+  if (blockFor && blockForMs && blockForMs < blockFor)
+    throw new BadRequest(`a change, "block_for": allowed is ${formatDuration(blockFor)} or more`);
+}
+
+/** A rule that is not enforced has an infinite limit. */
+const getEffectiveLimit = (rule: Rule, change?: ChangedFields): number =>
+  (change?.mode ?? rule.mode) === "enforce" ? (change?.limit ?? rule.limit) : Number.POSITIVE_INFINITY;
+
+/**
+ * For a change that tightens a rule, counts the clients that have already used up the new limit within the
+ * last window. Each isolate reports only its busiest clients, so this is a lower bound.
+ */
+async function countAffectedClients(
+  change: ChangedFields,
+  env: Env,
+  rules: readonly Rule[],
+  replaced: readonly AttributedRuleChange[],
+): Promise<number> {
+  const limits = new Map<string, number>();
+  for (const rule of rules) {
+    const before = replaced.find(({ ruleVersion }) => ruleVersion === getVariantId(rule));
+    const limit = getEffectiveLimit(rule, change);
+    if (change.blockForMs || limit < getEffectiveLimit(rule, before)) limits.set(rule.version, limit);
+  }
+  if (limits.size === 0) return 0;
+  const remaining = new Map<string, number>();
+  for (const busiest of await Promise.all(
+    REGIONS.map((region) => callHub(env, region, (hub) => hub.busiest())),
+  ))
+    for (const { rule, tag, used } of busiest ?? [])
+      remaining.set(
+        rule + tag,
+        (remaining.get(rule + tag) ?? limits.get(rule) ?? Number.POSITIVE_INFINITY) - used,
+      );
+  return [...remaining.values()].filter((cost) => cost <= 0).length;
+}

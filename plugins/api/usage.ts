@@ -1,0 +1,185 @@
+/**
+ * Builds usage reports from a rule's two collectors. The reports are used for billing, so they list the
+ * periods on which the collectors disagree.
+ */
+import * as v from "valibot";
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
+import { quote } from "../../shared/quote.ts";
+import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
+import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../../shared/usage/collectors.ts";
+import { OTHERS } from "../../shared/usage/others.ts";
+import {
+  HOUR_MS,
+  toEpochHour,
+  USAGE_RESULT_ROWS_MAX,
+  type UsageResultRow,
+} from "../../shared/usage/parts.ts";
+import { BadRequest, dropUndefined, Unavailable } from "../../worker/calls/limit-request.ts";
+import { DATE_FORMAT, parseDate } from "./dates.ts";
+
+const CALL_MAX: DurationMs = durationMs(10_000);
+
+/** This is longer than the collectors' retention period. */
+const HOURS_MAX = 401 * 24;
+
+const PERIODS = ["hour", "day", "month"] as const;
+
+/** One client's usage in one period. */
+export interface ClientUsage {
+  /** The readable key if keys are displayed, or else a hash that identifies the client. */
+  readonly key: string;
+  /** The start of the period, as ISO 8601 in UTC. */
+  readonly from: string;
+  /** The total cost of the allowed requests, after settlement. */
+  readonly admitted: number;
+  readonly denied: number;
+}
+
+export interface UsageReport {
+  readonly rule: string;
+  readonly by: (typeof PERIODS)[number];
+  readonly from: string;
+  /** The end of the reported range, exclusive. */
+  readonly to: string;
+  /**
+   * The start of each period on which the two collectors disagree. Null if only one collector was reachable.
+   */
+  readonly differs: readonly string[] | null;
+  readonly usage: readonly ClientUsage[];
+}
+
+const timeSchema = v.pipe(v.string(), v.transform(parseDate), v.number());
+
+const querySchema = v.object({
+  from: v.exactOptional(timeSchema),
+  to: v.exactOptional(timeSchema),
+  by: v.exactOptional(v.picklist(PERIODS), "day"),
+});
+
+const ALLOWED: Readonly<Record<string, string>> = {
+  from: DATE_FORMAT,
+  to: DATE_FORMAT,
+  by: PERIODS.join(", "),
+};
+
+/**
+ * Parses `from`, `to` and `by` from a query. Defaults to the current month, by day. Times are rounded down to
+ * whole hours.
+ */
+export function parsePeriod(query: Readonly<Record<string, unknown>>): Period {
+  const parsed = v.safeParse(querySchema, dropUndefined(query));
+  if (!parsed.success) {
+    const field = String(parsed.issues[0]?.path?.[0]?.key);
+    throw new BadRequest(`the query, "${field}": found ${quote(query[field])}; allowed is ${ALLOWED[field]}`);
+  }
+  const now = new Date();
+  const {
+    from = Date.UTC(now.getUTCFullYear(), now.getUTCMonth()),
+    to = now.getTime() + HOUR_MS,
+    by,
+  } = parsed.output;
+  if (query.to !== undefined && to < from)
+    throw new BadRequest(
+      `the query, "to": found ${quote(query.to)}; allowed is a time after "from", which is ${new Date(from).toISOString()}`,
+    );
+  // Clamp the range: collectors keep no older hours, and future hours have no usage.
+  const end = Math.min(toEpochHour(epochMs(now.getTime())) + 1, toEpochHour(epochMs(to)));
+  const first = Math.max(end - HOURS_MAX, toEpochHour(epochMs(from)));
+  return { from: first, to: Math.max(first + 1, end), by };
+}
+
+interface Period {
+  readonly from: number;
+  readonly to: number;
+  readonly by: (typeof PERIODS)[number];
+}
+
+/** @param key a client's key at the collectors; defaults to all clients */
+export async function fetchUsageReport(
+  env: Env,
+  rule: string,
+  period: Period,
+  key?: string,
+): Promise<UsageReport> {
+  const request = { ...period, ...(key !== undefined && { key }) };
+  const replies = await Promise.all(
+    COLLECTORS.map((which) => {
+      const name = getCollectorName(rule, which);
+      const collector = env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[which] });
+      return withTimeout(collector.usage(request), CALL_MAX).catch(() => undefined);
+    }),
+  );
+  const rowsByCollector = replies.filter(
+    (reply) => reply !== undefined,
+  ) as unknown as readonly (readonly UsageResultRow[])[];
+  if (replies.includes(null))
+    throw new BadRequest(
+      `the query: found more than ${USAGE_RESULT_ROWS_MAX} clients and periods; allowed is a shorter time, a longer "by", or one "key"`,
+    );
+  if (rowsByCollector.length === 0) throw new Unavailable("neither collector could be reached");
+  // With too many clients, each collector may have grouped different ones under OTHERS. Their rows cannot be
+  // merged then, so use the collector with the higher total.
+  const hasOverflow = rowsByCollector.some((rows) => rows.some(([client]) => client === OTHERS));
+  const [firstTotal = 0, secondTotal = firstTotal] = rowsByCollector.map((rows) =>
+    rows.reduce((sum, row) => sum + row[2] + row[3], 0),
+  );
+  const differing =
+    hasOverflow && firstTotal === secondTotal ? [] : [...mergeRows(rowsByCollector).differing];
+  const { found } = mergeRows(
+    hasOverflow ? [rowsByCollector[secondTotal > firstTotal ? 1 : 0] ?? []] : rowsByCollector,
+  );
+  return {
+    ...{ rule, by: period.by, from: formatHour(period.from), to: formatHour(period.to) },
+    differs:
+      rowsByCollector.length < COLLECTORS.length
+        ? null
+        : [...differing].sort((a, b) => a - b).map(formatHour),
+    usage: Array.from(found.values(), ({ key, at, admitted, denied }) => ({
+      key,
+      from: formatHour(at),
+      admitted,
+      denied,
+    })),
+  };
+}
+
+function mergeRows(rowsByCollector: readonly (readonly UsageResultRow[])[]) {
+  const differing = new Set<number>();
+  const found = new Map<
+    string,
+    { key: string; at: number; admitted: number; denied: number; times: number }
+  >();
+  for (const [client, at, admitted, denied, label] of rowsByCollector.flat()) {
+    const name = `${at} ${client}`;
+    const existing = found.get(name);
+    if (existing === undefined) found.set(name, { key: label ?? client, at, admitted, denied, times: 1 });
+    else {
+      if (existing.admitted !== admitted || existing.denied !== denied) differing.add(at);
+      // Each collector counts every usage part exactly once, so the one with the lower value has not received
+      // all parts yet.
+      existing.admitted = Math.max(existing.admitted, admitted);
+      existing.denied = Math.max(existing.denied, denied);
+      existing.times += 1;
+    }
+  }
+  for (const { at, times } of found.values()) if (times < rowsByCollector.length) differing.add(at);
+  return { differing, found };
+}
+
+const formatHour = (hour: number): string => new Date(hour * HOUR_MS).toISOString().replace(".000", "");
+
+/**
+ * Formats a report as CSV. A value that begins like a formula is escaped, so that spreadsheets treat it as
+ * text.
+ */
+export function toCsv({ usage }: UsageReport): string {
+  const formatCell = (value: string | number): string => {
+    const text = typeof value === "string" && /^[=+\-@\t\r]/.test(value) ? `'${value}` : String(value);
+    return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  };
+  const rows = usage.map(({ key, from, admitted, denied }) =>
+    [key, from, admitted, denied].map(formatCell).join(","),
+  );
+  return [...["key,from,admitted,denied"], ...rows, ""].join("\r\n");
+}

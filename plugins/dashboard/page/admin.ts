@@ -1,0 +1,153 @@
+/** The dashboard's calls to the HTTP API. */
+import type { ActiveManualChange } from "../../../shared/telemetry/global-view.ts";
+import type { AttributedRuleChange, BulkChangeResult, FoundClient } from "../../../shared/telemetry/live.ts";
+import type { SelectedClient } from "./selected-client.ts";
+
+/** The base URL and the token of the API. */
+export interface ApiAccess {
+  /** Ends with a slash. */
+  readonly base: string;
+  readonly token: string;
+}
+
+/**
+ * Builds the request for the live stream. The selected client is sent in the body, because URLs are logged.
+ */
+export const buildLiveRequest = ({ base }: ApiAccess, selected: SelectedClient | undefined) => ({
+  url: `${base}v1/live`,
+  ...(selected !== undefined && { body: JSON.stringify(toApiClient(selected)) }),
+});
+
+const HASH_PATTERN = /^[0-9a-f]{16}(?:[0-9a-f]{16})?$/;
+/** Masked keys end in `*`, and shortened ones in `…`. */
+const isReadable = (key: string): boolean => !HASH_PATTERN.test(key) && !/\*|…$/.test(key);
+
+const isByHash = ({ key, hash }: SelectedClient): boolean => hash !== null && !isReadable(key);
+const getKeyOrHash = (selected: SelectedClient): string =>
+  isByHash(selected) && selected.hash !== null ? selected.hash : selected.key;
+
+/** Converts a client to the format that the API expects. */
+const toApiClient = (selected: SelectedClient) => ({
+  rule: selected.rule,
+  key: getKeyOrHash(selected),
+  ...(isByHash(selected) && { by: "hash" }),
+});
+
+/**
+ * Returns true if the client's owner can be queried. Before a client is claimed, only its displayed key is
+ * known, which may be incomplete.
+ */
+export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !== null || isReadable(key);
+
+export type OperatorActionKind = "unblock" | "block" | "override";
+
+/** An operator's action on a client. */
+export interface OperatorAction {
+  readonly kind: OperatorActionKind;
+  readonly seconds?: number;
+  readonly limit?: number;
+  readonly who?: string;
+}
+
+interface OperatorActionResponse {
+  readonly accounts: readonly { readonly everywhereBy?: number }[];
+}
+
+/**
+ * Executes an action. Rejects with a message for the operator.
+ * @returns when the change takes effect everywhere, as Unix time in milliseconds; 0 if it already has
+ */
+export async function executeAction(
+  access: ApiAccess,
+  client: SelectedClient,
+  { kind, ...action }: OperatorAction,
+): Promise<number> {
+  const response = await postJson(access, kind, { ...toApiClient(client), ...action });
+  return Math.max(
+    0,
+    ...(response as OperatorActionResponse).accounts.map(({ everywhereBy = 0 }) => everywhereBy),
+  );
+}
+
+/** Finds a client by its original key. */
+export const findClient = async (access: ApiAccess, key: string): Promise<readonly FoundClient[]> =>
+  ((await postJson(access, "find", { key })) as { readonly found: readonly FoundClient[] }).found;
+
+/** Bans or unblocks several clients at once. */
+export const changeInBulk = async (access: ApiAccess, body: object): Promise<BulkChangeResult> =>
+  (await postJson(access, "together", body)) as BulkChangeResult;
+
+/** Ends a manual change. */
+export const endChange = async (
+  access: ApiAccess,
+  { call, body }: ActiveManualChange["end"],
+): Promise<void> => void (await postJson(access, call, body));
+
+/** Why a rule change has not been applied yet, and the `confirm` value that will apply it. */
+export interface UnconfirmedRuleChange {
+  readonly clients: number;
+  readonly changes: readonly AttributedRuleChange[];
+  readonly confirm: number;
+}
+
+/**
+ * Changes a rule for all clients. Resolves to `undefined` if the change was applied, or to the details if it
+ * needs confirmation.
+ */
+export async function changeRule(
+  access: ApiAccess,
+  rule: string,
+  body: object,
+): Promise<UnconfirmedRuleChange | undefined> {
+  const response = await fetch(
+    `${access.base}v1/rules/${encodeURIComponent(rule)}`,
+    buildPostInit(access, body),
+  );
+  if (response.status === 409) return (await response.json()) as UnconfirmedRuleChange;
+  await readJson(response);
+  return undefined;
+}
+
+const buildPostInit = ({ token }: ApiAccess, body: object): RequestInit => ({
+  method: "POST",
+  headers: { authorization: `Bearer ${token}` },
+  body: JSON.stringify(body),
+});
+
+const postJson = (access: ApiAccess, path: string, body: object): Promise<unknown> =>
+  fetchJson(`${access.base}v1/${path}`, buildPostInit(access, body));
+
+/**
+ * Fetches the hubs' history, by region. Regions that did not reply are missing.
+ * @param query `from=` or `at=`, with Unix time in milliseconds
+ */
+export const fetchHistory = async <T>(
+  { base, token }: ApiAccess,
+  query: string,
+): Promise<Readonly<Record<string, T>>> =>
+  (
+    (await fetchJson(`${base}v1/history?${query}`, { headers: { authorization: `Bearer ${token}` } })) as {
+      readonly regions: Readonly<Record<string, T>>;
+    }
+  ).regions;
+
+/** Fetches a URL and parses its JSON. Rejects with the message of an error response. */
+export async function fetchJson(url: string, init: RequestInit = {}): Promise<unknown> {
+  return readJson(await fetch(url, { cache: "no-store", ...init }));
+}
+
+async function readJson(response: Response): Promise<unknown> {
+  const text = await response.text();
+  if (response.ok) return JSON.parse(text);
+  throw new Error(parseErrorDetail(text) ?? `the Worker answered ${response.status}`);
+}
+
+/** The message of an error response, if it has one. */
+export function parseErrorDetail(text: string): string | undefined {
+  try {
+    const { detail } = JSON.parse(text) as { detail?: unknown };
+    return typeof detail === "string" ? detail : undefined;
+  } catch {
+    return undefined;
+  }
+}

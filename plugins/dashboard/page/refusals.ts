@@ -1,0 +1,16 @@
+/** Explains why the platform refuses calls to hubs. */
+import { FREE_PLAN_EXHAUSTED } from "../../../shared/telemetry/outcomes.ts";
+import { formatList } from "./phrases.ts";
+import type { State } from "./state.ts";
+
+/** Returns one sentence for each error message, with the affected regions. Pure. */
+export function describeHubErrors({ silent }: Pick<State, "silent">): readonly string[] {
+  const errors = new Set(Array.from(silent.values()).filter((error) => error !== undefined));
+  return Array.from(errors, (error) => {
+    const regions = Array.from(silent.keys()).filter((region) => silent.get(region) === error);
+    const message = `Nothing comes from ${formatList(regions)}: Cloudflare says "${error}"`;
+    return FREE_PLAN_EXHAUSTED.test(error)
+      ? `${message} Until midnight UTC nobody can be asked, and each rule's on_failure decides.`
+      : message;
+  });
+}

@@ -1,0 +1,167 @@
+/** Tracks rejected clients for the hub, and writes their data points to Analytics Engine. */
+
+import { isEnabled } from "../../platform/env.ts";
+import type { ClientStore } from "../../shared/isolate/clients.ts";
+import type { Decision, Quota } from "../../shared/isolate/decision.ts";
+import { maskKey } from "../../shared/keys/display.ts";
+import type { KeyHash } from "../../shared/protocol/policy.ts";
+import type { CountedRequest } from "../../shared/rules/request-key.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import {
+  DETAIL_LENGTH_MAX,
+  DenialTracker,
+  type DeniedRequestDetails,
+  OTHER_RULES_MAX,
+} from "../../shared/telemetry/denials.ts";
+import { hashToId, LimitedClientSet } from "../../shared/telemetry/limited-client-set.ts";
+import { DataPointSampler } from "../../shared/telemetry/points.ts";
+import type { IsolateStatus } from "../../shared/telemetry/report.ts";
+import { between, type EpochMs } from "../../shared/time.ts";
+import type { IsolateHost } from "../../worker/plugin-hooks.ts";
+
+/**
+ * A rejected client counts as a regular client if it had been allowed for half a window, clamped to this
+ * range in ms. A flood is rejected sooner.
+ */
+const REGULAR_MIN = 10_000;
+const REGULAR_MAX = 600_000;
+
+export class DenialRecorder {
+  readonly #clients: ClientStore;
+  readonly #degraded: IsolateHost["degraded"];
+  readonly #analytics: AnalyticsEngineDataset | undefined;
+  readonly #points = new DataPointSampler();
+  readonly #denials = new DenialTracker();
+  readonly #limitedSet = new LimitedClientSet();
+  readonly #recordsDetails: boolean;
+  /** Returns the readable form of a key, or `null` if only hashes are displayed. */
+  readonly #getLabel: (request: CountedRequest, ruleIndex: number) => string | null;
+
+  constructor({ clients, env, labels, degraded }: IsolateHost) {
+    this.#clients = clients;
+    this.#degraded = degraded;
+    this.#analytics = env.ANALYTICS;
+    this.#recordsDetails = isEnabled(env.DENIED_DETAILS, false);
+    this.#getLabel = (request, ruleIndex) => labels.labelOf?.(request, ruleIndex) ?? null;
+  }
+
+  /** Records a rejected request. */
+  recordDenial(
+    { rule, how: source, retryAt, quotas }: Decision,
+    request: CountedRequest,
+    now: EpochMs,
+  ): void {
+    const ruleIndex = this.#clients.rules.indexOf(rule);
+    this.#trackDenial(ruleIndex, request, retryAt, quotas, now);
+    if (this.#analytics !== undefined) this.#writeDenialPoint(rule, ruleIndex, source, request, now);
+  }
+
+  /** Clears the denials of a client that was unblocked manually. */
+  onUnblock(hash: KeyHash, now: EpochMs): void {
+    this.#denials.endOnUnblock(hash);
+    this.#limitedSet.setLimitedUntil(hash, now, now);
+  }
+
+  /**
+   * Returns the rejected clients and the rules with unreachable owners, for a report.
+   * @param since the hub already has everything before this time
+   */
+  getDenialStatus(since: EpochMs, now: EpochMs): Pick<IsolateStatus, "denied" | "roster" | "adrift"> {
+    const denied = this.#denials.listOpen(now);
+    const delta = this.#limitedSet.getDelta(since, now);
+    const unreachable = this.#degraded.listUnreachable(now);
+    const getVersion = (ruleIndex: number): string => this.#clients.rules[ruleIndex]?.version ?? "";
+    return {
+      ...(denied.length > 0 && { denied: [...denied] }),
+      ...(delta.hashes.length > 0 && { roster: delta }),
+      ...(unreachable.length > 0 && {
+        adrift: unreachable.map(([index, since]) => [getVersion(index), since]),
+      }),
+    };
+  }
+
+  #trackDenial(
+    ruleIndex: number,
+    request: CountedRequest,
+    retryAt: EpochMs,
+    quotas: readonly Quota[],
+    now: EpochMs,
+  ): void {
+    const { rules, hashers } = this.#clients;
+    const [rule, hasher] = [rules[ruleIndex], hashers[ruleIndex]];
+    if (rule === undefined || hasher === undefined) return;
+    hasher.tag(request.getKey(ruleIndex));
+    const getIdentity = () => {
+      const others = rules.flatMap((other, index): [string, KeyHash][] =>
+        // A key that the caller supplied directly applies to one rule only.
+        request.traits !== undefined &&
+        other.version !== rule.version &&
+        !other.sharesId &&
+        other.key.join("&") === rule.key.join("&")
+          ? [[other.version, hashers[index]?.hash(request.getKey(index)) ?? ""]]
+          : [],
+      );
+      const hash = hasher.hash(request.getKey(ruleIndex));
+      const label = this.#getLabel(request, ruleIndex);
+      return { rule: rule.version, hash, label, others: others.slice(0, OTHER_RULES_MAX) };
+    };
+    const getDetails = () => (this.#recordsDetails ? getRequestDetails(request) : undefined);
+    const limit = quotas.find((quota) => quota.rule === rule)?.limit;
+    const isOwnLimit = rule.sharesId === true || limit !== this.#clients.allowances[ruleIndex]?.limit;
+    this.#denials.record(hasher, now, getIdentity, getDetails, isOwnLimit ? limit : undefined);
+    this.#limitedSet.recordDenial(hasher, retryAt, now, () => {
+      const { hash, label, others } = getIdentity();
+      const { path = "", agent = "", country = "" } = getDetails() ?? {};
+      const slot = this.#clients.table.lookup(hasher.hi, hasher.lo);
+      const client = slot < 0 ? undefined : this.#clients.getRecordAt(slot);
+      const allowedMs = between(client?.credit.getFirstUsedAt(now) ?? now, now);
+      const regularAfterMs = Math.max(REGULAR_MIN, Math.min(rule.window / 2, REGULAR_MAX));
+      return {
+        // Use the lowest id among these rules, so that the client has the same id under each of them.
+        id: Math.min(...[hash, ...others.map(([, otherHash]) => otherHash)].map(hashToId)),
+        hash,
+        texts: [rule.version, path, agent, label?.startsWith("ip=") ? maskKey(label) : "", country],
+        regular: Number(allowedMs >= regularAfterMs),
+      };
+    });
+  }
+
+  #writeDenialPoint(
+    rule: Rule,
+    ruleIndex: number,
+    source: Decision["how"],
+    request: CountedRequest,
+    now: EpochMs,
+  ): void {
+    const key = () => this.#hashKey(ruleIndex, request);
+    const { pop } = this.#clients;
+    const cost = request.getCost(ruleIndex);
+    const point = this.#points.sample({ event: "denial", rule: rule.name, pop, how: source, cost, key }, now);
+    try {
+      if (point !== undefined) this.#analytics?.writeDataPoint(point);
+    } catch {
+      // A failed write must not affect the decision.
+    }
+  }
+
+  #hashKey(ruleIndex: number, request: CountedRequest): KeyHash {
+    return this.#clients.hashers[ruleIndex]?.hash(request.getKey(ruleIndex)) ?? "";
+  }
+}
+
+/**
+ * Describes a request without its query string, which may contain secrets. Returns `undefined` for a key that
+ * the caller supplied directly.
+ */
+function getRequestDetails({ traits: attributes }: CountedRequest): DeniedRequestDetails | undefined {
+  if (attributes === undefined) return undefined;
+  // A substring would keep the whole original string in memory. A joined string does not.
+  const truncate = (text: string): string =>
+    text.length <= DETAIL_LENGTH_MAX ? text : [...text.slice(0, DETAIL_LENGTH_MAX)].join("");
+  const { method, pathname, country = "" } = attributes;
+  return {
+    path: truncate(`${method} ${pathname}`),
+    country,
+    agent: truncate(attributes.header("user-agent") ?? ""),
+  };
+}

@@ -1,0 +1,69 @@
+/** The isolate half of the metrics plug-in. It counts decisions, tracks rejected clients, and reports both to the hub. */
+import { findBusiestClients } from "../../shared/telemetry/busiest.ts";
+import { Reporter } from "../../shared/telemetry/reporter.ts";
+import { Tally } from "../../shared/telemetry/tally.ts";
+import { createReportTopic, type ReportMessage } from "../../shared/telemetry/topic.ts";
+import { getHub, type OutboxChannel } from "../../worker/hub/outbox.ts";
+import type { BuiltInPlugin } from "../../worker/plugin.ts";
+import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/plugin-hooks.ts";
+import { DenialRecorder } from "./denial-recorder.ts";
+
+function attach(host: IsolateHost): IsolateHooks {
+  const { env, isolate, clients, labels } = host;
+  const tally = new Tally(clients.rules);
+  const denials = new DenialRecorder(host);
+  /** The clients that a dashboard shows. */
+  let subscribed: ReadonlySet<string> = new Set();
+  const reporter = new Reporter(tally, isolate, (isWatched, now, since) => ({
+    pop: clients.pop,
+    watchAgeMs: host.getDisconnectedMs(now),
+    entries: clients.table.size,
+    capacity: clients.table.capacity,
+    replacements: clients.table.replacements,
+    paidByLoan: clients.paidByLoan,
+    thresholds: clients.getAutomaticThresholds(now),
+    keys: isWatched ? findBusiestClients(clients, subscribed, (slot) => labels.getBySlot(slot), now) : [],
+    ...denials.getDenialStatus(since, now),
+  }));
+  const channel: OutboxChannel<ReportMessage> = {
+    topic: createReportTopic(reporter),
+    usesSocket: true,
+    getSource: () => reporter.source,
+    call: ({ body }, region) => getHub(env, region).report(body),
+  };
+  return {
+    channel,
+    onDecision(decision, set, request, now) {
+      // If all rules allowed the request locally, the decision is counted under the first rule.
+      tally.countDecision(decision, decision.how === "credit" ? set.indexes[0] : undefined);
+      if (!decision.admitted) denials.recordDenial(decision, request, now);
+    },
+    onUnmatched: () => tally.countUnlimited(),
+    onFault: () => tally.countFault(),
+    onOwnerReply(roundTripMs, isBusy) {
+      tally.countRoundTrip(roundTripMs);
+      if (isBusy) tally.countBusyReply();
+    },
+    onUnblock: (hash, now) => denials.onUnblock(hash, now),
+    onAnnouncements(count) {
+      tally.countAnnouncements(count);
+      reporter.markDirty();
+    },
+    onWatched(until, keys, now) {
+      subscribed = new Set(keys);
+      reporter.markWatched(until, now);
+    },
+  };
+}
+
+const definition: PluginDefinition = { kind: "built-in", name: "metrics", attach };
+
+/**
+ * Counts decisions for `/metrics`, the history and the dashboard, and writes rejections to the binding ANALYTICS. The Durable
+ * Objects need `metricsObjects`.
+ *
+ * @example
+ * export const KeyOwner = createKeyOwner([metricsObjects]);
+ * export default withRateLimit(handler, { plugins: [metrics, api] });
+ */
+export const metrics: BuiltInPlugin = definition;

@@ -1,0 +1,27 @@
+/**
+ * The main entry, `onecount`: the middleware for a plain Worker, and the classes that every Worker must
+ * export. It is a preset: the core with the plug-ins `metrics`, `accuracy` and `usage`.
+ */
+
+/**
+ * The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`.
+ */
+export type { Env as RateLimitEnv } from "../platform/env.ts";
+export type { HeaderStyle } from "../shared/headers.ts";
+export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
+export type {
+  LimitedMessage,
+  LimitMessage,
+  MessageDecision,
+  MessageLimiterOptions,
+} from "../worker/middleware/messages.ts";
+export type { Customer, Denied, Options } from "../worker/middleware/options.ts";
+export { rateLimitOf } from "../worker/middleware/plain.ts";
+export type { RateLimitInfo } from "../worker/middleware/rate-limit-info.ts";
+export type { DecisionEvent, ObservedQuota, Observer, Plugin } from "../worker/plugin.ts";
+export type { RuleOption, RulesOption } from "../worker/rules-option.ts";
+export { REFUSE, type SmallBody } from "../worker/small-body.ts";
+export { messageLimiter } from "./messages.ts";
+export { KeyOwner, RegionHub } from "./objects.ts";
+export { withRateLimit } from "./plain.ts";
+export { RateLimiter } from "./service-binding.ts";

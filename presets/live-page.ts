@@ -1,0 +1,2 @@
+/** The entry `onecount/live-page`. */
+export { livePage } from "../plugins/dashboard/isolate.ts";

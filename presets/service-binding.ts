@@ -1,0 +1,154 @@
+/**
+ * Exposes the limiter as a service binding. Another Worker binds it (`[[services]]`, entrypoint =
+ * "RateLimiter") and calls it over RPC. The binding itself authorizes every operation, whereas the HTTP API
+ * requires a token.
+ */
+import { WorkerEntrypoint } from "cloudflare:workers";
+import type { Env } from "../platform/env.ts";
+import { type ManualChange, pickLoggedFields, runAudited } from "../plugins/api/change-log.ts";
+import { LimiterApi } from "../plugins/api/limiter-api.ts";
+import type { UsageReport } from "../plugins/api/usage.ts";
+import { epochMs } from "../shared/time.ts";
+import {
+  BadRequest,
+  type LimitRequest,
+  type LimitTogether,
+  type Settlement,
+  type TurnRequest,
+  type UsageRecord,
+} from "../worker/calls/limit-request.ts";
+import type {
+  AccountState,
+  Claim,
+  LimitDecision,
+  RuleSummary,
+  SettlementResult,
+} from "../worker/calls/results.ts";
+import { deployedConfig } from "./deployed-config.ts";
+
+/**
+ * The limiter's RPC interface for other Workers. A call that cannot be completed throws an error that gives
+ * the reason. An error never means that the request was allowed.
+ */
+export class RateLimiter extends WorkerEntrypoint<Env> {
+  /**
+   * Counts a request for a key and decides whether to allow it. With several rules, either all of them count
+   * it or none does.
+   */
+  async limit(request: LimitRequest | LimitTogether): Promise<LimitDecision> {
+    return (await this.#createApi()).requests.limit(request);
+  }
+
+  /**
+   * Waits in a first-come, first-served queue until quota is available, and reserves the cost until `settle`.
+   */
+  async acquire(request: TurnRequest): Promise<LimitDecision> {
+    return (await this.#createApi()).requests.acquire(request);
+  }
+
+  /**
+   * Reports the actual cost of a reservation, which may be more or less than was reserved. A second call
+   * changes nothing.
+   */
+  async settle(settlement: Settlement): Promise<SettlementResult> {
+    return (await this.#createApi()).requests.settle(settlement);
+  }
+
+  /** Returns what `limit` would return, without counting anything. */
+  async peek(request: LimitRequest | LimitTogether): Promise<LimitDecision> {
+    return (await this.#createApi()).requests.peek(request);
+  }
+
+  /** Returns the state that the key's owner (its Durable Object) has for the key. */
+  async inspect(rule: string, key: string): Promise<readonly AccountState[]> {
+    return (await this.#createApi()).accounts.inspect(rule, key);
+  }
+
+  /** Resets a key's counter and lifts its block. */
+  reset(rule: string, key: string): Promise<readonly AccountState[]> {
+    return this.#applyManualChange({ what: "reset" }, rule, key, ({ accounts }) => accounts.reset(rule, key));
+  }
+
+  /** Bans a key for this many seconds. */
+  block(rule: string, key: string, seconds: number): Promise<readonly AccountState[]> {
+    const block = { seconds };
+    return this.#applyManualChange({ what: "block", ...pickLoggedFields(block) }, rule, key, ({ accounts }) =>
+      accounts.block(rule, key, block),
+    );
+  }
+
+  /** Lifts any block or ban on a key, and resets its counter. */
+  unblock(rule: string, key: string): Promise<readonly AccountState[]> {
+    return this.#applyManualChange({ what: "unblock" }, rule, key, ({ accounts }) =>
+      accounts.unblock(rule, key),
+    );
+  }
+
+  /** Gives a key its own limit for a number of seconds. Pass `null` to remove the override. */
+  override(
+    rule: string,
+    key: string,
+    to: { readonly limit: number; readonly seconds: number } | null,
+  ): Promise<readonly AccountState[]> {
+    const limit = to === null ? { limit: null } : pickLoggedFields(to);
+    return this.#applyManualChange({ what: "override", ...limit }, rule, key, ({ accounts }) =>
+      accounts.override(rule, key, to),
+    );
+  }
+
+  /** Lists the claimed keys, which are those whose owner currently counts the requests of all isolates. */
+  async claims(rule?: string): Promise<readonly Claim[]> {
+    return (await this.#createApi()).listClaims(rule);
+  }
+
+  /**
+   * Records usage that happened elsewhere, under a rule with `usage = true`. It does not count against the
+   * limit.
+   */
+  async record(record: UsageRecord): Promise<void> {
+    (await this.#createApi()).recordUsage(record);
+  }
+
+  /** Returns the clients' usage. Defaults to the current month, by day. */
+  async usage(request: {
+    readonly rule: string;
+    readonly key?: string | undefined;
+    readonly from?: string | undefined;
+    readonly to?: string | undefined;
+    readonly by?: UsageReport["by"] | undefined;
+  }): Promise<UsageReport> {
+    const { rule, key, ...query } = { ...request };
+    return (await this.#createApi()).getUsage(rule, key, query);
+  }
+
+  async rules(): Promise<readonly RuleSummary[]> {
+    return (await this.#createApi()).rules.listSummaries();
+  }
+
+  async #applyManualChange(
+    change: Omit<ManualChange, "by" | "rule" | "key">,
+    rule: string,
+    key: string,
+    apply: (api: LimiterApi) => Promise<readonly AccountState[]>,
+  ): Promise<readonly AccountState[]> {
+    const api = await this.#createApi();
+    return runAudited(
+      () => ({ by: "service-binding", ...change, rule, key: api.accounts.getHash(rule, key) }),
+      () => apply(api),
+      (applied, displayKey) => api.hubs.publishChange(applied, displayKey),
+    );
+  }
+
+  async #createApi(): Promise<LimiterApi> {
+    const config = await deployedConfig.for(this.env);
+    if (!config.ok) throw new BadRequest(`the limiter is not configured: ${config.problems.join("; ")}`);
+    const background = config.backgroundOf(this.ctx);
+    config.limiter.keepHubConnected(undefined, epochMs(Date.now()), background);
+    return new LimiterApi(
+      config.limiter,
+      { ...this.env, ...config.objects },
+      background,
+      config.limiter.region,
+    );
+  }
+}

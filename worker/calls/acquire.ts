@@ -1,0 +1,118 @@
+/**
+ * Implements `acquire`. A caller, such as a client of a third-party API, waits in a global first-come,
+ * first-served queue until quota is available, and settles when its work is done. The owner keeps the queue
+ * (`shared/owner/slot-queue.ts`). This file long-polls the owner until the caller gets a slot or its wait ends.
+ */
+import type { Env } from "../../platform/env.ts";
+import { sleep } from "../../platform/timer.ts";
+import { hex64 } from "../../shared/keys/hash.ts";
+import type { QueueSlotResult } from "../../shared/protocol/command-result.ts";
+import { COMMAND_TIMEOUT, type CommandResult } from "../../shared/protocol/commands.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import {
+  between,
+  type DurationMs,
+  durationMs,
+  type EpochMs,
+  epochMs,
+  secondsUntil,
+} from "../../shared/time.ts";
+import { sendCommand } from "./command.ts";
+import { DEFAULT_HOLD_MS, type TurnRequest, Unavailable } from "./limit-request.ts";
+import type { NamedKey } from "./named-key.ts";
+import type { LimitDecision } from "./results.ts";
+
+/** The maximum wait within one call to the owner. The owner must reply before the call times out. */
+const LONG_POLL_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 2_000);
+
+/**
+ * The backoff after failed calls. A crashed owner restarts at once, but an unreachable one should not be
+ * called continuously.
+ */
+const RETRY_DELAYS_MS = [0, 50, 200, 500, 1_000];
+
+interface AcquireOptions extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
+  readonly cost: number;
+  /** For an HTTP request: when it arrived. It has been waiting since then. */
+  readonly cameAt?: EpochMs;
+  /** When the caller began to wait, if that was before this call. */
+  readonly since?: EpochMs;
+  /** Once this returns true, the wait ends with the owner's next reply. The caller keeps its ticket. */
+  readonly isOutdated?: () => boolean;
+  /** The maximum queue length. The caller does not wait if this many others are ahead of it. */
+  readonly places?: number;
+  /** After an abort the owner is not called again. The caller still has to settle the ticket. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** @param key the resolved key under `rule` */
+export async function acquireSlot(
+  env: Env,
+  rule: Rule,
+  key: NamedKey,
+  options: AcquireOptions,
+): Promise<LimitDecision> {
+  const {
+    waitMs = 0,
+    holdMs = DEFAULT_HOLD_MS,
+    ticket = newTicket(),
+    cost,
+    cameAt,
+    places,
+    signal,
+  } = options;
+  const since = cameAt ?? options.since ?? epochMs(Date.now());
+  let failures = 0;
+  for (;;) {
+    signal?.throwIfAborted();
+    const waitedMs = between(since, epochMs(Date.now()));
+    const remainingMs = durationMs(Math.max(0, waitMs - waitedMs));
+    try {
+      const result = await sendCommand(env, rule, key, {
+        ...{ kind: "acquire", ticket, cost, waitedMs, places, cameAt, holdMs: durationMs(holdMs) },
+        waitMs: durationMs(Math.min(remainingMs, LONG_POLL_MAX)),
+      });
+      failures = 0;
+      const { turn } = result;
+      const isDone = turn?.state !== "waits" || epochMs(Date.now()) - since >= waitMs;
+      if (isDone || options.isOutdated?.()) return toAcquireDecision(result, turn, rule, key, ticket);
+    } catch (error) {
+      const delayMs = RETRY_DELAYS_MS[failures] ?? RETRY_DELAYS_MS.at(-1) ?? 0;
+      failures += 1;
+      if (!(error instanceof Unavailable) || remainingMs <= delayMs) throw error;
+      await sleep(delayMs * (0.5 + Math.random()));
+    }
+  }
+}
+
+export const newTicket = (): string => {
+  const [hi = 0, lo = 0] = crypto.getRandomValues(new Uint32Array(2));
+  return hex64(hi, lo);
+};
+
+function toAcquireDecision(
+  { limit, count, resetAt }: CommandResult,
+  turn: QueueSlotResult | undefined,
+  rule: Rule,
+  { hash }: NamedKey,
+  ticket: string,
+): LimitDecision {
+  const admitted = turn?.state === "held";
+  const base = {
+    admitted,
+    how: "owner",
+    rule: rule.name,
+    limit,
+    remaining: Math.max(0, limit - count),
+    resetAt,
+  } as const;
+  if (admitted) return { ...base, receipt: `${rule.version}.${hash}.${ticket}` };
+  const retryAt: EpochMs | undefined = turn?.retryAt;
+  return {
+    ...base,
+    ...(retryAt !== undefined && {
+      retryAfterSeconds: Math.max(1, secondsUntil(retryAt, epochMs(Date.now()))),
+    }),
+    ...(turn?.state === "waits" && { ticket }),
+  };
+}

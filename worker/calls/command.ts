@@ -1,0 +1,111 @@
+/** Sends commands to the owner of a key, and decodes its replies. */
+
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
+import type { Decoded } from "../../shared/protocol/codec.ts";
+import {
+  COMMAND_TIMEOUT,
+  type Command,
+  type CommandAction,
+  type CommandRefusal,
+  type CommandReply,
+  type CommandResult,
+  decodeCommandReply,
+  encodeCommand,
+} from "../../shared/protocol/commands.ts";
+import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
+import { getOwnerName } from "../../shared/rules/owner-name.ts";
+import { buildLimitFields } from "../../shared/rules/policy.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
+import { epochMs, formatDuration } from "../../shared/time.ts";
+import { BadRequest, Unavailable } from "./limit-request.ts";
+import type { NamedKey } from "./named-key.ts";
+
+/**
+ * Error messages for an owner's refusals. Commands that are invalid in themselves are rejected earlier, with
+ * a message that lists the allowed values.
+ */
+const REFUSAL_MESSAGES: Readonly<Record<CommandRefusal, string>> = {
+  "until-passed": "it would have ended before it came to the owner of the key",
+  "until-too-far": "it would last longer than the owner of the key allows",
+  "limit-too-large": "the limit is more than the owner of the key can count over the rule's window",
+};
+
+/**
+ * Sends a command to a key's owner. Throws `BadRequest` if the owner refuses it, and `Unavailable` if the
+ * outcome is unknown.
+ */
+export async function sendCommand(
+  env: Env,
+  rule: Rule,
+  { hash, tagLo, label, change, limit = "unknown" }: NamedKey,
+  action: CommandAction,
+): Promise<CommandResult> {
+  const described = buildLimitFields(rule, getWindowAlignment(rule, tagLo, epochMs(Date.now())), limit);
+  const message = { ...described, change, key: hash, ...(label !== undefined && { label }), action };
+  const reply = await sendWithSchemaFallback(env, getOwnerName(rule, hash), message);
+  if (reply.ok && !("speaks" in reply.value)) {
+    if ("error" in reply.value) throw new BadRequest(REFUSAL_MESSAGES[reply.value.error]);
+    if (isComplete(reply.value.result, action)) return reply.value.result;
+  }
+  throw new Unavailable("the owner of the key is of another release; it is replaced within minutes");
+}
+
+/**
+ * Returns false for a reply from an owner that runs commit `314bc4d`. Such an owner does not report whether a
+ * cost fits, which would be read as a rejection. Its `unblock` also leaves a client that is over the limit
+ * blocked.
+ */
+function isComplete({ retryAt, found }: CommandResult, action: CommandAction): boolean {
+  if (action.kind === "unblock") return found !== undefined;
+  return action.kind !== "peek" || action.cost === undefined || retryAt !== undefined;
+}
+
+/** Sends a command. If the owner supports only an older schema, sends it again in that schema. */
+async function sendWithSchemaFallback(
+  env: Env,
+  owner: string,
+  message: Command,
+): Promise<Decoded<CommandReply>> {
+  const send = async (schema: number) => {
+    // A stub can stay broken after an error, so every call gets a new one.
+    const call = () => env.KEY_OWNER.getByName(owner).command(encodeCommand(message, schema));
+    return decodeCommandReply(await callWithTimeout("the owner of the key", call));
+  };
+  const reply = await send(SCHEMA);
+  const ownerSchema = reply.ok && "speaks" in reply.value ? reply.value.speaks : SCHEMA;
+  return ownerSchema < SCHEMA && ownerSchema >= SCHEMA_MIN ? send(ownerSchema) : reply;
+}
+
+/**
+ * Calls a Durable Object with the timeout COMMAND_TIMEOUT. Throws `Unavailable` if the call fails or times out.
+ */
+export async function callWithTimeout<T>(target: string, call: () => Promise<T>): Promise<T> {
+  let reply: T | undefined;
+  try {
+    reply = await withTimeout(call(), COMMAND_TIMEOUT);
+  } catch (error) {
+    console.warn(JSON.stringify({ event: "call-failed", error: String(error) }));
+  }
+  if (reply !== undefined) return reply;
+  throw new Unavailable(
+    `${target} could not be reached within ${formatDuration(COMMAND_TIMEOUT)}${SAFE_TO_REPEAT}`,
+  );
+}
+
+const SAFE_TO_REPEAT = "; what was asked may have been done or not, and can be repeated";
+
+/**
+ * Marks a call that is not idempotent: if its outcome is unknown, the error warns against repeating it.
+ * @param risk what a repeat could cause
+ */
+export async function forbidRepeat<T>(call: Promise<T>, risk: string): Promise<T> {
+  try {
+    return await call;
+  } catch (error) {
+    if (!(error instanceof Unavailable)) throw error;
+    const cause = error.message.replace(SAFE_TO_REPEAT, "");
+    throw new Unavailable(`${cause}. The call may have taken effect. Do not repeat it: ${risk}`, false);
+  }
+}

@@ -1,0 +1,88 @@
+/** The result types of the HTTP API and of the service binding. */
+import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
+import type { CommandResult } from "../../shared/protocol/command-result.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import type { RuleSettings } from "../../shared/rules/rule-settings.ts";
+
+/** A key's quota under one rule. */
+export interface RuleQuota {
+  readonly rule: string;
+  readonly limit: number;
+  /** The remaining quota, in units of cost. */
+  readonly remaining: number;
+  /** When the quota resets, as Unix time in milliseconds. */
+  readonly resetAt: number;
+}
+
+/**
+ * The decision on a request for which the caller supplied the rule and the key. For `peek`, it is the
+ * decision that `limit` would make.
+ */
+export interface LimitDecision {
+  readonly admitted: boolean;
+  /**
+   * What made the decision: `credit` (the isolate, locally), `owner` (the key's Durable Object), `blocked` (a
+   * known block), or `degraded` (the owner was unreachable, so the rule's `on_failure` applied).
+   */
+  readonly how: DecisionSource;
+  readonly rule: string;
+  readonly limit: number;
+  /** The remaining quota, in units of cost. Absent if the rule does not report it, as in shadow mode. */
+  readonly remaining?: number;
+  /** When the quota resets, as Unix time in milliseconds. */
+  readonly resetAt?: number;
+  /**
+   * For a rejected request: seconds until a retry may succeed. Absent if a retry cannot succeed, for example
+   * because the cost exceeds the rule's capacity.
+   */
+  readonly retryAfterSeconds?: number;
+  /** Set if the request reserved its cost. Pass it to `settle`. */
+  readonly receipt?: string;
+  /** A caller that retries with this ticket within a minute keeps its position in the queue. */
+  readonly ticket?: string;
+  /**
+   * For a request under several rules: the quota under each. If a rule rejected the request, `rule` names it.
+   */
+  readonly quotas?: readonly RuleQuota[];
+}
+
+/** The result of `settle`. */
+export interface SettlementResult {
+  /**
+   * False if the reservation was already settled or has expired. An expired reservation is charged in full.
+   */
+  readonly found: boolean;
+}
+
+/** The owner's state for one key, under a rule or one of its plans. */
+export interface AccountState extends CommandResult {
+  readonly plan?: string;
+}
+
+/** A rule as the API and the dashboard display it. */
+export interface RuleSummary extends RuleSettings {
+  readonly name: string;
+  readonly version: string;
+  /** Only for a plan that shares `version` with its rule: the id that a temporary change of this plan has as `ruleVersion`. */
+  readonly variantId?: string;
+  readonly plan?: string;
+  readonly limit: number;
+  readonly windowMs: number;
+  readonly threshold: number;
+  readonly algorithm: Rule["algorithm"] | "concurrent";
+  readonly mode: Rule["mode"];
+  readonly guarantee: string;
+  /** Whether the rule records the clients' usage. */
+  readonly usage?: true;
+  readonly onFailure: Rule["onFailure"];
+}
+
+/** A claimed key: its owner counts the requests of all isolates. */
+export interface Claim {
+  readonly rule: string;
+  readonly plan?: string;
+  /** The readable key if keys are displayed, or else its hash. */
+  readonly key: string;
+  readonly claimedUntil: number | null;
+  readonly blockedUntil: number | null;
+}
