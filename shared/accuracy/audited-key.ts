@@ -4,8 +4,8 @@
  * moment late would show as an undershoot in one window and as an overshoot in the next.
  */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
-import { getBucketBound, getWindowBound } from "../rules/bound.ts";
 import { after, type DurationMs, durationMs, type EpochMs, windowStart } from "../time.ts";
 import {
   type AuditCount,
@@ -135,9 +135,10 @@ function getMaxOvershoot(policy: RulePolicy, { exact, left }: AuditedWindow, sou
   const { algorithm, limit, burst = limit, reserve } = policy;
   // The previous release marks strict rules with `reserve`, and sends a different threshold.
   const { threshold = limit, grace = 0 } = reserve === undefined ? policy : { threshold: 1 };
-  if (algorithm === "token-bucket")
-    return Math.max(0, getBucketBound({ limit, burst, threshold, grace, sources, windows: 1 }) - exact);
+  const { getBound, refillsEvenly } = ALGORITHMS[algorithm];
+  const bound = getBound({ limit, burst, threshold, grace, sources });
+  if (refillsEvenly) return Math.max(0, bound - exact);
   // The maximum applies to any interval of one window's length, including the interval that ended when the
   // exact count rejected a request.
-  return getWindowBound({ limit, threshold, grace, sources }) - (limit - left);
+  return bound - (limit - left);
 }

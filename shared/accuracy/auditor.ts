@@ -11,6 +11,7 @@
  * Invariant: the totals include only windows that were observed completely. They may be incomplete, but they
  * are never wrong.
  */
+import { findAlgorithm } from "../algorithms/table.ts";
 import { alignToWindow, getCalendarWindowByIndex } from "../calendar.ts";
 import { MESSAGE_AGE_MAX } from "../owner/leases.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
@@ -131,7 +132,9 @@ export class Auditor {
    * show how full a bucket of another size would have been.
    */
   getDemand(now: EpochMs): DemandSummary | undefined {
-    return this.#state?.policy.algorithm === "token-bucket" ? undefined : this.#state?.demands.summarize(now);
+    return findAlgorithm(this.#state?.policy.algorithm)?.refillsEvenly
+      ? undefined
+      : this.#state?.demands.summarize(now);
   }
 
   #ensureState({ rule, stepMs }: AccuracyReport, now: EpochMs): AuditState {

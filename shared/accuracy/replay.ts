@@ -7,6 +7,7 @@
  * error may be too small but is never too large.
  */
 
+import { ALGORITHMS } from "../algorithms/table.ts";
 import { getAlgorithm } from "../owner/algorithms.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { getCapacity } from "../rules/capacity.ts";
@@ -118,7 +119,7 @@ const getTimeRange = (
   { algorithm }: RulePolicy,
   { at, stepMs }: RequestBatch,
 ): { readonly earliest: EpochMs; readonly latest: EpochMs } =>
-  algorithm === "fixed-window"
+  ALGORITHMS[algorithm].hasFixedWindows
     ? { earliest: at, latest: at }
     : { earliest: after(at, durationMs(-stepMs)), latest: after(at, durationMs(stepMs - 1)) };
 
@@ -135,8 +136,7 @@ export const isCountExpired = (
  */
 export function getLookbackMs(policy: RulePolicy): DurationMs {
   const { algorithm, limit, grid, blockForMs = 0 } = policy;
-  const windows = { "fixed-window": 0, "sliding-window": 1, "token-bucket": getCapacity(policy) / limit }[
-    algorithm
-  ];
+  const { hasFixedWindows, refillsEvenly } = ALGORITHMS[algorithm];
+  const windows = hasFixedWindows ? 0 : refillsEvenly ? getCapacity(policy) / limit : 1;
   return durationMs(Math.ceil(windows) * grid.lengthMs + blockForMs);
 }

@@ -2,6 +2,7 @@
  * Predicts how long a limited client will be allowed after an operator unblocks it, if its demand does not
  * change.
  */
+import { findAlgorithm } from "../algorithms/table.ts";
 
 /**
  * The suggested limit is the demand times this factor, so that a few extra requests do not get the client
@@ -39,7 +40,7 @@ export function forecastUnblock(
   const demand = Math.round(denied + (isBanned ? 0 : limit));
   const exceedsLimit = demand > limit;
   // A bucket refills while the client empties it.
-  const drainPerWindow = algorithm === "token-bucket" ? demand - limit : demand;
+  const drainPerWindow = findAlgorithm(algorithm)?.refillsEvenly ? demand - limit : demand;
   return {
     asks: demand,
     lastsMs: exceedsLimit ? Math.round((windowMs * limit) / drainPerWindow) : null,

@@ -2,6 +2,7 @@
  * Looks up rules by the names that callers use. If a rule has plans, its name refers to several rules: one
  * per plan.
  */
+import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import { quote } from "../../shared/quote.ts";
 import { isKeyInPlan } from "../../shared/rules/allow-deny.ts";
@@ -97,7 +98,7 @@ export class RuleLookup {
       grace: rule.grace,
       strict: rule.strict,
       spread: rule.spread,
-      algorithm: rule.atOnce === true ? "concurrent" : rule.algorithm,
+      algorithm: toConfiguredAlgorithm(rule.algorithm, rule.atOnce),
       mode: rule.mode,
       guarantee: explainBound(rule),
       ...(rule.usage === true && { usage: true as const }),

@@ -1,4 +1,5 @@
 /** Compares a limited client's demand with its quota, and predicts the effect of unblocking it. Pure. */
+import { isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
 import { forecastUnblock, type UnblockForecast } from "../../../shared/telemetry/unblock-forecast.ts";
 import type { LimitedRow } from "./denial-history.ts";
 import { formatApproxDuration, formatCount, roundToTwoDigits } from "./format.ts";
@@ -15,7 +16,7 @@ const RECENT_MS = 60_000;
 /** Returns `undefined` if the demand is unknown. */
 export function getForecast(row: LimitedRow, now: number): UnblockForecast | undefined {
   const { quota: clientQuota, perSecond, denied, since, last, blocked } = row;
-  if (clientQuota === undefined || clientQuota.algorithm === "concurrent") return undefined;
+  if (clientQuota === undefined || isConcurrencyLimit(clientQuota.algorithm)) return undefined;
   // A region's `perSecond` is not updated until its next report, which may be long after the client has
   // stopped.
   if (last <= now - RECENT_MS) return undefined;

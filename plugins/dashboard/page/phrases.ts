@@ -1,4 +1,5 @@
 /** Formats phrases about clients so that an on-call engineer can read them at a glance. Pure. */
+import { isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
 import type { LiveRule } from "../../../shared/telemetry/live.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
 import { formatCount } from "./format.ts";
@@ -23,7 +24,7 @@ export function formatCurrentWindow(window: Window): string {
 /** `20 a minute`, `100 in 10m`, `3 at once`. */
 export function formatQuota(rule: Window & Pick<LiveRule, "limit" | "algorithm">): string {
   const { limit, windowMs, algorithm } = rule;
-  if (algorithm === "concurrent") return `${formatCount(limit)} at once`;
+  if (isConcurrencyLimit(algorithm)) return `${formatCount(limit)} at once`;
   const unit = getWindowUnit(rule);
   if (unit === undefined) return `${formatCount(limit)} in ${formatDuration(durationMs(windowMs))}`;
   return `${formatCount(limit)} ${unit === "hour" ? "an" : "a"} ${unit}`;

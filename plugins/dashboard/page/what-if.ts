@@ -2,6 +2,7 @@
  * Estimates how many clients a different limit would have rejected, from the clients that are counted
  * exactly.
  */
+import { findAlgorithm, isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
 import type { Accuracy, DemandSummary, LiveRule } from "../../../shared/telemetry/live.ts";
 import { byId, setAttribute, setText } from "./dom.ts";
 import type { LimitedOverview } from "./limited-overview.ts";
@@ -11,7 +12,8 @@ import { RuleSelect } from "./rule-choice.ts";
 import { describeWhatIf } from "./what-if-text.ts";
 
 /** For these algorithms, a client's peak demand does not determine whether it is rejected. */
-const NO_ESTIMATE = ["token-bucket", "concurrent"];
+const hasNoEstimate = (algorithm: string | undefined): boolean =>
+  isConcurrencyLimit(algorithm) || findAlgorithm(algorithm)?.refillsEvenly === true;
 const EMPTY_DEMAND: DemandSummary = { share: 1, clients: 0, peaks: [] };
 
 export class WhatIf {
@@ -39,7 +41,7 @@ export class WhatIf {
       accuracy?.rules.flatMap(({ rule, demand }) => (demand ? [[rule, demand] as const] : [])) ?? [];
     // A rule can limit clients before any of them is in the sample.
     const unsampled = [...this.#limited.keys()].flatMap((rule) =>
-      NO_ESTIMATE.includes(this.#rules.get(rule)?.algorithm ?? "") ? [] : [[rule, EMPTY_DEMAND] as const],
+      hasNoEstimate(this.#rules.get(rule)?.algorithm) ? [] : [[rule, EMPTY_DEMAND] as const],
     );
     this.#demands = new Map([...unsampled, ...sampled]);
     const names = [...this.#rules.keys()].filter((name) => this.#demands.has(name));
