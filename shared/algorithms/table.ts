@@ -26,19 +26,22 @@ export const ALGORITHMS: Readonly<Record<Algorithm, AlgorithmDefinition>> = {
   "token-bucket": tokenBucket,
 };
 
-export const DEFAULT_ALGORITHM = "sliding-window" satisfies Algorithm;
+export const DEFAULT_ALGORITHM = "sliding-window";
 
 /** The algorithm of a rule whose window is a day or a month of the calendar. */
-export const CALENDAR_ALGORITHM = "fixed-window" satisfies Algorithm;
+export const CALENDAR_ALGORITHM = "fixed-window";
 
 /** Validation assumes this algorithm if a rule names an invalid one. It has the lowest automatic threshold. */
-export const STRICTEST_ALGORITHM = "token-bucket" satisfies Algorithm;
+export const STRICTEST_ALGORITHM = "token-bucket";
 
 /**
  * The values of a rule's `algorithm` field. A concurrency limit is not a separate algorithm for owners: it is
  * a sliding window that is as long as a request may take, with the flag `atOnce`.
  */
-export const CONFIGURED_ALGORITHM_NAMES = [...ALGORITHM_NAMES, "concurrent"] as const;
+export const CONFIGURED_ALGORITHM_NAMES: readonly [...typeof ALGORITHM_NAMES, "concurrent"] = [
+  ...ALGORITHM_NAMES,
+  "concurrent",
+];
 export type ConfiguredAlgorithm = (typeof CONFIGURED_ALGORITHM_NAMES)[number];
 
 export const isConcurrencyLimit = (name: unknown): name is "concurrent" => name === "concurrent";
