@@ -1,0 +1,197 @@
+/** Durable Objects that lack a plug-in, or whose plug-in fails. */
+import { evictDurableObject, runInDurableObject } from "cloudflare:test";
+import { env } from "cloudflare:workers";
+import { describe, expect, it, vi } from "vitest";
+import { createKeyOwner, type ObjectPlugin } from "../../coordinator/compose.ts";
+import { defineObjectPlugin } from "../../coordinator/plugin.ts";
+import type { KeyOwnerObject } from "../../platform/env.ts";
+import { dashboardObjects } from "../../plugins/dashboard/object.ts";
+import { metricsObjects } from "../../plugins/metrics/object.ts";
+import { encodeReport, getAuditorName } from "../../shared/accuracy/report.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import { decodeReply } from "../../shared/protocol/lease-codec.ts";
+import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
+import { decodeReceipt, parseReceipt } from "../../shared/telemetry/report.ts";
+import { durationMs, epochMs } from "../../shared/time.ts";
+import { getCollectorName } from "../../shared/usage/collectors.ts";
+import { toEpochHour } from "../../shared/usage/parts.ts";
+import { askOf, frameOf, newOwner, type Owner, policy } from "./owners.ts";
+import { reportOf } from "./reports.ts";
+
+const CLIENT = "0123456789abcdef";
+
+/** Runs a class with these plug-ins on the storage of an existing object, as a new deployment would. */
+const runWith = <T>(
+  plugins: readonly ObjectPlugin[],
+  stub: Owner,
+  run: (object: KeyOwnerObject, state: DurableObjectState) => T | Promise<T>,
+): Promise<T> =>
+  runInDurableObject(stub, (_, state) => run(new (createKeyOwner(plugins))(state, env), state));
+
+/** Returns a function that lists the errors logged so far, each as its event and plug-in. */
+function captureErrors(): () => string[] {
+  const { mock } = vi.spyOn(console, "error");
+  return () => mock.calls.map(([line]) => JSON.parse(line)).map(({ event, plugin }) => `${event} ${plugin}`);
+}
+
+const readStorage = ({ storage }: DurableObjectState): unknown => ({
+  rows: [...storage.kv.list()],
+  tables: storage.sql.exec("SELECT name FROM sqlite_master WHERE name LIKE 'usage%'").toArray(),
+});
+
+const buildObservations = (): Uint8Array =>
+  encodeReport({
+    ...{ source: "a", seq: 1, stepMs: durationMs(1_000), windows: [] },
+    rule: { ...policy, threshold: 4 },
+  });
+
+const buildUsage = (): string =>
+  JSON.stringify([{ source: "a", seq: 1, hour: toEpochHour(epochMs(Date.now())), rows: [[CLIENT, 3, 0]] }]);
+
+describe("an object without plug-ins", () => {
+  it("acknowledges reports and observations, but not usage, and stores none of them", async () => {
+    const listErrors = captureErrors();
+    await runWith([], newOwner(), async (object, state) => {
+      for (const seq of [1, 2]) {
+        expect(decodeReceipt(object.report(reportOf(seq, 10)))).toMatchObject({
+          value: { source: "isolate.1", seq },
+        });
+        expect(await object.observe(buildObservations())).toBe(true);
+        expect(await object.usage("{}")).toBe("");
+      }
+      expect(decodeReceipt(object.report(new Uint8Array([1])))).toMatchObject({
+        value: { error: "malformed" },
+      });
+      expect(readStorage(state)).toEqual({ rows: [], tables: [] });
+    });
+    expect(listErrors()).toEqual([
+      "missing-plugin metrics",
+      "missing-plugin accuracy",
+      "missing-plugin usage",
+    ]);
+  });
+
+  it("keeps an isolate's connection open when reports and usage arrive over it", async () => {
+    await runWith([], newOwner(), async (object) => {
+      const { 0: isolate, 1: hub } = new WebSocketPair();
+      isolate.accept();
+      hub.accept();
+      const received = new Promise<string>((resolve) =>
+        isolate.addEventListener("message", ({ data }) => resolve(String(data))),
+      );
+      object.webSocketMessage(hub, `{"rule":"api","parts":${buildUsage()}}`);
+      object.webSocketMessage(hub, reportOf(1, 10).slice().buffer);
+      expect(parseReceipt(await received)).toEqual({ source: "isolate.1", seq: 1 });
+      expect(hub.readyState).toBe(WebSocket.OPEN);
+      hub.close();
+    });
+  });
+
+  it("names the missing import when it is queried", async () => {
+    await runWith([], newOwner(), async (object) => {
+      expect(() => object.metrics()).toThrow('{ metricsObjects } from "onecount/metrics"');
+      expect(() => object.accuracy()).toThrow('{ accuracyObjects } from "onecount/accuracy"');
+      expect(() => object.claims([], 1)).toThrow('{ apiObjects } from "onecount/api"');
+      await expect(object.used(buildUsage())).rejects.toThrow('{ usageObjects } from "onecount/usage"');
+      const live = await object.fetch(new Request("https://hub/live", { headers: { Upgrade: "websocket" } }));
+      expect([live.status, await live.text()]).toEqual([501, expect.stringContaining("dashboardObjects")]);
+    });
+  });
+
+  it.each(["hub", getAuditorName("empty"), getCollectorName("empty", "a")])(
+    "erases a client in %s if no plug-in has stored anything",
+    async (name) => {
+      expect(await runWith([], env.KEY_OWNER.getByName(name), (object) => object.forget([CLIENT]))).toBe(0);
+    },
+  );
+
+  it.each<[plugin: string, name: string, write: (stub: Owner) => Promise<unknown>]>([
+    ["metrics", "hub-with-reports", (stub) => stub.report(reportOf(1, 10))],
+    ["accuracy", getAuditorName("with-data"), (stub) => stub.observe(buildObservations())],
+    ["usage", getCollectorName("with-data", "a"), (stub) => stub.used(buildUsage())],
+  ])(
+    "keeps the data of the %s plug-in, and does not claim to have erased it",
+    async (plugin, name, write) => {
+      const stub = env.KEY_OWNER.getByName(name);
+      await write(stub);
+      await evictDurableObject(stub);
+      const listErrors = captureErrors();
+      // By then, every row has expired.
+      vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 1_000 * 86_400_000 });
+      await runWith([], stub, async (object, state) => {
+        const stored = readStorage(state);
+        await state.storage.deleteAlarm();
+        await object.alarm();
+        expect(await state.storage.getAlarm()).toBe(Date.now() + 86_400_000);
+        await expect(object.forget([CLIENT])).rejects.toThrow(`${plugin}Objects`);
+        expect(readStorage(state)).toEqual(stored);
+      });
+      expect(listErrors()).toEqual([`missing-plugin ${plugin}`]);
+    },
+  );
+
+  it("empties the storage of an owner whose accounts have expired", async () => {
+    await runWith([], newOwner(), async (object, state) => {
+      await object.ask(frameOf({ want: [1] }));
+      expect([...state.storage.kv.list()]).toHaveLength(1);
+      vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 1_000 * 86_400_000 });
+      await object.alarm();
+      expect([...state.storage.kv.list()]).toEqual([]);
+    });
+  });
+});
+
+const fail = (): never => {
+  throw new Error("the plug-in is broken");
+};
+
+describe.each([
+  ["when it is created", defineObjectPlugin({ name: "metrics", observeOwner: fail, extendHub: fail })],
+  [
+    "in its hooks",
+    defineObjectPlugin({
+      name: "metrics",
+      observeOwner: () => ({ onAccountEvent: fail }),
+      extendHub: () => ({ onAnnouncements: fail, onConnect: fail, onChange: fail, getWatchNotice: fail }),
+    }),
+  ],
+])("a plug-in that throws %s", (_when, broken) => {
+  it("does not fail a lease request", async () => {
+    const listErrors = captureErrors();
+    const request = { want: [1, 1, 1, 1, 1] };
+    const reply = await runWith([broken], newOwner(), (object) => object.ask(frameOf(request)));
+    expect(decodeReply(reply, [askOf(request)])).toMatchObject({ answers: [{ kind: "granted", credit: 5 }] });
+    expect(listErrors()).toEqual(["plugin-failed metrics"]);
+  });
+
+  it("does not fail an announcement or an isolate's connection", async () => {
+    const listErrors = captureErrors();
+    await runWith([broken], newOwner(), async (object) => {
+      expect(object.announce(encodeAnnouncements([]))).toBe(LEASE_SCHEMA);
+      const { status, webSocket } = await object.fetch(
+        new Request(`https://hub/watch?schema=${LEASE_SCHEMA}`, { headers: { Upgrade: "websocket" } }),
+      );
+      expect(status).toBe(101);
+      webSocket?.accept();
+      webSocket?.close();
+    });
+    expect(listErrors()).toEqual(["plugin-failed metrics"]);
+  });
+});
+
+describe("createKeyOwner", () => {
+  it("adds the plug-ins that a plug-in requires", async () => {
+    await runWith([dashboardObjects], newOwner(), (object) => {
+      object.report(reportOf(1, 10));
+      expect([object.metrics().unlimited, object.claims([], 1)]).toEqual([10, []]);
+    });
+  });
+
+  it("rejects anything but a list of Durable Object halves", () => {
+    expect(() => createKeyOwner(metricsObjects as never)).toThrow("createKeyOwner: expected an array");
+    for (const wrong of [{ name: "usage" }, undefined])
+      expect(() => createKeyOwner([metricsObjects, wrong as never])).toThrow(
+        "createKeyOwner: plugins[1]: expected the Durable Object half",
+      );
+  });
+});
