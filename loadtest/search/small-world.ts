@@ -4,7 +4,9 @@
  *
  * Hubs are left out: news goes to each isolate as a message of its own. Clocks are right, and all jitter is 0.
  */
+
 import { getErrorMessage } from "../../cli/terminal/run.ts";
+import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import type { Region } from "../../shared/places/region.ts";
 import type { Announcement, LeaseRequest } from "../../shared/protocol/messages.ts";
@@ -108,6 +110,7 @@ export class SmallWorld extends World {
     this.#leftOut = new Set([
       ...[script, rules, ...rules, hashers, places, this.links, ...this.links, this.network, this.#story],
       ...[Hub, PassingHub, Watch, Clock, Tally, KeyHasher, RuleSet],
+      ...Object.values(ALGORITHMS),
     ]);
     this.#leftOut.add(this.#leftOut);
   }
