@@ -23,7 +23,7 @@ export type RegionHubClass = new (ctx: DurableObjectState, env: Env) => RegionHu
  * @example
  * import { createKeyOwner } from "onecount/core";
  * import { usageObjects } from "onecount/usage";
- * export const KeyOwner = createKeyOwner([usageObjects]);
+ * export class KeyOwner extends createKeyOwner([usageObjects]) {}
  */
 export function createKeyOwner(plugins: readonly ObjectPlugin[] = []): KeyOwnerClass {
   return createObjectClass(new ObjectPluginSet(plugins, "createKeyOwner"), {
@@ -40,7 +40,7 @@ export function createKeyOwner(plugins: readonly ObjectPlugin[] = []): KeyOwnerC
  * @example
  * import { createRegionHub } from "onecount/core";
  * import { usageObjects } from "onecount/usage";
- * export const RegionHub = createRegionHub([usageObjects]);
+ * export class RegionHub extends createRegionHub([usageObjects]) {}
  */
 export function createRegionHub(plugins: readonly ObjectPlugin[] = []): RegionHubClass {
   return createObjectClass(new ObjectPluginSet(plugins, "createRegionHub"), {
