@@ -1,4 +1,4 @@
-/** The package's entry points, named as in `exports` of package.json. */
+/** The package's entry points, named as in `exports` of package.json. `core-hono` is `onecount/core/hono` there. */
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -11,6 +11,14 @@ export const ENTRIES = {
   itty: "presets/itty.ts",
   hono: "presets/hono.ts",
   "live-page": "presets/live-page.ts",
+  core: "presets/core.ts",
+  "core-hono": "presets/core-hono.ts",
+  "core-itty": "presets/core-itty.ts",
+  metrics: "plugins/metrics/index.ts",
+  accuracy: "plugins/accuracy/index.ts",
+  usage: "plugins/usage/index.ts",
+  api: "plugins/api/index.ts",
+  dashboard: "plugins/dashboard/index.ts",
   client: "client/index.ts",
   worker: "worker/index.ts",
 } as const;

@@ -58,7 +58,8 @@ const USES_LIMITER =
 /** Matches an inline `customerOf` function with at most one parameter. */
 const CUSTOMER_OF_ANY_RULE = /\bcustomerOf\s*(?::\s*(?:async\s*)?(?:\w+\s*=>|\([^,()]*\))|\([^,()]*\)\s*\{)/;
 /** Matches the features through which code, or a caller of the API, can select a plan. */
-const SELECTS_PLANS = /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["']onecount\/worker["']/;
+const SELECTS_PLANS =
+  /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["']onecount\/(?:worker|api|dashboard)["']/;
 
 /**
  * Matches TanStack's default entry. The framework uses the project's `src/server.ts` instead if that file
@@ -66,7 +67,7 @@ const SELECTS_PLANS = /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["
  */
 const FRAMEWORK = /^@tanstack\/[\w-]+\/server-entry$/;
 const STANDALONE_WORKER = /["']onecount\/worker["']/;
-const SERVES_API = /["']onecount\/(?:worker|live-page)["']/;
+const SERVES_API = /["']onecount\/(?:worker|live-page|api|dashboard)["']/;
 /** Matches an export of `KeyOwner`, or any `export *`. */
 const EXPORTS_OWNER = /\bexport\s*\*|\bexport\b[^;]*\bKeyOwner\b/;
 

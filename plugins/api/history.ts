@@ -5,7 +5,7 @@ import { REGIONS } from "../../shared/places/region.ts";
 import { quote } from "../../shared/quote.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
-import { BadRequest } from "../../worker/calls/limit-request.ts";
+import { BadRequest, throwIfPluginMissing } from "../../worker/calls/limit-request.ts";
 
 /** A hub that does not reply within this time is omitted. */
 export const HISTORY_CALL_MAX: DurationMs = durationMs(3_000);
@@ -23,7 +23,7 @@ export async function fetchHistory({ REGION_HUB }: Env, query: Readonly<Record<s
     const hub = REGION_HUB.getByName(region, { locationHint: region });
     const call: Promise<unknown> =
       at === undefined ? hub.history(time, rule as string | undefined) : hub.moment(time);
-    return [region, await withTimeout(call, HISTORY_CALL_MAX).catch(() => undefined)] as const;
+    return [region, await withTimeout(call, HISTORY_CALL_MAX).catch(throwIfPluginMissing)] as const;
   });
   // JSON leaves out a region that is `undefined`.
   return { regions: Object.fromEntries(await Promise.all(replies)) };

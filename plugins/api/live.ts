@@ -11,8 +11,10 @@ import { LIVE_UPDATE_INTERVAL } from "../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 import type { ClientSelector } from "../../worker/calls/limit-request.ts";
+import type { ResolvedConfig } from "../../worker/config.ts";
 import { openHubSocket } from "../../worker/hub/socket.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
+import { hasPlugin } from "../../worker/plugin-list.ts";
 import { fetchAccuracy } from "./accuracy.ts";
 import { GUESS_RULE_VERSION } from "./guesses.ts";
 import type { LimiterApi } from "./limiter-api.ts";
@@ -41,6 +43,7 @@ export const LIVE_CALLS_MAX = 900;
 export const LIVE_BUFFERED_MAX = 256;
 
 export interface LiveContext {
+  readonly config: Pick<ResolvedConfig, "plugins">;
   readonly env: Env;
   readonly byName: LimiterApi;
   readonly background: WaitUntilContext;
@@ -67,6 +70,8 @@ class LiveStream {
   readonly #selectedTags: readonly string[];
   readonly #encoder = new TextEncoder();
   readonly #sockets = new Set<WebSocket>();
+  /** The errors of hubs that refused the connection because they lack a plug-in. */
+  readonly #missingPlugins = new Map<Region, string>();
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #calls = 0;
   #lastSentAt = 0;
@@ -106,7 +111,8 @@ class LiveStream {
 
   /** Sends the accuracy statistics periodically. */
   async #pollAccuracy(): Promise<void> {
-    const { env, byName } = this.#context;
+    const { env, byName, config } = this.#context;
+    if (!hasPlugin(config.plugins, "accuracy")) return;
     while (this.#isOpen) {
       const rules = byName.rules.listSummaries();
       this.#calls += rules.length;
@@ -135,15 +141,18 @@ class LiveStream {
   async #reportHubFailure(region: Region): Promise<void> {
     this.#send({ kind: "silent", at: Date.now(), region });
     this.#calls += 1;
-    const [, , error] = await scrapeHub(this.#context.env, region);
+    const error = this.#missingPlugins.get(region) ?? (await scrapeHub(this.#context.env, region))[2];
     if (error !== undefined) this.#send({ kind: "silent", at: Date.now(), region, error });
   }
 
   async #connect(region: Region): Promise<WebSocket | undefined> {
+    this.#missingPlugins.delete(region);
     const query = new URLSearchParams(this.#selectedTags.map((name) => ["wanted", name]));
     if (region === this.#context.region) query.set("news", "1");
     this.#calls += 1;
-    return openHubSocket(this.#context.env, region, `/live?${query}`, this.#context.background);
+    return openHubSocket(this.#context.env, region, `/live?${query}`, this.#context.background, (error) =>
+      this.#missingPlugins.set(region, error),
+    );
   }
 
   /** Forwards a hub's messages until the connection ends. */

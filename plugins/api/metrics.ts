@@ -11,6 +11,7 @@ import {
 } from "../../shared/telemetry/openmetrics.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
+import { throwIfPluginMissing } from "../../worker/calls/limit-request.ts";
 
 /** How long a scrape waits for a hub; Prometheus gives up after 10 s. */
 export const METRICS_CALL_MAX: DurationMs = durationMs(4_000);
@@ -25,6 +26,7 @@ export async function buildMetricsResponse(
   changes: Promise<readonly AttributedRuleChange[] | null>,
 ): Promise<Response> {
   const regions = await Promise.all(REGIONS.map((region) => scrapeHub(env, region)));
+  for (const [, , error] of regions) throwIfPluginMissing(error);
   return new Response(formatOpenMetrics(regions, accuracy, (await changes) ?? []), {
     headers: { "Content-Type": OPENMETRICS_TYPE },
   });

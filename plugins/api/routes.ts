@@ -18,6 +18,7 @@ import {
   parseKey,
 } from "../../worker/calls/limit-request.ts";
 import type { LimitDecision } from "../../worker/calls/results.ts";
+import { hasPlugin } from "../../worker/plugin-list.ts";
 import { fetchAccuracy } from "./accuracy.ts";
 import type { ApiCall } from "./api-call.ts";
 import { pickLoggedFields, runAudited, writeAuditLog } from "./change-log.ts";
@@ -58,7 +59,9 @@ addRoute("get", "/metrics", async (_, call) => {
   const changes = fetchActiveChanges(call);
   return buildMetricsResponse(
     call.env,
-    await fetchAccuracy(call.env, call.byName.rules.listSummaries()),
+    hasPlugin(call.config.plugins, "accuracy")
+      ? await fetchAccuracy(call.env, call.byName.rules.listSummaries())
+      : [],
     changes,
   );
 });

@@ -15,7 +15,12 @@ import {
   USAGE_RESULT_ROWS_MAX,
   type UsageResultRow,
 } from "../../shared/usage/parts.ts";
-import { BadRequest, dropUndefined, Unavailable } from "../../worker/calls/limit-request.ts";
+import {
+  BadRequest,
+  dropUndefined,
+  throwIfPluginMissing,
+  Unavailable,
+} from "../../worker/calls/limit-request.ts";
 import { DATE_FORMAT, parseDate } from "./dates.ts";
 
 const CALL_MAX: DurationMs = durationMs(10_000);
@@ -107,7 +112,7 @@ export async function fetchUsageReport(
     COLLECTORS.map((which) => {
       const name = getCollectorName(rule, which);
       const collector = env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[which] });
-      return withTimeout(collector.usage(request), CALL_MAX).catch(() => undefined);
+      return withTimeout(collector.usage(request), CALL_MAX).catch(throwIfPluginMissing);
     }),
   );
   const rowsByCollector = replies.filter(

@@ -19,7 +19,7 @@ import { buildLimitFields } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs, formatDuration } from "../../shared/time.ts";
-import { BadRequest, Unavailable } from "./limit-request.ts";
+import { BadRequest, throwIfPluginMissing, Unavailable } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
 
 /**
@@ -86,6 +86,7 @@ export async function callWithTimeout<T>(target: string, call: () => Promise<T>)
   try {
     reply = await withTimeout(call(), COMMAND_TIMEOUT);
   } catch (error) {
+    throwIfPluginMissing(error);
     console.warn(JSON.stringify({ event: "call-failed", error: String(error) }));
   }
   if (reply !== undefined) return reply;

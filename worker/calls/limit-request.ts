@@ -234,6 +234,15 @@ export class BadRequest extends Error {
 /** The call needs a plug-in that the Worker or its Durable Objects lack. The message names the import. */
 export class MissingPlugin extends BadRequest {}
 
+/**
+ * Throws `MissingPlugin` if a Durable Object failed because it lacks a plug-in. RPC keeps only the text of an error, which
+ * `coordinator/missing-plugins.ts` writes.
+ */
+export function throwIfPluginMissing(error: unknown): undefined {
+  const [message] = /The Durable Object lacks the \w+ plug-in\..*/.exec(String(error)) ?? [];
+  if (message !== undefined) throw new MissingPlugin(message);
+}
+
 /** A Durable Object was unreachable or too slow, so the call may or may not have taken effect. */
 export class Unavailable extends Error {
   readonly code = "unavailable";

@@ -9,12 +9,14 @@ import type { WaitUntilContext } from "../owners/wait-until.ts";
 
 /**
  * Opens a WebSocket, which the caller must accept. Returns `undefined` on failure or timeout. Never rejects.
+ * @param onMissingPlugin receives the error of a hub that lacks the plug-in for this path
  */
 export async function openHubSocket(
   { REGION_HUB }: Pick<Env, "REGION_HUB">,
   region: Region,
   path: string,
   ctx: WaitUntilContext,
+  onMissingPlugin?: (error: string) => void,
 ): Promise<WebSocket | undefined> {
   try {
     const hub = REGION_HUB.getByName(region, { locationHint: region });
@@ -23,6 +25,7 @@ export async function openHubSocket(
     );
     const response = await withTimeout(upgrade, WATCH_CONNECT_MAX);
     if (response === undefined) upgrade.then(closeLateSocket, () => undefined);
+    if (response?.status === 501) onMissingPlugin?.((await response.text()).trim());
     return response?.webSocket ?? undefined;
   } catch {
     return undefined;

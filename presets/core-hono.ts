@@ -1,0 +1,2 @@
+/** The entry `onecount/core/hono`: the middleware for Hono, without any plug-in. */
+export { type RateLimitInfo, rateLimiter } from "../worker/middleware/hono.ts";

@@ -1,0 +1,22 @@
+/** The entry `onecount/core`: the middleware for a plain Worker and the Durable Object classes, without any plug-in. */
+
+export { createKeyOwner, createRegionHub } from "../coordinator/compose.ts";
+export type { ObjectPlugin } from "../coordinator/object-plugin.ts";
+/** The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`. */
+export type { Env as RateLimitEnv } from "../platform/env.ts";
+export type { HeaderStyle } from "../shared/headers.ts";
+export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
+export {
+  type LimitedMessage,
+  type LimitMessage,
+  type MessageDecision,
+  type MessageLimiterOptions,
+  messageLimiter,
+} from "../worker/middleware/messages.ts";
+export type { Customer, Denied, Options } from "../worker/middleware/options.ts";
+export { rateLimitOf, withRateLimit } from "../worker/middleware/plain.ts";
+export type { RateLimitInfo } from "../worker/middleware/rate-limit-info.ts";
+export type { DecisionEvent, ObservedQuota, Observer, Plugin } from "../worker/plugin.ts";
+export type { RuleOption, RulesOption } from "../worker/rules-option.ts";
+export { REFUSE, type SmallBody } from "../worker/small-body.ts";
+export { KeyOwner, RegionHub } from "./core-objects.ts";
