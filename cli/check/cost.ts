@@ -17,14 +17,14 @@
  * - Rows: one per lease request or report, and two for the alarm of each claim. The model assumes that no
  *   client stays claimed.
  */
-import { REPORT_ROWS_PER_SECOND } from "../../shared/hub/reports.ts";
+import { REPORT_ROWS_PER_SECOND } from "../../plugins/metrics/logic/reports.ts";
+import { COLLECTORS } from "../../plugins/usage/logic/collectors.ts";
+import { USAGE_INTERVAL } from "../../plugins/usage/logic/parts.ts";
 import { WATCH_JITTER, WATCH_MIN } from "../../shared/hub/watch-schedule.ts";
 import { CLAIM_FRACTION } from "../../shared/owner/announcements.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getSpreadPlan } from "../../shared/rules/spread-plan.ts";
-import { COLLECTORS } from "../../shared/usage/collectors.ts";
-import { USAGE_INTERVAL } from "../../shared/usage/parts.ts";
 import { type CallModelRule, estimateCalls } from "./calls.ts";
 import { estimateBill, PRICES, type Usage } from "./prices.ts";
 import { estimateUsage, HUB_SECONDS, NO_MESSAGES } from "./usage.ts";

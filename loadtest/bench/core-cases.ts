@@ -2,6 +2,8 @@
  * The process in which `cores.ts` measures one core: what else a process has decided changes how fast it decides. Its
  * arguments are the core and its cases. It runs the case that a message names, and answers with the nanoseconds of a decision.
  */
+
+import { type MeteredClient, UsageBuffer } from "../../plugins/usage/logic/usage-buffer.ts";
 import type * as clientsModule from "../../shared/isolate/clients.ts";
 import type * as requestModule from "../../shared/isolate/request-decider.ts";
 import type * as keyModule from "../../shared/keys/key.ts";
@@ -10,7 +12,6 @@ import type { KeyAndCost } from "../../shared/rules/request-key.ts";
 import type * as ruleModule from "../../shared/rules/rule.ts";
 import type * as setModule from "../../shared/rules/rule-set.ts";
 import { after, durationMs, epochMs } from "../../shared/time.ts";
-import { type MeteredClient, UsageBuffer } from "../../shared/usage/usage-buffer.ts";
 import { releasedModules } from "../tools/released.ts";
 import { addressOf, CLIENTS } from "./addresses.ts";
 import { processorTime } from "./cpu.ts";

@@ -2,8 +2,9 @@
  * What it costs a request to be counted for the metrics: decisions in this process, with and without what
  * `worker/limiter.ts` does for the metrics besides. Sending is in the background, and not in it.
  */
+
+import { Tally } from "../../plugins/metrics/logic/tally.ts";
 import { WatchSchedule } from "../../shared/hub/watch-schedule.ts";
-import { Tally } from "../../shared/telemetry/tally.ts";
 import { epochMs } from "../../shared/time.ts";
 import { addressOf, CLIENTS } from "./addresses.ts";
 import { figureOf, interleave } from "./interleave.ts";

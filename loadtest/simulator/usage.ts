@@ -3,15 +3,10 @@
  * for a while. Once all is mended both have to say exactly what the isolates counted, client by client and hour by hour.
  */
 import { Collector } from "../../plugins/usage/collector.ts";
+import { type AckedSeqs, HOUR_MS, toEpochHour, type UsagePart } from "../../plugins/usage/logic/parts.ts";
+import { UsageBuffer } from "../../plugins/usage/logic/usage-buffer.ts";
+import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
-import {
-  type AckedSeqs,
-  HOUR_MS,
-  toEpochHour,
-  type UsagePart,
-  type UsageResultRow,
-} from "../../shared/usage/parts.ts";
-import { UsageBuffer } from "../../shared/usage/usage-buffer.ts";
 import { drawBelow, type Random } from "../tools/random.ts";
 import { MemoryDatabase } from "./database.ts";
 

@@ -3,12 +3,12 @@
  * before it is acknowledged. After AUDIT_REPORTS_MAX reports, a new snapshot replaces them. See
  * docs/storage.md.
  */
-import { decodeAudit, encodeAudit } from "../../shared/accuracy/audit-row.ts";
-import { Auditor } from "../../shared/accuracy/auditor.ts";
-import { type AccuracyReport, decodeReport } from "../../shared/accuracy/report.ts";
 
 import type { AccuracyStats } from "../../shared/telemetry/live.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../shared/time.ts";
+import { decodeAudit, encodeAudit } from "./logic/audit-row.ts";
+import { Auditor } from "./logic/auditor.ts";
+import { type AccuracyReport, decodeReport } from "./logic/report.ts";
 
 /** A row holds at most 2 MB. A larger state is deleted, which resets the statistics. */
 export const AUDIT_STATE_BYTES_MAX = 1_900_000;

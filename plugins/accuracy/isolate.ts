@@ -1,12 +1,13 @@
 /** The isolate half of the accuracy plug-in. It sends the requests of 1 % of the clients to each rule's auditor. */
-import { KeySample } from "../../shared/accuracy/key-sample.ts";
-import { Observations } from "../../shared/accuracy/observations.ts";
-import { getAuditorName } from "../../shared/accuracy/report.ts";
-import { createObservationTopic, type ObservationMessage } from "../../shared/accuracy/topic.ts";
+
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { OutboxChannel } from "../../worker/hub/outbox.ts";
 import type { BuiltInPlugin } from "../../worker/plugin.ts";
 import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/plugin-hooks.ts";
+import { KeySample } from "./logic/key-sample.ts";
+import { Observations } from "./logic/observations.ts";
+import { getAuditorName } from "./logic/report.ts";
+import { createObservationTopic, type ObservationMessage } from "./logic/topic.ts";
 
 function attach({ env, isolate, clients: { rules }, secrets }: IsolateHost): IsolateHooks {
   const sampledKeys = new KeySample(secrets.sample);

@@ -2,12 +2,12 @@
 
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
-import { getAuditorName } from "../../shared/accuracy/report.ts";
-import { mergeTotals } from "../../shared/accuracy/totals.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { AccuracyStats } from "../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
+import { getAuditorName } from "../accuracy/logic/report.ts";
+import { mergeTotals } from "../accuracy/logic/totals.ts";
 
 /** The timeout for a call to an auditor. An unreachable auditor's statistics are omitted. */
 export const ACCURACY_CALL_MAX: DurationMs = durationMs(1_000);

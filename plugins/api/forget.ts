@@ -4,13 +4,13 @@
  */
 import type { Env } from "../../platform/env.ts";
 import { sleep } from "../../platform/timer.ts";
-import { getAuditorName } from "../../shared/accuracy/report.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../../shared/usage/collectors.ts";
 import { callWithTimeout, sendCommand } from "../../worker/calls/command.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
+import { getAuditorName } from "../accuracy/logic/report.ts";
+import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../usage/logic/collectors.ts";
 
 /** Time for a hub's message to reach its isolates. With this wait, usage that follows the response is billed. */
 const CUT_DELIVERY_MS = 100;

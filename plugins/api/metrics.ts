@@ -4,14 +4,10 @@ import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import type { AccuracyStats, AttributedRuleChange } from "../../shared/telemetry/live.ts";
-import {
-  formatOpenMetrics,
-  OPENMETRICS_TYPE,
-  type RegionScrape,
-} from "../../shared/telemetry/openmetrics.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 import { throwIfPluginMissing } from "../../worker/calls/limit-request.ts";
+import { formatOpenMetrics, OPENMETRICS_TYPE, type RegionScrape } from "../metrics/logic/openmetrics.ts";
 
 /** How long a scrape waits for a hub; Prometheus gives up after 10 s. */
 export const METRICS_CALL_MAX: DurationMs = durationMs(4_000);

@@ -4,12 +4,12 @@ import { defineObjectPlugin, type HubExtension, type HubHost } from "../../coord
 import { sleep } from "../../platform/timer.ts";
 import type { ClaimView } from "../../shared/hub/claim-view.ts";
 import { POLL_INTERVAL } from "../../shared/hub/flush-scheduler.ts";
-import { Timelines } from "../../shared/hub/timelines.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../../shared/time.ts";
 import { createMetricsHub } from "../metrics/metrics-hub.ts";
 import { metricsObjects } from "../metrics/object.ts";
+import { Timelines } from "./logic/timelines.ts";
 
 /** How long isolates need to report their clients on request: one polling interval plus a round trip. */
 const REPORT_WAIT: DurationMs = durationMs(POLL_INTERVAL + 300);

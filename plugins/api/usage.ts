@@ -5,22 +5,18 @@
 import * as v from "valibot";
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
+import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { quote } from "../../shared/quote.ts";
 import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
-import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../../shared/usage/collectors.ts";
-import { OTHERS } from "../../shared/usage/others.ts";
-import {
-  HOUR_MS,
-  toEpochHour,
-  USAGE_RESULT_ROWS_MAX,
-  type UsageResultRow,
-} from "../../shared/usage/parts.ts";
 import {
   BadRequest,
   dropUndefined,
   throwIfPluginMissing,
   Unavailable,
 } from "../../worker/calls/limit-request.ts";
+import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../usage/logic/collectors.ts";
+import { OTHERS } from "../usage/logic/others.ts";
+import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/parts.ts";
 import { DATE_FORMAT, parseDate } from "./dates.ts";
 
 const CALL_MAX: DurationMs = durationMs(10_000);

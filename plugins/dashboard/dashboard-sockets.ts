@@ -8,7 +8,6 @@ import type { HubHost } from "../../coordinator/plugin.ts";
 import { send } from "../../coordinator/sockets.ts";
 import { startTimer } from "../../platform/timer.ts";
 import { CLAIMS_LISTED_MAX, type HubFrame } from "../../shared/hub/feed.ts";
-import type { Reports } from "../../shared/hub/reports.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import {
   type AnnouncementBatch,
@@ -23,6 +22,7 @@ import {
 } from "../../shared/telemetry/live.ts";
 import { type EpochMs, epochMs, later, NEVER } from "../../shared/time.ts";
 import { type HubHistory, isChangeActive } from "../metrics/hub-history.ts";
+import type { Reports } from "../metrics/logic/reports.ts";
 
 /** The maximum number of a region's clients that are sent to a dashboard. */
 export const KEYS_SHOWN_MAX = 200;

@@ -1,7 +1,7 @@
 /** Writes a data point to Analytics Engine for each claim. Only the owner does, so each claim appears once worldwide. */
 import type { OwnerObserver } from "../../coordinator/plugin.ts";
 import type { Env } from "../../platform/env.ts";
-import { DataPointSampler } from "../../shared/telemetry/points.ts";
+import { DataPointSampler } from "./logic/points.ts";
 
 export function createClaimPointWriter({ ANALYTICS }: Pick<Env, "ANALYTICS">): OwnerObserver {
   const sampler = new DataPointSampler();

@@ -7,17 +7,17 @@ import { maskKey } from "../../shared/keys/display.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import type { CountedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { between, type EpochMs } from "../../shared/time.ts";
+import type { IsolateHost } from "../../worker/plugin-hooks.ts";
 import {
   DETAIL_LENGTH_MAX,
   DenialTracker,
   type DeniedRequestDetails,
   OTHER_RULES_MAX,
-} from "../../shared/telemetry/denials.ts";
-import { hashToId, LimitedClientSet } from "../../shared/telemetry/limited-client-set.ts";
-import { DataPointSampler } from "../../shared/telemetry/points.ts";
-import type { IsolateStatus } from "../../shared/telemetry/report.ts";
-import { between, type EpochMs } from "../../shared/time.ts";
-import type { IsolateHost } from "../../worker/plugin-hooks.ts";
+} from "./logic/denials.ts";
+import { hashToId, LimitedClientSet } from "./logic/limited-client-set.ts";
+import { DataPointSampler } from "./logic/points.ts";
+import type { IsolateStatus } from "./logic/report.ts";
 
 /**
  * A rejected client counts as a regular client if it had been allowed for half a window, clamped to this

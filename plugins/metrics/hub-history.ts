@@ -13,27 +13,20 @@
  */
 import * as v from "valibot";
 import type { Kv } from "../../coordinator/kv.ts";
+import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
+import { decode, encode } from "../../shared/protocol/codec.ts";
+import { count } from "../../shared/protocol/fields.ts";
+import type { Cell, HistoryView, ManualChangeView } from "../../shared/telemetry/live.ts";
+import { type EpochMs, later, NEVER } from "../../shared/time.ts";
 import {
   type DenialPeriod,
   DenialPeriods,
   denialPeriodSchema,
   toDenialPeriodView,
-} from "../../shared/hub/denial-periods.ts";
-import {
-  type CountedSpan,
-  decodeCells,
-  HOUR_MS,
-  MINUTE_MS,
-  MinuteCells,
-  sumCells,
-} from "../../shared/hub/minutes.ts";
-import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
-import { decode, encode } from "../../shared/protocol/codec.ts";
-import { count } from "../../shared/protocol/fields.ts";
-import { LimitedClientSet } from "../../shared/telemetry/limited-client-set.ts";
-import type { Cell, HistoryView, ManualChangeView } from "../../shared/telemetry/live.ts";
-import { limitedSetDeltaSchema, type Report } from "../../shared/telemetry/report.ts";
-import { type EpochMs, later, NEVER } from "../../shared/time.ts";
+} from "./logic/denial-periods.ts";
+import { LimitedClientSet } from "./logic/limited-client-set.ts";
+import { type CountedSpan, decodeCells, HOUR_MS, MINUTE_MS, MinuteCells, sumCells } from "./logic/minutes.ts";
+import { limitedSetDeltaSchema, type Report } from "./logic/report.ts";
 
 const DAY_MS = 24 * HOUR_MS;
 /** Denial periods and changes can identify people, so they are deleted after this time. */

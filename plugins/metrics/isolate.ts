@@ -1,12 +1,13 @@
 /** The isolate half of the metrics plug-in. It counts decisions, tracks rejected clients, and reports both to the hub. */
-import { findBusiestClients } from "../../shared/telemetry/busiest.ts";
-import { Reporter } from "../../shared/telemetry/reporter.ts";
-import { Tally } from "../../shared/telemetry/tally.ts";
-import { createReportTopic, type ReportMessage } from "../../shared/telemetry/topic.ts";
+
 import { getHub, type OutboxChannel } from "../../worker/hub/outbox.ts";
 import type { BuiltInPlugin } from "../../worker/plugin.ts";
 import type { IsolateHooks, IsolateHost, PluginDefinition } from "../../worker/plugin-hooks.ts";
 import { DenialRecorder } from "./denial-recorder.ts";
+import { findBusiestClients } from "./logic/busiest.ts";
+import { Reporter } from "./logic/reporter.ts";
+import { Tally } from "./logic/tally.ts";
+import { createReportTopic, type ReportMessage } from "./logic/topic.ts";
 
 function attach(host: IsolateHost): IsolateHooks {
   const { env, isolate, clients, labels } = host;

@@ -5,10 +5,12 @@
 import type { HubExtension, HubHost } from "../../coordinator/plugin.ts";
 import { send } from "../../coordinator/sockets.ts";
 import type { RegionMetrics } from "../../shared/hub/region-metrics.ts";
-import { Reports } from "../../shared/hub/reports.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import type { Cell, HistoryView } from "../../shared/telemetry/live.ts";
+import { type EpochMs, epochMs } from "../../shared/time.ts";
+import { ErasedClients } from "../common/erased-clients.ts";
+import { HubHistory } from "./hub-history.ts";
 import {
   ACCEPTS_REPORTS_HEADER,
   decodeReport,
@@ -16,10 +18,8 @@ import {
   type ReceiptReply,
   type Report,
   stringifyReceipt,
-} from "../../shared/telemetry/report.ts";
-import { type EpochMs, epochMs } from "../../shared/time.ts";
-import { ErasedClients } from "../common/erased-clients.ts";
-import { HubHistory } from "./hub-history.ts";
+} from "./logic/report.ts";
+import { Reports } from "./logic/reports.ts";
 import { ReportStore } from "./report-store.ts";
 
 export class MetricsHub implements HubExtension {

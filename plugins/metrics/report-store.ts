@@ -5,9 +5,9 @@
  */
 import type { Kv } from "../../coordinator/kv.ts";
 import { Budget } from "../../shared/budget.ts";
-import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "../../shared/hub/reports.ts";
-import { decodeReport, encodeReport, type Receipt, type Report } from "../../shared/telemetry/report.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
+import { decodeReport, encodeReport, type Receipt, type Report } from "./logic/report.ts";
+import { type LastReport, REPORT_ROWS_PER_SECOND, type Reports } from "./logic/reports.ts";
 
 /**
  * The number of writes that an idle hub may make in a burst. A busy hub is limited to REPORT_ROWS_PER_SECOND

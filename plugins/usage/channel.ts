@@ -1,9 +1,9 @@
 /** The way of an isolate's usage to its hub. */
 import type { Env } from "../../platform/env.ts";
 import { durationMs } from "../../shared/time.ts";
-import { USAGE_INTERVAL } from "../../shared/usage/parts.ts";
-import { createUsageTopic, type PendingUsage, type UsageMessage } from "../../shared/usage/topic.ts";
 import { CALL_TIMEOUT, getHub, type OutboxChannel } from "../../worker/hub/outbox.ts";
+import { USAGE_INTERVAL } from "./logic/parts.ts";
+import { createUsageTopic, type PendingUsage, type UsageMessage } from "./logic/topic.ts";
 
 export const createUsageChannel = (env: Env, usage: PendingUsage): OutboxChannel<UsageMessage> => ({
   topic: createUsageTopic(usage),

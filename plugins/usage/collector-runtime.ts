@@ -4,8 +4,11 @@
  */
 
 import type { Env } from "../../platform/env.ts";
+import type { UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
-import { COLLECTOR_REGIONS, getPeerCollector } from "../../shared/usage/collectors.ts";
+import { ErasedClients } from "../common/erased-clients.ts";
+import { Collector } from "./collector.ts";
+import { COLLECTOR_REGIONS, getPeerCollector } from "./logic/collectors.ts";
 import {
   HOUR_MS,
   parseUsageAck,
@@ -13,11 +16,7 @@ import {
   stringifyUsageAck,
   toEpochHour,
   type UsagePart,
-  type UsageQuery,
-  type UsageResultRow,
-} from "../../shared/usage/parts.ts";
-import { ErasedClients } from "../common/erased-clients.ts";
-import { Collector } from "./collector.ts";
+} from "./logic/parts.ts";
 import { ResultTooLargeError } from "./usage-sums.ts";
 
 /**

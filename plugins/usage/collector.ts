@@ -6,16 +6,12 @@
  *     parts ─▶ journal (a row for each delivery) ─▶ once an hour: `usage` (a row for each client and day, with its hours)
  *                └──▶ retained until the other collector has them, too
  */
-import { isHourExpired, Ledger, type SourcePositions } from "../../shared/usage/ledger.ts";
-import { foldIntoOthers } from "../../shared/usage/others.ts";
-import {
-  type AckedSeqs,
-  parseUsageParts,
-  type UsagePart,
-  type UsageQuery,
-  type UsageResultRow,
-} from "../../shared/usage/parts.ts";
+
+import type { UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
+import { isHourExpired, Ledger, type SourcePositions } from "./logic/ledger.ts";
+import { foldIntoOthers } from "./logic/others.ts";
+import { type AckedSeqs, parseUsageParts, type UsagePart } from "./logic/parts.ts";
 import { UsageDays } from "./usage-days.ts";
 
 /**

@@ -6,16 +6,11 @@ import { KeyHasher, type KeyMessage } from "../../shared/keys/key.ts";
 import type { KeyAndCost } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../../shared/time.ts";
-import type { UsageIdentity } from "../../shared/usage/counter-table.ts";
-import {
-  parseUsageAck,
-  parseUsageCut,
-  stringifyRuleParts,
-  USAGE_INTERVAL,
-} from "../../shared/usage/parts.ts";
-import type { PendingUsage } from "../../shared/usage/topic.ts";
-import { type MeteredClient, UsageBuffer } from "../../shared/usage/usage-buffer.ts";
 import type { UsageRecorder } from "../../worker/plugin-hooks.ts";
+import type { UsageIdentity } from "./logic/counter-table.ts";
+import { parseUsageAck, parseUsageCut, stringifyRuleParts, USAGE_INTERVAL } from "./logic/parts.ts";
+import type { PendingUsage } from "./logic/topic.ts";
+import { type MeteredClient, UsageBuffer } from "./logic/usage-buffer.ts";
 
 /**
  * The interval before unacknowledged usage is sent again. The hub itself waits for USAGE_INTERVAL before it

@@ -12,8 +12,8 @@ import {
 import { send } from "../../coordinator/sockets.ts";
 import { createPlaceholderRow, ROW_RETENTION_MAX } from "../../shared/owner/row.ts";
 import { after, type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
-import { ACCEPTS_USAGE_HEADER, parseRuleParts, stringifyUsageCut } from "../../shared/usage/parts.ts";
 import { CollectorRuntime } from "./collector-runtime.ts";
+import { ACCEPTS_USAGE_HEADER, parseRuleParts, stringifyUsageCut } from "./logic/parts.ts";
 import { UsageRelay } from "./usage-relay.ts";
 
 /** Usage is written to its table once an hour. */

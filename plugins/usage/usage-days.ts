@@ -2,9 +2,11 @@
  * A collector's table of usage, with a row for each client and day that contains its hours. Completed days
  * are also added up by month.
  */
-import { type HourlyUsage, isHourExpired } from "../../shared/usage/ledger.ts";
-import { USAGE_RESULT_ROWS_MAX, type UsageQuery, type UsageResultRow } from "../../shared/usage/parts.ts";
+
+import type { UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
+import { type HourlyUsage, isHourExpired } from "./logic/ledger.ts";
+import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import { UsageMonths } from "./usage-months.ts";
 import { type ClientUsageSum, keepTopClients, mergeSums, ResultTooLargeError } from "./usage-sums.ts";
 

@@ -6,12 +6,7 @@
 import type { Env } from "../../platform/env.ts";
 import { sleep, withTimeout } from "../../platform/timer.ts";
 import { type DurationMs, durationMs } from "../../shared/time.ts";
-import {
-  COLLECTOR_REGIONS,
-  COLLECTORS,
-  type CollectorId,
-  getCollectorName,
-} from "../../shared/usage/collectors.ts";
+import { COLLECTOR_REGIONS, COLLECTORS, type CollectorId, getCollectorName } from "./logic/collectors.ts";
 import {
   type AckedSeqs,
   parseUsageAck,
@@ -19,7 +14,7 @@ import {
   stringifyUsageAck,
   USAGE_INTERVAL,
   type UsagePart,
-} from "../../shared/usage/parts.ts";
+} from "./logic/parts.ts";
 
 /**
  * How long to wait for a collector. A collector that misses a delivery fetches the parts from the other

@@ -1,5 +1,5 @@
-import { OTHERS } from "../../shared/usage/others.ts";
-import { USAGE_RESULT_ROWS_MAX } from "../../shared/usage/parts.ts";
+import { OTHERS } from "./logic/others.ts";
+import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 
 /** The usage of one client. Lists of sums are sorted by key, so two lists can be merged in one pass. */
 export type ClientUsageSum = readonly [key: string, admitted: number, denied: number, label: string | null];

@@ -1,6 +1,12 @@
 /** The metrics that a hub returns for its region. */
 import type { Rule } from "../rules/rule.ts";
 
+/**
+ * The maximum number of rules in one report. An environment variable holds 30 to 40 rules, and a bundled file
+ * holds more.
+ */
+export const RULES_REPORTED_MAX = 1_024;
+
 /** All counters of a hub. */
 export interface RegionMetrics {
   readonly rules: readonly RuleCounts[];

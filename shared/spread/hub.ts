@@ -4,11 +4,11 @@
  * in one window. Isolates send samples to their own hub, which forwards those that belong to other hubs.
  */
 
+import { RULES_REPORTED_MAX } from "../hub/region-metrics.ts";
 import { createClaimBudget } from "../isolate/fair-claims.ts";
 import { REGIONS, type Region } from "../places/region.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
 import { HUB_SOURCE } from "../protocol/policy.ts";
-import { RULES_REPORTED_MAX } from "../telemetry/report.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER, windowEnd } from "../time.ts";
 import { getSampleId, type SpreadSample } from "./samples.ts";
 

@@ -1,7 +1,7 @@
 /** The live stream over HTTP, as a page reads it: a client that somebody looks at, an attack, and hubs out of reach. */
 import { describe, expect, it } from "vitest";
+import { GlobalView } from "../../plugins/dashboard/logic/global-view.ts";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
-import { GlobalView } from "../../shared/telemetry/global-view.ts";
 import type { BulkChangeResult } from "../../shared/telemetry/live.ts";
 import { callApi } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";

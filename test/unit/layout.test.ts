@@ -38,7 +38,7 @@ const isOwn = (target: string): boolean => target.includes("/") && existsSync(jo
 
 /** The rooms of `shared` that decide; the others look on. */
 const CORE = ["isolate", "owner", "protocol", "rules", "request", "keys"].map((room) => `shared/${room}/`);
-const ONLOOKERS = ["hub", "telemetry", "accuracy", "spread", "usage"].map((room) => `shared/${room}/`);
+const ONLOOKERS = ["hub", "telemetry", "spread"].map((room) => `shared/${room}/`);
 /** What the Worker may have of the objects: how to call them. */
 const CALLS = ["objects", "lease-client"].map((name) => `coordinator/${name}.ts`);
 /** Code that runs outside the Worker. */

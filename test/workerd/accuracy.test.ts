@@ -3,16 +3,16 @@ import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "c
 import { env } from "cloudflare:workers";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { AUDIT_REPORTS_MAX, AUDIT_RETENTION } from "../../plugins/accuracy/audit.ts";
-import { fetchAccuracy } from "../../plugins/api/accuracy.ts";
-import { AUDIT_WAIT } from "../../shared/accuracy/auditor.ts";
-import { KeySample } from "../../shared/accuracy/key-sample.ts";
-import { OBSERVE_INTERVAL } from "../../shared/accuracy/observations.ts";
+import { AUDIT_WAIT } from "../../plugins/accuracy/logic/auditor.ts";
+import { KeySample } from "../../plugins/accuracy/logic/key-sample.ts";
+import { OBSERVE_INTERVAL } from "../../plugins/accuracy/logic/observations.ts";
 import {
   type AccuracyReport,
   decodeReport,
   encodeReport,
   getAuditorName,
-} from "../../shared/accuracy/report.ts";
+} from "../../plugins/accuracy/logic/report.ts";
+import { fetchAccuracy } from "../../plugins/api/accuracy.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";

@@ -2,10 +2,11 @@
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { expect, it } from "vitest";
-import { getAuditorName } from "../../shared/accuracy/report.ts";
-import type { Report } from "../../shared/telemetry/report.ts";
+import { getAuditorName } from "../../plugins/accuracy/logic/report.ts";
+import type { Report } from "../../plugins/metrics/logic/report.ts";
+import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
+import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { after, durationMs, epochMs } from "../../shared/time.ts";
-import { toEpochHour, type UsageResultRow } from "../../shared/usage/parts.ts";
 import { RULE, reportOf } from "./reports.ts";
 
 const [ANN, BOB] = ["00112233445566778899aabbccddeeff", "ffeeddccbbaa99887766554433221100"];

@@ -3,18 +3,18 @@
 import { evictDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { describe, expect, it, vi } from "vitest";
-import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
-import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
-import { SCHEMA } from "../../shared/protocol/schema.ts";
-import { encodeSpreadSamples } from "../../shared/spread/samples.ts";
-import type { LiveMessage } from "../../shared/telemetry/live.ts";
 import {
   ACCEPTS_REPORTS_HEADER,
   decodeReceipt,
   parseReceipt,
   type Report,
-} from "../../shared/telemetry/report.ts";
-import { REPORT_INTERVAL_MAX } from "../../shared/telemetry/reporter.ts";
+} from "../../plugins/metrics/logic/report.ts";
+import { REPORT_INTERVAL_MAX } from "../../plugins/metrics/logic/reporter.ts";
+import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import { SCHEMA } from "../../shared/protocol/schema.ts";
+import { encodeSpreadSamples } from "../../shared/spread/samples.ts";
+import type { LiveMessage } from "../../shared/telemetry/live.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";

@@ -3,10 +3,10 @@
 import { env } from "cloudflare:workers";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { resolveNamespaces } from "../../coordinator/objects.ts";
+import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
 import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
 import { REGIONS } from "../../shared/places/region.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
-import { toEpochHour } from "../../shared/usage/parts.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { statusesOf } from "./seen.ts";
 

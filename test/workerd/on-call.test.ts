@@ -1,6 +1,6 @@
 /** What the API tells and takes of somebody who is on call: who is meant by an address, who changed what, what happened. */
 import { expect, it, vi } from "vitest";
-import { LimitedClientSet } from "../../shared/telemetry/limited-client-set.ts";
+import { LimitedClientSet } from "../../plugins/metrics/logic/limited-client-set.ts";
 import type { HistoryView, LiveMessage, ManualChangeView } from "../../shared/telemetry/live.ts";
 import { epochMs } from "../../shared/time.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";

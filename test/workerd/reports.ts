@@ -1,5 +1,5 @@
 /** Reports as isolates send them to hubs. */
-import { encodeReport, type Report } from "../../shared/telemetry/report.ts";
+import { encodeReport, type Report } from "../../plugins/metrics/logic/report.ts";
 
 export const RULE = "00112233445566aa";
 

@@ -4,12 +4,12 @@ import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "c
 import { env } from "cloudflare:workers";
 import { Packr } from "msgpackr/pack";
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
 import { Accounts } from "../../shared/owner/accounts.ts";
 import { ROW_RETENTION_MAX } from "../../shared/owner/row.ts";
 import { encodeLeaseRequests } from "../../shared/protocol/lease-codec.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { epochMs } from "../../shared/time.ts";
-import { toEpochHour } from "../../shared/usage/parts.ts";
 import { releaseBefore } from "../unit/protocol/release-before.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { askOf, policy, ask as send, spent } from "./owners.ts";

@@ -5,12 +5,6 @@ import { expect, it, vi } from "vitest";
 import { sleep } from "../../platform/timer.ts";
 import { fetchUsageReport, parsePeriod } from "../../plugins/api/usage.ts";
 import { createUsageChannel } from "../../plugins/usage/channel.ts";
-import { UsageMeter } from "../../plugins/usage/meter.ts";
-import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
-import type { KeyMessage } from "../../shared/keys/key.ts";
-import { KeyExtractor } from "../../shared/rules/request-key.ts";
-import { parseRules, type Rule } from "../../shared/rules/rule.ts";
-import { durationMs, epochMs } from "../../shared/time.ts";
 import {
   HOUR_MS,
   parseRuleParts,
@@ -18,7 +12,13 @@ import {
   type RuleParts,
   stringifyUsageAck,
   toEpochHour,
-} from "../../shared/usage/parts.ts";
+} from "../../plugins/usage/logic/parts.ts";
+import { UsageMeter } from "../../plugins/usage/meter.ts";
+import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
+import type { KeyMessage } from "../../shared/keys/key.ts";
+import { KeyExtractor } from "../../shared/rules/request-key.ts";
+import { parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { durationMs, epochMs } from "../../shared/time.ts";
 import { Outbox } from "../../worker/hub/outbox.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";

@@ -2,7 +2,7 @@
  * Before a soak: what hubs remember of clients that were busy, they remember of the last so many. Until there were
  * that many their memory grows, as it should; a soak that began earlier would take it for a leak.
  */
-import { TIMELINES_MAX } from "../../../shared/hub/timelines.ts";
+import { TIMELINES_MAX } from "../../../plugins/api/logic/timelines.ts";
 import type { Pop } from "../../cluster/shapes.ts";
 import { SOAK_LOGIN } from "../plans.ts";
 

@@ -1,6 +1,7 @@
 /** The dashboard's calls to the HTTP API. */
-import type { ActiveManualChange } from "../../../shared/telemetry/global-view.ts";
+
 import type { AttributedRuleChange, BulkChangeResult, FoundClient } from "../../../shared/telemetry/live.ts";
+import type { ActiveManualChange } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
 /** The base URL and the token of the API. */

@@ -1,6 +1,6 @@
 /** Lists the active manual changes, each with a button that ends it. */
 import { formatKey } from "../../../shared/keys/display.ts";
-import type { ActiveManualChange } from "../../../shared/telemetry/global-view.ts";
+import type { ActiveManualChange } from "../logic/global-view.ts";
 import { isUnlimited } from "./action-dialog.ts";
 import { showActionResult } from "./action-result.ts";
 import { byId, createKeyedList, html, setText } from "./dom.ts";

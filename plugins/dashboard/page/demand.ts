@@ -1,6 +1,6 @@
 /** Compares a limited client's demand with its quota, and predicts the effect of unblocking it. Pure. */
 import { isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
-import { forecastUnblock, type UnblockForecast } from "../../../shared/telemetry/unblock-forecast.ts";
+import { forecastUnblock, type UnblockForecast } from "../logic/unblock-forecast.ts";
 import type { LimitedRow } from "./denial-history.ts";
 import { formatApproxDuration, formatCount, roundToTwoDigits } from "./format.ts";
 import { formatQuota } from "./phrases.ts";

@@ -9,14 +9,14 @@
  * from a list's length.
  */
 import { REGIONS } from "../../../shared/places/region.ts";
-import type { LimitedSetEntry } from "../../../shared/telemetry/limited-client-set.ts";
+import { epochMs } from "../../../shared/time.ts";
+import type { LimitedSetEntry } from "../../metrics/logic/limited-client-set.ts";
 import {
   type ClientGroup,
   type LimitedSummary,
   type OutlierReason,
   summarizeLimited,
-} from "../../../shared/telemetry/limited-summary.ts";
-import { epochMs } from "../../../shared/time.ts";
+} from "../logic/limited-summary.ts";
 import {
   createQuotaLookup,
   type LimitedRow,

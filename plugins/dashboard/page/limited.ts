@@ -1,7 +1,7 @@
 /** The dashboard's list of limited clients, now or at a selected time, with buttons for manual actions. */
 import { formatKey } from "../../../shared/keys/display.ts";
 import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
-import type { OutlierReason } from "../../../shared/telemetry/limited-summary.ts";
+import type { OutlierReason } from "../logic/limited-summary.ts";
 import type { OperatorActionKind } from "./admin.ts";
 import { formatNextTry } from "./client-status.ts";
 import { describeDemand } from "./demand.ts";

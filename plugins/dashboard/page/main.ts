@@ -10,8 +10,8 @@
  */
 import { formatKey } from "../../../shared/keys/display.ts";
 import "./page.css";
-import type { ActiveManualChange } from "../../../shared/telemetry/global-view.ts";
 import type { LiveClient } from "../../../shared/telemetry/live.ts";
+import type { ActiveManualChange } from "../logic/global-view.ts";
 import { ActionDialog } from "./action-dialog.ts";
 import { formatUrlState, parseUrlState, SANDBOX_FRAGMENT } from "./address-bar.ts";
 import {

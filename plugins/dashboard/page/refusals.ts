@@ -1,5 +1,5 @@
 /** Explains why the platform refuses calls to hubs. */
-import { FREE_PLAN_EXHAUSTED } from "../../../shared/telemetry/outcomes.ts";
+import { FREE_PLAN_EXHAUSTED } from "../../metrics/logic/outcomes.ts";
 import { formatList } from "./phrases.ts";
 import type { State } from "./state.ts";
 

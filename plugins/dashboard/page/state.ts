@@ -1,5 +1,5 @@
 /** The dashboard's state, built from the messages of the stream. Nothing here uses the clock or the DOM. */
-import { GlobalView } from "../../../shared/telemetry/global-view.ts";
+
 import type {
   Accuracy,
   Counts,
@@ -10,6 +10,7 @@ import type {
   LiveClient,
   LiveRule,
 } from "../../../shared/telemetry/live.ts";
+import { GlobalView } from "../logic/global-view.ts";
 import { Series } from "./series.ts";
 
 /** The history of one region. */

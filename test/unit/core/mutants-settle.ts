@@ -87,7 +87,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 35,
     edits: [
       edit(
-        "usage/ledger.ts",
+        "../plugins/usage/logic/ledger.ts",
         "part.seq !== this.getAckedSeq(part.source) + 1",
         "part.seq > this.getAckedSeq(part.source) + 1",
       ),
@@ -99,7 +99,7 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     seed: 130,
     edits: [
       edit(
-        "usage/ledger.ts",
+        "../plugins/usage/logic/ledger.ts",
         "part.seq !== this.getAckedSeq(part.source) + 1",
         "part.seq <= this.getAckedSeq(part.source)",
       ),

@@ -4,9 +4,10 @@ import { MemoryDatabase } from "../../../loadtest/simulator/database.ts";
 import { playUsage } from "../../../loadtest/simulator/usage.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { Collector } from "../../../plugins/usage/collector.ts";
+import { HOUR_MS, type UsagePart } from "../../../plugins/usage/logic/parts.ts";
+import { UsageBuffer } from "../../../plugins/usage/logic/usage-buffer.ts";
+import type { UsageResultRow } from "../../../shared/protocol/usage-query.ts";
 import { epochMs } from "../../../shared/time.ts";
-import { HOUR_MS, type UsagePart, type UsageResultRow } from "../../../shared/usage/parts.ts";
-import { UsageBuffer } from "../../../shared/usage/usage-buffer.ts";
 import { cases, isFull } from "../../length.ts";
 
 const [FRIDAY, MONDAY] = [475_000, 475_062];

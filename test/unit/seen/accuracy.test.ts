@@ -3,21 +3,26 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ExactCounter } from "../../../loadtest/replay/exact-counter.ts";
-import { decodeAudit, encodeAudit } from "../../../shared/accuracy/audit-row.ts";
-import { AUDIT_KEYS_MAX, AUDIT_ROWS_MAX, AUDIT_WAIT, Auditor } from "../../../shared/accuracy/auditor.ts";
+import { decodeAudit, encodeAudit } from "../../../plugins/accuracy/logic/audit-row.ts";
+import {
+  AUDIT_KEYS_MAX,
+  AUDIT_ROWS_MAX,
+  AUDIT_WAIT,
+  Auditor,
+} from "../../../plugins/accuracy/logic/auditor.ts";
 import {
   DEMAND_RETENTION,
   DEMANDS_MAX,
   DemandTracker,
   PEAKS_REPORTED_MAX,
-} from "../../../shared/accuracy/demand.ts";
+} from "../../../plugins/accuracy/logic/demand.ts";
 import {
   OBSERVED_ROWS_MAX,
   OBSERVED_TTL,
   OBSERVED_WINDOWS_MAX,
   Observations,
-} from "../../../shared/accuracy/observations.ts";
-import { decodeReport, encodeReport } from "../../../shared/accuracy/report.ts";
+} from "../../../plugins/accuracy/logic/observations.ts";
+import { decodeReport, encodeReport } from "../../../plugins/accuracy/logic/report.ts";
 import { MAX_WINDOW_LENGTH } from "../../../shared/calendar.ts";
 import type { AuditSample } from "../../../shared/isolate/sample-buffer.ts";
 import { encode } from "../../../shared/protocol/codec.ts";

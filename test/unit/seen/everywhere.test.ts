@@ -1,7 +1,7 @@
 /** What the live page makes of all that the regions' hubs say. */
 import { describe, expect, it } from "vitest";
+import { GlobalView } from "../../../plugins/dashboard/logic/global-view.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
-import { GlobalView } from "../../../shared/telemetry/global-view.ts";
 import type { Counts, LiveRule, ManualChangeView } from "../../../shared/telemetry/live.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 

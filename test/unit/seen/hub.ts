@@ -2,9 +2,9 @@
 
 import { MemoryRows } from "../../../loadtest/simulator/rows.ts";
 import { HubHistory } from "../../../plugins/metrics/hub-history.ts";
+import { decodeReport, type Report } from "../../../plugins/metrics/logic/report.ts";
+import { Reports } from "../../../plugins/metrics/logic/reports.ts";
 import { ReportStore } from "../../../plugins/metrics/report-store.ts";
-import { Reports } from "../../../shared/hub/reports.ts";
-import { decodeReport, type Report } from "../../../shared/telemetry/report.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 
 /** What is stored of a value. `structuredClone` alone would copy all of the buffer that bytes are a part of. */

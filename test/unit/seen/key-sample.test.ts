@@ -1,7 +1,7 @@
 /** Which keys are counted exactly: a hundredth, the same in every isolate, and for no reason that can be seen. */
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
-import { AUDIT_SAMPLE_RATE, KeySample } from "../../../shared/accuracy/key-sample.ts";
+import { AUDIT_SAMPLE_RATE, KeySample } from "../../../plugins/accuracy/logic/key-sample.ts";
 
 const KEYS = 400_000;
 const random = seededRandom(11);

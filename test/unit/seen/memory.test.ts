@@ -9,12 +9,12 @@ import {
   HubHistory,
   isChangeActive,
 } from "../../../plugins/metrics/hub-history.ts";
-import { HOUR_MS, MINUTE_MS } from "../../../shared/hub/minutes.ts";
+import { DENIAL_PERIOD_GAP, DenialTracker } from "../../../plugins/metrics/logic/denials.ts";
+import { LimitedClientSet } from "../../../plugins/metrics/logic/limited-client-set.ts";
+import { HOUR_MS, MINUTE_MS } from "../../../plugins/metrics/logic/minutes.ts";
+import { encodeReport, type Report } from "../../../plugins/metrics/logic/report.ts";
 import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
-import { DENIAL_PERIOD_GAP, DenialTracker } from "../../../shared/telemetry/denials.ts";
-import { LimitedClientSet } from "../../../shared/telemetry/limited-client-set.ts";
 import type { ManualChangeView } from "../../../shared/telemetry/live.ts";
-import { encodeReport, type Report } from "../../../shared/telemetry/report.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { Hub, readReport, reportOf } from "./hub.ts";

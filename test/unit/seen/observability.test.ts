@@ -1,7 +1,7 @@
 /** The dashboard and the alerts for operators: they can be read, and ask for nothing that is not exported. */
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { METRICS } from "../../../shared/telemetry/openmetrics.ts";
+import { METRICS } from "../../../plugins/metrics/logic/openmetrics.ts";
 
 const read = (name: string): string =>
   readFileSync(new URL(`../../../docs/${name}`, import.meta.url), "utf8");

@@ -1,6 +1,6 @@
 /** How long a client stays admitted that is let in, and which limit would do. */
 import { expect, it } from "vitest";
-import { forecastUnblock } from "../../../shared/telemetry/unblock-forecast.ts";
+import { forecastUnblock } from "../../../plugins/dashboard/logic/unblock-forecast.ts";
 
 const MINUTE = { limit: 100, windowMs: 60_000, algorithm: "sliding-window" };
 

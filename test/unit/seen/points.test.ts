@@ -1,6 +1,10 @@
 /** Data points: few under a flood, and their weights add up. */
 import { describe, expect, it } from "vitest";
-import { DataPointSampler, POINTS_PER_SECOND, type PointEvent } from "../../../shared/telemetry/points.ts";
+import {
+  DataPointSampler,
+  POINTS_PER_SECOND,
+  type PointEvent,
+} from "../../../plugins/metrics/logic/points.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const T0 = 1_800_000_000_000;

@@ -3,12 +3,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { billFor, playToday } from "../../../loadtest/replay/at-rest.ts";
+import { encodeReport, type Receipt, type Report } from "../../../plugins/metrics/logic/report.ts";
+import { REPORT_IDLE_MAX, Reporter } from "../../../plugins/metrics/logic/reporter.ts";
+import { REPORTER_RETENTION, Reports } from "../../../plugins/metrics/logic/reports.ts";
+import { Tally } from "../../../plugins/metrics/logic/tally.ts";
 import { REPORT_ROWS_BURST, ReportStore } from "../../../plugins/metrics/report-store.ts";
 import { type FlushScheduler, POLL_INTERVAL } from "../../../shared/hub/flush-scheduler.ts";
-import { REPORTER_RETENTION, Reports } from "../../../shared/hub/reports.ts";
-import { encodeReport, type Receipt, type Report } from "../../../shared/telemetry/report.ts";
-import { REPORT_IDLE_MAX, Reporter } from "../../../shared/telemetry/reporter.ts";
-import { Tally } from "../../../shared/telemetry/tally.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { cases, isFull } from "../../length.ts";
 import { T0 } from "../core/credit-owner.ts";

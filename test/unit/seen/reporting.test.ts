@@ -2,32 +2,32 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type OutboundMessage, POLL_INTERVAL } from "../../../shared/hub/flush-scheduler.ts";
-import {
-  KEYS_RETAINED_MAX,
-  KEYS_VISIBLE_FOR,
-  REPORTER_RETENTION,
-  REPORTERS_MAX,
-  Reports,
-} from "../../../shared/hub/reports.ts";
-import { createRefusal, type Decision } from "../../../shared/isolate/decision.ts";
 import {
   decodeReceipt,
   encodeReceipt,
   KEYS_REPORTED_MAX,
   type Report,
   type ReportedKey,
-} from "../../../shared/telemetry/report.ts";
+} from "../../../plugins/metrics/logic/report.ts";
 import {
   REPORT_BUSY_REQUESTS,
   REPORT_IDLE_MAX,
   REPORT_INTERVAL_MAX,
   REPORT_INTERVAL_MIN,
   Reporter,
-} from "../../../shared/telemetry/reporter.ts";
-import { Tally } from "../../../shared/telemetry/tally.ts";
+} from "../../../plugins/metrics/logic/reporter.ts";
+import {
+  KEYS_RETAINED_MAX,
+  KEYS_VISIBLE_FOR,
+  REPORTER_RETENTION,
+  REPORTERS_MAX,
+  Reports,
+} from "../../../plugins/metrics/logic/reports.ts";
+import { Tally } from "../../../plugins/metrics/logic/tally.ts";
+import { USAGE_INTERVAL } from "../../../plugins/usage/logic/parts.ts";
+import { type OutboundMessage, POLL_INTERVAL } from "../../../shared/hub/flush-scheduler.ts";
+import { createRefusal, type Decision } from "../../../shared/isolate/decision.ts";
 import { type EpochMs, epochMs } from "../../../shared/time.ts";
-import { USAGE_INTERVAL } from "../../../shared/usage/parts.ts";
 import { cases } from "../../length.ts";
 import { T0 } from "../core/credit-owner.ts";
 import { ruleWith } from "../rules/rule-with.ts";

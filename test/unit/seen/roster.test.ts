@@ -1,15 +1,15 @@
 /** How many clients are limited: each once, over isolates and regions, exactly up to a bound and about right beyond it. */
 
 import { describe, expect, it } from "vitest";
-import { decode, encode } from "../../../shared/protocol/codec.ts";
+import { summarizeLimited } from "../../../plugins/dashboard/logic/limited-summary.ts";
 import {
   LIMITED_FOR,
   LIMITED_SET_MAX,
   LimitedClientSet,
-} from "../../../shared/telemetry/limited-client-set.ts";
-import { summarizeLimited } from "../../../shared/telemetry/limited-summary.ts";
+} from "../../../plugins/metrics/logic/limited-client-set.ts";
+import { limitedSetDeltaSchema } from "../../../plugins/metrics/logic/report.ts";
+import { decode, encode } from "../../../shared/protocol/codec.ts";
 import type { LimitedSetDelta } from "../../../shared/telemetry/live.ts";
-import { limitedSetDeltaSchema } from "../../../shared/telemetry/report.ts";
 import { after, durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";
 

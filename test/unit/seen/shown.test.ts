@@ -1,8 +1,10 @@
 /** What people are shown of leases, grace, strict, spread and automatic thresholds: in the state, and on the live page. */
 import { describe, expect, it, test } from "vitest";
+import { Timelines } from "../../../plugins/api/logic/timelines.ts";
 import { formatSettings, getSettingFacts } from "../../../plugins/dashboard/page/rule-settings.ts";
-import { REPORTER_RETENTION, Reports } from "../../../shared/hub/reports.ts";
-import { Timelines } from "../../../shared/hub/timelines.ts";
+import { findBusiestClients } from "../../../plugins/metrics/logic/busiest.ts";
+import { decodeReport } from "../../../plugins/metrics/logic/report.ts";
+import { REPORTER_RETENTION, Reports } from "../../../plugins/metrics/logic/reports.ts";
 import { BLOCK_TTL } from "../../../shared/isolate/blocks.ts";
 import { listClientStates } from "../../../shared/isolate/view.ts";
 import { inspectAccount } from "../../../shared/owner/commands.ts";
@@ -22,8 +24,6 @@ import {
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { HUB_SOURCE } from "../../../shared/protocol/policy.ts";
 import { AUTO_LEASE_FRACTION } from "../../../shared/rules/policy.ts";
-import { findBusiestClients } from "../../../shared/telemetry/busiest.ts";
-import { decodeReport } from "../../../shared/telemetry/report.ts";
 import { durationMs } from "../../../shared/time.ts";
 import { ruleWith, World } from "../core/by-hand.ts";
 import { askWith } from "../core/credit-asks.ts";

@@ -1,6 +1,6 @@
 /** What a hub tells of a client: in order, once, and nothing that is older than what it knows. */
 import { describe, expect, it } from "vitest";
-import { TIMELINE_EVENTS_MAX, TIMELINES_MAX, Timelines } from "../../../shared/hub/timelines.ts";
+import { TIMELINE_EVENTS_MAX, TIMELINES_MAX, Timelines } from "../../../plugins/api/logic/timelines.ts";
 import { type RetainedAnnouncement, retainAnnouncement } from "../../../shared/protocol/announcements.ts";
 import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { NEVER } from "../../../shared/time.ts";

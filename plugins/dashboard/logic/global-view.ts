@@ -1,0 +1,211 @@
+/**
+ * The dashboard's combined view of all regions: how many clients are limited, which ones, and which manual
+ * changes are active. Each hub reports its own region and the Worker only forwards the messages, so these
+ * totals exist only in the dashboard.
+ */
+import type { Region } from "../../../shared/places/region.ts";
+import { REGIONS } from "../../../shared/places/region.ts";
+import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
+import {
+  type Counts,
+  type LimitedClients,
+  type LiveMessage,
+  type LiveRule,
+  type ManualChangeView,
+  OUTCOMES,
+} from "../../../shared/telemetry/live.ts";
+import { after, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
+import {
+  GROUP_ATTRIBUTES,
+  LimitedClientSet,
+  type LimitedSetEntry,
+} from "../../metrics/logic/limited-client-set.ts";
+import { type LimitedSummary, summarizeLimited } from "./limited-summary.ts";
+
+/** The denial rate is averaged over this time. */
+const RATE_WINDOW_MS = 5_000;
+
+/**
+ * The first reports include requests from before the dashboard was opened. They are ignored for this long.
+ * Otherwise they would look like a burst.
+ */
+const WARM_UP_MS = 2_500;
+
+export interface LimitedTotals extends LimitedSummary {
+  /** The rate under all rules. `undefined` in the first seconds, while there is too little data. */
+  readonly deniedPerSecond: number | undefined;
+  /** Denials per second, by the name of each rule that is rejecting requests. */
+  readonly deniedBy: ReadonlyMap<string, number>;
+  /** Regions without data about limited clients: their hub is unreachable, or runs an older release. */
+  readonly missing: readonly Region[];
+}
+
+/** An active manual change. */
+export interface ActiveManualChange extends ManualChangeView {
+  readonly until: number;
+  /** Only for a group of clients: the attributes that they have in common. */
+  readonly common?: CommonAttributes;
+  /**
+   * The request that ends the change: `POST /v1/{call}` with `body`. For a group, the hashes from
+   * `listGroupHashes` must be added as `keys`.
+   */
+  readonly end: {
+    readonly call: "unblock" | "override" | "together";
+    readonly body: Readonly<Record<string, unknown>>;
+  };
+}
+
+/** A new stream that begins within this time continues the previous one: nothing was missed. */
+const RECONNECT_GAP_MS = 10_000;
+
+/** Changing a group takes several calls. Those within this time are shown as one change. */
+const GROUP_CHANGE_MS = 60_000;
+
+interface RegionDenials {
+  readonly since: number;
+  at: number;
+  denied: ReadonlyMap<string, number>;
+}
+
+export class GlobalView {
+  readonly #limitedSet = new LimitedClientSet();
+  readonly #reportingRegions = new Set<Region>();
+  readonly #limited = new Map<Region, LimitedClients>();
+  readonly #lastCounts = new Map<Region, RegionDenials>();
+  #rules: ReadonlyMap<string, LiveRule> = new Map();
+  /** Recent denials, each entry covering the time between two counts of a region. */
+  #denied: (readonly [from: number, to: number, rule: string, requests: number])[] = [];
+  #beganAt = 0;
+  #countedAt = 0;
+
+  onMessage(message: LiveMessage): void {
+    switch (message.kind) {
+      case "hello":
+        this.#rules = new Map(message.rules.map((rule) => [rule.version, rule]));
+        if (message.now - this.#countedAt <= RECONNECT_GAP_MS) break;
+        this.#lastCounts.clear();
+        this.#denied = [];
+        this.#beganAt = message.now;
+        break;
+      case "roster":
+        this.#reportingRegions.add(message.region);
+        this.#limitedSet.merge(message, epochMs(message.at));
+        break;
+      case "counts":
+        this.#addCounts(message);
+        break;
+      case "limited":
+        this.#limited.set(message.region, message);
+        break;
+      case "silent":
+        this.#reportingRegions.delete(message.region);
+        break;
+    }
+  }
+
+  #addCounts({ region, pops, at }: Counts): void {
+    const denied = new Map<string, number>();
+    for (const [version, numbers] of pops.flatMap(({ rules }) => Object.entries(rules))) {
+      const name = this.#rules.get(version)?.name;
+      const rejected = numbers.reduce(
+        (sum, number, index) => sum + (OUTCOMES[index]?.admitted ? 0 : number),
+        0,
+      );
+      if (name !== undefined) denied.set(name, (denied.get(name) ?? 0) + rejected);
+    }
+    const previous = this.#lastCounts.get(region) ?? { since: at, at, denied };
+    this.#lastCounts.set(region, previous);
+    if (at - previous.since >= WARM_UP_MS)
+      for (const [name, sum] of denied) {
+        const delta = sum - (previous.denied.get(name) ?? 0);
+        if (delta > 0) this.#denied.push([previous.at, at, name, delta]);
+      }
+    Object.assign(previous, { at, denied });
+    this.#denied = this.#denied.filter(([, to]) => to > at - 2 * RATE_WINDOW_MS);
+    this.#countedAt = at;
+  }
+
+  /**
+   * Returns the limited clients, each with its rule's name. Clients under an older version of a rule are
+   * excluded, because changing a rule resets its counters.
+   */
+  #listMembers(now: number): readonly LimitedSetEntry[] {
+    return this.#limitedSet.listLimited(epochMs(now)).flatMap((member) => {
+      const [version = "", ...texts] = member.texts;
+      const name = this.#rules.get(version)?.name;
+      return name === undefined ? [] : [{ ...member, texts: [name, ...texts] }];
+    });
+  }
+
+  getTotals(now: number): LimitedTotals {
+    const deniedBy = new Map<string, number>();
+    const windowMs = Math.min(RATE_WINDOW_MS, now - this.#beganAt - WARM_UP_MS);
+    const isKnown = windowMs >= RATE_WINDOW_MS / 2;
+    for (const [from, to, rule, requests] of isKnown ? this.#denied : []) {
+      const fraction = Math.max(0, to - Math.max(from, now - windowMs)) / Math.max(1, to - from);
+      if (fraction > 0)
+        deniedBy.set(rule, (deniedBy.get(rule) ?? 0) + (1_000 * fraction * requests) / windowMs);
+    }
+    const sum = Array.from(deniedBy.values()).reduce((total, rate) => total + rate, 0);
+    return {
+      ...summarizeLimited(this.#listMembers(now), epochMs(now)),
+      ...{ deniedBy, deniedPerSecond: isKnown ? sum : undefined },
+      missing: REGIONS.filter((region) => !this.#reportingRegions.has(region)),
+    };
+  }
+
+  /**
+   * Returns the hashes of a rule's limited clients that share these attributes, as in a group from
+   * `getTotals`.
+   * @param except hashes of clients that are listed individually
+   */
+  listGroupHashes(
+    rule: string,
+    common: CommonAttributes,
+    except: ReadonlySet<string>,
+    now: number,
+  ): readonly string[] {
+    const isInGroup = ({ texts, hash }: LimitedSetEntry): boolean =>
+      texts[0] === rule &&
+      !except.has(hash) &&
+      GROUP_ATTRIBUTES.every(
+        (attribute, index) => common[attribute] === undefined || common[attribute] === texts[1 + index],
+      );
+    return this.#listMembers(now)
+      .filter(isInGroup)
+      .map(({ hash }) => hash);
+  }
+
+  /** True if the client's next request would be denied. */
+  isLimited(hash: string, now: number): boolean {
+    return this.#listMembers(now).some((member) => member.hash === hash);
+  }
+
+  /** Returns the active manual changes, newest first. */
+  listActiveChanges(now: number): readonly ActiveManualChange[] {
+    const changes = Array.from(this.#limited.values()).flatMap((limited) => limited.changes);
+    const active = new Map<string, ActiveManualChange>();
+    for (const change of changes.sort((a, b) => a.at - b.at)) {
+      const { what, rule, hash, seconds = 0, isOver, clients } = change;
+      const isLimit = what === "override";
+      const id = `${isLimit} ${rule} ${hash}`;
+      const previous = active.get(id);
+      active.delete(id);
+      const until: EpochMs = after(epochMs(change.at), durationMs(1_000 * seconds));
+      if (until <= now || isOver === true) continue;
+      const client = { rule, key: hash, by: "hash" };
+      const common = clients === undefined ? undefined : (JSON.parse(hash) as CommonAttributes);
+      const end =
+        common !== undefined
+          ? ({ call: "together", body: { what: "unblock", rule, common } } as const)
+          : isLimit
+            ? ({ call: "override", body: { ...client, limit: null } } as const)
+            : ({ call: "unblock", body: client } as const);
+      const isContinuation =
+        clients !== undefined && previous !== undefined && change.at - previous.at < GROUP_CHANGE_MS;
+      const combined = isContinuation ? { clients: clients + (previous.clients ?? 0) } : {};
+      active.set(id, { ...change, ...combined, ...(common && { common }), until, end });
+    }
+    return [...active.values()].reverse();
+  }
+}

@@ -1,0 +1,82 @@
+import type { ClientStore } from "../../../shared/isolate/clients.ts";
+import {
+  getCurrentWindow,
+  getRuleAt,
+  getTagAt,
+  getUsedAt,
+  isEntryExpired,
+} from "../../../shared/isolate/view.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import { NEVER } from "../../../shared/time.ts";
+import type { ReportedKey } from "./report.ts";
+import { KEYS_REPORTED_MAX } from "./report.ts";
+
+/**
+ * Returns all subscribed clients, followed by the clients with the highest usage. Scans the whole client
+ * table.
+ * @param subscribed entries of the form `<rule version>.<tag>`
+ * @param getLabel returns the readable key, if it may be displayed
+ */
+export function findBusiestClients(
+  clients: ClientStore,
+  subscribed: ReadonlySet<string>,
+  getLabel: (slot: number) => string | undefined,
+  now: EpochMs,
+): ReportedKey[] {
+  const top: SlotUsage[] = [];
+  const pinned: SlotUsage[] = [];
+  let minUsed = 0;
+  for (const slot of clients.table.slots()) {
+    const used = getUsedAt(clients, slot, now);
+    const isPinned =
+      subscribed.size > 0 && subscribed.has(`${getRuleAt(clients, slot).version}.${getTagAt(clients, slot)}`);
+    // A client with no usage here is listed only if this isolate has a record of it.
+    if (!isPinned && (used < minUsed || (used === 0 && clients.getRecordAt(slot) === undefined))) continue;
+    if (isEntryExpired(clients, slot, now)) continue;
+    (isPinned ? pinned : top).push({ slot, used });
+    if (top.length >= 4 * KEYS_REPORTED_MAX) minUsed = keepTop(top, KEYS_REPORTED_MAX);
+  }
+  keepTop(top, Math.max(0, KEYS_REPORTED_MAX - pinned.length));
+  return [...pinned.slice(0, KEYS_REPORTED_MAX), ...top].map((usage) =>
+    buildReportedKey(clients, usage, getLabel, now),
+  );
+}
+
+interface SlotUsage {
+  readonly slot: number;
+  readonly used: number;
+}
+
+/** Truncates the list to the busiest clients. Returns the usage of the last one that remains. */
+function keepTop(usages: SlotUsage[], max: number): number {
+  usages.sort((a, b) => b.used - a.used);
+  usages.length = Math.min(usages.length, max);
+  return usages.at(-1)?.used ?? 0;
+}
+
+function buildReportedKey(
+  clients: ClientStore,
+  { slot, used }: SlotUsage,
+  getLabel: (slot: number) => string | undefined,
+  now: EpochMs,
+): ReportedKey {
+  const client = clients.getRecordAt(slot);
+  const until = client?.credit.blocks.getBlockedUntil(now) ?? NEVER;
+  const { version, excessMax } = getRuleAt(clients, slot);
+  const leased = client?.credit.getLeased(now) ?? 0;
+  return {
+    rule: version,
+    tag: getTagAt(clients, slot),
+    hash: client?.key ?? null,
+    label: getLabel(slot) ?? null,
+    window: getCurrentWindow(clients, slot, now),
+    used,
+    ...(leased > 0 && { ahead: leased }),
+    ...(excessMax !== undefined && {
+      threshold: clients.getThreshold(clients.table.getRuleIndex(slot), now),
+    }),
+    claimed: (client?.credit.claimedUntil ?? NEVER) > now,
+    blockedUntil: until > now ? until : null,
+    blockedSince: until > now ? (client?.credit.blocks.since ?? null) : null,
+  };
+}

@@ -1,0 +1,246 @@
+/**
+ * The counters of all hubs in the text format of OpenMetrics 1.0 (https://openmetrics.io), which Prometheus
+ * reads.
+ */
+import type { RegionMetrics } from "../../../shared/hub/region-metrics.ts";
+import type { Region } from "../../../shared/places/region.ts";
+import { SCHEMA } from "../../../shared/protocol/schema.ts";
+import { type AccuracyStats, type AttributedRuleChange, OUTCOMES } from "../../../shared/telemetry/live.ts";
+import { VERSION } from "../../../shared/version.ts";
+import {
+  classifyFailure,
+  DEGRADED_CAUSES,
+  DENIED_BY_RESERVE,
+  LATENCY_BUCKETS_MS,
+  PAID_BY_LEASE,
+} from "./outcomes.ts";
+
+export const OPENMETRICS_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+interface MetricFamily {
+  readonly name: string;
+  readonly type: "counter" | "gauge" | "histogram" | "info";
+  readonly help: string;
+  readonly unit?: string;
+}
+
+/** All metric families, in the order of the output. */
+export const METRICS = [
+  {
+    name: "onecount_decisions",
+    type: "counter",
+    help: "Requests under a rule, by how they were decided: credit, owner, blocked or degraded.",
+  },
+  { name: "onecount_unlimited", type: "counter", help: "Requests that no rule covered." },
+  { name: "onecount_faults", type: "counter", help: "Requests that passed because deciding them failed." },
+  {
+    name: "onecount_degraded",
+    type: "counter",
+    help: "Requests that on_failure decided, by why their owner did not.",
+  },
+  {
+    name: "onecount_ahead",
+    type: "counter",
+    help: "Requests admitted by credit that their owner had lent before they came.",
+  },
+  {
+    name: "onecount_kept_back",
+    type: "counter",
+    help: "Nothing is kept back any more: requests that older releases denied only for what a strict rule kept back.",
+  },
+  {
+    name: "onecount_threshold",
+    type: "gauge",
+    help: "The lowest automatic threshold that an isolate works with.",
+  },
+  {
+    name: "onecount_found",
+    type: "counter",
+    help: "Clients found and claimed that reach the threshold nowhere.",
+  },
+  {
+    name: "onecount_owner_ask_seconds",
+    type: "histogram",
+    unit: "seconds",
+    help: "Round trips of Asks to owners that were answered.",
+  },
+  {
+    name: "onecount_owner_busy",
+    type: "counter",
+    help: "Answers of owners that had much to do, and lent more.",
+  },
+  {
+    name: "onecount_announcements_heard",
+    type: "counter",
+    help: "Announcements that isolates heard, each once for every isolate.",
+  },
+  {
+    name: "onecount_table_replacements",
+    type: "counter",
+    help: "Clients pushed out of credit tables while they still counted.",
+  },
+  { name: "onecount_table_entries", type: "gauge", help: "Clients in credit tables." },
+  { name: "onecount_table_capacity", type: "gauge", help: "Clients that fit into credit tables." },
+  { name: "onecount_isolates", type: "gauge", help: "Isolates that reported within the last minute." },
+  {
+    name: "onecount_watch_age_seconds",
+    type: "gauge",
+    unit: "seconds",
+    help: "The longest that an isolate had been without a connection to its hub when it reported.",
+  },
+  {
+    name: "onecount_hub_up",
+    type: "gauge",
+    help: "Whether a region's hub answered this scrape; without it that region's counters are missing, and the cause says why.",
+  },
+  {
+    name: "onecount_accuracy_admitted",
+    type: "counter",
+    help: "Cost admitted of the keys that are also counted exactly.",
+  },
+  {
+    name: "onecount_accuracy_over",
+    type: "counter",
+    help: "Of it, cost that one exact count would not have admitted.",
+  },
+  {
+    name: "onecount_accuracy_under",
+    type: "counter",
+    help: "Cost denied of those keys that one exact count would have admitted.",
+  },
+  {
+    name: "onecount_accuracy_worst",
+    type: "gauge",
+    help: "The most that one of those keys was over its limit in one window.",
+  },
+  {
+    name: "onecount_accuracy_bound",
+    type: "gauge",
+    help: "What the published bound allows beyond the limit in that window.",
+  },
+  {
+    name: "onecount_rule_changed_until_seconds",
+    type: "gauge",
+    unit: "seconds",
+    help: "When a change of a rule ends.",
+  },
+  { name: "onecount_build", type: "info", help: "The release that answers." },
+] as const satisfies readonly MetricFamily[];
+
+type MetricName = (typeof METRICS)[number]["name"];
+type MetricLabels = Readonly<Record<string, string>>;
+interface Sample {
+  /** Follows the family's name: `_total`, `_bucket`, … */
+  readonly suffix: string;
+  readonly labels: MetricLabels;
+  readonly value: number;
+}
+
+/** The metrics of one region's hub, or `undefined` if it was unreachable. */
+export type RegionScrape = readonly [
+  region: Region,
+  metrics: RegionMetrics | undefined,
+  /** The platform's error message, if the call failed. */
+  error?: string,
+];
+
+export function formatOpenMetrics(
+  regions: readonly RegionScrape[],
+  accuracy: readonly AccuracyStats[],
+  changes: readonly AttributedRuleChange[] = [],
+): string {
+  const samples = new Map<MetricName, Sample[]>();
+  const add = (name: MetricName, suffix: string, labels: MetricLabels, value: number): void => {
+    const known = samples.get(name) ?? [];
+    known.push({ suffix, labels, value });
+    samples.set(name, known);
+  };
+  for (const [region, metrics, error] of regions) {
+    if (metrics === undefined) add("onecount_hub_up", "", { region, cause: classifyFailure(error) }, 0);
+    else {
+      add("onecount_hub_up", "", { region }, 1);
+      addRegion(add, region, metrics);
+    }
+  }
+  for (const stats of accuracy) addAccuracy(add, stats);
+  for (const { rule, plan = "", limit = "", mode = "", until } of changes)
+    add("onecount_rule_changed_until_seconds", "", { rule, plan, limit: `${limit}`, mode }, until / 1_000);
+  add("onecount_build", "_info", { version: VERSION, schema: String(SCHEMA) }, 1);
+  const lines = METRICS.flatMap((family) => formatFamily(family, samples.get(family.name) ?? []));
+  return `${[...lines, "# EOF"].join("\n")}\n`;
+}
+
+type AddSample = (name: MetricName, suffix: string, labels: MetricLabels, value: number) => void;
+
+function addRegion(add: AddSample, region: Region, metrics: RegionMetrics): void {
+  // Most combinations never occur, so zero counters are left out.
+  const addNonZero = (name: MetricName, labels: MetricLabels, value = 0): void => {
+    if (value > 0) add(name, "_total", labels, value);
+  };
+  for (const { name: rule, mode, counts, degraded, further = [] } of metrics.rules) {
+    OUTCOMES.forEach(({ decision, admitted }, index) => {
+      const labels = { rule, mode, decision, admitted: String(admitted), region };
+      addNonZero("onecount_decisions", labels, counts[index]);
+    });
+    DEGRADED_CAUSES.forEach((cause, index) => {
+      addNonZero("onecount_degraded", { rule, mode, cause, region }, degraded[index]);
+    });
+    addNonZero("onecount_ahead", { rule, mode, region }, further[PAID_BY_LEASE]);
+    // Existing dashboards read this counter, so it is written even at 0.
+    add("onecount_kept_back", "_total", { rule, mode, region }, further[DENIED_BY_RESERVE] ?? 0);
+  }
+  for (const [rule, threshold] of metrics.thresholds ?? [])
+    add("onecount_threshold", "", { rule, region }, threshold);
+  for (const [rule, found] of metrics.found ?? []) addNonZero("onecount_found", { rule, region }, found);
+  add("onecount_unlimited", "_total", { region }, metrics.unlimited);
+  add("onecount_faults", "_total", { region }, metrics.faults);
+  add("onecount_announcements_heard", "_total", { region }, metrics.heard);
+  add("onecount_owner_busy", "_total", { region }, metrics.busy);
+  add("onecount_table_replacements", "_total", { region }, metrics.replacements);
+  addLatencyHistogram(add, region, metrics);
+  for (const { pop, isolates, watchAgeMs, entries, capacity } of metrics.pops) {
+    add("onecount_isolates", "", { pop, region }, isolates);
+    add("onecount_watch_age_seconds", "", { pop, region }, watchAgeMs / 1_000);
+    add("onecount_table_entries", "", { pop, region }, entries);
+    add("onecount_table_capacity", "", { pop, region }, capacity);
+  }
+}
+
+function addLatencyHistogram(add: AddSample, region: Region, { asks, askMs }: RegionMetrics): void {
+  let cumulative = 0;
+  asks.forEach((count, index) => {
+    cumulative += count;
+    const end = LATENCY_BUCKETS_MS[index];
+    const le = end === undefined ? "+Inf" : (end / 1_000).toFixed(3).replace(/0+$/, "").replace(/\.$/, ".0");
+    add("onecount_owner_ask_seconds", "_bucket", { region, le }, cumulative);
+  });
+  add("onecount_owner_ask_seconds", "_count", { region }, cumulative);
+  add("onecount_owner_ask_seconds", "_sum", { region }, askMs / 1_000);
+}
+
+function addAccuracy(add: AddSample, { rule, admitted, over, under, worst, bound }: AccuracyStats): void {
+  add("onecount_accuracy_admitted", "_total", { rule }, admitted);
+  add("onecount_accuracy_over", "_total", { rule }, over);
+  add("onecount_accuracy_under", "_total", { rule }, under);
+  add("onecount_accuracy_worst", "", { rule }, worst);
+  add("onecount_accuracy_bound", "", { rule }, bound);
+}
+
+function formatFamily(family: MetricFamily, samples: readonly Sample[]): readonly string[] {
+  const { name, type, unit, help } = family;
+  return [
+    `# TYPE ${name} ${type}`,
+    ...(unit === undefined ? [] : [`# UNIT ${name} ${unit}`]),
+    `# HELP ${name} ${escapeText(help)}`,
+    ...samples.map(({ suffix, labels, value }) => `${name}${suffix}${formatLabels(labels)} ${value}`),
+  ];
+}
+
+const formatLabels = (labels: MetricLabels): string =>
+  `{${Object.entries(labels)
+    .map(([name, value]) => `${name}="${escapeText(value)}"`)
+    .join(",")}}`;
+
+/** Rule names may contain quotes. */
+const escapeText = (text: string): string =>
+  text.replace(/\\/g, "\\\\").replace(/\n/g, "\\n").replace(/"/g, '\\"');

@@ -1,0 +1,68 @@
+/** The order in which decisions, and the causes of degraded ones, are counted. */
+import type { DecisionSource } from "../../../shared/isolate/decision-source.ts";
+import type { FailureCause } from "../../../shared/isolate/sender.ts";
+import { OUTCOMES } from "../../../shared/telemetry/live.ts";
+
+/** Why an owner did not decide, in the order of the counters. */
+export const DEGRADED_CAUSES: readonly FailureCause[] = [
+  "deadline",
+  "unreachable",
+  "overloaded",
+  "no-room",
+  "claim-budget",
+];
+
+/**
+ * Reduces a failed call to one of a few labels. The platform's message itself never becomes a label.
+ * @param error undefined after a timeout
+ */
+export function classifyFailure(error: string | undefined): "free-plan" | FailureCause {
+  if (error === undefined) return "deadline";
+  if (FREE_PLAN_EXHAUSTED.test(error)) return "free-plan";
+  return error.includes("overloaded") ? "overloaded" : "unreachable";
+}
+
+/**
+ * Matches "Exceeded allowed volume of requests in Durable Objects free tier." and the similar messages about
+ * rows and duration.
+ */
+export const FREE_PLAN_EXHAUSTED = /free tier/;
+
+/**
+ * The indexes of a rule's extra counters (the field `further`): requests paid from a lease, and denials
+ * caused by the reserve of a strict rule. Only older releases produce such denials, but their isolates and
+ * hubs still exchange the counter.
+ */
+export const PAID_BY_LEASE = 0;
+export const DENIED_BY_RESERVE = 1;
+export const EMPTY_EXTRA_COUNTERS = [0, 0];
+export const EXTRA_COUNTER_COUNT = EMPTY_EXTRA_COUNTERS.length;
+
+/**
+ * For each decision source, the index in `OUTCOMES` of its rejected requests. The next index is for its
+ * allowed requests.
+ */
+const OUTCOME_OFFSETS: Readonly<Record<DecisionSource, number>> = {
+  credit: 0,
+  owner: 2,
+  blocked: 4,
+  degraded: 6,
+};
+
+/** Returns the index in `OUTCOMES`. */
+export const getOutcomeIndex = (source: DecisionSource, admitted: boolean): number =>
+  OUTCOME_OFFSETS[source] + (admitted ? 1 : 0);
+
+export const OUTCOME_COUNT = OUTCOMES.length;
+
+/**
+ * The upper bounds of the histogram buckets for round trips to owners, in ms. One more bucket holds
+ * everything above.
+ */
+export const LATENCY_BUCKETS_MS = [5, 10, 25, 50, 100, 250, 500, 1_000, 2_500] as const;
+export const LATENCY_BUCKET_COUNT = LATENCY_BUCKETS_MS.length + 1;
+
+export function getLatencyBucket(ms: number): number {
+  const index = LATENCY_BUCKETS_MS.findIndex((end) => ms <= end);
+  return index < 0 ? LATENCY_BUCKETS_MS.length : index;
+}

@@ -1,0 +1,179 @@
+/**
+ * An isolate's report to its hub: all its counters since its tally began, and its current status. A tally is
+ * one series of cumulative counters, so a duplicate report counts only once.
+ */
+
+import * as v from "valibot";
+import { RULES_REPORTED_MAX } from "../../../shared/hub/region-metrics.ts";
+
+import { type Decoded, decode, encode } from "../../../shared/protocol/codec.ts";
+import { count, hex, positive, time } from "../../../shared/protocol/fields.ts";
+import type { LimitedSetDelta } from "../../../shared/telemetry/live.ts";
+import type { EpochMs } from "../../../shared/time.ts";
+import { DENIED_REPORTED_MAX, type DeniedClient, OTHER_RULES_MAX } from "./denials.ts";
+import {
+  DEGRADED_CAUSES,
+  EMPTY_EXTRA_COUNTERS,
+  EXTRA_COUNTER_COUNT,
+  LATENCY_BUCKET_COUNT,
+  OUTCOME_COUNT,
+} from "./outcomes.ts";
+import type { TallyReading } from "./tally.ts";
+
+/** The maximum number of clients in one report while a dashboard is open, about 150 bytes each. */
+export const KEYS_REPORTED_MAX = 200;
+
+const countersSchema = (length: number) => v.pipe(v.array(count), v.length(length));
+
+const ruleSchema = v.object({
+  version: hex(16),
+  name: v.string(),
+  mode: v.picklist(["enforce", "shadow"]),
+  counts: countersSchema(OUTCOME_COUNT),
+  degraded: countersSchema(DEGRADED_CAUSES.length),
+  // Isolates of older releases omit these extra counters.
+  further: v.exactOptional(countersSchema(EXTRA_COUNTER_COUNT), EMPTY_EXTRA_COUNTERS),
+});
+
+const keySchema = v.object({
+  /** The rule's version. */
+  rule: hex(16),
+  /** 16 hex digits, by which isolates store the key. */
+  tag: hex(16),
+  /** 32 hex digits, beginning with the tag; `null` until the hash is needed. */
+  hash: v.nullable(hex(32)),
+  /** The readable key, only where KEY_DISPLAY allows it. */
+  label: v.nullable(v.string()),
+  window: count,
+  used: count,
+  /** The unused part of the isolate's lease, and the current threshold if it is automatic. */
+  ahead: v.exactOptional(count),
+  threshold: v.exactOptional(count),
+  claimed: v.boolean(),
+  blockedUntil: v.nullable(time),
+  /** When this isolate learnt of the block. */
+  blockedSince: v.nullable(time),
+});
+
+/** One denial period of a client at one isolate. */
+export const deniedSchema = v.object({
+  /** The rule's version. */
+  rule: hex(16),
+  hash: hex(32),
+  label: v.nullable(v.string()),
+  others: v.pipe(v.array(v.tuple([hex(16), hex(32)])), v.maxLength(OTHER_RULES_MAX)),
+  since: time,
+  last: time,
+  denied: positive,
+  limit: v.optional(count),
+  about: v.exactOptional(v.object({ path: v.string(), country: v.string(), agent: v.string() })),
+});
+
+// The explicit type keeps the package's declarations free of valibot's inferred types.
+const deniedClientsSchema: v.GenericSchema<unknown, DeniedClient[]> = v.pipe(
+  v.array(deniedSchema),
+  v.maxLength(DENIED_REPORTED_MAX),
+);
+export const limitedSetDeltaSchema: v.GenericSchema<unknown, LimitedSetDelta> = v.object({
+  at: time,
+  texts: v.array(v.string()),
+  hashes: v.array(hex(32)),
+  numbers: v.array(count),
+});
+const unreachableRulesSchema: v.GenericSchema<unknown, [version: string, since: EpochMs][]> = v.pipe(
+  v.array(v.tuple([hex(16), time])),
+  v.maxLength(RULES_REPORTED_MAX),
+);
+
+const reportSchema = v.object({
+  /** The isolate's id and the number of its tally: `3f9c21d07ab84e55.1`. */
+  source: v.pipe(v.string(), v.minLength(1), v.maxLength(64)),
+  /** Increases with each report. A retried report has the same bytes. */
+  seq: count,
+  pop: v.pipe(v.string(), v.maxLength(64)),
+  rules: v.pipe(v.array(ruleSchema), v.maxLength(RULES_REPORTED_MAX)),
+  unlimited: count,
+  faults: count,
+  heard: count,
+  busy: count,
+  asks: countersSchema(LATENCY_BUCKET_COUNT),
+  askMs: v.pipe(v.number(), v.finite(), v.minValue(0)),
+  /** Time in ms since the last connection to the hub; 0 while connected, `null` before the first. */
+  watchAgeMs: v.nullable(count),
+  /**
+   * The number of clients in the client table, its capacity, and the number evicted while their usage still
+   * counted.
+   */
+  entries: count,
+  capacity: count,
+  replacements: count,
+  /** The automatic thresholds in effect, by rule name. */
+  thresholds: v.exactOptional(v.pipe(v.array(v.tuple([v.string(), count])), v.maxLength(RULES_REPORTED_MAX))),
+  /** The busiest clients, only while a dashboard is open. */
+  keys: v.pipe(v.array(keySchema), v.maxLength(KEYS_REPORTED_MAX)),
+  /** The rejected clients. Isolates of older releases omit this field and the next two. */
+  denied: v.exactOptional(deniedClientsSchema),
+  /** Changes to the set of limited clients since the last acknowledged report. */
+  roster: v.exactOptional(limitedSetDeltaSchema),
+  /** The versions of the rules whose owners are unreachable, and since when. */
+  adrift: v.exactOptional(unreachableRulesSchema),
+});
+
+export type Report = v.InferOutput<typeof reportSchema>;
+export type ReportedKey = v.InferOutput<typeof keySchema>;
+
+/** The isolate's current state, which is read when a report is sent. */
+export type IsolateStatus = Pick<
+  Report,
+  | "pop"
+  | "watchAgeMs"
+  | "entries"
+  | "capacity"
+  | "replacements"
+  | "thresholds"
+  | "keys"
+  | "denied"
+  | "roster"
+  | "adrift"
+> & {
+  /** Requests paid from a lease since the last report, by rule. They are added to the counters. */
+  readonly paidByLoan?: Float64Array;
+};
+
+/** Acknowledges that a hub has stored a report. */
+export interface Receipt {
+  readonly source: string;
+  readonly seq: number;
+  /**
+   * True if the hub has archived the tally: its counts up to this report are part of the hub's totals. The
+   * isolate must report later counts in a new tally.
+   */
+  readonly putAway?: boolean;
+}
+
+const receiptSchema = v.union([
+  v.object({ source: v.string(), seq: count, putAway: v.exactOptional(v.boolean()) }),
+  v.object({ error: v.picklist(["unknown-schema", "malformed"]), speaks: count }),
+]);
+
+export type ReceiptReply = v.InferOutput<typeof receiptSchema>;
+
+export const encodeReport = (
+  report: Receipt & TallyReading & Omit<IsolateStatus, "paidByLoan">,
+): Uint8Array => encode(report);
+export const decodeReport = (bytes: unknown): Decoded<Report> => decode(reportSchema, bytes);
+export const encodeReceipt = (reply: ReceiptReply, schema?: number): Uint8Array => encode(reply, schema);
+/** A hub sends this header if it accepts reports over the connection. */
+export const ACCEPTS_REPORTS_HEADER = "onecount-takes-reports";
+
+/** Encodes a receipt as text, for connections on which binary messages are announcements. */
+export const stringifyReceipt = (reply: ReceiptReply): string => JSON.stringify(reply);
+export function parseReceipt(text: string): ReceiptReply | undefined {
+  try {
+    const parsed = v.safeParse(receiptSchema, JSON.parse(text));
+    return parsed.success ? parsed.output : undefined;
+  } catch {
+    return undefined;
+  }
+}
+export const decodeReceipt = (bytes: unknown): Decoded<ReceiptReply> => decode(receiptSchema, bytes);

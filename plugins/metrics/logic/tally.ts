@@ -1,0 +1,192 @@
+/**
+ * An isolate's counters: each decision once, the round trips of its lease requests, and the announcements
+ * that it received. The counters only grow and use a fixed amount of memory. Counting a request takes a few
+ * nanoseconds.
+ */
+import type { RuleCounts } from "../../../shared/hub/region-metrics.ts";
+import type { Decision } from "../../../shared/isolate/decision.ts";
+import type { Rule } from "../../../shared/rules/rule.ts";
+import {
+  DEGRADED_CAUSES,
+  EXTRA_COUNTER_COUNT,
+  getLatencyBucket,
+  getOutcomeIndex,
+  LATENCY_BUCKET_COUNT,
+  OUTCOME_COUNT,
+  PAID_BY_LEASE,
+} from "./outcomes.ts";
+
+export class Tally {
+  readonly rules: readonly Rule[];
+  /** All counters in one array, so that they can be copied, compared and subtracted together. */
+  readonly #counts: Float64Array;
+  readonly #degradedOffset: number;
+  readonly #extraOffset: number;
+  readonly #latencyOffset: number;
+  readonly #scalarOffset: number;
+  #previousEvictions = 0;
+
+  constructor(rules: readonly Rule[]) {
+    this.rules = rules;
+    this.#degradedOffset = rules.length * OUTCOME_COUNT;
+    this.#extraOffset = this.#degradedOffset + rules.length * DEGRADED_CAUSES.length;
+    this.#latencyOffset = this.#extraOffset + rules.length * EXTRA_COUNTER_COUNT;
+    this.#scalarOffset = this.#latencyOffset + LATENCY_BUCKET_COUNT;
+    this.#counts = new Float64Array(this.#scalarOffset + SCALAR_COUNT);
+  }
+
+  /**
+   * Counts a decision under the rule it names.
+   * @param ruleIndex avoids a search where the index is known
+   */
+  countDecision(decision: Decision, ruleIndex: number = this.rules.indexOf(decision.rule)): void {
+    this.#add(ruleIndex * OUTCOME_COUNT + getOutcomeIndex(decision.how, decision.admitted));
+    if (decision.cause === undefined) return;
+    const cause = DEGRADED_CAUSES.indexOf(decision.cause);
+    this.#add(this.#degradedOffset + ruleIndex * DEGRADED_CAUSES.length + cause);
+  }
+
+  /** Counts a request that no rule covers. */
+  countUnlimited(): void {
+    this.#add(this.#scalarOffset + UNLIMITED);
+  }
+
+  /** Counts a fault in the limiter, after which the request failed open. */
+  countFault(): void {
+    this.#add(this.#scalarOffset + FAULTS);
+  }
+
+  /** Counts a reply to a lease request, and its round-trip time. */
+  countRoundTrip(ms: number): void {
+    this.#add(this.#latencyOffset + getLatencyBucket(ms));
+    this.#add(this.#scalarOffset + LATENCY_MS, Math.max(0, ms));
+  }
+
+  /** Counts a reply in which the owner reported that it is busy. */
+  countBusyReply(): void {
+    this.#add(this.#scalarOffset + BUSY);
+  }
+
+  /** @param total the number of clients that the table has evicted early since it was created */
+  updateEvictions(total: number): void {
+    this.#add(this.#scalarOffset + EVICTIONS, total - this.#previousEvictions);
+    this.#previousEvictions = total;
+  }
+
+  /** Adds the requests paid from a lease, by rule, and resets the given array to 0. */
+  drainPaidByLease(paid: Float64Array): void {
+    for (const [index, requests] of paid.entries())
+      this.#add(this.#extraOffset + index * EXTRA_COUNTER_COUNT + PAID_BY_LEASE, requests);
+    paid.fill(0);
+  }
+
+  /** Counts received announcements. */
+  countAnnouncements(count: number): void {
+    this.#add(this.#scalarOffset + ANNOUNCEMENTS, count);
+  }
+
+  #add(index: number, by = 1): void {
+    this.#counts[index] = (this.#counts[index] as number) + by;
+  }
+
+  /** A copy of all counters. */
+  snapshot(): TallySnapshot {
+    return new TallySnapshot(this.#counts.slice());
+  }
+
+  /** Subtracts the counters of an earlier snapshot. */
+  subtract(snapshot: TallySnapshot): void {
+    for (let index = 0; index < this.#counts.length; index++)
+      this.#add(index, -(snapshot.counts[index] ?? 0));
+  }
+
+  /** Returns the number of requests counted since a snapshot, and whether any counter has changed. */
+  diffSince(snapshot: TallySnapshot | undefined): { readonly requests: number; readonly anything: boolean } {
+    let requests = 0;
+    let anything = false;
+    for (let index = 0; index < this.#counts.length; index++) {
+      const delta = (this.#counts[index] as number) - (snapshot?.counts[index] ?? 0);
+      if (delta === 0) continue;
+      anything = true;
+      if (index < this.#degradedOffset || index === this.#scalarOffset + UNLIMITED) requests += delta;
+    }
+    return { requests, anything };
+  }
+
+  /** Converts a snapshot to named fields. Rules without requests are omitted. */
+  toReading({ counts }: TallySnapshot): TallyReading {
+    const rows = new Map<string, RuleCounts>();
+    for (const [index, { version, name, mode }] of this.rules.entries()) {
+      const outcomes = sliceCounts(counts, index * OUTCOME_COUNT, OUTCOME_COUNT);
+      if (outcomes.every((count) => count === 0)) continue;
+      const causes = sliceCounts(
+        counts,
+        this.#degradedOffset + index * DEGRADED_CAUSES.length,
+        DEGRADED_CAUSES.length,
+      );
+      const further = sliceCounts(
+        counts,
+        this.#extraOffset + index * EXTRA_COUNTER_COUNT,
+        EXTRA_COUNTER_COUNT,
+      );
+      // Hubs expect one row per version, which the plans of a rule may share.
+      const known = rows.get(version);
+      rows.set(version, {
+        ...{ version, name, mode },
+        counts: addVectors(outcomes, known?.counts),
+        degraded: addVectors(causes, known?.degraded),
+        further: addVectors(further, known?.further),
+      });
+    }
+    const rules = [...rows.values()];
+    const scalar = (index: number): number => counts[this.#scalarOffset + index] ?? 0;
+    return {
+      rules,
+      unlimited: scalar(UNLIMITED),
+      faults: scalar(FAULTS),
+      heard: scalar(ANNOUNCEMENTS),
+      busy: scalar(BUSY),
+      replacements: scalar(EVICTIONS),
+      asks: sliceCounts(counts, this.#latencyOffset, LATENCY_BUCKET_COUNT),
+      askMs: scalar(LATENCY_MS),
+    };
+  }
+}
+
+/** Indexes of the counters that do not belong to a rule. */
+const UNLIMITED = 0;
+const FAULTS = 1;
+const ANNOUNCEMENTS = 2;
+const LATENCY_MS = 3;
+const BUSY = 4;
+const EVICTIONS = 5;
+const SCALAR_COUNT = 6;
+
+const sliceCounts = (counts: Float64Array, from: number, length: number): number[] =>
+  Array.from(counts.subarray(from, from + length));
+
+const addVectors = (counts: readonly number[], other: readonly number[] = []): number[] =>
+  counts.map((count, index) => count + (other[index] ?? 0));
+
+/** A snapshot of a tally. */
+export class TallySnapshot {
+  readonly counts: Float64Array;
+
+  constructor(counts: Float64Array) {
+    this.counts = counts;
+  }
+}
+
+export interface TallyReading {
+  readonly rules: readonly RuleCounts[];
+  readonly unlimited: number;
+  readonly faults: number;
+  readonly heard: number;
+  /** The number of replies from busy owners. */
+  readonly busy: number;
+  /** The number of clients that the table evicted while their usage still counted. */
+  readonly replacements: number;
+  /** The number of round trips to owners by bucket, and their total time in ms. */
+  readonly asks: readonly number[];
+  readonly askMs: number;
+}

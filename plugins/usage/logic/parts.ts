@@ -1,0 +1,90 @@
+/**
+ * Usage messages. An isolate sends its clients' allowed and rejected cost in numbered batches, called parts,
+ * and a collector counts each part once.
+ *
+ *    isolate ──parts──▶ hub ──parts of the region──▶ two collectors, which exchange missing parts
+ */
+import * as v from "valibot";
+import { count, positive } from "../../../shared/protocol/fields.ts";
+import { type DurationMs, durationMs, type EpochMs } from "../../../shared/time.ts";
+
+/** How long isolates and hubs batch usage before they send it. */
+export const USAGE_INTERVAL: DurationMs = durationMs(10_000);
+
+/**
+ * A hub sends this header if it accepts usage over the connection. Isolates built from commit 3700643 check
+ * for it.
+ */
+export const ACCEPTS_USAGE_HEADER = "onecount-takes-usage";
+
+export const HOUR_MS = 3_600_000;
+
+/** The key, the allowed cost, the rejected cost, and the readable key if it may be displayed. */
+export type UsagePartRow = readonly [key: string, admitted: number, denied: number, label?: string];
+
+export interface UsagePart {
+  /** The isolate's id, with a suffix if the isolate has restarted its sequence numbers. */
+  readonly source: string;
+  /** The sequence number, starting at 1. */
+  readonly seq: number;
+  /** The hour of all this usage, in hours since the Unix epoch. */
+  readonly hour: number;
+  /** None of this usage is older, in Unix milliseconds. Older releases omit it, and then the start of the hour applies. */
+  readonly since?: number;
+  readonly rows: readonly UsagePartRow[];
+}
+
+/** Parts of the rules with this name. */
+export interface RuleParts {
+  readonly rule: string;
+  readonly parts: readonly UsagePart[];
+}
+
+/** The maximum number of rows in one query result. */
+export const USAGE_RESULT_ROWS_MAX = 100_000;
+
+/** The sequence number of each source's last stored part. */
+export type AckedSeqs = Readonly<Record<string, number>>;
+
+export const toEpochHour = (at: EpochMs): number => Math.floor(at / HOUR_MS);
+
+const rowSchema = v.union([
+  v.strictTuple([v.string(), count, count]),
+  v.strictTuple([v.string(), count, count, v.string()]),
+]);
+const partSchema = v.object({
+  source: v.string(),
+  seq: positive,
+  hour: count,
+  since: v.exactOptional(count),
+  rows: v.array(rowSchema),
+});
+const rulePartsSchema = v.object({ rule: v.string(), parts: v.array(partSchema) });
+const ackSchema = v.object({ usage: v.record(v.string(), count) });
+const cutSchema = v.object({ cutUsageAt: count });
+
+/** Usage is sent as text, because hubs treat binary WebSocket messages as reports. */
+export const stringifyRuleParts = (ruleParts: RuleParts): string => JSON.stringify(ruleParts);
+export const stringifyUsageAck = (usage: AckedSeqs): string => JSON.stringify({ usage });
+
+/**
+ * A hub sends this to its isolates after a client was erased. A collector keeps or drops a client's row as a whole, so isolates
+ * must not add later usage to a part that holds earlier usage. Older releases ignore the message.
+ */
+export const stringifyUsageCut = (cutUsageAt: EpochMs): string => JSON.stringify({ cutUsageAt });
+
+function parseJson<S extends v.GenericSchema>(schema: S, text: string): v.InferOutput<S> | undefined {
+  try {
+    const parsed = v.safeParse(schema, JSON.parse(text));
+    return parsed.success ? parsed.output : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns `undefined` for any other message. */
+export const parseRuleParts = (text: string): RuleParts | undefined => parseJson(rulePartsSchema, text);
+export const parseUsageParts = (text: string): readonly UsagePart[] =>
+  parseJson(v.array(partSchema), text) ?? [];
+export const parseUsageCut = (text: string): number | undefined => parseJson(cutSchema, text)?.cutUsageAt;
+export const parseUsageAck = (text: string): AckedSeqs | undefined => parseJson(ackSchema, text)?.usage;

@@ -1,0 +1,172 @@
+/**
+ * Buffers one rule's usage at one isolate until a collector has stored it. Usage is sent in numbered batches,
+ * called parts. Counting a request takes two additions.
+ */
+import type { EpochMs } from "../../../shared/time.ts";
+import { CounterTable, type UsageIdentity } from "./counter-table.ts";
+import { SOURCE_HOURS } from "./ledger.ts";
+import { foldIntoOthers, OTHERS } from "./others.ts";
+import { HOUR_MS, toEpochHour, type UsagePart, type UsagePartRow } from "./parts.ts";
+
+/** The maximum number of clients that have separate counters at one time. */
+const CLIENTS_MAX = 20_000;
+
+/**
+ * The maximum number of clients in one part. A part must fit into a collector's row, including the readable
+ * keys.
+ */
+const ROWS_MAX = 4_000;
+
+/** The maximum number of rows sent at once. The hub also holds the rows of its other isolates. */
+const SEND_ROWS_MAX = 40_000;
+
+/**
+ * The maximum number of unacknowledged rows, about 100 bytes each. Above half of it, the isolate is
+ * backlogged: it starts a new part only when the hour ends, and new clients share one counter once the table
+ * is full.
+ */
+const UNACKED_ROWS_MAX = 100_000;
+
+/**
+ * After this many hours without a part, the isolate takes a new source id. Collectors drop the old id a
+ * little later, and would then wait for its first parts again.
+ */
+const SOURCE_RENEWAL_HOURS = SOURCE_HOURS - 12;
+
+/** A client whose usage is known only after its request. */
+export interface MeteredClient extends UsageIdentity {
+  /** The two halves of its key's tag. */
+  readonly hi: number;
+  readonly lo: number;
+}
+
+export class UsageBuffer {
+  readonly #isolate: string;
+  #source: string;
+  #counters = new CounterTable();
+  #hour = 0;
+  #hourEndsAt = 0;
+  #hasOpenPart = false;
+  /** The time of the first usage in the open part. */
+  #since = 0;
+  /** The time of the last cut. Later parts are dated after it, even if this isolate's clock lags. */
+  #cutAt = 0;
+  /** True if a cut has closed a part that was not sent yet. */
+  #hasUnsentCut = false;
+  #seq = 0;
+  /** The hour of the last closed part. */
+  #lastPartHour = 0;
+  /** Unacknowledged parts, oldest first. */
+  #unacked: UsagePart[] = [];
+
+  constructor(isolate: string) {
+    this.#isolate = isolate;
+    this.#source = isolate;
+  }
+
+  /** Returns the client's counter slot, or a negative number if `insert` must create one. */
+  find(hi: number, lo: number, now: EpochMs): number {
+    if (now >= this.#hourEndsAt || now < this.#hourEndsAt - HOUR_MS) {
+      this.#closePart();
+      this.#hour = toEpochHour(now);
+      this.#hourEndsAt = (this.#hour + 1) * HOUR_MS;
+    }
+    if (!this.#hasOpenPart) this.#since = Math.max(Math.floor(now), this.#cutAt + 1);
+    return this.#counters.find(hi, lo);
+  }
+
+  /** Creates a slot for a client that `find` has just missed. */
+  insert(hi: number, lo: number, name: UsageIdentity): number {
+    if (this.#counters.size >= CLIENTS_MAX && !this.#isBacklogged) this.#closePart();
+    if (this.#counters.size < CLIENTS_MAX) return this.#counters.insert(hi, lo, name);
+    const othersSlot = this.#counters.find(0, 0);
+    return othersSlot < 0 ? this.#counters.insert(0, 0, { key: OTHERS }) : othersSlot;
+  }
+
+  /** Adds cost to a slot returned by `find` or `insert`. */
+  add(slot: number, cost: number, isAdmitted: boolean): void {
+    this.#counters.add(slot, cost, isAdmitted);
+    this.#hasOpenPart = true;
+  }
+
+  /** Adds allowed cost for a client that was identified earlier. */
+  addForClient({ hi, lo, ...name }: MeteredClient, cost: number, now: EpochMs): void {
+    const slot = this.find(hi, lo, now);
+    this.add(slot < 0 ? this.insert(hi, lo, name) : slot, cost, true);
+  }
+
+  get #unackedRows(): number {
+    return this.#unacked.reduce((sum, { rows }) => sum + rows.length, 0);
+  }
+
+  get #isBacklogged(): boolean {
+    return this.#unackedRows > UNACKED_ROWS_MAX / 2;
+  }
+
+  #closePart(): void {
+    if (!this.#hasOpenPart) return;
+    const allRows = Array.from(
+      this.#counters.drain(),
+      ([{ key, label }, admitted, denied]): UsagePartRow =>
+        label === undefined ? [key, admitted, denied] : [key, admitted, denied, label],
+    );
+    this.#renewSource();
+    let freeRows = UNACKED_ROWS_MAX - this.#unackedRows;
+    const rows = foldIntoOthers(allRows, () => freeRows-- > 0);
+    for (let from = 0; from < rows.length; from += ROWS_MAX) {
+      this.#seq += 1;
+      const part = { source: this.#source, seq: this.#seq, hour: this.#hour, since: this.#since };
+      this.#unacked.push({ ...part, rows: rows.slice(from, from + ROWS_MAX) });
+    }
+    this.#hasOpenPart = false;
+    // Reset the table to evict one-off clients. A backlogged isolate keeps them, so that it tracks no new
+    // ones.
+    if (this.#counters.size >= CLIENTS_MAX / 2 && !this.#isBacklogged) this.#counters = new CounterTable();
+  }
+
+  /** Closes the open part, so that usage from before an erasure is reported separately from later usage. */
+  cut(at: number): void {
+    this.#hasUnsentCut ||= this.#hasOpenPart;
+    this.#closePart();
+    this.#cutAt = at;
+  }
+
+  #renewSource(): void {
+    if (this.#seq > 0 && this.#hour - this.#lastPartHour >= SOURCE_RENEWAL_HOURS) {
+      this.#source = `${this.#isolate}.${this.#hour}`;
+      this.#seq = 0;
+      this.#unacked = [];
+    }
+    this.#lastPartHour = this.#hour;
+  }
+
+  /** True if some usage has never been sent. */
+  get hasUnsent(): boolean {
+    return this.#hasOpenPart || this.#hasUnsentCut;
+  }
+
+  /** True if some parts have not been acknowledged yet. */
+  get hasUnacked(): boolean {
+    return this.#unacked.length > 0;
+  }
+
+  /** Returns the unacknowledged parts to send now, oldest first. */
+  takePartsToSend(): readonly UsagePart[] {
+    if (!this.#isBacklogged) this.#closePart();
+    this.#hasUnsentCut = false;
+    let rowCount = 0;
+    return this.#unacked.filter(({ rows }) => {
+      rowCount += rows.length;
+      return rowCount <= SEND_ROWS_MAX;
+    });
+  }
+
+  /** Drops the parts up to this sequence number, which a collector has stored. */
+  acknowledge(seq: number): void {
+    this.#unacked = this.#unacked.filter((part) => part.seq > seq);
+  }
+
+  get source(): string {
+    return this.#source;
+  }
+}
