@@ -34,6 +34,7 @@ const FIRST_IN_ISOLATE = [
   "jurisdiction",
   "logs",
   "place",
+  "plugins",
   "region-hub",
   "schemas",
   "usage",

@@ -2,6 +2,7 @@
  * A bug to plant: a change of the production core (or, where the bug is a shell's, of the simulator's shell) that a rule
  * of the protocol forbids, with the checkers that have to catch it.
  */
+import { join } from "node:path/posix";
 import type { Fault } from "../../../loadtest/simulator/faults.ts";
 
 export interface Edit {
@@ -35,7 +36,7 @@ export interface Mutant {
 
 /** In the core. */
 export const edit = (file: string, find: string, replace: string): Edit => ({
-  file: `shared/${file}`,
+  file: join("shared", file),
   find,
   replace,
 });
