@@ -39,7 +39,7 @@ describe("a limiter", () => {
     [
       {},
       { header: "legacy" },
-      'options: found "header"; allowed is one of rules, headers, corsOrigins, onDenied, keyOf, costOf, costAfter, livePage, skip, customerOf, timeoutMs',
+      'options: found "header"; allowed is one of rules, headers, corsOrigins, onDenied, keyOf, costOf, costAfter, livePage, skip, customerOf, timeoutMs, plugins',
     ],
     [{ ENFORCE: "ture" }, {}, 'ENFORCE: found "ture"; allowed is one of true, false'],
     [{ KEY_DISPLAY: "all" }, {}, 'KEY_DISPLAY: found "all"; allowed is one of hash, masked, plain'],
