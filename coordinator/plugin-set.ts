@@ -3,19 +3,20 @@ import { describeMissingPlugin } from "./missing-plugins.ts";
 import type { ObjectPlugin } from "./object-plugin.ts";
 import type { ObjectPluginDefinition, ObjectPluginName } from "./plugin.ts";
 
-const EXAMPLE = 'such as usageObjects from "onecount/usage"';
-
 export class ObjectPluginSet {
   readonly #byName = new Map<ObjectPluginName, ObjectPluginDefinition>();
   readonly #logged = new Set<string>();
 
   /** @param caller the public function that received the list, for error messages */
   constructor(plugins: readonly ObjectPlugin[], caller: string) {
-    if (!Array.isArray(plugins)) throw new TypeError(`${caller}: expected an array of plug-ins, ${EXAMPLE}`);
+    if (!Array.isArray(plugins))
+      throw new TypeError(
+        `${caller}: expected an array of plug-ins, such as usageObjects from "onecount/usage"`,
+      );
     for (const [index, plugin] of plugins.entries()) {
       if (plugin?.kind !== "objects")
         throw new TypeError(
-          `${caller}: plugins[${index}]: expected the Durable Object half of a plug-in, ${EXAMPLE}`,
+          `${caller}: plugins[${index}]: expected the Durable Object half of a plug-in, such as usageObjects from "onecount/usage"`,
         );
       this.#add(plugin);
     }

@@ -33,7 +33,7 @@ const definition: PluginDefinition = { kind: "built-in", name: "accuracy", attac
  * Durable Objects need `accuracyObjects`.
  *
  * @example
- * export const KeyOwner = createKeyOwner([metricsObjects, accuracyObjects]);
+ * export class KeyOwner extends createKeyOwner([metricsObjects, accuracyObjects]) {}
  * export default withRateLimit(handler, { plugins: [metrics, accuracy, api] });
  */
 export const accuracy: BuiltInPlugin = definition;

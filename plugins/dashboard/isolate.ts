@@ -66,7 +66,7 @@ const definition: PluginDefinition = {
  * `metricsObjects` and `dashboardObjects`.
  *
  * @example
- * export const KeyOwner = createKeyOwner([metricsObjects, dashboardObjects]);
+ * export class KeyOwner extends createKeyOwner([metricsObjects, dashboardObjects]) {}
  * export default withRateLimit(handler, { plugins: [metrics, dashboard] });
  */
 export const dashboard: BuiltInPlugin = definition;

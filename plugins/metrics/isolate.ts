@@ -64,7 +64,7 @@ const definition: PluginDefinition = { kind: "built-in", name: "metrics", attach
  * Objects need `metricsObjects`.
  *
  * @example
- * export const KeyOwner = createKeyOwner([metricsObjects]);
+ * export class KeyOwner extends createKeyOwner([metricsObjects]) {}
  * export default withRateLimit(handler, { plugins: [metrics, api] });
  */
 export const metrics: BuiltInPlugin = definition;

@@ -16,7 +16,7 @@ const definition: PluginDefinition = { kind: "built-in", name: "usage", attach }
  * Records each client's usage under rules with `usage = true`. The Durable Objects need `usageObjects`.
  *
  * @example
- * export const KeyOwner = createKeyOwner([usageObjects]);
+ * export class KeyOwner extends createKeyOwner([usageObjects]) {}
  * export default withRateLimit(handler, { plugins: [usage, api] });
  */
 export const usage: BuiltInPlugin = definition;

@@ -111,8 +111,8 @@ const withPlugins = (objectPlugins: string): Site => ({
     import { api, apiObjects } from "onecount/api";
     import { metrics } from "onecount/metrics";
     import { usage, usageObjects } from "onecount/usage";
-    export const KeyOwner = createKeyOwner([${objectPlugins}]);
-    export const RegionHub = createRegionHub([${objectPlugins}]);
+    export class KeyOwner extends createKeyOwner([${objectPlugins}]) {}
+    export class RegionHub extends createRegionHub([${objectPlugins}]) {}
     export default withRateLimit(() => new Response("ok"), { plugins: [api, metrics, usage] });`,
 });
 

@@ -37,7 +37,9 @@ const foreign = (folder: string, isForeign: (target: string, file: string) => bo
 const isOwn = (target: string): boolean => target.includes("/") && existsSync(join(ROOT, target));
 
 /** The rooms of `shared` that decide; the others look on. */
-const CORE = ["isolate", "owner", "protocol", "rules", "request", "keys"].map((room) => `shared/${room}/`);
+const CORE = ["algorithms", "isolate", "owner", "protocol", "rules", "request", "keys"].map(
+  (room) => `shared/${room}/`,
+);
 const ONLOOKERS = ["hub", "telemetry", "spread"].map((room) => `shared/${room}/`);
 /** What the Worker may have of the objects: how to call them. */
 const CALLS = ["objects", "lease-client"].map((name) => `coordinator/${name}.ts`);
