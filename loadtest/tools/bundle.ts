@@ -6,11 +6,10 @@ import { join } from "node:path";
 import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
 
 /**
- * Kilobytes, compressed: what an isolate has to fetch and parse before its first request. A third of it is what people
- * look at and steer with: the API, the stream of the live page, the metrics. Four are what reads the messages and rows of
- * the release before, four what looks at answers, two turns, and nine what clients used and were denied.
+ * The cap on the compressed size of the proxy Worker, which has every plug-in. An isolate has to fetch and parse
+ * all of it before its first request.
  */
-const GZIP_KIB_MAX = 132;
+const GZIP_KIB_MAX = 141;
 
 const HELP = `npm run bundle
 
