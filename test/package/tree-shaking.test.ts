@@ -23,7 +23,7 @@ async function bundleWorker(contents: string) {
   return { bytes: output.bytes, sources };
 }
 
-const isOwnerCode = (source: string) => /^shared\/owner\/|^coordinator\/key-owner/.test(source);
+const isOwnerCode = (source: string) => /^shared\/owner\/|^coordinator\/owner-role/.test(source);
 
 it("REFUSE alone costs less than 1 KB", async () => {
   expect((await bundleWorker('export { REFUSE } from "onecount";')).bytes).toBeLessThan(1_000);
@@ -35,4 +35,15 @@ it("owner code is bundled only if the Worker exports KeyOwner", async () => {
   const withOwner = await bundleWorker(`${worker} export { KeyOwner } from "onecount";`);
   expect(withOwner.sources.filter(isOwnerCode)).toContain("shared/owner/lease-requests.ts");
   expect((await bundleWorker(worker)).sources.filter(isOwnerCode)).toEqual([]);
+});
+
+it.each([
+  ["onecount/core", []],
+  ["onecount", ["accuracy", "api", "common", "dashboard", "metrics", "usage"]],
+])("a Worker with KeyOwner from %s contains code of these plug-in folders: %j", async (entry, expected) => {
+  const { sources } = await bundleWorker(
+    `import { withRateLimit } from "${entry}"; export { KeyOwner } from "${entry}"; export default withRateLimit(() => new Response());`,
+  );
+  const folders = new Set(sources.flatMap((source) => /^plugins\/(\w+)\//.exec(source)?.[1] ?? []));
+  expect([...folders].sort()).toEqual(expected);
 });
