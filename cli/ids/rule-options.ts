@@ -20,7 +20,7 @@ interface Node {
   readonly [field: string]: unknown;
 }
 
-const IMPORTS_PACKAGE = /["']onecount(?:\/[\w-]+)?["']/;
+const IMPORTS_PACKAGE = /["']onecount(?:\/[\w-]+)*["']/;
 /** Options may be defined in a module that does not import the package. */
 const DEFINES_RULE = /^(?=.*\blimit\b)(?=.*\b(?:window|hold_max)["']?\s*:)/s;
 

@@ -55,6 +55,8 @@ export const getExportNames = ({ program }: SyntaxTree): readonly string[] =>
       return isOnecountImport(statement.source.value) ? ["KeyOwner", "RegionHub"] : [];
     if (statement.type !== "ExportNamedDeclaration") return [];
     const { declaration } = statement;
+    if (declaration?.type === "VariableDeclaration")
+      return declaration.declarations.flatMap(({ id }) => (id.type === "Identifier" ? id.name : []));
     const declared = declaration?.type === "ClassDeclaration" ? [declaration.id?.name ?? ""] : [];
     return [...declared, ...statement.specifiers.map((specifier) => getSpecifierName(specifier.exported))];
   });

@@ -38,11 +38,17 @@ export function editEntry(
   const missing = classes.filter((name) => !exported.includes(name));
   const needsWrapping = !isLimited && !usesLimiter(tree);
   if (missing.length === 0 && !needsWrapping) return { text };
+  if (
+    missing.includes("RegionHub") &&
+    exported.includes("KeyOwner") &&
+    isNameDeclared(tree, "createKeyOwner")
+  )
+    return { problem: "it needs a RegionHub from createRegionHub, with the same plug-ins as its KeyOwner" };
   const wrapEdits = needsWrapping ? wrapDefaultExport(tree, text, /\.[cm]?tsx?$/.test(file)) : [];
   if ("problem" in wrapEdits) return wrapEdits;
   const lineEnd = detectLineEnding(text);
   const style = detectCodeStyle(tree, text);
-  const from = `from ${style.quote}onecount${style.quote}${style.end}`;
+  const from = `from ${style.quote}${importsCore(tree) ? "onecount/core" : "onecount"}${style.quote}${style.end}`;
   const lines = [
     ...(needsWrapping ? [`import { withRateLimit } ${from}`] : []),
     ...(missing.length > 0 ? [`export { ${missing.join(", ")} } ${from}`] : []),
@@ -54,6 +60,13 @@ export function editEntry(
       : { start: findLineEnd(text, lastImport.end ?? 0), text: ["", ...lines].join(lineEnd) };
   return { text: applyEdits(text, [importEdit, ...wrapEdits]) };
 }
+
+/** A module that uses the core must not get a preset's classes, which contain every plug-in. */
+const importsCore = ({ program }: SyntaxTree): boolean =>
+  program.body.some(
+    (statement) =>
+      statement.type === "ImportDeclaration" && /^onecount\/core(?:\/|$)/.test(statement.source.value),
+  );
 
 const NO_DEFAULT_EXPORT = {
   problem: "it has no `export default`, which withRateLimit takes",
