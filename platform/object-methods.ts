@@ -55,7 +55,7 @@ export interface HubPluginMethods {
    */
   history(from: number, rule?: string): HistoryView;
   /**
-   * Returns decisions by POP and rule.
+   * Returns the decisions of one minute or hour, by POP and rule.
    * @param at the start of a minute or an hour
    */
   moment(at: number): readonly Cell[];

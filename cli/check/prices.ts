@@ -63,7 +63,7 @@ export interface Usage {
   readonly socketMessages?: number;
 }
 
-/** The cost in US dollars. */
+/** Every field is an amount in US dollars, not a quantity or a unit price. */
 export interface Bill {
   readonly objectRequests: number;
   readonly objectDuration: number;

@@ -121,8 +121,8 @@ const leaseRequestSchema = v.object({
    */
   keptOpen: v.optional(count),
   /**
-   * The total that `spent` will not exceed before the reply arrives. The unused lease is
-   * `credit − spent − kept`.
+   * A ceiling, not a balance: the total that `spent` will not exceed before the reply arrives. The unused
+   * lease is `credit − spent − kept`.
    */
   credit: count,
   /** The costs of the waiting requests, oldest first. */

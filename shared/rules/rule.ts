@@ -441,8 +441,8 @@ function computeVersion(rule: Omit<Rule, "name" | "version">): string {
 }
 
 /**
- * Returns the fields that are hashed only if a rule uses them. Every newly added field belongs here.
- * Otherwise an upgrade would change the versions of existing rules and reset their counters.
+ * Returns the fields that are hashed only if a rule uses them. A new field that should affect the version
+ * belongs here, not among the base fields. Otherwise an upgrade would reset the counters of existing rules.
  */
 function getOptionalHashFields(rule: Omit<Rule, "name" | "version">): unknown[] {
   const { limit, burst, lease, grace, cost, costBy, blockFor, owners, missing, ipv6Prefix, plan } = rule;

@@ -46,9 +46,9 @@ export function getMissProbability({ reports, probability }: SpreadPlan, admitte
   const odds = probability / (1 - probability);
   let term = (1 - probability) ** admitted;
   let sum = 0;
-  for (let found = 0; found < reports; found++) {
+  for (let sampleCount = 0; sampleCount < reports; sampleCount++) {
     sum += term;
-    term *= ((admitted - found) / (found + 1)) * odds;
+    term *= ((admitted - sampleCount) / (sampleCount + 1)) * odds;
   }
   return sum;
 }

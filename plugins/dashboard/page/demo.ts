@@ -28,7 +28,7 @@ export interface DemoControls {
   showProgress(showProgress: DemoProgress): void;
   /** Waits long enough for the user to read a caption or see a request. Rejects if the demo is stopped. */
   pause(length: "caption" | "request"): Promise<void>;
-  /** Waits for at most a second before the next check. */
+  /** Waits one second, unless the demo is stopped. */
   waitASecond(): Promise<void>;
 }
 

@@ -172,8 +172,8 @@ export class SandboxPanel {
     const caption = byId("caption", HTMLElement);
     caption.hidden = false;
     caption.dataset.done = "no";
-    // Scrolls only as far as necessary, because the map should stay visible.
     const isAnimated = !matchMedia("(prefers-reduced-motion: reduce)").matches;
+    // Scrolls only as far as necessary, because the map should stay visible.
     caption.scrollIntoView({ block: "nearest", behavior: isAnimated ? "smooth" : "auto" });
     const pace = PACES[byId("pace", HTMLSelectElement).value === "quick" ? "quick" : "calm"];
     const toKey = (ip: string): string => `ip=${ip}`;
