@@ -72,7 +72,7 @@ export class ObjectRoles {
     return deleted;
   }
 
-  /** Handles the alarm of a hub, which needs no name for that. */
+  /** Handles a hub's alarm. Skips the name check, because an object woken by an alarm may not know its name. */
   handleHubAlarm(): Promise<void> {
     this.#host.alarm.onFired();
     return this.#loadHub().handleAlarm();

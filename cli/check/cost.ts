@@ -69,6 +69,7 @@ export interface RuleCost {
 
 type CostModelRule = CallModelRule & Pick<Rule, "threshold" | "spread">;
 
+/** Estimates a rule's calls, written rows and price in US dollars, per million requests. */
 export function estimateRuleCost(
   rule: CostModelRule,
   { busy, blocked, isolates, pace }: TrafficMix,

@@ -71,7 +71,7 @@ export const isAmbiguousPath = (strict: string): boolean => AMBIGUOUS.test(stric
 interface PathTransforms {
   readonly slashes: boolean;
   readonly parameters: boolean;
-  /** Drops blanks and dots around a segment. */
+  /** Drops blanks at both ends of a segment, and dots at its end. `..` still means the parent. */
   readonly trims: boolean;
 }
 

@@ -380,8 +380,8 @@ export type LiveMessage =
   | HeartbeatMessage;
 
 /**
- * The ways in which a request can be decided, and whether it was allowed. A shadow rule allows requests that
- * it would otherwise reject.
+ * The ways in which a request can be decided, and whether it was allowed. `blocked` can be allowed, because
+ * a shadow rule does not reject. Arrays of counts use this order, so do not change it.
  */
 export const OUTCOMES = [
   { decision: "credit", admitted: false },

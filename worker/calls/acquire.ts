@@ -85,6 +85,7 @@ export async function acquireSlot(
   }
 }
 
+/** Returns a random id. It keeps a caller's position in the queue across retries, and identifies its slot. */
 export const newTicket = (): string => {
   const [hi = 0, lo = 0] = crypto.getRandomValues(new Uint32Array(2));
   return hex64(hi, lo);
