@@ -9,9 +9,9 @@ const from = (...path: string[]): string => JSON.stringify(join(ROOT, ...path));
 /** `/call` reaches the other members of the class from outside, as a service binding does. */
 const CODE = `
 import { env, exports, WorkerEntrypoint } from "cloudflare:workers";
-import { rateLimitOf, withRateLimit } from ${from("worker", "library.ts")};
+import { rateLimitOf, withRateLimit } from ${from("presets", "library.ts")};
 import { wrapLikeSentry } from ${from("test", "fixtures", "like-sentry.js")};
-export { KeyOwner, RegionHub } from ${from("worker", "library.ts")};
+export { KeyOwner, RegionHub } from ${from("presets", "library.ts")};
 
 const events = [];
 class Api extends WorkerEntrypoint {

@@ -6,7 +6,7 @@ import { ROOT } from "../../scripts/entries.ts";
 import { sendOnWire, type WireResponse } from "./wire.ts";
 import { startWorkers } from "./workers.ts";
 
-const index = JSON.stringify(join(ROOT, "worker", "library.ts"));
+const index = JSON.stringify(join(ROOT, "presets", "library.ts"));
 const code = `
 import { withRateLimit } from ${index};
 export { KeyOwner, RegionHub } from ${index};

@@ -40,7 +40,11 @@ const urls = await startWorkers(
   ),
   {
     outside: `127.0.0.1:${(outside.address() as AddressInfo).port}`,
-    alias: { onecount: join(ROOT, ENTRIES.index), "onecount/hono": join(ROOT, ENTRIES.hono) },
+    alias: {
+      onecount: join(ROOT, ENTRIES.index),
+      "onecount/core": join(ROOT, ENTRIES.core),
+      "onecount/hono": join(ROOT, ENTRIES.hono),
+    },
     onOutput: (line) => logged.push(line),
   },
 );
