@@ -158,7 +158,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an answer leaves before its row is durable",
-    edits: [edit("owner/lease-requests.ts", "const store = isGranted || isBanned ||", "const store = isBanned ||")],
+    edits: [
+      edit("owner/lease-requests.ts", "const store = isGranted || isBanned ||", "const store = isBanned ||"),
+    ],
     caughtBy: ["durable"],
   },
   {
