@@ -14,11 +14,11 @@ import { WORLDS } from "./worlds.ts";
 const HELP = `npm run search [-- options]
 
 Tries every order of events in small worlds of the production code, and lets the simulator's checkers look at each step.
-docs/search.md says what that covers.
+docs/contributing/model-checking.md says what that covers.
 
 --world NAME   only this world; may be given several times
 --seconds N    stops after so long. Worlds that behave differently than at the last --record come first
---record       writes the orders of each world that was searched to the end into searched.json and docs/search.md
+--record       writes the orders of each world that was searched to the end into searched.json and docs/contributing/model-checking.md
 --planted      plants each of the simulator's bugs, and says where it is found, or why it cannot be
 --bug TEXT     plants the bugs whose names have this text, and prints their transcripts
 --help         this text

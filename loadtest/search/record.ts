@@ -11,7 +11,7 @@ import type { SmallWorld } from "./small-world.ts";
 import { Camera } from "./snapshot.ts";
 
 const RECORD = new URL("./searched.json", import.meta.url);
-const PAGE = new URL("../../docs/search.md", import.meta.url);
+const PAGE = new URL("../../docs/contributing/model-checking.md", import.meta.url);
 
 /** So many orders of a world are drawn, and so many events of each at most. */
 const SAMPLES = 40;

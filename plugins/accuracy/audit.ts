@@ -1,7 +1,7 @@
 /**
  * Persists an auditor as a snapshot of its state plus the reports that arrived since. Each report is stored
  * before it is acknowledged. After AUDIT_REPORTS_MAX reports, a new snapshot replaces them. See
- * docs/storage.md.
+ * docs/contributing/storage.md.
  */
 
 import type { AccuracyStats } from "../../shared/telemetry/live.ts";

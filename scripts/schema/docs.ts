@@ -1,4 +1,4 @@
-/** Generates the field table in docs/rules.md from the definitions of the fields. */
+/** Generates the field table in docs/reference/rules.md from the definitions of the fields. */
 import { parse } from "smol-toml";
 import * as v from "valibot";
 import { isTable } from "../../shared/rules/rule-schema.ts";

@@ -7,12 +7,12 @@ import { buildRulesFileSchema } from "./rules-schema.ts";
 
 const SCHEMA = new URL("../../schema/rules.schema.json", import.meta.url);
 const TYPES = new URL("../../worker/rules-option.ts", import.meta.url);
-const DOCS = new URL("../../docs/rules.md", import.meta.url);
+const DOCS = new URL("../../docs/reference/rules.md", import.meta.url);
 
 const HELP = `Usage: npm run schema
 
 Reads the rule fields in shared/rules/rule-fields.ts, and writes schema/rules.schema.json for editors, the types in
-worker/rules-option.ts, and the field table in docs/rules.md.`;
+worker/rules-option.ts, and the field table in docs/reference/rules.md.`;
 
 await runCli(() => {
   parseOptions({}, HELP);
@@ -20,5 +20,5 @@ await runCli(() => {
   writeFileSync(SCHEMA, `${JSON.stringify(buildRulesFileSchema(), undefined, 2)}\n`);
   writeFileSync(TYPES, buildOptionTypes());
   writeFileSync(DOCS, updateFieldDocs(readFileSync(DOCS, "utf8")));
-  console.log("Wrote schema/rules.schema.json, worker/rules-option.ts and docs/rules.md");
+  console.log("Wrote schema/rules.schema.json, worker/rules-option.ts and docs/reference/rules.md");
 });

@@ -1,5 +1,5 @@
 /**
- * The maximum cost that a rule allows, including the overshoot. docs/guarantees.md has the reasoning, and the
+ * The maximum cost that a rule allows, including the overshoot. docs/concepts/accuracy.md has the reasoning, and the
  * simulator checks the bound.
  */
 

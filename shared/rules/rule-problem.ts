@@ -87,7 +87,7 @@ export function describeExpected(field: string): string {
   const baseField = field.startsWith("match.not.") ? `match.${field.slice("match.not.".length)}` : field;
   if (isField(baseField)) return EXPECTED_VALUES[baseField];
   const dot = baseField.lastIndexOf(".");
-  return dot < 0 ? "what docs/rules.md says" : describeExpected(baseField.slice(0, dot));
+  return dot < 0 ? "what docs/reference/rules.md says" : describeExpected(baseField.slice(0, dot));
 }
 
 /** Formats an invalid value. For a path pattern, also states what is wrong with it. */

@@ -78,7 +78,7 @@ it("one warning comes of four POPs, signed; after a killed owner and two failure
 }, 180_000);
 
 it("the manual's lines for a page show what is left", async () => {
-  const page = readFileSync(new URL("../../docs/rules.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../docs/reference/rules.md", import.meta.url), "utf8");
   const [code] = /export function showLeft.*?^\}/ms.exec(page) ?? [""];
   const meter = {};
   new Function(code.replace("export", "return"))()(await sendAt(0, "/api", newAddress()), meter);

@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { trace } from "../../loadtest/trace/trace.ts";
 
 it("the manual tells which functions decide a request", async () => {
-  const page = readFileSync(new URL("../../docs/development.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../docs/contributing/development.md", import.meta.url), "utf8");
   const told = page.split(/^```\n/m).find((block) => block.startsWith("Request 4"));
   expect(told).toBe(await trace());
 });

@@ -14,7 +14,7 @@ const CALLS = cases(300);
 /** A third of them get through in each window. */
 const LIMIT = CALLS / 3;
 // This file checks the limit in wall time. Production's clock lags while timers are late, and on a busy machine they are. The limit
-// then holds only by the owner's clock (docs/cloudflare.md, "The clock"). So these Workers run on the machine's clock.
+// then holds only by the owner's clock (docs/concepts/cloudflare.md, "The clock"). So these Workers run on the machine's clock.
 process.env.PRODUCTION_RULES = "";
 const cluster = await ownCluster({
   rules: [

@@ -1,4 +1,4 @@
-/** docs/frameworks.md, as far as it can be tried without the frameworks: `npm run frameworks` tries it with them. */
+/** docs/guides/frameworks.md, as far as it can be tried without the frameworks: `npm run frameworks` tries it with them. */
 
 import { cpSync, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { isFull } from "../length.ts";
 import { blocksOf, filesIn, README, readManual } from "./manual.ts";
 import { bin, dev, onecount, projectOf, ROOT, statusesOf } from "./tools.ts";
 
-const PAGE = readManual("docs/frameworks.md");
+const PAGE = readManual("docs/guides/frameworks.md");
 
 /** By the template of a project: its line on the page, what that says, and the files that differ after `onecount init`. */
 const LIMITED = {

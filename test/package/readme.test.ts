@@ -103,13 +103,13 @@ it("“Use it in a Worker” leads from an empty folder to the first 429", async
 }, 600_000);
 
 it("`npx` fetches no stranger's package for who types what these say", async () => {
-  const said = ["README.md", "docs/getting-started.md", "docs/frameworks.md", "docs/testing.md"];
+  const said = ["README.md", "docs/guides/proxy.md", "docs/guides/frameworks.md", "docs/guides/testing.md"];
   const found = await run(ROOT, "grep", "-nE", "npx (--no |-y |--yes )?onecount", ...said, "cli/main.ts");
   expect(found).toMatchObject({ code: 1, stdout: "", stderr: "" });
 });
 
 it("“Getting started” adds a rule to a site that denies as it says", async () => {
-  const page = readManual("docs/getting-started.md");
+  const page = readManual("docs/guides/proxy.md");
   const blocks = blocksOf(page, "A rule for a site");
   expect(languages(blocks)).toEqual(["toml", "sh", "sh", "text", "sh", "http"]);
   const [rule, start, loop, seen, look, denial] = blocks;

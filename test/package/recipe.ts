@@ -1,4 +1,4 @@
-/** The recipe of docs/testing.md as it stands there, on the README's Worker. */
+/** The recipe of docs/guides/testing.md as it stands there, on the README's Worker. */
 import { filesIn, README, readManual } from "./manual.ts";
 import { projectOf } from "./tools.ts";
 
@@ -26,7 +26,7 @@ it.each([1, 2, 3, 4, 5, 4, 3, 2, 1])("%i requests are counted from the first on"
 
 /** A project of it, with more tests after its own. */
 export function recipeIn(name: string): string {
-  const recipe = filesIn(readManual("docs/testing.md"));
+  const recipe = filesIn(readManual("docs/guides/testing.md"));
   const worker = filesIn(README);
   return projectOf(name, {
     ...worker,

@@ -1,4 +1,4 @@
-/** The recipe of docs/testing.md, tried. */
+/** The recipe of docs/guides/testing.md, tried. */
 import { expect, it } from "vitest";
 import { recipeIn } from "./recipe.ts";
 import { bin, run } from "./tools.ts";

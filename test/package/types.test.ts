@@ -183,7 +183,7 @@ describe("a Worker's project", () => {
   });
 });
 
-describe("the recipe of docs/testing.md", () => {
+describe("the recipe of docs/guides/testing.md", () => {
   it.runIf(isFull)("compiles with the types that it names", async () => {
     const folder = recipeIn("testing-types");
     await generateTypes(folder);

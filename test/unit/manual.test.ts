@@ -58,7 +58,9 @@ describe.each(PAGES)("%s", (page) => {
     const paths = text.matchAll(new RegExp(`\`((?:${tops})/[\\w./-]*)\``, "g"));
     const named = Array.from(paths, ([, path = ""]) => path);
     // The recipe for tests names files of the reader's own.
-    const missing = named.filter((path) => !existsSync(join(ROOT, path)) && page !== "docs/testing.md");
+    const missing = named.filter(
+      (path) => !existsSync(join(ROOT, path)) && page !== "docs/guides/testing.md",
+    );
     expect(missing).toEqual([]);
   });
 });
@@ -136,12 +138,17 @@ describe("whoever copies from us", () => {
 
   it("has no record of requests, which would have their clients' addresses", () => {
     const keeping = [...configurations, ...shown].filter(([, text]) => text.includes("observability"));
-    expect(keeping.map(([where]) => where)).toEqual(["wrangler.toml", "docs/operating.md"]);
+    expect(keeping.map(([where]) => where)).toEqual(["wrangler.toml", "docs/operations/monitoring.md"]);
     for (const [, text] of keeping) expect(text).toMatch(/^invocation_logs = false$/m);
   });
 
   it("is told of KEY_SECRET wherever a Worker is first deployed", () => {
-    for (const page of ["README.md", "docs/getting-started.md", "docs/operating.md", "examples/README.md"])
+    for (const page of [
+      "README.md",
+      "docs/guides/proxy.md",
+      "docs/operations/monitoring.md",
+      "examples/README.md",
+    ])
       expect([page, read(page)]).toEqual([page, expect.stringContaining("KEY_SECRET")]);
     for (const [file, text] of configurations)
       if (file.startsWith("examples/")) expect(text).toMatch(/^\[secrets\]\nrequired = \["KEY_SECRET"\]$/m);

@@ -55,7 +55,7 @@ describe("action = tag", () => {
     expect(got.map((headers) => headers.get("x-over-limit"))).toEqual([null, "a", "a, b"]);
   });
 
-  it("lets code deny what two rules are over, as docs/rules.md says", async () => {
+  it("lets code deny what two rules are over, as docs/reference/rules.md says", async () => {
     const headers = ["x-over-address", "x-over-account"];
     const [address, account] = headers.map((header) => ({ ...one, action: { kind: "tag", header } }));
     const rules = [

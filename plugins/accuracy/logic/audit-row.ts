@@ -1,4 +1,4 @@
-/** The stored form of an auditor's state: see docs/storage.md. */
+/** The stored form of an auditor's state: see docs/contributing/storage.md. */
 import * as v from "valibot";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
 import { count, length, positive, time } from "../../../shared/protocol/fields.ts";

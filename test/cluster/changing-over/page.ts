@@ -1,7 +1,7 @@
-/** What docs/changing-over.md says to people who come from another limiter, taken apart: programs before and after, and tables of what becomes of what. */
+/** What docs/guides/migrating.md says to people who come from another limiter, taken apart: programs before and after, and tables of what becomes of what. */
 import { readFileSync } from "node:fs";
 
-const PAGE = readFileSync(new URL("../../../docs/changing-over.md", import.meta.url), "utf8");
+const PAGE = readFileSync(new URL("../../../docs/guides/migrating.md", import.meta.url), "utf8");
 
 /** The section for people who come from this package. */
 export function sectionFrom(name: string): string {

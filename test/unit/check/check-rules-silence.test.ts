@@ -162,7 +162,7 @@ test("the summary names all that a rule asks for, and whom it counts", () => {
   );
 });
 
-describe("what docs/rules.md says of grace holds for small limits", () => {
+describe("what docs/reference/rules.md says of grace holds for small limits", () => {
   test.each([
     [{ limit: 3, grace: 1 }, true],
     [{ limit: 3, grace: 2 }, false],

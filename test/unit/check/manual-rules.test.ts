@@ -8,9 +8,8 @@ import { groupRuleVariants } from "../../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
-const PAGES = ["README.md", ...readdirSync(join(ROOT, "docs")).map((file) => `docs/${file}`)].filter((file) =>
-  file.endsWith(".md"),
-);
+const DOCS = readdirSync(join(ROOT, "docs"), { recursive: true, encoding: "utf8" });
+const PAGES = ["README.md", ...DOCS.filter((file) => file.endsWith(".md")).map((file) => `docs/${file}`)];
 
 /** What the check says of each block of rules, by itself. */
 const said = PAGES.flatMap((page) => {

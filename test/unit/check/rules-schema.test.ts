@@ -24,8 +24,8 @@ test("the schema is up to date (else: npm run schema)", () => {
   expect(schema).toEqual(JSON.parse(JSON.stringify(buildRulesFileSchema())));
 });
 
-test("what docs/rules.md says of fields is up to date (else: npm run schema), and all are there", () => {
-  const docs = textOf("docs/rules.md");
+test("what docs/reference/rules.md says of fields is up to date (else: npm run schema), and all are there", () => {
+  const docs = textOf("docs/reference/rules.md");
   expect(docs).toBe(updateFieldDocs(docs));
   for (const field of Object.keys(EXPECTED_VALUES)) expect(docs).toContain(`\n| \`${field}\` |`);
 });

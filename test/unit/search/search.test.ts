@@ -179,7 +179,9 @@ it("a planted bug changes what a world does, and is shown by the shortest of all
 
 it("the manual lists the worlds that there are, with the orders of the record", () => {
   expect(Object.keys(readRecord())).toEqual(WORLDS.map(({ name }) => name));
-  expect(readFileSync("docs/search.md", "utf8")).toContain(tableOf(WORLDS, readRecord()));
+  expect(readFileSync("docs/contributing/model-checking.md", "utf8")).toContain(
+    tableOf(WORLDS, readRecord()),
+  );
 });
 
 describe("npm run search", () => {

@@ -97,7 +97,7 @@ describe("the Prometheus alerts", () => {
   });
 
   it("each say how bad it is and what it is, and are explained in the guide", () => {
-    const guide = read("on-call.md");
+    const guide = read("operations/on-call.md");
     for (const { name, severity, summary } of alerts) {
       expect(["warning", "critical"]).toContain(severity);
       expect(summary).toMatch(/\w+ \w+/);
