@@ -9,7 +9,7 @@ import type { Plugin } from "vitest/config";
 import { ROOT } from "../scripts/entries.ts";
 
 /** All that Vitest asks for by name. The rest is in chunks that these share, so an isolate has one copy of each module. */
-const ENTRIES = ["worker/index.ts", "test/workerd/{quiet,pace}.ts", "test/workerd/**/*.test.ts"];
+const ENTRIES = ["worker/index.ts", "test/workerd/{quiet,pace,log-budget}.ts", "test/workerd/**/*.test.ts"];
 const CHUNK = /\bchunk-[A-Z\d]{8}\.ts$/;
 
 /** Code and source maps by their paths. An entry has the path of its source, and nothing is written there. */
