@@ -6,7 +6,7 @@ import { getUsageExpiry } from "../../../shared/calendar.ts";
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
 import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
-import { after, durationMs, type EpochMs } from "../../../shared/time.ts";
+import { after, durationMs, type EpochMs, later } from "../../../shared/time.ts";
 import type { Isolate } from "../isolate.ts";
 import type { Request } from "../request.ts";
 import { Checker } from "./checker.ts";
@@ -49,7 +49,11 @@ export class Spending extends Checker {
       grid: { lengthMs: window },
       calendar,
     } = ask.rule;
-    const until = getUsageExpiry({ window, calendar }, sentAt);
+    const expiry = getUsageExpiry({ window, calendar }, sentAt);
+    // Restating a lease does not shorten it. An owner whose month has already begun grants leases that outlast the isolate's month.
+    const previous = this.#told.get(source);
+    const isRestated = previous !== undefined && credit <= previous.credit;
+    const until = isRestated ? later(expiry, previous.until) : expiry;
     this.#told.set(source, { seq, sentAt, epoch: epochSeen, spent, paid: spent, credit, until });
   }
 
@@ -81,7 +85,7 @@ export class Spending extends Checker {
       const isLent = told !== undefined && told.spent <= told.credit && told.until > now;
       const isOut = !request.waited && record?.sender.isInFlight(now) === true;
       const silent = silentlySpent(truth, one, request.waited ? request.at : Number.POSITIVE_INFINITY);
-      const most = silenceOf(truth.rule) * (1 + truth.daysAgain(isolate.clock).length);
+      const most = silenceOf(truth.rule);
       if (isGranted || isLent || (!isOut && silent <= most)) continue;
       this.fail(
         `${isolate.name} spent ${truth.costOf(request)} of ${client}'s credit under ${truth.rule.name}: ` +
@@ -111,7 +115,9 @@ export class Spending extends Checker {
 function silentlySpent(truth: ClientTruth, last: Admission, before: number): number {
   const { rule, admissions } = truth;
   const { clock } = last.isolate;
-  const since = truth.countsSince(clock, last.at) + clock.strayedSince(last.at - 2 * rule.window) + TICKS_MS;
+  const start = truth.countsSince(clock, last.at) + clock.strayedSince(last.at - 2 * rule.window) + TICKS_MS;
+  // The local allowance starts again when the clock is put back into a period that had ended.
+  const since = Math.max(start, ...truth.daysAgain(clock).filter((at) => at <= before));
   let sum = 0;
   for (const { at, isolate, life, cost, isPaid } of admissions)
     if (isolate === last.isolate && life <= last.life && (life >= 0 || isPaid) && at > since && at <= before)

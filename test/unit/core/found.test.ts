@@ -18,6 +18,8 @@ it.each([
   [13_481_076, "a grant between an unblock and the next block counts, though that block's news overtakes it"],
   [700_008_957, "an override that has ended no longer limits how many requests may wait"],
   [5_000_191, "a rejected request does not ask again under a change to shadow mode"],
+  [7_014_442, "a lease for the owner's new month stays valid while a slower isolate asks for more"],
+  [6_002_783, "what failed open before a clock was put back over midnight does not use up the new allowance"],
 ])("in world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });
