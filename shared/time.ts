@@ -57,18 +57,28 @@ export const windowStart = (alignment: WindowAlignment, index: number): EpochMs 
 export const windowEnd = (alignment: WindowAlignment, index: number): EpochMs =>
   windowStart(alignment, index + 1);
 
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
+/** Each unit's length in milliseconds and its spellings. The first spelling is the unit's symbol. */
+const UNITS: readonly (readonly [number, string, ...string[]])[] = [
+  [1, "ms", "millisecond", "milliseconds"],
+  [1_000, "s", "sec", "secs", "second", "seconds"],
+  [60_000, "m", "min", "mins", "minute", "minutes"],
+  [3_600_000, "h", "hour", "hours"],
+  [86_400_000, "d", "day", "days"],
+  [604_800_000, "w", "week", "weeks"],
+];
 
-/** Reads `"500ms"`, `"10s"`, `"1m"`, `"1.5h"`, `"30d"`; `undefined` for anything else. */
+/** The length of a unit in milliseconds, by each of its spellings. */
+export const UNIT_MS: ReadonlyMap<string, number> = new Map(
+  UNITS.flatMap(([unitMs, ...spellings]) => spellings.map((spelling) => [spelling, unitMs] as const)),
+);
+
+/**
+ * Parses a number and a unit, with or without a space: `"500ms"`, `"1.5h"`, `"1 h"`, `"15 minutes"`. Returns
+ * `undefined` for anything else.
+ */
 export function parseDuration(text: string): DurationMs | undefined {
-  const match = /^(\d{1,9})(?:\.(\d{1,6}))?(ms|s|m|h|d)$/.exec(text);
-  const unitMs = UNIT_MS[match?.[3] ?? ""];
+  const match = /^(\d{1,9})(?:\.(\d{1,6}))? ?([a-z]+)$/.exec(text);
+  const unitMs = UNIT_MS.get(match?.[3] ?? "");
   if (match === null || unitMs === undefined) return undefined;
   // Uses whole digits and a single division, because 1.001 × 1000 is not exactly 1001 in binary fractions.
   const fraction = match[2] ?? "";
@@ -76,10 +86,13 @@ export function parseDuration(text: string): DurationMs | undefined {
   return Number.isInteger(value) ? durationMs(value) : undefined;
 }
 
-/** Formats a duration as in a rule, with the largest unit that divides it. */
+/**
+ * Formats a duration as in a rule, with the largest unit up to a day that divides it. Every release can parse
+ * the result.
+ */
 export function formatDuration(length: DurationMs): string {
   for (const name of ["d", "h", "m", "s"] as const) {
-    const unitMs = UNIT_MS[name] ?? 1;
+    const unitMs = UNIT_MS.get(name) ?? 1;
     if (length !== 0 && length % unitMs === 0) return `${length / unitMs}${name}`;
   }
   return `${length}ms`;

@@ -9,333 +9,759 @@
  */
 export interface RuleOption {
   /**
-   * The rule's name in headers, metrics and the API. Of two rules that say the same, the first keeps its
-   * counts if you rename one. A token of 1 to 64 characters (letters, digits, !#$%&'*+-.^_`|~), for it goes
-   * into headers.
+   * The rule's name in headers, metrics and the API.
+   *
+   * Of two rules that say the same, the first keeps its counts if you rename one.
+   *
+   * Expects a token of 1 to 64 characters (letters, digits, !#$%&'*+-.^_`|~), for it goes into headers.
+   * @example
+   * ```ts
+   * { name: "login" }
+   * ```
    */
   readonly name?: string;
   /**
-   * What a request must have to be covered. With false only API calls count. A table such as { path =
-   * "/login", methods = ["POST"] }, with path, methods, hosts, headers, query, country, asn and not; or false
-   * for no requests, only callers by name.
+   * What a request must have to be covered. With false only API calls count.
+   *
+   * Expects a table such as { path = `"/login"`, methods = `["POST"]` }, with path, methods, hosts, headers,
+   * query, country, asn and not; or false for no requests, only callers by name.
+   * @example
+   * ```ts
+   * { match: { path: "/login", methods: ["POST"] } }
+   * ```
    */
   readonly match?: false | {
     /**
-     * One or more paths. Case, escapes, and doubled or trailing slashes are ignored. A path from "/" on, at
-     * most 256 characters, as URLPattern has it: "*" for any characters, ":name" for those up to the next
-     * "/", "{…}?" for what may be left out, "\" before what is meant as it stands; written plainly (no %, #
-     * or dot segments), without regular expressions "(…)" and groups that repeat, and without a query, which
-     * belongs in match.query.
+     * One or more paths. Case, escapes, and doubled or trailing slashes are ignored.
+     *
+     * Expects a path from `"/"` on, at most 256 characters, as URLPattern has it: `"*"` for any characters,
+     * `":name"` for those up to the next `"/"`, `"{…}?"` for what may be left out, `"\"` before what is meant
+     * as it stands; written plainly (no %, # or dot segments), without regular expressions `"(…)"` and groups
+     * that repeat, and without a query, which belongs in match.query.
+     * @example
+     * ```ts
+     * { match: { path: ["/api/**", "/login"] } }
+     * ```
      */
     readonly path?: string | readonly string[] | undefined;
     /**
-     * The method. GET does not cover HEAD. A list of methods in upper case, without repetition; left out, all
-     * methods.
+     * The method. GET does not cover HEAD.
+     *
+     * Expects a list of methods in upper case, without repetition; left out, all methods.
+     * @example
+     * ```ts
+     * { match: { methods: ["POST", "PUT"] } }
+     * ```
      */
     readonly methods?: readonly string[] | undefined;
     /**
-     * The requested host. A list of 1 to 256 host names in lower case without a port, such as "example.com",
-     * or "*.example.com" for all below it.
+     * The requested host.
+     *
+     * Expects a list of 1 to 256 host names in lower case without a port, such as `"example.com"`, or
+     * `"*.example.com"` for all below it.
+     * @example
+     * ```ts
+     * { match: { hosts: ["example.com", "*.example.com"] } }
+     * ```
      */
     readonly hosts?: readonly string[] | undefined;
     /**
-     * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case. A table of
-     * header names and the value each must have, or a list of values, or "*" for any, or { like = "acme-*" }.
+     * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.
+     *
+     * Expects a table of header names and the value each must have, or a list of values, or `"*"` for any, or
+     * { like = `"acme-*"` }.
+     * @example
+     * ```ts
+     * { match: { headers: { accept: ["text/html", "application/json"], "user-agent": { like: "*bot*" } } } }
+     * ```
      */
     readonly headers?: Readonly<Record<string, string | readonly string[] | {
       readonly like: string | readonly string[];
     } | undefined>> | undefined;
     /**
-     * Query parameters, written like headers. A table of parameter names and the value each must have, or a
-     * list of values, or "*" for any, or { like = "acme-*" }.
+     * Query parameters, written like headers.
+     *
+     * Expects a table of parameter names and the value each must have, or a list of values, or `"*"` for any,
+     * or { like = `"acme-*"` }.
+     * @example
+     * ```ts
+     * { match: { query: { action: "search" } } }
+     * ```
      */
     readonly query?: Readonly<Record<string, string | readonly string[] | {
       readonly like: string | readonly string[];
     } | undefined>> | undefined;
     /**
-     * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown. A list of 1 to 256 countries,
-     * two upper-case letters each, such as ["DE", "FR"].
+     * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown.
+     *
+     * Expects a list of 1 to 256 countries, two upper-case letters each, such as `["DE", "FR"]`.
+     * @example
+     * ```ts
+     * { match: { country: ["DE", "FR"] } }
+     * ```
      */
     readonly country?: readonly string[] | undefined;
     /**
-     * The number of the client's network. A list of 1 to 256 network numbers, such as [13335].
+     * The number of the client's network.
+     *
+     * Expects a list of 1 to 256 network numbers, such as `[13335]`.
+     * @example
+     * ```ts
+     * { match: { asn: [13335] } }
+     * ```
      */
     readonly asn?: readonly number[] | undefined;
     /**
-     * Exceptions: requests that have all of this. A path is excepted only if every reading of it is. A table
-     * of the same fields: requests that it matches are not covered.
+     * Exceptions: requests that have all of this.
+     *
+     * A path is excepted only if every reading of it is.
+     *
+     * Expects a table of the same fields: requests that it matches are not covered.
+     * @example
+     * ```ts
+     * { match: { not: { path: "/api/health" } } }
+     * ```
      */
     readonly not?: {
       /**
-       * One or more paths. Case, escapes, and doubled or trailing slashes are ignored. A path from "/" on, at
-       * most 256 characters, as URLPattern has it: "*" for any characters, ":name" for those up to the next
-       * "/", "{…}?" for what may be left out, "\" before what is meant as it stands; written plainly (no %, #
-       * or dot segments), without regular expressions "(…)" and groups that repeat, and without a query,
-       * which belongs in match.query.
+       * One or more paths. Case, escapes, and doubled or trailing slashes are ignored.
+       *
+       * Expects a path from `"/"` on, at most 256 characters, as URLPattern has it: `"*"` for any characters,
+       * `":name"` for those up to the next `"/"`, `"{…}?"` for what may be left out, `"\"` before what is
+       * meant as it stands; written plainly (no %, # or dot segments), without regular expressions `"(…)"`
+       * and groups that repeat, and without a query, which belongs in match.query.
+       * @example
+       * ```ts
+       * { match: { path: ["/api/**", "/login"] } }
+       * ```
        */
       readonly path?: string | readonly string[] | undefined;
       /**
-       * The method. GET does not cover HEAD. A list of methods in upper case, without repetition; left out,
-       * all methods.
+       * The method. GET does not cover HEAD.
+       *
+       * Expects a list of methods in upper case, without repetition; left out, all methods.
+       * @example
+       * ```ts
+       * { match: { methods: ["POST", "PUT"] } }
+       * ```
        */
       readonly methods?: readonly string[] | undefined;
       /**
-       * The requested host. A list of 1 to 256 host names in lower case without a port, such as
-       * "example.com", or "*.example.com" for all below it.
+       * The requested host.
+       *
+       * Expects a list of 1 to 256 host names in lower case without a port, such as `"example.com"`, or
+       * `"*.example.com"` for all below it.
+       * @example
+       * ```ts
+       * { match: { hosts: ["example.com", "*.example.com"] } }
+       * ```
        */
       readonly hosts?: readonly string[] | undefined;
       /**
-       * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case. A table
-       * of header names and the value each must have, or a list of values, or "*" for any, or { like =
-       * "acme-*" }.
+       * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.
+       *
+       * Expects a table of header names and the value each must have, or a list of values, or `"*"` for any,
+       * or { like = `"acme-*"` }.
+       * @example
+       * ```ts
+       * { match: { headers: { accept: ["text/html", "application/json"], "user-agent": { like: "*bot*" } } } }
+       * ```
        */
       readonly headers?: Readonly<Record<string, string | readonly string[] | {
         readonly like: string | readonly string[];
       } | undefined>> | undefined;
       /**
-       * Query parameters, written like headers. A table of parameter names and the value each must have, or a
-       * list of values, or "*" for any, or { like = "acme-*" }.
+       * Query parameters, written like headers.
+       *
+       * Expects a table of parameter names and the value each must have, or a list of values, or `"*"` for
+       * any, or { like = `"acme-*"` }.
+       * @example
+       * ```ts
+       * { match: { query: { action: "search" } } }
+       * ```
        */
       readonly query?: Readonly<Record<string, string | readonly string[] | {
         readonly like: string | readonly string[];
       } | undefined>> | undefined;
       /**
-       * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown. A list of 1 to 256 countries,
-       * two upper-case letters each, such as ["DE", "FR"].
+       * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown.
+       *
+       * Expects a list of 1 to 256 countries, two upper-case letters each, such as `["DE", "FR"]`.
+       * @example
+       * ```ts
+       * { match: { country: ["DE", "FR"] } }
+       * ```
        */
       readonly country?: readonly string[] | undefined;
       /**
-       * The number of the client's network. A list of 1 to 256 network numbers, such as [13335].
+       * The number of the client's network.
+       *
+       * Expects a list of 1 to 256 network numbers, such as `[13335]`.
+       * @example
+       * ```ts
+       * { match: { asn: [13335] } }
+       * ```
        */
       readonly asn?: readonly number[] | undefined;
     } | undefined;
   } | undefined;
   /**
-   * What a client is known by. Two different values under one name are none, but headers that are lists or
-   * texts, such as user-agent, may have commas. A list of 1 to 8 different parts: "ip", "header:NAME",
-   * "cookie:NAME", "query:NAME", "path", "host", "method", "country", "asn" or, alone, "all".
+   * What a client is known by.
+   *
+   * Two different values under one name are none, but headers that are lists or texts, such as user-agent,
+   * may have commas.
+   *
+   * Expects a list of 1 to 8 different parts: `"ip"`, `"header:NAME"`, `"cookie:NAME"`, `"query:NAME"`,
+   * `"path"`, `"host"`, `"method"`, `"country"`, `"asn"` or, alone, `"all"`.
+   *
+   * Default: `["ip"]`.
+   * @example
+   * ```ts
+   * { key: ["header:x-api-key", "path"] }
+   * ```
    */
   readonly key?: readonly string[] | undefined;
   /**
-   * Whether a request that lacks part of its key counts by address, passes uncounted, or gets 403. "ip",
-   * "skip" or "deny".
+   * Whether a request that lacks part of its key counts by address, passes uncounted, or gets 403.
+   *
+   * Expects `"ip"`, `"skip"` or `"deny"`.
+   *
+   * Default: `"ip"`.
+   * @example
+   * ```ts
+   * { missing: "deny" }
+   * ```
    */
   readonly missing?: string | undefined;
   /**
-   * So many leading bits of an IPv6 address are one client. A whole number from 32 to 128.
+   * So many leading bits of an IPv6 address are one client.
+   *
+   * Expects a whole number from 32 to 128.
+   *
+   * Default: `64`.
+   * @example
+   * ```ts
+   * { ipv6_prefix: 56 }
+   * ```
    */
   readonly ipv6_prefix?: number | undefined;
   /**
-   * The cost that a window admits worldwide, or adds to a token bucket. Long windows allow less, also for
-   * `burst`, `limits` and `candidate`: 625499948 with a window of 1h, 868749 with a window of 30d; not those
-   * of the calendar. A whole number up to 1000000000; 0 denies every request.
+   * The cost that a window admits worldwide, or adds to a token bucket.
+   *
+   * Long windows allow less, also for `burst`, `limits` and `candidate`: 625499948 with a window of 1h,
+   * 868749 with a window of 30d; not those of the calendar.
+   *
+   * Expects a whole number up to 1000000000; 0 denies every request.
+   * @example
+   * ```ts
+   * { limit: 20 }
+   * ```
    */
   readonly limit?: number;
   /**
-   * Other limits, by plan. With RULE_IDS, a client keeps its counter when its plan changes. Plans have
-   * separate counters without RULE_IDS, if `by` is "host", "path" or "method", or while the rule's entry in
-   * RULE_IDS lists them. If a plan's limit is below the threshold, that limit is its threshold. A table such
-   * as { by = "header:x-plan", free = 100, pro = 1000 }, with 1 to 16 plans.
+   * Other limits, by plan.
+   *
+   * With RULE_IDS, a client keeps its counter when its plan changes. Plans have separate counters without
+   * RULE_IDS, if `by` is `"host"`, `"path"` or `"method"`, or while the rule's entry in RULE_IDS lists them.
+   * If a plan's limit is below the threshold, that limit is its threshold.
+   *
+   * Expects a table such as { by = `"header:x-plan"`, free = 100, pro = 1000 }, with 1 to 16 plans.
+   *
+   * Default: one limit.
+   * @example
+   * ```ts
+   * { limits: { by: "header:x-plan", free: 100, pro: 1000 } }
+   * ```
    */
   readonly limits?: Readonly<Record<string, string | number | Readonly<Record<string, number | undefined>> | undefined>> | undefined;
   /**
-   * A duration, or a `"day"` or `"month"` of the calendar. A duration from "1s" to "30d", such as "10s", "1m"
-   * or "1.5h"; or "day" or "month", which begin at midnight.
+   * A duration, or a `"day"` or `"month"` of the calendar.
+   *
+   * Expects a duration from `"1s"` to `"30d"`, such as `"10s"`, `"1m"` or `"1.5h"`; or `"day"` or `"month"`,
+   * which begin at midnight.
+   * @example
+   * ```ts
+   * { window: "1m" }
+   * ```
    */
   readonly window?: string;
   /**
-   * Whose midnight begins a day or a month. A time zone such as "Europe/Berlin", only with window = "day" or
-   * "month".
+   * Whose midnight begins a day or a month.
+   *
+   * Expects a time zone such as `"Europe/Berlin"`, only with window = `"day"` or `"month"`.
+   *
+   * Default: `"UTC"`.
+   * @example
+   * ```ts
+   * { window: "month", time_zone: "Europe/Berlin" }
+   * ```
    */
   readonly time_zone?: string | undefined;
   /**
    * The cost at which an isolate asks the client's owner; it admits less by itself. `"auto"` is as high as
-   * `excess_max` allows. That is for as many isolates as see a busy client of the rule, which owners tell
-   * isolates. "auto", or a whole number from 1 to the limit.
+   * `excess_max` allows.
+   *
+   * That is for as many isolates as see a busy client of the rule, which owners tell isolates.
+   *
+   * Expects `"auto"`, or a whole number from 1 to the limit.
+   *
+   * Default: 4, or a lower limit or burst.
+   * @example
+   * ```ts
+   * { threshold: 4 }
+   * ```
    */
   readonly threshold?: string | number | undefined;
   /**
-   * What an automatic threshold may admit beyond the limit, as a share of it. For k isolates threshold and
-   * grace are together 1 + excess_max × limit / (k − 1), rounded down (k for a token bucket); isolates begin
-   * with k = 4. A share of the limit above 0 and up to 1, only with threshold = "auto".
+   * What an automatic threshold may admit beyond the limit, as a share of it.
+   *
+   * For k isolates threshold and grace are together 1 + excess_max × limit / (k − 1), rounded down (k for a
+   * token bucket); isolates begin with k = 4.
+   *
+   * Expects a share of the limit above 0 and up to 1, only with threshold = `"auto"`.
+   *
+   * Default: 0.05.
+   * @example
+   * ```ts
+   * { threshold: "auto", excess_max: 0.02 }
+   * ```
    */
   readonly excess_max?: number | undefined;
   /**
    * The share of what is left that owners may lend ahead, so that busy clients need not wait. `"auto"` lends
-   * up to a quarter of the limit, in windows over two minutes a sixteenth. "auto", 0, or a share of what is
-   * left, up to 0.5; 0 with algorithm = "token-bucket".
+   * up to a quarter of the limit, in windows over two minutes a sixteenth.
+   *
+   * Expects `"auto"`, 0, or a share of what is left, up to 0.5; 0 with algorithm = `"token-bucket"`.
+   *
+   * Default: `"auto"`; 0 for a token bucket.
+   * @example
+   * ```ts
+   * { lease: 0 }
+   * ```
    */
   readonly lease?: string | number | undefined;
   /**
    * Cost that an isolate may admit beyond `threshold - 1` until its first question is answered. `"auto"` is
-   * half the threshold. It adds to the bound as the threshold does. With an automatic threshold it is half of
-   * what `excess_max` allows. "auto", or a whole number from 0 to what is left of the limit above threshold -
-   * 1.
+   * half the threshold.
+   *
+   * It adds to the bound as the threshold does. With an automatic threshold it is half of what `excess_max`
+   * allows.
+   *
+   * Expects `"auto"`, or a whole number from 0 to what is left of the limit above threshold - 1.
+   *
+   * Default: `"auto"`.
+   * @example
+   * ```ts
+   * { grace: 0 }
+   * ```
    */
   readonly grace?: string | number | undefined;
   /**
    * When cost stops counting: at the window's end, a window after its admission, steadily, or when its answer
-   * ends. "fixed-window", "sliding-window", "token-bucket" or "concurrent".
+   * ends.
+   *
+   * Expects `"fixed-window"`, `"sliding-window"`, `"token-bucket"` or `"concurrent"`.
+   *
+   * Default: `"sliding-window"`.
+   * @example
+   * ```ts
+   * { algorithm: "token-bucket" }
+   * ```
    */
   readonly algorithm?: string | undefined;
   /**
-   * How long a request holds its place at most. A duration from "1s" to "30d", such as "30s" or "10m", only
-   * with algorithm = "concurrent".
+   * How long a request holds its place at most.
+   *
+   * Expects a duration from `"1s"` to `"30d"`, such as `"30s"` or `"10m"`, only with algorithm =
+   * `"concurrent"`.
+   *
+   * Default: needed with `concurrent`.
+   * @example
+   * ```ts
+   * { hold_max: "2m" }
+   * ```
    */
   readonly hold_max?: string | undefined;
   /**
-   * What a full token bucket holds. An empty one has to be full within 90d: at most limit × 90d ÷ window. A
-   * whole number from 1 to 1000000000, only with algorithm = "token-bucket".
+   * What a full token bucket holds.
+   *
+   * An empty one has to be full within 90d: at most limit × 90d ÷ window.
+   *
+   * Expects a whole number from 1 to 1000000000, only with algorithm = `"token-bucket"`.
+   *
+   * Default: the limit.
+   * @example
+   * ```ts
+   * { burst: 50 }
+   * ```
    */
   readonly burst?: number | undefined;
   /**
-   * What a request counts as, granted whole or not at all. A whole number from 1 to the limit, or to the
-   * burst of a token bucket; or a table such as { by = "header:x-cost", max = 10 }.
+   * What a request counts as, granted whole or not at all.
+   *
+   * Expects a whole number from 1 to the limit, or to the burst of a token bucket; or a table such as { by =
+   * `"header:x-cost"`, max = 10 }.
+   *
+   * Default: `1`.
+   * @example
+   * ```ts
+   * { cost: 2 }
+   * ```
    */
   readonly cost?: number | {
     /**
-     * The header or the answer's field that says the cost. Of a request what is no whole number from 1 on
-     * counts as a missing header does; of an answer it costs `max`. In streams the last event that has the
-     * field counts. A response without a body costs what it held. Under `response-header:content-length` it
-     * costs nothing. "header:NAME", or for what only the answer says "response-header:NAME" or
-     * "response-json:NAME", such as "response-json:usage.total_tokens".
+     * The header or the answer's field that says the cost.
+     *
+     * Of a request what is no whole number from 1 on counts as a missing header does; of an answer it costs
+     * `max`. In streams the last event that has the field counts. A response without a body costs what it
+     * held. Under `response-header:content-length` it costs nothing.
+     *
+     * Expects `"header:NAME"`, or for what only the answer says `"response-header:NAME"` or
+     * `"response-json:NAME"`, such as `"response-json:usage.total_tokens"`.
+     * @example
+     * ```ts
+     * { cost: { by: "header:x-cost", max: 10 } }
+     * ```
      */
     readonly by: string;
     /**
-     * The most that a request can cost. A whole number from 1 to the limit, or to the burst of a token
-     * bucket; of what the answer says, to 100 times the limit.
+     * The most that a request can cost.
+     *
+     * Expects a whole number from 1 to the limit, or to the burst of a token bucket; of what the answer says,
+     * to 100 times the limit.
+     * @example
+     * ```ts
+     * { cost: { by: "header:x-cost", max: 10 } }
+     * ```
      */
     readonly max: number;
     /**
-     * What a request holds until its answer says the cost. A whole number from 1 to max, only with a cost
-     * that the answer says.
+     * What a request holds until its answer says the cost.
+     *
+     * Expects a whole number from 1 to max, only with a cost that the answer says.
+     *
+     * Default: 1.
+     * @example
+     * ```ts
+     * { cost: { by: "response-header:x-tokens", hold: 2, max: 10 } }
+     * ```
      */
     readonly hold?: number | undefined;
   } | undefined;
   /**
-   * Which answers are charged. If its answer takes over two minutes, a request is charged before, and what
-   * the answer costs more when it comes. In a shorter window its cost is free after the window until the
-   * answer comes; a token bucket charges it then. A table such as { status = [401, 403] } or { headers = {
-   * x-login = "failed" } }: what an answer has to be, with one of them at least.
+   * Which answers are charged.
+   *
+   * If its answer takes over two minutes, a request is charged before, and what the answer costs more when it
+   * comes. In a shorter window its cost is free after the window until the answer comes; a token bucket
+   * charges it then.
+   *
+   * Expects a table such as { status = `[401, 403]` } or { headers = { x-login = `"failed"` } }: what an
+   * answer has to be, with one of them at least.
+   *
+   * Default: every answer.
+   * @example
+   * ```ts
+   * { count: { status: [401, 403] } }
+   * ```
    */
   readonly count?: {
     /**
-     * The answer's status. A status from 200 to 599, a class such as "4xx", or a list of 1 to 256 of them.
+     * The answer's status.
+     *
+     * Expects a status from 200 to 599, a class such as `"4xx"`, or a list of 1 to 256 of them.
+     * @example
+     * ```ts
+     * { count: { status: [401, "5xx"] } }
+     * ```
      */
     readonly status?: number | string | readonly (number | string)[] | undefined;
     /**
-     * Headers that the answer must all have. A table of headers and what each has to be, a text of at most
-     * 512 characters or a list of them; "*" for any value.
+     * Headers that the answer must all have.
+     *
+     * Expects a table of headers and what each has to be, a text of at most 512 characters or a list of them;
+     * `"*"` for any value.
+     * @example
+     * ```ts
+     * { count: { headers: { "x-login": "failed" } } }
+     * ```
      */
     readonly headers?: Readonly<Record<string, string | readonly string[] | undefined>> | undefined;
   } | undefined;
   /**
-   * How long a client stays blocked after its first denial. A list makes blocks grow. After a block, each
-   * quiet spell as long as the longest of them takes one step back. A duration from "1s" to "30d", such as
-   * "30s" or "10m"; or a list of 1 to 5 of them.
+   * How long a client stays blocked after its first denial. A list makes blocks grow.
+   *
+   * After a block, each quiet spell as long as the longest of them takes one step back.
+   *
+   * Expects a duration from `"1s"` to `"30d"`, such as `"30s"` or `"10m"`; or a list of 1 to 5 of them.
+   *
+   * Default: while out of quota.
+   * @example
+   * ```ts
+   * { block_for: ["1m", "10m", "1h"] }
+   * ```
    */
   readonly block_for?: string | readonly string[] | undefined;
   /**
-   * The share of its limit at which you are warned of a client. The warning goes to WARN_URL and WARN_QUEUE,
-   * and the site gets the header x-near-limit. A share of the limit above 0 and up to 1.
+   * The share of its limit at which you are warned of a client.
+   *
+   * The warning goes to WARN_URL and WARN_QUEUE, and the site gets the header x-near-limit.
+   *
+   * Expects a share of the limit above 0 and up to 1.
+   * @example
+   * ```ts
+   * { warn_at: 0.8 }
+   * ```
    */
   readonly warn_at?: number | undefined;
   /**
-   * Whether a request beyond the limit waits for its turn. With wait, threshold is 1 and lease is 0 by
-   * default. "deny" or "wait".
+   * Whether a request beyond the limit waits for its turn.
+   *
+   * With wait, threshold is 1 and lease is 0 by default.
+   *
+   * Expects `"deny"` or `"wait"`.
+   *
+   * Default: `"deny"`.
+   * @example
+   * ```ts
+   * { over: "wait" }
+   * ```
    */
   readonly over?: string | undefined;
   /**
-   * How long it may wait, up to a minute. A duration from "1s" to "1m", such as "10s".
+   * How long it may wait, up to a minute.
+   *
+   * Expects a duration from `"1s"` to `"1m"`, such as `"10s"`.
+   *
+   * Default: `"10s"`.
+   * @example
+   * ```ts
+   * { wait_max: "5s" }
+   * ```
    */
   readonly wait_max?: string | undefined;
   /**
-   * How many objects the rule's clients share, against floods of clients. A power of two from 1 to 4096; left
-   * out, an owner for each key.
+   * How many objects the rule's clients share, against floods of clients.
+   *
+   * Expects a power of two from 1 to 4096; left out, an owner for each key.
+   *
+   * Default: one a client.
+   * @example
+   * ```ts
+   * { owners: 64 }
+   * ```
    */
   readonly owners?: number | undefined;
   /**
-   * Whether isolates limit alone, admit everything, or answer 503 while an owner is out of reach. "local",
-   * "open" or "closed".
+   * Whether isolates limit alone, admit everything, or answer 503 while an owner is out of reach.
+   *
+   * Expects `"local"`, `"open"` or `"closed"`.
+   *
+   * Default: `"local"`.
+   * @example
+   * ```ts
+   * { on_failure: "closed" }
+   * ```
    */
   readonly on_failure?: string | undefined;
   /**
-   * How long a request waits for the owner. `auto` follows the distance. "auto", or a duration from "10ms" to
-   * "10s", such as "250ms" or "1s".
+   * How long a request waits for the owner. `auto` follows the distance.
+   *
+   * Expects `"auto"`, or a duration from `"10ms"` to `"10s"`, such as `"250ms"` or `"1s"`.
+   *
+   * Default: `"auto"`.
+   * @example
+   * ```ts
+   * { deadline: "500ms" }
+   * ```
    */
   readonly deadline?: string | undefined;
   /**
-   * Whether windows begin at each client's own moment, or by the clock. "key" or "clock".
+   * Whether windows begin at each client's own moment, or by the clock.
+   *
+   * Expects `"key"` or `"clock"`.
+   *
+   * Default: `"key"`.
+   * @example
+   * ```ts
+   * { align: "clock" }
+   * ```
    */
   readonly align?: string | undefined;
   /**
-   * The older way to write `threshold = 1`. True, false, or how many isolates from 1 to 512: all mean
-   * threshold = 1; not with algorithm = "token-bucket", not with threshold = "auto".
+   * The older way to write `threshold = 1`.
+   *
+   * Expects true, false, or how many isolates from 1 to 512: all mean threshold = 1; not with algorithm =
+   * `"token-bucket"`, not with threshold = `"auto"`.
+   *
+   * Default: `false`.
+   * @example
+   * ```ts
+   * { strict: true }
+   * ```
    */
   readonly strict?: boolean | number | undefined;
   /**
-   * Whether to look for clients that reach the threshold nowhere. Some of what is admitted silently is
-   * reported by chance. "auto" or "off".
+   * Whether to look for clients that reach the threshold nowhere.
+   *
+   * Some of what is admitted silently is reported by chance.
+   *
+   * Expects `"auto"` or `"off"`.
+   *
+   * Default: `"off"`.
+   * @example
+   * ```ts
+   * { spread: "auto" }
+   * ```
    */
   readonly spread?: string | undefined;
   /**
-   * Whether the rule denies, or only counts. "enforce" or "shadow".
+   * Whether the rule denies, or only counts.
+   *
+   * Expects `"enforce"` or `"shadow"`.
+   *
+   * Default: `"enforce"`.
+   * @example
+   * ```ts
+   * { mode: "shadow" }
+   * ```
    */
   readonly mode?: string | undefined;
   /**
-   * Whether each client's use is kept, by the hour. True or false.
+   * Whether each client's use is kept, by the hour.
+   *
+   * Expects true or false.
+   *
+   * Default: `false`.
+   * @example
+   * ```ts
+   * { usage: true }
+   * ```
    */
   readonly usage?: boolean | undefined;
   /**
-   * Clients that pass uncounted. A list of at most 2000 addresses, ranges such as "192.0.2.0/24" or
-   * "2001:db8::/32", and "header:NAME=VALUE", that the rule does not cover.
+   * Clients that pass uncounted.
+   *
+   * Expects a list of at most 2000 addresses, ranges such as `"192.0.2.0/24"` or `"2001:db8::/32"`, and
+   * `"header:NAME=VALUE"`, that the rule does not cover.
+   * @example
+   * ```ts
+   * { allow: ["192.0.2.0/24", "header:x-api-key=a1b2c3"] }
+   * ```
    */
   readonly allow?: readonly string[] | undefined;
   /**
-   * Clients that always get 403. A list of at most 2000 addresses, ranges such as "192.0.2.0/24" or
-   * "2001:db8::/32", and "header:NAME=VALUE", that are refused.
+   * Clients that always get 403.
+   *
+   * Expects a list of at most 2000 addresses, ranges such as `"192.0.2.0/24"` or `"2001:db8::/32"`, and
+   * `"header:NAME=VALUE"`, that are refused.
+   * @example
+   * ```ts
+   * { deny: ["198.51.100.7", "2001:db8::/32"] }
+   * ```
    */
   readonly deny?: readonly string[] | undefined;
   /**
-   * A limit on trial: `x-onecount` and the metrics say, under `NAME.candidate`, what it would have decided. A
-   * table such as { limit = 10, window = "1m" }: another limit that is counted beside the rule's own and
-   * denies nothing.
+   * A limit on trial: `x-onecount` and the metrics say, under `NAME.candidate`, what it would have decided.
+   *
+   * Expects a table such as { limit = 10, window = `"1m"` }: another limit that is counted beside the rule's
+   * own and denies nothing.
+   * @example
+   * ```ts
+   * { candidate: { limit: 10, window: "1m" } }
+   * ```
    */
   readonly candidate?: {
     /**
-     * The candidate's limit. A whole number from 1 to 1000000000.
+     * The candidate's limit.
+     *
+     * Expects a whole number from 1 to 1000000000.
+     * @example
+     * ```ts
+     * { candidate: { limit: 10, window: "1m" } }
+     * ```
      */
     readonly limit: number;
     /**
-     * The candidate's window. A duration from "1s" to "30d", such as "10s", "1m" or "1.5h"; or "day" or
-     * "month", which begin at midnight.
+     * The candidate's window.
+     *
+     * Expects a duration from `"1s"` to `"30d"`, such as `"10s"`, `"1m"` or `"1.5h"`; or `"day"` or
+     * `"month"`, which begin at midnight.
+     * @example
+     * ```ts
+     * { candidate: { limit: 10, window: "1m" } }
+     * ```
      */
     readonly window: string;
   } | undefined;
   /**
-   * What becomes of a request over the limit. A table such as { kind = "deny", status = 429, body = "…",
-   * content_type = "text/plain" } or { kind = "tag", header = "x-over-limit" }.
+   * What becomes of a request over the limit.
+   *
+   * Expects a table such as { kind = `"deny"`, status = 429, body = `"…"`, content_type = `"text/plain"` } or
+   * { kind = `"tag"`, header = `"x-over-limit"` }.
+   *
+   * Default: 429.
+   * @example
+   * ```ts
+   * { action: { kind: "deny", status: 503 } }
+   * ```
    */
   readonly action?: {
     /**
-     * Whether to deny it, or pass it on with a header. "deny" or "tag".
+     * Whether to deny it, or pass it on with a header.
+     *
+     * Expects `"deny"` or `"tag"`.
+     * @example
+     * ```ts
+     * { action: { kind: "tag" } }
+     * ```
      */
     readonly kind: string;
     /**
-     * The status of the denial. A whole number from 400 to 599, with kind = "deny".
+     * The status of the denial.
+     *
+     * Expects a whole number from 400 to 599, with kind = `"deny"`.
+     *
+     * Default: `429`.
+     * @example
+     * ```ts
+     * { action: { kind: "deny", status: 503 } }
+     * ```
      */
     readonly status?: number | undefined;
     /**
-     * The body of the denial. A text of at most 4096 characters, with kind = "deny".
+     * The body of the denial.
+     *
+     * Expects a text of at most 4096 characters, with kind = `"deny"`.
+     *
+     * Default: problem details in JSON.
+     * @example
+     * ```ts
+     * { action: { kind: "deny", body: "Slow down." } }
+     * ```
      */
     readonly body?: string | undefined;
     /**
-     * The body's media type. A media type such as "text/html", with kind = "deny" and a body.
+     * The body's media type.
+     *
+     * Expects a media type such as `"text/html"`, with kind = `"deny"` and a body.
+     *
+     * Default: `text/plain; charset=utf-8`.
+     * @example
+     * ```ts
+     * { action: { kind: "deny", body: "<p>Slow down.", content_type: "text/html" } }
+     * ```
      */
     readonly content_type?: string | undefined;
     /**
-     * The header that is added, with the rule's name. The name of a header, with kind = "tag"; it is taken
-     * off requests that come with it.
+     * The header that is added, with the rule's name.
+     *
+     * Expects the name of a header, with kind = `"tag"`; it is taken off requests that come with it.
+     *
+     * Default: `"x-over-limit"`.
+     * @example
+     * ```ts
+     * { action: { kind: "tag", header: "x-suspect" } }
+     * ```
      */
     readonly header?: string | undefined;
   } | undefined;

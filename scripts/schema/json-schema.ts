@@ -17,8 +17,19 @@ export interface Schema {
   readonly required?: readonly string[];
   readonly additionalProperties?: Schema | false;
   readonly description?: string;
+  readonly pattern?: string;
+  readonly [DOC]?: FieldDoc;
   readonly [keyword: string]: unknown;
 }
+
+/** Links a field's schema to its documentation. JSON omits a symbol. */
+const DOC = Symbol("doc");
+
+/** Returns the documentation of the field that the schema describes, or `undefined` for a part of a field. */
+export const findFieldDoc = (schema: Schema): FieldDoc | undefined => schema[DOC];
+
+export const flattenAlternatives = (schema: Schema): readonly Schema[] =>
+  schema.anyOf?.flatMap(flattenAlternatives) ?? [schema];
 
 /** A valibot schema or action. Which of the properties it has depends on its `type`. */
 interface Step {
@@ -78,9 +89,10 @@ const mapValues = <From, To>(
 function describe(doc: FieldDoc | undefined): Schema {
   if (doc === undefined) return {};
   const { meaning, remarks, definition } = doc;
-  const expected = definition.expected.replace(/^./, (first) => first.toUpperCase()).replace(/\.?$/, ".");
+  const expected = `Expects ${definition.expected}.`;
   const defaultValue: unknown = v.getDefault(definition);
   return {
+    [DOC]: doc,
     description: [meaning, remarks, expected].filter((text) => text !== undefined).join(" "),
     ...(defaultValue !== undefined && { default: defaultValue }),
   };

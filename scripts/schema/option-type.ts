@@ -3,9 +3,8 @@
  * because the published declarations must not need valibot's types.
  */
 import { ruleSchema } from "../../shared/rules/rule-fields.ts";
-import { type Schema, toJsonSchema } from "./json-schema.ts";
-
-const COMMENT_WIDTH = 110;
+import { formatHoverText } from "./hover-text.ts";
+import { findFieldDoc, flattenAlternatives, type Schema, toJsonSchema } from "./json-schema.ts";
 
 /** Returns the text of the file. */
 export function buildOptionTypes(): string {
@@ -44,18 +43,9 @@ function formatMember(
   const type = [...formatAlternatives(schemas, indent), ...(allowsUndefined ? ["undefined"] : [])].join(
     " | ",
   );
-  const description = schemas.find((schema) => schema.description !== undefined)?.description;
-  return `${description === undefined ? "" : formatComment(description, indent)}${indent}readonly ${name}: ${type};\n`;
+  const doc = schemas.map(findFieldDoc).find((each) => each !== undefined);
+  return `${doc === undefined ? "" : formatHoverText(doc, indent)}${indent}readonly ${name}: ${type};\n`;
 }
-
-function formatComment(text: string, indent: string): string {
-  const line = new RegExp(`\\S.{0,${COMMENT_WIDTH - indent.length - 4}}(?= |$)`, "g");
-  const lines = text.replaceAll("*/", "*\\/").match(line) ?? [];
-  return ["/**", ...lines.map((each) => ` * ${each}`), " */"].map((each) => `${indent}${each}\n`).join("");
-}
-
-const flattenAlternatives = (schema: Schema): readonly Schema[] =>
-  schema.anyOf?.flatMap(flattenAlternatives) ?? [schema];
 
 /**
  * Returns the members of the union type that accepts all the schemas. Tables with fixed fields are merged into

@@ -8,7 +8,7 @@ import { quote } from "../quote.ts";
 import { createProblem, type ProblemPath, type RuleProblem } from "./rule-problem.ts";
 
 /** Fields about windows or charging, which do not apply to a concurrency limit. */
-const UNSUPPORTED_FIELDS: readonly string[] = [
+export const UNSUPPORTED_FIELDS: readonly string[] = [
   ...["window", "threshold", "excess_max", "lease", "grace", "burst", "block_for"],
   ...["align", "strict", "spread", "candidate", "count", "cost", "warn_at"],
 ];

@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { CALENDAR_UNITS } from "../calendar.ts";
 import { parseKeyPart } from "../request/key-parts.ts";
-import { type DurationMs, durationMs, parseDuration } from "../time.ts";
+import { type DurationMs, durationMs, parseDuration, UNIT_MS } from "../time.ts";
 import { jsonSchema } from "./field.ts";
 import { parseIpRange } from "./ip-ranges.ts";
 import { findPatternError } from "./path-pattern.ts";
@@ -107,6 +107,9 @@ export const fractionSchema = v.pipe(v.number(), v.gtValue(0), v.maxValue(1));
 
 export const autoOr = <const S extends v.GenericSchema>(schema: S) => v.union([v.literal("auto"), schema]);
 
+/** The syntax of a duration in the JSON Schema. */
+export const DURATION_PATTERN = `^\\d{1,9}(\\.\\d{1,6})? ?(${[...UNIT_MS.keys()].join("|")})$`;
+
 export const durationSchema = (min: DurationMs, max: DurationMs) =>
   v.pipe(
     v.string(),
@@ -114,7 +117,7 @@ export const durationSchema = (min: DurationMs, max: DurationMs) =>
     v.check((length) => length !== undefined && length >= min && length <= max),
     // The check above excludes `undefined`, but the type checker does not know that.
     v.transform((length) => length ?? min),
-    jsonSchema({ pattern: "^\\d{1,9}(\\.\\d{1,6})?(ms|s|m|h|d)$" }),
+    jsonSchema({ pattern: DURATION_PATTERN }),
   );
 
 /** A list of 1 to `max` unique items. */

@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import * as v from "valibot";
 import { expect, test } from "vitest";
+import { buildDefinitionTypes } from "../../../scripts/schema/definition-type.ts";
 import { FIELDS, parseFieldComment } from "../../../scripts/schema/fields.ts";
 import { toJsonSchema } from "../../../scripts/schema/json-schema.ts";
 import { buildOptionTypes } from "../../../scripts/schema/option-type.ts";
@@ -14,8 +15,11 @@ import { LOGIN } from "./rule-with.ts";
 
 const resolvePath = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 
-test("worker/rules-option.ts is up to date (otherwise run `npm run schema`)", () => {
-  expect(readFileSync(resolvePath("worker/rules-option.ts"), "utf8")).toBe(buildOptionTypes());
+test.each([
+  ["worker/rules-option.ts", buildOptionTypes],
+  ["worker/rule-types.ts", buildDefinitionTypes],
+])("%s is up to date (otherwise run `npm run schema`)", (path, generate) => {
+  expect(readFileSync(resolvePath(path), "utf8")).toBe(generate());
 });
 
 test("a bundle contains the error texts of the fields but not their documentation, even unminified", async () => {
