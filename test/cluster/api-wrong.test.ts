@@ -23,9 +23,9 @@ async function refuses(status: keyof typeof TITLES, call: string, sent: unknown,
   for (const part of says) expect(answer.detail).toContain(part);
 }
 
-const NAME = "allowed is the name of a rule";
-const KEY = "allowed is a text of 1 to 1024 characters";
-const COST = "allowed is a whole number from 1 to 1000000000";
+const NAME = "expected the name of a rule";
+const KEY = "key: expected a string of 1 to 1024 characters";
+const COST = "cost: expected an integer from 1 to 1000000000";
 const nested = (depth: number) => `${"[".repeat(depth)}${"]".repeat(depth)}`;
 const A = { rule: "ip", key: "a" };
 
@@ -36,63 +36,63 @@ describe("POST /v1/limit and /v1/peek", () => {
     ['{"rule":"ip","key":"a"', "the body: found what is no JSON"],
     [new Uint8Array([0x22, 0xff, 0xfe, 0x22]), "the body: found what is no JSON; allowed is JSON in UTF-8"],
     [`{"rule":"ip","key":"${"x".repeat(300_000)}"}`, "the body: found more than 262144 bytes"],
-    ["null", "a request: found null; allowed is an object"],
-    [nested(100_000), "a request: found a list of 1; allowed is an object"],
-    [`{"rule":${nested(100_000)},"key":"a"}`, '"rule": found a list of 1', NAME],
-    ['{"__proto__":{"rule":"ip","key":"a"}}', '"rule": found nothing', NAME],
-    [{ constructor: 1, ...A }, '"constructor": found 1; there is no such field'],
-    [{ rule: "ip", key: "x".repeat(1_025) }, '"key": found "xxx', KEY],
-    ['{"rule":"ip","key":"a","cost":1e999}', '"cost": found Infinity', COST],
-    [{ ...A, cost: -1e300 }, '"cost": found -1e+300', COST],
-    [{ ...A, drain: 1 }, '"drain": found 1; '],
-    [{ ...A, drain: true, holdMs: 5 }, '"drain": found true; there is no such field'],
-    [{ rule: "plans", key: "a", plan: 5 }, '"plan": found 5; allowed is the name of a plan'],
-    [{ all: [] }, 'a request, "all": found an empty list; allowed is a list of 1 to 100 requests'],
-    [{ all: [{ rule: "ip" }] }, 'a request of "all", "key": found nothing; allowed is a text'],
-    [{ all: [A], cost: 2 }, 'a request, "cost": found 2; there is no such field'],
-    [{ all: [A, { rule: "ip", key: "b" }] }, 'found rule "ip" twice; allowed is each rule once'],
-    [{ requests: [] }, 'a batch, "requests": found an empty list; allowed is a list of 1 to 100 requests'],
-    [{ requests: Array(101).fill(A) }, "found a list of 101; allowed is a list of 1"],
-    [{ requests: [1], rule: "ip" }, 'a batch, "rule": found "ip"; there is no such field'],
+    ["null", "expected an object, got null"],
+    [nested(100_000), "expected an object, got a list of 1"],
+    [`{"rule":${nested(100_000)},"key":"a"}`, "got a list of 1", NAME],
+    ['{"__proto__":{"rule":"ip","key":"a"}}', "got nothing", NAME],
+    [{ constructor: 1, ...A }, 'unexpected field "constructor"'],
+    [{ rule: "ip", key: "x".repeat(1_025) }, 'got "xxx', KEY],
+    ['{"rule":"ip","key":"a","cost":1e999}', "got Infinity", COST],
+    [{ ...A, cost: -1e300 }, "got -1e+300", COST],
+    [{ ...A, drain: 1 }, "drain"],
+    [{ ...A, drain: true, holdMs: 5 }, 'unexpected field "drain"'],
+    [{ rule: "plans", key: "a", plan: 5 }, "plan: expected the name of a plan, got 5"],
+    [{ all: [] }, "all: expected a list of 1 to 100 requests, got an empty list"],
+    [{ all: [{ rule: "ip" }] }, "all[0].key: expected a string"],
+    [{ all: [A], cost: 2 }, 'unexpected field "cost"'],
+    [{ all: [A, { rule: "ip", key: "b" }] }, 'all: expected each rule once, got "ip" twice'],
+    [{ requests: [] }, "requests: expected a list of 1 to 100 requests, got an empty list"],
+    [{ requests: Array(101).fill(A) }, "1 to 100 requests, got a list of 101"],
+    [{ requests: [1], rule: "ip" }, 'unexpected field "rule"'],
   ])("refuses %o", async (body, ...says) => {
     for (const what of ["limit", "peek"]) await refuses(400, `POST /v1/${what}`, body, ...says);
   });
 });
 
-const SECONDS = (most: number) => `allowed is a whole number from 1 to ${most}`;
+const SECONDS = (most: number) => `seconds: expected an integer from 1 to ${most}`;
 const [BLOCK, OVERRIDE] = ["PUT /v1/blocks/ip/a", "PUT /v1/overrides/ip/a"];
-const LIMIT = "allowed is a whole number from 0 to 1000000000";
+const LIMIT = "limit: expected an integer from 0 to 1000000000";
 const SEVERAL = { what: "block", rule: "ip", keys: ["0".repeat(32)], common: {}, seconds: 5 };
 
 describe("calls", () => {
   it.each<[call: string, body: unknown, ...says: string[]]>([
-    [BLOCK, "60", "a block: found 60; allowed is an object"],
-    [BLOCK, { seconds: 0 }, '"seconds": found 0', SECONDS(2_592_000)],
-    [BLOCK, { seconds: 2_592_001 }, '"seconds": found 2592001', SECONDS(2_592_000)],
-    [BLOCK, { seconds: 60, limit: 5 }, '"limit": found 5; there is no such field'],
+    [BLOCK, "60", "expected an object, got 60"],
+    [BLOCK, { seconds: 0 }, "got 0", SECONDS(2_592_000)],
+    [BLOCK, { seconds: 2_592_001 }, "got 2592001", SECONDS(2_592_000)],
+    [BLOCK, { seconds: 60, limit: 5 }, 'unexpected field "limit"'],
     [BLOCK, "x".repeat(300_000), "more than 262144 bytes"],
-    [OVERRIDE, "null", "an override: found nothing; allowed is an object"],
-    [OVERRIDE, { limit: 5 }, '"seconds": found nothing', SECONDS(7_776_000)],
-    [OVERRIDE, { limit: null, seconds: 5 }, '"limit": found null', LIMIT],
+    [OVERRIDE, "null", "expected an object, got nothing"],
+    [OVERRIDE, { limit: 5 }, "got nothing", SECONDS(7_776_000)],
+    [OVERRIDE, { limit: null, seconds: 5 }, "got null", LIMIT],
     // More than an owner can count in whole numbers over so long a window.
-    [OVERRIDE, { limit: 1e9, seconds: 5 }, '"limit": found 1000000000', "is at most 868749"],
+    [OVERRIDE, { limit: 1e9, seconds: 5 }, "1000000000", "is at most 868749"],
     [`GET /v1/keys/ip/${"x".repeat(1_025)}`, undefined, KEY],
     ["GET /v1/keys/ip/%", undefined, "the path: found an escape that is no UTF-8", "encodeURIComponent"],
     ["PUT /v1/blocks/%c3/a", { seconds: 5 }, "the path: found an escape that is no UTF-8"],
-    ["GET /v1/claims?rule=ip&rule=plans", undefined, 'the query, "rule": found a list of 2', NAME],
+    ["GET /v1/claims?rule=ip&rule=plans", undefined, "a list of 2", "the name of a rule"],
     ["POST /v1/inspect", "", "no JSON"],
-    ["POST /v1/reset", { rule: "ip" }, '"key": found nothing', KEY],
+    ["POST /v1/reset", { rule: "ip" }, "got nothing", KEY],
     ["POST /v1/reset", { rule: "ip", key: "203.0.113.0/24" }, 'found key "203.0.113.0/24"; allowed under'],
-    ["POST /v1/unblock", { ...A, by: "name" }, '"by": found "name"; allowed is "hash", or none'],
+    ["POST /v1/unblock", { ...A, by: "name" }, 'by: expected "hash", got "name"'],
     ["POST /v1/unblock", { ...A, by: "hash" }, "32 hex digits"],
-    ["POST /v1/block", A, '"seconds": found nothing', SECONDS(2_592_000)],
-    ["POST /v1/override", { ...A, limit: null, seconds: 5 }, '"limit": found null', LIMIT],
-    ["POST /v1/together", { ...SEVERAL, keys: ["a"] }, '"keys": found a list of 1', "1 to 50 hashes"],
-    ["POST /v1/together", { ...SEVERAL, what: "reset" }, 'found "reset"; allowed is "block" or "unblock"'],
-    ["POST /v1/together", { ...SEVERAL, common: 1 }, '"common": found 1; allowed is an object of texts'],
-    ["POST /v1/acquire", { ...A, waitMs: -1 }, '"waitMs"'],
-    ["POST /v1/acquire", { ...A, ticket: "mine" }, '"ticket"'],
-    ["POST /v1/acquire", { ...A, holdMs: 0 }, '"holdMs"'],
+    ["POST /v1/block", A, "got nothing", SECONDS(2_592_000)],
+    ["POST /v1/override", { ...A, limit: null, seconds: 5 }, "got null", LIMIT],
+    ["POST /v1/together", { ...SEVERAL, keys: ["a"] }, "got a list of 1", "1 to 50 hashes"],
+    ["POST /v1/together", { ...SEVERAL, what: "reset" }, 'what: expected "block" or "unblock", got "reset"'],
+    ["POST /v1/together", { ...SEVERAL, common: 1 }, "common: expected an object of strings, got 1"],
+    ["POST /v1/acquire", { ...A, waitMs: -1 }, "waitMs: expected"],
+    ["POST /v1/acquire", { ...A, ticket: "mine" }, "ticket: expected"],
+    ["POST /v1/acquire", { ...A, holdMs: 0 }, "holdMs: expected"],
     ["POST /v1/settle", { receipt: "no receipt" }, "the receipt of a decision"],
     [
       "POST /v1/limit",
@@ -102,12 +102,12 @@ describe("calls", () => {
           { rule: "plans", key: "a" },
         ],
       },
-      "allowed is one rule",
+      "applies to one rule",
     ],
     ["POST /v1/forget", {}, "key"],
     ["GET /v1/live?rule=ip", undefined, "alone or twice"],
     ["GET /v1/live?rule=ip&key=abc&by=hash", undefined, "32 hex digits"],
-    ["GET /v1/live?rule=ip&key=", undefined, "a text of 1 to"],
+    ["GET /v1/live?rule=ip&key=", undefined, "a string of 1 to"],
     ["GET /v1/usage", undefined, '"rule"'],
     ["GET /v1/usage?rule=ip", undefined, "usage = true"],
   ])("%s refuses %o", (call, body, ...says) => refuses(400, call, body, ...says));
@@ -117,7 +117,7 @@ describe("calls", () => {
     async (call) => {
       const order = { block: { seconds: 5 }, override: { limit: 5, seconds: 5 }, together: SEVERAL }[call];
       const body = { ...(call === "together" ? {} : A), ...order, rule: "__proto__" };
-      await refuses(404, `POST /v1/${call}`, body, "found rule", "the rules are ip, plans");
+      await refuses(404, `POST /v1/${call}`, body, "unknown rule", "the rules are ip, plans");
     },
   );
 
@@ -125,7 +125,7 @@ describe("calls", () => {
     "%s knows no such rule",
     async (call) => {
       const body = call.startsWith("PUT") ? { seconds: 5 } : undefined;
-      await refuses(404, `${call}/nowhere/a`, body, "found rule", "the rules are ip, plans");
+      await refuses(404, `${call}/nowhere/a`, body, "unknown rule", "the rules are ip, plans");
     },
   );
 

@@ -93,7 +93,7 @@ it.each([
   expect(mixed).toMatchObject([
     { number: 0, how: "owner" },
     { number: 1, how: "credit" },
-    { number: 2, error: 'found rule "none"; the rules are busy, small, quiet' },
+    { number: 2, error: 'unknown rule "none"; the rules are busy, small, quiet' },
     { number: 3, how: "credit" },
   ]);
 });

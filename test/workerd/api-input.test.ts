@@ -86,9 +86,9 @@ describe("an optional field that is undefined", () => {
   it("does not excuse a required field", async () => {
     const binding = await createBinding();
     await expect(binding.limit({ rule: "test", key: undefined as never })).rejects.toThrow(
-      '"key": found nothing',
+      /^key: expected .* got nothing/,
     );
-    await expect(binding.usage(undefined as never)).rejects.toThrow("found rule nothing");
+    await expect(binding.usage(undefined as never)).rejects.toThrow("unknown rule nothing");
   });
 });
 

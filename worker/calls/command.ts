@@ -27,9 +27,9 @@ import type { NamedKey } from "./named-key.ts";
  * a message that lists the allowed values.
  */
 const REFUSAL_MESSAGES: Readonly<Record<CommandRefusal, string>> = {
-  "until-passed": "it would have ended before it came to the owner of the key",
-  "until-too-far": "it would last longer than the owner of the key allows",
-  "limit-too-large": "the limit is more than the owner of the key can count over the rule's window",
+  "until-passed": "the duration ended before the call reached the key's owner",
+  "until-too-far": "the duration is longer than the key's owner accepts",
+  "limit-too-large": "the limit is too large for the rule's window",
 };
 
 /**
@@ -49,7 +49,7 @@ export async function sendCommand(
     if ("error" in reply.value) throw new BadRequest(REFUSAL_MESSAGES[reply.value.error]);
     if (isComplete(reply.value.result, action)) return reply.value.result;
   }
-  throw new Unavailable("the owner of the key is of another release; it is replaced within minutes");
+  throw new Unavailable("the key's owner runs another release; retry in a few minutes");
 }
 
 /**
@@ -71,7 +71,7 @@ async function sendWithSchemaFallback(
   const send = async (schema: number) => {
     // A stub can stay broken after an error, so every call gets a new one.
     const call = () => env.KEY_OWNER.getByName(owner).command(encodeCommand(message, schema));
-    return decodeCommandReply(await callWithTimeout("the owner of the key", call));
+    return decodeCommandReply(await callWithTimeout("the key's owner", call));
   };
   const reply = await send(SCHEMA);
   const ownerSchema = reply.ok && "speaks" in reply.value ? reply.value.speaks : SCHEMA;
@@ -95,7 +95,7 @@ export async function callWithTimeout<T>(target: string, call: () => Promise<T>)
   );
 }
 
-const SAFE_TO_REPEAT = "; what was asked may have been done or not, and can be repeated";
+const SAFE_TO_REPEAT = ". The call may have taken effect, and can be repeated";
 
 /**
  * Marks a call that is not idempotent: if its outcome is unknown, the error warns against repeating it.

@@ -5,25 +5,35 @@
 import * as v from "valibot";
 import { BULK_CHANGE_MAX, type CommonAttributes } from "../../shared/protocol/bulk-change.ts";
 import { quote } from "../../shared/quote.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema, isTable } from "../../shared/rules/rule-schema.ts";
+import { isTable } from "../../shared/rules/rule-schema.ts";
 import type { DurationMs } from "../../shared/time.ts";
+import {
+  acquireRequestSchema,
+  BATCH_REQUESTS_MAX,
+  BLOCK_SECONDS_MAX,
+  batchSchema,
+  blockSchema,
+  bulkChangeSchema,
+  COUNT_MAX,
+  clientSchema,
+  countedRequestSchema,
+  forgetRequestSchema,
+  HOLD_MS_MAX,
+  KEY_TEXT_MAX,
+  keySchema,
+  limitRequestSchema,
+  multiRuleSchema,
+  OVERRIDE_SECONDS_MAX,
+  overrideSchema,
+  ruleChangeSchema,
+  settlementSchema,
+  usageRecordSchema,
+  WAIT_MS_MAX,
+  WHO_MAX,
+} from "./request-schemas.ts";
 
-/** The maximum key length. A key must fit in a URL path of the HTTP API. */
-export const KEY_TEXT_MAX = 1_024;
-/** The maximum number of requests in a batch. Each may have to wait for its owner. */
-export const BATCH_REQUESTS_MAX = 100;
-/** The maximum duration of a block: 30 days, the same as for a rule's `block_for`. */
-export const BLOCK_SECONDS_MAX: number = 30 * 86_400;
-/** The maximum duration of an override: 90 days. The key's row is stored for that long. */
-export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
-/** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
-export const HOLD_MS_MAX = 3_600_000;
-export const WAIT_MS_MAX = 900_000;
 /** The default duration of a reservation. */
 export const DEFAULT_HOLD_MS = 120_000;
-const COUNT_MAX = 1_000_000_000;
-/** The maximum length of an operator's name. */
-const WHO_MAX = 64;
 
 /** A request to count under one rule, with a key that the caller supplies. */
 export interface LimitRequest {
@@ -119,106 +129,36 @@ export interface ClientSelector {
   readonly who?: string | undefined;
 }
 
-const integerUpTo = (max: number, min = 1) =>
-  v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(max));
-const stringUpTo = (max: number) => v.pipe(v.string(), v.minLength(1), v.maxLength(max));
+type Expectations = Readonly<Record<string, string>>;
 
-const limitRequestSchema = v.strictObject({
-  rule: stringUpTo(128),
-  key: stringUpTo(KEY_TEXT_MAX),
-  cost: v.exactOptional(integerUpTo(COUNT_MAX)),
-  plan: v.exactOptional(stringUpTo(256)),
-  holdMs: v.exactOptional(integerUpTo(HOLD_MS_MAX)),
-});
+const describeRange = (min: number, max: number): string => `an integer from ${min} to ${max}`;
 
-const nonZeroCost = v.pipe(
-  integerUpTo(COUNT_MAX, -COUNT_MAX),
-  v.check((cost) => cost !== 0),
-);
-const countedRequestSchema = v.strictObject({
-  ...limitRequestSchema.entries,
-  cost: v.exactOptional(nonZeroCost),
-  drain: v.exactOptional(v.boolean()),
-});
-
-const acquireRequestSchema = v.strictObject({
-  ...limitRequestSchema.entries,
-  waitMs: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(WAIT_MS_MAX))),
-  ticket: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9a-f]{16}$/))),
-});
-
-const usageRecordSchema = v.strictObject({
-  rule: stringUpTo(128),
-  key: stringUpTo(KEY_TEXT_MAX),
-  amount: integerUpTo(COUNT_MAX),
-});
-
-/** The format of a key's displayed hash. */
-export const KEY_HASH_PATTERN: RegExp = /^[0-9a-f]{32}$/;
-
-/** A rule's version, a key's hash, and a ticket. */
-const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
-const settlementSchema = v.strictObject({
-  receipt: v.pipe(v.string(), v.regex(RECEIPT)),
-  cost: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(COUNT_MAX))),
-});
-
-/** The fields that identify one client, by its key or by its displayed hash. */
-const clientFields = {
-  rule: stringUpTo(128),
-  key: stringUpTo(KEY_TEXT_MAX),
-  by: v.exactOptional(v.literal("hash")),
-  who: v.exactOptional(stringUpTo(WHO_MAX)),
-};
-
-/** The fields of a `BulkChange`. */
-const bulkChangeFields = {
-  ...{ what: v.picklist(["block", "unblock"]), rule: clientFields.rule, who: clientFields.who },
-  keys: v.pipe(
-    v.array(v.pipe(v.string(), v.regex(KEY_HASH_PATTERN))),
-    v.minLength(1),
-    v.maxLength(BULK_CHANGE_MAX),
-  ),
-  common: v.record(v.string(), v.string()),
-  seconds: v.exactOptional(integerUpTo(BLOCK_SECONDS_MAX)),
-};
-
-const ruleChangeSchema = v.strictObject({
-  seconds: integerUpTo(BLOCK_SECONDS_MAX, 0),
-  limit: v.exactOptional(integerUpTo(COUNT_MAX, 0)),
-  block_for: v.exactOptional(durationSchema(BLOCK_FOR_MIN, BLOCK_FOR_MAX)),
-  mode: v.exactOptional(v.picklist(["shadow", "off"])),
-  plan: limitRequestSchema.entries.plan,
-  who: clientFields.who,
-  confirm: v.exactOptional(v.union([v.boolean(), v.number()])),
-});
-
-/**
- * Describes the allowed values of each field. `seconds` is missing because its maximum depends on the call.
- */
-const ALLOWED: Readonly<Record<string, string>> = {
+/** Describes the valid values of each field. A call in which a field has another range passes its own text. */
+const EXPECTED: Expectations = {
   rule: "the name of a rule",
-  key: `a text of 1 to ${KEY_TEXT_MAX} characters`,
-  by: '"hash", or none',
+  key: `a string of 1 to ${KEY_TEXT_MAX} characters`,
+  by: '"hash"',
   what: '"block" or "unblock"',
   keys: `a list of 1 to ${BULK_CHANGE_MAX} hashes`,
-  common: "an object of texts",
-  who: `your name, of 1 to ${WHO_MAX} characters, or none`,
-  cost: `a whole number from 1 to ${COUNT_MAX}; "limit" gives back one below 0`,
+  common: "an object of strings",
+  who: `your name, in 1 to ${WHO_MAX} characters`,
+  cost: describeRange(1, COUNT_MAX),
   plan: "the name of a plan",
-  holdMs: `a whole number from 1 to ${HOLD_MS_MAX}, under one rule`,
+  holdMs: describeRange(1, HOLD_MS_MAX),
   drain: "true or false",
-  waitMs: `a whole number from 0 to ${WAIT_MS_MAX}`,
-  ticket: "the ticket of a decision that did not admit",
-  receipt: "the receipt of a decision that admitted",
-  all: `a list of 1 to ${BATCH_REQUESTS_MAX} requests, each under another rule`,
+  waitMs: describeRange(0, WAIT_MS_MAX),
+  ticket: "16 lowercase hex digits",
+  receipt: "the receipt of a decision",
+  all: `a list of 1 to ${BATCH_REQUESTS_MAX} requests`,
   requests: `a list of 1 to ${BATCH_REQUESTS_MAX} requests`,
-  limit: `a whole number from 0 to ${COUNT_MAX}`,
-  block_for: 'a time from "1s" to "30d"',
+  limit: describeRange(0, COUNT_MAX),
+  seconds: describeRange(1, BLOCK_SECONDS_MAX),
+  block_for: 'a duration from "1s" to "30d"',
   mode: '"shadow" or "off"',
-  confirm: "true, or the number that a 409 gave",
-  amount: `a whole number from 1 to ${COUNT_MAX}`,
+  confirm: "true, or the number from the 409 response",
+  amount: describeRange(1, COUNT_MAX),
 };
+const REFUNDABLE_COST: Expectations = { cost: `${EXPECTED.cost}, or a negative one for a refund` };
 
 /** The call is invalid, so a retry will not help. `code` is machine-readable, and `message` is for people. */
 export class BadRequest extends Error {
@@ -264,8 +204,6 @@ export const dropUndefined = (input: unknown): unknown =>
     ? Object.fromEntries(Object.entries(input).filter(([, value]) => value !== undefined))
     : input;
 
-const batchSchema = v.pipe(v.array(v.unknown()), v.minLength(1), v.maxLength(BATCH_REQUESTS_MAX));
-
 /**
  * Parses one request, or several from `{ all: […] }`. Throws `BadRequest` with the invalid field and its
  * allowed values.
@@ -273,19 +211,20 @@ const batchSchema = v.pipe(v.array(v.unknown()), v.minLength(1), v.maxLength(BAT
  */
 export function parseLimitRequest(input: unknown, allowsRefundAndDrain = false): readonly LimitRequest[] {
   if (!hasField(input, "all"))
-    return [parseInput(allowsRefundAndDrain ? countedRequestSchema : limitRequestSchema, input, "a request")];
-  const { all } = parseInput(v.strictObject({ all: batchSchema }), input, "a request");
-  const requests = all.map((item) => parseInput(limitRequestSchema, item, 'a request of "all"'));
+    return [
+      allowsRefundAndDrain
+        ? parseInput(countedRequestSchema, input, REFUNDABLE_COST)
+        : parseInput(limitRequestSchema, input),
+    ];
+  const { all } = parseInput(multiRuleSchema, input);
+  const requests = all.map((item, index) => parseInput(limitRequestSchema, item, undefined, `all[${index}]`));
   // With several reservations, one could be settled and another lost.
-  const reserving = requests.find(({ holdMs }) => holdMs !== undefined);
-  if (reserving !== undefined)
-    throw new BadRequest(
-      `a request, "holdMs": found ${reserving.holdMs} under several rules; allowed is one rule`,
-    );
+  if (requests.some(({ holdMs }) => holdMs !== undefined))
+    throw new BadRequest('holdMs: a reservation applies to one rule, and cannot be used in "all"');
   const names = requests.map(({ rule }) => rule);
   const duplicate = names.find((name, index) => names.indexOf(name) < index);
   if (duplicate !== undefined)
-    throw new BadRequest(`a request, "all": found rule ${quote(duplicate)} twice; allowed is each rule once`);
+    throw new BadRequest(`all: expected each rule once, got ${quote(duplicate)} twice`);
   return requests;
 }
 
@@ -297,28 +236,24 @@ export const parseCountedRequest = (input: unknown): readonly LimitRequest[] =>
   parseLimitRequest(input, !hasField(input, "holdMs"));
 
 /** Parses `{ rule, key, waitMs, … }`. */
-export const parseAcquireRequest = (input: unknown): TurnRequest =>
-  parseInput(acquireRequestSchema, input, "a turn");
+export const parseAcquireRequest = (input: unknown): TurnRequest => parseInput(acquireRequestSchema, input);
 
 /** Parses `{ rule, key, amount }`. */
-export const parseUsageRecord = (input: unknown): UsageRecord =>
-  parseInput(usageRecordSchema, input, "a record");
+export const parseUsageRecord = (input: unknown): UsageRecord => parseInput(usageRecordSchema, input);
 
 /** Parses `{ receipt, cost }`. */
 export const parseSettlement = (input: unknown): Settlement =>
-  parseInput(settlementSchema, input, "a settlement");
+  parseInput(settlementSchema, input, { cost: describeRange(0, COUNT_MAX) });
 
 /**
  * Returns the unvalidated items of a batch, `{ requests: […] }`, or `undefined` if the input is not a batch.
  */
 export const parseBatch = (input: unknown): readonly unknown[] | undefined =>
-  hasField(input, "requests")
-    ? parseInput(v.strictObject({ requests: batchSchema }), input, "a batch").requests
-    : undefined;
+  hasField(input, "requests") ? parseInput(batchSchema, input).requests : undefined;
 
 /** Parses `{ rule, key, by?, who? }`. */
 export function parseClientSelector(input: unknown): ClientSelector {
-  const { by, ...selector } = parseInput(v.strictObject(clientFields), input, "a call");
+  const { by, ...selector } = parseInput(clientSchema, input);
   return { ...selector, byHash: by === "hash" };
 }
 
@@ -330,65 +265,59 @@ export function parseClientCommand(input: unknown): {
   readonly client: ClientSelector;
   readonly order: Readonly<Record<string, unknown>>;
 } {
-  const { by, ...selector } = parseInput(v.object(clientFields), input, "a call");
-  const others = Object.entries(input as object).filter(([name]) => !Object.hasOwn(clientFields, name));
+  const { by, ...selector } = parseInput(v.object(clientSchema.entries), input);
+  const others = Object.entries(input as object).filter(
+    ([name]) => !Object.hasOwn(clientSchema.entries, name),
+  );
   return { client: { ...selector, byHash: by === "hash" }, order: Object.fromEntries(others) };
 }
 
 /** Parses the input of `POST /v1/together`. */
-export const parseBulkChange = (input: unknown): BulkChange =>
-  parseInput(v.strictObject(bulkChangeFields), input, "a call", BLOCK_SECONDS_MAX);
+export const parseBulkChange = (input: unknown): BulkChange => parseInput(bulkChangeSchema, input);
 
 /** Parses `{ key, who? }`. */
 export const parseForgetRequest = (input: unknown): { readonly key: string; readonly who?: string } =>
-  parseInput(v.strictObject({ key: clientFields.key, who: clientFields.who }), input, "a call");
+  parseInput(forgetRequestSchema, input);
 
 /** Validates a bare key. */
-export const parseKey = (key: unknown): string =>
-  parseInput(v.strictObject({ key: stringUpTo(KEY_TEXT_MAX) }), { key }, "a call").key;
+export const parseKey = (key: unknown): string => parseInput(keySchema, { key }).key;
 
 /** Parses `{ seconds }`, from 1 second to 30 days. */
-export const parseBlockSeconds = (input: unknown): number =>
-  parseInput(v.strictObject({ seconds: integerUpTo(BLOCK_SECONDS_MAX) }), input, "a block", BLOCK_SECONDS_MAX)
-    .seconds;
+export const parseBlockSeconds = (input: unknown): number => parseInput(blockSchema, input).seconds;
 
 /** Parses `{ limit, seconds }`. */
 export const parseOverride = (input: unknown): { readonly limit: number; readonly seconds: number } =>
-  parseInput(
-    v.strictObject({ limit: integerUpTo(COUNT_MAX, 0), seconds: integerUpTo(OVERRIDE_SECONDS_MAX) }),
-    input,
-    "an override",
-    OVERRIDE_SECONDS_MAX,
-  );
+  parseInput(overrideSchema, input, { seconds: describeRange(1, OVERRIDE_SECONDS_MAX) });
 
 /**
  * Parses a temporary change to a rule. With `seconds: 0`, it changes nothing and so ends the previous change.
  */
 export function parseRuleChange(input: unknown): RuleChangeRequest {
-  const change = parseInput(ruleChangeSchema, input, "a change", BLOCK_SECONDS_MAX);
+  const change = parseInput(ruleChangeSchema, input, { seconds: describeRange(0, BLOCK_SECONDS_MAX) });
   if (change.seconds > 0 === ((change.limit ?? change.block_for ?? change.mode) !== undefined)) return change;
   throw new BadRequest(
-    `a change: found ${quote(input)}; allowed is "limit", "block_for" or "mode" with "seconds", or "seconds": 0 alone`,
+    'expected "limit", "block_for" or "mode" with "seconds", or "seconds": 0 without them to end a change',
   );
 }
 
-/** @param secondsMax the maximum of `seconds`, for the error message */
+/**
+ * @param expected replaces texts of `EXPECTED`
+ * @param path the position of `input` in the call, such as `all[0]`
+ */
 function parseInput<S extends v.GenericSchema>(
   schema: S,
   input: unknown,
-  subject: string,
-  secondsMax = 0,
+  expected?: Expectations,
+  path?: string,
 ): v.InferOutput<S> {
   const parsed = v.safeParse(schema, dropUndefined(input));
   if (parsed.success && !Array.isArray(input)) return parsed.output;
   const [issue] = parsed.issues ?? [];
-  const field = issue?.path?.[0]?.key;
+  const { key: field, value } = issue?.path?.[0] ?? {};
+  const prefix = path === undefined ? "" : `${path}: `;
   if (typeof field !== "string" || Array.isArray(input))
-    throw new BadRequest(`${subject}: found ${quote(input)}; allowed is an object`);
-  const texts: Readonly<Record<string, string>> = {
-    ...ALLOWED,
-    seconds: `a whole number from 1 to ${secondsMax}`,
-  };
-  const allowed = issue?.expected === "never" ? "there is no such field" : `allowed is ${texts[field]}`;
-  throw new BadRequest(`${subject}, ${quote(field)}: found ${quote(issue?.path?.[0]?.value)}; ${allowed}`);
+    throw new BadRequest(`${prefix}expected an object, got ${quote(input)}`);
+  if (issue?.expected === "never") throw new BadRequest(`${prefix}unexpected field ${quote(field)}`);
+  const name = path === undefined ? field : `${path}.${field}`;
+  throw new BadRequest(`${name}: expected ${expected?.[field] ?? EXPECTED[field]}, got ${quote(value)}`);
 }

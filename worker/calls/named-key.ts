@@ -4,7 +4,8 @@ import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
-import { BadRequest, KEY_HASH_PATTERN } from "./limit-request.ts";
+import { BadRequest } from "./limit-request.ts";
+import { KEY_HASH_PATTERN } from "./request-schemas.ts";
 
 /** A caller-supplied key, resolved to the form in which its owner knows it. */
 export interface NamedKey {
@@ -22,6 +23,6 @@ export interface NamedKey {
 /** Resolves a key from its displayed hash. Throws `BadRequest` if the hash is malformed. */
 export function parseKeyHash(hash: string): NamedKey {
   if (!KEY_HASH_PATTERN.test(hash))
-    throw new BadRequest(`found hash ${quote(hash)}; allowed are 32 hex digits, as a key is shown by`);
+    throw new BadRequest(`key: expected a hash of 32 hex digits, got ${quote(hash)}`);
   return { hash, tagLo: parseTag(hash).lo, label: undefined };
 }

@@ -44,7 +44,7 @@ export class RuleLookup {
     );
     if (first !== undefined) return [first, ...others];
     const names = [...new Set(this.#rules.map((rule) => rule.name))].join(", ");
-    throw new BadRequest(`found rule ${quote(name)}; the rules are ${names}`, "unknown-rule");
+    throw new BadRequest(`unknown rule ${quote(name)}; the rules are ${names}`, "unknown-rule");
   }
 
   /** One rule for each counter that a client can have under a name. Plans that share the rule's counter are left out. */
@@ -77,7 +77,7 @@ export class RuleLookup {
   getUsageRule(name: string): IndexedRule {
     const found = this.listByName(name).find(({ rule }) => rule.usage === true);
     if (found !== undefined) return found;
-    throw new BadRequest(`found rule ${quote(name)}, which keeps no usage; it does with usage = true`);
+    throw new BadRequest(`rule ${quote(name)} does not record usage; set usage = true in the rule`);
   }
 
   /** Lists all rules in their display form. */

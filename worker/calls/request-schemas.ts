@@ -1,0 +1,109 @@
+/**
+ * The schemas that validate API calls. The OpenAPI document is generated from them: run `npm run openapi` after a change.
+ */
+import * as v from "valibot";
+import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/rule-schema.ts";
+
+/** The maximum key length. A key must fit in a URL path of the HTTP API. */
+export const KEY_TEXT_MAX = 1_024;
+/** The maximum number of requests in a batch. Each may have to wait for its owner. */
+export const BATCH_REQUESTS_MAX = 100;
+/** The maximum duration of a block: 30 days, the same as for a rule's `block_for`. */
+export const BLOCK_SECONDS_MAX: number = 30 * 86_400;
+/** The maximum duration of an override: 90 days. The key's row is stored for that long. */
+export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
+/** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
+export const HOLD_MS_MAX = 3_600_000;
+export const WAIT_MS_MAX = 900_000;
+export const COUNT_MAX = 1_000_000_000;
+/** The maximum length of an operator's name. */
+export const WHO_MAX = 64;
+
+const integerUpTo = (max: number, min = 1) =>
+  v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(max));
+const stringUpTo = (max: number) => v.pipe(v.string(), v.minLength(1), v.maxLength(max));
+
+export const limitRequestSchema = v.strictObject({
+  rule: stringUpTo(128),
+  key: stringUpTo(KEY_TEXT_MAX),
+  cost: v.exactOptional(integerUpTo(COUNT_MAX)),
+  plan: v.exactOptional(stringUpTo(256)),
+  holdMs: v.exactOptional(integerUpTo(HOLD_MS_MAX)),
+});
+
+const nonZeroCost = v.pipe(
+  integerUpTo(COUNT_MAX, -COUNT_MAX),
+  v.check((cost) => cost !== 0),
+);
+export const countedRequestSchema = v.strictObject({
+  ...limitRequestSchema.entries,
+  cost: v.exactOptional(nonZeroCost),
+  drain: v.exactOptional(v.boolean()),
+});
+
+export const acquireRequestSchema = v.strictObject({
+  ...limitRequestSchema.entries,
+  waitMs: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(WAIT_MS_MAX))),
+  ticket: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9a-f]{16}$/))),
+});
+
+/** The items of a list are validated one by one, so that an error can name the item. */
+const listSchema = v.pipe(v.array(v.unknown()), v.minLength(1), v.maxLength(BATCH_REQUESTS_MAX));
+export const multiRuleSchema = v.strictObject({ all: listSchema });
+export const batchSchema = v.strictObject({ requests: listSchema });
+
+export const usageRecordSchema = v.strictObject({
+  rule: stringUpTo(128),
+  key: stringUpTo(KEY_TEXT_MAX),
+  amount: integerUpTo(COUNT_MAX),
+});
+
+/** The format of a key's displayed hash. */
+export const KEY_HASH_PATTERN: RegExp = /^[0-9a-f]{32}$/;
+
+/** A rule's version, a key's hash, and a ticket. */
+const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
+export const settlementSchema = v.strictObject({
+  receipt: v.pipe(v.string(), v.regex(RECEIPT)),
+  cost: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(COUNT_MAX))),
+});
+
+/** The fields that identify one client, by its key or by its displayed hash. */
+const clientFields = {
+  rule: stringUpTo(128),
+  key: stringUpTo(KEY_TEXT_MAX),
+  by: v.exactOptional(v.literal("hash")),
+  who: v.exactOptional(stringUpTo(WHO_MAX)),
+};
+
+export const clientSchema = v.strictObject(clientFields);
+export const keySchema = v.strictObject({ key: clientFields.key });
+export const forgetRequestSchema = v.strictObject({ key: clientFields.key, who: clientFields.who });
+
+export const blockSchema = v.strictObject({ seconds: integerUpTo(BLOCK_SECONDS_MAX) });
+export const overrideSchema = v.strictObject({
+  limit: integerUpTo(COUNT_MAX, 0),
+  seconds: integerUpTo(OVERRIDE_SECONDS_MAX),
+});
+
+export const bulkChangeSchema = v.strictObject({
+  ...{ what: v.picklist(["block", "unblock"]), rule: clientFields.rule, who: clientFields.who },
+  keys: v.pipe(
+    v.array(v.pipe(v.string(), v.regex(KEY_HASH_PATTERN))),
+    v.minLength(1),
+    v.maxLength(BULK_CHANGE_MAX),
+  ),
+  common: v.record(v.string(), v.string()),
+  seconds: v.exactOptional(integerUpTo(BLOCK_SECONDS_MAX)),
+});
+
+export const ruleChangeSchema = v.strictObject({
+  seconds: integerUpTo(BLOCK_SECONDS_MAX, 0),
+  limit: v.exactOptional(integerUpTo(COUNT_MAX, 0)),
+  block_for: v.exactOptional(durationSchema(BLOCK_FOR_MIN, BLOCK_FOR_MAX)),
+  mode: v.exactOptional(v.picklist(["shadow", "off"])),
+  plan: limitRequestSchema.entries.plan,
+  who: clientFields.who,
+  confirm: v.exactOptional(v.union([v.boolean(), v.number()])),
+});
