@@ -23,18 +23,18 @@ export const createPlaceholderReservation = (cost: number): Reservation => ({
 
 const NONE: readonly Reservation[] = [];
 
-/**
- * Reservations of one kind. They expire in insertion order, which assumes that they all have the same
- * lifetime.
- */
+/** Reservations of one kind. Each expires at its own time, whatever the order in which they were added. */
 export class Reservations {
   readonly #all = new Set<Reservation>();
+  /** No reservation expires before this time, so most calls of `expire` need not look at any. */
+  #earliestExpiry = Number.POSITIVE_INFINITY;
   cost = 0;
   /** The part of `cost` that may be released early (see `Reservation.isOpen`). */
   open = 0;
 
   add(reservation: Reservation): Reservation {
     this.#all.add(reservation);
+    this.#earliestExpiry = Math.min(this.#earliestExpiry, reservation.until);
     this.cost += reservation.cost;
     if (reservation.isOpen) this.open += reservation.cost;
     return reservation;
@@ -50,10 +50,14 @@ export class Reservations {
 
   /** Releases and returns the reservations that have expired. */
   expire(now: EpochMs): readonly Reservation[] {
-    if (this.cost === 0) return NONE;
+    if (this.cost === 0 || now < this.#earliestExpiry) return NONE;
+    this.#earliestExpiry = Number.POSITIVE_INFINITY;
     const expired: Reservation[] = [];
     for (const reservation of this.#all) {
-      if (reservation.until > now) break;
+      if (reservation.until > now) {
+        this.#earliestExpiry = Math.min(this.#earliestExpiry, reservation.until);
+        continue;
+      }
       this.release(reservation);
       reservation.isExpired = true;
       expired.push(reservation);

@@ -1,0 +1,36 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { type Reservation, Reservations } from "../../../shared/isolate/reservation.ts";
+import { epochMs } from "../../../shared/time.ts";
+
+const createReservation = (cost: number, until: number): Reservation => ({
+  ...{ cost, until: epochMs(until), onExpiry: "free", isOpen: true, isExpired: false },
+});
+
+it("a short reservation expires on time behind a longer one", () => {
+  const reservations = new Reservations();
+  const long = reservations.add(createReservation(1, 9_000));
+  const short = reservations.add(createReservation(2, 1_000));
+  expect(reservations.expire(epochMs(999))).toEqual([]);
+  expect(reservations.expire(epochMs(1_000))).toEqual([short]);
+  expect(reservations.cost).toBe(1);
+  expect(reservations.expire(epochMs(9_000))).toEqual([long]);
+});
+
+it("exactly the reservations that are neither released nor due are counted", () => {
+  const step = fc.record({ lifetime: fc.nat(20), elapsed: fc.nat(5), released: fc.nat(10) });
+  const property = fc.property(fc.array(step, { maxLength: 40, size: "max" }), (steps) => {
+    const reservations = new Reservations();
+    let held: Reservation[] = [];
+    let now = 1;
+    for (const { lifetime, elapsed, released } of steps) {
+      held.push(reservations.add(createReservation(1, now + lifetime)));
+      for (const reservation of held.splice(released, 1)) reservations.release(reservation);
+      now += elapsed;
+      expect(reservations.expire(epochMs(now))).toEqual(held.filter(({ until }) => until <= now));
+      held = held.filter(({ until }) => until > now);
+      expect(reservations.cost).toBe(held.length);
+    }
+  });
+  fc.assert(property, { seed: 1 });
+});
