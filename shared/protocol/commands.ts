@@ -92,7 +92,13 @@ const actionSchema = v.union([
     cameAt: v.optional(time),
   }),
   /** Settles a queue slot and charges `cost`, which defaults to the reserved cost. */
-  v.object({ kind: v.literal("settle"), ticket: hex(16), cost: v.optional(count) }),
+  v.object({
+    kind: v.literal("settle"),
+    ticket: hex(16),
+    cost: v.optional(count),
+    /** When the slot was settled, by the isolate's clock. An owner whose clock lags waits for that time. Older owners ignore it. */
+    sentAt: v.optional(time),
+  }),
 ]);
 export type CommandAction = Readonly<v.InferOutput<typeof actionSchema>>;
 export type ActionByKind<Kind extends CommandAction["kind"]> = Extract<
