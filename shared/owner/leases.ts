@@ -18,6 +18,7 @@ import {
   epochMs,
   later,
   NEVER,
+  soonest,
 } from "../time.ts";
 import { SlotQueue } from "./slot-queue.ts";
 
@@ -147,6 +148,19 @@ export class LeaseTable {
       if (paid.cost > open) entries.push({ at, cost: paid.cost - open });
     }
     return entries;
+  }
+
+  /**
+   * A grant to an unresponsive isolate counts as current usage until `advance` drops its record. From then on it is dated to
+   * its expiry. Returns when the first such record is dropped, and the assumed usage with all of them dated that way.
+   * Returns `undefined` if there is no such grant.
+   */
+  getUsageAfterLostGrants(windowMs: DurationMs): { from: EpochMs; usage: Spending[] } | undefined {
+    let from = NEVER;
+    for (const record of this.all.values())
+      if (record.isLost && record.paid !== undefined && !isAssumedSpent(record))
+        from = soonest(from, after(record.until, windowMs));
+    return from === NEVER ? undefined : { from, usage: this.getAssumedUsage(NEVER) };
   }
 
   /** The total of all leases that are not known to be spent, including those of evicted isolates. */

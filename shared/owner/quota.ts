@@ -130,9 +130,18 @@ export function findEarliestFit(account: Account, cost: number, paid: number, no
   const { policy, shares, barredUntil } = account;
   const slots = backdateOnceGrants(account.slots);
   const others = shares.getAssumedUsage(now);
+  const afterLost = shares.getUsageAfterLostGrants(policy.grid.lengthMs);
   if (paid > 0) others.push({ at: now, cost: paid });
-  const findFitUnder = (quota: ClientQuota, from: EpochMs): EpochMs =>
-    getAlgorithm(quota).whenAtMost(getCapacity(quota) - cost, slots, others, quota, from);
+  if (paid > 0) afterLost?.usage.push({ at: now, cost: paid });
+  const findFitUnder = (quota: ClientQuota, from: EpochMs): EpochMs => {
+    const findFit = (usage: readonly Spending[]): EpochMs =>
+      getAlgorithm(quota).whenAtMost(getCapacity(quota) - cost, slots, usage, quota, from);
+    const fitsAt = findFit(others);
+    // Otherwise isolates would go on rejecting the client after a lost grant has stopped counting.
+    return afterLost === undefined
+      ? fitsAt
+      : earlier(fitsAt, later(afterLost.from, findFit(afterLost.usage)));
+  };
   const quota = getQuota(account);
   const exceedsCapacity = cost > getCapacity(quota);
   let fitsAt = findFitUnder(quota, now);

@@ -37,6 +37,7 @@ it.each([
   [5_000_545, "a penalty may be lifted and earned again within milliseconds"],
   [5_002_948, "a stale duplicate may state a penalty that the real owner has lifted"],
   [6_000_029, "a grant from just before a reset counts on"],
+  [8_000_092, "a block ends when the grant of an evicted isolate stops counting"],
 ])("in limit world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN, limits: "only" }).violation).toBeUndefined();
 });

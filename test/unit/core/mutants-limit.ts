@@ -32,6 +32,13 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     ...NO_FAULTS,
   },
   {
+    name: "a block outlasts the lost grant that caused it",
+    seed: 8_000_092,
+    edits: [edit("owner/leases.ts", "from === NEVER ? undefined", "from >= NEVER ? undefined")],
+    caughtBy: ["own-room"],
+    limits: "only",
+  },
+  {
     name: "one lease request carries requests with different limits",
     seed: 133,
     edits: [
