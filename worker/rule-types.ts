@@ -24,15 +24,16 @@ export type PlanName<Plans> = `${Exclude<keyof Plans, keyof PlanOptions | symbol
 /** The field `limits` of a rule. */
 export type RulePlans<Plans> = {
   /**
-   * Other limits, by plan.
+   * Limits by plan. A client without a listed plan gets `limit`.
    *
    * With RULE_IDS, a client keeps its counter when its plan changes. Plans have separate counters without
    * RULE_IDS, if `by` is `"host"`, `"path"` or `"method"`, or while the rule's entry in RULE_IDS lists them.
-   * If a plan's limit is below the threshold, that limit is its threshold.
+   * The rules of `createLimiter` always behave as with RULE_IDS. If a plan's limit is below the threshold,
+   * that limit is its threshold.
    *
-   * Expects a table such as { by = `"header:x-plan"`, free = 100, pro = 1000 }, with 1 to 16 plans.
+   * Expects an object with `"by"` and the limits of 1 to 16 plans.
    *
-   * Default: one limit.
+   * Default: no plans.
    * @example
    * ```ts
    * { limits: { by: "header:x-plan", free: 100, pro: 1000 } }
@@ -53,12 +54,15 @@ export type PlanLimits<Plans> = PlanOptions & {
 /** The fields of `limits` that are not plans. */
 export interface PlanOptions {
   /**
-   * The part that names the plan, or `"code"`.
+   * The part of the request that names the plan, or `"code"` if your code names it.
    *
-   * Code names it with `customerOf`, or with `plan` in a call. A request of none of the plans has `limit`.
+   * Code passes `plan` in a call, or returns the plan from a middleware's callback. Cookies and query
+   * parameters are not allowed, because clients could choose their own limit. Warning: clients can also forge
+   * a header, unless a trusted proxy overwrites it.
    *
-   * Expects `"code"`, `"header:NAME"`, `"country"`, `"asn"`, `"host"`, `"path"` or `"method"`: what a client
-   * writes at will, a cookie or a parameter, may not choose its limit.
+   * Expects `"code"`, `"header:NAME"`, `"country"`, `"asn"`, `"host"`, `"path"` or `"method"`.
+   *
+   * Default: required; `"code"` in `createLimiter`.
    * @example
    * ```ts
    * { limits: { by: "country", DE: 100 } }
@@ -66,11 +70,11 @@ export interface PlanOptions {
    */
   readonly by?: PlanSelector | undefined;
   /**
-   * Plans by patterns that ignore case.
+   * Limits for the plans whose names match a case-insensitive pattern.
    *
-   * A plan of the value's own name comes first, then the first of these that fits.
+   * An exact plan name takes precedence. Otherwise the first matching pattern applies.
    *
-   * Expects a table such as { `"acme-*"` = 500 }.
+   * Expects an object that maps patterns such as `"acme-*"` to limits.
    * @example
    * ```ts
    * { limits: { by: "header:x-tenant", like: { "acme-*": 500 } } }
@@ -82,7 +86,10 @@ export interface PlanOptions {
 /** A rule that counts in a sliding window, a fixed window, or a calendar day or month. */
 export interface WindowRule extends RateRuleFields {
   /**
-   * When cost stops counting: at the window's end, a window after its admission, steadily, or when its answer
+   * How usage expires.
+   *
+   * `"sliding-window"` counts each request for one window. `"fixed-window"` resets the counter at the end of
+   * each window. `"token-bucket"` refills continuously. `"concurrent"` counts a request until its response
    * ends.
    *
    * Expects `"fixed-window"`, `"sliding-window"`, `"token-bucket"` or `"concurrent"`.
@@ -103,7 +110,10 @@ export interface WindowRule extends RateRuleFields {
 /** A rule whose quota refills continuously. */
 export interface TokenBucketRule extends RateRuleFields {
   /**
-   * When cost stops counting: at the window's end, a window after its admission, steadily, or when its answer
+   * How usage expires.
+   *
+   * `"sliding-window"` counts each request for one window. `"fixed-window"` resets the counter at the end of
+   * each window. `"token-bucket"` refills continuously. `"concurrent"` counts a request until its response
    * ends.
    *
    * Expects `"fixed-window"`, `"sliding-window"`, `"token-bucket"` or `"concurrent"`.
@@ -116,11 +126,11 @@ export interface TokenBucketRule extends RateRuleFields {
    */
   readonly algorithm: "token-bucket";
   /**
-   * What a full token bucket holds.
+   * The capacity of a token bucket: the most requests that it allows at once.
    *
-   * An empty one has to be full within 90d: at most limit × 90d ÷ window.
+   * An empty bucket must refill within 90d, so the maximum is limit × 90d ÷ window.
    *
-   * Expects a whole number from 1 to 1000000000, only with algorithm = `"token-bucket"`.
+   * Expects an integer from 1 to 1000000000.
    *
    * Default: the limit.
    * @example
@@ -134,7 +144,10 @@ export interface TokenBucketRule extends RateRuleFields {
 /** A rule that limits how many requests are in progress at the same time. */
 export interface ConcurrencyRule extends CommonRuleFields {
   /**
-   * When cost stops counting: at the window's end, a window after its admission, steadily, or when its answer
+   * How usage expires.
+   *
+   * `"sliding-window"` counts each request for one window. `"fixed-window"` resets the counter at the end of
+   * each window. `"token-bucket"` refills continuously. `"concurrent"` counts a request until its response
    * ends.
    *
    * Expects `"fixed-window"`, `"sliding-window"`, `"token-bucket"` or `"concurrent"`.
@@ -147,12 +160,11 @@ export interface ConcurrencyRule extends CommonRuleFields {
    */
   readonly algorithm: "concurrent";
   /**
-   * How long a request holds its place at most.
+   * The longest time that a request holds its slot under a concurrency limit.
    *
-   * Expects a duration from `"1s"` to `"30d"`, such as `"30s"` or `"10m"`, only with algorithm =
-   * `"concurrent"`.
+   * Expects a duration such as `"30s"` (from `"1s"` to `"30d"`).
    *
-   * Default: needed with `concurrent`.
+   * Default: required with `"concurrent"`.
    * @example
    * ```ts
    * { hold_max: "2m" }
@@ -220,10 +232,12 @@ export interface ConcurrencyRule extends CommonRuleFields {
 /** The fields of every rule that has a window. */
 export interface RateRuleFields extends CommonRuleFields {
   /**
-   * A duration, or a `"day"` or `"month"` of the calendar.
+   * The period that the limit applies to: a duration, or a calendar `"day"` or `"month"`.
    *
-   * Expects a duration from `"1s"` to `"30d"`, such as `"10s"`, `"1m"` or `"1.5h"`; or `"day"` or `"month"`,
-   * which begin at midnight.
+   * A calendar window resets at midnight in `time_zone`, and requires the fixed-window algorithm, which it
+   * uses by default. `"1 day"` is a duration of 24 hours.
+   *
+   * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
    * @example
    * ```ts
    * { window: "1m" }
@@ -231,14 +245,15 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly window: Duration | "day" | "month";
   /**
-   * The cost at which an isolate asks the client's owner; it admits less by itself. `"auto"` is as high as
-   * `excess_max` allows.
+   * The usage at which an isolate starts to coordinate with the key's Durable Object. Below it, requests are
+   * decided locally, with no added latency. 1 makes the limit exact.
    *
-   * That is for as many isolates as see a busy client of the rule, which owners tell isolates.
+   * `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how many
+   * isolates see the rule's busiest clients.
    *
-   * Expects `"auto"`, or a whole number from 1 to the limit.
+   * Expects `"auto"` or an integer from 1 to the limit.
    *
-   * Default: 4, or a lower limit or burst.
+   * Default: 4, or the limit or burst if that is lower; 1 in `createLimiter` for a limit of 10 or less.
    * @example
    * ```ts
    * { threshold: 4 }
@@ -246,12 +261,13 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly threshold?: "auto" | number | undefined;
   /**
-   * What an automatic threshold may admit beyond the limit, as a share of it.
+   * The overshoot that an automatic threshold accepts, as a fraction of the limit. Requires `threshold` to be
+   * `"auto"`.
    *
-   * For k isolates threshold and grace are together 1 + excess_max × limit / (k − 1), rounded down (k for a
-   * token bucket); isolates begin with k = 4.
+   * For k isolates, threshold plus grace is 1 + excess_max × limit / (k − 1), rounded down. A token bucket
+   * divides by k. Isolates start with k = 4.
    *
-   * Expects a share of the limit above 0 and up to 1, only with threshold = `"auto"`.
+   * Expects a number above 0 and up to 1.
    *
    * Default: 0.05.
    * @example
@@ -261,10 +277,13 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly excess_max?: number | undefined;
   /**
-   * The share of what is left that owners may lend ahead, so that busy clients need not wait. `"auto"` lends
-   * up to a quarter of the limit, in windows over two minutes a sixteenth.
+   * The fraction of the remaining quota that an isolate may get in advance, which saves round trips for busy
+   * clients. 0 turns leases off.
    *
-   * Expects `"auto"`, 0, or a share of what is left, up to 0.5; 0 with algorithm = `"token-bucket"`.
+   * `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two minutes.
+   * Leases do not add to the overshoot.
+   *
+   * Expects `"auto"` or a number from 0 to 0.5.
    *
    * Default: `"auto"`; 0 for a token bucket.
    * @example
@@ -274,13 +293,13 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly lease?: "auto" | number | undefined;
   /**
-   * Cost that an isolate may admit beyond `threshold - 1` until its first question is answered. `"auto"` is
-   * half the threshold.
+   * The additional usage that an isolate may allow after it reaches the threshold, while it waits for the
+   * first reply of the key's Durable Object.
    *
-   * It adds to the bound as the threshold does. With an automatic threshold it is half of what `excess_max`
-   * allows.
+   * It adds to the maximum overshoot, as the threshold does. `"auto"` is half the threshold. With an
+   * automatic threshold, it is half of what `excess_max` allows.
    *
-   * Expects `"auto"`, or a whole number from 0 to what is left of the limit above threshold - 1.
+   * Expects `"auto"` or an integer from 0 to limit - threshold + 1.
    *
    * Default: `"auto"`.
    * @example
@@ -290,10 +309,10 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly grace?: "auto" | number | undefined;
   /**
-   * What a request counts as, granted whole or not at all.
+   * How much of the limit one request uses. A request is allowed only if its whole cost fits.
    *
-   * Expects a whole number from 1 to the limit, or to the burst of a token bucket; or a table such as { by =
-   * `"header:x-cost"`, max = 10 }.
+   * Expects an integer from 1 to the limit (or the burst of a token bucket), or an object with `"by"` and
+   * `"max"`.
    *
    * Default: `1`.
    * @example
@@ -303,16 +322,15 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly cost?: number | CostDefinition | undefined;
   /**
-   * Which answers are charged.
+   * Counts only the requests whose response meets these conditions, such as failed logins.
    *
-   * If its answer takes over two minutes, a request is charged before, and what the answer costs more when it
-   * comes. In a shorter window its cost is free after the window until the answer comes; a token bucket
-   * charges it then.
+   * A request reserves its cost until the response arrives. After two minutes without a response it is
+   * charged, and any additional cost is charged on arrival. If the window is shorter than that, the
+   * reservation expires with the window. A token bucket charges the request at that point.
    *
-   * Expects a table such as { status = `[401, 403]` } or { headers = { x-login = `"failed"` } }: what an
-   * answer has to be, with one of them at least.
+   * Expects an object with `"status"`, `"headers"` or both.
    *
-   * Default: every answer.
+   * Default: all responses.
    * @example
    * ```ts
    * { count: { status: [401, 403] } }
@@ -320,13 +338,14 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly count?: CountDefinition | undefined;
   /**
-   * How long a client stays blocked after its first denial. A list makes blocks grow.
+   * How long a client is banned after it exceeds the limit. A list makes repeated bans escalate.
    *
-   * After a block, each quiet spell as long as the longest of them takes one step back.
+   * The ban length drops by one step for each period without a violation. That period is the longest entry in
+   * the list.
    *
-   * Expects a duration from `"1s"` to `"30d"`, such as `"30s"` or `"10m"`; or a list of 1 to 5 of them.
+   * Expects a duration such as `"10m"` (from `"1s"` to `"30d"`), or a list of 1 to 5 durations.
    *
-   * Default: while out of quota.
+   * Default: no ban.
    * @example
    * ```ts
    * { block_for: ["1m", "10m", "1h"] }
@@ -334,11 +353,11 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly block_for?: Duration | readonly Duration[] | undefined;
   /**
-   * The share of its limit at which you are warned of a client.
+   * The fraction of the limit at which you get a warning about a client.
    *
-   * The warning goes to WARN_URL and WARN_QUEUE, and the site gets the header x-near-limit.
+   * The warning is sent to WARN_URL and WARN_QUEUE, and your handler gets the request header x-near-limit.
    *
-   * Expects a share of the limit above 0 and up to 1.
+   * Expects a number above 0 and up to 1.
    * @example
    * ```ts
    * { warn_at: 0.8 }
@@ -346,7 +365,7 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly warn_at?: number | undefined;
   /**
-   * Whether windows begin at each client's own moment, or by the clock.
+   * Whether windows start at a different offset for each key, or at the same clock time for all keys.
    *
    * Expects `"key"` or `"clock"`.
    *
@@ -358,10 +377,12 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly align?: "key" | "clock" | undefined;
   /**
-   * The older way to write `threshold = 1`.
+   * An older way to set `threshold` to 1. Use `threshold` instead.
    *
-   * Expects true, false, or how many isolates from 1 to 512: all mean threshold = 1; not with algorithm =
-   * `"token-bucket"`, not with threshold = `"auto"`.
+   * A number has the same effect as `true`. It cannot be combined with a token bucket or an automatic
+   * threshold.
+   *
+   * Expects true, false or an integer from 1 to 512.
    *
    * Default: `false`.
    * @example
@@ -371,9 +392,9 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly strict?: boolean | number | undefined;
   /**
-   * Whether to look for clients that reach the threshold nowhere.
+   * Whether to detect clients that are spread over so many isolates that they reach the threshold in none.
    *
-   * Some of what is admitted silently is reported by chance.
+   * Isolates then report a random sample of the requests that they allow locally.
    *
    * Expects `"auto"` or `"off"`.
    *
@@ -385,10 +406,10 @@ export interface RateRuleFields extends CommonRuleFields {
    */
   readonly spread?: "auto" | "off" | undefined;
   /**
-   * A limit on trial: `x-onecount` and the metrics say, under `NAME.candidate`, what it would have decided.
+   * A second limit to try out. It rejects no requests. The `x-onecount` header and the metrics report its
+   * decisions under `NAME.candidate`.
    *
-   * Expects a table such as { limit = 10, window = `"1m"` }: another limit that is counted beside the rule's
-   * own and denies nothing.
+   * Expects an object with `"limit"` and `"window"`.
    * @example
    * ```ts
    * { candidate: { limit: 10, window: "1m" } }
@@ -404,10 +425,12 @@ export interface RateRuleFields extends CommonRuleFields {
 /** The fields of every rule. */
 export interface CommonRuleFields {
   /**
-   * What a request must have to be covered. With false only API calls count.
+   * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only where
+   * it is called by name.
    *
-   * Expects a table such as { path = `"/login"`, methods = `["POST"]` }, with path, methods, hosts, headers,
-   * query, country, asn and not; or false for no requests, only callers by name.
+   * Expects an object with any of path, methods, hosts, headers, query, country, asn and not, or false.
+   *
+   * Default: all requests; `false` in `createLimiter`.
    * @example
    * ```ts
    * { match: { path: "/login", methods: ["POST"] } }
@@ -415,13 +438,14 @@ export interface CommonRuleFields {
    */
   readonly match?: false | MatchDefinition | undefined;
   /**
-   * What a client is known by.
+   * The parts of a request that identify a client. Each combination of values has its own counter.
    *
-   * Two different values under one name are none, but headers that are lists or texts, such as user-agent,
-   * may have commas.
+   * `"all"` gives all clients one shared counter. A part that has two different values, such as a cookie sent
+   * twice, counts as missing. Headers that normally contain commas, such as User-Agent, are one value. To
+   * count by a user id, pass the id as the key in your code.
    *
-   * Expects a list of 1 to 8 different parts: `"ip"`, `"header:NAME"`, `"cookie:NAME"`, `"query:NAME"`,
-   * `"path"`, `"host"`, `"method"`, `"country"`, `"asn"` or, alone, `"all"`.
+   * Expects a list of 1 to 8 unique parts (`"ip"`, `"header:NAME"`, `"cookie:NAME"`, `"query:NAME"`,
+   * `"path"`, `"host"`, `"method"`, `"country"` or `"asn"`), or `["all"]`.
    *
    * Default: `["ip"]`.
    * @example
@@ -431,7 +455,8 @@ export interface CommonRuleFields {
    */
   readonly key?: readonly KeyPartName[] | undefined;
   /**
-   * Whether a request that lacks part of its key counts by address, passes uncounted, or gets 403.
+   * What happens to a request that lacks a part of its key: it is counted by IP address, allowed without
+   * counting, or rejected with 403.
    *
    * Expects `"ip"`, `"skip"` or `"deny"`.
    *
@@ -443,9 +468,9 @@ export interface CommonRuleFields {
    */
   readonly missing?: "ip" | "skip" | "deny" | undefined;
   /**
-   * So many leading bits of an IPv6 address are one client.
+   * The length of the IPv6 prefix that counts as one client.
    *
-   * Expects a whole number from 32 to 128.
+   * Expects an integer from 32 to 128.
    *
    * Default: `64`.
    * @example
@@ -455,12 +480,14 @@ export interface CommonRuleFields {
    */
   readonly ipv6_prefix?: number | undefined;
   /**
-   * The cost that a window admits worldwide, or adds to a token bucket.
+   * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
+   * window. 0 rejects every request.
    *
-   * Long windows allow less, also for `burst`, `limits` and `candidate`: 625499948 with a window of 1h,
-   * 868749 with a window of 30d; not those of the calendar.
+   * A request with a `cost` counts as that many requests. Long windows have a lower maximum: 625499948 for
+   * 1h, and 868749 for 30d. That also applies to `burst`, `limits` and `candidate`, but not to calendar
+   * windows.
    *
-   * Expects a whole number up to 1000000000; 0 denies every request.
+   * Expects an integer from 0 to 1000000000.
    * @example
    * ```ts
    * { limit: 20 }
@@ -468,9 +495,9 @@ export interface CommonRuleFields {
    */
   readonly limit: number;
   /**
-   * Whose midnight begins a day or a month.
+   * The IANA time zone in which a calendar day or month starts. Requires a calendar window.
    *
-   * Expects a time zone such as `"Europe/Berlin"`, only with window = `"day"` or `"month"`.
+   * Expects a time zone such as `"Europe/Berlin"`.
    *
    * Default: `"UTC"`.
    * @example
@@ -480,9 +507,9 @@ export interface CommonRuleFields {
    */
   readonly time_zone?: string | undefined;
   /**
-   * Whether a request beyond the limit waits for its turn.
+   * Whether a request over the limit is rejected or queued.
    *
-   * With wait, threshold is 1 and lease is 0 by default.
+   * With `"wait"`, `threshold` defaults to 1 and `lease` to 0.
    *
    * Expects `"deny"` or `"wait"`.
    *
@@ -494,9 +521,9 @@ export interface CommonRuleFields {
    */
   readonly over?: "deny" | "wait" | undefined;
   /**
-   * How long it may wait, up to a minute.
+   * The longest time that a request stays in the queue if `over` is `"wait"`.
    *
-   * Expects a duration from `"1s"` to `"1m"`, such as `"10s"`.
+   * Expects a duration such as `"10s"` (from `"1s"` to `"1m"`).
    *
    * Default: `"10s"`.
    * @example
@@ -506,11 +533,12 @@ export interface CommonRuleFields {
    */
   readonly wait_max?: Duration | undefined;
   /**
-   * How many objects the rule's clients share, against floods of clients.
+   * The number of Durable Objects that the rule's keys share. Set it so that a flood of new keys cannot
+   * create an object for each.
    *
-   * Expects a power of two from 1 to 4096; left out, an owner for each key.
+   * Expects a power of two from 1 to 4096.
    *
-   * Default: one a client.
+   * Default: one per key.
    * @example
    * ```ts
    * { owners: 64 }
@@ -518,7 +546,8 @@ export interface CommonRuleFields {
    */
   readonly owners?: 1 | 2 | 4 | 8 | 16 | 32 | 64 | 128 | 256 | 512 | 1024 | 2048 | 4096 | undefined;
   /**
-   * Whether isolates limit alone, admit everything, or answer 503 while an owner is out of reach.
+   * What happens while the key's Durable Object is unreachable: each isolate enforces the limit locally,
+   * fails open, or fails closed with 503.
    *
    * Expects `"local"`, `"open"` or `"closed"`.
    *
@@ -530,9 +559,10 @@ export interface CommonRuleFields {
    */
   readonly on_failure?: "local" | "open" | "closed" | undefined;
   /**
-   * How long a request waits for the owner. `auto` follows the distance.
+   * How long a request waits for the key's Durable Object before `on_failure` applies. `"auto"` adapts to the
+   * measured latency.
    *
-   * Expects `"auto"`, or a duration from `"10ms"` to `"10s"`, such as `"250ms"` or `"1s"`.
+   * Expects `"auto"` or a duration such as `"250ms"` (from `"10ms"` to `"10s"`).
    *
    * Default: `"auto"`.
    * @example
@@ -542,7 +572,7 @@ export interface CommonRuleFields {
    */
   readonly deadline?: "auto" | Duration | undefined;
   /**
-   * Whether the rule denies, or only counts.
+   * Whether the rule rejects requests. In shadow mode it only counts and reports them.
    *
    * Expects `"enforce"` or `"shadow"`.
    *
@@ -554,7 +584,7 @@ export interface CommonRuleFields {
    */
   readonly mode?: "enforce" | "shadow" | undefined;
   /**
-   * Whether each client's use is kept, by the hour.
+   * Whether to record each client's usage per hour, for example for billing.
    *
    * Expects true or false.
    *
@@ -566,10 +596,10 @@ export interface CommonRuleFields {
    */
   readonly usage?: boolean | undefined;
   /**
-   * Clients that pass uncounted.
+   * Clients that the rule never counts or rejects.
    *
-   * Expects a list of at most 2000 addresses, ranges such as `"192.0.2.0/24"` or `"2001:db8::/32"`, and
-   * `"header:NAME=VALUE"`, that the rule does not cover.
+   * Expects a list of up to 2000 IP addresses, ranges such as `"192.0.2.0/24"`, or `"header:NAME=VALUE"`
+   * entries.
    * @example
    * ```ts
    * { allow: ["192.0.2.0/24", "header:x-api-key=a1b2c3"] }
@@ -577,10 +607,10 @@ export interface CommonRuleFields {
    */
   readonly allow?: readonly string[] | undefined;
   /**
-   * Clients that always get 403.
+   * Clients that are always rejected with 403.
    *
-   * Expects a list of at most 2000 addresses, ranges such as `"192.0.2.0/24"` or `"2001:db8::/32"`, and
-   * `"header:NAME=VALUE"`, that are refused.
+   * Expects a list of up to 2000 IP addresses, ranges such as `"192.0.2.0/24"`, or `"header:NAME=VALUE"`
+   * entries.
    * @example
    * ```ts
    * { deny: ["198.51.100.7", "2001:db8::/32"] }
@@ -588,12 +618,11 @@ export interface CommonRuleFields {
    */
   readonly deny?: readonly string[] | undefined;
   /**
-   * What becomes of a request over the limit.
+   * What happens to a request over the limit.
    *
-   * Expects a table such as { kind = `"deny"`, status = 429, body = `"…"`, content_type = `"text/plain"` } or
-   * { kind = `"tag"`, header = `"x-over-limit"` }.
+   * Expects an object whose `"kind"` is `"deny"` or `"tag"`.
    *
-   * Default: 429.
+   * Default: reject with 429.
    * @example
    * ```ts
    * { action: { kind: "deny", status: 503 } }
@@ -605,14 +634,14 @@ export interface CommonRuleFields {
 /** The value of a rule's `cost`. */
 export interface CostDefinition {
   /**
-   * The header or the answer's field that says the cost.
+   * The request header, response header or JSON field of the response that holds the cost.
    *
-   * Of a request what is no whole number from 1 on counts as a missing header does; of an answer it costs
-   * `max`. In streams the last event that has the field counts. A response without a body costs what it held.
-   * Under `response-header:content-length` it costs nothing.
+   * A request whose header is not a positive integer is treated like a request without the header. A response
+   * without a valid cost is charged `max`. In a stream, the last event with the field counts. A response
+   * without a body is charged `hold`, or nothing under `response-header:content-length`.
    *
-   * Expects `"header:NAME"`, or for what only the answer says `"response-header:NAME"` or
-   * `"response-json:NAME"`, such as `"response-json:usage.total_tokens"`.
+   * Expects `"header:NAME"`, `"response-header:NAME"` or `"response-json:PATH"`, such as
+   * `"response-json:usage.total_tokens"`.
    * @example
    * ```ts
    * { cost: { by: "header:x-cost", max: 10 } }
@@ -620,10 +649,12 @@ export interface CostDefinition {
    */
   readonly by: CostSource;
   /**
-   * The most that a request can cost.
+   * The maximum cost of one request.
    *
-   * Expects a whole number from 1 to the limit, or to the burst of a token bucket; of what the answer says,
-   * to 100 times the limit.
+   * It can be as high as the limit, or the burst of a token bucket. A cost from the response can be up to 100
+   * times the limit.
+   *
+   * Expects a positive integer.
    * @example
    * ```ts
    * { cost: { by: "header:x-cost", max: 10 } }
@@ -631,9 +662,9 @@ export interface CostDefinition {
    */
   readonly max: number;
   /**
-   * What a request holds until its answer says the cost.
+   * The cost that is reserved until the response reports the actual cost.
    *
-   * Expects a whole number from 1 to max, only with a cost that the answer says.
+   * Expects an integer from 1 to cost.max.
    *
    * Default: 1.
    * @example
@@ -647,9 +678,9 @@ export interface CostDefinition {
 /** The value of a rule's `count`. */
 export interface CountDefinition {
   /**
-   * The answer's status.
+   * The status codes that are counted.
    *
-   * Expects a status from 200 to 599, a class such as `"4xx"`, or a list of 1 to 256 of them.
+   * Expects a status code from 200 to 599, a class such as `"4xx"`, or a list of 1 to 256 of them.
    * @example
    * ```ts
    * { count: { status: [401, "5xx"] } }
@@ -657,10 +688,9 @@ export interface CountDefinition {
    */
   readonly status?: number | StatusClass | readonly (number | StatusClass)[] | undefined;
   /**
-   * Headers that the answer must all have.
+   * Response headers that must all match. `"*"` matches any value.
    *
-   * Expects a table of headers and what each has to be, a text of at most 512 characters or a list of them;
-   * `"*"` for any value.
+   * Expects an object that maps header names to a string of up to 512 characters, or to a list of them.
    * @example
    * ```ts
    * { count: { headers: { "x-login": "failed" } } }
@@ -672,9 +702,9 @@ export interface CountDefinition {
 /** The value of a rule's `candidate`. */
 export interface CandidateDefinition {
   /**
-   * The candidate's limit.
+   * The limit to try out.
    *
-   * Expects a whole number from 1 to 1000000000.
+   * Expects an integer from 1 to 1000000000.
    * @example
    * ```ts
    * { candidate: { limit: 10, window: "1m" } }
@@ -682,10 +712,9 @@ export interface CandidateDefinition {
    */
   readonly limit: number;
   /**
-   * The candidate's window.
+   * The window to try out.
    *
-   * Expects a duration from `"1s"` to `"30d"`, such as `"10s"`, `"1m"` or `"1.5h"`; or `"day"` or `"month"`,
-   * which begin at midnight.
+   * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
    * @example
    * ```ts
    * { candidate: { limit: 10, window: "1m" } }
@@ -697,12 +726,15 @@ export interface CandidateDefinition {
 /** The value of a rule's `match.not`. */
 export interface MatchNotDefinition {
   /**
-   * One or more paths. Case, escapes, and doubled or trailing slashes are ignored.
+   * One or more path patterns. Case, percent-encoding, and repeated or trailing slashes are ignored.
    *
-   * Expects a path from `"/"` on, at most 256 characters, as URLPattern has it: `"*"` for any characters,
-   * `":name"` for those up to the next `"/"`, `"{…}?"` for what may be left out, `"\"` before what is meant
-   * as it stands; written plainly (no %, # or dot segments), without regular expressions `"(…)"` and groups
-   * that repeat, and without a query, which belongs in match.query.
+   * The syntax is that of URLPattern: `*` matches any characters, `:name` matches one segment, `{…}?` is
+   * optional, and a backslash escapes a character. Regular expressions, repeated groups, `%`, `#` and dot
+   * segments are not allowed. Use `match.query` for the query string.
+   *
+   * Expects a path pattern such as `"/api/*"` or `"/users/:id"` (up to 256 characters), or a list of them.
+   *
+   * Default: all paths.
    * @example
    * ```ts
    * { match: { path: ["/api/**", "/login"] } }
@@ -710,9 +742,11 @@ export interface MatchNotDefinition {
    */
   readonly path?: PathPattern | readonly PathPattern[] | undefined;
   /**
-   * The method. GET does not cover HEAD.
+   * The HTTP methods. GET does not include HEAD, except in the rules of `createLimiter`.
    *
-   * Expects a list of methods in upper case, without repetition; left out, all methods.
+   * Expects a list of unique upper-case methods, such as `["GET", "POST"]`.
+   *
+   * Default: all methods.
    * @example
    * ```ts
    * { match: { methods: ["POST", "PUT"] } }
@@ -720,10 +754,12 @@ export interface MatchNotDefinition {
    */
   readonly methods?: readonly HttpMethod[] | undefined;
   /**
-   * The requested host.
+   * The host names. `*.example.com` matches all subdomains.
    *
-   * Expects a list of 1 to 256 host names in lower case without a port, such as `"example.com"`, or
-   * `"*.example.com"` for all below it.
+   * Expects a list of 1 to 256 lower-case host names without a port, such as `"example.com"` or
+   * `"*.example.com"`.
+   *
+   * Default: all hosts.
    * @example
    * ```ts
    * { match: { hosts: ["example.com", "*.example.com"] } }
@@ -731,10 +767,10 @@ export interface MatchNotDefinition {
    */
   readonly hosts?: readonly string[] | undefined;
   /**
-   * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.
+   * Request headers that must all match. `"*"` matches any value, and `like` takes case-insensitive patterns.
    *
-   * Expects a table of header names and the value each must have, or a list of values, or `"*"` for any, or {
-   * like = `"acme-*"` }.
+   * Expects an object that maps header names to a string, a list of strings, or an object with `"like"` and a
+   * pattern such as `"acme-*"`.
    * @example
    * ```ts
    * { match: { headers: { accept: ["text/html", "application/json"], "user-agent": { like: "*bot*" } } } }
@@ -742,10 +778,10 @@ export interface MatchNotDefinition {
    */
   readonly headers?: Readonly<Record<string, string | readonly string[] | ValuePattern>> | undefined;
   /**
-   * Query parameters, written like headers.
+   * Query parameters that must all match. Values are written as in `match.headers`.
    *
-   * Expects a table of parameter names and the value each must have, or a list of values, or `"*"` for any,
-   * or { like = `"acme-*"` }.
+   * Expects an object that maps parameter names to a string, a list of strings, or an object with `"like"`
+   * and a pattern such as `"acme-*"`.
    * @example
    * ```ts
    * { match: { query: { action: "search" } } }
@@ -753,9 +789,9 @@ export interface MatchNotDefinition {
    */
   readonly query?: Readonly<Record<string, string | readonly string[] | ValuePattern>> | undefined;
   /**
-   * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown.
+   * The client's country, as ISO 3166-1 codes (GB, not UK). T1 is Tor, and XX is unknown.
    *
-   * Expects a list of 1 to 256 countries, two upper-case letters each, such as `["DE", "FR"]`.
+   * Expects a list of 1 to 256 upper-case country codes, such as `["DE", "FR"]`.
    * @example
    * ```ts
    * { match: { country: ["DE", "FR"] } }
@@ -763,9 +799,9 @@ export interface MatchNotDefinition {
    */
   readonly country?: readonly Uppercase<string>[] | undefined;
   /**
-   * The number of the client's network.
+   * The autonomous system numbers (ASNs) of the client's network.
    *
-   * Expects a list of 1 to 256 network numbers, such as `[13335]`.
+   * Expects a list of 1 to 256 ASNs, such as `[13335]`.
    * @example
    * ```ts
    * { match: { asn: [13335] } }
@@ -777,12 +813,15 @@ export interface MatchNotDefinition {
 /** The value of a rule's `match`. */
 export interface MatchDefinition {
   /**
-   * One or more paths. Case, escapes, and doubled or trailing slashes are ignored.
+   * One or more path patterns. Case, percent-encoding, and repeated or trailing slashes are ignored.
    *
-   * Expects a path from `"/"` on, at most 256 characters, as URLPattern has it: `"*"` for any characters,
-   * `":name"` for those up to the next `"/"`, `"{…}?"` for what may be left out, `"\"` before what is meant
-   * as it stands; written plainly (no %, # or dot segments), without regular expressions `"(…)"` and groups
-   * that repeat, and without a query, which belongs in match.query.
+   * The syntax is that of URLPattern: `*` matches any characters, `:name` matches one segment, `{…}?` is
+   * optional, and a backslash escapes a character. Regular expressions, repeated groups, `%`, `#` and dot
+   * segments are not allowed. Use `match.query` for the query string.
+   *
+   * Expects a path pattern such as `"/api/*"` or `"/users/:id"` (up to 256 characters), or a list of them.
+   *
+   * Default: all paths.
    * @example
    * ```ts
    * { match: { path: ["/api/**", "/login"] } }
@@ -790,9 +829,11 @@ export interface MatchDefinition {
    */
   readonly path?: PathPattern | readonly PathPattern[] | undefined;
   /**
-   * The method. GET does not cover HEAD.
+   * The HTTP methods. GET does not include HEAD, except in the rules of `createLimiter`.
    *
-   * Expects a list of methods in upper case, without repetition; left out, all methods.
+   * Expects a list of unique upper-case methods, such as `["GET", "POST"]`.
+   *
+   * Default: all methods.
    * @example
    * ```ts
    * { match: { methods: ["POST", "PUT"] } }
@@ -800,10 +841,12 @@ export interface MatchDefinition {
    */
   readonly methods?: readonly HttpMethod[] | undefined;
   /**
-   * The requested host.
+   * The host names. `*.example.com` matches all subdomains.
    *
-   * Expects a list of 1 to 256 host names in lower case without a port, such as `"example.com"`, or
-   * `"*.example.com"` for all below it.
+   * Expects a list of 1 to 256 lower-case host names without a port, such as `"example.com"` or
+   * `"*.example.com"`.
+   *
+   * Default: all hosts.
    * @example
    * ```ts
    * { match: { hosts: ["example.com", "*.example.com"] } }
@@ -811,10 +854,10 @@ export interface MatchDefinition {
    */
   readonly hosts?: readonly string[] | undefined;
   /**
-   * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.
+   * Request headers that must all match. `"*"` matches any value, and `like` takes case-insensitive patterns.
    *
-   * Expects a table of header names and the value each must have, or a list of values, or `"*"` for any, or {
-   * like = `"acme-*"` }.
+   * Expects an object that maps header names to a string, a list of strings, or an object with `"like"` and a
+   * pattern such as `"acme-*"`.
    * @example
    * ```ts
    * { match: { headers: { accept: ["text/html", "application/json"], "user-agent": { like: "*bot*" } } } }
@@ -822,10 +865,10 @@ export interface MatchDefinition {
    */
   readonly headers?: Readonly<Record<string, string | readonly string[] | ValuePattern>> | undefined;
   /**
-   * Query parameters, written like headers.
+   * Query parameters that must all match. Values are written as in `match.headers`.
    *
-   * Expects a table of parameter names and the value each must have, or a list of values, or `"*"` for any,
-   * or { like = `"acme-*"` }.
+   * Expects an object that maps parameter names to a string, a list of strings, or an object with `"like"`
+   * and a pattern such as `"acme-*"`.
    * @example
    * ```ts
    * { match: { query: { action: "search" } } }
@@ -833,9 +876,9 @@ export interface MatchDefinition {
    */
   readonly query?: Readonly<Record<string, string | readonly string[] | ValuePattern>> | undefined;
   /**
-   * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown.
+   * The client's country, as ISO 3166-1 codes (GB, not UK). T1 is Tor, and XX is unknown.
    *
-   * Expects a list of 1 to 256 countries, two upper-case letters each, such as `["DE", "FR"]`.
+   * Expects a list of 1 to 256 upper-case country codes, such as `["DE", "FR"]`.
    * @example
    * ```ts
    * { match: { country: ["DE", "FR"] } }
@@ -843,9 +886,9 @@ export interface MatchDefinition {
    */
   readonly country?: readonly Uppercase<string>[] | undefined;
   /**
-   * The number of the client's network.
+   * The autonomous system numbers (ASNs) of the client's network.
    *
-   * Expects a list of 1 to 256 network numbers, such as `[13335]`.
+   * Expects a list of 1 to 256 ASNs, such as `[13335]`.
    * @example
    * ```ts
    * { match: { asn: [13335] } }
@@ -853,11 +896,11 @@ export interface MatchDefinition {
    */
   readonly asn?: readonly number[] | undefined;
   /**
-   * Exceptions: requests that have all of this.
+   * Excludes the requests that meet all of these conditions.
    *
-   * A path is excepted only if every reading of it is.
+   * An ambiguous path is excluded only if every interpretation of it matches.
    *
-   * Expects a table of the same fields: requests that it matches are not covered.
+   * Expects an object with the same conditions as match.
    * @example
    * ```ts
    * { match: { not: { path: "/api/health" } } }
@@ -869,7 +912,7 @@ export interface MatchDefinition {
 /** The value of a rule's `action`. */
 export interface DenyActionDefinition {
   /**
-   * Whether to deny it, or pass it on with a header.
+   * Whether to reject the request, or to pass it to your handler with an added header.
    *
    * Expects `"deny"` or `"tag"`.
    * @example
@@ -879,9 +922,9 @@ export interface DenyActionDefinition {
    */
   readonly kind: "deny";
   /**
-   * The status of the denial.
+   * The status code of the rejection. Applies to `"deny"`.
    *
-   * Expects a whole number from 400 to 599, with kind = `"deny"`.
+   * Expects a status code from 400 to 599.
    *
    * Default: `429`.
    * @example
@@ -891,11 +934,11 @@ export interface DenyActionDefinition {
    */
   readonly status?: number | undefined;
   /**
-   * The body of the denial.
+   * The response body of the rejection. Applies to `"deny"`.
    *
-   * Expects a text of at most 4096 characters, with kind = `"deny"`.
+   * Expects a string of up to 4096 characters.
    *
-   * Default: problem details in JSON.
+   * Default: problem details as JSON.
    * @example
    * ```ts
    * { action: { kind: "deny", body: "Slow down." } }
@@ -903,9 +946,9 @@ export interface DenyActionDefinition {
    */
   readonly body?: string | undefined;
   /**
-   * The body's media type.
+   * The media type of `body`.
    *
-   * Expects a media type such as `"text/html"`, with kind = `"deny"` and a body.
+   * Expects a media type such as `"text/html"`.
    *
    * Default: `text/plain; charset=utf-8`.
    * @example
@@ -919,7 +962,7 @@ export interface DenyActionDefinition {
 /** The value of a rule's `action`. */
 export interface TagActionDefinition {
   /**
-   * Whether to deny it, or pass it on with a header.
+   * Whether to reject the request, or to pass it to your handler with an added header.
    *
    * Expects `"deny"` or `"tag"`.
    * @example
@@ -929,9 +972,11 @@ export interface TagActionDefinition {
    */
   readonly kind: "tag";
   /**
-   * The header that is added, with the rule's name.
+   * The request header that is set to the rule's name. Applies to `"tag"`.
    *
-   * Expects the name of a header, with kind = `"tag"`; it is taken off requests that come with it.
+   * If a client sends this header itself, it is removed.
+   *
+   * Expects a header name.
    *
    * Default: `"x-over-limit"`.
    * @example

@@ -9,11 +9,12 @@
  */
 export interface RuleOption {
   /**
-   * The rule's name in headers, metrics and the API.
+   * The rule's name in response headers, metrics and the HTTP API.
    *
-   * Of two rules that say the same, the first keeps its counts if you rename one.
+   * Without RULE_IDS, identical rules are told apart by their order, so the first one keeps its counters if
+   * you rename one.
    *
-   * Expects a token of 1 to 64 characters (letters, digits, !#$%&'*+-.^_`|~), for it goes into headers.
+   * Expects a name of 1 to 64 letters, digits or characters of `"!#$%&'*+-.^_`|~"`.
    * @example
    * ```ts
    * { name: "login" }
@@ -21,10 +22,12 @@ export interface RuleOption {
    */
   readonly name?: string;
   /**
-   * What a request must have to be covered. With false only API calls count.
+   * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only where
+   * it is called by name.
    *
-   * Expects a table such as { path = `"/login"`, methods = `["POST"]` }, with path, methods, hosts, headers,
-   * query, country, asn and not; or false for no requests, only callers by name.
+   * Expects an object with any of path, methods, hosts, headers, query, country, asn and not, or false.
+   *
+   * Default: all requests; `false` in `createLimiter`.
    * @example
    * ```ts
    * { match: { path: "/login", methods: ["POST"] } }
@@ -32,12 +35,15 @@ export interface RuleOption {
    */
   readonly match?: false | {
     /**
-     * One or more paths. Case, escapes, and doubled or trailing slashes are ignored.
+     * One or more path patterns. Case, percent-encoding, and repeated or trailing slashes are ignored.
      *
-     * Expects a path from `"/"` on, at most 256 characters, as URLPattern has it: `"*"` for any characters,
-     * `":name"` for those up to the next `"/"`, `"{…}?"` for what may be left out, `"\"` before what is meant
-     * as it stands; written plainly (no %, # or dot segments), without regular expressions `"(…)"` and groups
-     * that repeat, and without a query, which belongs in match.query.
+     * The syntax is that of URLPattern: `*` matches any characters, `:name` matches one segment, `{…}?` is
+     * optional, and a backslash escapes a character. Regular expressions, repeated groups, `%`, `#` and dot
+     * segments are not allowed. Use `match.query` for the query string.
+     *
+     * Expects a path pattern such as `"/api/*"` or `"/users/:id"` (up to 256 characters), or a list of them.
+     *
+     * Default: all paths.
      * @example
      * ```ts
      * { match: { path: ["/api/**", "/login"] } }
@@ -45,9 +51,11 @@ export interface RuleOption {
      */
     readonly path?: string | readonly string[] | undefined;
     /**
-     * The method. GET does not cover HEAD.
+     * The HTTP methods. GET does not include HEAD, except in the rules of `createLimiter`.
      *
-     * Expects a list of methods in upper case, without repetition; left out, all methods.
+     * Expects a list of unique upper-case methods, such as `["GET", "POST"]`.
+     *
+     * Default: all methods.
      * @example
      * ```ts
      * { match: { methods: ["POST", "PUT"] } }
@@ -55,10 +63,12 @@ export interface RuleOption {
      */
     readonly methods?: readonly string[] | undefined;
     /**
-     * The requested host.
+     * The host names. `*.example.com` matches all subdomains.
      *
-     * Expects a list of 1 to 256 host names in lower case without a port, such as `"example.com"`, or
-     * `"*.example.com"` for all below it.
+     * Expects a list of 1 to 256 lower-case host names without a port, such as `"example.com"` or
+     * `"*.example.com"`.
+     *
+     * Default: all hosts.
      * @example
      * ```ts
      * { match: { hosts: ["example.com", "*.example.com"] } }
@@ -66,10 +76,11 @@ export interface RuleOption {
      */
     readonly hosts?: readonly string[] | undefined;
     /**
-     * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.
+     * Request headers that must all match. `"*"` matches any value, and `like` takes case-insensitive
+     * patterns.
      *
-     * Expects a table of header names and the value each must have, or a list of values, or `"*"` for any, or
-     * { like = `"acme-*"` }.
+     * Expects an object that maps header names to a string, a list of strings, or an object with `"like"` and
+     * a pattern such as `"acme-*"`.
      * @example
      * ```ts
      * { match: { headers: { accept: ["text/html", "application/json"], "user-agent": { like: "*bot*" } } } }
@@ -79,10 +90,10 @@ export interface RuleOption {
       readonly like: string | readonly string[];
     } | undefined>> | undefined;
     /**
-     * Query parameters, written like headers.
+     * Query parameters that must all match. Values are written as in `match.headers`.
      *
-     * Expects a table of parameter names and the value each must have, or a list of values, or `"*"` for any,
-     * or { like = `"acme-*"` }.
+     * Expects an object that maps parameter names to a string, a list of strings, or an object with `"like"`
+     * and a pattern such as `"acme-*"`.
      * @example
      * ```ts
      * { match: { query: { action: "search" } } }
@@ -92,9 +103,9 @@ export interface RuleOption {
       readonly like: string | readonly string[];
     } | undefined>> | undefined;
     /**
-     * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown.
+     * The client's country, as ISO 3166-1 codes (GB, not UK). T1 is Tor, and XX is unknown.
      *
-     * Expects a list of 1 to 256 countries, two upper-case letters each, such as `["DE", "FR"]`.
+     * Expects a list of 1 to 256 upper-case country codes, such as `["DE", "FR"]`.
      * @example
      * ```ts
      * { match: { country: ["DE", "FR"] } }
@@ -102,9 +113,9 @@ export interface RuleOption {
      */
     readonly country?: readonly string[] | undefined;
     /**
-     * The number of the client's network.
+     * The autonomous system numbers (ASNs) of the client's network.
      *
-     * Expects a list of 1 to 256 network numbers, such as `[13335]`.
+     * Expects a list of 1 to 256 ASNs, such as `[13335]`.
      * @example
      * ```ts
      * { match: { asn: [13335] } }
@@ -112,11 +123,11 @@ export interface RuleOption {
      */
     readonly asn?: readonly number[] | undefined;
     /**
-     * Exceptions: requests that have all of this.
+     * Excludes the requests that meet all of these conditions.
      *
-     * A path is excepted only if every reading of it is.
+     * An ambiguous path is excluded only if every interpretation of it matches.
      *
-     * Expects a table of the same fields: requests that it matches are not covered.
+     * Expects an object with the same conditions as match.
      * @example
      * ```ts
      * { match: { not: { path: "/api/health" } } }
@@ -124,12 +135,16 @@ export interface RuleOption {
      */
     readonly not?: {
       /**
-       * One or more paths. Case, escapes, and doubled or trailing slashes are ignored.
+       * One or more path patterns. Case, percent-encoding, and repeated or trailing slashes are ignored.
        *
-       * Expects a path from `"/"` on, at most 256 characters, as URLPattern has it: `"*"` for any characters,
-       * `":name"` for those up to the next `"/"`, `"{…}?"` for what may be left out, `"\"` before what is
-       * meant as it stands; written plainly (no %, # or dot segments), without regular expressions `"(…)"`
-       * and groups that repeat, and without a query, which belongs in match.query.
+       * The syntax is that of URLPattern: `*` matches any characters, `:name` matches one segment, `{…}?` is
+       * optional, and a backslash escapes a character. Regular expressions, repeated groups, `%`, `#` and dot
+       * segments are not allowed. Use `match.query` for the query string.
+       *
+       * Expects a path pattern such as `"/api/*"` or `"/users/:id"` (up to 256 characters), or a list of
+       * them.
+       *
+       * Default: all paths.
        * @example
        * ```ts
        * { match: { path: ["/api/**", "/login"] } }
@@ -137,9 +152,11 @@ export interface RuleOption {
        */
       readonly path?: string | readonly string[] | undefined;
       /**
-       * The method. GET does not cover HEAD.
+       * The HTTP methods. GET does not include HEAD, except in the rules of `createLimiter`.
        *
-       * Expects a list of methods in upper case, without repetition; left out, all methods.
+       * Expects a list of unique upper-case methods, such as `["GET", "POST"]`.
+       *
+       * Default: all methods.
        * @example
        * ```ts
        * { match: { methods: ["POST", "PUT"] } }
@@ -147,10 +164,12 @@ export interface RuleOption {
        */
       readonly methods?: readonly string[] | undefined;
       /**
-       * The requested host.
+       * The host names. `*.example.com` matches all subdomains.
        *
-       * Expects a list of 1 to 256 host names in lower case without a port, such as `"example.com"`, or
-       * `"*.example.com"` for all below it.
+       * Expects a list of 1 to 256 lower-case host names without a port, such as `"example.com"` or
+       * `"*.example.com"`.
+       *
+       * Default: all hosts.
        * @example
        * ```ts
        * { match: { hosts: ["example.com", "*.example.com"] } }
@@ -158,10 +177,11 @@ export interface RuleOption {
        */
       readonly hosts?: readonly string[] | undefined;
       /**
-       * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.
+       * Request headers that must all match. `"*"` matches any value, and `like` takes case-insensitive
+       * patterns.
        *
-       * Expects a table of header names and the value each must have, or a list of values, or `"*"` for any,
-       * or { like = `"acme-*"` }.
+       * Expects an object that maps header names to a string, a list of strings, or an object with `"like"`
+       * and a pattern such as `"acme-*"`.
        * @example
        * ```ts
        * { match: { headers: { accept: ["text/html", "application/json"], "user-agent": { like: "*bot*" } } } }
@@ -171,10 +191,10 @@ export interface RuleOption {
         readonly like: string | readonly string[];
       } | undefined>> | undefined;
       /**
-       * Query parameters, written like headers.
+       * Query parameters that must all match. Values are written as in `match.headers`.
        *
-       * Expects a table of parameter names and the value each must have, or a list of values, or `"*"` for
-       * any, or { like = `"acme-*"` }.
+       * Expects an object that maps parameter names to a string, a list of strings, or an object with
+       * `"like"` and a pattern such as `"acme-*"`.
        * @example
        * ```ts
        * { match: { query: { action: "search" } } }
@@ -184,9 +204,9 @@ export interface RuleOption {
         readonly like: string | readonly string[];
       } | undefined>> | undefined;
       /**
-       * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown.
+       * The client's country, as ISO 3166-1 codes (GB, not UK). T1 is Tor, and XX is unknown.
        *
-       * Expects a list of 1 to 256 countries, two upper-case letters each, such as `["DE", "FR"]`.
+       * Expects a list of 1 to 256 upper-case country codes, such as `["DE", "FR"]`.
        * @example
        * ```ts
        * { match: { country: ["DE", "FR"] } }
@@ -194,9 +214,9 @@ export interface RuleOption {
        */
       readonly country?: readonly string[] | undefined;
       /**
-       * The number of the client's network.
+       * The autonomous system numbers (ASNs) of the client's network.
        *
-       * Expects a list of 1 to 256 network numbers, such as `[13335]`.
+       * Expects a list of 1 to 256 ASNs, such as `[13335]`.
        * @example
        * ```ts
        * { match: { asn: [13335] } }
@@ -206,13 +226,14 @@ export interface RuleOption {
     } | undefined;
   } | undefined;
   /**
-   * What a client is known by.
+   * The parts of a request that identify a client. Each combination of values has its own counter.
    *
-   * Two different values under one name are none, but headers that are lists or texts, such as user-agent,
-   * may have commas.
+   * `"all"` gives all clients one shared counter. A part that has two different values, such as a cookie sent
+   * twice, counts as missing. Headers that normally contain commas, such as User-Agent, are one value. To
+   * count by a user id, pass the id as the key in your code.
    *
-   * Expects a list of 1 to 8 different parts: `"ip"`, `"header:NAME"`, `"cookie:NAME"`, `"query:NAME"`,
-   * `"path"`, `"host"`, `"method"`, `"country"`, `"asn"` or, alone, `"all"`.
+   * Expects a list of 1 to 8 unique parts (`"ip"`, `"header:NAME"`, `"cookie:NAME"`, `"query:NAME"`,
+   * `"path"`, `"host"`, `"method"`, `"country"` or `"asn"`), or `["all"]`.
    *
    * Default: `["ip"]`.
    * @example
@@ -222,7 +243,8 @@ export interface RuleOption {
    */
   readonly key?: readonly string[] | undefined;
   /**
-   * Whether a request that lacks part of its key counts by address, passes uncounted, or gets 403.
+   * What happens to a request that lacks a part of its key: it is counted by IP address, allowed without
+   * counting, or rejected with 403.
    *
    * Expects `"ip"`, `"skip"` or `"deny"`.
    *
@@ -234,9 +256,9 @@ export interface RuleOption {
    */
   readonly missing?: string | undefined;
   /**
-   * So many leading bits of an IPv6 address are one client.
+   * The length of the IPv6 prefix that counts as one client.
    *
-   * Expects a whole number from 32 to 128.
+   * Expects an integer from 32 to 128.
    *
    * Default: `64`.
    * @example
@@ -246,12 +268,14 @@ export interface RuleOption {
    */
   readonly ipv6_prefix?: number | undefined;
   /**
-   * The cost that a window admits worldwide, or adds to a token bucket.
+   * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
+   * window. 0 rejects every request.
    *
-   * Long windows allow less, also for `burst`, `limits` and `candidate`: 625499948 with a window of 1h,
-   * 868749 with a window of 30d; not those of the calendar.
+   * A request with a `cost` counts as that many requests. Long windows have a lower maximum: 625499948 for
+   * 1h, and 868749 for 30d. That also applies to `burst`, `limits` and `candidate`, but not to calendar
+   * windows.
    *
-   * Expects a whole number up to 1000000000; 0 denies every request.
+   * Expects an integer from 0 to 1000000000.
    * @example
    * ```ts
    * { limit: 20 }
@@ -259,15 +283,16 @@ export interface RuleOption {
    */
   readonly limit?: number;
   /**
-   * Other limits, by plan.
+   * Limits by plan. A client without a listed plan gets `limit`.
    *
    * With RULE_IDS, a client keeps its counter when its plan changes. Plans have separate counters without
    * RULE_IDS, if `by` is `"host"`, `"path"` or `"method"`, or while the rule's entry in RULE_IDS lists them.
-   * If a plan's limit is below the threshold, that limit is its threshold.
+   * The rules of `createLimiter` always behave as with RULE_IDS. If a plan's limit is below the threshold,
+   * that limit is its threshold.
    *
-   * Expects a table such as { by = `"header:x-plan"`, free = 100, pro = 1000 }, with 1 to 16 plans.
+   * Expects an object with `"by"` and the limits of 1 to 16 plans.
    *
-   * Default: one limit.
+   * Default: no plans.
    * @example
    * ```ts
    * { limits: { by: "header:x-plan", free: 100, pro: 1000 } }
@@ -275,10 +300,12 @@ export interface RuleOption {
    */
   readonly limits?: Readonly<Record<string, string | number | Readonly<Record<string, number | undefined>> | undefined>> | undefined;
   /**
-   * A duration, or a `"day"` or `"month"` of the calendar.
+   * The period that the limit applies to: a duration, or a calendar `"day"` or `"month"`.
    *
-   * Expects a duration from `"1s"` to `"30d"`, such as `"10s"`, `"1m"` or `"1.5h"`; or `"day"` or `"month"`,
-   * which begin at midnight.
+   * A calendar window resets at midnight in `time_zone`, and requires the fixed-window algorithm, which it
+   * uses by default. `"1 day"` is a duration of 24 hours.
+   *
+   * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
    * @example
    * ```ts
    * { window: "1m" }
@@ -286,9 +313,9 @@ export interface RuleOption {
    */
   readonly window?: string;
   /**
-   * Whose midnight begins a day or a month.
+   * The IANA time zone in which a calendar day or month starts. Requires a calendar window.
    *
-   * Expects a time zone such as `"Europe/Berlin"`, only with window = `"day"` or `"month"`.
+   * Expects a time zone such as `"Europe/Berlin"`.
    *
    * Default: `"UTC"`.
    * @example
@@ -298,14 +325,15 @@ export interface RuleOption {
    */
   readonly time_zone?: string | undefined;
   /**
-   * The cost at which an isolate asks the client's owner; it admits less by itself. `"auto"` is as high as
-   * `excess_max` allows.
+   * The usage at which an isolate starts to coordinate with the key's Durable Object. Below it, requests are
+   * decided locally, with no added latency. 1 makes the limit exact.
    *
-   * That is for as many isolates as see a busy client of the rule, which owners tell isolates.
+   * `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how many
+   * isolates see the rule's busiest clients.
    *
-   * Expects `"auto"`, or a whole number from 1 to the limit.
+   * Expects `"auto"` or an integer from 1 to the limit.
    *
-   * Default: 4, or a lower limit or burst.
+   * Default: 4, or the limit or burst if that is lower; 1 in `createLimiter` for a limit of 10 or less.
    * @example
    * ```ts
    * { threshold: 4 }
@@ -313,12 +341,13 @@ export interface RuleOption {
    */
   readonly threshold?: string | number | undefined;
   /**
-   * What an automatic threshold may admit beyond the limit, as a share of it.
+   * The overshoot that an automatic threshold accepts, as a fraction of the limit. Requires `threshold` to be
+   * `"auto"`.
    *
-   * For k isolates threshold and grace are together 1 + excess_max × limit / (k − 1), rounded down (k for a
-   * token bucket); isolates begin with k = 4.
+   * For k isolates, threshold plus grace is 1 + excess_max × limit / (k − 1), rounded down. A token bucket
+   * divides by k. Isolates start with k = 4.
    *
-   * Expects a share of the limit above 0 and up to 1, only with threshold = `"auto"`.
+   * Expects a number above 0 and up to 1.
    *
    * Default: 0.05.
    * @example
@@ -328,10 +357,13 @@ export interface RuleOption {
    */
   readonly excess_max?: number | undefined;
   /**
-   * The share of what is left that owners may lend ahead, so that busy clients need not wait. `"auto"` lends
-   * up to a quarter of the limit, in windows over two minutes a sixteenth.
+   * The fraction of the remaining quota that an isolate may get in advance, which saves round trips for busy
+   * clients. 0 turns leases off.
    *
-   * Expects `"auto"`, 0, or a share of what is left, up to 0.5; 0 with algorithm = `"token-bucket"`.
+   * `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two minutes.
+   * Leases do not add to the overshoot.
+   *
+   * Expects `"auto"` or a number from 0 to 0.5.
    *
    * Default: `"auto"`; 0 for a token bucket.
    * @example
@@ -341,13 +373,13 @@ export interface RuleOption {
    */
   readonly lease?: string | number | undefined;
   /**
-   * Cost that an isolate may admit beyond `threshold - 1` until its first question is answered. `"auto"` is
-   * half the threshold.
+   * The additional usage that an isolate may allow after it reaches the threshold, while it waits for the
+   * first reply of the key's Durable Object.
    *
-   * It adds to the bound as the threshold does. With an automatic threshold it is half of what `excess_max`
-   * allows.
+   * It adds to the maximum overshoot, as the threshold does. `"auto"` is half the threshold. With an
+   * automatic threshold, it is half of what `excess_max` allows.
    *
-   * Expects `"auto"`, or a whole number from 0 to what is left of the limit above threshold - 1.
+   * Expects `"auto"` or an integer from 0 to limit - threshold + 1.
    *
    * Default: `"auto"`.
    * @example
@@ -357,7 +389,10 @@ export interface RuleOption {
    */
   readonly grace?: string | number | undefined;
   /**
-   * When cost stops counting: at the window's end, a window after its admission, steadily, or when its answer
+   * How usage expires.
+   *
+   * `"sliding-window"` counts each request for one window. `"fixed-window"` resets the counter at the end of
+   * each window. `"token-bucket"` refills continuously. `"concurrent"` counts a request until its response
    * ends.
    *
    * Expects `"fixed-window"`, `"sliding-window"`, `"token-bucket"` or `"concurrent"`.
@@ -370,12 +405,11 @@ export interface RuleOption {
    */
   readonly algorithm?: string | undefined;
   /**
-   * How long a request holds its place at most.
+   * The longest time that a request holds its slot under a concurrency limit.
    *
-   * Expects a duration from `"1s"` to `"30d"`, such as `"30s"` or `"10m"`, only with algorithm =
-   * `"concurrent"`.
+   * Expects a duration such as `"30s"` (from `"1s"` to `"30d"`).
    *
-   * Default: needed with `concurrent`.
+   * Default: required with `"concurrent"`.
    * @example
    * ```ts
    * { hold_max: "2m" }
@@ -383,11 +417,11 @@ export interface RuleOption {
    */
   readonly hold_max?: string | undefined;
   /**
-   * What a full token bucket holds.
+   * The capacity of a token bucket: the most requests that it allows at once.
    *
-   * An empty one has to be full within 90d: at most limit × 90d ÷ window.
+   * An empty bucket must refill within 90d, so the maximum is limit × 90d ÷ window.
    *
-   * Expects a whole number from 1 to 1000000000, only with algorithm = `"token-bucket"`.
+   * Expects an integer from 1 to 1000000000.
    *
    * Default: the limit.
    * @example
@@ -397,10 +431,10 @@ export interface RuleOption {
    */
   readonly burst?: number | undefined;
   /**
-   * What a request counts as, granted whole or not at all.
+   * How much of the limit one request uses. A request is allowed only if its whole cost fits.
    *
-   * Expects a whole number from 1 to the limit, or to the burst of a token bucket; or a table such as { by =
-   * `"header:x-cost"`, max = 10 }.
+   * Expects an integer from 1 to the limit (or the burst of a token bucket), or an object with `"by"` and
+   * `"max"`.
    *
    * Default: `1`.
    * @example
@@ -410,14 +444,14 @@ export interface RuleOption {
    */
   readonly cost?: number | {
     /**
-     * The header or the answer's field that says the cost.
+     * The request header, response header or JSON field of the response that holds the cost.
      *
-     * Of a request what is no whole number from 1 on counts as a missing header does; of an answer it costs
-     * `max`. In streams the last event that has the field counts. A response without a body costs what it
-     * held. Under `response-header:content-length` it costs nothing.
+     * A request whose header is not a positive integer is treated like a request without the header. A
+     * response without a valid cost is charged `max`. In a stream, the last event with the field counts. A
+     * response without a body is charged `hold`, or nothing under `response-header:content-length`.
      *
-     * Expects `"header:NAME"`, or for what only the answer says `"response-header:NAME"` or
-     * `"response-json:NAME"`, such as `"response-json:usage.total_tokens"`.
+     * Expects `"header:NAME"`, `"response-header:NAME"` or `"response-json:PATH"`, such as
+     * `"response-json:usage.total_tokens"`.
      * @example
      * ```ts
      * { cost: { by: "header:x-cost", max: 10 } }
@@ -425,10 +459,12 @@ export interface RuleOption {
      */
     readonly by: string;
     /**
-     * The most that a request can cost.
+     * The maximum cost of one request.
      *
-     * Expects a whole number from 1 to the limit, or to the burst of a token bucket; of what the answer says,
-     * to 100 times the limit.
+     * It can be as high as the limit, or the burst of a token bucket. A cost from the response can be up to
+     * 100 times the limit.
+     *
+     * Expects a positive integer.
      * @example
      * ```ts
      * { cost: { by: "header:x-cost", max: 10 } }
@@ -436,9 +472,9 @@ export interface RuleOption {
      */
     readonly max: number;
     /**
-     * What a request holds until its answer says the cost.
+     * The cost that is reserved until the response reports the actual cost.
      *
-     * Expects a whole number from 1 to max, only with a cost that the answer says.
+     * Expects an integer from 1 to cost.max.
      *
      * Default: 1.
      * @example
@@ -449,16 +485,15 @@ export interface RuleOption {
     readonly hold?: number | undefined;
   } | undefined;
   /**
-   * Which answers are charged.
+   * Counts only the requests whose response meets these conditions, such as failed logins.
    *
-   * If its answer takes over two minutes, a request is charged before, and what the answer costs more when it
-   * comes. In a shorter window its cost is free after the window until the answer comes; a token bucket
-   * charges it then.
+   * A request reserves its cost until the response arrives. After two minutes without a response it is
+   * charged, and any additional cost is charged on arrival. If the window is shorter than that, the
+   * reservation expires with the window. A token bucket charges the request at that point.
    *
-   * Expects a table such as { status = `[401, 403]` } or { headers = { x-login = `"failed"` } }: what an
-   * answer has to be, with one of them at least.
+   * Expects an object with `"status"`, `"headers"` or both.
    *
-   * Default: every answer.
+   * Default: all responses.
    * @example
    * ```ts
    * { count: { status: [401, 403] } }
@@ -466,9 +501,9 @@ export interface RuleOption {
    */
   readonly count?: {
     /**
-     * The answer's status.
+     * The status codes that are counted.
      *
-     * Expects a status from 200 to 599, a class such as `"4xx"`, or a list of 1 to 256 of them.
+     * Expects a status code from 200 to 599, a class such as `"4xx"`, or a list of 1 to 256 of them.
      * @example
      * ```ts
      * { count: { status: [401, "5xx"] } }
@@ -476,10 +511,9 @@ export interface RuleOption {
      */
     readonly status?: number | string | readonly (number | string)[] | undefined;
     /**
-     * Headers that the answer must all have.
+     * Response headers that must all match. `"*"` matches any value.
      *
-     * Expects a table of headers and what each has to be, a text of at most 512 characters or a list of them;
-     * `"*"` for any value.
+     * Expects an object that maps header names to a string of up to 512 characters, or to a list of them.
      * @example
      * ```ts
      * { count: { headers: { "x-login": "failed" } } }
@@ -488,13 +522,14 @@ export interface RuleOption {
     readonly headers?: Readonly<Record<string, string | readonly string[] | undefined>> | undefined;
   } | undefined;
   /**
-   * How long a client stays blocked after its first denial. A list makes blocks grow.
+   * How long a client is banned after it exceeds the limit. A list makes repeated bans escalate.
    *
-   * After a block, each quiet spell as long as the longest of them takes one step back.
+   * The ban length drops by one step for each period without a violation. That period is the longest entry in
+   * the list.
    *
-   * Expects a duration from `"1s"` to `"30d"`, such as `"30s"` or `"10m"`; or a list of 1 to 5 of them.
+   * Expects a duration such as `"10m"` (from `"1s"` to `"30d"`), or a list of 1 to 5 durations.
    *
-   * Default: while out of quota.
+   * Default: no ban.
    * @example
    * ```ts
    * { block_for: ["1m", "10m", "1h"] }
@@ -502,11 +537,11 @@ export interface RuleOption {
    */
   readonly block_for?: string | readonly string[] | undefined;
   /**
-   * The share of its limit at which you are warned of a client.
+   * The fraction of the limit at which you get a warning about a client.
    *
-   * The warning goes to WARN_URL and WARN_QUEUE, and the site gets the header x-near-limit.
+   * The warning is sent to WARN_URL and WARN_QUEUE, and your handler gets the request header x-near-limit.
    *
-   * Expects a share of the limit above 0 and up to 1.
+   * Expects a number above 0 and up to 1.
    * @example
    * ```ts
    * { warn_at: 0.8 }
@@ -514,9 +549,9 @@ export interface RuleOption {
    */
   readonly warn_at?: number | undefined;
   /**
-   * Whether a request beyond the limit waits for its turn.
+   * Whether a request over the limit is rejected or queued.
    *
-   * With wait, threshold is 1 and lease is 0 by default.
+   * With `"wait"`, `threshold` defaults to 1 and `lease` to 0.
    *
    * Expects `"deny"` or `"wait"`.
    *
@@ -528,9 +563,9 @@ export interface RuleOption {
    */
   readonly over?: string | undefined;
   /**
-   * How long it may wait, up to a minute.
+   * The longest time that a request stays in the queue if `over` is `"wait"`.
    *
-   * Expects a duration from `"1s"` to `"1m"`, such as `"10s"`.
+   * Expects a duration such as `"10s"` (from `"1s"` to `"1m"`).
    *
    * Default: `"10s"`.
    * @example
@@ -540,11 +575,12 @@ export interface RuleOption {
    */
   readonly wait_max?: string | undefined;
   /**
-   * How many objects the rule's clients share, against floods of clients.
+   * The number of Durable Objects that the rule's keys share. Set it so that a flood of new keys cannot
+   * create an object for each.
    *
-   * Expects a power of two from 1 to 4096; left out, an owner for each key.
+   * Expects a power of two from 1 to 4096.
    *
-   * Default: one a client.
+   * Default: one per key.
    * @example
    * ```ts
    * { owners: 64 }
@@ -552,7 +588,8 @@ export interface RuleOption {
    */
   readonly owners?: number | undefined;
   /**
-   * Whether isolates limit alone, admit everything, or answer 503 while an owner is out of reach.
+   * What happens while the key's Durable Object is unreachable: each isolate enforces the limit locally,
+   * fails open, or fails closed with 503.
    *
    * Expects `"local"`, `"open"` or `"closed"`.
    *
@@ -564,9 +601,10 @@ export interface RuleOption {
    */
   readonly on_failure?: string | undefined;
   /**
-   * How long a request waits for the owner. `auto` follows the distance.
+   * How long a request waits for the key's Durable Object before `on_failure` applies. `"auto"` adapts to the
+   * measured latency.
    *
-   * Expects `"auto"`, or a duration from `"10ms"` to `"10s"`, such as `"250ms"` or `"1s"`.
+   * Expects `"auto"` or a duration such as `"250ms"` (from `"10ms"` to `"10s"`).
    *
    * Default: `"auto"`.
    * @example
@@ -576,7 +614,7 @@ export interface RuleOption {
    */
   readonly deadline?: string | undefined;
   /**
-   * Whether windows begin at each client's own moment, or by the clock.
+   * Whether windows start at a different offset for each key, or at the same clock time for all keys.
    *
    * Expects `"key"` or `"clock"`.
    *
@@ -588,10 +626,12 @@ export interface RuleOption {
    */
   readonly align?: string | undefined;
   /**
-   * The older way to write `threshold = 1`.
+   * An older way to set `threshold` to 1. Use `threshold` instead.
    *
-   * Expects true, false, or how many isolates from 1 to 512: all mean threshold = 1; not with algorithm =
-   * `"token-bucket"`, not with threshold = `"auto"`.
+   * A number has the same effect as `true`. It cannot be combined with a token bucket or an automatic
+   * threshold.
+   *
+   * Expects true, false or an integer from 1 to 512.
    *
    * Default: `false`.
    * @example
@@ -601,9 +641,9 @@ export interface RuleOption {
    */
   readonly strict?: boolean | number | undefined;
   /**
-   * Whether to look for clients that reach the threshold nowhere.
+   * Whether to detect clients that are spread over so many isolates that they reach the threshold in none.
    *
-   * Some of what is admitted silently is reported by chance.
+   * Isolates then report a random sample of the requests that they allow locally.
    *
    * Expects `"auto"` or `"off"`.
    *
@@ -615,7 +655,7 @@ export interface RuleOption {
    */
   readonly spread?: string | undefined;
   /**
-   * Whether the rule denies, or only counts.
+   * Whether the rule rejects requests. In shadow mode it only counts and reports them.
    *
    * Expects `"enforce"` or `"shadow"`.
    *
@@ -627,7 +667,7 @@ export interface RuleOption {
    */
   readonly mode?: string | undefined;
   /**
-   * Whether each client's use is kept, by the hour.
+   * Whether to record each client's usage per hour, for example for billing.
    *
    * Expects true or false.
    *
@@ -639,10 +679,10 @@ export interface RuleOption {
    */
   readonly usage?: boolean | undefined;
   /**
-   * Clients that pass uncounted.
+   * Clients that the rule never counts or rejects.
    *
-   * Expects a list of at most 2000 addresses, ranges such as `"192.0.2.0/24"` or `"2001:db8::/32"`, and
-   * `"header:NAME=VALUE"`, that the rule does not cover.
+   * Expects a list of up to 2000 IP addresses, ranges such as `"192.0.2.0/24"`, or `"header:NAME=VALUE"`
+   * entries.
    * @example
    * ```ts
    * { allow: ["192.0.2.0/24", "header:x-api-key=a1b2c3"] }
@@ -650,10 +690,10 @@ export interface RuleOption {
    */
   readonly allow?: readonly string[] | undefined;
   /**
-   * Clients that always get 403.
+   * Clients that are always rejected with 403.
    *
-   * Expects a list of at most 2000 addresses, ranges such as `"192.0.2.0/24"` or `"2001:db8::/32"`, and
-   * `"header:NAME=VALUE"`, that are refused.
+   * Expects a list of up to 2000 IP addresses, ranges such as `"192.0.2.0/24"`, or `"header:NAME=VALUE"`
+   * entries.
    * @example
    * ```ts
    * { deny: ["198.51.100.7", "2001:db8::/32"] }
@@ -661,10 +701,10 @@ export interface RuleOption {
    */
   readonly deny?: readonly string[] | undefined;
   /**
-   * A limit on trial: `x-onecount` and the metrics say, under `NAME.candidate`, what it would have decided.
+   * A second limit to try out. It rejects no requests. The `x-onecount` header and the metrics report its
+   * decisions under `NAME.candidate`.
    *
-   * Expects a table such as { limit = 10, window = `"1m"` }: another limit that is counted beside the rule's
-   * own and denies nothing.
+   * Expects an object with `"limit"` and `"window"`.
    * @example
    * ```ts
    * { candidate: { limit: 10, window: "1m" } }
@@ -672,9 +712,9 @@ export interface RuleOption {
    */
   readonly candidate?: {
     /**
-     * The candidate's limit.
+     * The limit to try out.
      *
-     * Expects a whole number from 1 to 1000000000.
+     * Expects an integer from 1 to 1000000000.
      * @example
      * ```ts
      * { candidate: { limit: 10, window: "1m" } }
@@ -682,10 +722,9 @@ export interface RuleOption {
      */
     readonly limit: number;
     /**
-     * The candidate's window.
+     * The window to try out.
      *
-     * Expects a duration from `"1s"` to `"30d"`, such as `"10s"`, `"1m"` or `"1.5h"`; or `"day"` or
-     * `"month"`, which begin at midnight.
+     * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
      * @example
      * ```ts
      * { candidate: { limit: 10, window: "1m" } }
@@ -694,12 +733,11 @@ export interface RuleOption {
     readonly window: string;
   } | undefined;
   /**
-   * What becomes of a request over the limit.
+   * What happens to a request over the limit.
    *
-   * Expects a table such as { kind = `"deny"`, status = 429, body = `"…"`, content_type = `"text/plain"` } or
-   * { kind = `"tag"`, header = `"x-over-limit"` }.
+   * Expects an object whose `"kind"` is `"deny"` or `"tag"`.
    *
-   * Default: 429.
+   * Default: reject with 429.
    * @example
    * ```ts
    * { action: { kind: "deny", status: 503 } }
@@ -707,7 +745,7 @@ export interface RuleOption {
    */
   readonly action?: {
     /**
-     * Whether to deny it, or pass it on with a header.
+     * Whether to reject the request, or to pass it to your handler with an added header.
      *
      * Expects `"deny"` or `"tag"`.
      * @example
@@ -717,9 +755,9 @@ export interface RuleOption {
      */
     readonly kind: string;
     /**
-     * The status of the denial.
+     * The status code of the rejection. Applies to `"deny"`.
      *
-     * Expects a whole number from 400 to 599, with kind = `"deny"`.
+     * Expects a status code from 400 to 599.
      *
      * Default: `429`.
      * @example
@@ -729,11 +767,11 @@ export interface RuleOption {
      */
     readonly status?: number | undefined;
     /**
-     * The body of the denial.
+     * The response body of the rejection. Applies to `"deny"`.
      *
-     * Expects a text of at most 4096 characters, with kind = `"deny"`.
+     * Expects a string of up to 4096 characters.
      *
-     * Default: problem details in JSON.
+     * Default: problem details as JSON.
      * @example
      * ```ts
      * { action: { kind: "deny", body: "Slow down." } }
@@ -741,9 +779,9 @@ export interface RuleOption {
      */
     readonly body?: string | undefined;
     /**
-     * The body's media type.
+     * The media type of `body`.
      *
-     * Expects a media type such as `"text/html"`, with kind = `"deny"` and a body.
+     * Expects a media type such as `"text/html"`.
      *
      * Default: `text/plain; charset=utf-8`.
      * @example
@@ -753,9 +791,11 @@ export interface RuleOption {
      */
     readonly content_type?: string | undefined;
     /**
-     * The header that is added, with the rule's name.
+     * The request header that is set to the rule's name. Applies to `"tag"`.
      *
-     * Expects the name of a header, with kind = `"tag"`; it is taken off requests that come with it.
+     * If a client sends this header itself, it is removed.
+     *
+     * Expects a header name.
      *
      * Default: `"x-over-limit"`.
      * @example

@@ -114,7 +114,9 @@ export function formatGuarantees(report: CheckReport): string {
 
 /** The first clause of a guarantee states the maximum that the rule allows. */
 function formatGuarantee({ rule }: RuleGroup["variants"][number]): string {
-  const [maximum = ""] = rule.guarantee.replace(/^mode = shadow: .*?: /, "").split(/;| \(and|, whatever/);
+  const [maximum = ""] = rule.guarantee
+    .replace(/^mode = shadow: .*?: /, "")
+    .split(/;| \(and|, whatever|, regardless/);
   const name = formatVariantName(rule);
   const counted =
     rule.count === undefined ? "" : `, counting only answers with ${formatResponseTest(rule.count)}`;

@@ -1,6 +1,6 @@
 /** Adds "did you mean" hints to problems about an unknown field name or enum value. */
 import type { RuleProblem } from "../../shared/rules/rule-problem.ts";
-import { formatDidYouMean } from "./nearest.ts";
+import { findNearestWord } from "./nearest.ts";
 
 /** Extracts the field names and quoted values from a problem's `allowed` text. */
 const ALLOWED_WORDS = /(?<=^one of .*)\b[a-z][\w-]+|(?<=")[A-Za-z][\w-]{2,}(?=")/g;
@@ -10,5 +10,6 @@ export function withHint(problem: RuleProblem): RuleProblem {
   const { found, allowed, at } = problem;
   const input = found === "an unknown field" ? at.at(-1) : /^"([\w-]+)"$/.exec(found)?.[1];
   if (typeof input !== "string") return problem;
-  return { ...problem, allowed: allowed + formatDidYouMean(input, allowed.match(ALLOWED_WORDS) ?? []) };
+  const word = findNearestWord(input, allowed.match(ALLOWED_WORDS) ?? []);
+  return word === undefined ? problem : { ...problem, allowed: `${allowed}. Did you mean "${word}"?` };
 }

@@ -168,6 +168,6 @@ function findSizeProblems(rules: unknown): RuleProblem[] {
   const text = typeof rules === "string" ? rules : (JSON.stringify(rules) ?? "");
   const bytes = new TextEncoder().encode(text).length;
   if (bytes <= VARIABLE_BYTES_MAX) return [];
-  const allowed = `${VARIABLE_BYTES_MAX} bytes, for one variable of a Worker holds no more; put the rules into a rules.json that the code imports`;
+  const allowed = `at most ${VARIABLE_BYTES_MAX} bytes. A variable of a Worker cannot hold more, so move the rules into your code, or into a rules.json that it imports`;
   return [{ rule: "RULES", field: "", found: `${bytes} bytes as JSON`, allowed, at: [] }];
 }

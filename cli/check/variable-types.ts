@@ -42,7 +42,7 @@ export function findTypeProblems(
       .map(({ kind, at }) => ({ field, found: `a binding in ${kind}`, allowed, at }));
     const value = vars[field];
     if (value === undefined || value === null || kind.accepts(value)) return wrong;
-    const found = typeof value === "object" && !Array.isArray(value) ? "a table" : describeType(value);
+    const found = typeof value === "object" && !Array.isArray(value) ? "an object" : describeType(value);
     return [...wrong, { field, found, allowed: kind.allowed, at: [...at, "vars", field] }];
   });
 }

@@ -37,8 +37,8 @@ export function findScopeVariableProblems(scope: Scope, code: CodeAnalysis): rea
   const problems = [...wrongValues, ...wrongTypes];
   const duplicateKey = typeof vars.RULES === "string" ? findDuplicateKey(vars.RULES) : undefined;
   if (duplicateKey === undefined) return problems;
-  const found = `${JSON.stringify(duplicateKey)} twice in one table`;
-  const allowed = "each field once, for only the last one would count";
+  const found = `${JSON.stringify(duplicateKey)} twice in one object`;
+  const allowed = "each field once. Only the last value would be used";
   return [...problems, { rule: VARS, field: "RULES", found, allowed, at: [...at, VARS, "RULES"] }];
 }
 
@@ -51,6 +51,7 @@ function findWebhookProblems(url: unknown): readonly VariableProblem[] {
 }
 
 function findQueueProblems(queue: unknown): readonly VariableProblem[] {
-  const allowed = 'no variable, but a binding: one of queues.producers with binding = "WARN_QUEUE"';
+  const allowed =
+    'a queue binding instead of a variable. Add an entry with the binding "WARN_QUEUE" to queues.producers';
   return queue ? [{ name: "WARN_QUEUE", found: quote(queue), allowed }] : [];
 }

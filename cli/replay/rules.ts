@@ -110,7 +110,7 @@ function selectDeployedLists(lists: readonly RuleList[], path: string): readonly
 function createDefaultDeployment({ limit, window = DEFAULT_WINDOW }: TrialLimit, reason: string): Deployment {
   const table = { name: "all", limit, window };
   const parsed = parseRules([table]);
-  if (!parsed.ok) fail(`--limit ${limit}/${window}: ${parsed.problems[0]?.allowed} is allowed`);
+  if (!parsed.ok) fail(`--limit ${limit}/${window}: expected ${parsed.problems[0]?.allowed}`);
   return {
     from: `none, as ${reason}: each client is counted by its address`,
     tables: [table],

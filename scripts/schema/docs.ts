@@ -6,7 +6,7 @@ import { FIELDS, type FieldDoc } from "./fields.ts";
 
 const BEGIN = "<!-- fields: written by `npm run schema` -->";
 const END = "<!-- end of fields -->";
-const TABLE_HEADER = "| field | what it says | such as | default |\n|---|---|---|---|";
+const TABLE_HEADER = "| Field | Description | Example | Default |\n|---|---|---|---|";
 
 /** Replaces the field table in the document. */
 export function updateFieldDocs(document: string): string {
@@ -26,7 +26,7 @@ function formatFieldRow(doc: FieldDoc): string {
 /** Returns the `@default` text, or else the value that the validator fills in. An empty list or table is omitted. */
 function formatDefault({ definition, defaultText }: FieldDoc): string {
   if (defaultText !== undefined) return defaultText;
-  if (definition.type !== "optional") return "needed";
+  if (definition.type !== "optional") return "required";
   const value: unknown = v.getDefault(definition);
   if (value === undefined || (value instanceof Object && Object.keys(value).length === 0)) return "";
   return typeof value === "number" ? `${value}` : `\`${formatToml(value)}\``;

@@ -25,12 +25,12 @@ export function findCalendarProblems(raw: RawFields, label: string): readonly Ru
   const usesCalendar = isOnCalendar || (isTable(candidate) && isCalendarUnit(candidate.window));
   const problems: RuleProblem[] = [];
   if (timeZone !== undefined && !usesCalendar)
-    problems.push(report("time_zone", 'nothing without window = "day" or "month", which begin at midnight'));
+    problems.push(report("time_zone", 'no value. This field requires the window "day" or "month"'));
   if (!isOnCalendar) return problems;
-  const reason = `with window = "${window}": all of the limit is back when the ${window} ends`;
+  const reason = `The window "${window}" resets for all clients when the ${window} ends`;
   if (findAlgorithm(algorithm)?.hasFixedWindows === false)
-    problems.push(report("algorithm", `"fixed-window" ${reason}`));
-  if (align === "key") problems.push(report("align", `"clock" ${reason}, for every client`));
+    problems.push(report("algorithm", `"fixed-window". ${reason}`));
+  if (align === "key") problems.push(report("align", `"clock". ${reason}`));
   return problems;
 }
 

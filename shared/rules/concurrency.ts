@@ -25,7 +25,7 @@ export function rewriteConcurrentRule(raw: Readonly<Record<string, unknown>>, la
   const { hold_max: holdMax, ...rest } = raw;
   if (!isConcurrencyLimit(raw.algorithm)) {
     const hasHoldMax = holdMax !== undefined;
-    const expected = 'nothing without algorithm = "concurrent"';
+    const expected = 'no value. This field requires the algorithm "concurrent"';
     return {
       written: rest,
       problems: hasHoldMax ? [createProblem(label, "hold_max", quote(holdMax), expected, ["hold_max"])] : [],
@@ -35,7 +35,7 @@ export function rewriteConcurrentRule(raw: Readonly<Record<string, unknown>>, la
   const unsupported = UNSUPPORTED_FIELDS.filter((name) => raw[name] !== undefined);
   const supported = Object.fromEntries(Object.entries(rest).filter(([name]) => !unsupported.includes(name)));
   const expected =
-    'nothing with algorithm = "concurrent": it charges nothing, and has hold_max in place of a window';
+    'no value. This field does not apply to the algorithm "concurrent", which counts requests in progress for up to hold_max';
   return {
     written: { ...supported, window: holdMax, threshold: 1, grace: 0, lease: 0 },
     problems: unsupported.map((name) => createProblem(label, name, quote(raw[name]), expected, [name])),

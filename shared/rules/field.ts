@@ -14,10 +14,10 @@ interface FieldOptions {
    * option, the field falls back to its default.
    * - `skip-rule`: the field has no safe default, so the whole rule is skipped.
    * - `remove-item`: only the invalid item is removed, because the rest stays useful.
-   * - `remove-unknown`: only an unknown name is removed from the table. After any other error, the field falls
-   *   back to its default.
+   * - `narrow`: the field is a condition whose default matches everything. An unknown name or an invalid item
+   *   of a list is removed. After any other error the whole rule is skipped, because the condition would widen.
    */
-  readonly onInvalid?: "skip-rule" | "remove-item" | "remove-unknown";
+  readonly onInvalid?: "skip-rule" | "remove-item" | "narrow";
 }
 
 /** A valibot schema with the additional properties that `field` gives it. */
@@ -26,7 +26,7 @@ export type FieldDefinition = v.GenericSchema & FieldOptions & { readonly expect
 /**
  * Defines a field.
  * @param schema validates the value and fills in the default
- * @param expected describes the valid values in error messages and in the JSON Schema
+ * @param expected describes the valid values. It completes "expected …" in error messages and hover text.
  */
 export const field = <S extends v.GenericSchema, const O extends FieldOptions = Record<never, never>>(
   schema: S,

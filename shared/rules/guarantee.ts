@@ -28,21 +28,21 @@ type GuaranteeFields = Pick<
 
 function describeOvershoot(rule: GuaranteeFields): string {
   const localAllowance = getLocalAllowance(rule);
-  if (localAllowance === 0) return "whatever number of isolates sees the client";
-  const worstCase = `plus ${localAllowance} for each further isolate that sees the client (and ${localAllowance} if an isolate had to forget it)`;
+  if (localAllowance === 0) return "regardless of how many isolates see the client";
+  const worstCase = `plus ${localAllowance} for each additional isolate that sees the client (and ${localAllowance} if an isolate evicts the client from memory)`;
   return rule.excessMax === undefined ? worstCase : `${describeTargetOvershoot(rule)}; at worst ${worstCase}`;
 }
 
 /** Describes the overshoot that an automatic threshold aims for. */
 const describeTargetOvershoot = (rule: GuaranteeFields): string =>
-  `plus ${getTargetOvershoot(rule)} as long as no more isolates see the client than the estimate says`;
+  `plus ${getTargetOvershoot(rule)} unless more isolates see the client than estimated`;
 
 /** Describes the limit per window, or for any interval. */
 function describeLimit(rule: GuaranteeFields): readonly string[] {
   const { algorithm, limit, burst } = rule;
   const window = formatDuration(rule.window);
   if (rule.atOnce === true)
-    return [`at most ${limit} under way at once worldwide, each counted for ${window} at most`];
+    return [`at most ${limit} concurrent requests worldwide, each counted for up to ${window}`];
   return ALGORITHMS[algorithm].describeBound({
     limit,
     burst,
@@ -57,12 +57,12 @@ function describeLimit(rule: GuaranteeFields): readonly string[] {
 const describeWindow = ({ window, calendar }: GuaranteeFields): string =>
   calendar === undefined
     ? `window of ${formatDuration(window)}`
-    : `${calendar.unit} of the calendar (${calendar.timeZone})`;
+    : `calendar ${calendar.unit} (${calendar.timeZone})`;
 
 function describeBans({ blockFor, blockAgain = [] }: GuaranteeFields): readonly string[] {
   if (blockFor === undefined) return [];
-  const lengths = [blockFor, ...blockAgain].map(formatDuration).join(", the next time for ");
-  return [`a client that is denied stays blocked for ${lengths} from its first denial on`];
+  const lengths = [blockFor, ...blockAgain].map(formatDuration).join(", then for ");
+  return [`a client that exceeds the limit is banned for ${lengths}`];
 }
 
 function describeLeases({ lease, limit, window, calendar }: GuaranteeFields): readonly string[] {
@@ -71,9 +71,9 @@ function describeLeases({ lease, limit, window, calendar }: GuaranteeFields): re
   const length = isLongWindow(window)
     ? `about ${formatDuration(window)}`
     : formatDuration(durationMs(2 * window));
-  const lifetime = calendar === undefined ? `for ${length} at most` : `until the ${calendar.unit} ends`;
+  const lifetime = calendar === undefined ? `for up to ${length}` : `until the ${calendar.unit} ends`;
   return [
-    `isolates are lent up to ${maxLeased} of it ahead of requests, which come back when others need them; one that ends without a word takes its part along, ${lifetime}`,
+    `isolates lease up to ${maxLeased} of the limit in advance and return it when others need it; if an isolate is evicted, its unused quota is unavailable ${lifetime}`,
   ];
 }
 
@@ -86,9 +86,9 @@ function describeFailureMode({ onFailure, algorithm, limit, burst, window }: Gua
       return `on_failure = local adds up to ${maxPerIsolate}${when} for each isolate that cannot reach the owner`;
     }
     case "open":
-      return "on_failure = open: unbounded while the owner cannot be reached";
+      return "on_failure = open allows all requests while the owner is unreachable";
     case "closed":
-      return "on_failure = closed adds nothing, requests get 503 while the owner cannot be reached";
+      return "on_failure = closed responds with 503 while the owner is unreachable";
     default:
       return unreachable(onFailure);
   }
@@ -96,6 +96,6 @@ function describeFailureMode({ onFailure, algorithm, limit, burst, window }: Gua
 
 /** Describes the rule's guarantee in one sentence. */
 export function explainBound(rule: GuaranteeFields): string {
-  const shadow = rule.mode === "shadow" ? "mode = shadow: it denies nothing; enforced, it would be: " : "";
+  const shadow = rule.mode === "shadow" ? "mode = shadow: rejects no requests; if enforced: " : "";
   return `${shadow}${[...describeLimit(rule), ...describeLeases(rule), ...describeBans(rule), describeFailureMode(rule)].join("; ")}.`;
 }

@@ -61,11 +61,10 @@ interface PatternPart {
 
 const NAME_START = /[$_\p{ID_Start}]/u;
 const NAME_PART = /[$\p{ID_Continue}]/u;
-const REGEXP_MESSAGE = 'with a regular expression "(…)": a client could choose a path that takes for ever';
-const REPEATED_GROUP_MESSAGE =
-  'with a group "{…}" that repeats: a client could choose a path that takes for ever';
+const REGEXP_MESSAGE = 'which has a regular expression "(…)" that a client could make very slow';
+const REPEATED_GROUP_MESSAGE = 'which has a repeated group "{…}" that a client could make very slow';
 const STRAY_MODIFIER_MESSAGE =
-  'with a "?" or "+" that follows no wildcard or group ("\\?" is the character; a query belongs in match.query)';
+  'which has a "?" or "+" without a wildcard or group before it (use match.query for a query string, or escape it as "\\?")';
 
 /** Splits a pattern into pieces in one pass. */
 class PatternParser {
@@ -117,11 +116,11 @@ class PatternParser {
     let text = "";
     let wildcards = 0;
     while (!this.#consume("}")) {
-      if (this.#peek() === undefined) throw new PatternError('with a "{" that has no "}"');
-      if (this.#peek() === "{") throw new PatternError("with a group in a group");
+      if (this.#peek() === undefined) throw new PatternError('which has an unclosed "{"');
+      if (this.#peek() === "{") throw new PatternError("which has nested groups");
       const wildcard = this.#readWildcard();
       if (wildcard !== undefined && ++wildcards > 1)
-        throw new PatternError("with several wildcards in one group");
+        throw new PatternError("which has several wildcards in one group");
       text += wildcard ?? this.#readLiteral();
     }
     const modifier = this.#readModifier();
@@ -143,12 +142,12 @@ class PatternParser {
     if (!isName && this.#peek() !== "*") return undefined;
     this.#position++;
     if (++this.#wildcardCount > PATH_WILDCARDS_MAX)
-      throw new PatternError(`with more than ${PATH_WILDCARDS_MAX} wildcards`);
+      throw new PatternError(`which has more than ${PATH_WILDCARDS_MAX} wildcards`);
     if (!isName) return ANY;
     let name = "";
     while ((name === "" ? NAME_START : NAME_PART).test(this.#peek() ?? "")) name += this.#next();
-    if (name === "") throw new PatternError('with a ":" and no name ("\\:" is the character)');
-    if (this.#names.has(name)) throw new PatternError(`with the name ":${name.slice(0, 20)}" twice`);
+    if (name === "") throw new PatternError('which has a ":" without a name (escape it as "\\:")');
+    if (this.#names.has(name)) throw new PatternError(`which has the name ":${name.slice(0, 20)}" twice`);
     this.#names.add(name);
     if (this.#peek() === "(") throw new PatternError(REGEXP_MESSAGE);
     return NAME;
@@ -174,7 +173,7 @@ class PatternParser {
       case "+":
         throw new PatternError(STRAY_MODIFIER_MESSAGE);
       case "}":
-        throw new PatternError('with a "}" that has no "{"');
+        throw new PatternError('which has an unmatched "}"');
       default:
         return next;
     }
@@ -212,9 +211,7 @@ function expand(parts: readonly PatternPart[]): readonly string[] {
     const extended = texts.map((prefix) => prefix + (globstar ? `/${GLOBSTAR}` : text));
     texts = isOptional && !globstar ? [...texts, ...extended] : extended;
     if (texts.length > PATH_ALTERNATIVES_MAX)
-      throw new PatternError(
-        `which stands for more than ${PATH_ALTERNATIVES_MAX} paths with what may be left out`,
-      );
+      throw new PatternError(`whose optional parts expand to more than ${PATH_ALTERNATIVES_MAX} paths`);
   });
   return texts;
 }
@@ -247,7 +244,7 @@ function parsePattern(pattern: string, narrow: boolean): readonly (readonly stri
   if (pattern.length > RULE_PATH_MAX)
     throw new PatternError(`which has more than ${RULE_PATH_MAX} characters`);
   if (/[%#\p{C}\p{Zl}\p{Zp}]/u.test(pattern))
-    throw new PatternError("with %, # or a character that cannot be seen");
+    throw new PatternError('which has "%", "#" or an invisible character');
   const found = new Map<string, readonly string[]>();
   for (const text of expand(new PatternParser(pattern).parse())) {
     // Without its optional part, `/:name?x` becomes `x`, which matches no path. An empty string counts as
@@ -255,7 +252,7 @@ function parsePattern(pattern: string, narrow: boolean): readonly (readonly stri
     if (text !== "" && !text.startsWith("/") && !text.startsWith(ANY)) continue;
     const segments = splitSegments(text, narrow);
     if (segments.includes(".") || segments.includes(".."))
-      throw new PatternError('with a segment "." or "..", which no path has');
+      throw new PatternError('which has a "." or ".." segment');
     found.set(segments.join("/"), segments);
   }
   return [...found.values()];

@@ -180,11 +180,11 @@ export class KeyExtractor {
 
   /** Describes the formats that `resolveLookupKey` accepts, for error messages. */
   get expectedKeyFormat(): string {
-    const customForm = "key=… for one that a caller counts by name";
-    const address = "an address, of IPv6 also its network of /";
+    const customForm = "key=… for a key that your code passes";
+    const address = "an IP address, an IPv6 network of size /";
     if (this.isPlain) return `${address}${this.#rule.ipv6Prefix}, or ${customForm}`;
     const parts = this.#parts.map((part) => `${part.text}=…`).join("&");
-    return `${parts}, ip=… for a client without that, or ${customForm}`;
+    return `${parts}, ip=… for a client that is counted by IP address, or ${customForm}`;
   }
 
   #parseKeyText(text: string): ResolvedKey | undefined {

@@ -1,7 +1,7 @@
 /**
  * The only description of the fields of a rule. The validator and its error messages read this file at
- * runtime. `npm run schema` generates the rest from it: the type `RuleOption`, the JSON Schema, and the table
- * in docs/reference/rules.md.
+ * runtime. `npm run schema` generates the rest from it: the types `RuleDefinition` and `RuleOption`, the
+ * JSON Schema, and the table in docs/reference/rules.md.
  *
  * To add a field:
  * 1. Define it with `field`, and list it in `RULE_FIELDS` or in the table that contains it.
@@ -77,56 +77,64 @@ import {
   windowSchema,
 } from "./rule-schema.ts";
 
-const describeDurationRange = (min: DurationMs, max: DurationMs, examples: string): string =>
-  `a duration from "${formatDuration(min)}" to "${formatDuration(max)}", such as ${examples}`;
+const describeDuration = (min: DurationMs, max: DurationMs, example: string): string =>
+  `a duration such as "${example}" (from "${formatDuration(min)}" to "${formatDuration(max)}")`;
 
-const describeAccessList = (effect: string): string =>
-  `a list of at most ${ACCESS_LIST_MAX} addresses, ranges such as "192.0.2.0/24" or "2001:db8::/32", and "header:NAME=VALUE", ${effect}`;
+const EXPECTED_ACCESS_LIST = `a list of up to ${ACCESS_LIST_MAX} IP addresses, ranges such as "192.0.2.0/24", or "header:NAME=VALUE" entries`;
 
 const describeValueTable = (noun: string): string =>
-  `a table of ${noun} names and the value each must have, or a list of values, or "*" for any, or { like = "acme-*" }`;
+  `an object that maps ${noun} names to a string, a list of strings, or an object with "like" and a pattern such as "acme-*"`;
 
-const CALENDAR_WINDOW = `${describeDurationRange(WINDOW_MIN, WINDOW_MAX, '"10s", "1m" or "1.5h"')}; or "day" or "month", which begin at midnight`;
+const EXPECTED_FRACTION = "a number above 0 and up to 1";
+
+const CALENDAR_WINDOW = `${describeDuration(WINDOW_MIN, WINDOW_MAX, "1h")}, "day" or "month"`;
 
 /**
- * The rule's name in headers, metrics and the API.
- * @remarks Of two rules that say the same, the first keeps its counts if you rename one.
+ * The rule's name in response headers, metrics and the HTTP API.
+ * @remarks Without RULE_IDS, identical rules are told apart by their order, so the first one keeps its
+ * counters if you rename one.
  * @example name = "login"
  */
 export const name = field(
   tokenSchema,
-  `a token of 1 to ${RULE_NAME_MAX} characters (letters, digits, !#$%&'*+-.^_\`|~), for it goes into headers`,
+  `a name of 1 to ${RULE_NAME_MAX} letters, digits or characters of "!#$%&'*+-.^_\`|~"`,
 );
 
 /**
- * One or more paths. Case, escapes, and doubled or trailing slashes are ignored.
+ * One or more path patterns. Case, percent-encoding, and repeated or trailing slashes are ignored.
+ * @remarks The syntax is that of URLPattern: `*` matches any characters, `:name` matches one segment, `{…}?`
+ * is optional, and a backslash escapes a character. Regular expressions, repeated groups, `%`, `#` and dot
+ * segments are not allowed. Use `match.query` for the query string.
+ * @default all paths
  * @example match.path = ["/api/**", "/login"]
  */
 export const matchPath = field(
   v.optional(oneOrList(pathSchema)),
-  `a path from "/" on, at most ${RULE_PATH_MAX} characters, as URLPattern has it: "*" for any characters, ":name" for those up to the next "/", "{…}?" for what may be left out, "\\" before what is meant as it stands; written plainly (no %, # or dot segments), without regular expressions "(…)" and groups that repeat, and without a query, which belongs in match.query`,
+  `a path pattern such as "/api/*" or "/users/:id" (up to ${RULE_PATH_MAX} characters), or a list of them`,
 );
 
 /**
- * The method. GET does not cover HEAD.
+ * The HTTP methods. GET does not include HEAD, except in the rules of `createLimiter`.
+ * @default all methods
  * @example match.methods = ["POST", "PUT"]
  */
 export const matchMethods = field(
   v.optional(uniqueList(methodSchema, MATCH_LIST_MAX)),
-  "a list of methods in upper case, without repetition; left out, all methods",
+  'a list of unique upper-case methods, such as ["GET", "POST"]',
 );
 
 /**
- * The requested host.
+ * The host names. `*.example.com` matches all subdomains.
+ * @default all hosts
  * @example match.hosts = ["example.com", "*.example.com"]
  */
 export const matchHosts = field(
   v.optional(uniqueList(hostSchema, MATCH_LIST_MAX)),
-  `a list of 1 to ${MATCH_LIST_MAX} host names in lower case without a port, such as "example.com", or "*.example.com" for all below it`,
+  `a list of 1 to ${MATCH_LIST_MAX} lower-case host names without a port, such as "example.com" or "*.example.com"`,
 );
 
 /**
- * Headers that must all be there. `"*"` is any value, and `like` a pattern that ignores case.
+ * Request headers that must all match. `"*"` matches any value, and `like` takes case-insensitive patterns.
  * @example match.headers = { accept = ["text/html", "application/json"], user-agent = { like = "*bot*" } }
  */
 export const matchHeaders = field(
@@ -135,7 +143,7 @@ export const matchHeaders = field(
 );
 
 /**
- * Query parameters, written like headers.
+ * Query parameters that must all match. Values are written as in `match.headers`.
  * @example match.query = { action = "search" }
  */
 export const matchQuery = field(
@@ -144,21 +152,21 @@ export const matchQuery = field(
 );
 
 /**
- * The client's country by ISO 3166-1 (GB, not UK); T1 is Tor, XX unknown.
+ * The client's country, as ISO 3166-1 codes (GB, not UK). T1 is Tor, and XX is unknown.
  * @example match.country = ["DE", "FR"]
  */
 export const matchCountry = field(
   v.optional(uniqueList(v.pipe(v.string(), v.regex(/^[A-Z][A-Z0-9]$/)), MATCH_LIST_MAX)),
-  `a list of 1 to ${MATCH_LIST_MAX} countries, two upper-case letters each, such as ["DE", "FR"]`,
+  `a list of 1 to ${MATCH_LIST_MAX} upper-case country codes, such as ["DE", "FR"]`,
 );
 
 /**
- * The number of the client's network.
+ * The autonomous system numbers (ASNs) of the client's network.
  * @example match.asn = [13335]
  */
 export const matchAsn = field(
   v.optional(uniqueList(integer(1, 2 ** 32 - 1), MATCH_LIST_MAX)),
-  `a list of 1 to ${MATCH_LIST_MAX} network numbers, such as [13335]`,
+  `a list of 1 to ${MATCH_LIST_MAX} ASNs, such as [13335]`,
 );
 
 const CONDITION_FIELDS = {
@@ -172,13 +180,13 @@ const CONDITION_FIELDS = {
 };
 
 /**
- * Exceptions: requests that have all of this.
- * @remarks A path is excepted only if every reading of it is.
+ * Excludes the requests that meet all of these conditions.
+ * @remarks An ambiguous path is excluded only if every interpretation of it matches.
  * @example match.not = { path = "/api/health" }
  */
 export const matchNot = field(
   v.optional(table(CONDITION_FIELDS)),
-  "a table of the same fields: requests that it matches are not covered",
+  "an object with the same conditions as match",
   { fields: CONDITION_FIELDS },
 );
 
@@ -186,97 +194,108 @@ export const matchNot = field(
 const MATCH_FIELDS = { ...CONDITION_FIELDS, not: matchNot };
 
 /**
- * What a request must have to be covered. With false only API calls count.
+ * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only where it
+ * is called by name.
+ * @default all requests; `false` in `createLimiter`
  * @example match = { path = "/login", methods = ["POST"] }
  */
 export const match = field(
   v.optional(v.pipe(table(MATCH_FIELDS), jsonSchema({ anyOf: [{ const: false }, table(MATCH_FIELDS)] })), {}),
-  'a table such as { path = "/login", methods = ["POST"] }, with path, methods, hosts, headers, query, country, asn and not; or false for no requests, only callers by name',
+  "an object with any of path, methods, hosts, headers, query, country, asn and not, or false",
   { fields: MATCH_FIELDS, onInvalid: "skip-rule" },
 );
 
 /**
- * What a client is known by.
- * @remarks Two different values under one name are none, but headers that are lists or texts, such as
- * user-agent, may have commas.
+ * The parts of a request that identify a client. Each combination of values has its own counter.
+ * @remarks `"all"` gives all clients one shared counter. A part that has two different values, such as a
+ * cookie sent twice, counts as missing. Headers that normally contain commas, such as User-Agent, are one
+ * value. To count by a user id, pass the id as the key in your code.
  * @example key = ["header:x-api-key", "path"]
  */
 export const key = field(
   v.optional(keySchema, ["ip"]),
-  `a list of 1 to ${KEY_PARTS_MAX} different parts: "ip", "header:NAME", "cookie:NAME", "query:NAME", "path", "host", "method", "country", "asn" or, alone, "all"`,
+  `a list of 1 to ${KEY_PARTS_MAX} unique parts ("ip", "header:NAME", "cookie:NAME", "query:NAME", "path", "host", "method", "country" or "asn"), or ["all"]`,
   { onInvalid: "skip-rule" },
 );
 
 /**
- * Whether a request that lacks part of its key counts by address, passes uncounted, or gets 403.
+ * What happens to a request that lacks a part of its key: it is counted by IP address, allowed without
+ * counting, or rejected with 403.
  * @example missing = "deny"
  */
 export const missing = choiceField(["ip", "skip", "deny"], "ip");
 
 /**
- * So many leading bits of an IPv6 address are one client.
+ * The length of the IPv6 prefix that counts as one client.
  * @example ipv6_prefix = 56
  */
 export const ipv6_prefix = field(
   v.optional(integer(IPV6_PREFIX_MIN, IPV6_PREFIX_MAX), IPV6_PREFIX_DEFAULT),
-  `a whole number from ${IPV6_PREFIX_MIN} to ${IPV6_PREFIX_MAX}`,
+  `an integer from ${IPV6_PREFIX_MIN} to ${IPV6_PREFIX_MAX}`,
 );
 
 /**
- * The cost that a window admits worldwide, or adds to a token bucket.
- * @remarks Long windows allow less, also for `burst`, `limits` and `candidate`: {@maxLimit 1h} with a window
- * of 1h, {@maxLimit 30d} with a window of 30d; not those of the calendar.
+ * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
+ * window. 0 rejects every request.
+ * @remarks A request with a `cost` counts as that many requests. Long windows have a lower maximum:
+ * {@maxLimit 1h} for 1h, and {@maxLimit 30d} for 30d. That also applies to `burst`, `limits` and `candidate`,
+ * but not to calendar windows.
  * @example limit = 20
  */
-export const limit = field(limitSchema, `a whole number up to ${LIMIT_MAX}; 0 denies every request`, {
+export const limit = field(limitSchema, `an integer from 0 to ${LIMIT_MAX}`, {
   onInvalid: "skip-rule",
 });
 
 /**
- * The part that names the plan, or `"code"`.
- * @remarks Code names it with `customerOf`, or with `plan` in a call. A request of none of the plans has
- * `limit`.
+ * The part of the request that names the plan, or `"code"` if your code names it.
+ * @remarks Code passes `plan` in a call, or returns the plan from a middleware's callback. Cookies and query
+ * parameters are not allowed, because clients could choose their own limit. Warning: clients can also forge a
+ * header, unless a trusted proxy overwrites it.
+ * @default required; `"code"` in `createLimiter`
  * @example limits = { by = "country", DE = 100 }
  */
 export const limitsBy = field(
   planPartSchema,
-  '"code", "header:NAME", "country", "asn", "host", "path" or "method": what a client writes at will, a cookie or a parameter, may not choose its limit',
+  '"code", "header:NAME", "country", "asn", "host", "path" or "method"',
 );
 
 /**
- * Plans by patterns that ignore case.
- * @remarks A plan of the value's own name comes first, then the first of these that fits.
+ * Limits for the plans whose names match a case-insensitive pattern.
+ * @remarks An exact plan name takes precedence. Otherwise the first matching pattern applies.
  * @example limits = { by = "header:x-tenant", like = { "acme-*" = 500 } }
  */
 export const limitsLike = field(
   v.optional(v.union([limitSchema, patternPlansSchema])),
-  'a table such as { "acme-*" = 500 }',
+  'an object that maps patterns such as "acme-*" to limits',
 );
 
 const LIMITS_FIELDS = { by: limitsBy, like: limitsLike };
 
 /**
- * Other limits, by plan.
+ * Limits by plan. A client without a listed plan gets `limit`.
  * @remarks With RULE_IDS, a client keeps its counter when its plan changes. Plans have separate counters
- * without RULE_IDS, if `by` is "host", "path" or "method", or while the rule's entry in RULE_IDS lists them. If
- * a plan's limit is below the threshold, that limit is its threshold.
- * @default one limit
+ * without RULE_IDS, if `by` is "host", "path" or "method", or while the rule's entry in RULE_IDS lists them.
+ * The rules of `createLimiter` always behave as with RULE_IDS. If a plan's limit is below the threshold, that
+ * limit is its threshold.
+ * @default no plans
  * @example limits = { by = "header:x-plan", free = 100, pro = 1000 }
  */
 export const limits = field(
   v.optional(plansSchema(LIMITS_FIELDS)),
-  `a table such as { by = "header:x-plan", free = 100, pro = 1000 }, with 1 to ${PLANS_MAX} plans`,
+  `an object with "by" and the limits of 1 to ${PLANS_MAX} plans`,
   { fields: LIMITS_FIELDS, allowsOtherNames: true, onInvalid: "skip-rule" },
 );
 
 /**
- * A duration, or a `"day"` or `"month"` of the calendar.
+ * The period that the limit applies to: a duration, or a calendar `"day"` or `"month"`.
+ * @remarks A calendar window resets at midnight in `time_zone`, and requires the fixed-window algorithm,
+ * which it uses by default. `"1 day"` is a duration of 24 hours.
  * @example window = "1m"
  */
 export const window = field(windowSchema, CALENDAR_WINDOW, { onInvalid: "skip-rule" });
 
 /**
- * Whose midnight begins a day or a month.
+ * The IANA time zone in which a calendar day or month starts. Requires a calendar window.
  * @example
  * window = "month"
  * time_zone = "Europe/Berlin"
@@ -286,143 +305,140 @@ export const time_zone = field(
     v.pipe(v.string(), v.check(isTimeZone), jsonSchema({ maxLength: 64, pattern: "^[A-Za-z0-9_+:/-]+$" })),
     "UTC",
   ),
-  'a time zone such as "Europe/Berlin", only with window = "day" or "month"',
+  'a time zone such as "Europe/Berlin"',
   { onInvalid: "skip-rule" },
 );
 
 /**
- * The cost at which an isolate asks the client's owner; it admits less by itself. `"auto"` is as high as
- * `excess_max` allows.
- * @remarks That is for as many isolates as see a busy client of the rule, which owners tell isolates.
- * @default {@link THRESHOLD_DEFAULT}, or a lower limit or burst
+ * The usage at which an isolate starts to coordinate with the key's Durable Object. Below it, requests are
+ * decided locally, with no added latency. 1 makes the limit exact.
+ * @remarks `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how
+ * many isolates see the rule's busiest clients.
+ * @default {@link THRESHOLD_DEFAULT}, or the limit or burst if that is lower; 1 in `createLimiter` for a
+ * limit of 10 or less
  * @example threshold = 4
  */
 export const threshold = field(
   v.optional(autoOr(positiveSchema)),
-  '"auto", or a whole number from 1 to the limit',
+  '"auto" or an integer from 1 to the limit',
 );
 
 /**
- * What an automatic threshold may admit beyond the limit, as a share of it.
- * @remarks For k isolates threshold and grace are together 1 + excess_max × limit / (k − 1), rounded down (k
- * for a token bucket); isolates begin with k = 4.
+ * The overshoot that an automatic threshold accepts, as a fraction of the limit. Requires `threshold` to be
+ * `"auto"`.
+ * @remarks For k isolates, threshold plus grace is 1 + excess_max × limit / (k − 1), rounded down. A token
+ * bucket divides by k. Isolates start with k = 4.
  * @default {@link EXCESS_DEFAULT}
  * @example
  * threshold = "auto"
  * excess_max = 0.02
  */
-export const excess_max = field(
-  v.optional(fractionSchema),
-  'a share of the limit above 0 and up to 1, only with threshold = "auto"',
-);
+export const excess_max = field(v.optional(fractionSchema), EXPECTED_FRACTION);
 
 /**
- * The share of what is left that owners may lend ahead, so that busy clients need not wait. `"auto"` lends up
- * to a quarter of the limit, in windows over two minutes a sixteenth.
+ * The fraction of the remaining quota that an isolate may get in advance, which saves round trips for busy
+ * clients. 0 turns leases off.
+ * @remarks `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two
+ * minutes. Leases do not add to the overshoot.
  * @default `"auto"`; 0 for a token bucket
  * @example lease = 0
  */
 export const lease = field(
   v.optional(autoOr(v.pipe(v.number(), v.minValue(0), v.maxValue(LEASE_MAX))), "auto"),
-  `"auto", 0, or a share of what is left, up to ${LEASE_MAX}; 0 with algorithm = "token-bucket"`,
+  `"auto" or a number from 0 to ${LEASE_MAX}`,
 );
 
 /**
- * Cost that an isolate may admit beyond `threshold - 1` until its first question is answered. `"auto"` is
- * half the threshold.
- * @remarks It adds to the bound as the threshold does. With an automatic threshold it is half of what
- * `excess_max` allows.
+ * The additional usage that an isolate may allow after it reaches the threshold, while it waits for the first
+ * reply of the key's Durable Object.
+ * @remarks It adds to the maximum overshoot, as the threshold does. `"auto"` is half the threshold. With an
+ * automatic threshold, it is half of what `excess_max` allows.
  * @default `"auto"`
  * @example grace = 0
  */
 export const grace = field(
   v.optional(autoOr(integer(0, LIMIT_MAX))),
-  '"auto", or a whole number from 0 to what is left of the limit above threshold - 1',
+  '"auto" or an integer from 0 to limit - threshold + 1',
 );
 
 /**
- * When cost stops counting: at the window's end, a window after its admission, steadily, or when its answer
- * ends.
+ * How usage expires.
+ * @remarks `"sliding-window"` counts each request for one window. `"fixed-window"` resets the counter at the
+ * end of each window. `"token-bucket"` refills continuously. `"concurrent"` counts a request until its
+ * response ends.
  * @example algorithm = "token-bucket"
  */
 export const algorithm = choiceField(CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORITHM);
 
 /**
- * How long a request holds its place at most.
- * @default needed with `concurrent`
+ * The longest time that a request holds its slot under a concurrency limit.
+ * @default required with `"concurrent"`
  * @example hold_max = "2m"
  */
 export const hold_max = field(
   v.optional(durationSchema(WINDOW_MIN, WINDOW_MAX)),
-  `${describeDurationRange(WINDOW_MIN, WINDOW_MAX, '"30s" or "10m"')}, only with algorithm = "concurrent"`,
+  describeDuration(WINDOW_MIN, WINDOW_MAX, "30s"),
 );
 
 /**
- * What a full token bucket holds.
- * @remarks An empty one has to be full within {@duration REFILL_MAX}: at most limit × {@duration REFILL_MAX}
- * ÷ window.
+ * The capacity of a token bucket: the most requests that it allows at once.
+ * @remarks An empty bucket must refill within {@duration REFILL_MAX}, so the maximum is limit ×
+ * {@duration REFILL_MAX} ÷ window.
  * @default the limit
  * @example burst = 50
  */
-export const burst = field(
-  v.optional(integer(1, LIMIT_MAX)),
-  `a whole number from 1 to ${LIMIT_MAX}, only with algorithm = "token-bucket"`,
-);
+export const burst = field(v.optional(integer(1, LIMIT_MAX)), `an integer from 1 to ${LIMIT_MAX}`);
 
 /**
- * The header or the answer's field that says the cost.
- * @remarks Of a request what is no whole number from 1 on counts as a missing header does; of an answer it
- * costs `max`. In streams the last event that has the field counts. A response without a body costs what it
- * held. Under `response-header:content-length` it costs nothing.
+ * The request header, response header or JSON field of the response that holds the cost.
+ * @remarks A request whose header is not a positive integer is treated like a request without the header. A
+ * response without a valid cost is charged `max`. In a stream, the last event with the field counts. A
+ * response without a body is charged `hold`, or nothing under `response-header:content-length`.
  * @example cost = { by = "header:x-cost", max = 10 }
  */
 export const costBy = field(
   costPartSchema,
-  '"header:NAME", or for what only the answer says "response-header:NAME" or "response-json:NAME", such as "response-json:usage.total_tokens"',
+  '"header:NAME", "response-header:NAME" or "response-json:PATH", such as "response-json:usage.total_tokens"',
 );
 
 /**
- * The most that a request can cost.
+ * The maximum cost of one request.
+ * @remarks It can be as high as the limit, or the burst of a token bucket. A cost from the response can be up
+ * to 100 times the limit.
  * @example cost = { by = "header:x-cost", max = 10 }
  */
-export const costMax = field(
-  positiveSchema,
-  "a whole number from 1 to the limit, or to the burst of a token bucket; of what the answer says, to 100 times the limit",
-);
+export const costMax = field(positiveSchema, "a positive integer");
 
 /**
- * What a request holds until its answer says the cost.
+ * The cost that is reserved until the response reports the actual cost.
  * @default 1
  * @example cost = { by = "response-header:x-tokens", hold = 2, max = 10 }
  */
-export const costHold = field(
-  v.optional(positiveSchema),
-  "a whole number from 1 to max, only with a cost that the answer says",
-);
+export const costHold = field(v.optional(positiveSchema), "an integer from 1 to cost.max");
 
 const COST_FIELDS = { by: costBy, max: costMax, hold: costHold };
 
 /**
- * What a request counts as, granted whole or not at all.
+ * How much of the limit one request uses. A request is allowed only if its whole cost fits.
  * @example cost = 2
  */
 export const cost = field(
   v.optional(v.union([positiveSchema, table(COST_FIELDS)]), 1),
-  'a whole number from 1 to the limit, or to the burst of a token bucket; or a table such as { by = "header:x-cost", max = 10 }',
+  'an integer from 1 to the limit (or the burst of a token bucket), or an object with "by" and "max"',
   { fields: COST_FIELDS },
 );
 
 /**
- * The answer's status.
+ * The status codes that are counted.
  * @example count = { status = [401, "5xx"] }
  */
 export const countStatus = field(
   v.optional(oneOrList(statusSchema)),
-  `a status from 200 to 599, a class such as "4xx", or a list of 1 to ${MATCH_LIST_MAX} of them`,
+  `a status code from 200 to 599, a class such as "4xx", or a list of 1 to ${MATCH_LIST_MAX} of them`,
 );
 
 /**
- * Headers that the answer must all have.
+ * Response headers that must all match. `"*"` matches any value.
  * @example count = { headers = { x-login = "failed" } }
  */
 export const countHeaders = field(
@@ -433,17 +449,17 @@ export const countHeaders = field(
       jsonSchema({ minProperties: 1 }),
     ),
   ),
-  `a table of headers and what each has to be, a text of at most ${MATCH_VALUE_MAX} characters or a list of them; "*" for any value`,
+  `an object that maps header names to a string of up to ${MATCH_VALUE_MAX} characters, or to a list of them`,
 );
 
 const COUNT_FIELDS = { status: countStatus, headers: countHeaders };
 
 /**
- * Which answers are charged.
- * @remarks If its answer takes over two minutes, a request is charged before, and what the answer costs more
- * when it comes. In a shorter window its cost is free after the window until the answer comes; a token bucket
- * charges it then.
- * @default every answer
+ * Counts only the requests whose response meets these conditions, such as failed logins.
+ * @remarks A request reserves its cost until the response arrives. After two minutes without a response it is
+ * charged, and any additional cost is charged on arrival. If the window is shorter than that, the reservation
+ * expires with the window. A token bucket charges the request at that point.
+ * @default all responses
  * @example count = { status = [401, 403] }
  */
 export const count = field(
@@ -455,132 +471,136 @@ export const count = field(
       jsonSchema({ minProperties: 1 }),
     ),
   ),
-  'a table such as { status = [401, 403] } or { headers = { x-login = "failed" } }: what an answer has to be, with one of them at least',
-  // Without the whole `count`, a misspelled name would make the rule charge every response.
-  { fields: COUNT_FIELDS, onInvalid: "remove-unknown" },
+  'an object with "status", "headers" or both',
+  { fields: COUNT_FIELDS, onInvalid: "narrow" },
 );
 
 const banSchema = durationSchema(BLOCK_FOR_MIN, BLOCK_FOR_MAX);
 
 /**
- * How long a client stays blocked after its first denial. A list makes blocks grow.
- * @remarks After a block, each quiet spell as long as the longest of them takes one step back.
- * @default while out of quota
+ * How long a client is banned after it exceeds the limit. A list makes repeated bans escalate.
+ * @remarks The ban length drops by one step for each period without a violation. That period is the longest
+ * entry in the list.
+ * @default no ban
  * @example block_for = ["1m", "10m", "1h"]
  */
 export const block_for = field(
   v.optional(v.union([banSchema, v.pipe(v.array(banSchema), v.minLength(1), v.maxLength(BLOCK_STEPS_MAX))])),
-  `${describeDurationRange(BLOCK_FOR_MIN, BLOCK_FOR_MAX, '"30s" or "10m"')}; or a list of 1 to ${BLOCK_STEPS_MAX} of them`,
+  `${describeDuration(BLOCK_FOR_MIN, BLOCK_FOR_MAX, "10m")}, or a list of 1 to ${BLOCK_STEPS_MAX} durations`,
 );
 
 /**
- * The share of its limit at which you are warned of a client.
- * @remarks The warning goes to WARN_URL and WARN_QUEUE, and the site gets the header x-near-limit.
+ * The fraction of the limit at which you get a warning about a client.
+ * @remarks The warning is sent to WARN_URL and WARN_QUEUE, and your handler gets the request header
+ * x-near-limit.
  * @example warn_at = 0.8
  */
-export const warn_at = field(v.optional(fractionSchema), "a share of the limit above 0 and up to 1");
+export const warn_at = field(v.optional(fractionSchema), EXPECTED_FRACTION);
 
 /**
- * Whether a request beyond the limit waits for its turn.
- * @remarks With wait, threshold is 1 and lease is 0 by default.
+ * Whether a request over the limit is rejected or queued.
+ * @remarks With `"wait"`, `threshold` defaults to 1 and `lease` to 0.
  * @example over = "wait"
  */
 export const over = choiceField(["deny", "wait"], "deny");
 
 /**
- * How long it may wait, up to a minute.
+ * The longest time that a request stays in the queue if `over` is `"wait"`.
  * @example wait_max = "5s"
  */
 export const wait_max = field(
   v.optional(durationSchema(WINDOW_MIN, WAIT_FOR_MAX), "10s"),
-  describeDurationRange(WINDOW_MIN, WAIT_FOR_MAX, '"10s"'),
+  describeDuration(WINDOW_MIN, WAIT_FOR_MAX, "10s"),
 );
 
 /**
- * How many objects the rule's clients share, against floods of clients.
- * @default one a client
+ * The number of Durable Objects that the rule's keys share. Set it so that a flood of new keys cannot create
+ * an object for each.
+ * @default one per key
  * @example owners = 64
  */
 export const owners = field(
   v.optional(v.picklist(Array.from({ length: Math.log2(OWNERS_MAX) + 1 }, (_, power) => 2 ** power))),
-  `a power of two from 1 to ${OWNERS_MAX}; left out, an owner for each key`,
+  `a power of two from 1 to ${OWNERS_MAX}`,
 );
 
 /**
- * Whether isolates limit alone, admit everything, or answer 503 while an owner is out of reach.
+ * What happens while the key's Durable Object is unreachable: each isolate enforces the limit locally, fails
+ * open, or fails closed with 503.
  * @example on_failure = "closed"
  */
 export const on_failure = choiceField(["local", "open", "closed"], "local");
 
 /**
- * How long a request waits for the owner. `auto` follows the distance.
+ * How long a request waits for the key's Durable Object before `on_failure` applies. `"auto"` adapts to the
+ * measured latency.
  * @example deadline = "500ms"
  */
 export const deadline = field(
   v.optional(autoOr(durationSchema(DEADLINE_MIN, DEADLINE_MAX)), "auto"),
-  `"auto", or ${describeDurationRange(DEADLINE_MIN, DEADLINE_MAX, '"250ms" or "1s"')}`,
+  `"auto" or ${describeDuration(DEADLINE_MIN, DEADLINE_MAX, "250ms")}`,
 );
 
 /**
- * Whether windows begin at each client's own moment, or by the clock.
+ * Whether windows start at a different offset for each key, or at the same clock time for all keys.
  * @example align = "clock"
  */
 export const align = choiceField(["key", "clock"], "key");
 
 /**
- * The older way to write `threshold = 1`.
+ * An older way to set `threshold` to 1. Use `threshold` instead.
+ * @remarks A number has the same effect as `true`. It cannot be combined with a token bucket or an automatic
+ * threshold.
  * @example strict = true
  */
 export const strict = field(
   v.optional(v.union([v.boolean(), integer(1, SOURCES_MAX)]), false),
-  `true, false, or how many isolates from 1 to ${SOURCES_MAX}: all mean threshold = 1; not with algorithm = "token-bucket", not with threshold = "auto"`,
+  `true, false or an integer from 1 to ${SOURCES_MAX}`,
 );
 
 /**
- * Whether to look for clients that reach the threshold nowhere.
- * @remarks Some of what is admitted silently is reported by chance.
+ * Whether to detect clients that are spread over so many isolates that they reach the threshold in none.
+ * @remarks Isolates then report a random sample of the requests that they allow locally.
  * @example spread = "auto"
  */
 export const spread = choiceField(["auto", "off"], "off");
 
 /**
- * Whether the rule denies, or only counts.
+ * Whether the rule rejects requests. In shadow mode it only counts and reports them.
  * @example mode = "shadow"
  */
 export const mode = choiceField(["enforce", "shadow"], "enforce", { onInvalid: "skip-rule" });
 
 /**
- * Whether each client's use is kept, by the hour.
+ * Whether to record each client's usage per hour, for example for billing.
  * @example usage = true
  */
 export const usage = field(v.optional(v.boolean(), false), "true or false");
 
 /**
- * Clients that pass uncounted.
+ * Clients that the rule never counts or rejects.
  * @example allow = ["192.0.2.0/24", "header:x-api-key=a1b2c3"]
  */
-export const allow = field(
-  v.optional(accessListSchema, []),
-  describeAccessList("that the rule does not cover"),
-  { onInvalid: "remove-item" },
-);
-
-/**
- * Clients that always get 403.
- * @example deny = ["198.51.100.7", "2001:db8::/32"]
- */
-export const deny = field(v.optional(accessListSchema, []), describeAccessList("that are refused"), {
+export const allow = field(v.optional(accessListSchema, []), EXPECTED_ACCESS_LIST, {
   onInvalid: "remove-item",
 });
 
 /**
- * The candidate's limit.
- * @example candidate = { limit = 10, window = "1m" }
+ * Clients that are always rejected with 403.
+ * @example deny = ["198.51.100.7", "2001:db8::/32"]
  */
-export const candidateLimit = field(integer(1, LIMIT_MAX), `a whole number from 1 to ${LIMIT_MAX}`);
+export const deny = field(v.optional(accessListSchema, []), EXPECTED_ACCESS_LIST, {
+  onInvalid: "remove-item",
+});
 
 /**
- * The candidate's window.
+ * The limit to try out.
+ * @example candidate = { limit = 10, window = "1m" }
+ */
+export const candidateLimit = field(integer(1, LIMIT_MAX), `an integer from 1 to ${LIMIT_MAX}`);
+
+/**
+ * The window to try out.
  * @example candidate = { limit = 10, window = "1m" }
  */
 export const candidateWindow = field(windowSchema, CALENDAR_WINDOW);
@@ -588,67 +608,61 @@ export const candidateWindow = field(windowSchema, CALENDAR_WINDOW);
 const CANDIDATE_FIELDS = { limit: candidateLimit, window: candidateWindow };
 
 /**
- * A limit on trial: `x-onecount` and the metrics say, under `NAME.candidate`, what it would have decided.
+ * A second limit to try out. It rejects no requests. The `x-onecount` header and the metrics report its
+ * decisions under `NAME.candidate`.
  * @example candidate = { limit = 10, window = "1m" }
  */
-export const candidate = field(
-  v.optional(table(CANDIDATE_FIELDS)),
-  'a table such as { limit = 10, window = "1m" }: another limit that is counted beside the rule\'s own and denies nothing',
-  { fields: CANDIDATE_FIELDS },
-);
+export const candidate = field(v.optional(table(CANDIDATE_FIELDS)), 'an object with "limit" and "window"', {
+  fields: CANDIDATE_FIELDS,
+});
 
 const ACTIONS = ["deny", "tag"] as const;
 
 /**
- * Whether to deny it, or pass it on with a header.
+ * Whether to reject the request, or to pass it to your handler with an added header.
  * @example action = { kind = "tag" }
  */
 export const actionKind = field(v.picklist(ACTIONS), formatChoices(ACTIONS));
 
 /**
- * The status of the denial.
+ * The status code of the rejection. Applies to `"deny"`.
  * @example action = { kind = "deny", status = 503 }
  */
-export const actionStatus = field(
-  v.optional(integer(400, 599), 429),
-  'a whole number from 400 to 599, with kind = "deny"',
-);
+export const actionStatus = field(v.optional(integer(400, 599), 429), "a status code from 400 to 599");
 
 /**
- * The body of the denial.
- * @default problem details in JSON
+ * The response body of the rejection. Applies to `"deny"`.
+ * @default problem details as JSON
  * @example action = { kind = "deny", body = "Slow down." }
  */
 export const actionBody = field(
   v.optional(v.pipe(v.string(), v.maxLength(BODY_MAX))),
-  `a text of at most ${BODY_MAX} characters, with kind = "deny"`,
+  `a string of up to ${BODY_MAX} characters`,
 );
 
 /**
- * The body's media type.
+ * The media type of `body`.
  * @default `text/plain; charset=utf-8`
  * @example action = { kind = "deny", body = "<p>Slow down.", content_type = "text/html" }
  */
 export const actionContentType = field(
   v.optional(v.pipe(v.string(), v.maxLength(128), v.regex(/^[\w.+-]+\/[\w.+-]+(; ?[\w.-]+=[\w.-]+)*$/))),
-  'a media type such as "text/html", with kind = "deny" and a body',
+  'a media type such as "text/html"',
 );
 
 /**
- * The header that is added, with the rule's name.
+ * The request header that is set to the rule's name. Applies to `"tag"`.
+ * @remarks If a client sends this header itself, it is removed.
  * @example action = { kind = "tag", header = "x-suspect" }
  */
-export const actionHeader = field(
-  v.optional(headerNameSchema, "x-over-limit"),
-  'the name of a header, with kind = "tag"; it is taken off requests that come with it',
-);
+export const actionHeader = field(v.optional(headerNameSchema, "x-over-limit"), "a header name");
 
 const DENY_FIELDS = { status: actionStatus, body: actionBody, content_type: actionContentType };
 const TAG_FIELDS = { header: actionHeader };
 
 /**
- * What becomes of a request over the limit.
- * @default 429
+ * What happens to a request over the limit.
+ * @default reject with 429
  * @example action = { kind = "deny", status = 503 }
  */
 export const action = field(
@@ -662,7 +676,7 @@ export const action = field(
     ),
     { kind: "deny" },
   ),
-  'a table such as { kind = "deny", status = 429, body = "…", content_type = "text/plain" } or { kind = "tag", header = "x-over-limit" }',
+  'an object whose "kind" is "deny" or "tag"',
   { fields: { kind: actionKind, ...DENY_FIELDS, ...TAG_FIELDS }, onInvalid: "remove-item" },
 );
 

@@ -211,7 +211,7 @@ export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
   const table = typeof value === "string" ? parseJson(value) : value;
   if (!isPlainObject(table)) {
     const expected =
-      'a table, or the same as JSON text: {} in a new project, and otherwise what "onecount ids" writes. Until this is fixed, rules may use other counters than before';
+      'an object or a JSON string. Use {} in a new project, and otherwise run "onecount ids". Until this is fixed, rules may use other counters than before';
     return { ids: undefined, problems: [{ name: "RULE_IDS", found: quote(value), allowed: expected }] };
   }
   const entries = new Map(Object.entries(table).map(([name, entry]) => [name, parseEntry(entry)]));
@@ -221,7 +221,7 @@ export function parseRuleIds(value: unknown, now: EpochMs): ParsedRuleIds {
       name: "RULE_IDS",
       found: `${quote(table[name])} for the rule ${quote(name)}`,
       allowed:
-        'an id such as "0123456789abcdef.01234567", or { id = "…", plans = { NAME = "0123456789abcdef" }, merge_at = "2027-01-01T00:00:00Z" }. Restore the entry; until then, the rule may use other counters than before',
+        'an id such as "0123456789abcdef.01234567", or an object with "id", "plans" and "merge_at". Restore the entry. Until then, the rule may use other counters than before',
     }));
   return { ids: new RuleIds(entries, now), problems };
 }

@@ -15,6 +15,7 @@ import { quote } from "../quote.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
 import { getCapacity } from "./capacity.ts";
 import type { FieldTable } from "./field.ts";
+import { formatMismatch, UNKNOWN_FIELD } from "./mismatch.ts";
 import { findPatternError } from "./path-pattern.ts";
 import { DEBT_FACTOR_MAX } from "./response-cost.ts";
 import { EXPECTED_VALUES, type Field, RULE_FIELDS, type RuleConfig, ruleSchema } from "./rule-fields.ts";
@@ -45,6 +46,7 @@ export interface RuleProblem {
   /** The dotted path, such as `match.path`; empty for a problem with the whole rule. */
   readonly field: string;
   readonly found: string;
+  /** Describes the valid values. Sentences of advice may follow. */
   readonly allowed: string;
   /**
    * The path within the list of rules: the rule's index, then the field names as configured. It is empty for
@@ -75,7 +77,7 @@ export const formatFieldPath = (at: ProblemPath): string =>
 export function formatProblem({ rule, field, found, allowed }: Omit<RuleProblem, "at">): string {
   const subject = rule === "RULES" || rule.startsWith("#") ? rule : `"${rule}"`;
   const location = rule === "RULES" ? subject : `rule ${subject}`;
-  return `${location}${field === "" ? "" : `, ${field}`}: found ${found}; allowed is ${allowed}`;
+  return `${location}${field === "" ? "" : `, ${field}`}: ${formatMismatch(allowed, found)}`;
 }
 
 const isField = (name: string): name is Field => Object.hasOwn(EXPECTED_VALUES, name);
@@ -87,7 +89,7 @@ export function describeExpected(field: string): string {
   const baseField = field.startsWith("match.not.") ? `match.${field.slice("match.not.".length)}` : field;
   if (isField(baseField)) return EXPECTED_VALUES[baseField];
   const dot = baseField.lastIndexOf(".");
-  return dot < 0 ? "what docs/reference/rules.md says" : describeExpected(baseField.slice(0, dot));
+  return dot < 0 ? "a field of a rule" : describeExpected(baseField.slice(0, dot));
 }
 
 /** Formats an invalid value. For a path pattern, also states what is wrong with it. */
@@ -113,7 +115,7 @@ export function findUnknownFields(raw: Record<string, unknown>, label: string): 
       if (known.includes(name)) continue;
       const field = [...path, /^[\w-]{1,40}$/.test(name) ? name : quote(name)].join(".");
       problems.push(
-        createProblem(label, field, "an unknown field", `one of ${known.join(", ")}`, [...path, name]),
+        createProblem(label, field, UNKNOWN_FIELD, `one of ${known.join(", ")}`, [...path, name]),
       );
     }
     for (const [name, { fields: nested, allowsOtherNames }] of Object.entries(fields))
@@ -161,7 +163,7 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
 
   const isWindowed = definition?.hasBurst === false;
   if (burst !== undefined && isWindowed) {
-    report(["burst"], burst, `nothing with algorithm = "${algorithm}", for only a token-bucket has a burst`);
+    report(["burst"], burst, 'no value. Only the algorithm "token-bucket" has a burst');
   }
   const plans = tryParse(entries.limits, raw.limits)?.plans ?? {};
   const candidate = tryParse(entries.candidate, raw.candidate);
@@ -179,7 +181,7 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
     if (typeof size !== "number" || windowMs === undefined || size * windowMs <= LIMIT_TIMES_WINDOW_MAX)
       continue;
     const max = Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs);
-    report(at, size, `a whole number from 1 to ${max} with a window of ${formatDuration(windowMs)}`);
+    report(at, size, `an integer from 1 to ${max} with a window of ${formatDuration(windowMs)}`);
   }
   // `over = "wait"` excludes these fields. A queued request is charged when it is let through, not by its
   // response, and waiting is not a violation that could start a ban.
@@ -191,11 +193,11 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
     report(
       ["over"],
       "wait",
-      '"deny" with block_for, count, a cost that the answer says, or algorithm = "concurrent"',
+      '"deny". Requests cannot wait under a rule with block_for, count, a cost from the response or the algorithm "concurrent"',
     );
   const isThresholdValid = raw.threshold === undefined || configuredThreshold !== undefined;
   if (excessMax !== undefined && configuredThreshold !== "auto" && isThresholdValid)
-    report(["excess_max"], excessMax, 'nothing without threshold = "auto", the one that keeps to it');
+    report(["excess_max"], excessMax, 'no value. This field requires the threshold "auto"');
   if (limit === undefined) return problems;
   const thresholdInputs = {
     algorithm: algorithm ?? STRICTEST_ALGORITHM,
@@ -214,33 +216,39 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
     window !== undefined
   ) {
     const max = Math.floor((limit * REFILL_MAX) / window);
-    const reason = `what ${limit} in ${formatDuration(window)} fill within ${formatDuration(REFILL_MAX)}`;
-    report(["burst"], burst, `a whole number from 1 to ${max}, ${reason}`);
+    const reason = `At ${limit} per ${formatDuration(window)}, a larger bucket would take more than ${formatDuration(REFILL_MAX)} to refill`;
+    report(["burst"], burst, `an integer from 1 to ${max}. ${reason}`);
   }
   if (threshold !== undefined && threshold > limit) {
-    report(["threshold"], threshold, `a whole number from 1 to the limit, ${limit}`);
+    report(["threshold"], threshold, `an integer from 1 to the limit (${limit})`);
   }
   const lease = tryParse(entries.lease, raw.lease);
   if (lease !== undefined && lease !== 0 && lease !== "auto" && definition?.allowsLeases === false) {
-    const reason =
-      'with algorithm = "token-bucket": what it lends and gets back would come on top of its burst';
-    report(["lease"], lease, `0 or "auto", which is 0, ${reason}`);
+    report(
+      ["lease"],
+      lease,
+      '0 or "auto". A token bucket has no leases, because they would add to its burst',
+    );
   }
   const grace = tryParse(entries.grace, raw.grace);
   const effectiveLimit = Math.min(limit, isWindowed ? limit : (burst ?? limit));
   const graceHeadroom = effectiveLimit - (threshold ?? getDefaultThreshold(effectiveLimit)) + 1;
   const [maxGrace, maxGraceLabel] =
     configuredThreshold === "auto"
-      ? [(threshold ?? 1) - 1, `what excess_max leaves each of ${MIN_ISOLATE_ESTIMATE} isolates`]
+      ? [(threshold ?? 1) - 1, `the share of excess_max for each of ${MIN_ISOLATE_ESTIMATE} isolates`]
       : [Math.max(0, graceHeadroom), "limit - threshold + 1"];
   if (typeof grace === "number" && grace > maxGrace)
-    report(["grace"], grace, `a whole number from 0 to ${maxGraceLabel}, ${maxGrace}`);
+    report(["grace"], grace, `an integer from 0 to ${maxGrace} (${maxGraceLabel})`);
   const strict = tryParse(entries.strict, raw.strict) ?? false;
   const sources = strict === true ? STRICT_SOURCES : Number(strict);
   if (sources > 0 && definition?.refillsEvenly)
-    report(["strict"], sources, 'nothing with algorithm = "token-bucket": write threshold = 1');
+    report(["strict"], sources, "no value. For an exact token bucket, set threshold to 1");
   else if (sources > 0 && configuredThreshold === "auto")
-    report(["strict"], sources, 'nothing with threshold = "auto": write threshold = 1 instead of both');
+    report(
+      ["strict"],
+      sources,
+      'no value. It conflicts with the threshold "auto". For an exact limit, set threshold to 1',
+    );
   // The largest cost is unknown if the algorithm or the burst is wrong.
   const isBurstInvalid = raw.burst !== undefined && burst === undefined;
   if (cost === undefined || algorithm === undefined || (!isWindowed && isBurstInvalid)) return problems;
@@ -254,21 +262,21 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
         ["cost", "hold"],
         hold,
         isFromResponse
-          ? `a whole number from 1 to max, ${max}`
-          : "nothing with a header of the request, which says the cost at once",
+          ? `an integer from 1 to cost.max (${max})`
+          : "no value. This field requires a cost from the response",
       );
     if (isFromResponse && !isWindowed)
-      report(["cost", "by"], by, `"header:NAME" with algorithm = "token-bucket", which forgives large debts`);
+      report(["cost", "by"], by, '"header:NAME". A token bucket cannot take its cost from the response');
   }
   if (isCostFromResponse) {
     const max = DEBT_FACTOR_MAX * limit;
     if (highest > max)
-      report(at, highest, `a whole number from 1 to ${max}, ${DEBT_FACTOR_MAX} times the limit`);
+      report(at, highest, `an integer from 1 to ${max} (${DEBT_FACTOR_MAX} times the limit)`);
     const { hold = 1 } = cost;
     if (hold > limit && hold <= highest)
-      report(["cost", "hold"], hold, `a whole number from 1 to the limit, ${limit}`);
+      report(["cost", "hold"], hold, `an integer from 1 to the limit (${limit})`);
   } else if (highest > maxCost)
-    report(at, highest, `a whole number from 1 to the ${getCapacityLabel(isWindowed, burst)}, ${maxCost}`);
+    report(at, highest, `an integer from 1 to the ${getCapacityLabel(isWindowed, burst)} (${maxCost})`);
   return problems;
 }
 

@@ -2,11 +2,12 @@
  * Keeps a partly invalid rule in force, so that a typo does not remove all protection.
  *
  * Fields that tune counting and the response fall back to their defaults. Fields that define the covered
- * requests, the key and the limit have no safe default, because a guess could reject clients that are under
+ * requests and responses, the key and the limit have no safe default, because a guess could reject clients that are under
  * their limit. A rule with an error in one of those fields is skipped. Each field states this with its
  * option `onInvalid` in rule-fields.ts.
  */
 
+import { isConcurrencyLimit } from "../algorithms/table.ts";
 import type { FieldDefinition } from "./field.ts";
 import { RULE_FIELDS } from "./rule-fields.ts";
 import type { ProblemPath, RuleProblem } from "./rule-problem.ts";
@@ -25,16 +26,17 @@ export function removeInvalidFields(
     const definition = DEFINITIONS.get(field);
     // An unknown field may be a misspelling of an essential one.
     if (definition === undefined || definition.onInvalid === "skip-rule") return undefined;
-    invalidPaths.add(JSON.stringify(removesOnlyItem(definition, at) ? at : [field]));
+    // A concurrency limit does not use the condition, so it loses nothing.
+    const isCondition = definition.onInvalid === "narrow" && !isConcurrencyLimit(raw.algorithm);
+    if (isCondition && !isRemovableFromCondition(definition, at)) return undefined;
+    invalidPaths.add(JSON.stringify(isCondition || definition.onInvalid === "remove-item" ? at : [field]));
   }
   return removePaths(raw, [], invalidPaths) as Record<string, unknown>;
 }
 
-/** True if only the value at this path is removed, and the rest of its top-level field stays. */
-function removesOnlyItem({ onInvalid, fields = {} }: FieldDefinition, [, name]: ProblemPath): boolean {
-  if (onInvalid === "remove-unknown") return name !== undefined && !Object.hasOwn(fields, name);
-  return onInvalid === "remove-item";
-}
+/** True for an unknown name, and for one item of a list of alternatives. The rest of a condition works without them. */
+const isRemovableFromCondition = ({ fields = {} }: FieldDefinition, at: ProblemPath): boolean =>
+  at.length > 1 && (!Object.hasOwn(fields, String(at[1])) || typeof at.at(-1) === "number");
 
 function removePaths(value: unknown, path: ProblemPath, invalidPaths: ReadonlySet<string>): unknown {
   const pruneChild = (key: string | number, child: unknown) =>

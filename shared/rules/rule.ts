@@ -79,7 +79,7 @@ export type ParsedRules =
       readonly leftOut: readonly string[];
     };
 
-const EXPECTED_LIST = `a list of 1 to ${RULES_MAX} rules, each a [[vars.RULES]] table`;
+const EXPECTED_LIST = `a list of 1 to ${RULES_MAX} rules`;
 
 /**
  * Parses the rules of a deployment, in any form that `extractRuleList` accepts. Never throws on data from
@@ -109,8 +109,8 @@ export function parseRules(
     const earlierIndex = registerName(names, raw, index);
     const label = earlierIndex === undefined ? getRuleLabel(raw, positionLabel) : positionLabel;
     if (earlierIndex !== undefined) {
-      const found = `${quote(getRuleLabel(raw, positionLabel))}, which rule #${earlierIndex + 1} has too`;
-      problems.push(createProblem(positionLabel, "name", found, "a name of its own", [index, "name"]));
+      const found = `${quote(getRuleLabel(raw, positionLabel))}, which is also the name of rule #${earlierIndex + 1}`;
+      problems.push(createProblem(positionLabel, "name", found, "a unique name", [index, "name"]));
     }
     const parsed = parseRule(raw, label, ids !== undefined);
     problems.push(...parsed.problems.map((problem) => ({ ...problem, at: [index, ...problem.at] })));
@@ -132,16 +132,16 @@ export function parseRules(
   for (const { name, isCandidate } of rules) {
     const index = isCandidate ? names.get(name) : undefined;
     if (index === undefined) continue;
-    const found = `${quote(name)}, the name of another rule's candidate`;
-    problems.push(createProblem(`#${index + 1}`, "name", found, "a name of its own", [index, "name"]));
+    const found = `${quote(name)}, which is the name of another rule's candidate`;
+    problems.push(createProblem(`#${index + 1}`, "name", found, "a unique name", [index, "name"]));
   }
   if (variantCount > VARIANTS_MAX)
     problems.push(
       createProblem(
         "RULES",
         "",
-        `${variantCount} rules, plans and candidates`,
-        `at most ${VARIANTS_MAX} in all`,
+        `${variantCount}`,
+        `at most ${VARIANTS_MAX} rules, plans and candidates in total`,
       ),
     );
   const finalRules = assignDisplayNames(rules);
@@ -161,7 +161,7 @@ function assignIds(variants: readonly Rule[], ids: RuleIds): ReturnType<RuleIds[
 function createTakenIdProblem(name: string, takenBy: string, index: number): RuleProblem {
   const [found, expected] =
     takenBy === name
-      ? [`${quote(name)}, which a different rule of another limiter has too`, "a unique name"]
+      ? [`${quote(name)}, which is also the name of a different rule in another limiter`, "a unique name"]
       : [
           `${quote(name)}, whose entry in RULE_IDS has the id of the rule ${quote(takenBy)}`,
           "one rule per id",
@@ -170,7 +170,7 @@ function createTakenIdProblem(name: string, takenBy: string, index: number): Rul
     name,
     "name",
     found,
-    `${expected}. Until then, every edit of this rule resets its counters`,
+    `${expected}. Until this is fixed, every edit of this rule resets its counters`,
     [index, "name"],
   );
 }
@@ -217,7 +217,9 @@ function parseRule(
 ): { rules?: readonly Rule[]; problems: readonly RuleProblem[] } {
   if (!isTable(raw)) {
     return {
-      problems: [createProblem(label, "", quote(raw), `a table with name, limit and window at least`)],
+      problems: [
+        createProblem(label, "", quote(raw), "an object with at least a name, a limit and a window"),
+      ],
     };
   }
   // A queueing rule has no local allowance and no advance leases by default. Otherwise new requests would

@@ -65,5 +65,5 @@ export function describeType(value: unknown): string {
   if (Array.isArray(value)) return "a list";
   if (value === null) return "null";
   if (typeof value !== "object") return `a ${typeof value}`;
-  return Object.getPrototypeOf(value) === Object.prototype ? "a table" : "another kind of binding";
+  return Object.getPrototypeOf(value) === Object.prototype ? "an object" : "another kind of binding";
 }

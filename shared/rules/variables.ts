@@ -6,6 +6,7 @@
 import { HEADER_STYLES } from "../headers.ts";
 import { KEY_DISPLAYS } from "../keys/display.ts";
 import { quote } from "../quote.ts";
+import { formatMismatch } from "./mismatch.ts";
 
 /** Parses common spellings of true and false, ignoring case. Returns `undefined` for anything else. */
 export function parseBoolean(value: unknown): boolean | undefined {
@@ -52,4 +53,4 @@ export const findVariableProblems = (vars: Readonly<Record<string, unknown>>): r
   });
 
 export const formatVariableProblem = ({ name, found, allowed }: VariableProblem): string =>
-  `${name}: found ${found}; allowed is ${allowed}`;
+  `${name}: ${formatMismatch(allowed, found)}`;

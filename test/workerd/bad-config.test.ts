@@ -29,20 +29,20 @@ describe("a limiter", () => {
     [
       { HEADERS: "Legacy" },
       {},
-      'HEADERS: found "Legacy"; allowed is one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none',
+      'HEADERS: expected one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none, got "Legacy"',
     ],
     [
       {},
       { headers: "draft-5" },
-      'HEADERS: found "draft-5"; allowed is one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none',
+      'HEADERS: expected one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none, got "draft-5"',
     ],
     [
       {},
       { header: "legacy" },
       'options: found "header"; allowed is one of rules, headers, corsOrigins, onDenied, keyOf, costOf, costAfter, livePage, skip, customerOf, timeoutMs, plugins',
     ],
-    [{ ENFORCE: "ture" }, {}, 'ENFORCE: found "ture"; allowed is one of true, false'],
-    [{ KEY_DISPLAY: "all" }, {}, 'KEY_DISPLAY: found "all"; allowed is one of hash, masked, plain'],
+    [{ ENFORCE: "ture" }, {}, 'ENFORCE: expected one of true, false, got "ture"'],
+    [{ KEY_DISPLAY: "all" }, {}, 'KEY_DISPLAY: expected one of hash, masked, plain, got "all"'],
   ])("limits with %j and %j, and says what is wrong", async (overrides, options, problem) => {
     expect(await tried({ rules: [ONE], ...options }, overrides)).toEqual(limited);
     expect(lines).toEqual([{ problems: [problem], leftOut: [] }]);
@@ -54,7 +54,7 @@ describe("a limiter", () => {
   ])("limits by the other rules where one has the limit %s", async (limit, found) => {
     expect(await tried({ rules: [{ ...ONE, name: "bad", limit }, ONE] })).toEqual(limited);
     const problem = expect.stringContaining(
-      `rule "bad", limit: found ${found}; allowed is a whole number up to`,
+      `rule "bad", limit: expected an integer from 0 to 1000000000, got ${found}`,
     );
     expect(lines).toEqual([{ problems: [problem], leftOut: ["bad"] }]);
   });

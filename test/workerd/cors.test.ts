@@ -115,7 +115,7 @@ it.each(["https://a.example/path", "example.com", "https://*.example.com", 7, [7
   "CORS_ORIGINS = %j is a problem, and says what is allowed",
   async (CORS_ORIGINS) => {
     const { problems } = (await buildConfig({ ...env, RULES, CORS_ORIGINS } as never)) as never;
-    expect(problems).toEqual([expect.stringMatching(/^CORS_ORIGINS: found .*; allowed is \*, none, or/)]);
+    expect(problems).toEqual([expect.stringMatching(/^CORS_ORIGINS: expected \*, none, or .*, got /)]);
   },
 );
 

@@ -108,7 +108,7 @@ it.each(["EU", "", "de"])(
     expect(answer.status).toBe(503);
     const { detail } = await answer.json<{ detail: string }>();
     expect(detail).toBe(
-      `JURISDICTION: found ${JSON.stringify(JURISDICTION)}; allowed is one of eu, us, fedramp, fedramp-high`,
+      `JURISDICTION: expected one of eu, us, fedramp, fedramp-high, got ${JSON.stringify(JURISDICTION)}`,
     );
     const guess = { headers: { Authorization: "Bearer wrong" } };
     expect((await worker.fetch("/_onecount/v1/rules", guess)).status).toBe(404);

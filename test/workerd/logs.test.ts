@@ -76,7 +76,10 @@ describe("the log", () => {
       {
         event: "bad-config",
         at: common.at,
-        problems: [expect.stringContaining("limit: found -1"), expect.stringContaining('window: found "0s"')],
+        problems: [
+          expect.stringContaining("limit: expected an integer"),
+          expect.stringContaining('got "0s"'),
+        ],
       },
     ]);
   });

@@ -186,7 +186,7 @@ describe("what is wrong", () => {
       () => untyped.block("login", "a"),
       "seconds: expected an integer from 1 to 2592000, got nothing",
     ],
-    ["a block for an object", () => untyped.block("login", "a", { seconds: 5 }), "2592000, got a table"],
+    ["a block for an object", () => untyped.block("login", "a", { seconds: 5 }), "2592000, got an object"],
     [
       "an override without a limit",
       () => untyped.override("login", "a", { seconds: 5 }),
@@ -237,7 +237,7 @@ describe("what is wrong", () => {
       () => broken.rules(),
     ])
       await expect(call()).rejects.toThrow(
-        'the limiter is not configured: rule "bad", limit: found -1; allowed is',
+        'the limiter is not configured: rule "bad", limit: expected an integer from 0 to 1000000000, got -1',
       );
   });
 });

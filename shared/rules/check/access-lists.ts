@@ -7,15 +7,15 @@ import type { Finding } from "./finding.ts";
 export function findAccessListWarnings({ allow, deny, action, mode }: Rule): readonly Finding[] {
   if (deny.length > 0 && action.kind === "tag" && mode === "enforce") {
     const text =
-      'with action.kind = "tag" nothing is denied and the list has no effect; put it into a rule that denies';
+      'has no effect, because a rule with action.kind = "tag" rejects no requests; move the list to a rule that does';
     return [{ kind: "tag-deny", at: ["deny"], text }];
   }
   const coveredBy = findCoveringEntries(allow, deny);
   return deny.flatMap((entry, index) => {
     const allowEntry = coveredBy.get(entry);
     if (allowEntry === undefined) return [];
-    const where = allowEntry === entry ? "in allow too" : `within ${JSON.stringify(allowEntry)} in allow`;
-    const text = `${JSON.stringify(entry)} is ${where}, and allow comes first; take it out of one of the two`;
+    const where = allowEntry === entry ? "also in allow" : `within ${JSON.stringify(allowEntry)} in allow`;
+    const text = `${JSON.stringify(entry)} is ${where}, which takes precedence; remove it from one of the lists`;
     return [{ kind: "deny-allowed", at: ["deny", index], text }];
   });
 }

@@ -37,25 +37,26 @@ function explainAutoThreshold({ threshold, excessMax }: RuleTuning): readonly st
   if (excessMax === undefined) return [];
   if (threshold === 1)
     return [
-      `threshold = auto: excess_max = ${excessMax} leaves nothing to admit silently, so it is 1 and every request asks`,
+      `threshold = auto: excess_max = ${excessMax} leaves no local allowance, so the threshold is 1 and every client is claimed at its first request`,
     ];
   return [
-    `threshold = auto: ${threshold} while no more than ${MIN_ISOLATE_ESTIMATE} isolates are known to see a busy client, lower when there are more; one client that is seen everywhere lowers it for all`,
+    `threshold = auto: ${threshold} while up to ${MIN_ISOLATE_ESTIMATE} isolates see a claimed client, and lower with more isolates; one widely spread client lowers it for all clients`,
   ];
 }
 
 function explainGrace({ grace, threshold }: RuleTuning): readonly string[] {
   if (grace === 0) return [];
   return [
-    `grace = ${grace}: requests need not wait for the claim; each isolate may admit ${threshold - 1} + ${grace} before its owner has answered, which the guarantee counts`,
+    `grace = ${grace}: claiming a client adds no latency; each isolate may allow ${threshold - 1} + ${grace} before the owner replies, which the guarantee includes`,
   ];
 }
 
 function explainLease({ lease: fraction }: RuleTuning): readonly string[] {
   if (fraction === 0) return [];
-  const amount = fraction === "auto" ? "what it has use for" : `${fraction} of what is left`;
+  const amount =
+    fraction === "auto" ? "the quota that it is likely to use" : `${fraction} of the remaining quota`;
   return [
-    `lease = ${fraction}: no more is admitted; most requests of a claimed client need not wait, as its owner lends an isolate ${amount} ahead, and takes it back when others need it`,
+    `lease = ${fraction}: adds no overshoot; most requests of a claimed client skip the round trip, because the owner grants an isolate ${amount} in advance, and revokes it when others need it`,
   ];
 }
 
@@ -69,27 +70,27 @@ function explainStrict({ strict: isolates }: RuleTuning): readonly string[] {
 function explainSpread(rule: RuleTuning): readonly string[] {
   if (rule.spread === "off") return [];
   const plan = getSpreadPlan(rule);
-  if (plan === undefined) return ["spread = auto: does nothing with threshold 1, where every request asks"];
+  if (plan === undefined)
+    return ["spread = auto: has no effect with a threshold of 1, which claims every client"];
   const { reports, probability } = plan;
   const missed = getMissProbability(plan, rule.limit);
-  const odds = missed === 0 ? "is always found" : `is missed with a probability of ${formatPercent(missed)}`;
+  const odds =
+    missed === 0 ? "is always detected" : `is missed with a probability of ${formatPercent(missed)}`;
   return [
-    `spread = auto: a client that reaches the threshold nowhere is claimed once ${reports} of its requests in a window were picked, each with a probability of ${formatPercent(probability)}; at its limit it ${odds}. What it sends until all have heard of the claim is admitted`,
+    `spread = auto: a client that reaches the threshold in no isolate is claimed once ${reports} of its requests in a window are sampled, each with a probability of ${formatPercent(probability)}; at its limit it ${odds}. Its requests are allowed until the claim reaches all isolates`,
   ];
 }
 
 function explainWarnAt({ warnAt }: RuleTuning): readonly string[] {
   if (warnAt === undefined) return [];
   return [
-    `warn_at = ${warnAt}: the site gets the header x-near-limit; a warning goes out only if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
+    `warn_at = ${warnAt}: your handler gets the header x-near-limit; a warning is sent only if the Worker has WARN_QUEUE, or WARN_URL and the secret WARN_SECRET`,
   ];
 }
 
 function explainWaiting({ waitMax }: RuleTuning): readonly string[] {
   if (waitMax === undefined) return [];
-  return [
-    `over = wait: requests beyond the limit wait for their turn, for ${formatDuration(waitMax)} at most`,
-  ];
+  return [`over = wait: requests over the limit are queued for up to ${formatDuration(waitMax)}`];
 }
 
 /** Formats a fraction as a percentage with two significant digits. */

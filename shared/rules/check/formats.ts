@@ -35,6 +35,6 @@ export function buildFormatSuffixNotes(rules: readonly Rule[]): readonly string[
   const [name, path] = first;
   const others = found.size === 1 ? "" : ` and ${found.size - 1} more`;
   return [
-    `formats such as .json, which some origins answer as the same page, are not covered by the rule ${quote(name)} on ${quote(path)}${others}; ${quote(addFormatSuffix(path))} covers them, too`,
+    `format suffixes such as .json, which some origins serve as the same page, are not covered by the rule ${quote(name)} on ${quote(path)}${others}; use ${quote(addFormatSuffix(path))} to cover them`,
   ];
 }

@@ -22,23 +22,20 @@ export function findIneffectiveFields(rule: Rule, raw: unknown): readonly Findin
       if (action[field] !== undefined)
         warn(
           ["action", field],
-          `has no effect with action.kind = "${rule.action.kind}"; take it out, or set another kind`,
+          `has no effect with action.kind = "${rule.action.kind}"; remove it, or change the kind`,
         );
     if (rule.action.kind === "deny" && action.content_type !== undefined && action.body === undefined)
-      warn(
-        ["action", "content_type"],
-        "has no effect without action.body, which it is the type of; write both or none",
-      );
+      warn(["action", "content_type"], "has no effect without action.body; add a body, or remove it");
   }
   const kinds = rule.key.map(getKeyPartKind);
   if (has("missing") && kinds.every((kind) => ALWAYS_PRESENT_PARTS.includes(kind)))
     warn(
       ["missing"],
-      `has no effect, as every request has what the key asks for (${rule.key.join(", ")}); take it out`,
+      `has no effect, because every request has all parts of the key (${rule.key.join(", ")}); remove it`,
     );
   if (has("ipv6_prefix") && !kinds.includes("ip") && rule.missing !== "ip")
-    warn(["ipv6_prefix"], "has no effect, as nobody is counted by address; take it out");
+    warn(["ipv6_prefix"], "has no effect, because the rule never counts by IP address; remove it");
   if (has("align") && ALGORITHMS[rule.algorithm].refillsEvenly)
-    warn(["align"], "has no effect with a token bucket, which has no windows; take it out");
+    warn(["align"], "has no effect with a token bucket, which has no windows; remove it");
   return findings;
 }

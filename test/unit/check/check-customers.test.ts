@@ -35,7 +35,11 @@ it.each<[string, object, object, string?]>([
   ["there is no WARN_URL here", WARNS, {}],
   ["without it nothing is sent to WARN_URL", WARNS, { WARN_URL }],
   ["WARN_URL gets nothing", {}, { WARN_URL }],
-  ['WARN_QUEUE: found "warnings"; allowed is no variable, but a binding', WARNS, { WARN_QUEUE: "warnings" }],
+  [
+    'WARN_QUEUE: expected a queue binding instead of a variable, got "warnings"',
+    WARNS,
+    { WARN_QUEUE: "warnings" },
+  ],
 ])("says %j (%#)", (words, rule, vars, options) => {
   expect(said(rule, vars, options)).toContain(words);
 });

@@ -38,7 +38,7 @@ it("a new project gets a verdict, a line for its rule, and no costs unless it as
 it.each([
   [
     { limit: 20, window: "1m", threshold: 4, grace: 2 },
-    "at most 20 in any 1m worldwide, plus 5 for each further isolate that sees the client",
+    "at most 20 in any 1m worldwide, plus 5 for each additional isolate that sees the client",
   ],
   [{ count: { status: 401 } }, "at most 5 in any 1h worldwide, counting only answers with status 401"],
   [

@@ -68,7 +68,7 @@ describe("the check of a configuration", () => {
         field: "",
         found: `${bytes} bytes as JSON`,
         allowed:
-          "5120 bytes, for one variable of a Worker holds no more; put the rules into a rules.json that the code imports",
+          "at most 5120 bytes. A variable of a Worker cannot hold more, so move the rules into your code, or into a rules.json that it imports",
       },
     ]);
   });

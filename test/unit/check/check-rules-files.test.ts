@@ -111,7 +111,7 @@ describe("what would only count in part is refused", () => {
   test("also in a variable that is JSON text", () => {
     const text = `vars.RULES = '[{"name":"a","limit":20,"limit":200,"window":"1m"}]'`;
     expect(checked("wrangler.toml", text)).toMatchObject({
-      problems: [{ rule: "vars", field: "RULES", found: '"limit" twice in one table', line: 1 }],
+      problems: [{ rule: "vars", field: "RULES", found: '"limit" twice in one object', line: 1 }],
     });
   });
 });

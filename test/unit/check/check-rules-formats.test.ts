@@ -14,7 +14,7 @@ test.each([
   ["/user/:id?/posts", "/user/:id?/posts{.:format}?", "/user/posts"],
 ])("%s leaves them out, and %s does not", (path, better, asked) => {
   expect(buildFormatSuffixNotes(rulesOn(path))).toEqual([
-    `formats such as .json, which some origins answer as the same page, are not covered by the rule "r0" on "${path}"; "${better}" covers them, too`,
+    `format suffixes such as .json, which some origins serve as the same page, are not covered by the rule "r0" on "${path}"; use "${better}" to cover them`,
   ]);
   const covers = (pattern: string, pathname: string) => !matching(rulesOn(pattern))({ pathname }).isEmpty;
   const askedFor = [asked, `${asked}.json`, `${asked}x`];

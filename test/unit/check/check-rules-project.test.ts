@@ -30,9 +30,7 @@ describe("a rules.json", () => {
     write({ "wrangler.json": configOf({}), "rules.json": FILE_RULES, "src/index.ts": commented });
     const { status, stdout, stderr } = check();
     expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
-    expect(stderr).toContain(
-      "RULES: found nothing (the Worker's code does not import rules.json); allowed is ",
-    );
+    expect(stderr).toContain(", got nothing (the Worker's code does not import rules.json)");
     write({ "wrangler.json": configOf({ RULES: rulesOf("of-variable") }) });
     expect(check().stdout).toContain("\nof-variable: ");
   });
@@ -54,7 +52,7 @@ describe("a rules.json", () => {
     const main = join(ROOT, "worker/index.ts");
     write({ "wrangler.json": configOf({}, { main, env: { staging: {} } }) });
     // The repository's own is empty.
-    expect(check().stderr).toContain("RULES: found nothing; allowed is ");
+    expect(check().stderr).toContain('for the option "rules", got nothing\n');
     write({
       "worker/index.ts": 'import "./config.ts";\nexport { KeyOwner } from "../coordinator/key-owner.ts";\n',
       "worker/config.ts": 'import bundled from "../rules.json";\n',
@@ -106,7 +104,7 @@ describe("what the Worker reads is checked, or the check says that it cannot", (
     write({ "src/b/rules.json": "[]" });
     expect(check()).toMatchObject({
       status: 1,
-      stderr: expect.stringContaining("RULES: found an empty list"),
+      stderr: expect.stringContaining("RULES: expected a list of 1 to 64 rules, got an empty list"),
     });
   });
 
@@ -123,7 +121,7 @@ describe("what the Worker reads is checked, or the check says that it cannot", (
     write({ "wrangler.json": configOf(vars), ...files });
     expect(check().stdout).toContain(`\n${file}: warning: rules in code count before RULES, `);
     write({ "wrangler.json": configOf({}) });
-    expect(check().stderr).toContain(`RULES: found nothing (those in the code of ${file} cannot be checked)`);
+    expect(check().stderr).toContain(`got nothing (those in the code of ${file} cannot be checked)`);
   });
 
   it("a Worker that has the classes and never asks", () => {

@@ -106,12 +106,12 @@ describe("a word that nobody knows is refused, with the one that was probably me
     [{ key: ["contry"] }, "country"],
   ])("%j", (fields, word) => {
     const { problems } = check({ rules: [{ ...LOGIN, ...fields }] });
-    expect(problems.map(({ allowed }) => /did you mean "(.*)"\?$/.exec(allowed)?.[1])).toEqual([word]);
+    expect(problems.map(({ allowed }) => /Did you mean "(.*)"\?$/.exec(allowed)?.[1])).toEqual([word]);
   });
 
   test("and none that is far from it", () => {
     const [problem] = check({ rules: [{ ...LOGIN, xyzzy: 4 }] }).problems;
-    expect(problem?.allowed).not.toContain("did you mean");
+    expect(problem?.allowed).not.toContain("Did you mean");
   });
 });
 
@@ -132,11 +132,11 @@ test("variables that take one of a few words are checked, too", () => {
       "vars",
       "HEADERS",
       '"Legacy"',
-      'one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none; did you mean "legacy"?',
+      'one of draft-10, draft-12, draft-7, draft-6, legacy, both, near, none. Did you mean "legacy"?',
     ],
     ["vars", "KEY_DISPLAY", '"all"', "one of hash, masked, plain"],
-    ["vars", "JURISDICTION", '"EU"', 'one of eu, us, fedramp, fedramp-high; did you mean "eu"?'],
-    ["vars", "ENFORCE", '"ture"', 'one of true, false; did you mean "true"?'],
+    ["vars", "JURISDICTION", '"EU"', 'one of eu, us, fedramp, fedramp-high. Did you mean "eu"?'],
+    ["vars", "ENFORCE", '"ture"', 'one of true, false. Did you mean "true"?'],
     ["vars", "CORS_ORIGINS", '"app.example.com"', expect.stringContaining("https://app.example.com")],
   ]);
 });

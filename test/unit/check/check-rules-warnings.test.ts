@@ -97,7 +97,11 @@ test.each([
     "wait-too-short login over",
     "no room for 1m, and requests wait 10s",
   ],
-  [{ action: { kind: "tag" }, deny: ["192.0.2.1"] }, "tag-deny login deny", "the list has no effect"],
+  [
+    { action: { kind: "tag" }, deny: ["192.0.2.1"] },
+    "tag-deny login deny",
+    "move the list to a rule that does",
+  ],
   [{ action: { kind: "tag" }, missing: "deny" }, "tag-missing login missing", "pass uncounted"],
 ])("%j: %s", (fields, kind, text) => {
   const found = warnings(fields);
@@ -177,7 +181,7 @@ describe("a key that a client chooses", () => {
 
 describe("an entry of deny that is allowed", () => {
   test.each([
-    ["192.0.2.1", "192.0.2.1", "in allow too"],
+    ["192.0.2.1", "192.0.2.1", "also in allow"],
     ["192.0.2.1", "192.0.2.0/24", 'within "192.0.2.0/24" in allow'],
     ["2001:db8:1::/48", "2001:DB8::/32", 'within "2001:DB8::/32" in allow'],
     ["::ffff:192.0.2.1", "192.0.2.1", 'within "192.0.2.1" in allow'],

@@ -35,7 +35,7 @@ describe("npm run check-rules", () => {
     const lines = stdout.split("\n");
     expect(lines[0]).toBe(`${file}: 1 rule, all right`);
     expect(lines[2]).toBe("login: POST on /login, 20 per 1m, threshold 4, sliding-window");
-    expect(lines[3]).toMatch(/^ {2}at most 20 in any 1m worldwide, plus 3 for each further isolate/);
+    expect(lines[3]).toMatch(/^ {2}at most 20 in any 1m worldwide, plus 3 for each additional isolate/);
     expect(lines[4]).toBe(
       "  a million requests: 190,000 wait for an owner, 390,832 owner calls, 270,000 hub calls, 430,832 rows written: $0.56",
     );
@@ -56,9 +56,7 @@ describe("npm run check-rules", () => {
     expect(lines[2]).toBe(
       "login: POST on /login, 20 per 1m, threshold 4, token-bucket, burst 50, cost 2, 64 shared owners",
     );
-    expect(lines[3]).toMatch(
-      /^ {2}in any time τ at most 50 \+ 20·τ\/1m worldwide, .* stays blocked for 10m /,
-    );
+    expect(lines[3]).toMatch(/^ {2}in any time τ at most 50 \+ 20·τ\/1m worldwide, .* is banned for 10m;/);
   });
 
   test("prints what a rule lends unless it says otherwise, and what grace adds to the guarantee", () => {
@@ -67,9 +65,9 @@ describe("npm run check-rules", () => {
     expect(lines[2]).toBe(
       "login: POST on /login, 20 per 1m, threshold 4, grace 2, lease auto, sliding-window",
     );
-    expect(lines[3]).toMatch(/ plus 5 for each further isolate .* come back when others need them; /);
-    expect(lines[4]).toMatch(/^ {2}grace = 2: .* each isolate may admit 3 \+ 2 before /);
-    expect(lines[5]).toMatch(/^ {2}lease = auto: no more is admitted; .* need not wait, /);
+    expect(lines[3]).toMatch(/ plus 5 for each additional isolate .* return it when others need it; /);
+    expect(lines[4]).toMatch(/^ {2}grace = 2: .* each isolate may allow 3 \+ 2 before /);
+    expect(lines[5]).toMatch(/^ {2}lease = auto: adds no overshoot; .* skip the round trip, /);
     // Of 10 requests of 20 at three isolates hardly one waits.
     expect(lines[6]).toMatch(/^ {2}a million requests: 5,700 wait for an owner, 235,700 owner calls, /);
   });
@@ -82,17 +80,13 @@ describe("npm run check-rules", () => {
       "spread auto",
       /^spread = auto: .* probability of 60 %; at its limit .* of 0\.0005 %\. /,
     ],
-    ['spread = "auto"\nthreshold = 1', "spread auto", /^spread = auto: does nothing with threshold 1/],
+    ['spread = "auto"\nthreshold = 1', "spread auto", /^spread = auto: has no effect with a threshold of 1/],
     [
       'threshold = "auto"',
       "threshold auto (up to 1, ",
-      /^threshold = auto: excess_max = 0\.05 leaves nothing /,
+      /^threshold = auto: excess_max = 0\.05 leaves no local allowance/,
     ],
-    [
-      'threshold = "auto"\nexcess_max = 0.5',
-      "(up to 4, ",
-      /^threshold = auto: 4 while no more than 4 isolates /,
-    ],
+    ['threshold = "auto"\nexcess_max = 0.5', "(up to 4, ", /^threshold = auto: 4 while up to 4 isolates /],
   ])("says of %j what it changes and costs", (more, shown, words) => {
     const { stdout } = checkRules(`${ASKING}${more}\n`, "--verbose");
     const [, , rule, , line] = stdout.split("\n");
@@ -112,9 +106,7 @@ describe("npm run check-rules", () => {
       "other: POST on /login, 30 per 1m, threshold 4, sliding-window",
     ]);
     expect(stdout).toContain("\n    at most 40 in any 1m worldwide");
-    expect(stdout).toContain(
-      "\n    mode = shadow: it denies nothing; enforced, it would be: at most 10 in any",
-    );
+    expect(stdout).toContain("\n    mode = shadow: rejects no requests; if enforced: at most 10 in any");
   });
 
   test("tells every error of every rule and every missing class at once, each at its place", () => {
@@ -132,10 +124,10 @@ bursts = 3
     const { status, stdout, stderr } = check({ [file]: text });
     expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
     for (const part of [
-      `${file}:3:1: rule #1, name: found "a b"; allowed is a token`,
-      `${file}:4:1: rule #1, limit: found -1; allowed is a whole number up to 1000000000; 0 denies every request\n`,
-      `${file}:9:1: rule "c", window: found "1y"; allowed is a duration from "1s" to "30d"`,
-      `${file}:10:1: rule "c", bursts: found an unknown field; allowed is one of name, match,`,
+      `${file}:3:1: rule #1, name: expected a name of 1 to 64 letters`,
+      `${file}:4:1: rule #1, limit: expected an integer from 0 to 1000000000, got -1\n`,
+      `${file}:9:1: rule "c", window: expected a duration such as "1h" (from "1s" to "30d"), "day" or "month", got "1y"`,
+      `${file}:10:1: rule "c", bursts: unknown field, expected one of name, match,`,
       `${file}: nothing declares the class KeyOwner\n`,
       `\nAdd this at the end of ${file}:\n\n[exports.KeyOwner]\ntype = "durable-object"\nstorage = "sqlite"\n`,
     ]) {
@@ -167,7 +159,7 @@ bursts = 3
           rule: "login",
           field: "threshold",
           found: "21",
-          allowed: "a whole number from 1 to the limit, 20",
+          allowed: "an integer from 1 to the limit (20)",
           line: 17,
           column: 1,
         },

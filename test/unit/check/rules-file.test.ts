@@ -16,7 +16,10 @@ it("writes the rules of rules.toml to rules.json", () => {
 });
 
 it.each([
-  ['[[rules]]\nname = "a"\nlimit = -1\nwindow = "1m"\n', 'rules.toml:3:1: rule "a", limit: found -1'],
+  [
+    '[[rules]]\nname = "a"\nlimit = -1\nwindow = "1m"\n',
+    'rules.toml:3:1: rule "a", limit: expected an integer',
+  ],
   ['[[rules]]\nname = "a\n', "rules.toml, line 2"],
 ])("writes nothing for %j, and says why", (text, why) => {
   write({ "rules.toml": text });

@@ -302,20 +302,26 @@ describe("a rule", () => {
   });
 
   test.each([
-    [{ threshold: "automatic" }, 'threshold: found "automatic"; allowed is "auto", or a whole number from 1'],
-    [{ excess_max: 0 }, "excess_max: found 0; allowed is a share of the limit above 0 and up to 1"],
-    [{ excess_max: 1.01 }, "excess_max: found 1.01; allowed is a share"],
-    [{ excess_max: "0.05" }, 'excess_max: found "0.05"; allowed is a share'],
+    [
+      { threshold: "automatic" },
+      'threshold: expected "auto" or an integer from 1 to the limit, got "automatic"',
+    ],
+    [{ excess_max: 0 }, "excess_max: expected a number above 0 and up to 1, got 0"],
+    [{ excess_max: 1.01 }, "excess_max: expected a number above 0 and up to 1, got 1.01"],
+    [{ excess_max: "0.05" }, 'excess_max: expected a number above 0 and up to 1, got "0.05"'],
     [
       { threshold: 4, excess_max: 0.1 },
-      'excess_max: found 0.1; allowed is nothing without threshold = "auto"',
+      'excess_max: expected no value, got 0.1. This field requires the threshold "auto"',
     ],
-    [{ threshold: undefined, excess_max: 0.1 }, "excess_max: found 0.1; allowed is nothing without"],
-    [{ strict: 2 }, 'strict: found 2; allowed is nothing with threshold = "auto"'],
-    [{ limit: 20, strict: true }, 'strict: found 8; allowed is nothing with threshold = "auto"'],
+    [
+      { threshold: undefined, excess_max: 0.1 },
+      "excess_max: expected no value, got 0.1. This field requires",
+    ],
+    [{ strict: 2 }, 'strict: expected no value, got 2. It conflicts with the threshold "auto"'],
+    [{ limit: 20, strict: true }, 'strict: expected no value, got 8. It conflicts with the threshold "auto"'],
     [
       { grace: 7 },
-      "grace: found 7; allowed is a whole number from 0 to what excess_max leaves each of 4 isolates, 6",
+      "grace: expected an integer from 0 to 6 (the share of excess_max for each of 4 isolates), got 7",
     ],
   ])("%j is refused", (fields, text) => {
     expect(problems(fields)).toContain(text);
@@ -323,15 +329,15 @@ describe("a rule", () => {
 
   test("tells its guarantee: the excess it keeps to, and the worst case", () => {
     expect(explainBound(parsed({ algorithm: "fixed-window", on_failure: "closed" }))).toContain(
-      "at most 400 in every window of 1m worldwide, plus 20 as long as no more isolates see the client than the estimate says; at worst plus 6 for each further isolate that sees the client (and 6 if an isolate had to forget it);",
+      "at most 400 in every window of 1m worldwide, plus 20 unless more isolates see the client than estimated; at worst plus 6 for each additional isolate that sees the client (and 6 if an isolate evicts the client from memory);",
     );
     expect(explainBound(parsed({ grace: 2 }))).toContain(
-      "plus 20 as long as no more isolates see the client than the estimate says; at worst plus 6 for",
+      "plus 20 unless more isolates see the client than estimated; at worst plus 6 for",
     );
     expect(explainBound(parsed({ algorithm: "token-bucket", burst: 50 }))).toContain(
-      "in any time τ at most 50 + 400·τ/1m worldwide, plus 20 as long as no more isolates see the client than the estimate says, for each window of 1m that τ touches; at worst plus 5 for each isolate and each window",
+      "in any time τ at most 50 + 400·τ/1m worldwide, plus 20 unless more isolates see the client than estimated, for each window of 1m that τ touches; at worst plus 5 for each isolate and each window",
     );
-    expect(explainBound(parsed({ limit: 20 }))).toContain("whatever number of isolates sees the client");
+    expect(explainBound(parsed({ limit: 20 }))).toContain("regardless of how many isolates see the client");
   });
 });
 

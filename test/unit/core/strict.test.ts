@@ -72,15 +72,15 @@ describe("a strict rule", () => {
       expect(buildPolicy(rule, GRID)).not.toHaveProperty("reserve");
     }
     expect(explainBound(STRICT)).toContain(
-      "at most 20 in every window of 1m worldwide, whatever number of isolates sees the client",
+      "at most 20 in every window of 1m worldwide, regardless of how many isolates see the client",
     );
   });
 
   it.each([
-    [{ strict: 2, algorithm: "token-bucket" }, 'nothing with algorithm = "token-bucket"'],
-    [{ strict: 2, threshold: "auto" }, 'nothing with threshold = "auto"'],
-    [{ strict: 0 }, "found 0; allowed is true"],
-    [{ strict: "yes" }, 'found "yes"; allowed is true'],
+    [{ strict: 2, algorithm: "token-bucket" }, "For an exact token bucket, set threshold to 1"],
+    [{ strict: 2, threshold: "auto" }, 'It conflicts with the threshold "auto"'],
+    [{ strict: 0 }, "expected true, false or an integer from 1 to 512, got 0"],
+    [{ strict: "yes" }, 'expected true, false or an integer from 1 to 512, got "yes"'],
   ])("refuses %j", (fields, words) => {
     expect(() => ruleOf(fields)).toThrow(words);
   });

@@ -39,28 +39,28 @@ describe("the guarantee in words", () => {
 
   test("says what a sliding window admits at most in any interval", () => {
     expect(explain({})).toBe(
-      "at most 20 in any 1m worldwide, plus 3 for each further isolate that sees the client (and 3 if an isolate had to forget it); on_failure = local adds up to 20 for each isolate that cannot reach the owner.",
+      "at most 20 in any 1m worldwide, plus 3 for each additional isolate that sees the client (and 3 if an isolate evicts the client from memory); on_failure = local adds up to 20 for each isolate that cannot reach the owner.",
     );
   });
 
   test("says that two fixed windows may be used back to back", () => {
     expect(explain({ algorithm: "fixed-window", on_failure: "closed" })).toBe(
-      "at most 20 in every window of 1m worldwide, plus 3 for each further isolate that sees the client (and 3 if an isolate had to forget it); a client may use up two windows back to back, at the edge between them; on_failure = closed adds nothing, requests get 503 while the owner cannot be reached.",
+      "at most 20 in every window of 1m worldwide, plus 3 for each additional isolate that sees the client (and 3 if an isolate evicts the client from memory); a client may use up two windows back to back, at the edge between them; on_failure = closed responds with 503 while the owner is unreachable.",
     );
   });
 
   test("is the limit alone when every request asks the owner", () => {
     expect(explain({ threshold: 1, on_failure: "open" })).toBe(
-      "at most 20 in any 1m worldwide, whatever number of isolates sees the client; on_failure = open: unbounded while the owner cannot be reached.",
+      "at most 20 in any 1m worldwide, regardless of how many isolates see the client; on_failure = open allows all requests while the owner is unreachable.",
     );
   });
 
   test("of a token bucket says what it admits in any time, and how far it goes into debt", () => {
     expect(explain({ algorithm: "token-bucket", burst: 50, on_failure: "closed" })).toBe(
-      "in any time τ at most 50 + 20·τ/1m worldwide, plus 3 for each isolate and each window of 1m that τ touches (and 3 if an isolate had to forget the client); what isolates admitted without asking may leave the bucket at most 20 in debt; on_failure = closed adds nothing, requests get 503 while the owner cannot be reached.",
+      "in any time τ at most 50 + 20·τ/1m worldwide, plus 3 for each isolate and each window of 1m that τ touches (and 3 if an isolate had to forget the client); what isolates admitted without asking may leave the bucket at most 20 in debt; on_failure = closed responds with 503 while the owner is unreachable.",
     );
     expect(explain({ algorithm: "token-bucket", threshold: 1, on_failure: "closed" })).toBe(
-      "in any time τ at most 20 + 20·τ/1m worldwide, whatever number of isolates sees the client; on_failure = closed adds nothing, requests get 503 while the owner cannot be reached.",
+      "in any time τ at most 20 + 20·τ/1m worldwide, whatever number of isolates sees the client; on_failure = closed responds with 503 while the owner is unreachable.",
     );
   });
 
@@ -72,23 +72,23 @@ describe("the guarantee in words", () => {
 
   test("of a rule that lends says what an isolate that ends takes along", () => {
     expect(explain({ lease: "auto" })).toContain(
-      "; isolates are lent up to 5 of it ahead of requests, which come back when others need them; one that ends without a word takes its part along, for 2m at most; on_failure",
+      "; isolates lease up to 5 of the limit in advance and return it when others need it; if an isolate is evicted, its unused quota is unavailable for up to 2m; on_failure",
     );
     expect(explain({ lease: "auto", window: "1h" })).toContain(
-      "lent up to 1 of it ahead of requests, which come back when others need them; one that ends without a word takes its part along, for about 1h at most; on_failure",
+      "lease up to 1 of the limit in advance and return it when others need it; if an isolate is evicted, its unused quota is unavailable for up to about 1h; on_failure",
     );
     expect(explain({ lease: "auto", window: "1h", limit: 15 })).not.toContain("lent");
   });
 
   test("says how long a block lasts", () => {
     expect(explain({ block_for: "10m" })).toContain(
-      "; a client that is denied stays blocked for 10m from its first denial on; on_failure",
+      "; a client that exceeds the limit is banned for 10m; on_failure",
     );
   });
 
   test("of a shadow rule says that it denies nothing", () => {
     expect(explain({ mode: "shadow" })).toMatch(
-      /^mode = shadow: it denies nothing; enforced, it would be: at most 20 /,
+      /^mode = shadow: rejects no requests; if enforced: at most 20 /,
     );
   });
 });

@@ -58,38 +58,33 @@ describe("it is refused with the reason", () => {
   it.each([
     [
       { algorithm: "sliding-window" },
-      'algorithm: found "sliding-window"; allowed is "fixed-window" with window = "month": all of the limit is back when the month ends',
+      'algorithm: expected "fixed-window", got "sliding-window". The window "month" resets for all clients when the month ends',
     ],
     [
       { align: "key" },
-      'align: found "key"; allowed is "clock" with window = "month": all of the limit is back when the month ends, for every client',
+      'align: expected "clock", got "key". The window "month" resets for all clients when the month ends',
     ],
     [
       { window: "30d", time_zone: "Europe/Berlin" },
-      'time_zone: found "Europe/Berlin"; allowed is nothing without window = "day" or "month", which begin at midnight',
+      'time_zone: expected no value, got "Europe/Berlin". This field requires the window "day" or "month"',
     ],
     [
       { time_zone: "Europe/Atlantis" },
-      'time_zone: found "Europe/Atlantis"; allowed is a time zone such as "Europe/Berlin", only with window = "day" or "month"',
+      'time_zone: expected a time zone such as "Europe/Berlin", got "Europe/Atlantis"',
     ],
-    [
-      { burst: 5 },
-      'burst: found 5; allowed is nothing with algorithm = "fixed-window", for only a token-bucket has a burst',
-    ],
+    [{ burst: 5 }, 'burst: expected no value, got 5. Only the algorithm "token-bucket" has a burst'],
   ])("%j", (said, text) => {
     expect(problemsOf(said)).toEqual([`rule "api", ${text}`]);
   });
 
   it.each(["week", "Month"])("window = %j", (window) => {
-    expect(problemsOf({ window })).toEqual([
-      expect.stringContaining('or "day" or "month", which begin at midnight'),
-    ]);
+    expect(problemsOf({ window })).toEqual([expect.stringContaining(', "day" or "month", got ')]);
   });
 
   it("as the time that a call may take", () => {
     const said = { window: undefined, algorithm: "concurrent", hold_max: "day" };
     expect(problemsOf(said)).toEqual([
-      expect.stringContaining('hold_max: found "day"; allowed is a duration'),
+      expect.stringContaining('hold_max: expected a duration such as "30s" (from "1s" to "30d"), got "day"'),
     ]);
   });
 
@@ -112,9 +107,9 @@ describe("it is told of", () => {
 
   it("in its guarantee", () => {
     expect(explainBound(ruleOf({ time_zone: "Europe/Berlin" }))).toContain(
-      "at most 10000 in every month of the calendar (Europe/Berlin) worldwide, plus 5 for each further isolate",
+      "at most 10000 in every calendar month (Europe/Berlin) worldwide, plus 5 for each additional isolate",
     );
-    expect(explainBound(ruleOf({}))).toContain("takes its part along, until the month ends");
+    expect(explainBound(ruleOf({}))).toContain("is unavailable until the month ends");
   });
 });
 

@@ -1,4 +1,4 @@
-/** An unknown name in `count` is reported, and the rule keeps working as it did while the name was ignored. */
+/** A mistake in `count` is reported, and never makes the rule charge every response. */
 import { expect, test } from "vitest";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
 import { RuleIds } from "../../../shared/rules/rule-ids.ts";
@@ -10,7 +10,7 @@ test("it is reported like any other unknown field", () => {
   const parsed = parseRules([MISSPELLED]);
   const problems = parsed.ok ? [] : parsed.problems;
   expect(problems.map(formatProblem)).toEqual([
-    'rule "login", count.header: found an unknown field; allowed is one of status, headers',
+    'rule "login", count.header: unknown field, expected one of status, headers',
   ]);
   expect(problems[0]?.at).toEqual([0, "count", "header"]);
 });
@@ -26,11 +26,30 @@ test.each([
 });
 
 test.each([
+  [{ status: [401, 99] }, { status: [401] }],
+  [
+    { status: ["401", 403, 600], headers: { "x-login": "failed" } },
+    { status: [403], headers: { "x-login": "failed" } },
+  ],
+])("an invalid status is removed from a list: %j", (count, remaining) => {
+  const { rules } = parseRules([{ ...LOGIN, count: remaining }]);
+  expect(parseRules([{ ...LOGIN, count }])).toMatchObject({ ok: false, rules, leftOut: [] });
+});
+
+test.each([
+  401,
+  {},
   { header: { "x-login": "failed" } },
-  { status: [401, 99], headers: { "x-login": "failed" } },
+  { status: "401" },
+  { status: [99] },
   { status: 99, headers: { "x-login": "failed" }, bogus: 1 },
-])("an invalid count still falls back to its default as a whole: %j", (count) => {
-  const parsed = parseRules([{ ...LOGIN, count }]);
-  expect(parsed.ok).toBe(false);
-  expect(parsed.rules).toEqual(parseRules([LOGIN]).rules);
+  { status: 200, headers: { "x-login": true } },
+])("the rule is skipped if it would otherwise charge more responses than intended: %j", (count) => {
+  expect(parseRules([{ ...LOGIN, count }])).toMatchObject({ ok: false, rules: [], leftOut: ["login"] });
+});
+
+test("a concurrency limit stays in force, because it does not use count", () => {
+  const rule = { name: "exports", limit: 3, algorithm: "concurrent", hold_max: "1m" };
+  const { rules } = parseRules([rule]);
+  expect(parseRules([{ ...rule, count: { status: 200 } }])).toMatchObject({ ok: false, rules, leftOut: [] });
 });

@@ -106,7 +106,7 @@ describe("beside the platform's URLPattern", () => {
         const written = `/${rest}`;
         fc.pre(isValid(written));
         const problem = findPatternError(written);
-        if (problem !== undefined) expect(problem).toMatch(/that repeats|stands for more than/);
+        if (problem !== undefined) expect(problem).toMatch(/repeated group|expand to more than/);
       }),
       { numRuns: cases(5_000) },
     );

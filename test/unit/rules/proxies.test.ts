@@ -89,7 +89,7 @@ describe("TRUSTED_PROXIES", () => {
     const { proxies, problems } = parseTrustedProxies(said);
     expect(proxies).toBeUndefined();
     expect(problems.map(formatVariableProblem)).toEqual([
-      expect.stringMatching(`^TRUSTED_PROXIES: found a wrong entry ${place}; allowed is a list of networks`),
+      expect.stringMatching(`^TRUSTED_PROXIES: expected a list of networks.*, got a wrong entry ${place}`),
     ]);
   });
 });

@@ -30,7 +30,7 @@ test("a bundle contains the error texts of the fields but not their documentatio
     write: false,
   });
   const code = outputFiles.map(({ text }) => text).join("");
-  expect(code).toContain("a list of methods in upper case");
+  expect(code).toContain("a list of unique upper-case methods");
   // Only the start is compared, because a comment may wrap.
   expect(FIELDS.filter(({ meaning }) => code.includes(meaning.slice(0, 40))).map(({ path }) => path)).toEqual(
     [],

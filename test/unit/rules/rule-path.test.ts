@@ -6,11 +6,11 @@ import { LOGIN, problemsOf, ruleOf } from "./rule-with.ts";
 const versionOf = (path: string): string => ruleOf({ lease: 0, grace: 0, match: { path } }).version;
 
 describe("a path that is wrong", () => {
-  const PLAINLY = "with %, # or a character that cannot be seen";
-  const REGEXP = 'with a regular expression "(…)": a client could choose a path that takes for ever';
-  const REPEATED = 'with a group "{…}" that repeats: a client could choose a path that takes for ever';
+  const PLAINLY = 'which has "%", "#" or an invisible character';
+  const REGEXP = 'which has a regular expression "(…)" that a client could make very slow';
+  const REPEATED = 'which has a repeated group "{…}" that a client could make very slow';
   const STRAY =
-    'with a "?" or "+" that follows no wildcard or group ("\\?" is the character; a query belongs in match.query)';
+    'which has a "?" or "+" without a wildcard or group before it (use match.query for a query string, or escape it as "\\?")';
 
   test.each([
     ["login", 'which does not begin with "/"'],
@@ -21,18 +21,18 @@ describe("a path that is wrong", () => {
     ["/:id(\\d+)", REGEXP],
     ["/%6cogin", PLAINLY],
     ["/a\nb\u202e", PLAINLY],
-    ["/a/../b", 'with a segment "." or "..", which no path has'],
-    ["/a/\\.{.}?/b", 'with a segment "." or "..", which no path has'],
-    ["/a:", 'with a ":" and no name ("\\:" is the character)'],
-    ["/:1", 'with a ":" and no name ("\\:" is the character)'],
-    ["/:id/:id", 'with the name ":id" twice'],
-    ["/a{b", 'with a "{" that has no "}"'],
-    ["/a}b", 'with a "}" that has no "{"'],
-    ["/a{b{c}}", "with a group in a group"],
-    ["/{:a:b}", "with several wildcards in one group"],
+    ["/a/../b", 'which has a "." or ".." segment'],
+    ["/a/\\.{.}?/b", 'which has a "." or ".." segment'],
+    ["/a:", 'which has a ":" without a name (escape it as "\\:")'],
+    ["/:1", 'which has a ":" without a name (escape it as "\\:")'],
+    ["/:id/:id", 'which has the name ":id" twice'],
+    ["/a{b", 'which has an unclosed "{"'],
+    ["/a}b", 'which has an unmatched "}"'],
+    ["/a{b{c}}", "which has nested groups"],
+    ["/{:a:b}", "which has several wildcards in one group"],
     ["/a\\", 'with a "\\" at its end'],
-    [`/${"*a".repeat(33)}`, "with more than 32 wildcards"],
-    ["/a{b}?{c}?{d}?{e}?{f}?", "which stands for more than 16 paths with what may be left out"],
+    [`/${"*a".repeat(33)}`, "which has more than 32 wildcards"],
+    ["/a{b}?{c}?{d}?{e}?{f}?", "whose optional parts expand to more than 16 paths"],
     [`/${"x".repeat(256)}`, "which has more than 256 characters"],
   ])("%j is told with what is wrong with it", (path, problem) => {
     const shown = quote(path);

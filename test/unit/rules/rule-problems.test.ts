@@ -40,7 +40,7 @@ describe("a problem names the rule, the field, what was found and what is allowe
     [{ algorithm: "concurrent", window: undefined }, "login|hold_max|nothing"],
     [{ algorithm: "concurrent", hold_max: "1m" }, 'login|window|"1m"'],
     [{ count: { status: [401, 600] } }, "login|count.status|600"],
-    [{ count: {} }, "login|count|a table"],
+    [{ count: {} }, "login|count|an object"],
     // Of what hangs together only the cause is told.
     [{ algorithm: "token-bucket", burst: 0, cost: 21 }, "login|burst|0"],
     [{ algorithm: "leaky-bucket", burst: 30, cost: 21 }, 'login|algorithm|"leaky-bucket"'],
@@ -69,22 +69,22 @@ describe("a problem names the rule, the field, what was found and what is allowe
     [{ match: { headers: { "a b": "1" } } }, 'login|match.headers."a b"|"a b"'],
     [{ match: { headers: { "X-A": "1", "x-a": "2" } } }, 'login|match.headers.x-a|"x-a"'],
     [{ match: { headers: { constructor: 1 } } }, "login|match.headers.constructor|1"],
-    [{ match: { headers: { x: { like: "a" } } } }, "login|match.headers.x|a table"],
+    [{ match: { headers: { x: { like: "a" } } } }, "login|match.headers.x|an object"],
     [{ match: { query: { "": "1" } } }, 'login|match.query.""|""'],
     [{ match: { query: { a: "x".repeat(513) } } }, `login|match.query.a|"${"x".repeat(60)}…"`],
     [{ match: { asn: [2 ** 32] } }, "login|match.asn|4294967296"],
     [{ match: { not: { asn: [0] } } }, "login|match.not.asn|0"],
     [{ match: { not: { not: {} } } }, "login|match.not.not|an unknown field"],
-    [{ limits: { by: "header:x" } }, "login|limits|a table"],
-    [{ limits: { free: 5 } }, "login|limits|a table"],
-    [{ limits: { by: "header:x", like: { a: 5 } } }, "login|limits.like|a table"],
+    [{ limits: { by: "header:x" } }, "login|limits|an object"],
+    [{ limits: { free: 5 } }, "login|limits|an object"],
+    [{ limits: { by: "header:x", like: { a: 5 } } }, "login|limits.like|an object"],
     [{ window: "30d", limits: { by: "header:x", like: { "p*": 868_750 } } }, 'login|limits.like."p*"|868750'],
     [{ window: "30d", limits: { by: "header:x", pro: 868_750 } }, "login|limits.pro|868750"],
     [{ limits: { by: "cookie:x", free: 5 } }, 'login|limits.by|"cookie:x"'],
     [{ limits: { by: "header:x", free: -1 } }, "login|limits.free|-1"],
     [
       { limits: { by: "header:x", ...Object.fromEntries(many(PLANS_MAX + 1).map((plan) => [plan, 5])) } },
-      "login|limits|a table",
+      "login|limits|an object",
     ],
     [{ allow: ["192.0.2.0/33"] }, 'login|allow|"192.0.2.0/33"'],
     [{ allow: ["header:x="] }, 'login|allow|"header:x="'],
@@ -120,49 +120,48 @@ describe("a problem names the rule, the field, what was found and what is allowe
   });
 
   test.each<[fields: object, ...sentences: readonly string[]]>([
-    [{ limit: -1 }, "limit: found -1; allowed is a whole number up to 1000000000; 0 denies every request"],
-    [{ limit: 3, threshold: 4 }, "threshold: found 4; allowed is a whole number from 1 to the limit, 3"],
+    [{ limit: -1 }, "limit: expected an integer from 0 to 1000000000, got -1"],
+    [
+      { window: "1 hr" },
+      'window: expected a duration such as "1h" (from "1s" to "30d"), "day" or "month", got "1 hr"',
+    ],
+    [
+      { match: { host: "a" } },
+      "match.host: unknown field, expected one of path, methods, hosts, headers, query, country, asn, not",
+    ],
+    [{ limit: 3, threshold: 4 }, "threshold: expected an integer from 1 to the limit (3), got 4"],
     [
       { algorithm: "token bucket" },
-      'algorithm: found "token bucket"; allowed is "fixed-window", "sliding-window", "token-bucket" or "concurrent"',
+      'algorithm: expected "fixed-window", "sliding-window", "token-bucket" or "concurrent", got "token bucket"',
     ],
-    [
-      { burst: 30 },
-      'burst: found 30; allowed is nothing with algorithm = "sliding-window", for only a token-bucket has a burst',
-    ],
-    [{ cost: 21 }, "cost: found 21; allowed is a whole number from 1 to the limit, 20"],
+    [{ burst: 30 }, 'burst: expected no value, got 30. Only the algorithm "token-bucket" has a burst'],
+    [{ cost: 21 }, "cost: expected an integer from 1 to the limit (20), got 21"],
     [
       { algorithm: "token-bucket", burst: 5, cost: 6 },
-      "cost: found 6; allowed is a whole number from 1 to the burst, 5",
+      "cost: expected an integer from 1 to the burst (5), got 6",
     ],
     [
       { owners: 48, block_for: "500ms" },
-      'block_for: found "500ms"; allowed is a duration from "1s" to "30d", such as "30s" or "10m"; or a list of 1 to 5 of them',
-      "owners: found 48; allowed is a power of two from 1 to 4096; left out, an owner for each key",
+      'block_for: expected a duration such as "10m" (from "1s" to "30d"), or a list of 1 to 5 durations, got "500ms"',
+      "owners: expected a power of two from 1 to 4096, got 48",
     ],
     [
       { limit: 10 ** 9, window: "30d" },
-      "limit: found 1000000000; allowed is a whole number from 1 to 868749 with a window of 30d",
+      "limit: expected an integer from 1 to 868749 with a window of 30d, got 1000000000",
     ],
-    [
-      { threshold: "auto", excess_max: 1.01 },
-      'excess_max: found 1.01; allowed is a share of the limit above 0 and up to 1, only with threshold = "auto"',
-    ],
-    [
-      { excess_max: 0.1 },
-      'excess_max: found 0.1; allowed is nothing without threshold = "auto", the one that keeps to it',
-    ],
+    [{ threshold: "auto", excess_max: 1.01 }, "excess_max: expected a number above 0 and up to 1, got 1.01"],
+    [{ excess_max: 0.1 }, 'excess_max: expected no value, got 0.1. This field requires the threshold "auto"'],
     [
       { threshold: "auto", strict: true },
-      'strict: found 8; allowed is nothing with threshold = "auto": write threshold = 1 instead of both',
+      'strict: expected no value, got 8. It conflicts with the threshold "auto". For an exact limit, set threshold to 1',
     ],
     [
       { algorithm: "token-bucket", strict: 2 },
-      'strict: found 2; allowed is nothing with algorithm = "token-bucket": write threshold = 1',
+      "strict: expected no value, got 2. For an exact token bucket, set threshold to 1",
     ],
     [
       { limit: 400, threshold: "auto", grace: 7 },
-      "grace: found 7; allowed is a whole number from 0 to what excess_max leaves each of 4 isolates, 6",
+      "grace: expected an integer from 0 to 6 (the share of excess_max for each of 4 isolates), got 7",
     ],
   ])("%j, in sentences", (fields, ...sentences) => {
     expect(sentencesOf([{ ...LOGIN, ...fields }])).toEqual(sentences.map((one) => `rule "login", ${one}`));
@@ -170,11 +169,9 @@ describe("a problem names the rule, the field, what was found and what is allowe
 
   test("in a sentence of its own where it is no rule, or there is none", () => {
     expect(sentencesOf([LOGIN, "x"])).toEqual([
-      'rule #2: found "x"; allowed is a table with name, limit and window at least',
+      'rule #2: expected an object with at least a name, a limit and a window, got "x"',
     ]);
-    expect(sentencesOf([])).toEqual([
-      "RULES: found an empty list; allowed is a list of 1 to 64 rules, each a [[vars.RULES]] table",
-    ]);
+    expect(sentencesOf([])).toEqual(["RULES: expected a list of 1 to 64 rules, got an empty list"]);
   });
 
   test("and an unknown field is answered with all the known ones", () => {
@@ -242,7 +239,7 @@ describe("all problems are told at once", () => {
         "c|key|1",
         "c|align|2",
         "c|mode|3",
-        '#4|name|"login", which rule #2 has too',
+        '#4|name|"login", which is also the name of rule #2',
         "#4|threshold|3",
       ]),
     );
@@ -250,7 +247,9 @@ describe("all problems are told at once", () => {
   });
 
   test("two rules may not have one name", () => {
-    expect(problemsOf([LOGIN, { ...LOGIN, limit: 5 }])).toEqual(['#2|name|"login", which rule #1 has too']);
+    expect(problemsOf([LOGIN, { ...LOGIN, limit: 5 }])).toEqual([
+      '#2|name|"login", which is also the name of rule #1',
+    ]);
     expect(problemsOf([LOGIN, LOGIN])).toHaveLength(1);
   });
 

@@ -231,7 +231,7 @@ describe("plans and candidates", () => {
       { ...LOGIN, candidate: { limit: 9, window: "10s" } },
       { ...LOGIN, name: "login.candidate", limit: 7 },
     ];
-    const expected = ['#2|name|"login.candidate", the name of another rule\'s candidate'];
+    const expected = ['#2|name|"login.candidate", which is the name of another rule\'s candidate'];
     expect(problemsOf(twice)).toEqual(expected);
     expect(problemsOf(twice.toReversed())).toEqual([expected[0]?.replace("#2", "#1")]);
     expect(problemsOf(twice.slice(1))).toEqual([]);
@@ -241,6 +241,6 @@ describe("plans and candidates", () => {
     const limits = { by: "header:x", ...Object.fromEntries(many(PLANS_MAX).map((plan) => [plan, 5])) };
     const rules = many(16).map((name, at) => ({ ...LOGIN, name, limit: 10 + at, limits }));
     expect(problemsOf(rules.slice(0, 15))).toEqual([]);
-    expect(problemsOf(rules)).toEqual(["RULES||272 rules, plans and candidates"]);
+    expect(problemsOf(rules)).toEqual(["RULES||272"]);
   });
 });

@@ -27,7 +27,7 @@ describe("a variable", () => {
   it("is wrong with any other word, and says which there are", () => {
     for (const [name, words] of Object.entries(ENUM_VARIABLES))
       expect(findVariableProblems({ [name]: "maybe" }).map(formatVariableProblem)).toEqual([
-        `${name}: found "maybe"; allowed is one of ${words.join(", ")}`,
+        `${name}: expected one of ${words.join(", ")}, got "maybe"`,
       ]);
   });
 });
