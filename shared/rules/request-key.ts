@@ -271,7 +271,7 @@ export class ParsedRequest implements CountedRequest {
   readonly #extractors: readonly KeyExtractor[];
   readonly #isOverLimit: OverLimitCheck;
   #attributes: RequestAttributes | undefined;
-  #cost = 1;
+  #cost: number | ((ruleIndex: number) => number) = 1;
   #getCustomKey: ((ruleIndex: number) => string | undefined) | undefined;
   #limits: ReadonlyMap<number, RequestLimit> | undefined;
   /**
@@ -286,13 +286,13 @@ export class ParsedRequest implements CountedRequest {
   }
 
   /**
-   * @param cost the number of requests that this request counts as
+   * @param cost the number of requests that this request counts as, under all rules or under each
    * @param getCustomKey supplies a key for a rule, in place of the rule's own `key`
    * @param limits the request's own limits, by rule index
    */
   read(
     attributes: RequestAttributes,
-    cost: number,
+    cost: number | ((ruleIndex: number) => number),
     getCustomKey?: (ruleIndex: number) => string | undefined,
     limits?: ReadonlyMap<number, RequestLimit>,
   ): this {
@@ -359,6 +359,7 @@ export class ParsedRequest implements CountedRequest {
 
   getCost(ruleIndex: number): number {
     const extractor = this.#extractors[ruleIndex] as KeyExtractor;
-    return (extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes)) * this.#cost;
+    const factor = typeof this.#cost === "number" ? this.#cost : this.#cost(ruleIndex);
+    return (extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes)) * factor;
   }
 }
