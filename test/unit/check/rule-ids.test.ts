@@ -239,7 +239,7 @@ describe("onecount check", () => {
 
   const id = "0123456789abcdef.01234567";
   it.each([
-    [true, "found true"],
+    [true, "got true"],
     [{ api: "x" }, 'for the rule "api"'],
     [Object.fromEntries(Array.from({ length: 200 }, (_, at) => [`rule-${at}`, id])), "5120 bytes"],
   ])("refuses a wrong RULE_IDS", (RULE_IDS, why) => {
