@@ -210,7 +210,7 @@ export function formatCostAssumptions(report: CostReport): string {
   return [
     `cost: of a million requests, ${formatPercent(1 - busy)} from clients below the threshold, ${formatPercent(busy)} from clients that are claimed,`,
     `      seen by ${formatCount(isolates, "isolate")} each and using ${formatPercent(pace)} of the limit in a window; ${formatPercent(blocked)} blocked without asking`,
-    "      (--busy, --blocked, --isolates, --pace). Estimates err upwards, see docs/operations/monitoring.md. Prices of",
+    "      (--busy, --blocked, --isolates, --pace). Estimates err upwards, see docs/concepts/cost.md. Prices of",
     `      ${pricesAsOf}, monthly allowances left out; besides, $${isolateMonthUsd.toFixed(2)} a month for each isolate that listens,`,
     `      and up to $${hubsMonthUsd.toFixed(2)} for what hubs keep of it for the live page and the metrics.`,
     ...(usageUsd === undefined

@@ -1,5 +1,5 @@
 /**
- * The maximum cost that a rule allows, including the overshoot. docs/concepts/accuracy.md has the reasoning, and the
+ * The maximum cost that a rule allows, including the overshoot. docs/contributing/protocol.md has the proof, and the
  * simulator checks the bound.
  */
 

@@ -79,7 +79,7 @@ it("one warning comes of four POPs, signed; after a killed owner and two failure
 
 it("the manual's lines for a page show what is left", async () => {
   const page = readFileSync(new URL("../../docs/reference/rules.md", import.meta.url), "utf8");
-  const [code] = /export function showLeft.*?^\}/ms.exec(page) ?? [""];
+  const [code] = /export function showRemaining.*?^\}/ms.exec(page) ?? [""];
   const meter = {};
   new Function(code.replace("export", "return"))()(await sendAt(0, "/api", newAddress()), meter);
   expect(meter).toEqual({ max: "20", value: "19" });

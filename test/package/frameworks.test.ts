@@ -11,7 +11,7 @@ const PAGE = readManual("docs/guides/frameworks.md");
 
 /** By the template of a project: its line on the page, what that says, and the files that differ after `onecount init`. */
 const LIMITED = {
-  "hono-vite": ["a plain Worker, Hono", "your main file", ["src/index.ts", "wrangler.jsonc"]],
+  "hono-vite": ["Plain Worker or Hono", "your main file", ["src/index.ts", "wrangler.jsonc"]],
   "react-router": ["React Router", "`workers/app.ts`", ["workers/app.ts", "wrangler.jsonc"]],
   "tanstack-start": ["TanStack Start", "`src/worker.ts`", ["src/worker.ts", "wrangler.jsonc"]],
   astro: ["Astro with", "`src/worker.ts`, and the `wrangler.jsonc`", ["src/worker.ts", "wrangler.jsonc"]],

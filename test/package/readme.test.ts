@@ -108,9 +108,9 @@ it("`npx` fetches no stranger's package for who types what these say", async () 
   expect(found).toMatchObject({ code: 1, stdout: "", stderr: "" });
 });
 
-it("“Getting started” adds a rule to a site that denies as it says", async () => {
+it("the proxy guide adds a rule that rejects requests as shown", async () => {
   const page = readManual("docs/guides/proxy.md");
-  const blocks = blocksOf(page, "A rule for a site");
+  const blocks = blocksOf(page, "Try it locally");
   expect(languages(blocks)).toEqual(["toml", "sh", "sh", "text", "sh", "http"]);
   const [rule, start, loop, seen, look, denial] = blocks;
   appendFileSync(join(repository, "wrangler.toml"), `\n${code(rule)}`);

@@ -76,12 +76,16 @@ it("has no note behind a command that is to be typed: zsh takes it for arguments
 
 /** Shorter ones are labels: "yes", "the same". */
 const WORDS_MIN = 5;
+/** Each page defines a term, in bold, where it first uses it. Those sentences should be the same everywhere. */
+const DEFINITION = /\*\*[\w ]+\*\*/;
 
 /** The sentences of a page as people read them: of tables each cell by itself. */
 function sentencesOf(page: string): readonly string[] {
   const prose = withoutBlocks(read(page))
     // Written by `npm run schema`, out of words that fields have in common.
     .replace(/<!-- fields.*?end of fields -->/s, "")
+    // An index links to pages by their titles.
+    .replace(/^\| \[[^\]]+\]\([^)]+\) /gm, "")
     // Columns of several tables may have one name.
     .replace(/^\|.*\n(?=\|[-:| ]+\|$)/gm, "")
     .replace(/\]\([^)\s]+\)/g, "]")
@@ -89,6 +93,7 @@ function sentencesOf(page: string): readonly string[] {
     .replace(/ ?\| ?/g, "\n\n");
   return prose
     .split(/\n\s*\n|(?<=[.!?])\s+/)
+    .filter((sentence) => !DEFINITION.test(sentence))
     .map((sentence) => sentence.toLowerCase().match(/[\p{L}\p{N}_]+/gu) ?? [])
     .flatMap((words) => (words.length < WORDS_MIN ? [] : [words.join(" ")]));
 }
@@ -143,12 +148,7 @@ describe("whoever copies from us", () => {
   });
 
   it("is told of KEY_SECRET wherever a Worker is first deployed", () => {
-    for (const page of [
-      "README.md",
-      "docs/guides/proxy.md",
-      "docs/operations/monitoring.md",
-      "examples/README.md",
-    ])
+    for (const page of ["README.md", "docs/guides/proxy.md", "docs/quick-start.md", "examples/README.md"])
       expect([page, read(page)]).toEqual([page, expect.stringContaining("KEY_SECRET")]);
     for (const [file, text] of configurations)
       if (file.startsWith("examples/")) expect(text).toMatch(/^\[secrets\]\nrequired = \["KEY_SECRET"\]$/m);
