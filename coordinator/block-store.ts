@@ -43,7 +43,7 @@ export class BlockStore {
       const decoded = decodeAnnouncements(news);
       const [announcement] = decoded.ok ? decoded.value : [];
       const cached = announcement && retainAnnouncement(announcement, epochMs(at));
-      const expiresAt = cached?.barredUntil ?? NEVER;
+      const expiresAt = cached?.bannedUntil ?? NEVER;
       this.#expiries.set(name, expiresAt);
       if (cached !== undefined && expiresAt > now) feed.restore(cached, now);
     }
@@ -58,12 +58,12 @@ export class BlockStore {
     let hasStored = false;
     for (const announcement of announcements) {
       if (!this.#feed.isNewest(announcement)) continue;
-      const { ruleVersion, key, barredUntil } = announcement;
+      const { ruleVersion, key, bannedUntil } = announcement;
       const name = `${PREFIX}${ruleVersion}.${key}`;
-      if (barredUntil <= now) this.#delete(name);
+      if (bannedUntil <= now) this.#delete(name);
       else if (announcement.byHand === true) {
         this.#expiries.delete(name);
-        this.#expiries.set(name, barredUntil);
+        this.#expiries.set(name, bannedUntil);
         this.#kv.put(name, { at: now, news: encodeAnnouncements([restoreAnnouncement(announcement, now)]) });
         hasStored = true;
       }

@@ -18,10 +18,10 @@ import { ChangeSync } from "../shared/hub/change-sync.ts";
 import { Feed, type HubFrame } from "../shared/hub/feed.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { decodeAnnouncements, retainAnnouncement } from "../shared/protocol/announcements.ts";
+import type { AttributedRuleChange } from "../shared/protocol/dashboard-stream.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import { type SpreadClaim, SpreadDetector } from "../shared/spread/hub.ts";
 import { decodeSpreadSamples, encodeSpreadSamples } from "../shared/spread/samples.ts";
-import type { AttributedRuleChange } from "../shared/telemetry/live.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { BlockStore } from "./block-store.ts";
 import { ChangeStore } from "./change-store.ts";
@@ -130,7 +130,7 @@ export class HubRole implements HubCoreMethods {
   #flush(): void {
     const frames = this.#feed.flush();
     this.#broadcast(frames);
-    const announcements = frames.flatMap((frame) => frame.news);
+    const announcements = frames.flatMap((frame) => frame.announcements);
     this.#notify((observer) => observer.onDelivered?.(announcements));
   }
 
@@ -197,7 +197,7 @@ export class HubRole implements HubCoreMethods {
     const { claims, forward } = this.#spread.addSamples(decoded.value, epochMs(Date.now()), isForwarded);
     for (const claim of claims) {
       const claiming = this.#owners
-        .requestLeases(claim.owner, [claim.ask])
+        .requestLeases(claim.owner, [claim.request])
         .then(() => this.#onSpreadClaimed(claim));
       this.#runInBackground(claiming, () => this.#spread.onClaimFailed(claim));
     }

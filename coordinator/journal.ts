@@ -3,8 +3,8 @@
  * once worldwide.
  */
 
+import { EventLog, type OwnerEvent } from "../shared/log-events.ts";
 import type { AccountEvent } from "../shared/owner/announcements.ts";
-import { EventLog, type OwnerEvent } from "../shared/telemetry/log.ts";
 import { type EpochMs, NEVER } from "../shared/time.ts";
 
 /** Rate-limits the log lines of one object. */

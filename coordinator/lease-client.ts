@@ -26,7 +26,7 @@ export class HubLeaseClient {
       await this.#env.KEY_OWNER.getByName(name).ask(encodeLeaseRequests(requests)),
       requests,
     );
-    if (reply.ok) return reply.answers;
+    if (reply.ok) return reply.replies;
     const { error, speaks } = reply;
     if (!this.#hasWarned) console.warn(JSON.stringify({ event: "unreadable-reply", error, speaks }));
     this.#hasWarned = true;

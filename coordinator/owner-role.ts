@@ -103,7 +103,7 @@ export class OwnerRole implements OwnerMethods {
     if (!decoded.ok) return encodeRefusal(decoded.error);
     const calls = decoded.value.map((request) => {
       this.#lastCallId += 1;
-      return { ask: request, call: this.#lastCallId };
+      return { request, call: this.#lastCallId };
     });
     const replies = calls.map(
       ({ call }) => new Promise<LeaseReply>((resolve) => this.#pendingReplies.set(call, resolve)),
@@ -114,8 +114,7 @@ export class OwnerRole implements OwnerMethods {
   }
 
   async #processRequests(calls: readonly LeaseCall[]): Promise<void> {
-    for (const name of this.#accounts.findUnloaded(calls.map(({ ask: request }) => request)))
-      this.#load(name);
+    for (const name of this.#accounts.findUnloaded(calls.map(({ request }) => request))) this.#load(name);
     const now = epochMs(Date.now());
     const effects = this.#accounts.handleLeaseRequests(calls, now);
     if (effects === "stale") return this.#abort();
@@ -141,14 +140,14 @@ export class OwnerRole implements OwnerMethods {
     if (this.#accounts.needsSurvey(command.value, epochMs(Date.now())))
       await this.#surveys.add([command.value]);
     const now = epochMs(Date.now());
-    const { news, ...effects } = this.#accounts.executeCommand(command.value, now);
+    const { announcements, ...effects } = this.#accounts.executeCommand(command.value, now);
     const { reply } = effects;
     const { action } = command.value;
     if (action.kind === "reset" && action.forget)
       this.#ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command.value));
-    const awaitsDelivery = news.length > 0 && action.kind !== "block";
-    await this.#applyEffects({ ...effects, news: awaitsDelivery ? [] : news }, now);
-    const isDelivered = !awaitsDelivery || (await this.#announceAndWait(news));
+    const awaitsDelivery = announcements.length > 0 && action.kind !== "block";
+    await this.#applyEffects({ ...effects, announcements: awaitsDelivery ? [] : announcements }, now);
+    const isDelivered = !awaitsDelivery || (await this.#announceAndWait(announcements));
     if ("error" in reply || !isReleaseAction(action)) return encodeCommandReply(reply, command.schema);
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
@@ -197,23 +196,23 @@ export class OwnerRole implements OwnerMethods {
    * Writes the rows first. The platform then holds back replies and announcements until the rows are durable.
    */
   async #applyEffects(effects: OwnerEffects, now: EpochMs): Promise<void> {
-    const { rows, alarmAt, answers, news, changes, turns, warnings } = effects;
+    const { rows, alarmAt, replies, announcements, changes, grantedTickets, warnings } = effects;
     for (const [name, row] of rows) this.#ctx.storage.kv.put(ROW_PREFIX + name, row);
     let retryAt: EpochMs | undefined;
     for (const [name, warning] of warnings) retryAt = this.#warnings.add(name, warning, now);
-    for (const { calls, answer } of answers) {
+    for (const { calls, reply } of replies) {
       for (const call of calls) {
-        this.#pendingReplies.get(call)?.(answer);
+        this.#pendingReplies.get(call)?.(reply);
         this.#pendingReplies.delete(call);
       }
     }
-    for (const ticket of turns) this.#slotWaiters.get(ticket)?.();
+    for (const ticket of grantedTickets) this.#slotWaiters.get(ticket)?.();
     this.#scheduleServe();
     if (alarmAt !== undefined) await this.#alarm.ensure(alarmAt);
     // The existing alarm may be weeks away.
     if (retryAt !== undefined)
       await this.#ctx.storage.setAlarm(Math.min(retryAt, (await this.#ctx.storage.getAlarm()) ?? retryAt));
-    if (news.length > 0) this.#ctx.waitUntil(this.#announcer.announce(news));
+    if (announcements.length > 0) this.#ctx.waitUntil(this.#announcer.announce(announcements));
     for (const change of changes) this.#publishEvent(change, now);
   }
 

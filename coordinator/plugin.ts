@@ -8,7 +8,7 @@ import type { Feed, HubFrame } from "../shared/hub/feed.ts";
 import type { AccountEvent } from "../shared/owner/announcements.ts";
 import type { Region } from "../shared/places/region.ts";
 import type { RetainedAnnouncement } from "../shared/protocol/announcements.ts";
-import type { AttributedRuleChange } from "../shared/telemetry/live.ts";
+import type { AttributedRuleChange } from "../shared/protocol/dashboard-stream.ts";
 import type { EpochMs } from "../shared/time.ts";
 import type { Alarm } from "./alarm.ts";
 import type { ObjectPlugin } from "./object-plugin.ts";

@@ -14,10 +14,10 @@ export function send(socket: WebSocket, message: string | Uint8Array): void {
 export function sendFrames(sockets: readonly WebSocket[], frames: readonly HubFrame[]): void {
   if (sockets.length === 0) return;
   const now = epochMs(Date.now());
-  for (const frame of frames) {
+  for (const { announcements, ...frame } of frames) {
     const bytes = encodeFeed({
       ...frame,
-      news: frame.news.map((announcement) => restoreAnnouncement(announcement, now)),
+      news: announcements.map((announcement) => restoreAnnouncement(announcement, now)),
     });
     for (const socket of sockets) send(socket, bytes);
   }

@@ -6,7 +6,6 @@
 import type { ClaimView } from "../shared/hub/claim-view.ts";
 import type { RegionMetrics } from "../shared/hub/region-metrics.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
-import type { UsageQuery, UsageResultRow } from "../shared/protocol/usage-query.ts";
 import type {
   AccuracyStats,
   AttributedRuleChange,
@@ -14,7 +13,8 @@ import type {
   HistoryView,
   ManualChangeView,
   TimelineEvent,
-} from "../shared/telemetry/live.ts";
+} from "../shared/protocol/dashboard-stream.ts";
+import type { UsageQuery, UsageResultRow } from "../shared/protocol/usage-query.ts";
 
 /** The methods of an owner, which holds the counters of one or more keys. */
 export interface OwnerMethods {

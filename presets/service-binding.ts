@@ -142,7 +142,7 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
   async #createApi(): Promise<LimiterApi> {
     const config = await deployedConfig.for(this.env);
     if (!config.ok) throw new BadRequest(`the limiter is not configured: ${config.problems.join("; ")}`);
-    const background = config.backgroundOf(this.ctx);
+    const background = config.getBackgroundContext(this.ctx);
     config.limiter.keepHubConnected(undefined, epochMs(Date.now()), background);
     return new LimiterApi(
       config.limiter,

@@ -32,7 +32,7 @@ interface ListMember {
   readonly name: string;
   readonly text: string;
   /** The remaining quota, by the parameter of either draft. */
-  readonly left: number;
+  readonly remaining: number;
 }
 
 /** The members of a list; `undefined` for other formats, such as `limit=5, remaining=2` in older drafts. */
@@ -45,7 +45,7 @@ export function parseListMembers(field: string): readonly ListMember[] | undefin
     members.push({
       name: item.replace(/^"|"$/g, "").toLowerCase(),
       text: item + parameters,
-      left: Number(/; *[ar]=(\d+)/.exec(parameters)?.[1] ?? Number.POSITIVE_INFINITY),
+      remaining: Number(/; *[ar]=(\d+)/.exec(parameters)?.[1] ?? Number.POSITIVE_INFINITY),
     });
   }
   return members;
@@ -66,10 +66,12 @@ export function joinHeaders(ours: QuotaHeaderFields, theirs: OriginHeaders, now:
 function joinLists(fields: QuotaHeaderFields, theirs: OriginHeaders): void {
   const [limits, policies] = [theirs.get(LIMIT), theirs.get(POLICY)];
   if (limits === null && policies === null) return;
-  const theirRemaining = new Map(parseListMembers(limits ?? "")?.map((member) => [member.name, member.left]));
+  const theirRemaining = new Map(
+    parseListMembers(limits ?? "")?.map((member) => [member.name, member.remaining]),
+  );
   const superseded = new Set(
     parseListMembers(fields[LIMIT] ?? "")
-      ?.filter((member) => (theirRemaining.get(member.name) ?? Number.POSITIVE_INFINITY) < member.left)
+      ?.filter((member) => (theirRemaining.get(member.name) ?? Number.POSITIVE_INFINITY) < member.remaining)
       .map(({ name }) => name),
   );
   for (const [name, value] of [

@@ -5,11 +5,11 @@ import type { Decision } from "./isolate/decision.ts";
  * Returns the status for a rejected request. 503 means that the owner was unreachable and the rule fails
  * closed.
  */
-export function getDenialStatus({ unavailable, refused, rule }: Decision): number {
+export function getDenialStatus({ unavailable, isDenyListed, rule }: Decision): number {
   if (unavailable) return 503;
   const status = rule.action.kind === "deny" ? rule.action.status : 429;
   // A client on a `deny` list should not try again, as a 429 would suggest.
-  return refused === true && status === 429 ? 403 : status;
+  return isDenyListed === true && status === 429 ? 403 : status;
 }
 
 /**

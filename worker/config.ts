@@ -36,7 +36,7 @@ import { describeMissingObjects } from "./undeclared.ts";
 
 export type ResolvedConfig = {
   /** Marks requests that this deployment sends to its origin. */
-  readonly mark: string;
+  readonly originMark: string;
   readonly plugins: PluginList;
   /**
    * Creates a limiter for a plug-in's own rules. It gets no variables and no observers, because those apply only to the
@@ -47,12 +47,12 @@ export type ResolvedConfig = {
    * The variables whose value has the wrong type. Remove them from a request's `env` with `omitVariables`.
    */
   readonly unusable: readonly (keyof Env)[];
-  readonly backgroundOf: Platform["backgroundOf"];
+  readonly getBackgroundContext: Platform["getBackgroundContext"];
   /** The Durable Objects: those that are bound, or else the Worker's own exports. */
   readonly objects: Partial<ObjectNamespaces>;
   readonly headers: HeaderStyle;
   /** The origins that may read a rejection (CORS). */
-  readonly readers: CorsPolicy;
+  readonly cors: CorsPolicy;
   readonly proxies: TrustedProxies | undefined;
   /** Lists the rules of all limiters that this isolate knows, for `check --url`. */
   readonly listLimiters: () => readonly LimiterIdentity[];
@@ -63,7 +63,7 @@ export type ResolvedConfig = {
       readonly ok: true;
       readonly limiter: Limiter;
       /** The invalid rules that were skipped. The other rules still apply. */
-      readonly leftOut: readonly string[];
+      readonly skippedRules: readonly string[];
     }
   | { readonly ok: false }
 );
@@ -111,7 +111,7 @@ export async function buildConfig(
   if (!keySecrets.ok)
     problems.push(...keySecrets.problems.map((problem) => `${problem}; no rule applies until this is fixed`));
   const validEnv = omitVariables(bindings, invalidNames);
-  const { exported, backgroundOf } = await loadPlatform();
+  const { exported, getBackgroundContext } = await loadPlatform();
   const objects = resolveNamespaces(validEnv, exported);
   const env = { ...validEnv, ...objects };
   // An unknown jurisdiction also leaves no namespaces, but it is reported separately.
@@ -138,29 +138,29 @@ export async function buildConfig(
     sample: await deriveSecret("sample", keySecret),
   };
   const common = {
-    mark: getDeploymentMark(env),
+    originMark: getDeploymentMark(env),
     plugins,
     createInternalLimiter: (ownRules: readonly Rule[], table: TableSize) => {
       const { KEY_OWNER, REGION_HUB } = env;
       return new Limiter({ KEY_OWNER, REGION_HUB }, ownRules, secrets, { builtIn: plugins.builtIn }, table);
     },
     unusable: invalidNames,
-    backgroundOf,
+    getBackgroundContext,
     objects,
     headers: HEADER_STYLES.find((known) => known === style) ?? "draft-10",
-    readers: parseCorsOrigins(corsOrigins) ?? ALLOW_ANY_ORIGIN,
+    cors: parseCorsOrigins(corsOrigins) ?? ALLOW_ANY_ORIGIN,
     proxies,
     listLimiters: () => ConfigLoader.listLimiters(bindings, settings),
     problems,
   } as const;
   const rules = settings.costAfter === undefined ? parsed.rules : parsed.rules.map(withCostFromCode);
-  const leftOut = parsed.ok ? [] : parsed.leftOut;
+  const skippedRules = parsed.ok ? [] : parsed.skippedRules;
   // It is unknown which requests an invalid rule was meant to match, so failing closed rejects all requests.
-  const failsClosed = leftOut.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
+  const failsClosed = skippedRules.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
   if (!keySecrets.ok || objects.KEY_OWNER === undefined || rules.length === 0 || failsClosed)
     return { ok: false, ...common };
   const limiter = new Limiter(env, rules, secrets, { ...plugins, bindings }, settings.table);
-  return { ok: true, limiter, leftOut, ...common };
+  return { ok: true, limiter, skippedRules, ...common };
 }
 
 /** The settings of the deployable Worker: its variables, or else the bundled rules file. */
@@ -265,7 +265,7 @@ export class ConfigLoader {
       return current;
     });
     if (ctx === undefined && !current.ok) return reloaded;
-    current.backgroundOf(ctx ?? NO_CONTEXT).waitUntil(reloaded);
+    current.getBackgroundContext(ctx ?? NO_CONTEXT).waitUntil(reloaded);
     return current;
   }
 
@@ -306,7 +306,7 @@ export class ConfigLoader {
       writeLog("error", () => ({
         event: "bad-config",
         problems,
-        ...(built.ok && { leftOut: built.leftOut }),
+        ...(built.ok && { leftOut: built.skippedRules }),
       }));
     if (built.ok) this.#logWarnings(env, built.limiter.rules);
     this.#config = built;

@@ -4,12 +4,12 @@ import type { VariableProblem } from "../shared/rules/variables.ts";
 
 /** The origins that may read a rejection. */
 export interface CorsPolicy {
-  readonly anyone: boolean;
+  readonly allowsAnyOrigin: boolean;
   /** Explicitly listed origins, which may also read the responses to requests with credentials. */
   readonly origins: ReadonlySet<string>;
 }
 
-export const ALLOW_ANY_ORIGIN: CorsPolicy = { anyone: true, origins: new Set() };
+export const ALLOW_ANY_ORIGIN: CorsPolicy = { allowsAnyOrigin: true, origins: new Set() };
 
 const ALLOWED = "*, none, or origins such as https://app.example.com, with a comma between two";
 
@@ -28,7 +28,7 @@ export function parseCorsOrigins(value: unknown): CorsPolicy | undefined {
   const entries = list.length === 1 && list[0] === "none" ? [] : list;
   const origins = entries.filter((entry) => entry !== "*").map(normalizeOrigin);
   if (origins.includes(undefined)) return undefined;
-  return { anyone: entries.includes("*"), origins: new Set(origins as string[]) };
+  return { allowsAnyOrigin: entries.includes("*"), origins: new Set(origins as string[]) };
 }
 
 export const findCorsProblems = (value: unknown): readonly VariableProblem[] =>
@@ -50,12 +50,12 @@ function normalizeOrigin(value: unknown): string | undefined {
  */
 export function buildCorsHeaders(
   { headers }: Request,
-  { anyone, origins }: CorsPolicy,
+  { allowsAnyOrigin, origins }: CorsPolicy,
 ): Record<string, string> | undefined {
   const origin = headers.get("Origin");
   if (origin === null) return undefined;
   const isListed = origins.has(origin);
-  if (!isListed && !anyone) return { Vary: "Origin" };
+  if (!isListed && !allowsAnyOrigin) return { Vary: "Origin" };
   // Browsers do not let scripts set this header.
   const isSameSite = headers.get("Sec-Fetch-Site")?.startsWith("same-") === true;
   return {

@@ -1,9 +1,9 @@
 /** Logs when a rule's owners become unreachable, and when they are back. */
 import type { ClientStore } from "../shared/isolate/clients.ts";
 import type { Decision } from "../shared/isolate/decision.ts";
+import { DegradedTracker } from "../shared/isolate/degraded-tracker.ts";
 import type { KeyHash } from "../shared/protocol/policy.ts";
 import type { CountedRequest } from "../shared/rules/request-key.ts";
-import { DegradedTracker } from "../shared/telemetry/degraded.ts";
 import type { EpochMs } from "../shared/time.ts";
 import { writeLog } from "./log.ts";
 

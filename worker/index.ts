@@ -13,7 +13,7 @@ const worker: { fetch(request: Request, env: Env, ctx: ExecutionContext): Respon
     const config = deployedConfig.for(env, ctx);
     return config instanceof Promise
       ? handleFirst(request, env, ctx, config)
-      : handleRequest(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
+      : handleRequest(request, omitVariables(env, config.unusable), config.getBackgroundContext(ctx), config);
   },
 };
 export default worker;
@@ -26,5 +26,10 @@ async function handleFirst(
   pendingConfig: Promise<ResolvedConfig>,
 ): Promise<Response> {
   const config = await pendingConfig;
-  return handleRequest(request, omitVariables(env, config.unusable), config.backgroundOf(ctx), config);
+  return handleRequest(
+    request,
+    omitVariables(env, config.unusable),
+    config.getBackgroundContext(ctx),
+    config,
+  );
 }

@@ -14,7 +14,7 @@ export class KeyLabels {
    * Returns the label of a request's key under a rule. The property is `undefined` if only hashes are
    * displayed.
    */
-  readonly labelOf: ((requested: KeyAndCost, ruleIndex: number) => string) | undefined;
+  readonly getLabel: ((requested: KeyAndCost, ruleIndex: number) => string) | undefined;
   readonly #clients: ClientStore;
   readonly #display: ((text: string) => string) | undefined;
   /** The labels by key tag. */
@@ -31,7 +31,7 @@ export class KeyLabels {
     if (display === "hash") return;
     this.#display = display === "plain" ? (text) => text : maskKey;
     // The cast is safe, because the limiter passes a `CountedRequest` to everything that requests labels.
-    this.labelOf = (requested, ruleIndex) =>
+    this.getLabel = (requested, ruleIndex) =>
       this.formatLabel((requested as CountedRequest).getKeyText(ruleIndex)) ?? "";
   }
 
@@ -48,12 +48,12 @@ export class KeyLabels {
 
   /** Stores the labels of those of a request's clients that are in the client table. */
   remember(set: RuleSet, requested: CountedRequest): void {
-    if (this.labelOf === undefined) return;
+    if (this.getLabel === undefined) return;
     for (const ruleIndex of set.indexes) {
       const hasher = this.#clients.hashers[ruleIndex] as KeyHasher;
       hasher.tag(requested.getKey(ruleIndex));
       if (this.#clients.table.lookup(hasher.hi, hasher.lo) >= 0)
-        this.#labels.set(hex64(hasher.hi, hasher.lo), this.labelOf(requested, ruleIndex));
+        this.#labels.set(hex64(hasher.hi, hasher.lo), this.getLabel(requested, ruleIndex));
     }
   }
 

@@ -88,7 +88,7 @@ export class Limiter {
   readonly isolate: string;
   /** This isolate's clients, both below and above the threshold. */
   readonly clients: ClientStore;
-  readonly shown: KeyLabels;
+  readonly keyLabels: KeyLabels;
   readonly #requests: RequestDecider;
   #match: Matcher;
   readonly #enforce: boolean;
@@ -99,7 +99,7 @@ export class Limiter {
   readonly #plugins: PluginRunner;
   readonly #outbox: Outbox;
   /** The key and cost extractor of each rule. */
-  readonly countings: readonly KeyExtractor[];
+  readonly keyExtractors: readonly KeyExtractor[];
   /** The empty rule set. Calls that name their rules build their sets from it. */
   noRules: RuleSet;
   /** The request that is being decided. The object is reused for every request. */
@@ -138,16 +138,16 @@ export class Limiter {
       hashers: rules.map((rule) => new KeyHasher(secrets.keys, rule.version)),
       ...(table !== undefined && { table }),
     });
-    this.countings = rules.map((rule) => new KeyExtractor(rule));
-    this.#currentRequest = new ParsedRequest(this.countings, this.#isSpent);
-    this.shown = new KeyLabels(this.clients, env.KEY_DISPLAY);
-    const { labelOf } = this.shown;
+    this.keyExtractors = rules.map((rule) => new KeyExtractor(rule));
+    this.#currentRequest = new ParsedRequest(this.keyExtractors, this.#isSpent);
+    this.keyLabels = new KeyLabels(this.clients, env.KEY_DISPLAY);
+    const { getLabel } = this.keyLabels;
     this.#degradedLog = new DegradedLog(this.clients);
     const runner = new PluginRunner(plugins, {
       env,
       isolate: this.isolate,
       clients: this.clients,
-      labels: this.shown,
+      labels: this.keyLabels,
       secrets,
       degraded: this.#degradedLog,
       getDisconnectedMs: (now) => this.#hubConnection.getDisconnectedMs(now),
@@ -157,8 +157,8 @@ export class Limiter {
     this.#requests = new RequestDecider(this.clients, {
       enforce,
       ...(runner.meter !== undefined && { meter: runner.meter }),
-      ...(runner.audit !== undefined && { sampled: runner.audit.isSampled }),
-      ...(labelOf !== undefined && { labelOf }),
+      ...(runner.audit !== undefined && { isSampled: runner.audit.isSampled }),
+      ...(getLabel !== undefined && { getLabel }),
     });
     this.#owners = new OwnerClient(env, (...args) => runner.emit((hooks) => hooks.onOwnerReply?.(...args)));
     this.#waitQueue = new WaitQueue(env);
@@ -185,7 +185,7 @@ export class Limiter {
     connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision | undefined> {
     const requested = this.#currentRequest.read(attributes, cost, keyOf, limits);
-    if (requested.disguise !== undefined) this.#hiddenIpWarnings.warnOnce(requested.disguise);
+    if (requested.hiddenIpCause !== undefined) this.#hiddenIpWarnings.warnOnce(requested.hiddenIpCause);
     const set = this.#match(attributes, requested.client);
     const effectiveRules = rulesFor?.(set, requested) ?? set;
     if (effectiveRules instanceof RuleSet)
@@ -212,8 +212,8 @@ export class Limiter {
     if (set.refusedBy !== undefined)
       return this.#afterDecision(createRefusal(set.refusedBy), set, requested, now, ctx);
     const outcome = this.#requests.decide(set, requested, now);
-    this.shown.remember(set, requested);
-    if (outcome.kind === "decided" && outcome.over === undefined)
+    this.keyLabels.remember(set, requested);
+    if (outcome.kind === "decided" && outcome.overLimitPart === undefined)
       return this.#afterDecision(outcome, set, requested, now, ctx);
     // The request waits, and `requested` is reused for the next one: copy it.
     const decided = this.#waitForDecision(outcome, set, requested.copy(), now, ctx, connection);
@@ -233,7 +233,7 @@ export class Limiter {
     connection: ClientConnection | undefined,
   ): Promise<Decision> {
     let outcome: Decision | WaitingRequest =
-      first.kind === "waiting" ? { ...first, charged: requested } : first;
+      first.kind === "waiting" ? { ...first, keyAndCost: requested } : first;
     let queueResult: WaitQueueResult | undefined;
     for (;;) {
       while (outcome.kind === "waiting") {
@@ -246,16 +246,16 @@ export class Limiter {
         outcome = this.#requests.resume(outcome, epochMs(Date.now()), Math.random());
       }
       queueResult?.settle(outcome);
-      if (outcome.over === undefined) break;
+      if (outcome.overLimitPart === undefined) break;
       // Return what other rules had reserved before the request joins the queue.
       for (const client of outcome.due) this.#owners.flush(client, ctx);
       queueResult = await this.#waitQueue.wait(outcome, since, ctx, connection?.signal);
       if (queueResult === undefined) break;
-      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), queueResult.turn);
+      outcome = this.#requests.decide(set, requested, epochMs(Date.now()), queueResult.slotQuota);
     }
     const now = epochMs(Date.now());
-    if (outcome.over !== undefined && outcome.rule.usage)
-      this.#plugins.meter?.count(requested, outcome.over, false, now);
+    if (outcome.overLimitPart !== undefined && outcome.rule.usage)
+      this.#plugins.meter?.count(requested, outcome.overLimitPart, false, now);
     return this.#afterDecision(outcome, set, requested, now, ctx);
   }
 
@@ -270,9 +270,9 @@ export class Limiter {
     for (const client of decision.due) this.#owners.flush(client, ctx);
     this.#degradedLog.recordDecision(decision, requested, now);
     this.#plugins.onDecision(decision, set, requested, now, ctx);
-    const { judged, picked } = this.#requests;
-    if (judged.length > 0) this.#plugins.recordAuditSamples(judged.splice(0));
-    if (picked.length > 0) this.#recordSpreadSamples(picked.splice(0), requested, now);
+    const { auditSamples, spreadSamples } = this.#requests;
+    if (auditSamples.length > 0) this.#plugins.recordAuditSamples(auditSamples.splice(0));
+    if (spreadSamples.length > 0) this.#recordSpreadSamples(spreadSamples.splice(0), requested, now);
     this.flushOutbox(now, ctx);
     return decision;
   }
@@ -282,7 +282,7 @@ export class Limiter {
     for (const sample of samples) {
       const { ruleIndex } = sample;
       const hash = this.clients.hashers[ruleIndex]?.hash(requested.getKey(ruleIndex)) ?? "";
-      const label = this.shown.labelOf?.(requested, ruleIndex);
+      const label = this.keyLabels.getLabel?.(requested, ruleIndex);
       this.#recordSpreadSample(sample, hash, label, now);
     }
   }
@@ -304,10 +304,10 @@ export class Limiter {
     const now = epochMs(Date.now());
     const updated = this.#requests.onResponse(decision, getCharge, now);
     for (const client of updated.due) this.#owners.flush(client, ctx);
-    const { judged, picked } = this.#requests;
-    if (judged.length > 0) this.#plugins.recordAuditSamples(judged.splice(0));
-    for (const sample of picked.splice(0)) {
-      const client = decision.held?.find(({ part }) => part.index === sample.ruleIndex)?.client;
+    const { auditSamples, spreadSamples } = this.#requests;
+    if (auditSamples.length > 0) this.#plugins.recordAuditSamples(auditSamples.splice(0));
+    for (const sample of spreadSamples.splice(0)) {
+      const client = decision.reservedCharges?.find(({ part }) => part.index === sample.ruleIndex)?.client;
       if (client !== undefined) this.#recordSpreadSample(sample, client.key, client.label, now);
     }
     this.flushOutbox(now, ctx);

@@ -1,5 +1,5 @@
-/** The isolate's log. `shared/telemetry/log.ts` defines the events and limits their rate. */
-import { EventLog, type LogEvent } from "../shared/telemetry/log.ts";
+/** The isolate's log. `shared/log-events.ts` defines the events and limits their rate. */
+import { EventLog, type LogEvent } from "../shared/log-events.ts";
 import { epochMs } from "../shared/time.ts";
 
 /** Shared by all limiters of the isolate, because they share the log and its rate limit. */

@@ -10,8 +10,8 @@ import type { ResolvedConfig } from "./config.ts";
 /** Carries the mark of every deployment that has forwarded the request. */
 const PASSED_HEADER = "x-onecount-passed";
 
-export const isLoop = (request: Request, { mark }: ResolvedConfig): boolean =>
-  request.headers.get(PASSED_HEADER)?.includes(mark) === true;
+export const isLoop = (request: Request, { originMark }: ResolvedConfig): boolean =>
+  request.headers.get(PASSED_HEADER)?.includes(originMark) === true;
 
 /**
  * True if the Worker has no origin. On these hosts the Worker serves the whole site, so fetching the
@@ -25,8 +25,12 @@ export const isStandalone = ({ hostname }: HostAndPath, env: Env): boolean =>
     hostname.endsWith(".workers.dev"));
 
 /** Forwards the request to ORIGIN if that is bound, and otherwise to the request's own URL. */
-export function forwardToOrigin(request: Request, env: Env, { mark }: ResolvedConfig): Promise<Response> {
+export function forwardToOrigin(
+  request: Request,
+  env: Env,
+  { originMark }: ResolvedConfig,
+): Promise<Response> {
   const marked = new Request(request);
-  marked.headers.append(PASSED_HEADER, mark);
+  marked.headers.append(PASSED_HEADER, originMark);
   return env.ORIGIN === undefined ? fetch(marked) : env.ORIGIN.fetch(marked);
 }

@@ -13,7 +13,7 @@ export interface Platform {
    * production the two are equivalent. In a test the execution context belongs to the test, and
    * `waitOnExecutionContext` would wait for the hub connection until it closes after 26 s.
    */
-  readonly backgroundOf: (ctx: WaitUntilContext) => WaitUntilContext;
+  readonly getBackgroundContext: (ctx: WaitUntilContext) => WaitUntilContext;
 }
 
 /**
@@ -28,9 +28,9 @@ export async function loadPlatform(): Promise<Platform> {
       exported: exports as WorkerExports,
       // Each request gets its own object, because the object is the key under which its wake-up callback is
       // stored.
-      backgroundOf: typeof waitUntil === "function" ? () => ({ waitUntil }) : (ctx) => ctx,
+      getBackgroundContext: typeof waitUntil === "function" ? () => ({ waitUntil }) : (ctx) => ctx,
     };
   } catch {
-    return { backgroundOf: (ctx) => ctx };
+    return { getBackgroundContext: (ctx) => ctx };
   }
 }

@@ -158,7 +158,7 @@ function buildDecisionEvent(
   now: EpochMs,
 ): DecisionEvent {
   const ruleIndex = rules.indexOf(rule);
-  const attributes = request.traits;
+  const attributes = request.attributes;
   return Object.freeze({
     allowed: admitted,
     rule: rule.name,

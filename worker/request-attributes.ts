@@ -29,7 +29,7 @@ export class WorkerRequestAttributes implements RequestAttributes {
   readonly hostname: string;
   readonly pathname: string;
   readonly client: string | null;
-  known: Map<string, readonly string[]> | undefined;
+  valueCache: Map<string, readonly string[]> | undefined;
   readonly #request: RequestLike;
   #cookies: ValuesByName | undefined;
   #parameters: ValuesByName | undefined;
@@ -57,7 +57,7 @@ export class WorkerRequestAttributes implements RequestAttributes {
     return typeof asn === "number" ? asn : undefined;
   }
 
-  get place(): string | undefined {
+  get networkLocation(): string | undefined {
     const { asn, latitude, longitude } = (this.#request.cf as CfLocationFields) ?? {};
     return typeof asn === "number" ? `as${asn}@${latitude ?? ""},${longitude ?? ""}` : undefined;
   }

@@ -83,7 +83,7 @@ export class RequestContext implements SettlingRequest {
   readonly config: ResolvedConfig;
   readonly background: WaitUntilContext;
   /** The application's callbacks. It is `undefined` in the deployable Worker. */
-  readonly siteCode: AppCallbacks | undefined;
+  readonly callbacks: AppCallbacks | undefined;
   /**
    * `undefined` if no rule matches the request or the limiter could not run. The quotas are updated when the
    * handler responds.
@@ -112,7 +112,7 @@ export class RequestContext implements SettlingRequest {
     this.env = env;
     this.config = config;
     this.background = background;
-    this.siteCode = siteCode;
+    this.callbacks = siteCode;
   }
 
   /**

@@ -7,7 +7,7 @@
 
 export type HeaderValues = Record<string, string>;
 
-let last: { readonly status: number; readonly headers: HeaderValues; made?: Response } | undefined;
+let last: { readonly status: number; readonly headers: HeaderValues; response?: Response } | undefined;
 
 /** @param headers must not be changed afterwards */
 export function getResponseInit(status: number, headers: HeaderValues): ResponseInit {
@@ -16,8 +16,8 @@ export function getResponseInit(status: number, headers: HeaderValues): Response
     return last;
   }
   // A response without a body is not tied to a request, so other requests can reuse it.
-  last.made ??= new Response(null, last);
-  return last.made;
+  last.response ??= new Response(null, last);
+  return last.response;
 }
 
 function areHeadersEqual(left: HeaderValues, right: HeaderValues): boolean {

@@ -47,17 +47,17 @@ export function buildDenialResponse(
 ): Response {
   const { contentType, body } = buildDenialBody(decision);
   const headers: HeaderValues = { "Content-Type": contentType, "Cache-Control": "no-store" };
-  if (decision.refused !== true && decision.tooLarge !== true)
+  if (decision.isDenyListed !== true && decision.tooLarge !== true)
     headers["Retry-After"] = formatRetryAfter(secondsUntil(decision.retryAt, now));
   addRateLimitHeaders(requestContext, now, headers);
-  const cors = buildCorsHeaders(requestContext.request, requestContext.config.readers);
+  const cors = buildCorsHeaders(requestContext.request, requestContext.config.cors);
   if (cors !== undefined) Object.assign(headers, cors, { [EXPOSE_HEADERS]: listExposedHeaders(headers) });
   return new Response(body, getResponseInit(getDenialStatus(decision), headers));
 }
 
 /** The response to every request while the rules are invalid and the operator has chosen to fail closed. */
 export function buildNotConfiguredResponse({ request, config }: RequestState, status: number): Response {
-  const cors = buildCorsHeaders(request, config.readers);
+  const cors = buildCorsHeaders(request, config.cors);
   const headers = { "Retry-After": "60", ...(cors && { ...cors, [EXPOSE_HEADERS]: "Retry-After" }) };
   return new Response("the rate limiter is not configured\n", { status, headers });
 }
@@ -82,9 +82,9 @@ function buildDenialBody({
   rule,
   quotas,
   unavailable,
-  refused,
+  isDenyListed,
   tooLarge,
-  barred,
+  ban,
   retryAt,
 }: Decision): DenialBody {
   const { action } = rule;
@@ -94,13 +94,13 @@ function buildDenialBody({
   }
   if (action.kind === "deny" && action.body !== undefined)
     return { contentType: action.contentType ?? "text/plain; charset=utf-8", body: action.body };
-  if (refused === true)
+  if (isDenyListed === true)
     return {
       contentType: PROBLEM_TYPE,
       body: buildForbiddenBody(`"${rule.name}" does not admit this client.`),
     };
-  if (barred !== undefined && tooLarge !== true)
-    return { contentType: PROBLEM_TYPE, body: getBanBody(rule, barred, retryAt) };
+  if (ban !== undefined && tooLarge !== true)
+    return { contentType: PROBLEM_TYPE, body: getBanBody(rule, ban, retryAt) };
   const limit = quotas.find((quota) => quota.rule === rule)?.limit ?? rule.limit;
   const body =
     tooLarge === true && limit > 0
@@ -127,13 +127,13 @@ function getQuotaExceededBody(rule: Rule, limit: number): string {
  * Caches the last body for a banned client. Such a client often keeps sending requests, and formatting a date
  * is expensive.
  */
-let lastBanBody: { rule: Rule; why: Decision["barred"]; until: EpochMs; body: string } | undefined;
+let lastBanBody: { rule: Rule; ban: Decision["ban"]; until: EpochMs; body: string } | undefined;
 
-function getBanBody(rule: Rule, why: Decision["barred"], until: EpochMs): string {
-  if (lastBanBody?.rule !== rule || lastBanBody.why !== why || lastBanBody.until !== until) {
-    const reason = why === "penalty" ? ", as it went over its limit" : "";
+function getBanBody(rule: Rule, ban: Decision["ban"], until: EpochMs): string {
+  if (lastBanBody?.rule !== rule || lastBanBody.ban !== ban || lastBanBody.until !== until) {
+    const reason = ban === "automatic" ? ", as it went over its limit" : "";
     const body = buildProblem(rule, `blocks this client until ${new Date(until).toISOString()}${reason}.`);
-    lastBanBody = { rule, why, until, body };
+    lastBanBody = { rule, ban, until, body };
   }
   return lastBanBody.body;
 }

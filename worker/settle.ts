@@ -27,11 +27,11 @@ import { type BodyObserver, observeBody } from "./observe-body.ts";
 import type { RequestState } from "./request-state.ts";
 
 /**
- * The result of the application's `costAfter` callback. `said` is the cost as text, the form in which
+ * The result of the application's `costAfter` callback. `rawValue` is the cost as text, the form in which
  * responses report costs.
  */
 export interface CallbackCost {
-  readonly said: string | undefined | Promise<string | undefined>;
+  readonly rawValue: string | undefined | Promise<string | undefined>;
   /** Receives the response body as it streams, so that the callback can read it. */
   readonly body: BodyObserver;
 }
@@ -51,7 +51,7 @@ export interface AppCallbacks {
 
 /** A request whose reservations can be settled. */
 export interface SettlingRequest extends RequestState {
-  readonly siteCode: AppCallbacks | undefined;
+  readonly callbacks: AppCallbacks | undefined;
   onHandlerEnd: (() => void) | undefined;
   reportFault(error: unknown): void;
 }
@@ -77,7 +77,7 @@ const ROUND_TRIP_MAX: DurationMs = durationMs(1_000);
  * it, a disconnect is noticed when there is a response.
  */
 export function trackReservations(requestContext: SettlingRequest): void {
-  if (requestContext.decision?.held === undefined) return;
+  if (requestContext.decision?.reservedCharges === undefined) return;
   const ended = new Promise<void>((resolve) => {
     requestContext.onHandlerEnd = resolve;
   });
@@ -100,7 +100,8 @@ export function trackReservations(requestContext: SettlingRequest): void {
  */
 export function dropIfAbandoned(requestContext: SettlingRequest, waitedMs: number): boolean {
   const { decision, request } = requestContext;
-  if (decision?.held === undefined || waitedMs <= ROUND_TRIP_MAX || !request.signal.aborted) return false;
+  if (decision?.reservedCharges === undefined || waitedMs <= ROUND_TRIP_MAX || !request.signal.aborted)
+    return false;
   charge(requestContext, () => 0);
   requestContext.decision = undefined;
   return true;
@@ -130,7 +131,7 @@ export function settleFailure(requestContext: SettlingRequest): void {
   );
   // There is no body whose end could be awaited.
   charge(requestContext, (rule, reserved, onMissingCost) =>
-    getCostAtEnd(rule, { isWhole: true, getField: () => undefined }, reserved, onMissingCost),
+    getCostAtEnd(rule, { isComplete: true, getField: () => undefined }, reserved, onMissingCost),
   );
 }
 
@@ -139,9 +140,9 @@ export function settleResponse(requestContext: SettlingRequest, response: Respon
   if (!markHandlerEnded(requestContext)) return response;
   const { request } = requestContext;
   const callbackCost = getCostSources(requestContext).some((cost) => "code" in cost)
-    ? requestContext.siteCode?.costAfter(request)?.(copyWithoutBody(response))
+    ? requestContext.callbacks?.costAfter(request)?.(copyWithoutBody(response))
     : undefined;
-  const costResult = callbackCost?.said;
+  const costResult = callbackCost?.rawValue;
   const isAsync = costResult instanceof Promise;
   const hasBody = response.body !== null && request.method !== "HEAD";
   const attributes: ResponseAttributes = {
@@ -155,7 +156,8 @@ export function settleResponse(requestContext: SettlingRequest, response: Respon
     getCostAtHeaders(rule, attributes, reserved, onMissingCost),
   );
   // A WebSocket cannot be observed, so it keeps its reservation for the maximum time.
-  const isSettled = isWebSocket(response) || (requestContext.decision?.held === undefined && !isAsync);
+  const isSettled =
+    isWebSocket(response) || (requestContext.decision?.reservedCharges === undefined && !isAsync);
   return isSettled ? response : settleAtEnd(requestContext, response, callbackCost);
 }
 
@@ -175,11 +177,11 @@ function settleAtEnd(
       "field" in cost ? [[cost.field, createFieldReader(cost.field, type)] as const] : [],
     ),
   );
-  const end = async (isWhole: boolean): Promise<void> => {
+  const end = async (isComplete: boolean): Promise<void> => {
     const ending = {
-      isWhole,
-      getField: (field: string) => readers.get(field)?.said,
-      ownCost: await callbackCost?.said,
+      isComplete,
+      getField: (field: string) => readers.get(field)?.rawValue,
+      ownCost: await callbackCost?.rawValue,
     };
     charge(requestContext, (rule, reserved, onMissingCost) =>
       getCostAtEnd(rule, ending, reserved, onMissingCost),
@@ -224,7 +226,7 @@ function copyWithoutBody(response: Response): Response {
 
 /** Lists where the rules with a reservation read the cost of a response. */
 const getCostSources = ({ config, decision }: SettlingRequest): readonly ResponseCost[] =>
-  (decision?.held ?? []).flatMap(({ part }) =>
+  (decision?.reservedCharges ?? []).flatMap(({ part }) =>
     config.ok ? (config.limiter.rules[part.index]?.costAfter ?? []) : [],
   );
 
@@ -242,7 +244,7 @@ type ChargeFunction = (
  */
 function charge(requestContext: SettlingRequest, getCharge: ChargeFunction): void {
   const { config, decision, background } = requestContext;
-  if (!config.ok || decision?.held === undefined) return;
+  if (!config.ok || decision?.reservedCharges === undefined) return;
   const { limiter } = config;
   const getCost = (rule: Rule, reserved: number): number | undefined =>
     getCharge(rule, reserved, (value) => limiter.unreadCosts.warnOnce(rule, value));

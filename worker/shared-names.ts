@@ -25,6 +25,6 @@ export function findSharedNames(parsed: ParsedRules): ParsedRules {
   });
   if (problems.length === 0) return parsed;
   return parsed.ok
-    ? { ...parsed, ok: false, problems, leftOut: [] }
+    ? { ...parsed, ok: false, problems, skippedRules: [] }
     : { ...parsed, problems: [...parsed.problems, ...problems] };
 }

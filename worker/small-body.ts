@@ -67,9 +67,9 @@ async function readStream(body: ReadableStream<Uint8Array>): BodyBytes {
   // Leaving the loop early cancels this copy, so that the runtime does not keep the rest in memory for it.
   for await (const chunk of body) {
     buffer.read(chunk);
-    if (buffer.whole === undefined) return undefined;
+    if (buffer.contents === undefined) return undefined;
   }
-  return buffer.whole;
+  return buffer.contents;
 }
 
 /** A growing buffer that holds at most SMALL_BODY_MAX bytes. */
@@ -78,7 +78,7 @@ class BoundedByteBuffer {
   #length = 0;
 
   /** The buffered bytes, or `undefined` if the limit was exceeded. */
-  get whole(): Uint8Array<ArrayBuffer> | undefined {
+  get contents(): Uint8Array<ArrayBuffer> | undefined {
     return this.#length > SMALL_BODY_MAX ? undefined : this.#buffer.subarray(0, this.#length);
   }
 
@@ -121,6 +121,6 @@ export class ResponseBodyCapture {
 
   /** @param isComplete false if the body was cut short */
   end(isComplete: boolean): void {
-    this.#resolve(isComplete ? this.#buffer.whole : undefined);
+    this.#resolve(isComplete ? this.#buffer.contents : undefined);
   }
 }

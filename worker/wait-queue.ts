@@ -18,7 +18,7 @@ import type { Client } from "../shared/isolate/client.ts";
 import type { Decision, Quota } from "../shared/isolate/decision.ts";
 import { COMMAND_TIMEOUT } from "../shared/protocol/commands.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../shared/time.ts";
-import { acquireSlot, newTicket } from "./calls/acquire.ts";
+import { type AcquireOptions, acquireSlot, newTicket } from "./calls/acquire.ts";
 import { sendCommand } from "./calls/command.ts";
 import { parseKeyHash } from "./calls/named-key.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
@@ -65,7 +65,7 @@ export interface WaitQueueResult {
   /**
    * The client's quota including the slot that the request holds, or `undefined` if the request got no slot.
    */
-  readonly turn: Quota | undefined;
+  readonly slotQuota: Quota | undefined;
   /** Call this once the request is decided. It charges or releases the slot. */
   settle(decision: Decision): void;
 }
@@ -90,31 +90,32 @@ export class WaitQueue {
     ctx: WaitUntilContext,
     signal?: AbortSignal,
   ): Promise<WaitQueueResult | undefined> {
-    const { rule, over, how, tooLarge, retryAt, quotas } = denial;
+    const { rule, overLimitPart, how, tooLarge, retryAt, quotas } = denial;
     const { waitMax = durationMs(0), window } = rule;
     const until = after(since, waitMax);
-    if (over?.client === undefined || how === "degraded" || tooLarge || retryAt >= until) return undefined;
-    const { client, cost } = over;
+    if (overLimitPart?.client === undefined || how === "degraded" || tooLarge || retryAt >= until)
+      return undefined;
+    const { client, cost } = overLimitPart;
     const { limit } = quotas.find((quota) => quota.rule === rule) ?? rule;
     // Requests beyond this number could not get a slot in time.
     const places = Math.min(CLIENT_QUEUE_MAX, Math.ceil(limit / cost) * Math.ceil(waitMax / window));
     const entry = { client, until, weight: 1 };
     if (signal?.aborted || !this.#tryEnqueue(entry, places)) return undefined;
-    const { base } = over.allowance;
+    const { base } = overLimitPart.limits;
     const changeId = base.change?.id;
     const isOutdated = (): boolean => base.change?.id !== changeId;
     const key = {
       ...parseKeyHash(client.key),
       label: client.label,
-      limit: over.requestLimit,
-      change: base.heard,
+      limit: overLimitPart.requestLimit,
+      change: base.latestChange,
     };
     const ticket = newTicket();
-    const acquireOptions = {
+    const acquireOptions: AcquireOptions = {
       ticket,
       cost,
-      cameAt: since,
-      places,
+      arrivedAt: since,
+      maxQueueLength: places,
       waitMs: waitMax,
       holdMs: COMMAND_TIMEOUT,
       signal,
@@ -140,7 +141,7 @@ export class WaitQueue {
       ctx.waitUntil(settleTicket(0));
       // A call that is still in flight registers the ticket again when it ends, and may even get the slot.
       if (reply === undefined) ctx.waitUntil(acquiring.then(() => settleTicket(0)));
-      return signal?.aborted ? undefined : { turn: undefined, settle: () => {} };
+      return signal?.aborted ? undefined : { slotQuota: undefined, settle: () => {} };
     }
     const hasTicket = hasSlot || reply?.ticket !== undefined;
     if (hasTicket) this.#entries.delete(entry);
@@ -150,7 +151,7 @@ export class WaitQueue {
         weight: CLIENT_QUEUE_MAX,
       });
     return {
-      turn: hasSlot
+      slotQuota: hasSlot
         ? { rule, limit: reply.limit, remaining: reply.remaining ?? 0, resetAt: epochMs(reply.resetAt ?? 0) }
         : undefined,
       settle: ({ admitted }) => {

@@ -3,8 +3,8 @@
  * deploy would reset.
  */
 import { isConcurrencyLimit } from "../../shared/algorithms/table.ts";
+import type { AttributedRuleChange, LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
-import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
 import { durationMs, formatDuration } from "../../shared/time.ts";
 import { fetchDeployed } from "../ids/deployed.ts";
 import { formatCount } from "../terminal/columns.ts";

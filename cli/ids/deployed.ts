@@ -1,9 +1,9 @@
 /** Fetches the rules and the health of a deployed Worker, which may run this release or an older one. */
 
 import { type Fetch, sendRequest } from "../../client/http.ts";
+import type { AttributedRuleChange, LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
-import type { AttributedRuleChange, LiveRule } from "../../shared/telemetry/live.ts";
 import { fail } from "../terminal/run.ts";
 
 /** The Worker waits up to 5 s for a hub. */

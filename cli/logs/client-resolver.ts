@@ -117,7 +117,7 @@ export class ClientResolver {
     const { forwarded = "", headers } = entry;
     const resolve = (client: string, list: string, proxies: TrustedProxies): string => {
       const header = (name: string): string | undefined => (name === FORWARDED ? list : headers?.[name]);
-      return resolveClientIp({ client, place: "", header }, proxies) ?? client;
+      return resolveClientIp({ client, networkLocation: "", header }, proxies) ?? client;
     };
     const isFromOwnProxy = this.#isBehindProxy === true && forwardsForAnother(entry);
     const found = resolve(isFromOwnProxy ? INTERNAL_ADDRESS : entry.client, forwarded, INTERNAL_PROXIES);

@@ -16,7 +16,7 @@ class LoggedAttributes implements RequestAttributes {
   readonly client: string;
   readonly country: string | undefined;
   readonly asn = undefined;
-  known: RequestAttributes["known"];
+  valueCache: RequestAttributes["valueCache"];
   readonly #entry: LogEntry;
   #parsed: RequestAttributes | undefined;
 

@@ -91,21 +91,21 @@ export class ReplayIsolate extends VirtualRuntime {
     if (outcome.kind === "waiting") {
       // The next request overwrites the parsed keys, so a waiting request needs a copy.
       const retained = keys === this.#requested ? { ...pending, keys: this.#requested.copy() } : pending;
-      outcome.charged = retained.keys;
+      outcome.keyAndCost = retained.keys;
       this.wait(outcome, (next) => this.#proceed(next, retained));
       return;
     }
     const decided =
-      outcome.held === undefined
+      outcome.reservedCharges === undefined
         ? outcome
         : this.requests.onResponse(
             outcome,
             (rule, held) => getCostAtHeaders(rule, response, held, () => {}),
             this.now(),
           );
-    const { picked } = this.requests;
-    if (picked.length > 0)
-      for (const sample of picked.splice(0)) {
+    const { spreadSamples } = this.requests;
+    if (spreadSamples.length > 0)
+      for (const sample of spreadSamples.splice(0)) {
         const hash = this.#environment.hashers[sample.ruleIndex]?.hash(keys.getKey(sample.ruleIndex)) ?? "";
         this.#environment.onSpreadSample(
           buildSpreadSample(this.clients, sample, hash, undefined, this.now()),
@@ -118,7 +118,7 @@ export class ReplayIsolate extends VirtualRuntime {
 
   protected deliver(_client: Client, call: SentLeaseRequest, end: (outcome: AttemptOutcome) => void): void {
     this.#environment.owners.request(getLeaseRequestAt(call, this.now()), (reply) =>
-      end({ kind: "answered", answer: reply }),
+      end({ kind: "replied", reply }),
     );
   }
 }

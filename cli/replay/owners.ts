@@ -62,9 +62,9 @@ export class ReplayOwners {
     return epochMs(this.#scheduler.now);
   }
 
-  #applyStep(account: Account, { store, answers, news: announcement }: AccountStep): void {
+  #applyStep(account: Account, { store, replies, announcement }: AccountStep): void {
     if (store) account.epochUnwritten = false;
-    for (const { calls, answer: reply } of answers)
+    for (const { calls, reply } of replies)
       for (const call of calls) {
         const onReply = this.#calls.get(call);
         this.#calls.delete(call);

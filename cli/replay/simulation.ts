@@ -105,7 +105,7 @@ export class ReplaySimulation {
   /** Passes a sample to the hub, which claims clients that are seen at many isolates but rarely at each. */
   #onSpreadSample(sample: SpreadSample): void {
     const { claims } = this.#hub.addSamples([sample], this.now, true);
-    for (const claim of claims) this.#owners.request(claim.ask, () => this.#hub.onClaimDelivered(claim));
+    for (const claim of claims) this.#owners.request(claim.request, () => this.#hub.onClaimDelivered(claim));
   }
 }
 

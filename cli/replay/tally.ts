@@ -28,7 +28,7 @@ export interface NumberedRequest {
 }
 
 /** The fields of a decision that the tally needs. */
-export interface TalliedDecision extends Pick<Decision, "admitted" | "how" | "rule" | "refused"> {
+export interface TalliedDecision extends Pick<Decision, "admitted" | "how" | "rule" | "isDenyListed"> {
   readonly quotas: readonly Pick<Quota, "rule" | "remaining">[];
 }
 
@@ -128,7 +128,7 @@ export class TrialTally {
       else tally.recordDenial(request, keys.getKeyText(index));
     }
     // A rule that rejects a client through its deny list may be missing from `indexes`.
-    if (decision.refused === true && !indexes.some((index) => this.#rules[index] === decision.rule))
+    if (decision.isDenyListed === true && !indexes.some((index) => this.#rules[index] === decision.rule))
       this.#recordDenyListHit(request, decision.rule, keys);
   }
 

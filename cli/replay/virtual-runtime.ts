@@ -78,7 +78,7 @@ export abstract class VirtualRuntime {
         continue;
       }
       // A reply that arrives after the deadline is still used, and may leave usage to report.
-      if (step.kind === "over") context.resume = () => this.#sendIfNeeded(client, context);
+      if (step.kind === "done") context.resume = () => this.#sendIfNeeded(client, context);
       else {
         context.resume = once(() => this.#run(client, context));
         this.#scheduler.after(between(this.now(), step.until), context.resume);

@@ -69,7 +69,7 @@ export async function recordReleased(load: RecordedLoad): Promise<Recording | un
 function isGranted(asks: readonly LeaseRequest[], bytes: Uint8Array): boolean {
   const reply = decodeReply(bytes, asks);
   return (
-    reply.ok && reply.answers.every((answer) => answer.kind === "granted" && answer.retryMs.length === 0)
+    reply.ok && reply.replies.every((answer) => answer.kind === "granted" && answer.retryMs.length === 0)
   );
 }
 

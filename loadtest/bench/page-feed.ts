@@ -14,7 +14,7 @@ import {
   type LiveRule,
   OUTCOMES,
   type TimelineEvent,
-} from "../../shared/telemetry/live.ts";
+} from "../../shared/protocol/dashboard-stream.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 
 /** Data centres and the regions of their hubs. */

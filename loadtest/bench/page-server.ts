@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { extname, join } from "node:path";
 import { API_HEADERS, PREFLIGHT_HEADERS } from "../../plugins/dashboard/page-headers.ts";
-import type { LiveMessage } from "../../shared/telemetry/live.ts";
+import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { HOST } from "../cluster/ports.ts";
 import { Feed, type FeedOptions } from "./page-feed.ts";
 

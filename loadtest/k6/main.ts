@@ -1,7 +1,7 @@
 /** `npm run loadtest`: a k6 script against a cluster of its own, and what the limiter made of it. */
 
 import { fail, getErrorMessage, runCli } from "../../cli/terminal/run.ts";
-import { isRoutine } from "../../shared/telemetry/log.ts";
+import { isRoutine } from "../../shared/log-events.ts";
 import { type Cluster, startCluster } from "../cluster/cluster.ts";
 import type { ClusterState } from "../cluster/shapes.ts";
 import { stoppable } from "../tools/stop.ts";

@@ -16,8 +16,8 @@ import { FlushScheduler } from "../../shared/hub/flush-scheduler.ts";
 import { FINAL_POLL_DELAY, WatchSchedule } from "../../shared/hub/watch-schedule.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import { REGIONS } from "../../shared/places/region.ts";
+import { WATCHED_FOR } from "../../shared/protocol/dashboard-stream.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { WATCHED_FOR } from "../../shared/telemetry/live.ts";
 import { after, type EpochMs, epochMs, NEVER } from "../../shared/time.ts";
 import { START } from "../simulator/world.ts";
 import { type Random, seededRandom } from "../tools/random.ts";
@@ -125,7 +125,10 @@ type Released = new (tally: object, name: string, situation: () => typeof SITUAT
 const toReleasedTally = (tally: Tally): object => ({
   snapshot: tally.snapshot.bind(tally),
   read: tally.toReading.bind(tally),
-  since: tally.diffSince.bind(tally),
+  since: (...args: Parameters<Tally["diffSince"]>) => {
+    const { requests, hasChanges } = tally.diffSince(...args);
+    return { requests, anything: hasChanges };
+  },
   takeOff: tally.subtract.bind(tally),
   replaced: tally.updateEvictions.bind(tally),
   takePaidByLoan: tally.drainPaidByLease.bind(tally),

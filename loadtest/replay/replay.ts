@@ -160,7 +160,7 @@ function tell(tally: TrialTally, rules: readonly Rule[], one: Sent & Charged): v
     how: answer.decision,
     rule,
     quotas,
-    ...(rule === refusedBy && { refused: true as const }),
+    ...(rule === refusedBy && { isDenyListed: true as const }),
   };
   tally.add({ number: planned.number, at: planned.entry.at }, decision, indexes, keys);
 }

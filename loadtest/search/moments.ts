@@ -15,9 +15,9 @@ export const storedTimes = ({ owners }: World): readonly number[] =>
   [...owners.values()]
     .flatMap(({ rows, current }) => (current === undefined ? [...rows.values()] : []))
     .flatMap((row) => decodeRow(row) ?? [])
-    .flatMap(({ shares, barredUntil }) => [
-      barredUntil,
-      ...[...shares.all.values()].map(({ until }) => until),
+    .flatMap(({ leases, bannedUntil }) => [
+      bannedUntil,
+      ...[...leases.all.values()].map(({ until }) => until),
     ]);
 
 export class Moments {

@@ -90,8 +90,8 @@ export class Story extends Witness {
     });
   }
 
-  override served(_owner: Owner, { barredUntil }: Account): void {
-    if (barredUntil !== NEVER) this.isObserved = true;
+  override served(_owner: Owner, { bannedUntil }: Account): void {
+    if (bannedUntil !== NEVER) this.isObserved = true;
   }
 
   override answers(_owner: Owner, { pop }: LeaseRequest, answer: LeaseReply): void {

@@ -31,7 +31,7 @@ export function askInBytes(
       return;
     }
     const reply = decodeReply(result, asks);
-    if (reply.ok) end(reply.answers);
+    if (reply.ok) end(reply.replies);
     else if (reply.speaks !== undefined) end("failed");
     else throw new Error(`an isolate cannot read its owner: ${reply.error}`);
   });

@@ -25,7 +25,7 @@ export class Courier {
     const now = this.#isolate.now();
     world.witness.sent(this.#isolate, getLeaseRequestAt(call, now), isAgain);
     // One whose answer may take its time goes alone: nobody else should wait for it.
-    if (rule.owners === 0 || call.ask.patienceMs > 0) {
+    if (rule.owners === 0 || call.request.patienceMs > 0) {
       this.#call(name, [getLeaseRequestAt(call, now)], ([outcome]) => deliver(outcome ?? { kind: "failed" }));
       return;
     }
@@ -47,9 +47,9 @@ export class Courier {
     }
     this.#call(
       name,
-      load.parcels.map(({ call }) => getLeaseRequestAt(call, now)),
+      load.items.map(({ call }) => getLeaseRequestAt(call, now)),
       (outcomes) => {
-        load.parcels.forEach(({ deliver }, index) => {
+        load.items.forEach(({ deliver }, index) => {
           deliver(outcomes[index] ?? { kind: "failed" });
         });
         this.#carry(name, route, since, load.ticket);
@@ -66,7 +66,7 @@ export class Courier {
     this.#isolate.world.call(this.#isolate, name, asks, (result) => {
       if (!this.#isolate.alive) return;
       if (typeof result === "string") end(asks.map(() => ({ kind: result })));
-      else end(result.map((answer) => ({ kind: "answered", answer })));
+      else end(result.map((reply) => ({ kind: "replied", reply })));
     });
   }
 }

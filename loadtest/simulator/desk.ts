@@ -34,8 +34,8 @@ export class Desk {
   say(action: CommandAction): CommandResult {
     const command = { rule: this.#rule, key: KEY, action };
     if (this.#row !== undefined) this.#accounts.load(getAccountName(command), this.#row);
-    const { reply, rows, turns } = this.#accounts.executeCommand(command, this.now);
-    this.#done(rows, turns);
+    const { reply, rows, grantedTickets } = this.#accounts.executeCommand(command, this.now);
+    this.#done(rows, grantedTickets);
     if (!("result" in reply)) throw new Error(reply.error);
     return reply.result;
   }
@@ -74,8 +74,8 @@ export class Desk {
     const until = this.now + ms;
     while (this.nextAt <= until) {
       this.now = epochMs(this.nextAt);
-      const { rows, turns } = this.#accounts.servePending(this.now);
-      this.#done(rows, turns);
+      const { rows, grantedTickets } = this.#accounts.servePending(this.now);
+      this.#done(rows, grantedTickets);
     }
     this.now = epochMs(until);
   }

@@ -75,7 +75,7 @@ export class Hub {
   #deliver(connections: Iterable<Connection>, frames: readonly HubFrame[]): void {
     const now = this.clock.now();
     for (const frame of frames) {
-      const value = { ...frame, news: frame.news.map((one) => restoreAnnouncement(one, now)) };
+      const value = { ...frame, news: frame.announcements.map((one) => restoreAnnouncement(one, now)) };
       const said = this.#world.wire === "values" ? value : encodeFeed(value);
       for (const connection of connections)
         if (connection.open) connection.send(said);
@@ -88,7 +88,7 @@ export class Hub {
     const spread = this.#spread;
     const { claims, forward } = spread.addSamples(sightings, this.clock.now(), isPassedOn);
     for (const claim of claims)
-      this.#world.claim(this.#region, claim.owner, claim.ask, (isTold) => {
+      this.#world.claim(this.#region, claim.owner, claim.request, (isTold) => {
         if (isTold) spread.onClaimDelivered(claim);
         else spread.onClaimFailed(claim);
       });

@@ -19,9 +19,9 @@ export class Incarnation {
 }
 
 export function answerAll(calls: Incarnation["calls"], answers: readonly AddressedReply[]): void {
-  for (const { calls: waiting, answer } of answers)
+  for (const { calls: waiting, reply } of answers)
     for (const call of waiting) {
-      calls.get(call)?.(answer);
+      calls.get(call)?.(reply);
       calls.delete(call);
     }
 }

@@ -124,7 +124,7 @@ export class Isolate extends VirtualRuntime {
   }
 
   /** Decides a request, and lets it wait for its owner or in a queue, as `Limiter` does. */
-  #decide(request: Request, set: RuleSet, charged: KeyAndCost, waited?: QueueExit): void {
+  #decide(request: Request, set: RuleSet, keyAndCost: KeyAndCost, waited?: QueueExit): void {
     const proceed = (outcome: Decision | WaitingRequest): void => {
       if (outcome.kind === "waiting") {
         request.waited = true;
@@ -133,8 +133,8 @@ export class Isolate extends VirtualRuntime {
         return;
       }
       waited?.settle(outcome);
-      const retry = (exit: QueueExit): void => this.#decide(request, set, charged, exit);
-      if (outcome.over === undefined || !this.#queue.enter(request, outcome, retry)) {
+      const retry = (exit: QueueExit): void => this.#decide(request, set, keyAndCost, exit);
+      if (outcome.overLimitPart === undefined || !this.#queue.enter(request, outcome, retry)) {
         this.#finish(request, outcome);
         return;
       }
@@ -142,25 +142,25 @@ export class Isolate extends VirtualRuntime {
       this.waiting.add(request);
       for (const client of outcome.due) this.flush(client);
     };
-    proceed(this.requests.decide(set, charged, this.now(), waited?.turn));
+    proceed(this.requests.decide(set, keyAndCost, this.now(), waited?.turn));
   }
 
   #finish(request: Request, outcome: Decision): void {
     const { site } = this.world;
     // Where no site answers all requests count.
     const decided =
-      outcome.held === undefined || site !== undefined
+      outcome.reservedCharges === undefined || site !== undefined
         ? outcome
         : this.requests.onResponse(outcome, (_, held) => held, this.now());
     request.decision = decided;
     if (this.waiting.delete(request)) this.world.tally.waited += 1;
     if (outcome.admitted) this.world.tally.admitted += 1;
-    const { picked } = this.requests;
-    if (picked.length > 0) for (const one of picked.splice(0)) this.#saw(one, request);
+    const { spreadSamples } = this.requests;
+    if (spreadSamples.length > 0) for (const one of spreadSamples.splice(0)) this.#saw(one, request);
     this.world.witness.decided(request, decided);
     for (const client of [...outcome.due, ...decided.due]) this.flush(client);
     request.done(request);
-    for (const { reservation } of decided.held ?? [])
+    for (const { reservation } of decided.reservedCharges ?? [])
       site?.(request, reservation.cost, (cost) => this.#answered(decided, cost));
   }
 
@@ -224,7 +224,7 @@ export class Isolate extends VirtualRuntime {
   protected deliver(client: Client, call: SentLeaseRequest, end: (outcome: AttemptOutcome) => void): void {
     this.#courier.send(client.rule, getOwnerName(client.rule, client.key), call, (outcome) => {
       if (!this.alive) return;
-      if (outcome.kind === "answered") this.world.witness.hears(this, call.ask, outcome.answer);
+      if (outcome.kind === "replied") this.world.witness.hears(this, call.request, outcome.reply);
       end(outcome);
     });
   }

@@ -103,7 +103,7 @@ export class Owner {
         left -= 1;
         if (left === 0) reply(answers as LeaseReply[]);
       });
-      return { ask, call };
+      return { request: ask, call };
     });
     world.witness.taking(incarnation.accounts, asks);
     const taken = incarnation.accounts.handleLeaseRequests(calls, this.clock.now());
@@ -213,12 +213,12 @@ export class Owner {
   ): void {
     const { world } = this;
     const commit = this.#write(incarnation, effects.rows);
-    for (const ticket of effects.turns) world.witness.slotGranted(ticket);
+    for (const ticket of effects.grantedTickets) world.witness.slotGranted(ticket);
     if (effects.alarmAt !== undefined) this.#wakeBy(effects.alarmAt);
     const speak = (): void => {
-      answerAll(incarnation.calls, effects.answers);
+      answerAll(incarnation.calls, effects.replies);
       reply();
-      for (const ticket of effects.turns) incarnation.queued.get(ticket)?.();
+      for (const ticket of effects.grantedTickets) incarnation.queued.get(ticket)?.();
     };
     const leave = (): void => {
       const isStored = incarnation.alive && commit();
@@ -233,7 +233,7 @@ export class Owner {
         world.agenda.after(world.random() * LAST_WORDS_MS, speak);
         this.end(incarnation);
       } else speak();
-      if (effects.news.length > 0) this.#announce(effects.news);
+      if (effects.announcements.length > 0) this.#announce(effects.announcements);
     };
     if (incarnation.writtenAt <= world.agenda.now) leave();
     else world.agenda.at(incarnation.writtenAt, leave);
@@ -335,10 +335,10 @@ export class Owner {
 
 /** The leases that an account counts and that have not expired. */
 export const sumLeases = (account: Account | undefined, now: EpochMs): number =>
-  [...(account?.shares.all.values() ?? [])].reduce(
+  [...(account?.leases.all.values() ?? [])].reduce(
     (sum, { unused, until }) => (until > now ? sum + unused : sum),
     0,
   );
 
 const grantedBy = (account: Account | undefined): number =>
-  [...(account?.shares.all.values() ?? [])].reduce((sum, { paid }) => sum + (paid?.cost ?? 0), 0);
+  [...(account?.leases.all.values() ?? [])].reduce((sum, { granted }) => sum + (granted?.cost ?? 0), 0);

@@ -49,20 +49,21 @@ export class Queue {
   enter(request: Request, denial: Decision, exit: (how: QueueExit) => void): boolean {
     const isolate = this.#isolate;
     const { world } = isolate;
-    const { rule, over, how, tooLarge, retryAt, quotas } = denial;
+    const { rule, overLimitPart, how, tooLarge, retryAt, quotas } = denial;
     const { waitMax = durationMs(0), window } = rule;
     const since = epochMs(isolate.now() - Math.floor(world.agenda.now - request.at));
     const until = after(since, waitMax);
-    if (over?.client === undefined || how === "degraded" || tooLarge || retryAt >= until) return false;
+    if (overLimitPart?.client === undefined || how === "degraded" || tooLarge || retryAt >= until)
+      return false;
     const { limit } = quotas.find((quota) => quota.rule === rule) ?? rule;
-    const { cost } = over;
+    const { cost } = overLimitPart;
     const places = Math.min(PLACES_MAX, Math.ceil(limit / cost) * Math.ceil(waitMax / window));
     if (places === 0 || this.#turnedAway.has(request)) return false;
     this.#tickets += 1;
     const ticket = [isolate.number, this.#tickets].map((part) => part.toString(16).padStart(8, "0")).join("");
     world.witness.queued(request, ticket);
-    const send = this.#connect(over, over.client);
-    const { base } = over.allowance;
+    const send = this.#connect(overLimitPart, overLimitPart.client);
+    const { base } = overLimitPart.limits;
     const changeId = base.change?.id;
     let hasLeft = false;
     const settleTicket = (charged: number): void => {
@@ -121,10 +122,10 @@ export class Queue {
   }
 
   /** Returns a function that sends commands under the request's limit. Its result is `undefined` if the call fails. */
-  #connect({ allowance, requestLimit, lo }: RulePart, { key }: Client): Send {
+  #connect({ limits, requestLimit, lo }: RulePart, { key }: Client): Send {
     const isolate = this.#isolate;
-    const { rule, base } = allowance;
-    const change = base.heard;
+    const { rule, base } = limits;
+    const change = base.latestChange;
     return (action, end) => {
       if (!isolate.alive) return;
       let result: CommandResult | undefined;

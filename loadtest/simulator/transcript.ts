@@ -130,13 +130,13 @@ export class Transcript extends Witness {
     this.#line("owner", `${this.#name(account.policy, account.key)} served: ${this.#account(account)}`);
   }
 
-  #account({ epoch, slots, shares, waiting, barredUntil, override, forgivenUntil }: Account): string {
+  #account({ epoch, slots, leases, waiting, bannedUntil, override, forgivenUntil }: Account): string {
     const spent = slots.map(({ at, cost }) => `${cost} at ${this.#time(at)}`).join(", ");
-    const held = Array.from(shares.all, ([source, { seq, spent, unused, paid, until, isLost }]) => {
-      const more = `${paid === undefined ? "" : ` paid ${paid.cost}`}${isLost ? " LOST" : ""}`;
+    const held = Array.from(leases.all, ([source, { seq, spent, unused, granted, until, isLost }]) => {
+      const more = `${granted === undefined ? "" : ` paid ${granted.cost}`}${isLost ? " LOST" : ""}`;
       return `${source} #${seq} spent ${spent} unused ${unused}${more} until ${this.#time(until)}`;
     });
-    const bar = barredUntil > 0 ? ` barred until ${this.#time(barredUntil)}` : "";
+    const bar = bannedUntil > 0 ? ` barred until ${this.#time(bannedUntil)}` : "";
     const limit =
       override === undefined ? "" : ` limit ${override.limit} until ${this.#time(override.until)}`;
     const forgiven = forgivenUntil > 0 ? ` forgiven until ${this.#time(forgivenUntil)}` : "";

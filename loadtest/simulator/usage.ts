@@ -79,10 +79,10 @@ function play(random: Random, sites: readonly [Site, Site], crowd: Crowd): strin
   const fetchMissed = (isWell: boolean): void => {
     for (const [one, other] of [sites, [sites[1], sites[0]]] as const) {
       if (!isWell && (one.cutOff + other.cutOff > 0 || random() < ASTRAY)) continue;
-      const parts = other.collector.getMissingParts(one.collector.through, toEpochHour(now));
-      const { through } = other.collector;
+      const parts = other.collector.getMissingParts(one.collector.ackedSeqs, toEpochHour(now));
+      const { ackedSeqs } = other.collector;
       one.collector.ingest(parts, toEpochHour(now));
-      one.collector.recordPeerProgress(through, toEpochHour(now));
+      one.collector.recordPeerProgress(ackedSeqs, toEpochHour(now));
     }
   };
 

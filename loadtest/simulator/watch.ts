@@ -160,7 +160,7 @@ export class Watch {
         connection.connected = !links.fromHub.cut;
         if (!connection.connected) return;
         this.#watching.onConnected();
-        world.hub(this.#region).connect(connection, this.#watching.place);
+        world.hub(this.#region).connect(connection, this.#watching.cursor);
         world.agenda.after(Math.max(0, between(isolate.now(), after(until, WATCH_OVERLAP))), () => {
           if (connection.open) ended("expired");
         });
@@ -185,6 +185,6 @@ export class Watch {
     const { value } = read;
     if (value.changes !== undefined) isolate.change(value.changes);
     for (const news of value.news) isolate.hear(news);
-    if (advanceCursor(this.#watching.place, value) === "gap") ended("gap");
+    if (advanceCursor(this.#watching.cursor, value) === "gap") ended("gap");
   }
 }

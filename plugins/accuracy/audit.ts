@@ -4,7 +4,7 @@
  * docs/contributing/storage.md.
  */
 
-import type { AccuracyStats } from "../../shared/telemetry/live.ts";
+import type { AccuracyStats } from "../../shared/protocol/dashboard-stream.ts";
 import { after, type DurationMs, durationMs, type EpochMs, later, NEVER } from "../../shared/time.ts";
 import { decodeAudit, encodeAudit } from "./logic/audit-row.ts";
 import { Auditor } from "./logic/auditor.ts";

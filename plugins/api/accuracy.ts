@@ -2,8 +2,8 @@
 
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
+import type { AccuracyStats } from "../../shared/protocol/dashboard-stream.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import type { AccuracyStats } from "../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 import { getAuditorName } from "../accuracy/logic/report.ts";

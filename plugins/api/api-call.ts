@@ -5,11 +5,11 @@ import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
 import type { LimiterApi } from "./limiter-api.ts";
 
 /**
- * The context of an authenticated API call. `byName` has the operations, and `mayChange` is false for
+ * The context of an authenticated API call. `api` has the operations, and `mayChange` is false for
  * VIEW_TOKEN.
  */
 export interface ApiCall {
-  readonly byName: LimiterApi;
+  readonly api: LimiterApi;
   readonly config: ResolvedConfig;
   /** The token's id, for the audit log. */
   readonly by: string;

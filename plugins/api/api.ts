@@ -95,14 +95,14 @@ export async function handleApiRequest(
   const { continent, longitude } = readLocation(request);
   const region = getRegion(continent, longitude);
   const env = { ...bindings, ...config.objects };
-  const byName = new LimiterApi(config.limiter, env, background, region, request);
+  const api = new LimiterApi(config.limiter, env, background, region, request);
   const path = url.pathname.slice(getApiPrefix(bindings).length);
   const mayChange = admin !== undefined;
   if (!mayChange && request.method !== "GET" && !READ_ONLY_POST_PATHS.test(path))
     return buildProblemResponse(403, "found VIEW_TOKEN, which only looks; allowed is ADMIN_TOKEN");
   try {
     const result: unknown = await router.fetch(toRouterRequest(request, path), {
-      byName,
+      api,
       config,
       by,
       mayChange,

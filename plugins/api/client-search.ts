@@ -3,10 +3,10 @@
  * such as an IP address, without naming the key part that a rule reads it from.
  */
 import type { Env } from "../../platform/env.ts";
+import type { FoundClient } from "../../shared/protocol/dashboard-stream.ts";
 import { quote } from "../../shared/quote.ts";
 import { PREFLIGHT_PREFIXES } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import type { FoundClient } from "../../shared/telemetry/live.ts";
 import { BadRequest } from "../../worker/calls/limit-request.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";
@@ -86,16 +86,16 @@ export class ClientSearch {
         candidate,
         ...PREFLIGHT_PREFIXES.map((prefix) => prefix + candidate),
       ]);
-      const named = texts.flatMap((candidate) => this.#keys.find(index, candidate, false) ?? []);
+      const keys = texts.flatMap((candidate) => this.#keys.find(index, candidate, false) ?? []);
       const usage = texts.flatMap((candidate) => this.#keys.getUsageKey(index, candidate) ?? []);
-      return { rule, named, usage: [...new Set(usage)] };
+      return { rule, keys, usage: [...new Set(usage)] };
     });
-    if (clients.every(({ named }) => named.length === 0))
+    if (clients.every(({ keys }) => keys.length === 0))
       throw new BadRequest(`found key ${quote(text)}, which no client of any rule can have`);
     for (const [index, client] of clients.entries()) {
       // `limit` counts any text, also one that no request could have as its key.
-      if (!isValid(index)) client.named.push(this.#keys.find(index, text, true) as NamedKey);
-      client.named = [...new Map(client.named.map((key) => [key.hash, key])).values()];
+      if (!isValid(index)) client.keys.push(this.#keys.find(index, text, true) as NamedKey);
+      client.keys = [...new Map(client.keys.map((key) => [key.hash, key])).values()];
     }
     const found = await eraseClients(
       this.#env,

@@ -18,7 +18,7 @@ const CUT_DELIVERY_MS = 100;
 /** All keys under which one rule may count a person. */
 export interface ErasureTarget {
   readonly rule: Rule;
-  readonly named: readonly NamedKey[];
+  readonly keys: readonly NamedKey[];
   /** The person's keys at the usage collectors. Empty if the rule records no usage. */
   readonly usage: readonly string[];
 }
@@ -43,8 +43,8 @@ export async function eraseClients(env: Env, clients: readonly ErasureTarget[]):
   const rules = new Set<string>();
   const found = { history: 0, usage: 0, accuracy: 0 };
   await Promise.all(
-    clients.flatMap(({ rule, named }) =>
-      named.map(async (key) => {
+    clients.flatMap(({ rule, keys }) =>
+      keys.map(async (key) => {
         const withoutLabel = { ...key, label: undefined };
         const account = await sendCommand(env, rule, withoutLabel, { kind: "reset", forget: true });
         if (account.found) rules.add(rule.name);
@@ -70,14 +70,14 @@ export async function eraseClients(env: Env, clients: readonly ErasureTarget[]):
     ),
   );
   // Hubs come after collectors: they make isolates start new usage parts, which must be dated after the erasure.
-  const hashes = clients.flatMap(({ named }) => named.map(({ hash }) => hash));
+  const hashes = clients.flatMap(({ keys }) => keys.map(({ hash }) => hash));
   await Promise.all([
     ...REGIONS.map((region) => eraseAt("history", region, hashes, region)),
-    ...clients.map(({ rule, named }) =>
+    ...clients.map(({ rule, keys }) =>
       eraseAt(
         "accuracy",
         getAuditorName(rule.version),
-        named.map(({ hash }) => getTagDigits(hash)),
+        keys.map(({ hash }) => getTagDigits(hash)),
       ),
     ),
   ]);

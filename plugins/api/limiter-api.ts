@@ -1,7 +1,7 @@
 /**
  * All operations for which the caller supplies the rule name and the key, instead of having them read from an
  * HTTP request. Both the service binding (`service-binding.ts`) and the HTTP API (`api.ts`) use this class,
- * which they call `byName`.
+ * which they call `api`.
  *
  *    requests (limit, peek) ──┐                                  ┌▶ this isolate's limiter
  *    accounts (block, reset) ─┼▶ resolve the rule and the key ───┤
@@ -25,7 +25,7 @@ export class LimiterApi {
   readonly rules: RuleLookup;
   readonly requests: RequestsApi;
   readonly accounts: AccountsApi;
-  readonly people: ClientSearch;
+  readonly clientSearch: ClientSearch;
   readonly hubs: HubsApi;
   readonly #limiter: Limiter;
   readonly #keys: NamedKeys;
@@ -48,7 +48,7 @@ export class LimiterApi {
     this.rules = new RuleLookup(limiter.rules);
     this.requests = new RequestsApi(env, this.rules, this.#keys);
     this.accounts = new AccountsApi(env, this.rules, this.#keys);
-    this.people = new ClientSearch(env, limiter.rules, this.#keys, this.accounts);
+    this.clientSearch = new ClientSearch(env, limiter.rules, this.#keys, this.accounts);
     this.hubs = new HubsApi(env, background, region);
   }
 

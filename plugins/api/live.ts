@@ -1,13 +1,13 @@
 /**
  * The dashboard's Server-Sent Events stream. It forwards the messages of every region's hub as they arrive,
- * and adds the owners' state for the selected client. The message types are in `shared/telemetry/live.ts`.
+ * and adds the owners' state for the selected client. The message types are in `shared/protocol/dashboard-stream.ts`.
  */
 
 import type { Env } from "../../platform/env.ts";
 import { sleep } from "../../platform/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
-import type { LiveClient, LiveMessage } from "../../shared/telemetry/live.ts";
-import { LIVE_UPDATE_INTERVAL } from "../../shared/telemetry/live.ts";
+import type { LiveClient, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
+import { LIVE_UPDATE_INTERVAL } from "../../shared/protocol/dashboard-stream.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 import type { ClientSelector } from "../../worker/calls/limit-request.ts";
@@ -45,7 +45,7 @@ export const LIVE_BUFFERED_MAX = 256;
 export interface LiveContext {
   readonly config: Pick<ResolvedConfig, "plugins">;
   readonly env: Env;
-  readonly byName: LimiterApi;
+  readonly api: LimiterApi;
   readonly background: WaitUntilContext;
   readonly mayChange: boolean;
   readonly pop: string;
@@ -84,7 +84,7 @@ class LiveStream {
     this.#selectedTags =
       selected === undefined
         ? []
-        : context.byName.accounts.getTags(selected.rule, selected.key, selected.byHash);
+        : context.api.accounts.getTags(selected.rule, selected.key, selected.byHash);
     this.body = new ReadableStream<Uint8Array>(
       {
         start: (controller) => {
@@ -102,8 +102,8 @@ class LiveStream {
   }
 
   async #run(): Promise<void> {
-    const { byName, pop, mayChange } = this.#context;
-    this.#send({ kind: "hello", now: Date.now(), pop, rules: byName.rules.listSummaries(), mayChange });
+    const { api, pop, mayChange } = this.#context;
+    this.#send({ kind: "hello", now: Date.now(), pop, rules: api.rules.listSummaries(), mayChange });
     const endsAt = Date.now() + LIVE_DURATION_MAX;
     const hubs = REGIONS.map((region) => this.#followHub(region));
     await Promise.all([...hubs, this.#tick(endsAt), this.#pollAccuracy()]);
@@ -111,10 +111,10 @@ class LiveStream {
 
   /** Sends the accuracy statistics periodically. */
   async #pollAccuracy(): Promise<void> {
-    const { env, byName, config } = this.#context;
+    const { env, api, config } = this.#context;
     if (!hasPlugin(config.plugins, "accuracy")) return;
     while (this.#isOpen) {
-      const rules = byName.rules.listSummaries();
+      const rules = api.rules.listSummaries();
       this.#calls += rules.length;
       this.#send({ kind: "accuracy", at: Date.now(), rules: await fetchAccuracy(env, rules) });
       await sleep(LIVE_ACCURACY_INTERVAL);
@@ -198,14 +198,14 @@ class LiveStream {
   }
 
   async #fetchClient(selected: ClientSelector): Promise<LiveClient> {
-    const { byName } = this.#context;
+    const { api } = this.#context;
     const { rule, key, byHash } = selected;
-    const identity = { rule, key, hash: byName.accounts.getHash(rule, key, byHash) };
+    const identity = { rule, key, hash: api.accounts.getHash(rule, key, byHash) };
     this.#calls += 2 * this.#selectedTags.length;
     try {
       const [accounts, story] = await Promise.all([
-        byName.accounts.inspect(rule, key, byHash),
-        byName.hubs.fetchTimeline(this.#selectedTags),
+        api.accounts.inspect(rule, key, byHash),
+        api.hubs.fetchTimeline(this.#selectedTags),
       ]);
       return { kind: "client", at: Date.now(), ...identity, accounts, story, problem: null };
     } catch (error) {

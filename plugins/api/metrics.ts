@@ -3,7 +3,7 @@
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
-import type { AccuracyStats, AttributedRuleChange } from "../../shared/telemetry/live.ts";
+import type { AccuracyStats, AttributedRuleChange } from "../../shared/protocol/dashboard-stream.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 import { throwIfPluginMissing } from "../../worker/calls/limit-request.ts";

@@ -62,9 +62,9 @@ function toClaimView({ key, ruleVersion, label, ...until }: RetainedAnnouncement
   const unlessExpired = (time: EpochMs): EpochMs | undefined => (time > now ? time : undefined);
   return {
     ...{ key, ruleVersion, label },
-    claimedUntil: unlessExpired(later(until.claimedUntil, until.askFirstUntil)),
-    fullUntil: unlessExpired(until.fullUntil),
-    penaltyUntil: unlessExpired(until.barredUntil),
+    claimedUntil: unlessExpired(later(until.claimedUntil, until.allowanceSuspendedUntil)),
+    fullUntil: unlessExpired(until.overLimitUntil),
+    penaltyUntil: unlessExpired(until.bannedUntil),
   };
 }
 

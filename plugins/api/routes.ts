@@ -5,8 +5,8 @@
 
 import type { IRequest, IttyRouterType } from "itty-router";
 import { IttyRouter } from "itty-router/IttyRouter";
+import type { BulkChangeResult } from "../../shared/protocol/dashboard-stream.ts";
 import { quote } from "../../shared/quote.ts";
-import type { BulkChangeResult } from "../../shared/telemetry/live.ts";
 import {
   BadRequest,
   type ClientSelector,
@@ -49,10 +49,10 @@ const addRoute = (method: "get" | "post" | "put" | "delete", path: string, handl
   knownRoutes.push(`${method.toUpperCase()} ${path.replace("+", "")}`);
 };
 
-addRoute("get", "/healthz", (_, { byName, pop }) => ({
+addRoute("get", "/healthz", (_, { api, pop }) => ({
   ok: true,
   pop,
-  rules: byName.rules.listSummaries().length,
+  rules: api.rules.listSummaries().length,
 }));
 addRoute("get", "/metrics", async (_, call) => {
   requirePlugin(call, "metrics");
@@ -60,7 +60,7 @@ addRoute("get", "/metrics", async (_, call) => {
   return buildMetricsResponse(
     call.env,
     hasPlugin(call.config.plugins, "accuracy")
-      ? await fetchAccuracy(call.env, call.byName.rules.listSummaries())
+      ? await fetchAccuracy(call.env, call.api.rules.listSummaries())
       : [],
     changes,
   );
@@ -74,40 +74,35 @@ addRoute("get", "/v1/history", ({ query }, call) => {
   return fetchHistory(call.env, query);
 });
 addRoute("get", "/v1/rules", async ({ query }, call) => ({
-  rules: call.byName.rules.listSummaries(),
+  rules: call.api.rules.listSummaries(),
   changes: await fetchActiveChanges(call),
   ...(query.details !== undefined && { details: await describeDeployment(call.env, call.config) }),
 }));
 addRoute("post", "/v1/rules/:rule", async (request, call) =>
   changeRule(parsePathSelector(request).rule, await readJsonBody(request), call),
 );
-addRoute("get", "/v1/claims", async ({ query: { rule } }, { byName }) => {
+addRoute("get", "/v1/claims", async ({ query: { rule } }, { api }) => {
   if (Array.isArray(rule))
     throw new BadRequest(`the query, "rule": found ${quote(rule)}; allowed is the name of a rule, or none`);
-  return { claims: await byName.listClaims(rule) };
+  return { claims: await api.listClaims(rule) };
 });
-addRoute("post", "/v1/limit", async (request, { byName }) =>
-  decideOneOrBatch(await readJsonBody(request), (item) => byName.requests.limit(item)),
+addRoute("post", "/v1/limit", async (request, { api }) =>
+  decideOneOrBatch(await readJsonBody(request), (item) => api.requests.limit(item)),
 );
-addRoute("post", "/v1/peek", async (request, { byName }) =>
-  decideOneOrBatch(await readJsonBody(request), (item) => byName.requests.peek(item)),
+addRoute("post", "/v1/peek", async (request, { api }) =>
+  decideOneOrBatch(await readJsonBody(request), (item) => api.requests.peek(item)),
 );
 
-addRoute("post", "/v1/acquire", async (request, { byName }) => ({
-  decision: await byName.requests.acquire(await readJsonBody(request)),
+addRoute("post", "/v1/acquire", async (request, { api }) => ({
+  decision: await api.requests.acquire(await readJsonBody(request)),
 }));
-addRoute("post", "/v1/settle", async (request, { byName }) =>
-  byName.requests.settle(await readJsonBody(request)),
-);
+addRoute("post", "/v1/settle", async (request, { api }) => api.requests.settle(await readJsonBody(request)));
 
-const handleUsage = async (
-  input: Readonly<Record<string, unknown>>,
-  { byName }: ApiCall,
-): Promise<unknown> => {
+const handleUsage = async (input: Readonly<Record<string, unknown>>, { api }: ApiCall): Promise<unknown> => {
   const { rule, key, format, ...query } = input;
   if (typeof rule !== "string" || (key !== undefined && typeof key !== "string"))
     throw new BadRequest('the query: found no "rule", or several; allowed is one, and one "key" or none');
-  const report = await byName.getUsage(rule, key, query);
+  const report = await api.getUsage(rule, key, query);
   if (format !== "csv") return report;
   return new Response(toCsv(report), {
     headers: {
@@ -121,8 +116,8 @@ addRoute("get", "/v1/usage", ({ query }, call) => handleUsage(query, call));
 addRoute("post", "/v1/usage", async (request, call) =>
   handleUsage(asObject(await readJsonBody(request)), call),
 );
-addRoute("post", "/v1/record", async (request, { byName }) => {
-  byName.recordUsage(await readJsonBody(request));
+addRoute("post", "/v1/record", async (request, { api }) => {
+  api.recordUsage(await readJsonBody(request));
   return { recorded: true };
 });
 
@@ -132,25 +127,25 @@ addRoute("post", "/v1/record", async (request, { byName }) => {
  */
 type ClientAction = (client: ClientSelector, params: unknown, call: ApiCall) => Promise<unknown>;
 
-const inspect: ClientAction = async ({ rule, key, byHash }, _, { byName }) => ({
+const inspect: ClientAction = async ({ rule, key, byHash }, _, { api }) => ({
   rule,
-  accounts: await byName.accounts.inspect(rule, key, byHash),
+  accounts: await api.accounts.inspect(rule, key, byHash),
 });
 /** Creates an action that changes a client's account and writes the audit log. */
 const createChangeAction =
   (what: "reset" | "block" | "unblock" | "override"): ClientAction =>
-  async ({ rule, key, byHash, who }, params, { byName, by }) => {
+  async ({ rule, key, byHash, who }, params, { api, by }) => {
     const accounts = await runAudited(
       () => ({
         ...{ by, ...(who && { who }), what },
         ...(what === "override" && params === null ? { limit: null } : pickLoggedFields(params)),
-        ...{ rule, key: byName.accounts.getHash(rule, key, byHash) },
+        ...{ rule, key: api.accounts.getHash(rule, key, byHash) },
       }),
       () =>
         what === "block" || what === "override"
-          ? byName.accounts[what](rule, key, params, byHash)
-          : byName.accounts[what](rule, key, byHash),
-      (change, displayKey) => byName.hubs.publishChange(change, displayKey),
+          ? api.accounts[what](rule, key, params, byHash)
+          : api.accounts[what](rule, key, byHash),
+      (change, displayKey) => api.hubs.publishChange(change, displayKey),
     );
     const found = accounts.filter((account) => account.found !== undefined);
     return { rule, ...(found.length > 0 && { found: found.some((account) => account.found) }), accounts };
@@ -167,18 +162,18 @@ addRoute("post", "/v1/live", async (request, call) => {
   requirePlugin(call, "metrics");
   return openLiveStream(call, parseClientSelector(await readJsonBody(request)));
 });
-addRoute("post", "/v1/find", async (request, { byName }) => {
+addRoute("post", "/v1/find", async (request, { api }) => {
   const { key } = ((await readJsonBody(request)) ?? {}) as { readonly key?: unknown };
-  return { found: await byName.people.find(parseKey(key)) };
+  return { found: await api.clientSearch.find(parseKey(key)) };
 });
-addRoute("post", "/v1/forget", async (request, { byName, by }) => {
+addRoute("post", "/v1/forget", async (request, { api, by }) => {
   const { key, who } = parseForgetRequest(await readJsonBody(request));
   // The log must not identify the person whose data is erased.
   const line = { event: "audit", at: new Date().toISOString(), by, who, what: "forget" };
   const logOutcome = (outcome: "done" | "partial" | "unknown"): void =>
     console.log(JSON.stringify({ ...line, outcome }));
   try {
-    const erasure = await byName.people.forget(key);
+    const erasure = await api.clientSearch.forget(key);
     logOutcome(erasure.complete ? "done" : "partial");
     return erasure;
   } catch (error) {
@@ -201,14 +196,14 @@ addRoute("post", "/v1/override", async (request, call) => {
   return override(client, isRemoval ? null : order, call);
 });
 
-addRoute("post", "/v1/together", async (request, { byName, by }): Promise<BulkChangeResult> => {
+addRoute("post", "/v1/together", async (request, { api, by }): Promise<BulkChangeResult> => {
   const { keys, common, ...change } = parseBulkChange(await readJsonBody(request));
   const { what, rule, seconds } = change;
   const results = await Promise.allSettled(
     keys.map((key) =>
       what === "block"
-        ? byName.accounts.block(rule, key, { seconds }, true)
-        : byName.accounts.unblock(rule, key, true),
+        ? api.accounts.block(rule, key, { seconds }, true)
+        : api.accounts.unblock(rule, key, true),
     ),
   );
   const failed = results.filter((result) => result.status === "rejected");
@@ -216,7 +211,7 @@ addRoute("post", "/v1/together", async (request, { byName, by }): Promise<BulkCh
   if (failed[0]?.reason instanceof BadRequest) throw failed[0].reason;
   const auditEntry = { ...change, by, key: JSON.stringify(common), clients: keys.length - failed.length };
   writeAuditLog(auditEntry, failed.length === 0 ? "done" : "unknown");
-  byName.hubs.publishChange(auditEntry);
+  api.hubs.publishChange(auditEntry);
   return { reached: auditEntry.clients, failed: failed.length };
 });
 

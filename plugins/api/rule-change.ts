@@ -10,12 +10,12 @@
 import type { Env } from "../../platform/env.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import { keepNewestChanges, stampNextChange } from "../../shared/protocol/change.ts";
+import type { AttributedRuleChange } from "../../shared/protocol/dashboard-stream.ts";
 import { withLimit } from "../../shared/protocol/limit.ts";
 import { quote } from "../../shared/quote.ts";
 import { isLimitInRange } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getVariantId } from "../../shared/rules/variant-id.ts";
-import type { AttributedRuleChange } from "../../shared/telemetry/live.ts";
 import { durationMs, epochMs, formatDuration } from "../../shared/time.ts";
 import { callWithTimeout } from "../../worker/calls/command.ts";
 import { BadRequest, parseRuleChange, Unavailable } from "../../worker/calls/limit-request.ts";
@@ -46,16 +46,16 @@ const isActive = ({ until }: AttributedRuleChange): boolean => until > Date.now(
 export const fetchActiveChanges = async ({
   env,
   region,
-  byName,
+  api,
 }: ApiCall): Promise<readonly AttributedRuleChange[] | null> =>
-  (await syncChanges(env, region))?.filter((change) => isActive(change) && byName.rules.hasTarget(change)) ??
+  (await syncChanges(env, region))?.filter((change) => isActive(change) && api.rules.hasTarget(change)) ??
   null;
 
 export async function changeRule(name: string, input: unknown, call: ApiCall): Promise<unknown> {
-  const { env, region, byName, by } = call;
+  const { env, region, api, by } = call;
   const { seconds, plan, confirm, block_for: blockForMs, ...fields } = parseRuleChange(input);
   const change = { by, rule: name, ...fields, ...(blockForMs && { blockForMs }) };
-  const rules = byName.rules
+  const rules = api.rules
     .listByName(name)
     .flatMap(({ rule }) => (!plan || rule.plan?.name === plan ? rule : []));
   if (rules.length === 0)

@@ -19,7 +19,7 @@ import {
   type LimitedSetMessage,
   type LiveAnnouncement,
   WATCHED_FOR,
-} from "../../shared/telemetry/live.ts";
+} from "../../shared/protocol/dashboard-stream.ts";
 import { type EpochMs, epochMs, later, NEVER } from "../../shared/time.ts";
 import { type HubHistory, isChangeActive } from "../metrics/hub-history.ts";
 import type { Reports } from "../metrics/logic/reports.ts";
@@ -128,7 +128,7 @@ export class DashboardSockets {
 
   /** @param since the time up to which the dashboards already have the set of limited clients */
   #buildMessages(since: EpochMs): readonly string[] {
-    const roster = this.#history.roster.getDelta(since, epochMs(Date.now()));
+    const roster = this.#history.limitedClients.getDelta(since, epochMs(Date.now()));
     const rosterMessage: LimitedSetMessage = { kind: "roster", region: this.#hub.region, ...roster };
     return [this.#buildCounts(), this.#buildKeys(), this.#buildLimitedClients(), rosterMessage].map(
       (message) => JSON.stringify(message),
@@ -162,7 +162,7 @@ export class DashboardSockets {
     const now = epochMs(Date.now());
     return {
       ...{ kind: "limited", at: now, region: this.#hub.region },
-      clients: this.#history.episodes.listByRate(now).slice(0, LIMITED_SHOWN_MAX),
+      clients: this.#history.denialPeriods.listByRate(now).slice(0, LIMITED_SHOWN_MAX),
       ruleChanges: this.#hub.listRuleChanges(now),
       adrift: this.#reports.listUnreachable(now),
       changes: this.#history
@@ -189,7 +189,7 @@ function toDashboardAnnouncement(announcement: RetainedAnnouncement): LiveAnnoun
     version: announcement.version,
     claimedBy: announcement.claimedBy ?? null,
     claimedUntil: announcement.claimedUntil || null,
-    blockedUntil: later(announcement.fullUntil, announcement.barredUntil) || null,
+    blockedUntil: later(announcement.overLimitUntil, announcement.bannedUntil) || null,
     released: announcement.released === true,
   };
 }

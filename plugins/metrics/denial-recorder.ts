@@ -42,7 +42,7 @@ export class DenialRecorder {
     this.#degraded = degraded;
     this.#analytics = env.ANALYTICS;
     this.#recordsDetails = isEnabled(env.DENIED_DETAILS, false);
-    this.#getLabel = (request, ruleIndex) => labels.labelOf?.(request, ruleIndex) ?? null;
+    this.#getLabel = (request, ruleIndex) => labels.getLabel?.(request, ruleIndex) ?? null;
   }
 
   /** Records a rejected request. */
@@ -94,7 +94,7 @@ export class DenialRecorder {
     const getIdentity = () => {
       const others = rules.flatMap((other, index): [string, KeyHash][] =>
         // A key that the caller supplied directly applies to one rule only.
-        request.traits !== undefined &&
+        request.attributes !== undefined &&
         other.version !== rule.version &&
         !other.sharesId &&
         other.key.join("&") === rule.key.join("&")
@@ -107,14 +107,14 @@ export class DenialRecorder {
     };
     const getDetails = () => (this.#recordsDetails ? getRequestDetails(request) : undefined);
     const limit = quotas.find((quota) => quota.rule === rule)?.limit;
-    const isOwnLimit = rule.sharesId === true || limit !== this.#clients.allowances[ruleIndex]?.limit;
+    const isOwnLimit = rule.sharesId === true || limit !== this.#clients.localLimits[ruleIndex]?.limit;
     this.#denials.record(hasher, now, getIdentity, getDetails, isOwnLimit ? limit : undefined);
     this.#limitedSet.recordDenial(hasher, retryAt, now, () => {
       const { hash, label, others } = getIdentity();
       const { path = "", agent = "", country = "" } = getDetails() ?? {};
       const slot = this.#clients.table.lookup(hasher.hi, hasher.lo);
       const client = slot < 0 ? undefined : this.#clients.getRecordAt(slot);
-      const allowedMs = between(client?.credit.getFirstUsedAt(now) ?? now, now);
+      const allowedMs = between(client?.lease.getFirstUsedAt(now) ?? now, now);
       const regularAfterMs = Math.max(REGULAR_MIN, Math.min(rule.window / 2, REGULAR_MAX));
       return {
         // Use the lowest id among these rules, so that the client has the same id under each of them.
@@ -153,7 +153,7 @@ export class DenialRecorder {
  * Describes a request without its query string, which may contain secrets. Returns `undefined` for a key that
  * the caller supplied directly.
  */
-function getRequestDetails({ traits: attributes }: CountedRequest): DeniedRequestDetails | undefined {
+function getRequestDetails({ attributes }: CountedRequest): DeniedRequestDetails | undefined {
   if (attributes === undefined) return undefined;
   // A substring would keep the whole original string in memory. A joined string does not.
   const truncate = (text: string): string =>

@@ -15,8 +15,8 @@ import * as v from "valibot";
 import type { Kv } from "../../coordinator/kv.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
 import { decode, encode } from "../../shared/protocol/codec.ts";
+import type { Cell, HistoryView, ManualChangeView } from "../../shared/protocol/dashboard-stream.ts";
 import { count } from "../../shared/protocol/fields.ts";
-import type { Cell, HistoryView, ManualChangeView } from "../../shared/telemetry/live.ts";
 import { type EpochMs, later, NEVER } from "../../shared/time.ts";
 import {
   type DenialPeriod,
@@ -77,9 +77,9 @@ interface DenialPeriodsRow {
 }
 
 export class HubHistory {
-  readonly episodes = new DenialPeriods();
+  readonly denialPeriods = new DenialPeriods();
   /** The clients that are limited now. */
-  readonly roster = new LimitedClientSet();
+  readonly limitedClients = new LimitedClientSet();
   readonly #kv: Kv;
   #cells = new MinuteCells();
   #minute = 0;
@@ -101,8 +101,8 @@ export class HubHistory {
     for (const span of this.#completedMinutes.splice(0)) this.#appendSpan("minutes", 24, HOUR_MS, span);
     this.#storeEndedPeriods(this.#endedPeriods.splice(0));
     const [, , , cells] = this.#cells.toSpan(0);
-    const roster = this.roster.getDelta(NEVER, now);
-    const open = this.episodes.serializeOpen();
+    const roster = this.limitedClients.getDelta(NEVER, now);
+    const open = this.denialPeriods.serializeOpen();
     return encode({ minute: this.#minute, cells, open, ...(roster.hashes.length > 0 && { roster }) });
   }
 
@@ -112,8 +112,8 @@ export class HubHistory {
     if (!decoded.ok) return;
     this.#minute = decoded.value.minute;
     this.#cells.add(decoded.value.cells);
-    this.episodes.restore(decoded.value.open);
-    if (decoded.value.roster !== undefined) this.roster.merge(decoded.value.roster, now);
+    this.denialPeriods.restore(decoded.value.open);
+    if (decoded.value.roster !== undefined) this.limitedClients.merge(decoded.value.roster, now);
   }
 
   /**
@@ -128,18 +128,18 @@ export class HubHistory {
       this.#minute = minute;
     }
     this.#cells.addReport(previous, report);
-    this.episodes.addReport(report, now);
-    this.#endedPeriods.push(...this.episodes.drainEnded(now));
+    this.denialPeriods.addReport(report, now);
+    this.#endedPeriods.push(...this.denialPeriods.drainEnded(now));
   }
 
   /**
    * Records an announcement. A client that was released manually is no longer limited, and a banned client is
    * limited until the ban ends.
    */
-  recordAnnouncement({ ruleVersion, key, released, barredUntil }: RetainedAnnouncement, now: EpochMs): void {
-    if (released === true) this.episodes.endOnUnblock(ruleVersion, key, now);
-    if (released === true || barredUntil > NEVER)
-      this.roster.setLimitedUntil(key, later(barredUntil, now), now);
+  recordAnnouncement({ ruleVersion, key, released, bannedUntil }: RetainedAnnouncement, now: EpochMs): void {
+    if (released === true) this.denialPeriods.endOnUnblock(ruleVersion, key, now);
+    if (released === true || bannedUntil > NEVER)
+      this.limitedClients.setLimitedUntil(key, later(bannedUntil, now), now);
   }
 
   /** Adds a span to the row of its hour or day. */
@@ -253,8 +253,8 @@ export class HubHistory {
       // If the rule was edited in the meantime, the client also appears under another hash.
       hashes.has(hash) || others.some(([, other]) => hashes.has(other));
     this.#storeEndedPeriods(this.#endedPeriods.splice(0));
-    for (const hash of hashes) this.roster.delete(hash);
-    let deleted = this.episodes.delete(matchesClient);
+    for (const hash of hashes) this.limitedClients.delete(hash);
+    let deleted = this.denialPeriods.delete(matchesClient);
     for (const [name, { number, episodes }] of this.#listPeriodRows()) {
       const retained = episodes.filter((bytes) => !decodePeriods([bytes]).some(matchesClient));
       if (retained.length < episodes.length) this.#kv.put(name, { number, episodes: retained });
@@ -271,13 +271,14 @@ export class HubHistory {
    * afterwards.
    */
   deleteExpired(now: EpochMs): boolean {
-    this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.episodes.drainEnded(now)]);
+    this.#storeEndedPeriods([...this.#endedPeriods.splice(0), ...this.denialPeriods.drainEnded(now)]);
     const isRetained = (time: number): boolean => time > now - HISTORY_RETENTION_MS;
     const changes = this.getChanges().filter(
       (change) => isRetained(change.at) || isChangeActive(change, now),
     );
     this.#saveChanges(changes);
-    const known = this.episodes.serializeOpen().length + this.roster.getDelta(NEVER, now).hashes.length;
+    const known =
+      this.denialPeriods.serializeOpen().length + this.limitedClients.getDelta(NEVER, now).hashes.length;
     let hasData = changes.length + known > 0;
     for (const [name, { number, episodes }] of this.#listPeriodRows()) {
       const retained = episodes.filter((bytes) =>
@@ -295,7 +296,7 @@ export class HubHistory {
    * @param rule restricts the result to this rule
    */
   getHistory(from: number, now: EpochMs, rule?: string): HistoryView {
-    this.#endedPeriods.push(...this.episodes.drainEnded(now));
+    this.#endedPeriods.push(...this.denialPeriods.drainEnded(now));
     const toTotals = (spans: readonly CountedSpan[], retentionMs: number) =>
       spans.flatMap(([at, requests, denied, cells]): [number, number, number][] => {
         if (at < Math.max(from, now - retentionMs)) return [];

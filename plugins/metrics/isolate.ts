@@ -21,7 +21,7 @@ function attach(host: IsolateHost): IsolateHooks {
     entries: clients.table.size,
     capacity: clients.table.capacity,
     replacements: clients.table.replacements,
-    paidByLoan: clients.paidByLoan,
+    paidByLease: clients.paidByLease,
     thresholds: clients.getAutomaticThresholds(now),
     keys: isWatched ? findBusiestClients(clients, subscribed, (slot) => labels.getBySlot(slot), now) : [],
     ...denials.getDenialStatus(since, now),

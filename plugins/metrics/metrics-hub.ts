@@ -6,8 +6,8 @@ import type { HubExtension, HubHost } from "../../coordinator/plugin.ts";
 import { send } from "../../coordinator/sockets.ts";
 import type { RegionMetrics } from "../../shared/hub/region-metrics.ts";
 import type { RetainedAnnouncement } from "../../shared/protocol/announcements.ts";
+import type { Cell, HistoryView } from "../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
-import type { Cell, HistoryView } from "../../shared/telemetry/live.ts";
 import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { ErasedClients } from "../common/erased-clients.ts";
 import { HubHistory } from "./hub-history.ts";
@@ -83,7 +83,7 @@ export class MetricsHub implements HubExtension {
     const erased = this.#erasedClients;
     const denied = allDenied?.filter(({ hash, since }) => erased.allows(hash, since));
     if (roster !== undefined)
-      this.hubHistory.roster.merge(roster, now, (...client) => erased.allows(...client));
+      this.hubHistory.limitedClients.merge(roster, now, (...client) => erased.allows(...client));
     const report = { ...rest, ...(denied && { denied }) };
     const previous = this.reports.getLastReport(report.source);
     if (this.reports.isNewReport(report)) this.hubHistory.addReport(previous, report, now);

@@ -58,7 +58,7 @@ export class ReportStore {
   /** Receipts that wait for the next write, by the source of the report. */
   readonly #pendingReceipts = new Map<
     string,
-    { readonly receipt: Receipt; readonly told: ReceiptCallback }
+    { readonly receipt: Receipt; readonly onReceipt: ReceiptCallback }
   >();
   #isDirty = false;
   #rowCount = 0;
@@ -100,7 +100,10 @@ export class ReportStore {
    */
   enqueue(report: Report, onStored: ReceiptCallback, now: EpochMs): void {
     this.#isDirty = this.#reports.addReport(report, now) || this.#isDirty;
-    this.#pendingReceipts.set(report.source, { receipt: this.#reports.buildReceipt(report), told: onStored });
+    this.#pendingReceipts.set(report.source, {
+      receipt: this.#reports.buildReceipt(report),
+      onReceipt: onStored,
+    });
     if (!this.#isDirty || this.#budget.take(now)) this.#save(now);
   }
 
@@ -117,7 +120,7 @@ export class ReportStore {
   resendReceipt(source: string, onStored: ReceiptCallback, now: EpochMs): void {
     const receipt = this.#reports.findReceipt(source);
     if (receipt === undefined) return;
-    this.#pendingReceipts.set(source, { receipt, told: onStored });
+    this.#pendingReceipts.set(source, { receipt, onReceipt: onStored });
     if (!this.#isDirty) this.#save(now);
   }
 
@@ -125,7 +128,7 @@ export class ReportStore {
     if (this.#isDirty) this.#write(now);
     this.#isDirty = false;
     // The platform holds these messages back until the row is durable.
-    for (const { receipt, told: onStored } of this.#pendingReceipts.values()) onStored(receipt);
+    for (const { receipt, onReceipt: onStored } of this.#pendingReceipts.values()) onStored(receipt);
     this.#pendingReceipts.clear();
   }
 

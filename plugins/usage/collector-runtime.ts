@@ -48,16 +48,16 @@ export class CollectorRuntime {
   }
 
   /**
-   * Stores parts. In the result, `answer` holds the last stored sequence number of each source. `later` is a
+   * Stores parts. In the result, `reply` holds the last stored sequence number of each source. `backgroundWork` is a
    * background sync with the other collector, if one was due.
    */
-  ingest(text: string): { readonly answer: string; readonly later: Promise<void> | undefined } {
+  ingest(text: string): { readonly reply: string; readonly backgroundWork: Promise<void> | undefined } {
     const parts = this.#parseParts(text);
     const through = this.#collector.ingest(parts, getCurrentHour());
     const isMissing = parts.some(({ source, seq }) => seq > (through[source] ?? 0));
     const interval = isMissing ? GAP_SYNC_INTERVAL : SYNC_INTERVAL;
     const isDue = Date.now() - this.#syncedAt >= interval;
-    return { answer: stringifyUsageAck(through), later: isDue ? this.#syncWithPeer() : undefined };
+    return { reply: stringifyUsageAck(through), backgroundWork: isDue ? this.#syncWithPeer() : undefined };
   }
 
   /** Parses parts, and drops an erased client's rows from every part that began before the erasure. */
@@ -77,9 +77,9 @@ export class CollectorRuntime {
   /** Fetches the parts that only the other collector has. */
   async #syncWithPeer(): Promise<void> {
     this.#syncedAt = Date.now();
-    const { name, which } = this.#peer ?? { name: "", which: "a" as const };
-    const peer = this.#env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[which] });
-    const ownCursors = stringifyUsageAck(this.#collector.through);
+    const { name, id } = this.#peer ?? { name: "", id: "a" as const };
+    const peer = this.#env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[id] });
+    const ownCursors = stringifyUsageAck(this.#collector.ackedSeqs);
     const reply = await peer.usageSince(ownCursors).catch(() => undefined);
     if (reply === undefined) return;
     this.#collector.ingest(this.#parseParts(reply.parts), getCurrentHour());
@@ -92,7 +92,7 @@ export class CollectorRuntime {
    */
   getMissingParts(through: string): { readonly parts: string; readonly through: string } {
     const parts = this.#collector.getMissingParts(parseUsageAck(through) ?? {}, getCurrentHour());
-    return { parts: JSON.stringify(parts), through: stringifyUsageAck(this.#collector.through) };
+    return { parts: JSON.stringify(parts), through: stringifyUsageAck(this.#collector.ackedSeqs) };
   }
 
   /** Queries usage. Returns `null` if the result would have more than `USAGE_RESULT_ROWS_MAX` rows. */

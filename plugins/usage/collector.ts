@@ -142,7 +142,7 @@ export class Collector {
   }
 
   /** The last stored sequence number of each source. */
-  get through(): AckedSeqs {
+  get ackedSeqs(): AckedSeqs {
     return this.#open().ledger.ackedSeqs;
   }
 

@@ -6,7 +6,7 @@ import { UsageMeter } from "./meter.ts";
 
 function attach({ env, isolate, clients: { rules }, labels, secrets }: IsolateHost): IsolateHooks {
   if (!rules.some((rule) => rule.usage === true)) return {};
-  const meter = new UsageMeter(rules, isolate, secrets.keys, labels.labelOf);
+  const meter = new UsageMeter(rules, isolate, secrets.keys, labels.getLabel);
   return { usage: meter, channel: createUsageChannel(env, meter) };
 }
 

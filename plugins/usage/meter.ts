@@ -79,7 +79,7 @@ export class UsageMeter implements UsageRecorder, PendingUsage {
   #getBuffer = (ruleIndex: number): UsageBuffer =>
     this.#buffers.get(this.#rules[ruleIndex]?.name ?? "") as UsageBuffer;
 
-  get pause(): DurationMs | undefined {
+  get batchDelayMs(): DurationMs | undefined {
     const buffers = [...this.#buffers.values()];
     if (buffers.some(({ hasUnsent }) => hasUnsent)) return USAGE_INTERVAL;
     return buffers.some(({ hasUnacked }) => hasUnacked) ? RESEND_INTERVAL : undefined;

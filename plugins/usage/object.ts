@@ -56,10 +56,10 @@ function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
     async used(parts) {
       requireName(ctx);
       if (!alarm.isSet) writeRollbackGuard();
-      const { answer, later } = collector.ingest(parts);
-      if (later !== undefined) ctx.waitUntil(later);
+      const { reply, backgroundWork } = collector.ingest(parts);
+      if (backgroundWork !== undefined) ctx.waitUntil(backgroundWork);
       await alarm.ensure(after(epochMs(Date.now()), USAGE_FLUSH_INTERVAL));
-      return answer;
+      return reply;
     },
     usageSince: (through) => collector.getMissingParts(through),
     usage: (query) => collector.read(query),

@@ -32,7 +32,7 @@ export class UsageRelay {
   /** The unacknowledged parts by rule and source, with the callback that sends the acknowledgement. */
   #pending = new Map<
     string,
-    Map<string, { readonly parts: readonly UsagePart[]; readonly heard: AckCallback }>
+    Map<string, { readonly parts: readonly UsagePart[]; readonly onAck: AckCallback }>
   >();
   #isFlushScheduled = false;
   #rowCount = 0;
@@ -58,7 +58,7 @@ export class UsageRelay {
     }
     for (const { rows } of parts) this.#rowCount += rows.length;
     const bySource = this.#pending.get(rule) ?? new Map();
-    this.#pending.set(rule, bySource.set(first.source, { parts, heard: onAck }));
+    this.#pending.set(rule, bySource.set(first.source, { parts, onAck }));
     if (this.#isFlushScheduled) return undefined;
     this.#isFlushScheduled = true;
     return sleep(delay).then(() => this.#flush());
@@ -75,7 +75,7 @@ export class UsageRelay {
         const replies = await Promise.all(
           COLLECTORS.map((which) => this.#sendToCollector(rule, which, parts)),
         );
-        for (const [source, { heard: onAck }] of sources) {
+        for (const [source, { onAck }] of sources) {
           const stored = Math.max(...replies.map((through) => through[source] ?? 0));
           onAck(stored > 0 ? stringifyUsageAck({ [`${rule} ${source}`]: stored }) : "");
         }

@@ -60,7 +60,7 @@ class WindowUsage implements UsageEstimate {
 
   applyReport(report: OwnerQuotaReport): void {
     const delayMs = Math.min(MESSAGE_DELAY_MAX, this.#limits.rule.window / 2);
-    this.#end = this.#limits.getWindowEnd(this.#tagLo, epochMs(report.overAt - delayMs));
+    this.#end = this.#limits.getWindowEnd(this.#tagLo, epochMs(report.resetAt - delayMs));
     this.#cost = getReportedUsage(report) + report.since;
   }
 

@@ -51,8 +51,8 @@ class SlidingUsage implements UsageEstimate {
     const cost = getReportedUsage(report) + report.since;
     if (cost < this.#local.used(now, this.#from)) this.#from = after(now, durationMs(1));
     this.#remote = cost - this.#local.used(now, this.#from);
-    this.#remoteUntil = report.overAt;
-    if (report.since === 0) this.#lastSpentAt = epochMs(report.overAt - this.#limits.rule.window);
+    this.#remoteUntil = report.resetAt;
+    if (report.since === 0) this.#lastSpentAt = epochMs(report.resetAt - this.#limits.rule.window);
   }
 
   getUsed(now: EpochMs): number {

@@ -67,7 +67,7 @@ class BucketUsage implements UsageEstimate {
   }
 
   applyReport(report: OwnerQuotaReport, now: EpochMs): void {
-    this.#deficit = between(now, report.overAt) * Math.max(1, report.quota.limit);
+    this.#deficit = between(now, report.resetAt) * Math.max(1, report.quota.limit);
     // Both the reset time and the used amount are rounded up. For an empty bucket, only the reset time gives
     // the deficit.
     if (report.remaining > 0)

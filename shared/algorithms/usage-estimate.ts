@@ -11,12 +11,12 @@ export interface UsageEstimate {
   getResetAt(now: EpochMs): EpochMs;
 }
 
-/** The owner's report of a client's quota across all isolates. `overAt` is when the quota resets. */
+/** The owner's report of a client's quota across all isolates. */
 export interface OwnerQuotaReport {
   readonly remaining: number;
   /** The limit that `remaining` refers to. */
   readonly quota: { readonly limit: number; readonly capacity: number };
-  readonly overAt: EpochMs;
+  readonly resetAt: EpochMs;
   /** The cost allowed here since the lease request was sent. */
   readonly since: number;
 }

@@ -56,10 +56,10 @@ export const CLAIMS_LISTED_MAX = 1_000;
 export const FRAME_MAX = 2_048;
 
 /** A frame whose times are absolute, by the hub's clock. */
-export type HubFrame = Omit<FeedFrame, "news"> & { readonly news: readonly RetainedAnnouncement[] };
+export type HubFrame = Omit<FeedFrame, "news"> & { readonly announcements: readonly RetainedAnnouncement[] };
 
-const getExpiry = ({ claimedUntil, fullUntil, barredUntil }: RetainedAnnouncement): EpochMs =>
-  later(later(claimedUntil, fullUntil), barredUntil);
+const getExpiry = ({ claimedUntil, overLimitUntil, bannedUntil }: RetainedAnnouncement): EpochMs =>
+  later(later(claimedUntil, overLimitUntil), bannedUntil);
 
 /**
  * An idle owner deletes its client's state and starts again with a low epoch, but no sooner than this after
@@ -70,7 +70,7 @@ const OWNER_RETENTION_MIN = durationMs(2 * (WINDOW_MIN + CLOCK_SKEW_MAX));
 interface FeedEntry {
   readonly number: number;
   readonly name: string;
-  readonly news: RetainedAnnouncement;
+  readonly announcement: RetainedAnnouncement;
   /**
    * The announcement is sent to new subscribers until this time. It is needed even after it expires, because
    * a disconnected subscriber may trust the previous announcement for BLOCK_TTL.
@@ -126,7 +126,7 @@ export class Feed {
     const entry = createEntry(announcement, this.#lastNumber + 1, now);
     const { name } = entry;
     const known = this.#entries.get(name);
-    if (known !== undefined && known.newestUntil > now && isNewerOrSame(known.news, announcement))
+    if (known !== undefined && known.newestUntil > now && isNewerOrSame(known.announcement, announcement))
       return false;
     this.#lastNumber += 1;
     this.#entries.delete(name);
@@ -141,7 +141,7 @@ export class Feed {
 
   /** False for an announcement that was not accepted, or has been replaced. */
   isNewest(announcement: RetainedAnnouncement): boolean {
-    return this.#entries.get(getEntryName(announcement))?.news === announcement;
+    return this.#entries.get(getEntryName(announcement))?.announcement === announcement;
   }
 
   /**
@@ -184,7 +184,7 @@ export class Feed {
     const entries = isKnown ? this.#getEntriesAfter(number) : Array.from(this.#entries.values());
     const missed = entries.filter(({ until }) => until > now);
     const frames = this.#buildFrames(after, missed);
-    return frames.length > 0 ? frames : [{ feed: this.id, after, upTo: this.#lastNumber, news: [] }];
+    return frames.length > 0 ? frames : [{ feed: this.id, after, upTo: this.#lastNumber, announcements: [] }];
   }
 
   /**
@@ -221,17 +221,17 @@ export class Feed {
     now: EpochMs,
   ): readonly RetainedAnnouncement[] {
     const active: RetainedAnnouncement[] = [];
-    for (const { news } of Array.from(this.#entries.values()).reverse()) {
+    for (const { announcement } of Array.from(this.#entries.values()).reverse()) {
       // Written this way so that NaN also ends the loop.
       if (!(active.length < max)) break;
-      if (matches(news) && getExpiry(news) > now) active.push(news);
+      if (matches(announcement) && getExpiry(announcement) > now) active.push(announcement);
     }
     return active;
   }
 
   /** An empty frame for subscribers that are up to date. */
   get emptyFrame(): HubFrame {
-    return { feed: this.id, after: this.#flushedNumber, upTo: this.#flushedNumber, news: [] };
+    return { feed: this.id, after: this.#flushedNumber, upTo: this.#flushedNumber, announcements: [] };
   }
 
   get size(): number {
@@ -250,7 +250,7 @@ export class Feed {
     for (let start = 0; start < entries.length; start += FRAME_MAX) {
       const chunk = entries.slice(start, start + FRAME_MAX);
       const upTo = start + FRAME_MAX >= entries.length ? this.#lastNumber : (chunk.at(-1)?.number ?? after);
-      frames.push({ feed: this.id, after, upTo, news: chunk.map((entry) => entry.news) });
+      frames.push({ feed: this.id, after, upTo, announcements: chunk.map((entry) => entry.announcement) });
       after = upTo;
     }
     return frames;
@@ -287,7 +287,7 @@ const getEntryName = ({ ruleVersion, key }: RetainedAnnouncement): string => `${
 function createEntry(announcement: RetainedAnnouncement, number: number, now: EpochMs): FeedEntry {
   const until = later(getExpiry(announcement), after(now, BLOCK_TTL));
   const newestUntil = after(later(getExpiry(announcement), now), OWNER_RETENTION_MIN);
-  return { number, name: getEntryName(announcement), news: announcement, until, newestUntil };
+  return { number, name: getEntryName(announcement), announcement, until, newestUntil };
 }
 
 const isNewerOrSame = (known: RetainedAnnouncement, announcement: RetainedAnnouncement): boolean =>

@@ -48,7 +48,7 @@ export type WatchEnd = "expired" | "gap" | "lost";
 
 export class WatchSchedule {
   /** This isolate's cursor in the hub's feed. */
-  readonly place: FeedCursor = { feed: "", number: 0 };
+  readonly cursor: FeedCursor = { feed: "", number: 0 };
   /**
    * The earliest time for another connection. It is a deadline, so it works even if the context that set it
    * is gone.

@@ -40,7 +40,7 @@ export class BlockState {
    * The rule and limit of the request that is being decided, or else of the client's latest request in this
    * isolate.
    */
-  allowance: LocalLimits;
+  limits: LocalLimits;
   /** The limit that the owner last applied; `undefined` if the owner did not report it. */
   #quota: LimitValue | undefined;
   #autoBan: LimitStatus["penalty"];
@@ -51,11 +51,11 @@ export class BlockState {
   #changeId: number | undefined;
   #receivedAt: EpochMs = NEVER;
   #exhaustedUntil: EpochMs = NEVER;
-  barredUntil: EpochMs = NEVER;
+  bannedUntil: EpochMs = NEVER;
   /** When this isolate learned of the ban. */
   #bannedSince: EpochMs = NEVER;
   /** True if the ban is automatic (`block_for`) rather than manual. For display only. */
-  isPenalty = false;
+  isAutoBan = false;
   /** Retry times by cost, from the owner's rejections. */
   readonly #denials = new Map<number, EpochMs>();
   #validUntil: EpochMs = NEVER;
@@ -63,7 +63,7 @@ export class BlockState {
    * Until this time the local allowance is suspended at the owner's request, because the client's limit may
    * differ from the rule's.
    */
-  ownerFirstUntil: EpochMs = NEVER;
+  allowanceSuspendedUntil: EpochMs = NEVER;
   /** Until this time the local allowance is suspended because the client exhausted its limit. */
   #cooldownUntil: EpochMs = NEVER;
   /** Until this time all isolates know that the limit is exhausted, so this isolate may reject locally. */
@@ -72,7 +72,7 @@ export class BlockState {
   since: EpochMs = NEVER;
 
   constructor(limits: LocalLimits) {
-    this.allowance = limits;
+    this.limits = limits;
   }
 
   /** The client's manual override; `undefined` if it has none, or if the override has ended. */
@@ -82,15 +82,15 @@ export class BlockState {
 
   /** The limit in force for the request. */
   getLimit(now: EpochMs): LimitValue {
-    return this.getOverride(now) ?? this.allowance;
+    return this.getOverride(now) ?? this.limits;
   }
 
   /** True if the client is banned, and this request would not make the owner lift the ban. */
   isBanned(now: EpochMs): boolean {
-    if (this.barredUntil <= now) return false;
+    if (this.bannedUntil <= now) return false;
     const autoBan = this.#autoBan;
     if (autoBan === undefined) return true;
-    const { rule, codeLimit = rule.limit } = this.allowance;
+    const { rule, codeLimit = rule.limit } = this.limits;
     if (autoBan.shadow === true && isEnforced(rule)) return false;
     return codeLimit <= autoBan.limit || this.getOverride(now) !== undefined;
   }
@@ -103,11 +103,11 @@ export class BlockState {
   /** Returns until when this cost is rejected locally, or NEVER if it is not. */
   getBlockedUntil(now: EpochMs, cost = 1): EpochMs {
     if (this.#validUntil <= now) return NEVER;
-    const { bansOnDenial: bars, emptyMs, rule } = this.allowance;
+    const { bansOnDenial: bars, recoveryMs, rule } = this.limits;
     const isBanned = this.isBanned(now);
     // Under `block_for` a rejection bans the client, and only the owner can do that.
     if (bars && !isBanned) return NEVER;
-    if (!this.#covers(now)) return isBanned ? this.barredUntil : NEVER;
+    if (!this.#covers(now)) return isBanned ? this.bannedUntil : NEVER;
     // The first request over the limit goes to the owner, which rejects it and announces the block.
     const exhaustedUntil = this.#announcedUntil > now ? this.#exhaustedUntil : NEVER;
     // A larger cost fits later than a single unit, and the client must not be told to retry too early.
@@ -115,8 +115,8 @@ export class BlockState {
     if (!isBanned) return fitsAt !== undefined && fitsAt > now ? fitsAt : NEVER;
     // A banned client that retries before its cost fits would be banned again. So unless the owner gave a
     // retry time for this cost, report the time when the full quota is available.
-    const empty = { window: emptyMs, calendar: rule.calendar };
-    return later(fitsAt ?? getUsageExpiry(empty, this.#bannedSince), this.barredUntil);
+    const empty = { window: recoveryMs, calendar: rule.calendar };
+    return later(fitsAt ?? getUsageExpiry(empty, this.#bannedSince), this.bannedUntil);
   }
 
   /** Returns true if the owner recently reported that no quota remains. */
@@ -128,7 +128,7 @@ export class BlockState {
 
   /** Converts a duration from the owner to the time at which it ends. */
   toEndTime(length: DurationMs, now: EpochMs): EpochMs {
-    return snapToWindowEnd(this.allowance.rule.calendar, after(now, length));
+    return snapToWindowEnd(this.limits.rule.calendar, after(now, length));
   }
 
   /**
@@ -161,12 +161,12 @@ export class BlockState {
 
   /** Until this time the local allowance is suspended, for either reason. */
   get ownerRequiredUntil(): EpochMs {
-    return later(this.ownerFirstUntil, this.#cooldownUntil);
+    return later(this.allowanceSuspendedUntil, this.#cooldownUntil);
   }
 
   /** When the last part of this state expires. */
   get knownUntil(): EpochMs {
-    return later(later(this.#exhaustedUntil, this.barredUntil), this.ownerRequiredUntil);
+    return later(later(this.#exhaustedUntil, this.bannedUntil), this.ownerRequiredUntil);
   }
 
   /** Returns true if this is the last notice received. Hubs repeat some announcements. */
@@ -179,7 +179,7 @@ export class BlockState {
    * resets the local copies to match.
    */
   expireOwnerVersion(now: EpochMs): void {
-    if (after(this.#receivedAt, durationMs(2 * this.allowance.rule.window)) > now) return;
+    if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) return;
     this.epoch = 0;
     this.#version = 0;
   }
@@ -211,19 +211,19 @@ export class BlockState {
     this.#overrideUntil = overrideMs > 0 ? after(now, durationMs(overrideMs)) : NEVER;
     this.#changeId = notice.changeId;
     this.#exhaustedUntil = fullMs > 0 ? this.toEndTime(durationMs(fullMs), now) : NEVER;
-    if (this.barredUntil <= now) this.#bannedSince = now;
-    this.barredUntil = barredMs > 0 ? after(now, durationMs(barredMs)) : NEVER;
-    this.isPenalty = notice.penalty !== undefined || (this.allowance.bansOnDenial && notice.ordered !== true);
+    if (this.bannedUntil <= now) this.#bannedSince = now;
+    this.bannedUntil = barredMs > 0 ? after(now, durationMs(barredMs)) : NEVER;
+    this.isAutoBan = notice.penalty !== undefined || (this.limits.bansOnDenial && notice.ordered !== true);
     this.#validUntil = later(this.#validUntil, after(issuedAt, BLOCK_TTL));
     // An owner that has not received the latest rule change may block a client that now has quota.
-    if ((notice.changeId ?? 0) < (this.allowance.heard?.id ?? 0)) this.invalidate(now);
+    if ((notice.changeId ?? 0) < (this.limits.latestChange?.id ?? 0)) this.invalidate(now);
     if (!wasBlocked) this.since = now;
     // Suspend the local allowance of a client that has just exhausted its limit. Otherwise every isolate
     // would add to the overshoot in every window.
-    const cooldownMs = durationMs(fullMs + this.allowance.rule.window * COOLDOWN_FRACTION);
+    const cooldownMs = durationMs(fullMs + this.limits.rule.window * COOLDOWN_FRACTION);
     if (fullMs > 0) this.#cooldownUntil = later(this.#cooldownUntil, after(now, cooldownMs));
     if (fullMs > 0 && isAnnounced) this.#announcedUntil = later(this.#announcedUntil, after(now, cooldownMs));
-    this.ownerFirstUntil = askFirstMs > 0 ? after(now, durationMs(askFirstMs)) : NEVER;
+    this.allowanceSuspendedUntil = askFirstMs > 0 ? after(now, durationMs(askFirstMs)) : NEVER;
     return true;
   }
 }

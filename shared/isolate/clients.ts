@@ -60,15 +60,15 @@ export interface ClientStoreOptions {
  * Returns true if the record must not be evicted: requests are waiting for the client's owner, or have
  * reservations in this record.
  */
-const isPinned = ({ sender, credit }: Client, now: EpochMs): boolean =>
-  sender.hasWaiters(now) || credit.hasReservations(now);
+const isPinned = ({ sender, lease }: Client, now: EpochMs): boolean =>
+  sender.hasWaiters(now) || lease.hasReservations(now);
 
 /**
  * Returns true if another request would wait in vain. That is the case if the limit was just exhausted, and
  * the waiting requests could already use up the whole limit or have filled the queue. Without this check, a
  * flood from a client over its limit would be decided by `on_failure`, as if the owner were unreachable.
  */
-const isQueueSaturated = ({ sender, credit: { blocks } }: Client, now: EpochMs): boolean =>
+const isQueueSaturated = ({ sender, lease: { blocks } }: Client, now: EpochMs): boolean =>
   sender.waiting >= Math.min(Math.max(1, blocks.getLimit(now).capacity), WAITERS_MAX) &&
   blocks.wasJustExhausted(now);
 
@@ -78,8 +78,8 @@ const isQueueSaturated = ({ sender, credit: { blocks } }: Client, now: EpochMs):
  * is due.
  */
 const isExpired = (client: Client, now: EpochMs): boolean =>
-  after(client.credit.knownUntil(now), durationMs(2 * client.rule.window)) <= now &&
-  client.credit.getReportDueAt(now) === NEVER &&
+  after(client.lease.knownUntil(now), durationMs(2 * client.rule.window)) <= now &&
+  client.lease.getReportDueAt(now) === NEVER &&
   client.sender.cause === undefined &&
   !isPinned(client, now);
 
@@ -93,10 +93,10 @@ export class ClientStore {
   /** When the next rule change expires. `applyChanges` has to be called then. */
   changeEndsAt: number = Number.POSITIVE_INFINITY;
   /** The number of requests that a lease covered, by rule index. For display only. */
-  readonly paidByLoan: Float64Array;
+  readonly paidByLease: Float64Array;
   readonly #isolate: string;
   /** The local limits, by rule index. */
-  readonly allowances: readonly LocalLimits[];
+  readonly localLimits: readonly LocalLimits[];
   readonly #records: (Client | undefined)[] = [];
   readonly #freeIndexes: number[] = [];
   readonly #recordsMax: number;
@@ -110,13 +110,13 @@ export class ClientStore {
     this.pop = pop;
     this.rules = rules;
     this.hashers = hashers;
-    this.paidByLoan = new Float64Array(rules.length);
+    this.paidByLease = new Float64Array(rules.length);
     this.#recordsMax = recordsMax;
-    this.allowances = rules.map((rule) => new LocalLimits(rule));
+    this.localLimits = rules.map((rule) => new LocalLimits(rule));
     this.sampler = new Sampler(rules, seed ^ SAMPLER_SEED);
     const records = {
       isPinned: (index: number, now: EpochMs) => isPinned(this.#getRecord(index), now),
-      knownUntil: (index: number, now: EpochMs) => this.#getRecord(index).credit.knownUntil(now),
+      knownUntil: (index: number, now: EpochMs) => this.#getRecord(index).lease.knownUntil(now),
       drop: (index: number) => this.#drop(index),
       moved: (index: number, slot: number) => {
         this.#getRecord(index).slot = slot;
@@ -157,12 +157,12 @@ export class ClientStore {
     this.#locate(part, now);
     const { slot, settled } = part;
     if (settled?.reservation !== undefined && settled.reservation.until <= now) {
-      settled.client?.credit.settle(settled.reservation, 0, now);
+      settled.client?.lease.settle(settled.reservation, 0, now);
       part.settled = undefined;
     }
     if (part.settled !== undefined) part.verdict = "settled";
-    else part.verdict = slot < 0 ? "ask" : this.#checkCost(part, now);
-    if (part.verdict === "ask" && slot >= 0 && part.allowance.refresh(now))
+    else part.verdict = slot < 0 ? "needs-owner" : this.#checkCost(part, now);
+    if (part.verdict === "needs-owner" && slot >= 0 && part.limits.refresh(now))
       part.verdict = this.#checkCost(part, now);
   }
 
@@ -170,9 +170,9 @@ export class ClientStore {
     part.slot = this.table.findOrCreate(part.index, part.hi, part.lo, now);
     part.client = part.slot < 0 ? undefined : this.getRecordAt(part.slot);
     part.used = part.slot < 0 || part.client !== undefined ? 0 : this.table.used(part.slot, now);
-    const credit = part.client?.credit;
-    part.allowance = part.allowance.forRequest(part.requestLimit, credit?.allowance.codeLimit, now);
-    credit?.select(part.allowance, now);
+    const lease = part.client?.lease;
+    part.limits = part.limits.forRequest(part.requestLimit, lease?.limits.codeLimit, now);
+    lease?.select(part.limits, now);
   }
 
   /**
@@ -183,22 +183,22 @@ export class ClientStore {
     if (part.slot >= 0 && !this.table.isAt(part.slot, part.hi, part.lo)) this.#locate(part, now);
   }
 
-  #checkCost({ allowance, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
+  #checkCost({ limits, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
     const floor = this.table.floor(slot, now);
-    const { window, calendar } = allowance.rule;
+    const { window, calendar } = limits.rule;
     if (client !== undefined) {
-      const { credit } = client;
+      const { lease } = client;
       // Only the owner knows whether the client has a higher limit by now. No limit can cover a cost that is
       // not countable.
       const isPossible = isLimitInRange(cost, window, calendar);
-      const mayBeHigher = allowance.mayBeHigher || credit.blocks.ownerFirstUntil > now;
-      const mayFit = cost <= allowance.capacity || (isPossible && mayBeHigher);
-      const verdict = mayFit ? credit.check(cost, floor, now) : "denied";
-      return verdict === "ask" && isQueueSaturated(client, now) ? "denied" : verdict;
+      const mayBeHigher = limits.mayBeHigher || lease.blocks.allowanceSuspendedUntil > now;
+      const mayFit = cost <= limits.capacity || (isPossible && mayBeHigher);
+      const verdict = mayFit ? lease.check(cost, floor, now) : "denied";
+      return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
     }
-    if (cost > allowance.capacity)
-      return allowance.mayBeHigher && isLimitInRange(cost, window, calendar) ? "ask" : "denied";
-    return used + cost + floor <= allowance.silent ? "fits" : "ask";
+    if (cost > limits.capacity)
+      return limits.mayBeHigher && isLimitInRange(cost, window, calendar) ? "needs-owner" : "denied";
+    return used + cost + floor <= limits.localAllowance ? "fits" : "needs-owner";
   }
 
   /**
@@ -209,7 +209,7 @@ export class ClientStore {
     this.#relocate(part, now);
     if (part.slot < 0) return true;
     const used = part.used + part.cost;
-    if (part.client !== undefined || part.allowance.isClaimDue(used, now)) return false;
+    if (part.client !== undefined || part.limits.isClaimDue(used, now)) return false;
     if (!this.table.add(part.slot, part.cost, now)) return false;
     part.used = used;
     return true;
@@ -229,7 +229,7 @@ export class ClientStore {
     if (part.client !== undefined || part.slot < 0) return part.client;
     const key = (this.hashers[part.index] as KeyHasher).hash(keyAndCost.getKey(part.index));
     part.client = this.openRecord(part.slot, key, getLabel?.(keyAndCost, part.index), now);
-    part.client?.credit.select(part.allowance, now);
+    part.client?.lease.select(part.limits, now);
     return part.client;
   }
 
@@ -243,7 +243,7 @@ export class ClientStore {
     if (slot < 0 || this.table.getRecordIndex(slot) >= 0) return undefined;
     const used = this.table.refund(slot, cost, now);
     if (used === undefined) return undefined;
-    const part = createPart(this.allowances[index] as LocalLimits, index);
+    const part = createPart(this.localLimits[index] as LocalLimits, index);
     return estimateQuota({ ...part, slot, hi, lo, used }, this.table, now);
   }
 
@@ -251,22 +251,22 @@ export class ClientStore {
    * Returns true if the cost would fit if no other isolate saw the client. This is the check behind
    * `on_failure = "local"`.
    */
-  fitsLocalFallback({ allowance, cost, client, used }: RulePart, cause: FailureCause, now: EpochMs): boolean {
-    const capacity = (client?.credit.blocks.getOverride(now) ?? allowance).capacity;
+  fitsLocalFallback({ limits, cost, client, used }: RulePart, cause: FailureCause, now: EpochMs): boolean {
+    const capacity = (client?.lease.blocks.getOverride(now) ?? limits).capacity;
     // Requests that are waiting for a healthy owner have priority.
     const queued = cause === "no-room" ? (client?.sender.waiting ?? 0) : 0;
     const counted =
       client === undefined
         ? used
-        : client.credit.getUsedOrReserved(now) + client.credit.getFallbackReserved(now);
+        : client.lease.getUsedOrReserved(now) + client.lease.getFallbackReserved(now);
     return queued + counted + cost <= capacity;
   }
 
   /** Returns the rule's current threshold in this isolate, for display. */
   getThreshold(ruleIndex: number, now: EpochMs): number {
-    const limits = this.allowances[ruleIndex] as LocalLimits;
+    const limits = this.localLimits[ruleIndex] as LocalLimits;
     limits.refresh(now);
-    return 1 + limits.quiet;
+    return 1 + limits.reportThreshold;
   }
 
   /** Like `getOrCreateRecord`, for the client in a table slot. */
@@ -281,14 +281,14 @@ export class ClientStore {
       this.#freeIndexes.pop() ??
       (this.#records.length < this.#recordsMax ? this.#records.length : this.#evict(now));
     if (index === undefined) return undefined;
-    const limits = this.allowances[this.table.getRuleIndex(slot)] as LocalLimits;
+    const limits = this.localLimits[this.table.getRuleIndex(slot)] as LocalLimits;
     this.#generation += 1;
-    const credit = new LeaseState(limits, this.table.getTag(slot).lo);
-    this.table.replay(slot, now, { spend: (cost, at) => credit.importUsage(cost, at) });
+    const lease = new LeaseState(limits, this.table.getTag(slot).lo);
+    this.table.replay(slot, now, { spend: (cost, at) => lease.importUsage(cost, at) });
     const record: Omit<Client, "sender"> = {
       ...{ rule: limits.rule, key, label, slot },
       source: `${this.#isolate}.${this.#generation}`,
-      credit,
+      lease,
       floor: (time) => (record.slot < 0 ? 0 : this.table.floor(record.slot, time)),
     };
     const client: Client = Object.assign(record, { sender: new LeaseSender(record, this) });
@@ -313,7 +313,7 @@ export class ClientStore {
     const client = slot < 0 ? undefined : this.openRecord(slot, announcement.key, announcement.label, now);
     if (client === undefined) return undefined;
     const delayMs = durationMs(Math.floor(REPORT_JITTER_MAX * jitter));
-    client.credit.onAnnouncement(announcement, announcement.recall.includes(client.source), delayMs, now);
+    client.lease.onAnnouncement(announcement, announcement.recall.includes(client.source), delayMs, now);
     return client.sender.getNextActionAt(now) === NEVER ? undefined : client;
   }
 
@@ -322,8 +322,8 @@ export class ClientStore {
    * may not exist yet takes a token from the isolate's claim budget, so that a flood of keys cannot create a
    * flood of objects.
    */
-  tryClaim({ rule, sender, credit }: Client, keyAndCost: KeyAndCost, now: EpochMs): boolean {
-    if (rule.owners > 0 || sender.seq > 0 || sender.waiting > 0 || credit.blocks.epoch > 0) return true;
+  tryClaim({ rule, sender, lease }: Client, keyAndCost: KeyAndCost, now: EpochMs): boolean {
+    if (rule.owners > 0 || sender.seq > 0 || sender.waiting > 0 || lease.blocks.epoch > 0) return true;
     const [network, hasher] = [keyAndCost.getNetwork?.(), this.hashers[0] as KeyHasher];
     if (network !== undefined) hasher.tag(network);
     return this.#claims.take(this.rules.indexOf(rule), network === undefined ? undefined : hasher.lo, now);
@@ -360,11 +360,11 @@ export class ClientStore {
       victim = client;
       // Prefer records known only from announcements. Otherwise a flood of claims elsewhere would evict the
       // state of this isolate's own clients.
-      if (client.credit.isAnnouncedOnly(now) || client.credit.knownUntil(now) <= now) break;
+      if (client.lease.isAnnouncedOnly(now) || client.lease.knownUntil(now) <= now) break;
     }
     if (victim === undefined) return undefined;
-    const { slot, credit } = victim;
-    if (credit.isAnnouncedOnly(now)) {
+    const { slot, lease } = victim;
+    if (lease.isAnnouncedOnly(now)) {
       // Nothing was allowed here, so leave no floor that would reduce the next client's local allowance.
       this.#drop(this.table.getRecordIndex(slot));
       this.table.link(slot, -1);
@@ -378,23 +378,25 @@ export class ClientStore {
    * request may do.
    */
   applyChanges(changes: readonly RuleChange[], now: EpochMs): boolean {
-    const changed = this.allowances.filter((limits) => limits.applyChanges(changes, now));
-    const ends = this.allowances.flatMap(({ change, heard }) => change?.until ?? heard?.keptUntil ?? []);
+    const changed = this.localLimits.filter((limits) => limits.applyChanges(changes, now));
+    const ends = this.localLimits.flatMap(
+      ({ change, latestChange }) => change?.until ?? latestChange?.keptUntil ?? [],
+    );
     this.changeEndsAt = Math.min(...ends);
     if (changed.length === 0) return false;
     const versions = new Set(changed.map(({ rule }) => rule.version));
-    for (const { rule, credit } of this.records()) {
+    for (const { rule, lease } of this.records()) {
       if (!versions.has(rule.version)) continue;
-      const { allowance } = credit;
-      credit.allowance = allowance.forRequest(allowance.requestLimit, allowance.codeLimit, now);
-      credit.onRuleChange(now);
+      const { limits } = lease;
+      lease.limits = limits.forRequest(limits.requestLimit, limits.codeLimit, now);
+      lease.onRuleChange(now);
     }
     return true;
   }
 
   /** The mode that a rule change imposes instead of the rule's own, by rule index. */
   get modes(): readonly RuleChange["mode"][] {
-    return this.allowances.map(({ change }) => change?.mode);
+    return this.localLimits.map(({ change }) => change?.mode);
   }
 
   /**
@@ -402,7 +404,7 @@ export class ClientStore {
    * confirm its block.
    */
   invalidateBlocks(now: EpochMs): void {
-    for (const { credit } of this.records()) credit.blocks.invalidate(now);
+    for (const { lease } of this.records()) lease.blocks.invalidate(now);
   }
 
   /** Iterates over all records. */

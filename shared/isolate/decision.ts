@@ -44,22 +44,22 @@ export interface Decision {
   /** True if the request costs more than the client's full quota, so a retry cannot succeed. */
   readonly tooLarge?: true;
   /**
-   * Set if the client is banned, regardless of its counter: automatically by `block_for` (`penalty`), or
-   * manually (`by-hand`).
+   * Set if the client is banned, regardless of its counter: automatically by `block_for`, or
+   * manually.
    */
-  readonly barred?: "penalty" | "by-hand" | undefined;
+  readonly ban?: "automatic" | "manual" | undefined;
   /**
    * The part that a rule with `over = "wait"` rejected. The runtime layer either queues the request or meters
    * the rejection.
    */
-  readonly over?: RulePart;
+  readonly overLimitPart?: RulePart;
   /** True if the client is on the rule's deny list, so a retry cannot succeed. */
-  readonly refused?: true;
+  readonly isDenyListed?: true;
   /**
    * Reservations under rules that depend on the response. The runtime layer settles them with
    * `RequestDecider.onResponse`. Omitted if there are none.
    */
-  readonly held?: readonly ReservedCharge[] | undefined;
+  readonly reservedCharges?: readonly ReservedCharge[] | undefined;
   /**
    * The clients for which a lease request is due. The runtime layer sends those in the background, so they
    * add no latency.
@@ -89,7 +89,7 @@ export const createAdmission = (rule: Rule, quotas: readonly Quota[] = []): Deci
 /** Creates the decision for a request that a rule rejects regardless of its counter. */
 export const createRefusal = (rule: Rule): Decision => ({
   ...createAdmission(rule),
-  ...{ admitted: false, how: "blocked", refused: true },
+  ...{ admitted: false, how: "blocked", isDenyListed: true },
 });
 
 /**

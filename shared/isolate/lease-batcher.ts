@@ -24,9 +24,9 @@ export interface LeaseBatchItem {
   readonly deliver: (outcome: AttemptOutcome) => void;
 }
 
-/** The items (`parcels`) of one call. `ticket` is the call's sequence number. */
+/** The items of one call. `ticket` is the call's sequence number. */
 export interface LeaseBatch {
-  readonly parcels: readonly LeaseBatchItem[];
+  readonly items: readonly LeaseBatchItem[];
   readonly ticket: number;
 }
 
@@ -69,6 +69,6 @@ export class LeaseBatcher {
     }
     this.#ticket += 1;
     this.#busyUntil = after(now, BATCH_WAIT_MAX);
-    return { parcels: this.#queue.splice(0, BATCH_MAX), ticket: this.#ticket };
+    return { items: this.#queue.splice(0, BATCH_MAX), ticket: this.#ticket };
   }
 }

@@ -78,14 +78,14 @@ export const RECENT_SLOTS = 64;
 
 /**
  * What covered an allowed request.
- * - `lent`: a lease that the owner knows of.
- * - `told`: the local allowance, reported to the owner immediately.
- * - `silent`: the local allowance, not reported for now.
+ * - `leased`: a lease that the owner knows of.
+ * - `reported`: the local allowance, reported to the owner immediately.
+ * - `unreported`: the local allowance, not reported for now.
  */
-export type QuotaSource = "lent" | "silent" | "told";
+export type QuotaSource = "leased" | "unreported" | "reported";
 
-/** The result of checking a request's cost locally. `ask` means that the owner has to decide. */
-export type Verdict = "fits" | "denied" | "ask";
+/** The result of checking a request's cost locally. */
+export type Verdict = "fits" | "denied" | "needs-owner";
 
 /** The part of a lease request that reports this isolate's usage. */
 export type UsageSnapshot = Pick<
@@ -95,7 +95,7 @@ export type UsageSnapshot = Pick<
 
 /** A client's identity and lease state. `Client` adds the sender, which reads both. */
 export interface ClientState {
-  /** The plan of the first request, if plans share the counter. `credit.allowance` has the latest one. */
+  /** The plan of the first request, if plans share the counter. `lease.limits` has the latest one. */
   readonly rule: Rule;
   /** The 128-bit key hash that names the owner. The first 64 bits are the tag. */
   readonly key: string;
@@ -108,7 +108,7 @@ export interface ClientState {
   readonly source: string;
   /** The client's entry in the table, or −1 once the entry has been removed. */
   slot: number;
-  readonly credit: LeaseState;
+  readonly lease: LeaseState;
   /**
    * Returns the amount by which the client's local allowance is reduced because entries were evicted from its
    * set.
@@ -166,7 +166,7 @@ export class LeaseState {
   /**
    * True if the owner has revoked the lease, because a request at another isolate is waiting for the quota.
    */
-  isRecalled = false;
+  isRevoked = false;
   readonly blocks: BlockState;
   claimedUntil: EpochMs = NEVER;
   /** The usage estimate behind the quota that is reported to the client. */
@@ -187,17 +187,17 @@ export class LeaseState {
    * The rule and limit of the request that is being decided, or else of the client's latest request in this
    * isolate. All methods use it.
    */
-  get allowance(): LocalLimits {
-    return this.blocks.allowance;
+  get limits(): LocalLimits {
+    return this.blocks.limits;
   }
 
-  set allowance(allowance: LocalLimits) {
-    this.blocks.allowance = allowance;
+  set limits(limits: LocalLimits) {
+    this.blocks.limits = limits;
   }
 
   /** Selects the limits of the request that is being decided. */
-  select(allowance: LocalLimits, now: EpochMs): void {
-    this.blocks.allowance = allowance;
+  select(limits: LocalLimits, now: EpochMs): void {
+    this.blocks.limits = limits;
     this.#selectedAt = now;
   }
 
@@ -242,7 +242,7 @@ export class LeaseState {
     if (cost <= this.getAvailable(floor, now)) return "fits";
     // Announcements arrive with a delay, so a block may end slightly earlier than recorded. Near its end, the
     // owner decides.
-    return this.blocks.getBlockedUntil(now, cost) > after(now, SHORT_WAIT_MAX) ? "denied" : "ask";
+    return this.blocks.getBlockedUntil(now, cost) > after(now, SHORT_WAIT_MAX) ? "denied" : "needs-owner";
   }
 
   /**
@@ -267,14 +267,16 @@ export class LeaseState {
     this.#add(cost, now);
     if (wasLeased && isFirst && this.#isOnce) {
       this.#confirm(this.#spent, now);
-      return "lent";
+      return "leased";
     }
     const isDue = wasLeased ? isFirst || this.#isLow(now) : this.#mustReport(now);
     // In a long window, the first request is reported only after ACTIVE_TIMEOUT. The client is inactive by
     // then, so the owner grants no lease for it.
     if (isDue)
-      this.#scheduleReport(wasLeased ? after(now, isFirst ? ACTIVE_TIMEOUT : this.allowance.tellMs) : now);
-    return wasLeased ? "lent" : isDue ? "told" : "silent";
+      this.#scheduleReport(
+        wasLeased ? after(now, isFirst ? ACTIVE_TIMEOUT : this.limits.reportDelayMs) : now,
+      );
+    return wasLeased ? "leased" : isDue ? "reported" : "unreported";
   }
 
   #add(cost: number, at: EpochMs): void {
@@ -295,7 +297,7 @@ export class LeaseState {
    * takes no lease, which would only have to be returned.
    */
   get #isFirst(): boolean {
-    return this.#usedAt === NEVER && isLongWindow(this.allowance.rule.window);
+    return this.#usedAt === NEVER && isLongWindow(this.limits.rule.window);
   }
 
   #isLow(now: EpochMs): boolean {
@@ -313,7 +315,7 @@ export class LeaseState {
    * threshold in this isolate.
    */
   #mustReport(now: EpochMs): boolean {
-    return this.claimedUntil > now || this.#recent.used(now) > this.allowance.quiet;
+    return this.claimedUntil > now || this.#recent.used(now) > this.limits.reportThreshold;
   }
 
   #scheduleReport(at: EpochMs): void {
@@ -346,11 +348,11 @@ export class LeaseState {
   #getIdleAt(now: EpochMs): EpochMs {
     const reserved = this.#getReserved(now);
     if (this.#isInFlight || this.#ceiling - this.#spent - reserved <= 0) return NEVER;
-    const isLong = isLongWindow(this.allowance.rule.window);
+    const isLong = isLongWindow(this.limits.rule.window);
     const idleMs = isLong ? Math.min(IDLE_MAX, Math.max(IDLE_MIN, IDLE_GAPS * this.#gapMs)) : IDLE_MAX;
     const idleAt = after(later(this.#usedAt, this.#grantedAt), durationMs(idleMs));
     // Without a report, the owner charges a token bucket for everything that may have been spent.
-    if (this.allowance.algorithm.refillsEvenly) return earlier(idleAt, this.#leaseUntil);
+    if (this.limits.algorithm.refillsEvenly) return earlier(idleAt, this.#leaseUntil);
     return isLong ? idleAt : NEVER;
   }
 
@@ -376,7 +378,7 @@ export class LeaseState {
 
   #getLocalAllowance(floor: number, now: EpochMs): number {
     if (this.#isInFlight || this.blocks.ownerRequiredUntil > now) return 0;
-    return Math.max(0, this.allowance.silent - floor - this.getUsedOrReserved(now));
+    return Math.max(0, this.limits.localAllowance - floor - this.getUsedOrReserved(now));
   }
 
   /**
@@ -384,7 +386,7 @@ export class LeaseState {
    * concurrency limit.
    */
   getRemaining(capacity: number, now: EpochMs): number {
-    const reserved = this.allowance.rule.atOnce === true ? this.#getReserved(now) : 0;
+    const reserved = this.limits.rule.atOnce === true ? this.#getReserved(now) : 0;
     return capacity - this.#estimate.getUsed(now) - reserved;
   }
 
@@ -395,7 +397,7 @@ export class LeaseState {
 
   /** Returns until when this record holds state that a new record would lack. */
   knownUntil(now: EpochMs): EpochMs {
-    const used = this.getUsedOrReserved(now) > 0 ? after(this.#usedAt, this.allowance.rule.window) : NEVER;
+    const used = this.getUsedOrReserved(now) > 0 ? after(this.#usedAt, this.limits.rule.window) : NEVER;
     return [this.#leaseUntil, this.claimedUntil, this.blocks.knownUntil].reduce(later, used);
   }
 
@@ -457,7 +459,7 @@ export class LeaseState {
    * does nothing. Returns true if cost was spent and is not reported to the owner for now.
    */
   settle(reservation: Reservation, cost: number, now: EpochMs): boolean {
-    if (this.#fallback.release(reservation)) return cost > 0 && this.spend(cost, now) === "silent";
+    if (this.#fallback.release(reservation)) return cost > 0 && this.spend(cost, now) === "unreported";
     this.#getReserved(now);
     const isUndecided = this.#undecided.release(reservation);
     if (!isUndecided && !this.#awaitingResponse.release(reservation)) {
@@ -465,9 +467,9 @@ export class LeaseState {
         ? cost - (reservation.onExpiry === "charge" ? reservation.cost : 0)
         : 0;
       reservation.isExpired = false;
-      return extra > 0 && this.spend(extra, now) === "silent";
+      return extra > 0 && this.spend(extra, now) === "unreported";
     }
-    const isUnreported = cost > 0 && this.spend(cost, now) === "silent";
+    const isUnreported = cost > 0 && this.spend(cost, now) === "unreported";
     // The owner assumes that its grant was spent. A report for every request under several rules would double
     // the owner's calls.
     const isAsExpected = isUndecided && cost > 0 && !(reservation.isOpen && this.#isReservedReported);
@@ -547,7 +549,7 @@ export class LeaseState {
     const unused = hasWaiters || this.#shouldReturn ? 0 : Math.max(leased, localAllowance);
     const isNew = unused > leased || (kept > 0 && this.#leaseUntil <= now);
     if (isNew) {
-      const { rule } = this.allowance;
+      const { rule } = this.limits;
       this.#leaseUntil = after(now, getLeaseTtl(rule.window, between(now, getUsageExpiry(rule, now))));
     }
     this.#ceiling = this.#spent + kept + unused;
@@ -557,7 +559,7 @@ export class LeaseState {
     else if (unused === 0) this.#leaseLimit = NO_LIMIT;
     const refill = !this.#shouldReturn && !(hasWaiters ? this.#isFirst : this.#isInactive(now));
     this.#shouldReturn = false;
-    this.isRecalled = false;
+    this.isRevoked = false;
     this.#dueAt = NEVER;
     this.#refillAt = NEVER;
     this.#isInFlight = true;
@@ -598,12 +600,12 @@ export class LeaseState {
     const { limit, quota = limit === undefined ? this.#requestedLimit : { limit, capacity: limit } } = reply;
     // The new lease includes the part of the previous lease that the lease request retained.
     this.#leaseLimit = maxLimit(this.#leaseLimit, quota);
-    if (this.allowance.requestLimit === "unknown" && codeLimit === undefined)
-      this.allowance = this.allowance.forRequest("unknown", reply.codeLimit, now);
-    if (reply.sources !== undefined) this.allowance.observe(reply.sources, now);
+    if (this.limits.requestLimit === "unknown" && codeLimit === undefined)
+      this.limits = this.limits.forRequest("unknown", reply.codeLimit, now);
+    if (reply.sources !== undefined) this.limits.observe(reply.sources, now);
     const { remaining, resetMs } = reply;
     this.#estimate.applyReport(
-      { remaining, quota, overAt: after(now, resetMs), since: this.#spent - spent },
+      { remaining, quota, resetAt: after(now, resetMs), since: this.#spent - spent },
       now,
     );
     // The limit can be exhausted before any request is rejected. Isolates do not reject locally in that state
@@ -620,7 +622,7 @@ export class LeaseState {
    * part.
    */
   updateLowWaterMark(now: EpochMs): void {
-    const fraction = isLongWindow(this.allowance.rule.window) ? REFILL_AT_LONG : REFILL_AT;
+    const fraction = isLongWindow(this.limits.rule.window) ? REFILL_AT_LONG : REFILL_AT;
     this.#lowWaterMark = Math.floor(this.getLeased(now) * fraction);
   }
 
@@ -642,7 +644,7 @@ export class LeaseState {
    *   once
    */
   onAnnouncement(announcement: Announcement, isRevoked: boolean, delayMs: DurationMs, now: EpochMs): void {
-    if (announcement.sources !== undefined) this.allowance.observe(announcement.sources, now);
+    if (announcement.sources !== undefined) this.limits.observe(announcement.sources, now);
     const isReleased = announcement.released === true && !this.blocks.isDuplicate(announcement);
     this.blocks.applyNotice(announcement, now, announcement.undenied !== true, now);
     // An override may have been lowered or removed.
@@ -654,10 +656,10 @@ export class LeaseState {
     if (isReleased) {
       this.#refillAt = NEVER;
       const quota = this.blocks.getLimit(now);
-      this.#estimate.applyReport({ remaining: quota.capacity, quota, overAt: now, since: 0 }, now);
+      this.#estimate.applyReport({ remaining: quota.capacity, quota, resetAt: now, since: 0 }, now);
     }
     if (isRevoked) {
-      this.isRecalled = true;
+      this.isRevoked = true;
       this.#scheduleReturn(now);
     }
     // Report if the local allowance covered more than the owner knows of. The owner knows of everything up to

@@ -44,8 +44,8 @@ export class LocalLimits {
    * The newest rule change received. It is retained after it ends, for as long as it still has to be
    * propagated.
    */
-  heard: RuleChange | undefined;
-  /** Equals `heard` while that change is in force. */
+  latestChange: RuleChange | undefined;
+  /** Equals `latestChange` while that change is in force. */
   change: RuleChange | undefined;
   /** The limit in force. */
   limit = 0;
@@ -53,24 +53,24 @@ export class LocalLimits {
   capacity = 0;
   readonly algorithm: AlgorithmDefinition;
   /** The time without allowed requests after which the full quota is available again. */
-  readonly emptyMs: DurationMs;
+  readonly recoveryMs: DurationMs;
   /**
    * How long an isolate may delay reporting that it used a grant. The next lease request usually carries the
    * report anyway, and the report has no effect before the window ends.
    */
-  readonly tellMs: DurationMs;
+  readonly reportDelayMs: DurationMs;
   /**
    * The cost that this isolate allows per window before it must report the client to its owner: threshold −
    * 1.
    */
-  quiet = 0;
+  reportThreshold = 0;
   /**
    * The local allowance: the cost that this isolate allows per window before requests wait for the owner. It
-   * is `quiet` plus the grace.
+   * is `reportThreshold` plus the grace.
    */
-  silent = 0;
+  localAllowance = 0;
   /**
-   * The rule's upper bounds for `quiet` and `silent`. The maximum overshoot is computed from them, so they
+   * The rule's upper bounds for `reportThreshold` and `localAllowance`. The maximum overshoot is computed from them, so they
    * are never exceeded.
    */
   #quietMax = 0;
@@ -83,12 +83,12 @@ export class LocalLimits {
     this.base = base ?? this;
     this.requestLimit = requestLimit;
     this.codeLimit = codeLimit;
-    this.heard = base?.heard;
+    this.latestChange = base?.latestChange;
     const { window, lease } = rule;
     this.#applyLimit(base?.change);
     this.algorithm = ALGORITHMS[rule.algorithm];
-    this.emptyMs = this.algorithm.getRecoveryMs(rule, window);
-    this.tellMs = durationMs(lease === 0 ? Math.min(ACTIVE_TIMEOUT, Math.floor(window / 8)) : 0);
+    this.recoveryMs = this.algorithm.getRecoveryMs(rule, window);
+    this.reportDelayMs = durationMs(lease === 0 ? Math.min(ACTIVE_TIMEOUT, Math.floor(window / 8)) : 0);
     this.#isolates = base === undefined ? new IsolateEstimate(window) : base.#isolates;
   }
 
@@ -131,11 +131,11 @@ export class LocalLimits {
    * different now.
    */
   applyChanges(changes: readonly RuleChange[], now: EpochMs): boolean {
-    const previous = this.heard;
+    const previous = this.latestChange;
     const merged = keepNewestChanges(previous === undefined ? changes : [previous, ...changes]);
     const id = getVariantId(this.rule);
     const latest = merged.find(({ ruleVersion }) => ruleVersion === id);
-    this.heard = latest !== undefined && latest.keptUntil > now ? latest : undefined;
+    this.latestChange = latest !== undefined && latest.keptUntil > now ? latest : undefined;
     const change = latest !== undefined && latest.until > now ? latest : undefined;
     // A manual cancellation counts even if this isolate missed the change itself, because owners may have
     // applied it.
@@ -169,8 +169,8 @@ export class LocalLimits {
       cap,
       isBelowThreshold ? this.#quietMax + getDefaultGrace(cap) : cap,
     );
-    this.quiet = this.#quietMax;
-    this.silent = this.#allowanceMax;
+    this.reportThreshold = this.#quietMax;
+    this.localAllowance = this.#allowanceMax;
     this.#basis = excessMax === undefined ? undefined : { algorithm, limit, excessMax };
   }
 
@@ -185,8 +185,8 @@ export class LocalLimits {
    * owner.
    */
   isClaimDue(used: number, now: EpochMs): boolean {
-    if (this.quiet >= this.silent || used <= this.quiet) return false;
-    return !this.refresh(now) || used > this.quiet;
+    if (this.reportThreshold >= this.localAllowance || used <= this.reportThreshold) return false;
+    return !this.refresh(now) || used > this.reportThreshold;
   }
 
   /**
@@ -194,12 +194,17 @@ export class LocalLimits {
    */
   refresh(now: EpochMs): boolean {
     if (this.#basis === undefined) return false;
-    const previous = this.silent;
-    this.silent = Math.min(this.#allowanceMax, getAutoLocalAllowance(this.#basis, this.#isolates.at(now)));
+    const previous = this.localAllowance;
+    this.localAllowance = Math.min(
+      this.#allowanceMax,
+      getAutoLocalAllowance(this.#basis, this.#isolates.at(now)),
+    );
     // The grace keeps the same proportion of the local allowance as in the rule.
     const grace = this.#allowanceMax - this.#quietMax;
-    this.quiet = this.silent - (grace === 0 ? 0 : Math.round((this.silent * grace) / this.#allowanceMax));
-    return this.silent > previous;
+    this.reportThreshold =
+      this.localAllowance -
+      (grace === 0 ? 0 : Math.round((this.localAllowance * grace) / this.#allowanceMax));
+    return this.localAllowance > previous;
   }
 }
 

@@ -15,7 +15,7 @@ export interface RulePart {
   /** The limit that the request specifies. */
   requestLimit: RequestLimit;
   /** The local limits for the rule, its temporary change, and the request's limit. */
-  allowance: LocalLimits;
+  limits: LocalLimits;
   /**
    * The client's slot in the table, or −1 if all entries of its set are pinned. `hi` and `lo` are the
    * client's tag.
@@ -45,12 +45,12 @@ export interface SettledPart {
    * Set if the request holds a queue slot, which the owner charges. The value is the quota that the owner
    * reported.
    */
-  readonly turn?: Quota;
+  readonly slotQuota?: Quota;
 }
 
-export const createPart = (allowance: LocalLimits, index: number): RulePart => ({
-  ...{ index, requestLimit: "rule", allowance, slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
-  ...{ verdict: "ask", settled: undefined },
+export const createPart = (limits: LocalLimits, index: number): RulePart => ({
+  ...{ index, requestLimit: "rule", limits, slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
+  ...{ verdict: "needs-owner", settled: undefined },
 });
 
 /** Returns true if the part's rule rejects the request, or would do so if it were enforced. */
@@ -69,4 +69,4 @@ export function getPartPriority(part: RulePart): number {
 
 /** True if the Worker's code gave the client a limit of 0, and no manual override is known. */
 export const isRefused = ({ requestLimit, client }: RulePart, now: EpochMs): boolean =>
-  requestLimit === 0 && client?.credit.blocks.getOverride(now) === undefined;
+  requestLimit === 0 && client?.lease.blocks.getOverride(now) === undefined;

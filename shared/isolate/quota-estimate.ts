@@ -15,25 +15,25 @@ import type { Quota } from "./quota.ts";
 
 /** Estimates the client's quota after the request is decided. */
 export function estimateQuota(part: RulePart, table: ClientTable, now: EpochMs): Quota {
-  const { allowance, client, slot, hi, lo, used } = part;
-  if (part.settled?.turn !== undefined) return part.settled.turn;
-  const { rule, capacity: fullQuota } = allowance;
+  const { limits, client, slot, hi, lo, used } = part;
+  if (part.settled?.slotQuota !== undefined) return part.settled.slotQuota;
+  const { rule, capacity: fullQuota } = limits;
   if (client !== undefined) {
-    const { credit } = client;
-    const { limit, capacity } = credit.blocks.getOverride(now) ?? allowance;
-    return buildQuota(allowance, limit, credit.getRemaining(capacity, now), credit.getResetAt(now));
+    const { lease } = client;
+    const { limit, capacity } = lease.blocks.getOverride(now) ?? limits;
+    return buildQuota(limits, limit, lease.getRemaining(capacity, now), lease.getResetAt(now));
   }
   // Another rule's client may have evicted the entry.
   if (used === 0 || slot < 0 || !table.isAt(slot, hi, lo))
-    return buildQuota(allowance, undefined, fullQuota, now);
-  const { createHistoryEstimate } = allowance.algorithm;
+    return buildQuota(limits, undefined, fullQuota, now);
+  const { createHistoryEstimate } = limits.algorithm;
   if (createHistoryEstimate === undefined) {
     const resetMs = durationMs(rule.window - table.sinceMs(slot, now));
-    return buildQuota(allowance, undefined, fullQuota - used, after(now, resetMs));
+    return buildQuota(limits, undefined, fullQuota - used, after(now, resetMs));
   }
-  const usage = createHistoryEstimate(allowance, lo);
+  const usage = createHistoryEstimate(limits, lo);
   table.replay(slot, now, usage);
-  return buildQuota(allowance, undefined, fullQuota - usage.getUsed(now), usage.getResetAt(now));
+  return buildQuota(limits, undefined, fullQuota - usage.getUsed(now), usage.getResetAt(now));
 }
 
 /**
@@ -41,12 +41,12 @@ export function estimateQuota(part: RulePart, table: ClientTable, now: EpochMs):
  * window, most of a client's usage can be older than the isolate, so no quota is reported until the owner has
  * replied.
  */
-export const isQuotaKnown = ({ allowance: { rule }, client, settled }: RulePart): boolean =>
+export const isQuotaKnown = ({ limits: { rule }, client, settled }: RulePart): boolean =>
   rule.stableId !== true ||
   !isLongWindow(rule.window) ||
   rule.atOnce === true ||
-  client?.credit.hasReply === true ||
-  settled?.turn !== undefined;
+  client?.lease.hasReply === true ||
+  settled?.slotQuota !== undefined;
 
 const buildQuota = (
   limits: LocalLimits,
@@ -64,20 +64,16 @@ const buildQuota = (
  * Returns true if the part's cost exceeds the client's full quota, both now and after any temporary limit
  * ends.
  */
-export const isTooLarge = ({ allowance, client, cost }: RulePart, now: EpochMs): boolean =>
+export const isTooLarge = ({ limits, client, cost }: RulePart, now: EpochMs): boolean =>
   cost >
-  Math.max(
-    getCapacity(allowance.rule),
-    allowance.capacity,
-    client?.credit.blocks.getOverride(now)?.capacity ?? 0,
-  );
+  Math.max(getCapacity(limits.rule), limits.capacity, client?.lease.blocks.getOverride(now)?.capacity ?? 0);
 
 /**
  * Returns the quota to report for the rule that rejected the request. `remaining` is less than the request's
  * cost, and `resetAt` is when that cost fits. `remaining` is 0 if the client is blocked at any cost.
  */
 export function getDeniedQuota(part: RulePart, quota: Quota, retryAt: EpochMs, now: EpochMs): Quota {
-  const isBlocked = part.client !== undefined && part.client.credit.blocks.getBlockedUntil(now) > now;
+  const isBlocked = part.client !== undefined && part.client.lease.blocks.getBlockedUntil(now) > now;
   const remaining = isBlocked ? 0 : Math.min(quota.remaining, part.cost - 1);
   return { ...quota, remaining, resetAt: isTooLarge(part, now) ? quota.resetAt : retryAt };
 }
@@ -87,9 +83,9 @@ export function getDeniedQuota(part: RulePart, quota: Quota, retryAt: EpochMs, n
  * the capacity gets the time when the quota resets or the rule change ends. A request that was rejected
  * because too many others are waiting may retry shortly.
  */
-export function getLocalRetryAt({ allowance, client, cost }: RulePart, now: EpochMs): EpochMs {
-  const until = client?.credit.blocks.getBlockedUntil(now, cost) ?? NEVER;
+export function getLocalRetryAt({ limits, client, cost }: RulePart, now: EpochMs): EpochMs {
+  const until = client?.lease.blocks.getBlockedUntil(now, cost) ?? NEVER;
   if (until > now) return until;
-  if (cost <= allowance.capacity) return after(now, SHORT_WAIT_MAX);
-  return allowance.change?.until ?? getUsageExpiry(allowance.rule, now);
+  if (cost <= limits.capacity) return after(now, SHORT_WAIT_MAX);
+  return limits.change?.until ?? getUsageExpiry(limits.rule, now);
 }

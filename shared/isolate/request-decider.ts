@@ -54,7 +54,7 @@ export const UNAVAILABLE_RETRY: DurationMs = durationMs(1_000);
 /** A request and its state under each rule that covers it, in rule order. */
 interface UndecidedRequest {
   readonly set: RuleSet;
-  readonly charged: KeyAndCost;
+  readonly keyAndCost: KeyAndCost;
   readonly parts: readonly RulePart[];
 }
 
@@ -68,7 +68,7 @@ export interface WaitingRequest extends UndecidedRequest {
    * The request's keys and costs. The runtime layer may replace this with a copy if it reuses the object for
    * other requests.
    */
-  charged: KeyAndCost;
+  keyAndCost: KeyAndCost;
   /** The part that the owner has to decide. */
   readonly part: RulePart;
   /** The newest change of that rule when the request started to wait. */
@@ -89,12 +89,12 @@ export interface RequestDeciderOptions {
   /** If false, every rule runs in shadow mode. */
   readonly enforce: boolean;
   /** Returns the readable key that is sent to owners. Set only where `KEY_DISPLAY` allows it. */
-  readonly labelOf?: GetLabel;
+  readonly getLabel?: GetLabel;
   /**
    * Returns true if the client with this tag is also counted exactly, for the accuracy audit. Called for
    * every request.
    */
-  readonly sampled?: (hi: number, lo: number) => boolean;
+  readonly isSampled?: (hi: number, lo: number) => boolean;
 }
 
 export class RequestDecider {
@@ -112,39 +112,39 @@ export class RequestDecider {
    * Spread samples: requests that were allowed without a report to the owner. The runtime layer drains this
    * after each decision.
    */
-  readonly picked: SampledRequest[];
+  readonly spreadSamples: SampledRequest[];
   /**
    * Audit samples for sampled clients: one for each rule that allowed a request, or one for the rule that
    * rejected it. The runtime layer drains this too.
    */
-  readonly judged: AuditSample[];
+  readonly auditSamples: AuditSample[];
 
   constructor(clients: ClientStore, options: RequestDeciderOptions) {
     this.#clients = clients;
     this.#options = options;
     this.#denies = clients.rules.map((rule) => options.enforce && isEnforced(rule));
-    this.#parts = clients.allowances.map(createPart);
+    this.#parts = clients.localLimits.map(createPart);
     this.#samples = new SampleBuffer(clients.sampler);
-    this.picked = this.#samples.picked;
-    this.judged = this.#samples.judged;
+    this.spreadSamples = this.#samples.spreadSamples;
+    this.auditSamples = this.#samples.auditSamples;
   }
 
   /**
    * Decides a request under all its rules, or returns which owner it has to wait for.
    * @param turn the quota of a rule under which the request has already queued and holds a slot
    */
-  decide(set: RuleSet, charged: KeyAndCost, now: EpochMs, turn?: Quota): Decision | WaitingRequest {
+  decide(set: RuleSet, keyAndCost: KeyAndCost, now: EpochMs, slotQuota?: Quota): Decision | WaitingRequest {
     const fastDecision =
-      set.indexes.length === 1 && turn === undefined && this.#tryFastPath(set, charged, now);
+      set.indexes.length === 1 && slotQuota === undefined && this.#tryFastPath(set, keyAndCost, now);
     if (fastDecision) return fastDecision;
     const parts = set.indexes.map((index) => this.#parts[index] as RulePart);
-    if (turn !== undefined) {
-      const position = parts.findIndex(({ allowance }) => allowance.rule === turn.rule);
-      parts[position] = { ...(parts[position] as RulePart), settled: { how: "owner", turn } };
+    if (slotQuota !== undefined) {
+      const position = parts.findIndex(({ limits }) => limits.rule === slotQuota.rule);
+      parts[position] = { ...(parts[position] as RulePart), settled: { how: "owner", slotQuota } };
     }
     // Hash all keys before the first lookup, so that the CPU can fetch their entries in parallel.
-    for (const part of parts) this.#clients.identify(part, charged);
-    return this.#evaluate({ set, charged, parts }, now);
+    for (const part of parts) this.#clients.identify(part, keyAndCost);
+    return this.#evaluate({ set, keyAndCost, parts }, now);
   }
 
   /**
@@ -153,7 +153,7 @@ export class RequestDecider {
    */
   #tryFastPath(set: RuleSet, keyAndCost: KeyAndCost, now: EpochMs): Decision | undefined {
     const part = this.#parts[set.indexes[0] as number] as RulePart;
-    const { rule } = part.allowance;
+    const { rule } = part.limits;
     if (rule !== set.enforced[0] || dependsOnResponse(rule) || rule.usage === true) return undefined;
     this.#clients.identify(part, keyAndCost);
     this.#clients.check(part, now);
@@ -170,7 +170,7 @@ export class RequestDecider {
   resume(waiting: WaitingRequest, now: EpochMs, jitter: number): Decision | WaitingRequest {
     const { client, waiter, part } = waiting;
     const { sender } = client;
-    if (waiter.state === "waits") {
+    if (waiter.state === "waiting") {
       const until = sender.getDeadlineAt(waiter);
       if (until > now) return { ...waiting, until };
       // The context that sent the lease request may have ended.
@@ -181,10 +181,11 @@ export class RequestDecider {
     for (const other of waiting.parts) this.#clients.check(other, now);
     // The owner may have rejected the request under a limit that has changed since, so it is evaluated again.
     // A rule that is now off or in shadow mode needs no second round trip.
-    const { heard, change } = part.allowance;
-    if (waiter.state === "denied" && waiting.changeId !== heard?.id && change?.mode === undefined)
+    const { latestChange, change } = part.limits;
+    if (waiter.state === "denied" && waiting.changeId !== latestChange?.id && change?.mode === undefined)
       return this.#evaluate(waiting, now);
-    if (waiter.kept !== undefined) part.settled = { how: "owner", client, reservation: waiter.kept };
+    if (waiter.reservation !== undefined)
+      part.settled = { how: "owner", client, reservation: waiter.reservation };
     else if (waiter.state !== "denied") {
       const denial = this.#applyOnFailure(waiting, part, sender.cause ?? "deadline", now);
       if (denial !== undefined) return denial;
@@ -199,11 +200,11 @@ export class RequestDecider {
     let needsOwner: RulePart | undefined;
     for (const part of request.parts) {
       this.#clients.check(part, now);
-      if (part.verdict === "ask") needsOwner ??= part;
+      if (part.verdict === "needs-owner") needsOwner ??= part;
       else if (part.verdict === "denied" && this.#isEnforced(part)) denied ??= part;
     }
     if (denied !== undefined) {
-      denied.client?.credit.onLocalDenial(denied.cost, now);
+      denied.client?.lease.onLocalDenial(denied.cost, now);
       return this.#deny(request, denied, "blocked", getLocalRetryAt(denied, now), now);
     }
     return needsOwner === undefined
@@ -212,28 +213,28 @@ export class RequestDecider {
   }
 
   #isEnforced(part: RulePart): boolean {
-    return this.#denies[part.index] === true && part.allowance.change?.mode === undefined;
+    return this.#denies[part.index] === true && part.limits.change?.mode === undefined;
   }
 
-  #getOrCreateRecord(part: RulePart, { charged }: UndecidedRequest, now: EpochMs): Client | undefined {
-    return this.#clients.getOrCreateRecord(part, charged, this.#options.labelOf, now);
+  #getOrCreateRecord(part: RulePart, { keyAndCost }: UndecidedRequest, now: EpochMs): Client | undefined {
+    return this.#clients.getOrCreateRecord(part, keyAndCost, this.#options.getLabel, now);
   }
 
   /** Makes the request wait for the client's owner, because one rule cannot be decided locally. */
   #waitForOwner(original: UndecidedRequest, needsOwner: RulePart, now: EpochMs): Decision | WaitingRequest {
-    const { set, charged } = original;
+    const { set, keyAndCost } = original;
     const position = original.parts.indexOf(needsOwner);
     // The next request reuses `original.parts`, so a waiting request needs copies.
     const parts = original.parts.map((part) => ({ ...part }));
-    const request = { set, charged, parts };
+    const request = { set, keyAndCost, parts };
     const part = parts[position] as RulePart;
     const client = this.#getOrCreateRecord(part, request, now);
     const mayDeny = (candidate: RulePart): boolean =>
       candidate.settled === undefined && this.#isEnforced(candidate);
     const isOpen = parts.some((other, index) => index > position && mayDeny(other));
-    const mayBeFree = isOpen || dependsOnResponse(part.allowance.rule);
+    const mayBeFree = isOpen || dependsOnResponse(part.limits.rule);
     const waiter =
-      client === undefined ? "no-room" : this.#enqueue(client, charged, part.cost, mayBeFree, now);
+      client === undefined ? "no-room" : this.#enqueue(client, keyAndCost, part.cost, mayBeFree, now);
     if (client === undefined || typeof waiter === "string") {
       const cause = typeof waiter === "string" ? waiter : "no-room";
       return this.#applyOnFailure(request, part, cause, now) ?? this.#evaluate(request, now);
@@ -241,7 +242,15 @@ export class RequestDecider {
     for (const earlierPart of parts.slice(0, position))
       if (earlierPart.verdict === "fits") this.#reserve(earlierPart, request, isOpen || mayDeny(part), now);
     const until = client.sender.getDeadlineAt(waiter);
-    return { kind: "waiting", client, waiter, until, ...request, part, changeId: part.allowance.heard?.id };
+    return {
+      kind: "waiting",
+      client,
+      waiter,
+      until,
+      ...request,
+      part,
+      changeId: part.limits.latestChange?.id,
+    };
   }
 
   #enqueue(
@@ -265,8 +274,8 @@ export class RequestDecider {
   #reserve(part: RulePart, request: UndecidedRequest, isOpen: boolean, now: EpochMs): void {
     const client = this.#getOrCreateRecord(part, request, now);
     if (client === undefined) return;
-    const until = client.credit.getReservableUntil(part.cost, now);
-    const reservation = client.credit.reserve(part.cost, until, isOpen);
+    const until = client.lease.getReservableUntil(part.cost, now);
+    const reservation = client.lease.reserve(part.cost, until, isOpen);
     part.settled = { how: "credit", client, reservation };
   }
 
@@ -280,7 +289,7 @@ export class RequestDecider {
     cause: FailureCause,
     now: EpochMs,
   ): Decision | undefined {
-    const { rule, mayBeHigher } = part.allowance;
+    const { rule, mayBeHigher } = part.limits;
     // The owner was asked only in case it knows a higher limit. `on_failure` must not allow a cost that exceeds every known limit.
     if (mayBeHigher && isTooLarge(part, now) && this.#isEnforced(part))
       return this.#deny(request, part, "blocked", getLocalRetryAt(part, now), now);
@@ -295,7 +304,7 @@ export class RequestDecider {
     ) {
       // Another rule's client may have evicted the record, and a reservation in it would never be read.
       if (client === undefined || client.slot < 0 || request.parts.length === 1) return undefined;
-      const reservation = client.credit.reserveForFallback(part.cost, after(now, WAIT_MAX));
+      const reservation = client.lease.reserveForFallback(part.cost, after(now, WAIT_MAX));
       part.settled = { how: "degraded", cause, client, reservation };
       return undefined;
     }
@@ -316,54 +325,54 @@ export class RequestDecider {
     getCost: (rule: Rule, reserved: number) => number | undefined,
     now: EpochMs,
   ): Decision {
-    const { held: charges = [], ...rest } = decision;
+    const { reservedCharges: charges = [], ...rest } = decision;
     let { quotas } = decision;
     const due: Client[] = [];
-    const held: ReservedCharge[] = [];
+    const reservedCharges: ReservedCharge[] = [];
     for (const charge of charges) {
       const { part, client, reservation, user } = charge;
-      const { rule } = part.allowance;
+      const { rule } = part.limits;
       const cost = getCost(rule, reservation.cost);
       if (cost === undefined) {
-        held.push(charge);
+        reservedCharges.push(charge);
         continue;
       }
-      if (client.credit.settle(reservation, cost, now)) this.#samples.sampleUnreported({ ...part, cost });
+      if (client.lease.settle(reservation, cost, now)) this.#samples.sampleUnreported({ ...part, cost });
       if (user !== undefined && cost > 0) this.#options.meter?.add(part.index, user, cost, now);
       if (client.sender.isNeeded(now)) due.push(client);
       const { table } = this.#clients;
       quotas = quotas.map((quota) => (quota.rule === rule ? estimateQuota(part, table, now) : quota));
     }
-    return { ...rest, quotas, due, ...(held.length > 0 && { held }) };
+    return { ...rest, quotas, due, ...(reservedCharges.length > 0 && { reservedCharges }) };
   }
 
   /** Allows a request that no enforced rule rejects, and charges it to each rule that has quota for it. */
   #admit(request: UndecidedRequest, now: EpochMs): Decision {
-    const { set, charged, parts } = request;
+    const { set, keyAndCost, parts } = request;
     let decisive = parts[0] as RulePart;
     let due = NONE_DUE;
     let tags = NO_RULES;
     let degraded = NO_RULES;
-    let held: readonly ReservedCharge[] | undefined;
+    let reservedCharges: readonly ReservedCharge[] | undefined;
     const quotas: Quota[] = [];
     for (const part of parts) {
-      const { rule } = part.allowance;
+      const { rule } = part.limits;
       this.#recordAudit(part, rule, isDenied(part), now);
       if (getPartPriority(part) > getPartPriority(decisive)) decisive = part;
       const reservedCharge = dependsOnResponse(rule)
         ? this.#reserveUntilResponse(part, rule, request, now)
         : undefined;
-      if (reservedCharge !== undefined) held = [...(held ?? []), reservedCharge];
+      if (reservedCharge !== undefined) reservedCharges = [...(reservedCharges ?? []), reservedCharge];
       if (rule.usage === true && reservedCharge?.user === undefined)
-        this.#options.meter?.count(charged, part, true, now);
+        this.#options.meter?.count(keyAndCost, part, true, now);
       if (isDenied(part)) {
-        const mode = part.allowance.change?.mode ?? rule.mode;
+        const mode = part.limits.change?.mode ?? rule.mode;
         if (this.#options.enforce && mode === "enforce") tags = [...tags, rule];
         continue;
       }
       if (part.settled?.how === "degraded") degraded = [...degraded, rule];
       const client = reservedCharge?.client ?? this.#charge(part, request, now);
-      if (this.#isDue(client, charged, now)) due = [...due, client];
+      if (this.#isDue(client, keyAndCost, now)) due = [...due, client];
       if (set.enforced.includes(rule) && isQuotaKnown(part))
         quotas.push(estimateQuota(part, this.#clients.table, now));
     }
@@ -371,13 +380,13 @@ export class RequestDecider {
       kind: "decided",
       admitted: true,
       how: decisive.settled?.how ?? (decisive.verdict === "denied" ? "blocked" : "credit"),
-      rule: decisive.allowance.rule,
+      rule: decisive.limits.rule,
       unavailable: false,
       retryAt: isDenied(decisive) ? getLocalRetryAt(decisive, now) : NEVER,
       quotas,
       tags,
       due,
-      held,
+      reservedCharges,
       degraded: degraded === NO_RULES ? undefined : degraded,
       cause: decisive.settled?.cause,
     };
@@ -393,7 +402,7 @@ export class RequestDecider {
    * response or that queue requests, so those are skipped.
    */
   #recordAudit(part: RulePart, rule: Rule, isDenied: boolean, now: EpochMs): void {
-    if (!dependsOnResponse(rule) && rule.waitMax === undefined && this.#options.sampled?.(part.hi, part.lo))
+    if (!dependsOnResponse(rule) && rule.waitMax === undefined && this.#options.isSampled?.(part.hi, part.lo))
       this.#samples.recordAudit(part, isDenied, now);
   }
 
@@ -417,21 +426,21 @@ export class RequestDecider {
     // A request that was allowed a full window ago no longer counts, except in a token bucket, so its
     // reservation can expire without a charge. A response that arrives later is still charged if it counts.
     const isFree =
-      rule.atOnce === true || (rule.window <= RESPONSE_TIME_MAX && !part.allowance.algorithm.refillsEvenly);
+      rule.atOnce === true || (rule.window <= RESPONSE_TIME_MAX && !part.limits.algorithm.refillsEvenly);
     const until = after(now, isFree ? rule.window : durationMs(Math.min(RESPONSE_TIME_MAX, rule.window)));
     const reservation = isDenied(part)
       ? createPlaceholderReservation(cost)
-      : client.credit.reserveUntilResponse(cost, until, isFree ? "free" : "charge", settled?.reservation);
+      : client.lease.reserveUntilResponse(cost, until, isFree ? "free" : "charge", settled?.reservation);
     const held = { part: { ...part, client }, client, reservation };
-    return meter === undefined ? held : { ...held, user: meter.getUser(request.charged, part) };
+    return meter === undefined ? held : { ...held, user: meter.getUser(request.keyAndCost, part) };
   }
 
   /** Counts a part as spent. Returns the client's record, if it has one. */
   #charge(part: RulePart, request: UndecidedRequest, now: EpochMs): Client | undefined {
     const { cost, settled } = part;
-    if (settled?.turn !== undefined) return undefined;
+    if (settled?.slotQuota !== undefined) return undefined;
     if (settled?.client !== undefined && settled.reservation !== undefined) {
-      if (settled.client.credit.settle(settled.reservation, cost, now)) this.#samples.sampleUnreported(part);
+      if (settled.client.lease.settle(settled.reservation, cost, now)) this.#samples.sampleUnreported(part);
       return settled.client;
     }
     if (this.#clients.countInTable(part, now)) {
@@ -441,9 +450,9 @@ export class RequestDecider {
     const client = this.#getOrCreateRecord(part, request, now);
     if (client === undefined) this.#clients.table.add(part.slot, cost, now, true);
     else {
-      const quotaSource = client.credit.spend(cost, now);
-      if (quotaSource === "lent") (this.#clients.paidByLoan[part.index] as number) += 1;
-      else if (quotaSource === "silent") this.#samples.sampleUnreported(part);
+      const quotaSource = client.lease.spend(cost, now);
+      if (quotaSource === "leased") (this.#clients.paidByLease[part.index] as number) += 1;
+      else if (quotaSource === "unreported") this.#samples.sampleUnreported(part);
     }
     return client;
   }
@@ -456,23 +465,23 @@ export class RequestDecider {
     until: EpochMs,
     now: EpochMs,
   ): Decision {
-    const { set, charged, parts } = request;
-    const { rule } = denied.allowance;
+    const { set, keyAndCost, parts } = request;
+    const { rule } = denied.limits;
     const cause = denied.settled?.cause;
     const unavailable = how === "degraded" && cause !== "claim-budget" && rule.onFailure === "closed";
     const retryAt = later(until, now);
     this.#recordAudit(denied, rule, true, now);
     const mayWait = rule.waitMax !== undefined;
-    if (rule.usage === true && !mayWait) this.#options.meter?.count(charged, denied, false, now);
-    let due = this.#isDue(denied.client, charged, now) ? [denied.client] : NONE_DUE;
+    if (rule.usage === true && !mayWait) this.#options.meter?.count(keyAndCost, denied, false, now);
+    let due = this.#isDue(denied.client, keyAndCost, now) ? [denied.client] : NONE_DUE;
     const quotas: Quota[] = [];
     for (const part of parts) {
       const { client, reservation } = part.settled ?? {};
       if (client !== undefined && reservation !== undefined) {
-        client.credit.settle(reservation, 0, now);
-        if (this.#isDue(client, charged, now)) due = [...due, client];
+        client.lease.settle(reservation, 0, now);
+        if (this.#isDue(client, keyAndCost, now)) due = [...due, client];
       }
-      if (!set.enforced.includes(part.allowance.rule) || (part !== denied && !isQuotaKnown(part))) continue;
+      if (!set.enforced.includes(part.limits.rule) || (part !== denied && !isQuotaKnown(part))) continue;
       const quota = estimateQuota(part, this.#clients.table, now);
       if (part !== denied || unavailable) quotas.push(quota);
       // The remaining quota is unknown if the owner was unreachable.
@@ -481,7 +490,7 @@ export class RequestDecider {
     }
     if (isRefused(denied, now)) return { ...createRefusal(rule), due };
     const tooLarge = !unavailable && isTooLarge(denied, now);
-    const blocks = how === "degraded" ? undefined : denied.client?.credit.blocks;
+    const blocks = how === "degraded" ? undefined : denied.client?.lease.blocks;
     return {
       kind: "decided",
       admitted: false,
@@ -493,9 +502,9 @@ export class RequestDecider {
       tags: NO_RULES,
       due,
       cause,
-      barred: blocks?.isBanned(now) ? (blocks.isPenalty ? "penalty" : "by-hand") : undefined,
+      ban: blocks?.isBanned(now) ? (blocks.isAutoBan ? "automatic" : "manual") : undefined,
       ...(tooLarge && { tooLarge }),
-      ...(mayWait && { over: { ...denied } }),
+      ...(mayWait && { overLimitPart: { ...denied } }),
     };
   }
 }

@@ -27,12 +27,12 @@ export interface AuditSample {
    * True if the client's limit differs from the rule's, the client may be banned manually, or a rule change
    * is in force.
    */
-  readonly byHand: boolean;
+  readonly isOverridden: boolean;
 }
 
 export class SampleBuffer {
-  readonly picked: SampledRequest[] = [];
-  readonly judged: AuditSample[] = [];
+  readonly spreadSamples: SampledRequest[] = [];
+  readonly auditSamples: AuditSample[] = [];
   readonly #sampler: Sampler;
 
   constructor(sampler: Sampler) {
@@ -43,8 +43,8 @@ export class SampleBuffer {
   sampleUnreported({ index, hi, lo, cost, settled }: RulePart): void {
     // Reporting clients to hubs is useless while their owners are unreachable.
     if (settled?.how === "degraded") return;
-    const seen = this.#sampler.sample(index, cost);
-    if (seen > 0) this.picked.push({ ruleIndex: index, hi, lo, seen });
+    const sampledCost = this.#sampler.sample(index, cost);
+    if (sampledCost > 0) this.spreadSamples.push({ ruleIndex: index, hi, lo, sampledCost });
   }
 
   /**
@@ -52,24 +52,24 @@ export class SampleBuffer {
    * it reveals nothing about the counter.
    */
   recordAudit(
-    { index, allowance, hi, lo, cost, settled, client }: RulePart,
+    { index, limits, hi, lo, cost, settled, client }: RulePart,
     isDenied: boolean,
     now: EpochMs,
   ): void {
-    const { rule, capacity, change, codeLimit } = allowance;
+    const { rule, capacity, change, codeLimit } = limits;
     if (cost > capacity) return;
     const admitted = settled?.how === "degraded" ? "unowned" : "admitted";
     // The exact count models a rule's automatic bans, but not escalating bans.
     const isModelled = rule.blockFor !== undefined && rule.blockAgain === undefined;
-    const isBanned = !isModelled && client !== undefined && client.credit.blocks.isBanned(now);
+    const isBanned = !isModelled && client !== undefined && client.lease.blocks.isBanned(now);
     const hasOwnLimit =
       codeLimit !== undefined ||
       rule.sharesId === true ||
-      client?.credit.blocks.getOverride(now) !== undefined;
-    this.judged.push({
+      client?.lease.blocks.getOverride(now) !== undefined;
+    this.auditSamples.push({
       ...{ ruleIndex: index, hi, lo, at: now, cost },
       outcome: isDenied ? "denied" : admitted,
-      byHand: isBanned || change !== undefined || hasOwnLimit,
+      isOverridden: isBanned || change !== undefined || hasOwnLimit,
     });
   }
 }

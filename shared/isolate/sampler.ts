@@ -14,7 +14,7 @@ export interface SampledRequest {
   readonly hi: number;
   readonly lo: number;
   /** The number of units of its cost that were sampled. */
-  readonly seen: number;
+  readonly sampledCost: number;
 }
 
 export class Sampler {

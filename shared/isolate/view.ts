@@ -29,9 +29,9 @@ export function* listClientStates(
   for (const slot of clients.table.slots()) {
     if (isEntryExpired(clients, slot, now)) continue;
     const ruleIndex = clients.table.getRuleIndex(slot);
-    const credit = clients.getRecordAt(slot)?.credit;
+    const lease = clients.getRecordAt(slot)?.lease;
     const used = getUsedAt(clients, slot, now);
-    const until = credit?.blocks.getBlockedUntil(now) ?? NEVER;
+    const until = lease?.blocks.getBlockedUntil(now) ?? NEVER;
     yield [
       slot,
       {
@@ -39,9 +39,9 @@ export function* listClientStates(
         window: getCurrentWindow(clients, slot, now),
         used,
         credit: used + getAvailableAt(clients, slot, now),
-        ahead: credit?.getLeased(now) ?? 0,
+        ahead: lease?.getLeased(now) ?? 0,
         threshold: clients.getThreshold(ruleIndex, now),
-        claimed: (credit?.claimedUntil ?? NEVER) > now,
+        claimed: (lease?.claimedUntil ?? NEVER) > now,
         blockedUntil: until > now ? until : null,
       },
     ];
@@ -52,25 +52,25 @@ export function* listClientStates(
 export function getAvailableAt(clients: ClientStore, slot: number, now: EpochMs): number {
   const floor = clients.table.floor(slot, now);
   const client = clients.getRecordAt(slot);
-  if (client !== undefined) return client.credit.getAvailable(floor, now);
-  const { silent } = clients.allowances[clients.table.getRuleIndex(slot)] as LocalLimits;
-  return Math.max(0, silent - floor - clients.table.used(slot, now));
+  if (client !== undefined) return client.lease.getAvailable(floor, now);
+  const { localAllowance } = clients.localLimits[clients.table.getRuleIndex(slot)] as LocalLimits;
+  return Math.max(0, localAllowance - floor - clients.table.used(slot, now));
 }
 
 /** Returns true if all state of the client in this slot has expired. */
 export function isEntryExpired(clients: ClientStore, slot: number, now: EpochMs): boolean {
-  const credit = clients.getRecordAt(slot)?.credit;
-  return credit === undefined ? clients.table.used(slot, now) === 0 : credit.knownUntil(now) <= now;
+  const lease = clients.getRecordAt(slot)?.lease;
+  return lease === undefined ? clients.table.used(slot, now) === 0 : lease.knownUntil(now) <= now;
 }
 
 /** Returns true if, by this isolate's estimate, the client in this slot has no quota for another request. */
 export function isQuotaExhausted(clients: ClientStore, slot: number, now: EpochMs): boolean {
-  const { rule, capacity } = clients.allowances[clients.table.getRuleIndex(slot)] as LocalLimits;
-  const credit = clients.getRecordAt(slot)?.credit;
+  const { rule, capacity } = clients.localLimits[clients.table.getRuleIndex(slot)] as LocalLimits;
+  const lease = clients.getRecordAt(slot)?.lease;
   const remaining =
-    credit === undefined
+    lease === undefined
       ? capacity - clients.table.used(slot, now)
-      : credit.getRemaining(credit.blocks.getLimit(now).capacity, now);
+      : lease.getRemaining(lease.blocks.getLimit(now).capacity, now);
   return remaining < rule.cost;
 }
 
@@ -83,7 +83,7 @@ export const getRuleAt = (clients: ClientStore, slot: number) =>
   clients.rules[clients.table.getRuleIndex(slot)] as ClientStore["rules"][number];
 
 export const getUsedAt = (clients: ClientStore, slot: number, now: EpochMs): number =>
-  clients.getRecordAt(slot)?.credit.getUsedOrReserved(now) ?? clients.table.used(slot, now);
+  clients.getRecordAt(slot)?.lease.getUsedOrReserved(now) ?? clients.table.used(slot, now);
 
 export const getCurrentWindow = (clients: ClientStore, slot: number, now: EpochMs): number =>
   windowAt(getWindowAlignment(getRuleAt(clients, slot), clients.table.getTag(slot).lo, now), now);

@@ -49,7 +49,7 @@ export class WaiterLimit {
 
   #prune(now: EpochMs): void {
     this.#waiters = this.#waiters.filter(
-      ({ state, queuedAt }) => state === "waits" && between(queuedAt, now) < WAIT_MAX,
+      ({ state, queuedAt }) => state === "waiting" && between(queuedAt, now) < WAIT_MAX,
     );
     this.#prunedAt = now;
     this.#pruneAtLength = Math.max(WAITERS_PRUNE_MIN, 2 * this.#waiters.length);

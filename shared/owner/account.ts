@@ -20,9 +20,9 @@ export class Account {
   version = 0;
   /** The usage log: when the client spent how much. Only the rule's algorithm interprets it. */
   slots: Spending[] = [];
-  readonly shares: LeaseTable = new LeaseTable();
-  barredUntil: EpochMs = NEVER;
-  penalty: AutoBan | undefined;
+  readonly leases: LeaseTable = new LeaseTable();
+  bannedUntil: EpochMs = NEVER;
+  autoBan: AutoBan | undefined;
   /** The end of the window for which a `warn_at` warning was issued. */
   warnedUntil: EpochMs = NEVER;
   override: Override | undefined;
@@ -70,12 +70,12 @@ export type AccountInit = Pick<LeaseRequest, "rule" | "key" | "label"> &
 
 /** A lease request that waits for its reply. The HTTP requests behind it wait at their isolate. */
 export interface PendingRequest {
-  readonly ask: LeaseRequest;
+  readonly request: LeaseRequest;
   /** The cost that the isolate has reserved (the lease request's `kept`). A reset sets it to 0. */
-  kept: number;
+  reserved: number;
   /** The IDs of the calls that delivered this lease request. Each call gets the reply. */
   readonly calls: number[];
-  readonly answerBy: EpochMs;
+  readonly replyBy: EpochMs;
   /** When to evaluate the request again if no other message arrives. */
   readonly wakeAt: EpochMs;
 }
@@ -98,21 +98,18 @@ export interface AutoBan {
 
 export const NOTHING_ANNOUNCED = {
   claimedUntil: NEVER,
-  fullUntil: NEVER,
+  overLimitUntil: NEVER,
   /**
    * The latest over-limit end time sent since the last announcement, including in a reply to a single
    * isolate. That isolate keeps rejecting until it receives an update.
    */
-  saidFullUntil: NEVER,
-  barredUntil: NEVER,
+  sentOverLimitUntil: NEVER,
+  bannedUntil: NEVER,
   /**
    * Until this time isolates must contact the owner before they allow a request, because a hub saw the client
    * at many isolates.
    */
-  foundUntil: NEVER,
+  spreadUntil: NEVER,
 };
-/**
- * The state in the latest announcement. `fullUntil` ends the time over the limit, and `barredUntil` ends the
- * ban.
- */
+/** The state in the latest announcement. */
 export type AnnouncedState = Readonly<typeof NOTHING_ANNOUNCED>;

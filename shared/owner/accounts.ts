@@ -47,30 +47,30 @@ export const ACCOUNTS_MAX = 16_384;
 export const SWEEP_INTERVAL: DurationMs = durationMs(10_000);
 
 /**
- * Work for the runtime layer. The rows must be durable before the replies (`answers`) or announcements
- * (`news`) are sent.
+ * Work for the runtime layer. The rows must be durable before the replies or announcements are
+ * sent.
  */
 export interface OwnerEffects {
   /** The rows to write, by account name. Empty when nothing was granted and nothing changed. */
   readonly rows: ReadonlyMap<string, Uint8Array>;
   /** When the runtime layer must sweep its rows, if it has no alarm set yet. An earlier sweep is harmless. */
   readonly alarmAt: EpochMs | undefined;
-  readonly answers: readonly AddressedReply[];
-  readonly news: readonly Announcement[];
+  readonly replies: readonly AddressedReply[];
+  readonly announcements: readonly Announcement[];
   /** Events to log. */
   readonly changes: readonly AccountEvent[];
   /**
    * The tickets whose queue slots were just granted. A caller that waits for one of them should repeat its
    * call.
    */
-  readonly turns: readonly string[];
+  readonly grantedTickets: readonly string[];
   /** Quota warnings with their account names. They must be stored together with the rows. */
   readonly warnings: readonly (readonly [string, QuotaWarning])[];
 }
 
-/** A lease request (`ask`), and the runtime layer's ID of the call that delivered it. */
+/** A lease request, and the runtime layer's ID of the call that delivered it. */
 export interface LeaseCall {
-  readonly ask: LeaseRequest;
+  readonly request: LeaseRequest;
   readonly call: number;
 }
 
@@ -116,7 +116,7 @@ export class Accounts {
   handleLeaseRequests(calls: readonly LeaseCall[], now: EpochMs): OwnerEffects | "stale" {
     this.#load.record(calls.length, now);
     const steps: CompletedStep[] = [];
-    for (const { ask: request, call } of calls) {
+    for (const { request, call } of calls) {
       const name = getAccountName(request);
       const account = this.#accounts.get(name) ?? new Account(request);
       this.#accounts.set(name, account);
@@ -188,7 +188,7 @@ export class Accounts {
     const steps: CompletedStep[] = [];
     for (const [name, account] of this.#withPending) {
       if (getNextWakeAt(account) > now) continue;
-      const finishStep = this.#beginStep(name, account, account.waiting[0]?.ask.pop, now);
+      const finishStep = this.#beginStep(name, account, account.waiting[0]?.request.pop, now);
       steps.push(finishStep(servePending(account, now)));
     }
     return collectEffects(steps, now);
@@ -284,10 +284,10 @@ function collectEffects(steps: readonly CompletedStep[], now: EpochMs): OwnerEff
   return {
     rows,
     alarmAt: alarmAt === NEVER ? undefined : capAlarmTime(alarmAt, now),
-    answers: steps.flatMap(({ step }) => step.answers),
-    news: steps.flatMap(({ step }) => step.news ?? []),
+    replies: steps.flatMap(({ step }) => step.replies),
+    announcements: steps.flatMap(({ step }) => step.announcement ?? []),
     changes: steps.flatMap(({ changes }) => changes),
-    turns: steps.flatMap(({ step }) => step.turns ?? []),
+    grantedTickets: steps.flatMap(({ step }) => step.grantedTickets ?? []),
     warnings,
   };
 }

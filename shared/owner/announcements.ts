@@ -28,7 +28,7 @@ export function buildLimitStatus(
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): LimitStatus {
-  const { epoch, version, barredUntil, penalty, change } = account;
+  const { epoch, version, bannedUntil, autoBan, change } = account;
   const override = getAnnouncedOverride(account);
   const ownerOnlyMs = getOwnerOnlyMs(account, now);
   return {
@@ -36,14 +36,14 @@ export function buildLimitStatus(
     version,
     quota: getLimitValue(account),
     ...(overLimitUntil > now && { fullMs: between(now, overLimitUntil) }),
-    ...(barredUntil > now && { barredMs: between(now, barredUntil) }),
-    ...(barredUntil > now &&
+    ...(bannedUntil > now && { barredMs: between(now, bannedUntil) }),
+    ...(bannedUntil > now &&
       (account.policy.blockForMs ?? change?.blockForMs) !== undefined &&
       !isAutoBanned(account) && { ordered: true }),
-    ...(barredUntil > now &&
-      penalty !== undefined &&
+    ...(bannedUntil > now &&
+      autoBan !== undefined &&
       isAutoBanned(account) && {
-        penalty: { limit: penalty.limit, ...(penalty.shadow && { shadow: true }) },
+        penalty: { limit: autoBan.limit, ...(autoBan.shadow && { shadow: true }) },
       }),
     ...(ownerOnlyMs > 0 && { askFirstMs: ownerOnlyMs }),
     // An override of 0 is not sent as a limit. Isolates learn that the client is over the limit instead.
@@ -68,7 +68,7 @@ function getOwnerOnlyMs(account: Account, now: EpochMs): DurationMs {
   const { policy, announced } = account;
   const override = getAnnouncedOverride(account);
   const forwarded = policy.lease === undefined ? announced.claimedUntil : NEVER;
-  const until = [forwarded, announced.foundUntil, override?.until ?? NEVER].reduce(later);
+  const until = [forwarded, announced.spreadUntil, override?.until ?? NEVER].reduce(later);
   return durationMs(Math.max(0, between(now, until)));
 }
 
@@ -77,9 +77,9 @@ export interface AnnouncementTriggers {
   /** A request was rejected because the quota is used up. */
   readonly isDenied?: boolean;
   /** A lease was newly revoked. */
-  readonly isRecall?: boolean;
+  readonly isRevocation?: boolean;
   /** A hub saw the client at many isolates. */
-  readonly isFound?: boolean;
+  readonly isSpreadDetected?: boolean;
   /** A command changed the account. */
   readonly command?: "releases" | "blocks" | "other";
 }
@@ -91,42 +91,43 @@ export interface AnnouncementTriggers {
  */
 export function announceIfNeeded(
   account: Account,
-  { isDenied = false, isRecall = false, isFound = false, command }: AnnouncementTriggers,
+  { isDenied = false, isRevocation = false, isSpreadDetected = false, command }: AnnouncementTriggers,
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): Announcement | undefined {
-  const { policy, barredUntil, announced, shares } = account;
+  const { policy, bannedUntil, announced, leases } = account;
   const windowMs = policy.grid.lengthMs;
   const isOverLimitLonger =
-    overLimitUntil > announced.fullUntil && (isDenied || hasUnannouncedOvershoot(account, now));
-  const isOverLimitShorter = overLimitUntil < announced.saidFullUntil && announced.saidFullUntil > now;
-  const isClaimed = isFound || shouldClaim(account, now);
+    overLimitUntil > announced.overLimitUntil && (isDenied || hasUnannouncedOvershoot(account, now));
+  const isOverLimitShorter =
+    overLimitUntil < announced.sentOverLimitUntil && announced.sentOverLimitUntil > now;
+  const isClaimed = isSpreadDetected || shouldClaim(account, now);
   const claimEnds = after(now, windowMs);
   const hasChanged =
     (isClaimed && announced.claimedUntil <= claimEnds) ||
-    (isFound && announced.foundUntil <= claimEnds) ||
-    barredUntil !== announced.barredUntil;
-  if (!hasChanged && !isOverLimitLonger && !isOverLimitShorter && !isRecall && command === undefined)
+    (isSpreadDetected && announced.spreadUntil <= claimEnds) ||
+    bannedUntil !== announced.bannedUntil;
+  if (!hasChanged && !isOverLimitLonger && !isOverLimitShorter && !isRevocation && command === undefined)
     return undefined;
   // A command, such as a manual block, does not claim a client that is below the threshold.
   const keepsClaimEnd = command !== undefined && !isClaimed;
   const claimedUntil = keepsClaimEnd ? announced.claimedUntil : after(now, durationMs(2 * windowMs));
   // The quota is used up, but no request has been rejected yet. Isolates reject locally only after the first
   // rejection, so that rejection must still trigger an announcement.
-  const undenied = overLimitUntil > now && !isOverLimitLonger && announced.fullUntil <= now;
+  const undenied = overLimitUntil > now && !isOverLimitLonger && announced.overLimitUntil <= now;
   account.announced = {
     claimedUntil,
-    fullUntil: undenied ? NEVER : overLimitUntil,
-    saidFullUntil: overLimitUntil,
-    barredUntil,
-    foundUntil: isFound ? claimedUntil : announced.foundUntil,
+    overLimitUntil: undenied ? NEVER : overLimitUntil,
+    sentOverLimitUntil: overLimitUntil,
+    bannedUntil,
+    spreadUntil: isSpreadDetected ? claimedUntil : announced.spreadUntil,
   };
   const isReleased = command === "releases";
   return {
     ...buildAnnouncement(account, now, overLimitUntil),
     ...(undenied && { undenied }),
-    ...(policy.tellSources === true && { sources: shares.isolateCount }),
-    ...(isFound && announced.claimedUntil <= now && { found: true }),
+    ...(policy.tellSources === true && { sources: leases.isolateCount }),
+    ...(isSpreadDetected && announced.claimedUntil <= now && { found: true }),
     ...(isReleased && { released: true }),
     // An isolate that missed the announcement of a reset might delay its next report for a whole window.
     ...(!isReleased &&
@@ -138,7 +139,7 @@ export function announceIfNeeded(
 
 /** Builds the fields that every announcement of an account has. */
 export function buildAnnouncement(account: Account, now: EpochMs, overLimitUntil?: EpochMs): Announcement {
-  const { key, policy, label, claimedBy, shares, announced } = account;
+  const { key, policy, label, claimedBy, leases, announced } = account;
   return {
     key,
     ruleVersion: policy.version,
@@ -146,7 +147,7 @@ export function buildAnnouncement(account: Account, now: EpochMs, overLimitUntil
     ...(claimedBy !== "" && { claimedBy }),
     ...buildLimitStatus(account, now, overLimitUntil),
     claimedMs: between(now, later(now, announced.claimedUntil)),
-    recall: shares.revokedSources,
+    recall: leases.revokedSources,
   };
 }
 
@@ -156,17 +157,17 @@ export function buildAnnouncement(account: Account, now: EpochMs, overLimitUntil
  * it reaches new isolates. This is true only once for each period over the limit.
  */
 export const hasUnannouncedOvershoot = (account: Account, now: EpochMs): boolean =>
-  account.announced.fullUntil <= now && countUsage(account, [], now) > getCapacity(getQuota(account));
+  account.announced.overLimitUntil <= now && countUsage(account, [], now) > getCapacity(getQuota(account));
 
 /**
  * Whether to claim the client. Local allowances at other isolates matter once a fraction of the limit is
  * used. An override ends them, and so does the first lease request under a rule without leases.
  */
 function shouldClaim(account: Account, now: EpochMs): boolean {
-  const { policy, shares } = account;
+  const { policy, leases } = account;
   if (getAnnouncedOverride(account) !== undefined) return true;
   // A client that was blocked manually before its first request is not claimed.
-  if (policy.lease === undefined) return shares.all.size > 0;
+  if (policy.lease === undefined) return leases.all.size > 0;
   return countUsage(account, [], now) >= getQuota(account).limit * CLAIM_FRACTION;
 }
 
@@ -207,7 +208,7 @@ export function getEventsSince(
   const add = (event: AccountEventName, until: EpochMs): void => {
     events.push({ event, rule: policy.name, key, pop, until, counted: countUsage(account, [], now) });
   };
-  const getBlockedUntil = (state: AnnouncedState): EpochMs => later(state.fullUntil, state.barredUntil);
+  const getBlockedUntil = (state: AnnouncedState): EpochMs => later(state.overLimitUntil, state.bannedUntil);
   const [wasBlocked, isBlocked] = [getBlockedUntil(before) > now, getBlockedUntil(announced) > now];
   if (announced.claimedUntil > now && before.claimedUntil <= now) add("claim", announced.claimedUntil);
   if (isBlocked && !wasBlocked) add("block", getBlockedUntil(announced));

@@ -16,18 +16,18 @@ import { getRequestLimit } from "./quota.ts";
  * the client is already banned, or its quota is not used up.
  */
 export function computeAutoBan(
-  { policy, override, barredUntil, penalty, change }: Account,
+  { policy, override, bannedUntil, autoBan, change }: Account,
   overLimitUntil: EpochMs,
   now: EpochMs,
 ): AutoBan | undefined {
   const isNew =
-    (policy.blockForMs ?? change?.blockForMs) !== undefined && barredUntil <= now && overLimitUntil !== NEVER;
+    (policy.blockForMs ?? change?.blockForMs) !== undefined && bannedUntil <= now && overLimitUntil !== NEVER;
   if (!isNew) return undefined;
   // If the rule has no `block_for`, the temporary change alone sets the duration.
   const { blockForMs = durationMs(1), blockAgainMs = [] } = policy;
   const lengths = [blockForMs, ...blockAgainMs];
   const decayMs = Math.max(...lengths);
-  const pendingDecays = Math.ceil(Math.max(0, between(now, penalty?.forgottenAt ?? NEVER)) / decayMs);
+  const pendingDecays = Math.ceil(Math.max(0, between(now, autoBan?.forgottenAt ?? NEVER)) / decayMs);
   const step = Math.min(pendingDecays, blockAgainMs.length);
   // A temporary change may extend the ban, but not beyond the end of the change.
   const changedUntil =
@@ -43,14 +43,14 @@ export function computeAutoBan(
 }
 
 /** True if the client's ban is automatic, not manual. */
-export const isAutoBanned = ({ penalty, barredUntil }: Account): boolean => penalty?.until === barredUntil;
+export const isAutoBanned = ({ autoBan, bannedUntil }: Account): boolean => autoBan?.until === bannedUntil;
 
 /** True if a temporary change to this limit allows more than the limit under which the client earned its penalty. */
-export const exceedsPenalty = ({ penalty }: Account, limit: number): boolean =>
-  penalty !== undefined && limit > (penalty.changedLimit ?? penalty.limit);
+export const exceedsPenalty = ({ autoBan }: Account, limit: number): boolean =>
+  autoBan !== undefined && limit > (autoBan.changedLimit ?? autoBan.limit);
 
 /** Lifts an automatic ban and resets its escalation. A manual block stays. */
 export function clearAutoBan(account: Account): void {
-  if (isAutoBanned(account)) account.barredUntil = NEVER;
-  account.penalty = undefined;
+  if (isAutoBanned(account)) account.bannedUntil = NEVER;
+  account.autoBan = undefined;
 }

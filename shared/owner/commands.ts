@@ -108,18 +108,18 @@ export function applyCommand(account: Account, command: Command, now: EpochMs): 
   }
   const isChanged = applyRequestLimit(account, request, now);
   if (isQueueAction(action)) {
-    const { step, turn } =
+    const { step, slotResult } =
       action.kind === "acquire"
         ? acquireSlot(account, action, request, now)
         : settleSlot(account, action, now);
     return {
-      reply: { result: { ...inspectAccount(account, now), turn } },
+      reply: { result: { ...inspectAccount(account, now), turn: slotResult } },
       step: { ...step, store: step.store || isChanged },
     };
   }
   expireOverdue(account, now);
   const wasOverLimit = getOverLimitUntil(account, now) > now;
-  const wasBanned = account.barredUntil > now;
+  const wasBanned = account.bannedUntil > now;
   const found = hasStateToUndo(account, action, now);
   const buildReply = (): CommandReply => {
     const status = peek(account, action.kind === "refund" ? 1 : undefined, now);
@@ -129,19 +129,19 @@ export function applyCommand(account: Account, command: Command, now: EpochMs): 
   account.label = isForgetAction(action) ? undefined : (account.label ?? label);
   account.version += 1;
   account.commandedAt = now;
-  const wasBlocked = wasOverLimit || (wasBanned && account.barredUntil <= now);
+  const wasBlocked = wasOverLimit || (wasBanned && account.bannedUntil <= now);
   const isReleased = isReleaseAction(action) || (wasBlocked && getOverLimitUntil(account, now) <= now);
   const effect = isReleased ? "releases" : action.kind === "block" ? "blocks" : "other";
   // A refund matters only to isolates that reject the client. Their block may be based on another limit than
   // the refund's, or may now last too long.
   const isQuiet = action.kind === "refund" && !isReleased;
-  const { saidFullUntil, barredUntil } = account.announced;
-  const isSilent = isQuiet && later(saidFullUntil, barredUntil) <= now;
+  const { sentOverLimitUntil, bannedUntil } = account.announced;
+  const isSilent = isQuiet && later(sentOverLimitUntil, bannedUntil) <= now;
   const news = isSilent ? undefined : announceIfNeeded(account, isQuiet ? {} : { command: effect }, now);
   const reply = buildReply();
   // Pending lease requests may now fit, or can now be rejected.
   const served = getNextWakeAt(account) === NEVER ? EMPTY_STEP : servePending(account, now);
-  return { reply, step: { ...served, store: true, news: served.news ?? news } };
+  return { reply, step: { ...served, store: true, announcement: served.announcement ?? news } };
 }
 
 /** Whether an action lets the client in again, whatever blocked it before. */
@@ -185,22 +185,22 @@ function applyAction(
       account.forgivenUntil = epochMs(now + 1);
       // Keep unexpired `once` grants: their requests may be allowed after the reset, and no isolate will
       // report them.
-      for (const record of account.shares.all.values())
-        if (!isAssumedSpent(record) || record.until <= now) record.paid = undefined;
-      account.shares.turns.clearReservations();
-      for (const pending of account.waiting) pending.kept = 0;
-      account.barredUntil = NEVER;
-      account.penalty = undefined;
+      for (const record of account.leases.all.values())
+        if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;
+      account.leases.queue.clearReservations();
+      for (const pending of account.waiting) pending.reserved = 0;
+      account.bannedUntil = NEVER;
+      account.autoBan = undefined;
       return true;
     case "refund":
       // No isolate will report these grants, so charge them before the refund.
-      for (const record of account.shares.all.values())
+      for (const record of account.leases.all.values())
         if (isAssumedSpent(record))
           for (const spending of settleGrant(record)) chargeAccount(account, spending, now);
       refundUsage(account.slots, action.cost, account.policy);
       return true;
     case "block":
-      account.barredUntil = action.until;
+      account.bannedUntil = action.until;
       return true;
     case "override":
       return applyOverride(account, action, now);
@@ -263,31 +263,31 @@ function peek(account: Account, cost: number | undefined, now: EpochMs): Command
   const status = inspectAccount(account, now);
   if (cost === undefined) return status;
   const request = { source: "", want: [cost], refill: false };
-  const context: GrantContext = { mayLend: false, given: undefined, awaited: new Map() };
+  const context: GrantContext = { mayLease: false, previousGrant: undefined, awaited: new Map() };
   // Pending requests go first. The cost that they wait for is added to `awaited`.
   for (const waiting of account.waiting)
-    computeGrant(viewAccount(account, waiting.ask, now), waiting.ask, context, now);
+    computeGrant(viewAccount(account, waiting.request, now), waiting.request, context, now);
   // RETRY_NOW means that the request would be allowed after a revocation, or in a moment.
   const [retryMs = RETRY_NOW] = computeGrant(account, request, context, now).retryMs;
-  const isBanned = account.barredUntil > now;
-  const barredUntil =
-    computeAutoBan(account, getOverLimitUntil(account, now), now)?.until ?? account.barredUntil;
+  const isBanned = account.bannedUntil > now;
+  const bannedUntil =
+    computeAutoBan(account, getOverLimitUntil(account, now), now)?.until ?? account.bannedUntil;
   return {
     ...status,
     remaining: isBanned ? 0 : Math.max(0, getCapacity(getQuota(account)) - status.count),
-    retryAt: retryMs > 0 ? later(after(now, retryMs), barredUntil) : null,
+    retryAt: retryMs > 0 ? later(after(now, retryMs), bannedUntil) : null,
   };
 }
 
 /** Returns the account's status for display, without changing the account. */
 export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
   const account = projectAccount(stored, now);
-  const { policy, label, key, epoch, claimedBy, shares, barredUntil, announced, override } = account;
+  const { policy, label, key, epoch, claimedBy, leases, bannedUntil, announced, override } = account;
   const quota = getQuota(account);
   const used = getUsedQuota(account, now);
-  const blockedUntil = later(barredUntil, getOverLimitUntil(account, now));
+  const blockedUntil = later(bannedUntil, getOverLimitUntil(account, now));
   let lent = 0;
-  for (const { unused, until, isLost } of shares.all.values()) if (!isLost && until > now) lent += unused;
+  for (const { unused, until, isLost } of leases.all.values()) if (!isLost && until > now) lent += unused;
   return {
     rule: policy.name,
     key: label ?? key,
@@ -300,10 +300,10 @@ export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
     busy: account.isBusy,
     limit: quota.limit,
     ...(quota.none === true && { none: true }),
-    resetAt: later(used.overAt, barredUntil),
-    claimed: announced.claimedUntil > now || override !== undefined || shares.all.size > 0,
+    resetAt: later(used.resetAt, bannedUntil),
+    claimed: announced.claimedUntil > now || override !== undefined || leases.all.size > 0,
     claimedBy,
-    sources: shares.all.size,
+    sources: leases.all.size,
     blockedUntil: blockedUntil > now ? blockedUntil : null,
     override: override ?? null,
   };

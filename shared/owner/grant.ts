@@ -41,15 +41,15 @@ export interface Grant {
    * The total cost of the waiting requests that are granted. They are granted in order, each in full or not
    * at all.
    */
-  readonly paid: number;
-  /** The part of `paid` that is released if another rule rejects its request. */
+  readonly granted: number;
+  /** The part of `granted` that is released if another rule rejects its request. */
   readonly open: number;
   /** For each request that is not granted, in order: the time until it would fit, or RETRY_NOW. */
   readonly retryMs: readonly DurationMs[];
   /** The size of the lease for future requests. */
-  readonly lent: number;
+  readonly leased: number;
   /** Whether the leases of other isolates must be revoked. */
-  readonly needsRecall: boolean;
+  readonly needsRevocation: boolean;
   /** If a request gets RETRY_NOW: the latest time at which to evaluate it again. */
   readonly wakeAt: EpochMs;
 }
@@ -62,12 +62,12 @@ export interface GrantContext {
    * Whether a lease for future requests may be granted. False while other lease requests are pending, because
    * they have priority.
    */
-  readonly mayLend: boolean;
+  readonly mayLease: boolean;
   /**
    * What the same lease request was granted before. That reply may have been lost, so the same amount is
    * granted again, and no more.
    */
-  readonly given: number | undefined;
+  readonly previousGrant: number | undefined;
   /**
    * The cost that earlier lease requests wait for. The cost that this request must wait for is added to it.
    */
@@ -87,33 +87,39 @@ export function computeGrant(
   context: GrantContext,
   now: EpochMs,
 ): Grant {
-  const { mayLend, given, awaited } = context;
-  const { shares } = account;
-  const queuedCost = shares.turns.getWaitingCost(now);
+  const { mayLease, previousGrant, awaited } = context;
+  const { leases } = account;
+  const queuedCost = leases.queue.getWaitingCost(now);
   const free = getFreeQuota(account, now) - queuedCost;
-  const available = given ?? free;
-  let paid = 0;
+  const available = previousGrant ?? free;
+  let granted = 0;
   let open = 0;
   const unpaid: UnpaidRequest[] = [];
   const openIndexes = new Set(request.wantOpen);
   for (const [index, cost] of request.want.entries()) {
     const isOpen = openIndexes.has(index);
-    if (paid + cost > available) unpaid.push({ cost, isOpen });
+    if (granted + cost > available) unpaid.push({ cost, isOpen });
     else {
-      paid += cost;
+      granted += cost;
       if (isOpen) open += cost;
     }
   }
-  const isScarce = queuedCost > 0 || after(shares.neededAt, REVOKE_COOLDOWN) > now;
-  const shouldLease = request.refill && mayLend && !isScarce && given === undefined && unpaid.length === 0;
-  const lent = shouldLease ? computeLeaseSize(account, free - paid) : 0;
-  return { paid, open, lent, ...computeRetryDelays(account, request, unpaid, { paid, open }, awaited, now) };
+  const isScarce = queuedCost > 0 || after(leases.lastRevokedAt, REVOKE_COOLDOWN) > now;
+  const shouldLease =
+    request.refill && mayLease && !isScarce && previousGrant === undefined && unpaid.length === 0;
+  const leased = shouldLease ? computeLeaseSize(account, free - granted) : 0;
+  return {
+    granted,
+    open,
+    leased,
+    ...computeRetryDelays(account, request, unpaid, { granted, open }, awaited, now),
+  };
 }
 
 /** Returns the quota that is not spent, leased or reserved. It is negative if the limit is exceeded. */
 function getFreeQuota(account: Account, now: EpochMs): number {
-  if (account.barredUntil > now) return 0;
-  return getCapacity(getQuota(account)) - countUsage(account, account.shares.getPotentialUsage(now), now);
+  if (account.bannedUntil > now) return 0;
+  return getCapacity(getQuota(account)) - countUsage(account, account.leases.getPotentialUsage(now), now);
 }
 
 interface UnpaidRequest {
@@ -131,27 +137,27 @@ function computeRetryDelays(
   account: Account,
   { source, isLast }: LeaseDemand,
   unpaid: readonly UnpaidRequest[],
-  { paid, open }: Pick<Grant, "paid" | "open">,
+  { granted, open }: Pick<Grant, "granted" | "open">,
   awaited: PendingCosts,
   now: EpochMs,
-): Pick<Grant, "retryMs" | "needsRecall" | "wakeAt"> {
-  const { policy, shares, barredUntil } = account;
-  const isHeld = shares.getHolders(source).length > 0;
+): Pick<Grant, "retryMs" | "needsRevocation" | "wakeAt"> {
+  const { policy, leases, bannedUntil } = account;
+  const isHeld = leases.getHolders(source).length > 0;
   const isReserved =
-    open > 0 || shares.all.get(source)?.paid?.open !== undefined || shares.turns.reservedCost > 0;
+    open > 0 || leases.all.get(source)?.granted?.open !== undefined || leases.queue.reservedCost > 0;
   // A client retries at the time that it was given. Usage reported since then may have moved that time by
-  // `lateMs`. Such a request should wait instead of being rejected.
-  const soon = after(now, durationMs(Math.max(SHORT_WAIT_MAX, shares.lateMs)));
-  const costAhead = paid - open + shares.turns.getWaitingCost(now);
-  let wakeAt = shares.getNextCheckAt(now);
-  let needsRecall = false;
+  // `useDelayMs`. Such a request should wait instead of being rejected.
+  const soon = after(now, durationMs(Math.max(SHORT_WAIT_MAX, leases.useDelayMs)));
+  const costAhead = granted - open + leases.queue.getWaitingCost(now);
+  let wakeAt = leases.getNextCheckAt(now);
+  let needsRevocation = false;
   const retryMs = unpaid.map(({ cost, isOpen }) => {
     const fitsAt = findEarliestFit(account, cost, costAhead + getCostAhead(awaited, cost), now);
     const isElsewhere = fitsAt <= now && (isHeld || isReserved);
-    if (policy.waits === true || (!isElsewhere && (fitsAt > soon || barredUntil > now)))
+    if (policy.waits === true || (!isElsewhere && (fitsAt > soon || bannedUntil > now)))
       return durationMs(Math.max(1, between(now, fitsAt)));
-    if (isElsewhere && isLast === true && !shares.hasRevocableLeases(source, now)) return SLOT_RETRY_DELAY;
-    if (isElsewhere) needsRecall = isHeld;
+    if (isElsewhere && isLast === true && !leases.hasRevocableLeases(source, now)) return SLOT_RETRY_DELAY;
+    if (isElsewhere) needsRevocation = isHeld;
     // If the request fits already, it is blocked by a grant whose time of use was never reported. That quota
     // is free within ONCE_GRANT_TTL.
     else wakeAt = earlier(wakeAt, fitsAt > now ? fitsAt : after(now, SHORT_WAIT_MAX));
@@ -159,7 +165,7 @@ function computeRetryDelays(
     if (!isOpen) awaited.set(cost, (awaited.get(cost) ?? 0) + cost);
     return RETRY_NOW;
   });
-  return { retryMs, needsRecall, wakeAt };
+  return { retryMs, needsRevocation, wakeAt };
 }
 
 /**
@@ -175,16 +181,16 @@ function getCostAhead(awaited: PendingCosts, cost: number): number {
 
 /** Returns the view of the account's remaining quota that the slot queue needs. */
 export const createQuotaProbe = (account: Account, now: EpochMs): QuotaProbe => {
-  const { shares } = account;
-  const fitsAt = (cost: number): EpochMs => findEarliestFit(account, cost, shares.turns.reservedCost, now);
+  const { leases } = account;
+  const fitsAt = (cost: number): EpochMs => findEarliestFit(account, cost, leases.queue.reservedCost, now);
   const fits = (cost: number): boolean => cost <= getFreeQuota(account, now);
-  const isHeld = (cost: number): boolean => shares.getHolders("").length > 0 || !fits(cost);
+  const isHeld = (cost: number): boolean => leases.getHolders("").length > 0 || !fits(cost);
   return { fits, fitsAt, wouldFit: (cost) => fitsAt(cost) <= now && isHeld(cost) };
 };
 
 /** Returns how much may be leased in addition to the current leases. */
 export const getLeaseBudget = (account: Account): number =>
-  getMaxLeased(getQuota(account).limit, account.policy.grid.lengthMs) - account.shares.totalLeased;
+  getMaxLeased(getQuota(account).limit, account.policy.grid.lengthMs) - account.leases.totalLeased;
 
 /**
  * Returns the size of a lease for future requests, which then need no round trip. A lease is a fraction of
@@ -195,7 +201,7 @@ function computeLeaseSize(account: Account, remaining: number): number {
   const { lease = 0, grid } = account.policy;
   const budget = getLeaseBudget(account);
   if (lease === 0 || remaining <= 0 || budget <= 0) return 0;
-  const isolates = Math.max(1, account.shares.all.size);
+  const isolates = Math.max(1, account.leases.all.size);
   const isolateFraction = isolates === 1 ? 1 : 1 / (2 * isolates);
   const maxLease = Math.ceil(
     remaining * Math.min(isolateFraction, lease === AUTO_LEASE_FRACTION ? 1 : lease),

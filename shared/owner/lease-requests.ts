@@ -2,7 +2,7 @@
  * Handles the lease requests for one client's `Account`. The owner leases quota to isolates, and never more
  * than the limit.
  *
- * The state is the usage log (`slots`), one lease record per isolate (`shares`), and the lease requests that
+ * The state is the usage log (`slots`), one lease record per isolate (`leases`), and the lease requests that
  * wait for a reply (`waiting`).
  *
  *                   usage plus all leases leaves enough quota
@@ -65,23 +65,23 @@ export const LEASE_RETRY_DELAY: DurationMs = durationMs(3_000);
 
 export interface AddressedReply {
   readonly calls: readonly number[];
-  readonly answer: LeaseReply;
+  readonly reply: LeaseReply;
 }
 
 /**
- * Work for the runtime layer, in this order: store the row, send the replies (`answers`), send the
- * announcement (`news`).
+ * Work for the runtime layer, in this order: store the row, send the replies, send the
+ * announcement.
  */
 export interface AccountStep {
-  readonly answers: readonly AddressedReply[];
+  readonly replies: readonly AddressedReply[];
   /** If true, the row must be durable before any message is sent. */
   readonly store: boolean;
-  readonly news: Announcement | undefined;
+  readonly announcement: Announcement | undefined;
   /** The tickets whose queue slots were just granted. */
-  readonly turns?: readonly string[];
+  readonly grantedTickets?: readonly string[];
 }
 
-export const EMPTY_STEP: AccountStep = { answers: [], store: false, news: undefined };
+export const EMPTY_STEP: AccountStep = { replies: [], store: false, announcement: undefined };
 
 /**
  * Records the usage that a lease request reports, then serves all pending requests. Returns `stale` if a
@@ -105,24 +105,24 @@ export function handleLeaseRequest(
   account.claimedBy ||= request.pop;
   account.label ??= request.label;
   if (isHubSource(request.source)) {
-    const step = servePending(account, now, { isFound: true });
-    const answer = buildReply(account, request, { paid: 0, retryMs: [] }, now);
-    return { ...step, answers: [...step.answers, { calls: [call], answer }] };
+    const step = servePending(account, now, { isSpreadDetected: true });
+    const reply = buildReply(account, request, { granted: 0, retryMs: [] }, now);
+    return { ...step, replies: [...step.replies, { calls: [call], reply }] };
   }
-  const { shares, policy } = account;
-  const previous = shares.all.get(request.source);
+  const { leases, policy } = account;
+  const previous = leases.all.get(request.source);
   if (previous !== undefined && request.seq < previous.seq)
     return replyOnly(call, { kind: "replaced", seq: request.seq });
-  if (!shares.ensureCapacity(request.source, policy.grid.lengthMs, now))
+  if (!leases.ensureCapacity(request.source, policy.grid.lengthMs, now))
     return replyOnly(call, { kind: "crowded", seq: request.seq });
   if (previous?.seq === request.seq) {
-    const first = account.waiting.find((pending) => pending.ask.source === request.source);
+    const first = account.waiting.find((pending) => pending.request.source === request.source);
     if (first !== undefined) return joinPendingRequest(account, first, request, call, now);
     // A repeated lease request gets the same grant again and no more, because the first reply may be lost or
     // still in flight. If that grant was empty and quota is available now, the isolate is told to retry: it
     // may have received the first reply, and would then ignore this one.
     enqueue(account, request, call, now);
-    return servePending(account, now, { again: request.source });
+    return servePending(account, now, { repeatSource: request.source });
   }
   const credit = previous === undefined ? 0 : previous.spent + getHeldCost(previous);
   const recentCost = applyUsageReport(account, request, previous, now);
@@ -133,9 +133,9 @@ export function handleLeaseRequest(
   return recentCost > 0 || request.credit !== credit || isChanged ? { ...step, store: true } : step;
 }
 
-const replyOnly = (call: number, answer: LeaseReply): AccountStep => ({
+const replyOnly = (call: number, reply: LeaseReply): AccountStep => ({
   ...EMPTY_STEP,
-  answers: [{ calls: [call], answer }],
+  replies: [{ calls: [call], reply }],
 });
 
 /**
@@ -156,7 +156,7 @@ function joinPendingRequest(
       buildReply(
         viewAccount(account, request, now),
         request,
-        { paid: 0, retryMs: request.want.map(() => RETRY_NOW) },
+        { granted: 0, retryMs: request.want.map(() => RETRY_NOW) },
         now,
       ),
     );
@@ -165,15 +165,15 @@ function joinPendingRequest(
 }
 
 /** Adds a lease request to the queue. An isolate that was told to retry keeps its position. */
-function enqueue({ waiting }: Account, request: LeaseRequest, call: number, answerBy: EpochMs): void {
-  const index = waiting.findIndex((pending) => pending.ask.source === request.source);
+function enqueue({ waiting }: Account, request: LeaseRequest, call: number, replyBy: EpochMs): void {
+  const index = waiting.findIndex((pending) => pending.request.source === request.source);
   const calls = [...(waiting[index]?.calls ?? []), call];
   waiting[index < 0 ? waiting.length : index] = {
-    ask: request,
-    kept: request.kept,
+    request,
+    reserved: request.kept,
     calls,
-    answerBy,
-    wakeAt: answerBy,
+    replyBy,
+    wakeAt: replyBy,
   };
 }
 
@@ -187,33 +187,39 @@ function applyUsageReport(
   previous: LeaseRecord | undefined,
   now: EpochMs,
 ): number {
-  const { shares, policy } = account;
-  const newCost = shares.getNewUsage(request, now);
+  const { leases, policy } = account;
+  const newCost = leases.getNewUsage(request, now);
   let remaining = newCost;
-  let lateMs = previous?.lateMs ?? durationMs(0);
+  let useDelayMs = previous?.useDelayMs ?? durationMs(0);
   for (const { agoMs, cost } of request.recent) {
     if (remaining <= 0) break;
     const at = after(now, durationMs(-agoMs));
     chargeAccount(account, { at, cost: Math.min(cost, remaining) }, now);
     remaining -= cost;
     // The delay is capped: usage long after the grant was paid from a lease, or waited for another rule.
-    if (previous?.paid !== undefined && at >= previous.paid.at)
-      lateMs = durationMs(Math.min(REVOKE_TIMEOUT, between(previous.paid.at, at)));
+    if (previous?.granted !== undefined && at >= previous.granted.at)
+      useDelayMs = durationMs(Math.min(REVOKE_TIMEOUT, between(previous.granted.at, at)));
   }
   // `recent` covers only one window, but a token bucket must be charged for older usage too. That usage is
   // dated to the isolate's previous lease request.
   const olderCost = previous === undefined ? 0 : Math.min(remaining, getHeldCost(previous));
   if (previous !== undefined && olderCost > 0)
     chargeAccount(account, { at: previous.seenAt, cost: olderCost }, now);
-  if (previous === undefined) shares.markLost(getIsolateId(request.source));
-  const wasRevoked = previous !== undefined && (previous.isTelling || previous.recalledAt !== NEVER);
-  shares.all.set(request.source, {
-    ...{ seq: request.seq, spent: request.spent, seenAt: now, until: getLeaseExpiry(policy, now), lateMs },
-    paid: toGrantedCost(now, request.kept, request.keptOpen),
+  if (previous === undefined) leases.markLost(getIsolateId(request.source));
+  const wasRevoked = previous !== undefined && (previous.willReport || previous.revokedAt !== NEVER);
+  leases.all.set(request.source, {
+    ...{
+      seq: request.seq,
+      spent: request.spent,
+      seenAt: now,
+      until: getLeaseExpiry(policy, now),
+      useDelayMs,
+    },
+    granted: toGrantedCost(now, request.kept, request.keptOpen),
     // If requests are waiting, the isolate's lease is too small for them, and the isolate returns it with
     // this message.
     unused: request.want.length > 0 ? 0 : Math.max(0, request.credit - request.spent - request.kept),
-    ...{ recalledAt: NEVER, isLost: false, isTelling: request.keptOpen !== undefined && wasRevoked },
+    ...{ revokedAt: NEVER, isLost: false, willReport: request.keptOpen !== undefined && wasRevoked },
   });
   // Usage without a timestamp is old. An owner that has forgotten the client need not store it.
   return newCost - remaining;
@@ -247,15 +253,15 @@ export function chargeAccount(account: Account, spending: Spending, now: EpochMs
 
 interface ServePendingOptions {
   /** The source (isolate) whose last grant is repeated. */
-  readonly again?: string;
-  readonly isFound?: boolean;
+  readonly repeatSource?: string;
+  readonly isSpreadDetected?: boolean;
 }
 
 /** A pending lease request (`one`) that gets its reply in this step. */
 interface DecidedRequest {
-  readonly one: PendingRequest;
+  readonly pending: PendingRequest;
   /** The decision. Undefined if a newer lease request from the same isolate has replaced this one. */
-  readonly said: Grant | undefined;
+  readonly grant: Grant | undefined;
 }
 
 /**
@@ -264,44 +270,47 @@ interface DecidedRequest {
 export function servePending(account: Account, now: EpochMs, options: ServePendingOptions = {}): AccountStep {
   advanceAccount(account, now);
   account.version += 1;
-  const { shares } = account;
-  const { tickets, needsRecall } = shares.turns.grantWaiting(
+  const { leases } = account;
+  const { tickets, needsRevocation } = leases.queue.grantWaiting(
     (limit) => createQuotaProbe(limit === undefined ? account : viewAccount(account, limit, now), now),
     now,
   );
   // The isolates that need quota which others hold. An empty string stands for the account itself.
-  const revokeFor = new Set<string>(needsRecall ? [""] : []);
-  const decided = decidePending(account, revokeFor, options.again, now);
+  const revokeFor = new Set<string>(needsRevocation ? [""] : []);
+  const decided = decidePending(account, revokeFor, options.repeatSource, now);
   // This scans hundreds of usage entries, so it is computed once for all messages of this step.
   const overLimitUntil = getOverLimitUntil(account, now);
   // Local allowances have exceeded the limit, so every isolate has to return its lease.
   if (overLimitUntil > now && hasUnannouncedOvershoot(account, now)) revokeFor.add("");
   const hasRevoked =
-    revokeFor.size > 0 && shares.revoke(revokeFor.size === 1 ? [...revokeFor].join() : "", now);
+    revokeFor.size > 0 && leases.revoke(revokeFor.size === 1 ? [...revokeFor].join() : "", now);
   const getViewOverLimitUntil = (view: Account): EpochMs =>
     view === account ? overLimitUntil : getOverLimitUntil(view, now);
-  const denied = decided.find(({ said }) => said?.retryMs.some((ms) => ms > 0));
+  const denied = decided.find(({ grant }) => grant?.retryMs.some((ms) => ms > 0));
   const isDenied = denied !== undefined;
-  const deniedView = denied && viewAccount(account, denied.one.ask, now);
-  const penalty = deniedView && computeAutoBan(deniedView, getViewOverLimitUntil(deniedView), now);
-  if (penalty !== undefined) Object.assign(account, { penalty, barredUntil: penalty.until });
-  const news = announceIfNeeded(
+  const deniedView = denied && viewAccount(account, denied.pending.request, now);
+  const autoBan = deniedView && computeAutoBan(deniedView, getViewOverLimitUntil(deniedView), now);
+  if (autoBan !== undefined) {
+    account.autoBan = autoBan;
+    account.bannedUntil = autoBan.until;
+  }
+  const announcement = announceIfNeeded(
     account,
-    { isDenied, isRecall: hasRevoked, isFound: options.isFound === true },
+    { isDenied, isRevocation: hasRevoked, isSpreadDetected: options.isSpreadDetected === true },
     now,
     overLimitUntil,
   );
-  if (decided.length > 0 && overLimitUntil > account.announced.saidFullUntil)
-    account.announced = { ...account.announced, saidFullUntil: overLimitUntil };
-  const answers = decided.map(({ one: { ask: request, calls }, said }): AddressedReply => {
-    if (said === undefined) return { calls, answer: { kind: "replaced", seq: request.seq } };
+  if (decided.length > 0 && overLimitUntil > account.announced.sentOverLimitUntil)
+    account.announced = { ...account.announced, sentOverLimitUntil: overLimitUntil };
+  const replies = decided.map(({ pending: { request, calls }, grant }): AddressedReply => {
+    if (grant === undefined) return { calls, reply: { kind: "replaced", seq: request.seq } };
     const view = viewAccount(account, request, now);
-    return { calls, answer: buildReply(view, request, said, now, getViewOverLimitUntil(view)) };
+    return { calls, reply: buildReply(view, request, grant, now, getViewOverLimitUntil(view)) };
   });
-  const isGranted = decided.some(({ said }) => said !== undefined && said.paid + said.lent > 0);
-  const isBanned = penalty !== undefined;
+  const isGranted = decided.some(({ grant }) => grant !== undefined && grant.granted + grant.leased > 0);
+  const isBanned = autoBan !== undefined;
   const store = isGranted || isBanned || tickets.length > 0 || account.epochUnwritten;
-  return { answers, store, news, turns: tickets };
+  return { replies, store, announcement, grantedTickets: tickets };
 }
 
 /** Evaluates the pending lease requests in order. Undecided requests stay in the queue. */
@@ -311,49 +320,49 @@ function decidePending(
   again: string | undefined,
   now: EpochMs,
 ): DecidedRequest[] {
-  const { shares, policy } = account;
+  const { leases, policy } = account;
   const awaited: PendingCosts = new Map();
   const decided: DecidedRequest[] = [];
   const waiting: PendingRequest[] = [];
   for (const pending of account.waiting) {
-    const { ask: request, kept, calls, answerBy } = pending;
-    const record = shares.all.get(request.source);
+    const { request, reserved, calls, replyBy } = pending;
+    const record = leases.all.get(request.source);
     if (record?.seq !== request.seq) {
-      decided.push({ one: pending, said: undefined });
+      decided.push({ pending, grant: undefined });
       continue;
     }
-    const priorGrant = request.source === again ? (record.paid?.cost ?? 0) - request.kept : undefined;
+    const priorGrant = request.source === again ? (record.granted?.cost ?? 0) - request.kept : undefined;
     // A request that has no reply yet, or was told to retry, is evaluated from scratch: its isolate knows of
     // no earlier grant.
-    const keptOpen = Math.min(kept, request.keptOpen ?? 0);
-    if (priorGrant === undefined) record.paid = toGrantedCost(now, kept, keptOpen);
-    if (calls.length === 0 && answerBy <= now) continue;
+    const keptOpen = Math.min(reserved, request.keptOpen ?? 0);
+    if (priorGrant === undefined) record.granted = toGrantedCost(now, reserved, keptOpen);
+    if (calls.length === 0 && replyBy <= now) continue;
     const view = viewAccount(account, request, now);
     const decision = computeGrant(
       view,
       request,
-      { mayLend: waiting.length === 0, given: priorGrant, awaited },
+      { mayLease: waiting.length === 0, previousGrant: priorGrant, awaited },
       now,
     );
-    if (decision.needsRecall) revokeFor.add(request.source);
+    if (decision.needsRevocation) revokeFor.add(request.source);
     if (priorGrant === undefined)
-      record.paid = toGrantedCost(now, kept + decision.paid, keptOpen + decision.open);
+      record.granted = toGrantedCost(now, reserved + decision.granted, keptOpen + decision.open);
     const isPending = decision.retryMs.includes(RETRY_NOW);
     // An isolate can release what its own requests have reserved only after it gets the reply, so that reply
     // is not delayed.
-    const shouldReply = calls.length > 0 && (!isPending || decision.paid + keptOpen > 0 || answerBy <= now);
-    if (shouldReply) decided.push({ one: pending, said: decision });
+    const shouldReply = calls.length > 0 && (!isPending || decision.granted + keptOpen > 0 || replyBy <= now);
+    if (shouldReply) decided.push({ pending, grant: decision });
     if (shouldReply && priorGrant === undefined) {
-      record.unused += decision.lent;
+      record.unused += decision.leased;
       record.until = getLeaseExpiry(policy, now);
       if (request.once === true) assumeSpent(record, now);
     }
     const { wakeAt } = decision;
-    if (!shouldReply) waiting.push({ ...pending, wakeAt: earlier(answerBy, wakeAt) });
+    if (!shouldReply) waiting.push({ ...pending, wakeAt: earlier(replyBy, wakeAt) });
     // An isolate that is told to retry keeps its queue position until it does, unless it may have received a
     // different reply before.
-    else if (isPending && decision.paid === 0 && priorGrant === undefined)
-      waiting.push({ ...pending, calls: [], answerBy: after(now, REVOKE_TIMEOUT), wakeAt });
+    else if (isPending && decision.granted === 0 && priorGrant === undefined)
+      waiting.push({ ...pending, calls: [], replyBy: after(now, REVOKE_TIMEOUT), wakeAt });
   }
   account.waiting = waiting;
   return decided;
@@ -364,11 +373,11 @@ function decidePending(
  * as spent at its expiry unless a report says otherwise.
  */
 function assumeSpent(record: LeaseRecord, now: EpochMs): void {
-  const { paid } = record;
-  if (paid === undefined) return;
+  const { granted } = record;
+  if (granted === undefined) return;
   // The expiry stays within the window of the grant.
   record.until = earlier(getLastUsableAt(record), after(now, ONCE_GRANT_TTL));
-  record.paid = { ...paid, at: record.until };
+  record.granted = { ...granted, at: record.until };
 }
 
 /**
@@ -377,10 +386,10 @@ function assumeSpent(record: LeaseRecord, now: EpochMs): void {
  */
 export function advanceAccount(account: Account, now: EpochMs): void {
   expireOverdue(account, now);
-  const { shares, policy } = account;
+  const { leases, policy } = account;
   const isConcurrency = policy.atOnce === true;
   // Concurrency slots are never charged. They count only while they may be held.
-  const toCharge = shares.advance(isConcurrency ? durationMs(0) : policy.grid.lengthMs, now);
+  const toCharge = leases.advance(isConcurrency ? durationMs(0) : policy.grid.lengthMs, now);
   if (!isConcurrency) for (const spending of toCharge) chargeAccount(account, spending, now);
 }
 
@@ -390,7 +399,7 @@ export function advanceAccount(account: Account, now: EpochMs): void {
  */
 export function expireOverdue(account: Account, now: EpochMs): void {
   expireTemporaryLimits(account, now);
-  const overdue = account.shares.turns.expire(now);
+  const overdue = account.leases.queue.expire(now);
   if (account.policy.atOnce !== true) for (const spending of overdue) chargeAccount(account, spending, now);
 }
 
@@ -398,27 +407,27 @@ export function expireOverdue(account: Account, now: EpochMs): void {
  * Returns when to call `servePending` again if no lease request arrives first, or NEVER if nothing is
  * pending.
  */
-export const getNextWakeAt = ({ waiting, shares }: Account): EpochMs =>
-  waiting.reduce((first, { wakeAt }) => soonest(first, wakeAt), shares.turns.wakeAt);
+export const getNextWakeAt = ({ waiting, leases }: Account): EpochMs =>
+  waiting.reduce((first, { wakeAt }) => soonest(first, wakeAt), leases.queue.wakeAt);
 
 function buildReply(
   account: Account,
   request: LeaseRequest,
-  { paid, retryMs }: Pick<Grant, "paid" | "retryMs">,
+  { granted, retryMs }: Pick<Grant, "granted" | "retryMs">,
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): GrantReply {
-  const { policy, shares, barredUntil, override, change } = account;
+  const { policy, leases, bannedUntil, override, change } = account;
   const quota = getQuota(account);
-  const record = shares.all.get(request.source);
+  const record = leases.all.get(request.source);
   const unused = record?.unused ?? 0;
   const used = getUsedQuota(account, now, request.source);
   const isLeaseExhausted = request.refill && unused === 0 && quota.lease !== undefined;
   // Wait for one unit per isolate. Otherwise all isolates would request every unit that becomes free. The
   // grant that was just made is assumed to be spent.
-  const getRefillCost = (): number => Math.min(getCapacity(quota), shares.isolateCount);
+  const getRefillCost = (): number => Math.min(getCapacity(quota), leases.isolateCount);
   const fitsAt = isLeaseExhausted
-    ? findEarliestFit(account, getRefillCost(), record?.paid?.open ?? 0, now)
+    ? findEarliestFit(account, getRefillCost(), record?.granted?.open ?? 0, now)
     : NEVER;
   const moreMs = Math.max(between(now, fitsAt), getLeaseBudget(account) > 0 ? 0 : LEASE_RETRY_DELAY);
   // A lease under an override or a temporary limit expires with that limit, whether or not the isolate knows
@@ -427,22 +436,22 @@ function buildReply(
   const limitUntil = override?.until ?? (change?.limit === undefined ? until : change.until);
   const usableUntil = earlier(until, limitUntil);
   // If the client is banned, the retry delay covers the ban.
-  const banMs = between(now, later(now, barredUntil));
+  const banMs = between(now, later(now, bannedUntil));
   return {
     kind: "granted",
     seq: request.seq,
     ...buildLimitStatus(account, now, overLimitUntil),
-    credit: request.spent + request.kept + paid + unused,
+    credit: request.spent + request.kept + granted + unused,
     // The lease must not outlast the owner's record of it: a repeated grant may belong to a window that has
     // ended.
     creditMs: durationMs(Math.max(0, between(now, usableUntil))),
     retryMs: retryMs.map((ms) => (ms > 0 ? durationMs(Math.max(ms, banMs)) : ms)),
     ...(isLeaseExhausted && { moreMs: durationMs(moreMs) }),
     remaining: Math.max(0, getCapacity(quota) - used.cost),
-    resetMs: between(now, used.overAt),
+    resetMs: between(now, used.resetAt),
     ...(request.codeLimit === undefined &&
       override?.byCode === true && { codeLimit: getRequestLimit(account) }),
-    ...(policy.tellSources === true && { sources: shares.isolateCount }),
+    ...(policy.tellSources === true && { sources: leases.isolateCount }),
     ...(account.isBusy && { busy: true }),
   };
 }
@@ -452,12 +461,12 @@ function buildReply(
  * its epoch for that long and would discard the announcements of a new account as outdated.
  */
 export function getAccountExpiry(account: Account, now: EpochMs): EpochMs {
-  const { policy, override, change, barredUntil, slots, shares, announced, commandedAt } = account;
+  const { policy, override, change, bannedUntil, slots, leases, announced, commandedAt } = account;
   const windowMs = getMaxWindowLength(policy);
-  const heldUntil = Array.from(shares.all.values(), ({ until }) => until).reduce(later, shares.turns.endsAt);
+  const heldUntil = Array.from(leases.all.values(), ({ until }) => until).reduce(later, leases.queue.endsAt);
   // Isolates may have spent their whole leases without reporting. A token bucket needs time to refill after
   // that too.
-  const unreported = shares.getPotentialUsage(heldUntil);
+  const unreported = leases.getPotentialUsage(heldUntil);
   const getEmptyAt = (state: Account): EpochMs =>
     getAlgorithm(policy).whenAtMost(0, slots, unreported, getQuota(state), later(now, heldUntil));
   // The bucket may refill more slowly after a temporary change ends.
@@ -469,7 +478,7 @@ export function getAccountExpiry(account: Account, now: EpochMs): EpochMs {
   // forever.
   const countedUntil = emptyAt > now ? emptyAt : NEVER;
   const announcedUntil = later(announced.claimedUntil, commandedAt);
-  const last = [countedUntil, heldUntil, barredUntil, override?.until ?? NEVER, announcedUntil].reduce(later);
+  const last = [countedUntil, heldUntil, bannedUntil, override?.until ?? NEVER, announcedUntil].reduce(later);
   const retainUntil = after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));
-  return later(retainUntil, account.penalty?.forgottenAt ?? NEVER);
+  return later(retainUntil, account.autoBan?.forgottenAt ?? NEVER);
 }

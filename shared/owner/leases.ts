@@ -1,6 +1,6 @@
 /**
  * The owner's lease record for each isolate: the usage that it has reported, and the quota that it holds. The
- * table also contains the queue slots that callers hold by ticket (`turns`).
+ * table also contains the queue slots that callers hold by ticket (`queue`).
  */
 
 import { type LeaseRequest, REVOKE_TIMEOUT } from "../protocol/messages.ts";
@@ -60,7 +60,7 @@ export interface LeaseRecord {
    */
   unused: number;
   /** The grant for requests that were waiting. It is spent by now, or is about to be. */
-  paid: GrantedCost | undefined;
+  granted: GrantedCost | undefined;
   /** When the lease and the grant expire. */
   until: EpochMs;
   seenAt: EpochMs;
@@ -68,17 +68,17 @@ export interface LeaseRecord {
    * When the lease was revoked, plus the time that the owner has been stalled since. NEVER if it was not
    * revoked, or if the isolate has responded. Not stored.
    */
-  recalledAt: EpochMs;
+  revokedAt: EpochMs;
   /**
    * The isolate knows that others wait for the quota that it has reserved, and will report when that quota is
    * spent or released. Not stored.
    */
-  isTelling: boolean;
+  willReport: boolean;
   /**
    * The delay between a grant and its use, according to the isolate's last report. This is about one round
    * trip. Not stored.
    */
-  lateMs: DurationMs;
+  useDelayMs: DurationMs;
   /** The isolate did not respond to a revocation. Its lease counts as spent until it does. Not stored. */
   isLost: boolean;
 }
@@ -91,8 +91,8 @@ export class LeaseTable {
    */
   foldedUntil: EpochMs = NEVER;
   /** When leases were last revoked. Not stored. */
-  neededAt: EpochMs = NEVER;
-  readonly turns: SlotQueue = new SlotQueue();
+  lastRevokedAt: EpochMs = NEVER;
+  readonly queue: SlotQueue = new SlotQueue();
   #checkedAt: EpochMs = NEVER;
 
   /** Returns the cost that a lease request reports for the first time. */
@@ -106,20 +106,20 @@ export class LeaseTable {
    * queue's reservations.
    */
   getPotentialUsage(now: EpochMs): Spending[] {
-    const entries: Spending[] = this.turns.getReservedUsage(now);
+    const entries: Spending[] = this.queue.getReservedUsage(now);
     let spendableNow = 0;
     const add = (cost: number, lastAt: EpochMs): void => {
       if (lastAt >= now) spendableNow += cost;
       else if (cost > 0) entries.push({ at: lastAt, cost });
     };
     for (const record of this.all.values()) {
-      const { unused, paid } = record;
+      const { unused, granted } = record;
       const last = getLastUsableAt(record);
       add(unused, last);
       // A grant may be in flight, or reserved while its request waits for another rule or for its response.
       // During that time it may be spent at any moment.
-      if (paid !== undefined)
-        add(paid.cost, isAssumedSpent(record) ? paid.at : after(last, RESPONSE_TIME_MAX));
+      if (granted !== undefined)
+        add(granted.cost, isAssumedSpent(record) ? granted.at : after(last, RESPONSE_TIME_MAX));
     }
     if (spendableNow > 0) entries.push({ at: now, cost: spendableNow });
     return entries;
@@ -135,17 +135,17 @@ export class LeaseTable {
   getAssumedUsage(now: EpochMs, withOpen = false, except?: string): Spending[] {
     const entries: Spending[] = [];
     for (const [source, record] of this.all) {
-      const { unused, paid } = record;
+      const { unused, granted } = record;
       if (source === except) continue;
       const isLost = record.isLost && !isAssumedSpent(record);
       const last = getLastUsableAt(record);
       if (isLost && unused > 0) entries.push({ at: last, cost: unused });
-      if (paid === undefined) continue;
-      const open = isLost || withOpen ? 0 : (paid.open ?? 0);
+      if (granted === undefined) continue;
+      const open = isLost || withOpen ? 0 : (granted.open ?? 0);
       // Date a lost grant as `getPotentialUsage` does. Otherwise the owner would wait for quota that it
       // counts as used itself.
-      const at = isLost ? later(now, last) : isAssumedSpent(record) ? record.seenAt : paid.at;
-      if (paid.cost > open) entries.push({ at, cost: paid.cost - open });
+      const at = isLost ? later(now, last) : isAssumedSpent(record) ? record.seenAt : granted.at;
+      if (granted.cost > open) entries.push({ at, cost: granted.cost - open });
     }
     return entries;
   }
@@ -158,7 +158,7 @@ export class LeaseTable {
   getUsageAfterLostGrants(windowMs: DurationMs): { from: EpochMs; usage: Spending[] } | undefined {
     let from = NEVER;
     for (const record of this.all.values())
-      if (record.isLost && record.paid !== undefined && !isAssumedSpent(record))
+      if (record.isLost && record.granted !== undefined && !isAssumedSpent(record))
         from = soonest(from, after(record.until, windowMs));
     return from === NEVER ? undefined : { from, usage: this.getAssumedUsage(NEVER) };
   }
@@ -182,10 +182,10 @@ export class LeaseTable {
    */
   revoke(except: string, now: EpochMs): boolean {
     const toRevoke = this.getHolders(except).filter(
-      (record) => record.recalledAt === NEVER && !isRecentlyReserved(record, now),
+      (record) => record.revokedAt === NEVER && !isRecentlyReserved(record, now),
     );
-    for (const record of toRevoke) record.recalledAt = now;
-    if (toRevoke.length > 0) this.neededAt = now;
+    for (const record of toRevoke) record.revokedAt = now;
+    if (toRevoke.length > 0) this.lastRevokedAt = now;
     return toRevoke.length > 0;
   }
 
@@ -200,8 +200,8 @@ export class LeaseTable {
 
   /** The sources whose leases are revoked and that have not responded yet. */
   get revokedSources(): readonly string[] {
-    const isAwaited = ([, { recalledAt, isLost }]: [string, LeaseRecord]): boolean =>
-      recalledAt !== NEVER && !isLost;
+    const isAwaited = ([, { revokedAt, isLost }]: [string, LeaseRecord]): boolean =>
+      revokedAt !== NEVER && !isLost;
     return [...this.all].filter(isAwaited).map(([source]) => source);
   }
 
@@ -211,7 +211,7 @@ export class LeaseTable {
    */
   getNextCheckAt(now: EpochMs): EpochMs {
     const deadlines = this.revokedSources.map((source) =>
-      after((this.all.get(source) as LeaseRecord).recalledAt, REVOKE_TIMEOUT),
+      after((this.all.get(source) as LeaseRecord).revokedAt, REVOKE_TIMEOUT),
     );
     return epochMs(Math.min(after(now, REVOKE_POLL_INTERVAL), ...deadlines.filter((end) => end > now)));
   }
@@ -226,9 +226,9 @@ export class LeaseTable {
     const stalledMs = durationMs(Math.max(0, between(after(this.#checkedAt, REVOKE_POLL_INTERVAL), now)));
     this.#checkedAt = now;
     for (const [source, record] of this.all) {
-      if (record.recalledAt !== NEVER) {
-        record.recalledAt = after(record.recalledAt, stalledMs);
-        if (after(record.recalledAt, REVOKE_TIMEOUT) <= now) record.isLost = true;
+      if (record.revokedAt !== NEVER) {
+        record.revokedAt = after(record.revokedAt, stalledMs);
+        if (after(record.revokedAt, REVOKE_TIMEOUT) <= now) record.isLost = true;
       }
       // The lease request behind this grant can no longer be repeated. Once the record holds nothing, it can
       // be evicted.
@@ -268,8 +268,8 @@ export class LeaseTable {
    * Isolates allow requests shortly after the grant, and report that time later. Until then the owner counts
    * from the time of the grant, so the retry times that it gives can be too early by this much.
    */
-  get lateMs(): DurationMs {
-    return durationMs(Math.max(0, ...Array.from(this.all.values(), ({ lateMs }) => lateMs)));
+  get useDelayMs(): DurationMs {
+    return durationMs(Math.max(0, ...Array.from(this.all.values(), ({ useDelayMs }) => useDelayMs)));
   }
 
   /** How many isolates are known to have seen the client. */
@@ -279,29 +279,31 @@ export class LeaseTable {
 }
 
 /** Returns all quota that an isolate is known to hold: its unused lease plus its grant. */
-export const getHeldCost = ({ unused, paid }: LeaseRecord): number => unused + (paid?.cost ?? 0);
+export const getHeldCost = ({ unused, granted }: LeaseRecord): number => unused + (granted?.cost ?? 0);
 
 /**
  * Whether the owner counts an isolate's grant as spent without a report (`assumeSpent` in `lease-requests.ts`). Only
  * in that case does the time of the grant equal the record's expiry.
  */
-export const isAssumedSpent = (record: LeaseRecord): boolean => record.paid?.at === record.until;
+export const isAssumedSpent = (record: LeaseRecord): boolean => record.granted?.at === record.until;
 
 /** Moves a grant into the isolate's `spent` total, and returns the usage to charge. */
 export function settleGrant(record: LeaseRecord): readonly Spending[] {
-  const { paid } = record;
-  if (paid === undefined) return [];
-  record.spent += paid.cost;
-  record.paid = undefined;
-  return [{ at: paid.at, cost: paid.cost, spanMs: between(earlier(record.seenAt, paid.at), paid.at) }];
+  const { granted } = record;
+  if (granted === undefined) return [];
+  record.spent += granted.cost;
+  record.granted = undefined;
+  return [
+    { at: granted.at, cost: granted.cost, spanMs: between(earlier(record.seenAt, granted.at), granted.at) },
+  ];
 }
 
 /**
  * Whether the isolate has just reported that all of its quota is reserved. After a while it is asked again,
  * because it may have been evicted.
  */
-const isRecentlyReserved = ({ unused, paid, isTelling, seenAt }: LeaseRecord, now: EpochMs): boolean =>
-  isTelling && unused === 0 && paid?.open === paid?.cost && after(seenAt, REVOKE_TIMEOUT) > now;
+const isRecentlyReserved = ({ unused, granted, willReport, seenAt }: LeaseRecord, now: EpochMs): boolean =>
+  willReport && unused === 0 && granted?.open === granted?.cost && after(seenAt, REVOKE_TIMEOUT) > now;
 
 /** Returns the last moment at which an isolate can spend what it holds. */
 export const getLastUsableAt = ({ until }: LeaseRecord): EpochMs => epochMs(until - 1);

@@ -19,7 +19,7 @@ export const isQueueAction = (action: CommandAction): action is QueueAction =>
 
 export interface QueueOutcome {
   readonly step: AccountStep;
-  readonly turn: QueueSlotResult;
+  readonly slotResult: QueueSlotResult;
 }
 
 export function acquireSlot(
@@ -29,18 +29,24 @@ export function acquireSlot(
   now: EpochMs,
 ): QueueOutcome {
   const { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt } = action;
-  const { turns } = account.shares;
+  const { queue } = account.leases;
   const exceedsCapacity = cost > getCapacity(getQuota(account));
-  const slotRequest = { ticket, cost, holdMs, limit, askedAt: cameAt ?? after(now, durationMs(-waitedMs)) };
-  const isNew = turns.find(ticket) === undefined;
-  const isQueueFull = isNew && places !== undefined && turns.getWaiting(now).length >= places;
-  const isQueued = !exceedsCapacity && !isQueueFull && turns.enqueue(slotRequest, waitMs, now);
+  const slotRequest = {
+    ticket,
+    cost,
+    holdMs,
+    limit,
+    requestedAt: cameAt ?? after(now, durationMs(-waitedMs)),
+  };
+  const isNew = queue.find(ticket) === undefined;
+  const isQueueFull = isNew && places !== undefined && queue.getWaiting(now).length >= places;
+  const isQueued = !exceedsCapacity && !isQueueFull && queue.enqueue(slotRequest, waitMs, now);
   const step = servePending(account, now);
-  const slot = turns.find(ticket);
+  const slot = queue.find(ticket);
   if (slot !== undefined && slot.heldAt !== NEVER) {
-    const wasNotified = slot.isTold;
-    slot.isTold = true;
-    return { step: { ...step, store: step.store || !wasNotified }, turn: { state: "held" } };
+    const wasNotified = slot.isNotified;
+    slot.isNotified = true;
+    return { step: { ...step, store: step.store || !wasNotified }, slotResult: { state: "held" } };
   }
   const probe = createQuotaProbe(account, now);
   const retryAt = probe.fitsAt(cost);
@@ -48,10 +54,10 @@ export function acquireSlot(
   // notified. A caller that does not want to wait still waits for revoked leases. Otherwise it would be
   // rejected although quota remains.
   const isWaiting = isQueued && (waitMs > 0 || waitedMs > 0 || !isNew || probe.wouldFit(cost));
-  if (!isWaiting) turns.remove(ticket);
+  if (!isWaiting) queue.remove(ticket);
   return {
     step: { ...step, store: step.store || (isNew && isWaiting) },
-    turn: { state: isWaiting ? "waits" : "none", ...(!exceedsCapacity && { retryAt }) },
+    slotResult: { state: isWaiting ? "waits" : "none", ...(!exceedsCapacity && { retryAt }) },
   };
 }
 
@@ -60,9 +66,9 @@ export function settleSlot(
   { ticket, cost }: ActionByKind<"settle">,
   now: EpochMs,
 ): QueueOutcome {
-  const { policy, shares } = account;
+  const { policy, leases } = account;
   advanceAccount(account, now);
-  const slot = shares.turns.remove(ticket);
+  const slot = leases.queue.remove(ticket);
   const isHeld = slot !== undefined && slot.heldAt !== NEVER;
   const spent = isHeld && policy.atOnce !== true ? (cost ?? slot.cost) : 0;
   // Only the cost beyond the slot's reservation becomes a debt. The rest fitted under the slot's own limit,
@@ -73,6 +79,6 @@ export function settleSlot(
   const step = servePending(account, now);
   return {
     step: { ...step, store: step.store || slot !== undefined },
-    turn: { state: isHeld ? "settled" : "none" },
+    slotResult: { state: isHeld ? "settled" : "none" },
   };
 }

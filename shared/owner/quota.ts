@@ -93,19 +93,19 @@ export function countUsage(account: Account, others: readonly Spending[], now: E
 
 /**
  * Returns the used quota as it is shown to isolates, callers and operators, and when all of it is free again
- * (`overAt`). Unused leases do not count, because they are revoked when they are needed.
+ * (`resetAt`). Unused leases do not count, because they are revoked when they are needed.
  * @param except an isolate to leave out, because it knows itself how much of its lease it has spent
  */
 export function getUsedQuota(
   account: Account,
   now: EpochMs,
   except?: string,
-): { cost: number; overAt: EpochMs } {
-  const { shares, slots } = account;
+): { cost: number; resetAt: EpochMs } {
+  const { leases, slots } = account;
   const quota = getQuota(account);
-  const others = [...shares.getAssumedUsage(now, true, except), ...shares.turns.getReservedUsage(now)];
-  const overAt = getAlgorithm(quota).whenAtMost(0, slots, others, quota, now);
-  return { cost: countUsage(account, others, now), overAt };
+  const others = [...leases.getAssumedUsage(now, true, except), ...leases.queue.getReservedUsage(now)];
+  const resetAt = getAlgorithm(quota).whenAtMost(0, slots, others, quota, now);
+  return { cost: countUsage(account, others, now), resetAt };
 }
 
 /**
@@ -127,10 +127,10 @@ function backdateOnceGrants(slots: readonly Spending[]): readonly Spending[] {
  * @param paid cost that is spent ahead of this one
  */
 export function findEarliestFit(account: Account, cost: number, paid: number, now: EpochMs): EpochMs {
-  const { policy, shares, barredUntil } = account;
+  const { policy, leases, bannedUntil } = account;
   const slots = backdateOnceGrants(account.slots);
-  const others = shares.getAssumedUsage(now);
-  const afterLost = shares.getUsageAfterLostGrants(policy.grid.lengthMs);
+  const others = leases.getAssumedUsage(now);
+  const afterLost = leases.getUsageAfterLostGrants(policy.grid.lengthMs);
   if (paid > 0) others.push({ at: now, cost: paid });
   if (paid > 0) afterLost?.usage.push({ at: now, cost: paid });
   const findFitUnder = (quota: ClientQuota, from: EpochMs): EpochMs => {
@@ -155,7 +155,7 @@ export function findEarliestFit(account: Account, cost: number, paid: number, no
   if (exceedsCapacity && projected === account) fitsAt = later(fitsAt, after(now, policy.grid.lengthMs));
   // Concurrency slots are usually released long before they expire.
   else if (!exceedsCapacity && policy.atOnce === true) fitsAt = earlier(fitsAt, after(now, SLOT_RETRY_DELAY));
-  return later(barredUntil, fitsAt);
+  return later(bannedUntil, fitsAt);
 }
 
 /**
@@ -163,6 +163,6 @@ export function findEarliestFit(account: Account, cost: number, paid: number, no
  * fits now.
  */
 export function getOverLimitUntil(account: Account, now: EpochMs): EpochMs {
-  const until = findEarliestFit({ ...account, barredUntil: NEVER }, 1, 0, now);
+  const until = findEarliestFit({ ...account, bannedUntil: NEVER }, 1, 0, now);
   return until > now ? until : NEVER;
 }

@@ -58,11 +58,11 @@ function findChanges(account: Account, request: StatedLimit, now: EpochMs): Part
   const liftsBan = shouldLiftAutoBan(account, policy, override);
   if (!liftsBan && override === account.override && hasSameLimit(account.policy, policy)) return undefined;
   if (!liftsBan) return { override };
-  if (!isAutoBanned(account)) return { override, penalty: undefined };
+  if (!isAutoBanned(account)) return { override, autoBan: undefined };
   // After a restart the account does not remember that it announced the ban, but isolates do, so its end has to be announced.
-  const { barredUntil } = account;
-  const announced = barredUntil > now ? { ...account.announced, barredUntil } : account.announced;
-  return { override, penalty: undefined, barredUntil: NEVER, announced };
+  const { bannedUntil } = account;
+  const announced = bannedUntil > now ? { ...account.announced, bannedUntil } : account.announced;
+  return { override, autoBan: undefined, bannedUntil: NEVER, announced };
 }
 
 const hasSameLimit = (a: RulePolicy, b: RulePolicy): boolean =>
@@ -98,11 +98,11 @@ function getCodeLimitTtl({ grid, blockForMs = durationMs(0), blockAgainMs = [] }
  * mode and the rule is now enforced.
  */
 function shouldLiftAutoBan(account: Account, policy: RulePolicy, override: Override | undefined): boolean {
-  const { penalty, change } = account;
-  if (penalty === undefined) return false;
-  if (penalty.shadow === true && policy.shadow !== true) return true;
+  const { autoBan, change } = account;
+  if (autoBan === undefined) return false;
+  if (autoBan.shadow === true && policy.shadow !== true) return true;
   if (override !== undefined && override.byCode !== true) return false;
-  if (getRequestLimit({ policy, override }) > penalty.limit) return true;
+  if (getRequestLimit({ policy, override }) > autoBan.limit) return true;
   // Within one plan, `adoptRuleChange` decides whether a change lifts the ban.
   const changedLimit =
     policy.plan === account.policy.plan || override !== undefined ? undefined : change?.limit;

@@ -65,7 +65,7 @@ const rowSchema = v.object({
   meter: meterSchema,
   slots: v.exactOptional(usageLogSchema),
   /**
-   * Lease records: source, seq, spent, unused, until, seenAt. If there is a grant (`paid`), its time and cost
+   * Lease records: source, seq, spent, unused, until, seenAt. If there is a grant (`granted`), its time and cost
    * follow.
    */
   shares: v.exactOptional(
@@ -107,21 +107,21 @@ export function encodeRow(
   now: EpochMs,
   retainUntil = getAccountExpiry(account, now),
 ): Uint8Array {
-  const { key, policy, label, claimedBy, epoch, slots, shares, override, former } = account;
-  const { barredUntil, penalty, forgivenUntil, commandedAt, change } = account;
+  const { key, policy, label, claimedBy, epoch, slots, leases, override, former } = account;
+  const { bannedUntil, autoBan, forgivenUntil, commandedAt, change } = account;
   const row = {
     ...ROLLBACK_FIELDS,
     ...{ key, policy, label, claimedBy, epoch, former, override },
-    penalty,
-    penaltyUntil: barredUntil > now ? barredUntil : NEVER,
+    penalty: autoBan,
+    penaltyUntil: bannedUntil > now ? bannedUntil : NEVER,
     change,
     slots: encodeUsageLog(slots),
-    shares: Array.from(shares.all, ([source, { seq, spent, unused, until, seenAt, paid }]) => [
+    shares: Array.from(leases.all, ([source, { seq, spent, unused, until, seenAt, granted }]) => [
       ...[source, seq, spent, unused, until, seenAt],
-      ...(paid === undefined ? [] : [paid.at, paid.cost]),
+      ...(granted === undefined ? [] : [granted.at, granted.cost]),
     ]),
-    turns: shares.turns.all.map(encodeQueueSlot),
-    foldedUntil: shares.foldedUntil > now ? shares.foldedUntil : undefined,
+    turns: leases.queue.all.map(encodeQueueSlot),
+    foldedUntil: leases.foldedUntil > now ? leases.foldedUntil : undefined,
     forgivenUntil: forgivenUntil || undefined,
     warnedUntil: account.warnedUntil || undefined,
     commandedAt: commandedAt || undefined,
@@ -141,28 +141,28 @@ export function decodeRow(bytes: unknown): Account | undefined {
     row.value;
   const { key, policy } = commonFields;
   const account: Account = Object.assign(new Account({ rule: policy, key, epochSeen: epoch }), commonFields);
-  account.barredUntil = penaltyUntil;
+  account.bannedUntil = penaltyUntil;
   // Older releases did not store the limit of an automatic ban.
   const changedLimit = penalty?.limit === undefined ? account.change?.limit : undefined;
-  account.penalty = penalty && {
+  account.autoBan = penalty && {
     limit: getRequestLimit(account),
     ...(changedLimit !== undefined && { changedLimit }),
     ...penalty,
   };
   account.slots = slots === undefined ? convertLegacyCounters(meter, policy) : decodeUsageLog(slots);
-  account.shares.foldedUntil = slots === undefined ? getLegacyReportExpiry(meter, policy) : foldedUntil;
-  for (const tuple of shares) account.shares.all.set(tuple[0], decodeLeaseRecord(tuple, policy));
-  account.shares.turns.all = turns.map(decodeQueueSlot);
+  account.leases.foldedUntil = slots === undefined ? getLegacyReportExpiry(meter, policy) : foldedUntil;
+  for (const tuple of shares) account.leases.all.set(tuple[0], decodeLeaseRecord(tuple, policy));
+  account.leases.queue.all = turns.map(decodeQueueSlot);
   return account;
 }
 
-const encodeQueueSlot = ({ ticket, cost, askedAt, holdMs, heldAt, isTold }: QueueSlot) =>
-  [ticket, cost, askedAt, holdMs, heldAt, isTold] as const;
+const encodeQueueSlot = ({ ticket, cost, requestedAt, holdMs, heldAt, isNotified }: QueueSlot) =>
+  [ticket, cost, requestedAt, holdMs, heldAt, isNotified] as const;
 
-const decodeQueueSlot = ([ticket, cost, askedAt, holdMs, heldAt, isTold]: ReturnType<
+const decodeQueueSlot = ([ticket, cost, requestedAt, holdMs, heldAt, isNotified]: ReturnType<
   typeof encodeQueueSlot
 >): QueueSlot => ({
-  ...{ ticket, cost, askedAt, holdMs, heldAt, isTold },
+  ...{ ticket, cost, requestedAt, holdMs, heldAt, isNotified },
   presentUntil: NEVER,
 });
 
@@ -197,10 +197,10 @@ const decodeLeaseRecord = (
   until: at !== undefined && source.includes(":") ? at : until,
   // The row does not store which part of a grant may be released. A concurrency slot is always released, so
   // the owner checks with the isolates before it rejects a request for lack of one.
-  paid: at === undefined || cost === undefined ? undefined : { at, cost, ...(atOnce && { open: cost }) },
-  recalledAt: NEVER,
-  isTelling: false,
-  lateMs: durationMs(0),
+  granted: at === undefined || cost === undefined ? undefined : { at, cost, ...(atOnce && { open: cost }) },
+  revokedAt: NEVER,
+  willReport: false,
+  useDelayMs: durationMs(0),
   isLost: false,
 });
 

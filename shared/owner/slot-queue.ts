@@ -32,7 +32,7 @@ export interface QueueSlot {
   /** 16 hex digits, chosen by the caller. */
   readonly ticket: string;
   readonly cost: number;
-  readonly askedAt: EpochMs;
+  readonly requestedAt: EpochMs;
   /** How long the reservation may be held. */
   readonly holdMs: DurationMs;
   /** When the reservation began. NEVER while the caller waits. */
@@ -46,7 +46,7 @@ export interface QueueSlot {
    * The caller has been notified that it holds the slot. If it is never notified, the slot is released
    * without a charge.
    */
-  isTold: boolean;
+  isNotified: boolean;
   /** The limit of the caller's request. It is not stored, so it is missing after a restart until the caller asks again. */
   limit?: StatedLimit | undefined;
 }
@@ -56,7 +56,7 @@ export interface GrantedSlots {
   /** The tickets of the newly reserved slots. */
   readonly tickets: readonly string[];
   /** The first waiting caller needs quota that isolates hold, so their leases must be revoked. */
-  readonly needsRecall: boolean;
+  readonly needsRevocation: boolean;
 }
 
 /** Checks a cost against the account's remaining quota. */
@@ -115,7 +115,7 @@ export class SlotQueue {
    * @returns false if the queue is full
    */
   enqueue(
-    request: Pick<QueueSlot, "ticket" | "cost" | "askedAt" | "holdMs" | "limit">,
+    request: Pick<QueueSlot, "ticket" | "cost" | "requestedAt" | "holdMs" | "limit">,
     waitMs: DurationMs,
     now: EpochMs,
   ): boolean {
@@ -125,13 +125,13 @@ export class SlotQueue {
       existing.presentUntil = later(existing.presentUntil, presentUntil);
       // After a restart the slot may have been granted under another request's limit, so it is evaluated
       // again.
-      if (existing.limit === undefined && !existing.isTold) existing.heldAt = NEVER;
+      if (existing.limit === undefined && !existing.isNotified) existing.heldAt = NEVER;
       existing.limit = request.limit;
       return true;
     }
     if (this.all.length >= QUEUE_SLOTS_MAX) return false;
-    const index = this.all.findIndex(({ askedAt }) => askedAt > request.askedAt);
-    const slot = { ...request, heldAt: NEVER, presentUntil, isTold: false };
+    const index = this.all.findIndex(({ requestedAt }) => requestedAt > request.requestedAt);
+    const slot = { ...request, heldAt: NEVER, presentUntil, isNotified: false };
     this.all.splice(index < 0 ? this.all.length : index, 0, slot);
     return true;
   }
@@ -157,7 +157,7 @@ export class SlotQueue {
     const expired = this.all.filter((slot) => getSlotExpiry(slot) <= now);
     if (expired.length > 0) this.all = this.all.filter((slot) => !expired.includes(slot));
     return expired
-      .filter(({ isTold }) => isTold)
+      .filter(({ isNotified }) => isNotified)
       .map((slot) => ({ at: getReservationExpiry(slot), cost: slot.cost }));
   }
 
@@ -165,7 +165,7 @@ export class SlotQueue {
   grantWaiting(getProbe: (limit: StatedLimit | undefined) => QuotaProbe, now: EpochMs): GrantedSlots {
     this.wakeAt = NEVER;
     const tickets: string[] = [];
-    let needsRecall = false;
+    let needsRevocation = false;
     for (const slot of this.getWaiting(now)) {
       const probe = getProbe(slot.limit);
       if (probe.fits(slot.cost)) {
@@ -174,7 +174,7 @@ export class SlotQueue {
         continue;
       }
       // No caller may overtake the first one. Otherwise a large cost would starve.
-      needsRecall = probe.wouldFit(slot.cost);
+      needsRevocation = probe.wouldFit(slot.cost);
       // Check again within POLL_GRACE: waiting callers, or callers that were granted a slot, may disconnect
       // before the cost fits.
       this.wakeAt = earlier(
@@ -183,7 +183,7 @@ export class SlotQueue {
       );
       break;
     }
-    return { tickets, needsRecall };
+    return { tickets, needsRevocation };
   }
 }
 
@@ -199,5 +199,5 @@ const getReservationExpiry = ({ heldAt, holdMs }: QueueSlot): EpochMs =>
  */
 function getSlotExpiry(slot: QueueSlot): EpochMs {
   if (isWaiting(slot)) return after(slot.presentUntil, QUEUE_POSITION_TTL);
-  return slot.isTold ? getReservationExpiry(slot) : slot.presentUntil;
+  return slot.isNotified ? getReservationExpiry(slot) : slot.presentUntil;
 }

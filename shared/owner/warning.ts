@@ -17,10 +17,10 @@ export const WARNING_RETRY_MIN: DurationMs = durationMs(10_000);
 
 /** Returns the warning that is due now, if any. It is recorded in the account, so the row must be stored. */
 export function takeDueWarning(account: Account, now: EpochMs): QuotaWarning | undefined {
-  const { policy, key, label = key, shares, warnedUntil } = account;
+  const { policy, key, label = key, leases, warnedUntil } = account;
   if (policy.warnAt === undefined || warnedUntil > now) return undefined;
   const limit = getCapacity(getQuota(account));
-  const used = countUsage(account, shares.getAssumedUsage(now), now);
+  const used = countUsage(account, leases.getAssumedUsage(now), now);
   // Divide instead of multiplying: in floating point, 0.55 × 100 is more than 55.
   if (limit === 0 || used / limit < policy.warnAt) return undefined;
   // Suppress further warnings until the fixed window ends, or for one window length with other algorithms.

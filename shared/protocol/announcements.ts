@@ -23,9 +23,9 @@ export const decodeFeed = (bytes: unknown): Decoded<FeedFrame> =>
 export interface RetainedAnnouncement
   extends Omit<Announcement, "claimedMs" | "fullMs" | "barredMs" | "askFirstMs" | "overrideMs"> {
   readonly claimedUntil: EpochMs;
-  readonly fullUntil: EpochMs;
-  readonly barredUntil: EpochMs;
-  readonly askFirstUntil: EpochMs;
+  readonly overLimitUntil: EpochMs;
+  readonly bannedUntil: EpochMs;
+  readonly allowanceSuspendedUntil: EpochMs;
   /** Missing if the announcement does not say when an override ends. */
   readonly overrideUntil?: EpochMs;
 }
@@ -36,25 +36,26 @@ export function retainAnnouncement(announcement: Announcement, now: EpochMs): Re
   return {
     ...rest,
     claimedUntil: toDeadline(claimedMs),
-    fullUntil: toDeadline(fullMs),
-    barredUntil: toDeadline(barredMs),
-    askFirstUntil: toDeadline(askFirstMs),
+    overLimitUntil: toDeadline(fullMs),
+    bannedUntil: toDeadline(barredMs),
+    allowanceSuspendedUntil: toDeadline(askFirstMs),
     ...(overrideMs !== undefined && { overrideUntil: toDeadline(overrideMs) }),
   };
 }
 
 /** Converts a retained announcement back, with the durations that remain at `now`. */
 export function restoreAnnouncement(retained: RetainedAnnouncement, now: EpochMs): Announcement {
-  const { claimedUntil, fullUntil, barredUntil, askFirstUntil, overrideUntil, ...rest } = retained;
+  const { claimedUntil, overLimitUntil, bannedUntil, allowanceSuspendedUntil, overrideUntil, ...rest } =
+    retained;
   // An isolate discards the whole frame if one of its numbers is not a safe integer.
   const getRemainingMs = (until: EpochMs): DurationMs =>
     durationMs(Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, between(now, until))));
   return {
     ...rest,
     claimedMs: getRemainingMs(claimedUntil),
-    fullMs: getRemainingMs(fullUntil) || undefined,
-    barredMs: getRemainingMs(barredUntil) || undefined,
-    askFirstMs: getRemainingMs(askFirstUntil) || undefined,
+    fullMs: getRemainingMs(overLimitUntil) || undefined,
+    barredMs: getRemainingMs(bannedUntil) || undefined,
+    askFirstMs: getRemainingMs(allowanceSuspendedUntil) || undefined,
     ...(overrideUntil !== undefined && { overrideMs: getRemainingMs(overrideUntil) }),
   };
 }

@@ -43,7 +43,7 @@ export const encodeRefusal = (error: DecodeRefusal["error"]): Uint8Array =>
   encode({ error, speaks: LEASE_SCHEMA } satisfies DecodeRefusal, SCHEMA_MIN);
 
 export type DecodedReply =
-  | { readonly ok: true; readonly answers: readonly LeaseReply[] }
+  | { readonly ok: true; readonly replies: readonly LeaseReply[] }
   /** `speaks` is set if the owner refused the lease requests. */
   | ({ readonly ok: false } & Pick<DecodeRefusal, "error"> & Partial<DecodeRefusal>);
 
@@ -51,7 +51,7 @@ export type DecodedReply =
 export function decodeReply(bytes: unknown, requests: readonly LeaseRequest[]): DecodedReply {
   const reply = decode(replySchema, bytes, LEASE_SCHEMA, LEASE_SCHEMA);
   if (reply.ok && reply.value.answers.length === requests.length)
-    return { ok: true, answers: reply.value.answers };
+    return { ok: true, replies: reply.value.answers };
   const refused = decode(refusalSchema, bytes);
   if (refused.ok) return { ok: false, ...refused.value };
   return { ok: false, error: reply.ok ? "malformed" : reply.error };

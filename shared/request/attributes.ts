@@ -15,7 +15,7 @@ export interface RequestAttributes {
   /** The autonomous system number of the client's network. */
   readonly asn: number | undefined;
   /** The client's network and location, as far as known: `as7018@41.88,-87.63`. */
-  readonly place?: string | undefined;
+  readonly networkLocation?: string | undefined;
   /**
    * A header's value; `undefined` if it is missing. Several lines are joined by `, `.
    * @param name in lower case
@@ -29,5 +29,5 @@ export interface RequestAttributes {
    * A cache of the values that rules have already read, by key part, because several rules may read the same
    * long value. It must be cleared if the object is reused for another request.
    */
-  known?: Map<string, readonly string[]> | undefined;
+  valueCache?: Map<string, readonly string[]> | undefined;
 }

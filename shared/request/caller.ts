@@ -16,7 +16,7 @@ const ZONE = /^[a-z\d][a-z\d.-]{0,252}$/i;
 export type HiddenIpCause = "removed" | "pseudo-ipv4";
 
 /** The request attributes that identify who connected. */
-export type Connection = Pick<RequestAttributes, "client" | "place" | "header">;
+export type Connection = Pick<RequestAttributes, "client" | "networkLocation" | "header">;
 
 export const isWorkersIp = ({ bytes, words }: ClientAddress): boolean =>
   bytes === 8 && words.every((word, at) => word === WORKERS_IP.words[at]);
@@ -27,7 +27,7 @@ export const isWorkersIp = ({ bytes, words }: ClientAddress): boolean =>
 export function readCaller(client: ClientAddress, connection: Connection): HiddenIpCause | undefined {
   const first = client.read(connection.client).words[0];
   if (connection.client === null) {
-    client.alias = connection.place;
+    client.alias = connection.networkLocation;
     return "removed";
   }
   if (client.bytes === 8 && first === WORKERS_IP.words[0]) {

@@ -86,12 +86,12 @@ export function getPartValues(part: NonIpPart, attributes: RequestAttributes): r
     const value = readSinglePart(part.kind, attributes);
     return value === undefined ? [] : [value];
   }
-  attributes.known ??= new Map();
-  const cached = attributes.known.get(part.text);
+  attributes.valueCache ??= new Map();
+  const cached = attributes.valueCache.get(part.text);
   if (cached !== undefined) return cached;
   const values =
     "name" in part ? dedupe(readNamedPart(part, attributes)) : getPathValues(attributes.pathname);
-  attributes.known.set(part.text, values);
+  attributes.valueCache.set(part.text, values);
   return values;
 }
 

@@ -56,14 +56,14 @@ function buildAttributesFromKey({ key: partNames }: Rule, key: string): RequestA
       [part.kind === "ip" ? value : normalizePartValue(part, unescapeKeyValue(value))],
     ] as const;
   });
-  const known = new Map<string, readonly string[]>(values);
-  const getPart = (name: string): string | undefined => known.get(name)?.[0];
+  const valueCache = new Map<string, readonly string[]>(values);
+  const getPart = (name: string): string | undefined => valueCache.get(name)?.[0];
   // A client that lacks the other key parts is counted by `ip=…`. A rule that counts only by IP address also
   // accepts the bare address.
   const address = getPart("ip") ?? (`${partNames}` === "ip" ? key : /^ip=(.*)/.exec(key)?.[1]);
   return {
     // Headers, cookies, parameters and the path are looked up here first.
-    known,
+    valueCache,
     header: () => undefined,
     cookie: noValues,
     query: noValues,

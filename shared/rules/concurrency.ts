@@ -14,9 +14,9 @@ export const UNSUPPORTED_FIELDS: readonly string[] = [
 ];
 
 export interface RewrittenRule {
-  readonly written: Readonly<Record<string, unknown>>;
+  readonly raw: Readonly<Record<string, unknown>>;
   readonly problems: readonly RuleProblem[];
-  /** Maps the path of a problem in the rewritten rule (`written`) back to the field that the user wrote. */
+  /** Maps the path of a problem in the rewritten rule (`raw`) back to the field that the user wrote. */
   readonly toOriginalPath: (path: ProblemPath) => ProblemPath;
 }
 
@@ -27,7 +27,7 @@ export function rewriteConcurrentRule(raw: Readonly<Record<string, unknown>>, la
     const hasHoldMax = holdMax !== undefined;
     const expected = 'no value. This field requires the algorithm "concurrent"';
     return {
-      written: rest,
+      raw: rest,
       problems: hasHoldMax ? [createProblem(label, "hold_max", quote(holdMax), expected, ["hold_max"])] : [],
       toOriginalPath: (path) => path,
     };
@@ -37,7 +37,7 @@ export function rewriteConcurrentRule(raw: Readonly<Record<string, unknown>>, la
   const expected =
     'no value. This field does not apply to the algorithm "concurrent", which counts requests in progress for up to hold_max';
   return {
-    written: { ...supported, window: holdMax, threshold: 1, grace: 0, lease: 0 },
+    raw: { ...supported, window: holdMax, threshold: 1, grace: 0, lease: 0 },
     problems: unsupported.map((name) => createProblem(label, name, quote(raw[name]), expected, [name])),
     toOriginalPath: (path) => (path[0] === "window" ? ["hold_max", ...path.slice(1)] : path),
   };

@@ -199,10 +199,10 @@ interface CompiledRule {
   readonly conditions: readonly Condition[];
   readonly except: ((attributes: RequestAttributes, readings: readonly string[]) => boolean) | undefined;
   readonly lists: AccessCheck | undefined;
-  readonly counting: KeyExtractor;
+  readonly keyExtractor: KeyExtractor;
   readonly missing: Rule["missing"];
   /** True if the rule covers every request with a matching method and path. */
-  readonly isBare: boolean;
+  readonly isUnconditional: boolean;
 }
 
 function compileRule(rule: Rule): CompiledRule {
@@ -216,9 +216,9 @@ function compileRule(rule: Rule): CompiledRule {
     conditions,
     except,
     lists,
-    counting: new KeyExtractor(rule),
+    keyExtractor: new KeyExtractor(rule),
     missing: rule.missing,
-    isBare: isBare && rule.missing === "ip",
+    isUnconditional: isBare && rule.missing === "ip",
   };
 }
 
@@ -245,17 +245,17 @@ function addIfMatching(
   attributes: RequestAttributes,
   client: ClientAddress,
 ): RuleSet {
-  if (rule.isBare) return set.withRule(index);
+  if (rule.isUnconditional) return set.withRule(index);
   for (const condition of rule.conditions) if (!condition(attributes)) return set;
   const isAllowListed = rule.lists?.(attributes, client);
   if (isAllowListed !== undefined) return isAllowListed ? set : set.withRejection(index);
-  if (rule.missing === "ip" || !rule.counting.isMissingPart(attributes)) return set.withRule(index);
+  if (rule.missing === "ip" || !rule.keyExtractor.isMissingPart(attributes)) return set.withRule(index);
   // A CORS preflight carries no credentials, so it is counted by IP address instead of being rejected for a
   // missing key part.
   if (rule.missing === "deny")
     return isPreflight(attributes) ? set.withRule(index) : set.withRejection(index);
   // A client must not bypass the rule by sending two different values for a key part.
-  return rule.counting.hasConflictingValues(attributes) ? set.withRule(index) : set;
+  return rule.keyExtractor.hasConflictingValues(attributes) ? set.withRule(index) : set;
 }
 
 /**
@@ -287,7 +287,7 @@ export function compileMatcher(rules: readonly Rule[], enforce = true, modes?: C
         };
       }),
   );
-  if (compiledRules.every(({ isBare }) => isBare) && patterns.every(matchesEveryRequest)) {
+  if (compiledRules.every(({ isUnconditional }) => isUnconditional) && patterns.every(matchesEveryRequest)) {
     const allRules = [...new Set(patterns.map(({ index }) => index))].reduce(
       (set, index) => set.withRule(index),
       none,

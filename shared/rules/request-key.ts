@@ -34,7 +34,7 @@ export interface KeyAndCost {
 /** A request with everything needed to count and report it. */
 export interface CountedRequest extends KeyAndCost {
   /** The request's attributes. It is `undefined` for an API call, which passes its keys explicitly. */
-  readonly traits?: RequestAttributes | undefined;
+  readonly attributes?: RequestAttributes | undefined;
   /** Returns the key in readable form. */
   getKeyText(ruleIndex: number): string;
   /** A copy that stays valid after the request. */
@@ -267,7 +267,7 @@ export type OverLimitCheck = (ruleIndex: number, key: KeyMessage) => boolean;
 export class ParsedRequest implements CountedRequest {
   readonly client: ClientAddress = new ClientAddress();
   /** The zone setting that hides the client's IP address, if there is one. */
-  disguise: HiddenIpCause | undefined;
+  hiddenIpCause: HiddenIpCause | undefined;
   readonly #extractors: readonly KeyExtractor[];
   readonly #isOverLimit: OverLimitCheck;
   #attributes: RequestAttributes | undefined;
@@ -300,7 +300,7 @@ export class ParsedRequest implements CountedRequest {
     this.#attributes = attributes;
     this.#cost = cost;
     this.#getCustomKey = getCustomKey;
-    this.disguise = readCaller(this.client, attributes);
+    this.hiddenIpCause = readCaller(this.client, attributes);
     this.#preflightKeys = isPreflight(attributes) ? new Map() : undefined;
     return this;
   }
@@ -314,7 +314,7 @@ export class ParsedRequest implements CountedRequest {
     return copy;
   }
 
-  get traits(): RequestAttributes | undefined {
+  get attributes(): RequestAttributes | undefined {
     return this.#attributes;
   }
 

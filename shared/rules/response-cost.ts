@@ -118,7 +118,7 @@ const getCostFromCode = (
 /** The information that rules need when a response ends. */
 export interface ResponseEnd {
   /** False if the response was cut off, for example because the client disconnected. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /** Returns the raw text of a field's last value in the body. */
   getField(field: string): string | undefined;
   /** See `ResponseAttributes.ownCost`. */
@@ -135,7 +135,7 @@ export function getCostAtEnd(
   if (costAfter === undefined || "header" in costAfter) return 0;
   if ("code" in costAfter) return getCostFromCode(costAfter, responseEnd, reserved, onInvalidCost);
   const last = responseEnd.getField(costAfter.field);
-  if (responseEnd.isWhole) return parseCost(costAfter, last, onInvalidCost);
+  if (responseEnd.isComplete) return parseCost(costAfter, last, onInvalidCost);
   // The rest of the response will never come, so at least the reserved cost is charged.
   return Math.max(reserved, last === undefined ? 0 : parseCost(costAfter, last, onInvalidCost));
 }

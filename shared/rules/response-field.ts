@@ -22,7 +22,7 @@ export interface FieldReader {
   /** Called at the end of the response. */
   end(): void;
   /** The raw text of the field's last value. It is `undefined` if the field was missing or always null. */
-  readonly said: string | undefined;
+  readonly rawValue: string | undefined;
 }
 
 /** @param type the response's `Content-Type` */
@@ -41,7 +41,7 @@ type LexerState = "between" | "text" | "escape" | "plain";
 
 export class JsonFieldReader implements FieldReader {
   readonly #path: readonly string[];
-  said: string | undefined;
+  rawValue: string | undefined;
   #state: LexerState = "between";
   /** The number of open objects and arrays. */
   #depth = 0;
@@ -155,7 +155,7 @@ export class JsonFieldReader implements FieldReader {
 
   #recordValue(text: string): void {
     this.#expectsPathValue = false;
-    if (text !== "null") this.said = text;
+    if (text !== "null") this.rawValue = text;
   }
 
   end(): void {
@@ -202,8 +202,8 @@ class EventStreamFieldReader implements FieldReader {
     this.#json = json;
   }
 
-  get said(): string | undefined {
-    return this.#json.said;
+  get rawValue(): string | undefined {
+    return this.#json.rawValue;
   }
 
   read(bytes: Uint8Array): void {

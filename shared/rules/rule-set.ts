@@ -42,7 +42,7 @@ export class RuleSet {
    * @param enforce false puts every rule into shadow mode
    */
   static empty(rules: readonly Rule[], enforce = true, modes: ChangedModes = []): RuleSet {
-    return new RuleSet({ rules, enforce, modes, made: 0 }, []);
+    return new RuleSet({ rules, enforce, modes, cachedCount: 0 }, []);
   }
 
   /** Returns this set plus one rule, whose index must be higher than all others in the set. */
@@ -52,8 +52,8 @@ export class RuleSet {
     if (this.#context.modes[index] === "off") return this;
     const extended = new RuleSet(this.#context, [...this.indexes, index], this.refusedBy);
     // The cache is bounded, because clients choose their paths and can thereby produce many different sets.
-    if (this.#context.made < RULE_SETS_MAX) {
-      this.#context.made += 1;
+    if (this.#context.cachedCount < RULE_SETS_MAX) {
+      this.#context.cachedCount += 1;
       this.#extendedSets.set(index, extended);
     }
     return extended;
@@ -90,5 +90,5 @@ interface RuleSetContext {
   readonly enforce: boolean;
   readonly modes: ChangedModes;
   /** The number of cached sets. */
-  made: number;
+  cachedCount: number;
 }

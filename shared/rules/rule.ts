@@ -76,7 +76,7 @@ export type ParsedRules =
       /** The rules that are valid, or still usable without their invalid fields. */
       readonly rules: readonly Rule[];
       /** The skipped rules, by the names used in `problems`. `RULES` stands for the whole list. */
-      readonly leftOut: readonly string[];
+      readonly skippedRules: readonly string[];
     };
 
 const EXPECTED_LIST = `a list of 1 to ${RULES_MAX} rules`;
@@ -98,9 +98,9 @@ export function parseRules(
   if (!Array.isArray(list) || list.length === 0 || list.length > RULES_MAX)
     problems.push(createProblem("RULES", "", quote(list), EXPECTED_LIST));
   if (!Array.isArray(list) || list.length === 0)
-    return { ok: false, problems, rules: [], leftOut: ["RULES"] };
+    return { ok: false, problems, rules: [], skippedRules: ["RULES"] };
   const rules: Rule[] = [];
-  const leftOut: string[] = [];
+  const skippedRules: string[] = [];
   const names = new Map<string, number>();
   let variantCount = 0;
   // Limits the work for an oversized list.
@@ -119,7 +119,7 @@ export function parseRules(
         ? parsed.rules
         : recoverRule(raw, label, parsed.problems, ids !== undefined);
     variantCount += ruleVariants.length;
-    if (ruleVariants.length === 0 || variantCount > VARIANTS_MAX) leftOut.push(label);
+    if (ruleVariants.length === 0 || variantCount > VARIANTS_MAX) skippedRules.push(label);
     else {
       const versioned = ruleVariants.map((rule) => ({ ...rule, version: versions(rule.version, rule.name) }));
       const assigned = ids && assignIds(versioned, ids);
@@ -128,7 +128,7 @@ export function parseRules(
         problems.push(createTakenIdProblem(label, assigned.takenBy, index));
     }
   });
-  if (list.length > RULES_MAX) leftOut.push(`#${RULES_MAX + 1} and all after it`);
+  if (list.length > RULES_MAX) skippedRules.push(`#${RULES_MAX + 1} and all after it`);
   for (const { name, isCandidate } of rules) {
     const index = isCandidate ? names.get(name) : undefined;
     if (index === undefined) continue;
@@ -146,7 +146,7 @@ export function parseRules(
     );
   const finalRules = assignDisplayNames(rules);
   return problems.length > 0
-    ? { ok: false, problems, rules: finalRules, leftOut }
+    ? { ok: false, problems, rules: finalRules, skippedRules }
     : { ok: true, rules: finalRules };
 }
 
@@ -226,7 +226,7 @@ function parseRule(
   // overtake queued ones.
   const queueDefaults = raw.over === "wait" && raw.hold_max === undefined && { threshold: 1, lease: 0 };
   const rewritten = rewriteConcurrentRule({ ...queueDefaults, ...raw }, label);
-  const conflicts = findFieldConflicts(rewritten.written, label).map((problem) =>
+  const conflicts = findFieldConflicts(rewritten.raw, label).map((problem) =>
     relocateProblem(problem, rewritten.toOriginalPath),
   );
   const problems = [
@@ -238,7 +238,7 @@ function parseRule(
   // `match = false` covers no requests, so only API calls count. Internally this is an empty list of paths,
   // which users cannot configure directly.
   const isApiOnly = raw.match === false;
-  const parsed = v.safeParse(ruleSchema, isApiOnly ? { ...rewritten.written, match: {} } : rewritten.written);
+  const parsed = v.safeParse(ruleSchema, isApiOnly ? { ...rewritten.raw, match: {} } : rewritten.raw);
   if (parsed.success) {
     const rule = isApiOnly ? { ...parsed.output, match: { path: [] } } : parsed.output;
     return problems.length > 0

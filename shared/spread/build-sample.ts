@@ -13,7 +13,7 @@ import type { SpreadSample } from "./samples.ts";
 /** @param label the readable key, if `KEY_DISPLAY` allows it */
 export function buildSpreadSample(
   { rules, pop }: { readonly rules: readonly Rule[]; readonly pop: string },
-  { ruleIndex, lo, seen }: SampledRequest,
+  { ruleIndex, lo, sampledCost }: SampledRequest,
   key: KeyHash,
   label: string | undefined,
   now: EpochMs,
@@ -27,7 +27,7 @@ export function buildSpreadSample(
     owner: getOwnerName(rule, key),
     pop,
     window: windowAt(grid, now),
-    seen,
+    seen: sampledCost,
     needed: getSpreadPlan(rule)?.reports ?? 1,
   };
 }

@@ -18,14 +18,14 @@ export const SPREAD_COUNTERS_MAX = 16_384;
 /** The minimum interval between scans for ended windows. Each scan visits all counters. */
 export const PRUNE_INTERVAL: DurationMs = durationMs(1_000);
 
-/** A claim of a client: an empty lease request (`ask`), and the owner to send it to. */
+/** A claim of a client: an empty lease request, and the owner to send it to. */
 export interface SpreadClaim {
   readonly owner: string;
-  readonly ask: LeaseRequest;
+  readonly request: LeaseRequest;
   /** The key of the counter for the client and its window, from `getSampleId`. */
-  readonly seen: string;
+  readonly sampleId: string;
   /** The number of samples that triggered the claim. */
-  readonly needed: number;
+  readonly sampleCount: number;
 }
 
 export interface SpreadResult {
@@ -86,16 +86,16 @@ export class SpreadDetector {
   }
 
   /** Counts a claim that its owner has received. */
-  onClaimDelivered({ ask }: SpreadClaim): void {
-    const { name } = ask.rule;
+  onClaimDelivered({ request }: SpreadClaim): void {
+    const { name } = request.rule;
     const before = this.found.get(name) ?? 0;
     if (before > 0 || this.found.size < RULES_REPORTED_MAX) this.found.set(name, before + 1);
   }
 
   /** Rolls back a claim whose lease request was lost, so that the client's next sample retries it. */
-  onClaimFailed({ seen, needed }: SpreadClaim): void {
-    const counter = this.#counters.get(seen);
-    if (counter !== undefined) counter.count = Math.min(counter.count, needed - 1);
+  onClaimFailed({ sampleId, sampleCount }: SpreadClaim): void {
+    const counter = this.#counters.get(sampleId);
+    if (counter !== undefined) counter.count = Math.min(counter.count, sampleCount - 1);
   }
 
   #prune(now: EpochMs): void {
@@ -112,9 +112,9 @@ export class SpreadDetector {
 
   /** Any lease request claims a client, even one that requests no quota and reports no usage. */
   #buildClaim(sample: SpreadSample, now: EpochMs): SpreadClaim {
-    const { owner, rule, key, label, pop, needed } = sample;
+    const { owner, rule, key, label, pop, needed: sampleCount } = sample;
     this.#claimCount += 1;
-    const ask: LeaseRequest = {
+    const request: LeaseRequest = {
       source: `${HUB_SOURCE}.${this.#region}-${now}-${this.#claimCount}`,
       pop,
       rule,
@@ -123,7 +123,7 @@ export class SpreadDetector {
       ...{ seq: 1, epochSeen: 0, spent: 0, confirmed: 0, recent: [], kept: 0, credit: 0 },
       ...{ want: [], refill: false, patienceMs: durationMs(0) },
     };
-    return { owner, ask, seen: getSampleId(sample), needed };
+    return { owner, request, sampleId: getSampleId(sample), sampleCount };
   }
 
   get size(): number {

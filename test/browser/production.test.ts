@@ -9,7 +9,7 @@ import { buildOnce } from "../../loadtest/cluster/kept-build.ts";
 import { PAGE_HEADERS } from "../../plugins/dashboard/page-headers.ts";
 import { buildPage } from "../../scripts/page.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import type { LiveAnnouncement, LiveMessage } from "../../shared/telemetry/live.ts";
+import type { LiveAnnouncement, LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import {
   closePages,
   describeInBrowser,

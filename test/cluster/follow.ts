@@ -1,6 +1,6 @@
 /** A reader of the live stream: everything that it says, as it comes. */
 import { type Cluster, LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
-import type { LiveMessage } from "../../shared/telemetry/live.ts";
+import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 
 /** @param client in the query, as the first release had it, or in the body */
 export async function follow(cluster: Cluster, client: string | object = "") {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { GlobalView } from "../../plugins/dashboard/logic/global-view.ts";
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
-import type { BulkChangeResult } from "../../shared/telemetry/live.ts";
+import type { BulkChangeResult } from "../../shared/protocol/dashboard-stream.ts";
 import { callApi } from "./api-client.ts";
 import { newAddress, ownerOf, send, until } from "./client.ts";
 import { ownCluster, POPS } from "./clusters.ts";
@@ -111,11 +111,11 @@ describe("an attack", () => {
     await attack();
     const all = async () => page.totals().rules.find(({ rule }) => rule === "search")?.clients === BOTS;
     await until("all of them", all);
-    const { groups, alone, isEstimate } = page.totals();
+    const { groups, listed, isEstimate } = page.totals();
     expect(groups).toMatchObject([
       { rule: "search", clients: BOTS, common: { path: "GET /search", agent: "botnet/1" } },
     ]);
-    expect(alone.filter(({ rule }) => rule === "api")).toMatchObject([{ why: "most" }]);
+    expect(listed.filter(({ rule }) => rule === "api")).toMatchObject([{ reason: "most" }]);
     expect(isEstimate).toBe(false);
     await page.stop();
   });
@@ -123,9 +123,9 @@ describe("an attack", () => {
   it("is blocked as one, which holds until somebody ends it", async () => {
     const page = await openPage();
     await until("all of them", async () => page.totals().groups[0]?.clients === BOTS);
-    const { groups, alone } = page.totals();
+    const { groups, listed } = page.totals();
     const { rule = "", common = {} } = groups[0] ?? {};
-    const apart = new Set(alone.map(({ hash }) => hash));
+    const apart = new Set(listed.map(({ hash }) => hash));
     const together = async (order: object): Promise<number> => {
       const keys = page.told().listGroupHashes(rule, common, apart, Date.now());
       let all = 0;

@@ -40,7 +40,7 @@ const isOwn = (target: string): boolean => target.includes("/") && existsSync(jo
 const CORE = ["algorithms", "isolate", "owner", "protocol", "rules", "request", "keys"].map(
   (room) => `shared/${room}/`,
 );
-const ONLOOKERS = ["hub", "telemetry", "spread"].map((room) => `shared/${room}/`);
+const ONLOOKERS = ["hub", "spread"].map((room) => `shared/${room}/`);
 /** What the Worker may have of the objects: how to call them. */
 const CALLS = ["objects", "lease-client"].map((name) => `coordinator/${name}.ts`);
 /** Code that runs outside the Worker. */

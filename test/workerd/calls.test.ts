@@ -45,7 +45,7 @@ it("an owner that never answers is given up, so that nothing holds the request's
   const asked = new OwnerTransport({ KEY_OWNER: silent } as never).send(
     "silent",
     {
-      ask: askOf(),
+      request: askOf(),
       sentAt: 0,
     } as never,
     { waitUntil: () => {} },

@@ -100,7 +100,7 @@ it("a shared owner gets further lease requests after the request that called it 
   const ask = vi.fn(() => new Promise(() => {}));
   const courier = new OwnerTransport({ KEY_OWNER: { getByName: () => ({ ask }) } } as never);
   const send = (): void => {
-    const call = { ask: askOf(), sentAt: now(), giveUpAt: now() + 1_000 };
+    const call = { request: askOf(), sentAt: now(), giveUpAt: now() + 1_000 };
     courier.sendShared("shared", { call: call as never, deliver: () => {} }, BACKGROUND);
   };
   send();

@@ -5,7 +5,7 @@ import { describeHubErrors } from "../../plugins/dashboard/page/refusals.ts";
 import { createState } from "../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../plugins/dashboard/page/state-updates.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import type { LiveMessage } from "../../shared/telemetry/live.ts";
+import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { type Line, logged, statusesOf } from "./seen.ts";
 

@@ -12,9 +12,9 @@ import {
 import { REPORT_INTERVAL_MAX } from "../../plugins/metrics/logic/reporter.ts";
 import { HIGH_LOAD_PER_SECOND } from "../../shared/owner/load.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import type { LiveMessage } from "../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA } from "../../shared/protocol/schema.ts";
 import { encodeSpreadSamples } from "../../shared/spread/samples.ts";
-import type { LiveMessage } from "../../shared/telemetry/live.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
 import { passing } from "./passing.ts";

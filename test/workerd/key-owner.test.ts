@@ -58,7 +58,7 @@ describe("KeyOwner", () => {
         const creditOf = (reply: PromiseSettledResult<Uint8Array>): number => {
           if (reply.status === "rejected") throw reply.reason;
           const read = decodeReply(reply.value, [askOf()]);
-          const [answer] = read.ok ? read.answers : [];
+          const [answer] = read.ok ? read.replies : [];
           return answer?.kind === "granted" ? answer.credit : Number.NaN;
         };
         return [replies.map(creditOf), length] as const;

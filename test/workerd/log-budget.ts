@@ -3,7 +3,7 @@
  * line would fail whenever earlier tests have just used up the budget.
  */
 import { beforeEach, vi } from "vitest";
-import { EventLog } from "../../shared/telemetry/log.ts";
+import { EventLog } from "../../shared/log-events.ts";
 
 beforeEach(() => {
   const { formatLine } = EventLog.prototype;

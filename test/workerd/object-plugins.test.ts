@@ -160,7 +160,7 @@ describe.each([
     const listErrors = captureErrors();
     const request = { want: [1, 1, 1, 1, 1] };
     const reply = await runWith([broken], newOwner(), (object) => object.ask(frameOf(request)));
-    expect(decodeReply(reply, [askOf(request)])).toMatchObject({ answers: [{ kind: "granted", credit: 5 }] });
+    expect(decodeReply(reply, [askOf(request)])).toMatchObject({ replies: [{ kind: "granted", credit: 5 }] });
     expect(listErrors()).toEqual(["plugin-failed metrics"]);
   });
 

@@ -1,7 +1,7 @@
 /** What the API tells and takes of somebody who is on call: who is meant by an address, who changed what, what happened. */
 import { expect, it, vi } from "vitest";
 import { LimitedClientSet } from "../../plugins/metrics/logic/limited-client-set.ts";
-import type { HistoryView, LiveMessage, ManualChangeView } from "../../shared/telemetry/live.ts";
+import type { HistoryView, LiveMessage, ManualChangeView } from "../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../shared/time.ts";
 import { type FreshWorker, freshWorker, ruleOf } from "./fresh-worker.ts";
 
@@ -53,7 +53,7 @@ it.each([[{}], [null], [{ key: "" }], [{ key: 7 }]])(
   async (body) => {
     const answer = await call(await workerWith(), "find", body);
     expect(answer.status).toBe(400);
-    expect(((await answer.json()) as { detail: string }).detail).toContain("allowed is a text of 1 to 1024");
+    expect(((await answer.json()) as { detail: string }).detail).toContain("expected a string of 1 to 1024");
   },
 );
 
@@ -143,7 +143,7 @@ it("tells who changed something, in the log and to the live page", async () => {
   const { changes } = await limited(worker, (message) => message.changes.some(isHers));
   expect(changes.find(isHers)).toMatchObject({ what: "block", rule: "login", seconds: 60 });
   const nobody = await call(worker, "unblock", { rule: "login", key: "a", who: "" });
-  expect(((await nobody.json()) as { detail: string }).detail).toContain("allowed is your name");
+  expect(((await nobody.json()) as { detail: string }).detail).toContain("expected your name");
 });
 
 it("remembers how many requests there were, and how they were decided where", async () => {

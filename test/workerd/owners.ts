@@ -42,7 +42,7 @@ export async function answerOf(owner: Owner, fields: Partial<LeaseRequest>): Pro
   const asks = [askOf(fields)];
   const reply = decodeReply(await owner.ask(frameOf(fields)), asks);
   if (!reply.ok) throw new Error(`no answer: ${JSON.stringify(reply)}`);
-  return reply.answers[0] as LeaseReply;
+  return reply.replies[0] as LeaseReply;
 }
 
 /** Sends an Ask that is granted something, or nothing. */

@@ -115,7 +115,7 @@ describe("plans", () => {
   it("have their own temporary changes", async () => {
     const isolate = await createProject().startIsolate(rule);
     await isolate.changeRule({ plan: "small", limit: 2 });
-    await vi.waitFor(() => expect(isolate.limiter.clients.allowances[1]?.limit).toBe(2), PATIENCE);
+    await vi.waitFor(() => expect(isolate.limiter.clients.localLimits[1]?.limit).toBe(2), PATIENCE);
     expect([await isolate.countAllowed(5, "small"), await isolate.countAllowed(12)]).toEqual([2, 8]);
     expect(await isolate.callApi("rules")).toMatchObject({ changes: [{ plan: "small", limit: 2 }] });
   });
@@ -128,7 +128,7 @@ describe("when a limit of 40,000 falls, leases are revoked", () => {
 
   async function takeLeases(isolates: readonly Isolate[], limit?: number): Promise<void> {
     const getLease = ({ limiter }: Isolate) =>
-      sum(Array.from(limiter.clients.records(), ({ credit }) => credit.getLeased(Date.now() as never)));
+      sum(Array.from(limiter.clients.records(), ({ lease }) => lease.getLeased(Date.now() as never)));
     for (const isolate of isolates)
       await vi.waitFor(async () => {
         await isolate.countAllowed(10, limit);

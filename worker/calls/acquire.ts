@@ -31,16 +31,16 @@ const LONG_POLL_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 2_000);
  */
 const RETRY_DELAYS_MS = [0, 50, 200, 500, 1_000];
 
-interface AcquireOptions extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
+export interface AcquireOptions extends Pick<TurnRequest, "waitMs" | "holdMs" | "ticket"> {
   readonly cost: number;
   /** For an HTTP request: when it arrived. It has been waiting since then. */
-  readonly cameAt?: EpochMs;
+  readonly arrivedAt?: EpochMs;
   /** When the caller began to wait, if that was before this call. */
   readonly since?: EpochMs;
   /** Once this returns true, the wait ends with the owner's next reply. The caller keeps its ticket. */
   readonly isOutdated?: () => boolean;
   /** The maximum queue length. The caller does not wait if this many others are ahead of it. */
-  readonly places?: number;
+  readonly maxQueueLength?: number;
   /** After an abort the owner is not called again. The caller still has to settle the ticket. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -57,11 +57,11 @@ export async function acquireSlot(
     holdMs = DEFAULT_HOLD_MS,
     ticket = newTicket(),
     cost,
-    cameAt,
-    places,
+    arrivedAt,
+    maxQueueLength,
     signal,
   } = options;
-  const since = cameAt ?? options.since ?? epochMs(Date.now());
+  const since = arrivedAt ?? options.since ?? epochMs(Date.now());
   let failures = 0;
   for (;;) {
     signal?.throwIfAborted();
@@ -69,7 +69,15 @@ export async function acquireSlot(
     const remainingMs = durationMs(Math.max(0, waitMs - waitedMs));
     try {
       const result = await sendCommand(env, rule, key, {
-        ...{ kind: "acquire", ticket, cost, waitedMs, places, cameAt, holdMs: durationMs(holdMs) },
+        ...{
+          kind: "acquire",
+          ticket,
+          cost,
+          waitedMs,
+          places: maxQueueLength,
+          cameAt: arrivedAt,
+          holdMs: durationMs(holdMs),
+        },
         waitMs: durationMs(Math.min(remainingMs, LONG_POLL_MAX)),
       });
       failures = 0;

@@ -70,17 +70,17 @@ export class NamedKeys {
   }
 
   getRuleChange(index: number): RuleChange | undefined {
-    return this.#limiter.clients.allowances[index]?.heard;
+    return this.#limiter.clients.localLimits[index]?.latestChange;
   }
 
   /** Decides one request under one or more rules. Either all rules allow it, or none counts it. */
   async decide(requests: readonly NamedRequest[]): Promise<Decision> {
-    const { rules, countings, noRules } = this.#limiter;
+    const { rules, keyExtractors, noRules } = this.#limiter;
     const parts = new Map<number, ExplicitKey>();
     let set = noRules;
     // `RuleSet.withRule` requires rules in ascending order.
     for (const { index, key, cost } of requests.toSorted((a, b) => a.index - b.index)) {
-      const found = (countings[index] as KeyExtractor).resolveSuppliedKey(key) as ResolvedKey;
+      const found = (keyExtractors[index] as KeyExtractor).resolveSuppliedKey(key) as ResolvedKey;
       parts.set(index, { ...found, cost, limit: this.#getLimit(index) });
       const isAllowed = this.checkAccessLists(index, key);
       if (isAllowed === undefined) set = set.withRule(index);
@@ -95,7 +95,7 @@ export class NamedKeys {
       this.#connection,
     );
     if (decision === undefined) return createUncountedDecision(rules[requests[0]?.index ?? 0] as Rule, true);
-    if (decision.held === undefined) return decision;
+    if (decision.reservedCharges === undefined) return decision;
     // There is no response to wait for, so settle now. A concurrency slot is released, and any other
     // reservation is charged in full.
     return this.#limiter.charge(
@@ -110,8 +110,8 @@ export class NamedKeys {
    * @param isCounted true to count a request, which accepts any string; false to look up an existing client
    */
   find(index: number, key: string, isCounted: boolean): NamedKey | undefined {
-    const { countings, clients, shown } = this.#limiter;
-    const counting = countings[index];
+    const { keyExtractors, clients, keyLabels } = this.#limiter;
+    const counting = keyExtractors[index];
     const found = isCounted ? counting?.resolveSuppliedKey(key) : counting?.resolveLookupKey(key);
     const hasher = clients.hashers[index];
     if (found === undefined || hasher === undefined) return undefined;
@@ -119,7 +119,7 @@ export class NamedKeys {
     return {
       hash,
       tagLo: hasher.lo,
-      label: shown.formatLabel(found.text),
+      label: keyLabels.formatLabel(found.text),
       change: this.getRuleChange(index),
       limit: isCounted ? this.#getLimit(index) : "unknown",
     };
@@ -132,7 +132,7 @@ export class NamedKeys {
 
   /** Describes, for an error message, the keys that `find` accepts in a lookup. */
   describeValidKeys(index: number): string | undefined {
-    return this.#limiter.countings[index]?.expectedKeyFormat;
+    return this.#limiter.keyExtractors[index]?.expectedKeyFormat;
   }
 
   /**
@@ -149,9 +149,9 @@ export class NamedKeys {
    * rule records no usage.
    */
   getUsageKey(index: number, key: string): string | undefined {
-    const { rules, countings } = this.#limiter;
+    const { rules, keyExtractors } = this.#limiter;
     const found =
-      rules[index]?.usage && (countings[index]?.resolveLookupKey(key) ?? this.#findUsageKey(index, key));
+      rules[index]?.usage && (keyExtractors[index]?.resolveLookupKey(key) ?? this.#findUsageKey(index, key));
     return found && this.requireUsage().getUsageKey(index, found.key);
   }
 
@@ -170,15 +170,21 @@ export class NamedKeys {
 
   /** Records usage that happened elsewhere, regardless of the client's limit. */
   recordUsage(index: number, key: string, amount: number): void {
-    const { shown } = this.#limiter;
+    const { keyLabels } = this.#limiter;
     const found = this.#findUsageKey(index, key);
     if (found === undefined) return;
-    this.requireUsage().record(index, found.key, shown.formatLabel(found.text), amount, epochMs(Date.now()));
+    this.requireUsage().record(
+      index,
+      found.key,
+      keyLabels.formatLabel(found.text),
+      amount,
+      epochMs(Date.now()),
+    );
     this.#limiter.flushOutbox(epochMs(Date.now()), this.#background);
   }
 
   #findUsageKey(index: number, key: string): { readonly key: KeyMessage; readonly text: string } | undefined {
-    const { rules, countings } = this.#limiter;
-    return rules[index]?.usage === true ? countings[index]?.resolveSuppliedKey(key) : undefined;
+    const { rules, keyExtractors } = this.#limiter;
+    return rules[index]?.usage === true ? keyExtractors[index]?.resolveSuppliedKey(key) : undefined;
   }
 }

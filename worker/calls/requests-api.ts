@@ -173,7 +173,7 @@ function toLimitDecision(decision: Decision, rule: Rule): LimitDecision {
     limit: quota?.limit ?? rule.limit,
     ...(quota !== undefined && { remaining: quota.remaining, resetAt: quota.resetAt }),
     ...(!decision.admitted &&
-      decision.refused !== true &&
+      decision.isDenyListed !== true &&
       decision.tooLarge !== true && { retryAfterSeconds: Math.max(1, secondsUntil(decision.retryAt, now)) }),
   };
 }

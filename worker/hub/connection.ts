@@ -150,7 +150,7 @@ export class HubConnection {
     const now = epochMs(Date.now());
     if (this.#isConnected(now) || !this.#schedule.isDue(now) || !canCall(ctx, now)) return;
     for (const client of this.#clients.records()) {
-      client.credit.returnLease(now);
+      client.lease.returnLease(now);
       this.#owners.flush(client, ctx);
     }
   }
@@ -181,7 +181,7 @@ export class HubConnection {
   }
 
   #connect({ hub, background: ctx }: FlushSession): Promise<WebSocket | undefined> {
-    const { feed, number } = this.#schedule.place;
+    const { feed, number } = this.#schedule.cursor;
     return openHubSocket(
       this.#env,
       hub,
@@ -211,6 +211,6 @@ export class HubConnection {
       if (client !== undefined) this.#owners.flush(client, ctx);
     }
     this.#handlers.onAnnouncements(frame.value.news.length);
-    return advanceCursor(this.#schedule.place, frame.value);
+    return advanceCursor(this.#schedule.cursor, frame.value);
   }
 }

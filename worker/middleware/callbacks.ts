@@ -56,11 +56,11 @@ export class Callbacks<Env, Context> implements AppCallbacks {
   /** The callbacks whose failure was logged. Each is logged once, because it may fail on every request. */
   readonly #reported = new Set<string>();
   /** `undefined` without `customerOf`. */
-  readonly order: AuthOrderCheck | undefined;
+  readonly authOrder: AuthOrderCheck | undefined;
 
   constructor(options: Options<Env, Context>) {
     this.#options = options;
-    this.order = options.customerOf && new AuthOrderCheck();
+    this.authOrder = options.customerOf && new AuthOrderCheck();
   }
 
   /** The application's key callback itself. Limiters that share it count by the same keys. */
@@ -140,7 +140,9 @@ export class Callbacks<Env, Context> implements AppCallbacks {
         if (customer === REFUSE) return { key: customer };
         const key = customer?.key?.toString();
         if (!key)
-          this.order?.recordAnonymous(requestContext, async () => hasNewIdentity(await invoke(), customer));
+          this.authOrder?.recordAnonymous(requestContext, async () =>
+            hasNewIdentity(await invoke(), customer),
+          );
         // A candidate rule tests its own limit, so the customer's limit does not apply.
         if (customer === undefined || rule.isCandidate) return { key };
         const { limit = null } = customer;
@@ -164,10 +166,10 @@ export class Callbacks<Env, Context> implements AppCallbacks {
       const result = this.#invoke("costAfter", expected, isCostAfter, () =>
         costAfter(response, request, body.body),
       );
-      if (!(result instanceof Promise)) return { said: toText(result), body };
+      if (!(result instanceof Promise)) return { rawValue: toText(result), body };
       // An asynchronous callback may request the body long after streaming has begun.
       body.isWanted = true;
-      return { said: result.then(toText), body };
+      return { rawValue: result.then(toText), body };
     };
   }
 

@@ -59,9 +59,9 @@ export function createHonoMiddleware<Env>(
     }
     const headers = result.taggedHeaders;
     if (headers !== undefined) c.req.raw = copyRequest(c.req.raw, headers);
-    const { rateLimit, before } = attachLimiterResult(result, c.req.raw, c) ?? {};
+    const { rateLimit, previous } = attachLimiterResult(result, c.req.raw, c) ?? {};
     // Do not overwrite a value that the application has stored there.
-    if (rateLimit !== undefined && c.get("rateLimit") === before?.rateLimit) c.set("rateLimit", rateLimit);
+    if (rateLimit !== undefined && c.get("rateLimit") === previous?.rateLimit) c.set("rateLimit", rateLimit);
     try {
       await next();
     } catch (error) {
@@ -69,7 +69,7 @@ export function createHonoMiddleware<Env>(
       result.onHandlerError();
       throw error;
     }
-    middleware.order?.onResponse(result);
+    middleware.authOrder?.onResponse(result);
     if (!c.finalized) {
       // No handler has responded. Hono reports that as an error, unless a response is set here.
       result.onHandlerError();

@@ -52,9 +52,9 @@ export function createIttyStages<Env>(
     const result = pending instanceof Promise ? await pending : pending;
     if (!(result instanceof RequestContext)) return result;
     (request as WithRequestContext)[REQUEST_CONTEXT] = result;
-    const { rateLimit, before } = attachLimiterResult(result, request, request) ?? {};
+    const { rateLimit, previous } = attachLimiterResult(result, request, request) ?? {};
     // Do not overwrite a value that the application has stored there.
-    if (rateLimit !== undefined && request.rateLimit === before?.rateLimit) request.rateLimit = rateLimit;
+    if (rateLimit !== undefined && request.rateLimit === previous?.rateLimit) request.rateLimit = rateLimit;
     const headers = result.taggedHeaders;
     // The router continues with the same request object, whose own headers are immutable.
     if (headers !== undefined)
@@ -64,7 +64,7 @@ export function createIttyStages<Env>(
   const finalize = (response: unknown, request: IRequest): Response | undefined => {
     const requestContext = (request as WithRequestContext)[REQUEST_CONTEXT];
     if (requestContext === undefined) return undefined;
-    middleware.order?.onResponse(requestContext);
+    middleware.authOrder?.onResponse(requestContext);
     if (response instanceof Response) return requestContext.finishResponse(response);
     // Later code turns this value into a response, which the limiter never sees.
     releaseSlots(requestContext);

@@ -21,12 +21,12 @@ export class LimiterResult {
 
   readonly #requestContext: RequestContext;
   /** The result of the previous limiter. */
-  readonly before: LimiterResult | undefined;
+  readonly previous: LimiterResult | undefined;
   #rateLimit: RateLimitInfo | undefined;
 
   constructor(requestContext: RequestContext, previous: LimiterResult | undefined) {
     this.#requestContext = requestContext;
-    this.before = previous;
+    this.previous = previous;
   }
 
   /**
@@ -45,7 +45,7 @@ export class LimiterResult {
   /** The quota with the least remaining. */
   get tightestQuota(): Quota | undefined {
     const own = findLowestQuota(this.#requestContext.decision?.quotas ?? []);
-    const previous = this.before?.tightestQuota;
+    const previous = this.previous?.tightestQuota;
     return previous === undefined || (own !== undefined && own.remaining < previous.remaining)
       ? own
       : previous;
@@ -56,7 +56,7 @@ export class LimiterResult {
    * by the same key, or `undefined` if there is none.
    */
   findDuplicateRule({ quotas }: Decision, keyOf: unknown): string | undefined {
-    if (keyOf !== this.#requestContext.siteCode?.keyOf) return undefined;
+    if (keyOf !== this.#requestContext.callbacks?.keyOf) return undefined;
     const previous = this.#requestContext.decision?.quotas ?? [];
     return quotas.find(({ rule }) => previous.some((quota) => quota.rule.version === rule.version))?.rule
       .name;

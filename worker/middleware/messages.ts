@@ -96,7 +96,7 @@ export function createMessageLimiter(
     if (!config.ok) throw new Error(`the limiter is not configured: ${config.problems.join("; ")}`);
     const { limiter, objects } = config;
     // An open connection keeps its context alive by itself.
-    const ctx = config.backgroundOf({ waitUntil: () => {} });
+    const ctx = config.getBackgroundContext({ waitUntil: () => {} });
     shareBudget(ctx, budget);
     // A queued message calls its owner both before and after it waits.
     const waitMax = limiter.rules.find(({ name }) => name === message.rule)?.waitMax;

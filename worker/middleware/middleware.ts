@@ -42,7 +42,7 @@ export class Middleware<AppEnv, Context> {
   readonly #getLoader: (env: Env) => ConfigLoader;
   readonly #callbacks: Callbacks<AppEnv, Context>;
   /** Must be notified when the handler has responded. It is `undefined` without `customerOf`. */
-  readonly order: AuthOrderCheck | undefined;
+  readonly authOrder: AuthOrderCheck | undefined;
   readonly #livePage: LivePage | undefined;
   #hasLoggedFault = false;
 
@@ -51,7 +51,7 @@ export class Middleware<AppEnv, Context> {
     this.#livePage = options.livePage ?? findRequestHandler(parsePlugins(options.plugins, preset));
     this.#getLoader = createLoaderResolver(options, preset);
     this.#callbacks = new Callbacks(options);
-    this.order = this.#callbacks.order;
+    this.authOrder = this.#callbacks.authOrder;
     registerResultReader(this);
   }
 
@@ -83,7 +83,7 @@ export class Middleware<AppEnv, Context> {
         (error) => this.#failOpen(String(error)),
       );
     const env = omitVariables(bindings, config.unusable);
-    const background = config.backgroundOf(ctx);
+    const background = config.getBackgroundContext(ctx);
     const dashboardResponse = this.#livePage?.(request, {
       env,
       config,

@@ -40,7 +40,7 @@ export function createRuleOverrides(
   ): RuleSet => {
     // A CORS preflight has neither body nor credentials. Refusing it would block the actual request that
     // follows.
-    const isCorsPreflight = isPreflight(requested.traits as RequestAttributes);
+    const isCorsPreflight = isPreflight(requested.attributes as RequestAttributes);
     const indexes: number[] = [];
     let refused = set;
     for (const [position, { key, limit }] of overrides.entries()) {

@@ -12,13 +12,9 @@
 import type { Env } from "../../platform/env.ts";
 import { sleep, withTimeout } from "../../platform/timer.ts";
 import type { Client } from "../../shared/isolate/client.ts";
+import { getPollInterval } from "../../shared/isolate/latency.ts";
 import type { WaitingRequest } from "../../shared/isolate/request-decider.ts";
-import {
-  type AttemptOutcome,
-  getPollInterval,
-  type SenderContext,
-  type SentLeaseRequest,
-} from "../../shared/isolate/sender.ts";
+import type { AttemptOutcome, SenderContext, SentLeaseRequest } from "../../shared/isolate/sender.ts";
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import { between, earlier, epochMs } from "../../shared/time.ts";
 import { canCall } from "./call-budget.ts";
@@ -58,7 +54,7 @@ export class OwnerClient {
       const now = epochMs(Date.now());
       if (!canCall(background, now)) break;
       const step = sender.next(context, now, Math.random());
-      if (step.kind === "over") break;
+      if (step.kind === "done") break;
       if (step.kind === "send") background.waitUntil(this.#attempt(client, step.call, context));
       else {
         const ended = new Promise<void>((resolve) => {
@@ -82,15 +78,12 @@ export class OwnerClient {
     const deliver = (outcome: AttemptOutcome): void => {
       isDone = true;
       const now = epochMs(Date.now());
-      if (outcome.kind === "answered")
-        this.#onReply(
-          between(sentAt, now),
-          outcome.answer.kind === "granted" && outcome.answer.busy === true,
-        );
+      if (outcome.kind === "replied")
+        this.#onReply(between(sentAt, now), outcome.reply.kind === "granted" && outcome.reply.busy === true);
       sender.onAttemptEnd(call, outcome, now, Math.random());
     };
     // A lease request that the owner may hold is not batched, because it would delay the whole batch.
-    if (rule.owners === 0 || call.ask.patienceMs > 0)
+    if (rule.owners === 0 || call.request.patienceMs > 0)
       deliver(await this.#transport.send(name, call, background));
     else this.#transport.sendShared(name, { call, deliver }, background);
     for (let now = sentAt; !isDone && now < call.giveUpAt; now = epochMs(Date.now()))

@@ -68,13 +68,13 @@ export class OwnerTransport {
     const since = epochMs(Date.now());
     let batch = route.takeBatch(since, since);
     while (batch !== undefined) {
-      const { parcels, ticket } = batch;
+      const { items, ticket } = batch;
       const outcomes = await this.#call(
         name,
-        parcels.map(({ call }) => call),
+        items.map(({ call }) => call),
         ctx,
       );
-      for (const [index, { deliver }] of parcels.entries()) deliver(outcomes[index] ?? FAILED);
+      for (const [index, { deliver }] of items.entries()) deliver(outcomes[index] ?? FAILED);
       const now = epochMs(Date.now());
       // If this request can make no more calls, another takes over: the sender of each pending lease request
       // has its own timer.
@@ -99,7 +99,7 @@ export class OwnerTransport {
         countCall(ctx, () => this.#leaseClient.requestLeases(name, requests)),
         LEASE_CALL_TIMEOUT,
       );
-      return replies?.map((answer) => ({ kind: "answered", answer })) ?? [];
+      return replies?.map((reply) => ({ kind: "replied", reply })) ?? [];
     } catch (error) {
       const overloaded =
         typeof error === "object" && error !== null && "overloaded" in error && error.overloaded === true;

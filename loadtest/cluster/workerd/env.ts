@@ -2,7 +2,7 @@
 
 import type { ClusterInfo } from "../../../plugins/dashboard/page/cluster-info.ts";
 import type { Backlog } from "../../../shared/isolate/view.ts";
-import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
+import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ClusterSetup, Pop, PopKey } from "../shapes.ts";
 import type { HubLink } from "./hub-link.ts";
 import type { ClusterKeyOwner, ClusterRegionHub } from "./objects.ts";

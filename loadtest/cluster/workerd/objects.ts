@@ -4,7 +4,7 @@
  */
 import { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
-import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
+import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { type CoreEnv, OVERLOADED } from "./env.ts";
 import { Exchange, type Link, LinkError, linkOf } from "./links.ts";
 import { owners, ownerToHubMs, placeOwner, toOwnerMs } from "./places.ts";

@@ -10,8 +10,8 @@ import { getApiPrefix, isApiPath } from "../../../plugins/api/api.ts";
 import { deployedConfig } from "../../../presets/deployed-config.ts";
 import type { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { type Backlog, getBacklog, getTagAt, listClientStates } from "../../../shared/isolate/view.ts";
+import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
-import type { AccuracyStats } from "../../../shared/telemetry/live.ts";
 import { epochMs } from "../../../shared/time.ts";
 import worker from "../../../worker/index.ts";
 import type { Limiter } from "../../../worker/limiter.ts";
@@ -53,7 +53,7 @@ export class Inspect extends WorkerEntrypoint<PopEnv> {
     const { clients, isolate } = limiter;
     const keys = Array.from(listClientStates(clients, epochMs(Date.now())), ([slot, state]) => ({
       ...state,
-      key: limiter.shown.getBySlot(slot) ?? getTagAt(clients, slot),
+      key: limiter.keyLabels.getBySlot(slot) ?? getTagAt(clients, slot),
     }));
     return { source: isolate, keys };
   }

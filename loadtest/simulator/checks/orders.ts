@@ -30,7 +30,7 @@ export function barredBy({ command: { action }, reply, account }: CarriedOut): E
   if (action.kind === "block") return action.until;
   // A higher limit ends a penalty. `Penalty` checks that no other bar ends with it.
   if (action.kind === "override" && account && (account.policy.blockForMs ?? account.change) !== undefined)
-    return account.barredUntil;
+    return account.bannedUntil;
   return isReleaseAction(action) ? NEVER : undefined;
 }
 

@@ -29,7 +29,7 @@ export class Lending extends Checker {
 
   override loaded(_owner: Owner, account: Account): void {
     const known = this.#of(account);
-    for (const [source, share] of account.shares.all) known.set(source, creditOf(share));
+    for (const [source, share] of account.leases.all) known.set(source, creditOf(share));
   }
 
   override taking(accounts: Accounts, asks: readonly LeaseRequest[]): void {
@@ -39,7 +39,7 @@ export class Lending extends Checker {
       for (const account of accounts.values())
         if (
           getAccountName(ask) === nameOf(account) &&
-          ask.seq > (account.shares.all.get(ask.source)?.seq ?? 0)
+          ask.seq > (account.leases.all.get(ask.source)?.seq ?? 0)
         )
           this.#of(account).set(ask.source, ask.credit);
   }
@@ -59,7 +59,7 @@ export class Lending extends Checker {
     const now = clock.now();
     const known = this.#of(account);
     let isGiven = false;
-    for (const [source, share] of account.shares.all) {
+    for (const [source, share] of account.leases.all) {
       const credit = creditOf(share);
       const before = known.get(source) ?? this.#opened.get(`${nameOf(account)} ${source}`) ?? share.spent;
       if (credit > before) isGiven = true;
@@ -67,10 +67,10 @@ export class Lending extends Checker {
     }
     const barredUntil = this.#barredUntil.get(account) ?? NEVER;
     const isLifted =
-      this.#changeIds.get(account) !== account.change?.id && account.barredUntil !== barredUntil;
+      this.#changeIds.get(account) !== account.change?.id && account.bannedUntil !== barredUntil;
     const isBarred = !isLifted && barredUntil > now;
     this.#changeIds.set(account, account.change?.id);
-    this.#barredUntil.set(account, account.barredUntil);
+    this.#barredUntil.set(account, account.bannedUntil);
     const counted = countedBy(account, now);
     const most = isBarred ? 0 : getCapacity(getQuota(account));
     if (isGiven && counted > most)
@@ -88,19 +88,23 @@ export class Lending extends Checker {
 }
 
 /** All that an isolate has admitted or may admit, as far as its owner knows. */
-export const creditOf = ({ spent, unused, paid }: LeaseRecord): number => spent + unused + (paid?.cost ?? 0);
+export const creditOf = ({ spent, unused, granted }: LeaseRecord): number =>
+  spent + unused + (granted?.cost ?? 0);
 
 const nameOf = ({ policy, key }: Account): string => getAccountName({ rule: policy, key });
 
 /** Spent in the last window, and all that isolates may still spend, by the plainest reckoning there is. */
 function countedBy(account: Account, now: EpochMs): number {
-  const { slots, shares, policy } = account;
+  const { slots, leases, policy } = account;
   const quota = getQuota(account);
   const { algorithm, grid, limit, former = [] } = quota;
-  const held = [...shares.all.values()].flatMap(({ unused, paid, until }) => [
+  const held = [...leases.all.values()].flatMap(({ unused, granted, until }) => [
     { at: Math.min(now, until - 1), cost: unused },
     // Of what is taken for spent, nobody says later when that was.
-    { at: Math.min(now, paid?.at === until ? until : until - 1 + RESPONSE_TIME_MAX), cost: paid?.cost ?? 0 },
+    {
+      at: Math.min(now, granted?.at === until ? until : until - 1 + RESPONSE_TIME_MAX),
+      cost: granted?.cost ?? 0,
+    },
   ]);
   if (algorithm === "token-bucket") {
     const inMs = slots.map(({ at, cost }) => ({ at: at as number, cost: cost / grid.lengthMs }));
@@ -148,7 +152,7 @@ export class Durable extends Checker {
     const row = decodeRow(rows.get(getAccountName(ask)));
     // A newer life has the word by now, or a newer Ask was heard: this answer is void.
     if (row !== undefined && row.epoch - 1 > answer.epoch) return;
-    const share = row?.shares.all.get(ask.source);
+    const share = row?.leases.all.get(ask.source);
     if (share !== undefined && share.seq > ask.seq) return;
     // What was kept for a request when the client was forgiven all is in no row any more.
     const forgiven = row !== undefined && row.forgivenUntil > NEVER ? ask.kept : 0;
@@ -172,19 +176,19 @@ export class Durable extends Checker {
 
 /** What of an account must outlive its memory. */
 const keptOf = (account: Account, now: EpochMs): object => {
-  const { key, policy, label, claimedBy, epoch, slots, shares, override, former } = account;
+  const { key, policy, label, claimedBy, epoch, slots, leases, override, former } = account;
   const still = (time: EpochMs): EpochMs => (time > now ? time : NEVER);
   return {
     ...{ key, policy, label, claimedBy, epoch, override, former, slots: [...slots] },
     change: account.change,
-    barredUntil: still(account.barredUntil),
-    penalty: account.penalty,
+    barredUntil: still(account.bannedUntil),
+    penalty: account.autoBan,
     warnedUntil: account.warnedUntil,
     forgivenUntil: account.forgivenUntil,
-    foldedUntil: still(shares.foldedUntil),
-    shares: Array.from(shares.all, ([source, { seq, spent, unused, until, seenAt, paid }]) => ({
+    foldedUntil: still(leases.foldedUntil),
+    shares: Array.from(leases.all, ([source, { seq, spent, unused, until, seenAt, granted }]) => ({
       ...{ source, seq, spent, unused, until, seenAt },
-      paid: paid && { at: paid.at, cost: paid.cost },
+      paid: granted && { at: granted.at, cost: granted.cost },
     })),
   };
 };

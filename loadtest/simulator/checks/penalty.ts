@@ -56,7 +56,7 @@ export class Penalty extends Checker {
     if (action.kind === "override" && before > clock.now() && until !== before && isByHand)
       this.fail(`${name} barred by hand until ${before}, and after another limit until ${until}`);
     // Who waits may be denied at once, and be barred anew for that.
-    if (until === NEVER && before > clock.now() && done.account.barredUntil === before)
+    if (until === NEVER && before > clock.now() && done.account.bannedUntil === before)
       this.fail(`${name} still bars a client until ${before} after a ${done.command.action.kind}`);
     this.#until.set(done.account, until);
   }
@@ -64,20 +64,20 @@ export class Penalty extends Checker {
   /** It lasts as long as was said when it began, or by hand since. A change of the rule may lift a bar, but no block by hand. */
   override served({ name, clock }: Owner, account: Account): void {
     const before = this.#until.get(account) ?? NEVER;
-    const { barredUntil } = account;
-    this.#until.set(account, barredUntil);
+    const { bannedUntil } = account;
+    this.#until.set(account, bannedUntil);
     const mayBeLifted =
       this.#changeIds.get(account) !== account.change?.id && this.#byHand.get(account) !== before;
     this.#changeIds.set(account, account.change?.id);
-    if (before > clock.now() && barredUntil !== before && !mayBeLifted)
-      this.fail(`${name} barred until ${before}, and then until ${barredUntil}`);
+    if (before > clock.now() && bannedUntil !== before && !mayBeLifted)
+      this.fail(`${name} barred until ${before}, and then until ${bannedUntil}`);
   }
 
   override hears(isolate: Isolate, ask: LeaseRequest, answer: LeaseReply): void {
     const truth = this.truth.byAccount(getAccountName(ask));
     const record = truth && this.truth.recordOf(isolate, truth);
     // An answer that comes too late is not looked at, nor one to somebody it has forgotten.
-    const isHeard = record?.source === ask.source && record.sender.call?.ask.seq === answer.seq;
+    const isHeard = record?.source === ask.source && record.sender.call?.request.seq === answer.seq;
     if (truth !== undefined && isHeard && answer.kind === "granted")
       this.#learn(isolate, truth, answer, answer.credit > ask.credit);
   }

@@ -1,6 +1,6 @@
 /** What must be so once everything is mended and has come to rest, and what must be forgotten after a long silence. */
 import type { Decision } from "../../../shared/isolate/decision.ts";
-import { DEADLINE_AUTO_MAX } from "../../../shared/isolate/sender.ts";
+import { DEADLINE_AUTO_MAX } from "../../../shared/isolate/latency.ts";
 import { WAIT_MAX } from "../../../shared/isolate/timeouts.ts";
 import type { Account } from "../../../shared/owner/account.ts";
 import { getAccountName } from "../../../shared/owner/accounts.ts";
@@ -110,18 +110,18 @@ export class Known extends Checker {
         .reduce((sum, { cost }) => sum + cost, 0);
     // What was forgiven its owner need not hear of.
     const since = Math.max(truth.countsSince(isolate.clock, now), truth.orders.resetBefore(now)?.at ?? 0);
-    const share = account.shares.all.get(record.source);
+    const share = account.leases.all.get(record.source);
     // Who is not listed any more has told all, if he was folded.
-    const known = account.shares.foldedUntil > now ? ask.spent : ask.confirmed;
+    const known = account.leases.foldedUntil > now ? ask.spent : ask.confirmed;
     const counted = share === undefined ? known : creditOf(share);
     const untold = Math.min(own(0, since), ask.spent + own(last.admissions, since) - counted);
-    const silent = record.credit.claimedUntil > isolate.now() || rule.strict > 0 ? 0 : rule.threshold - 1;
+    const silent = record.lease.claimedUntil > isolate.now() || rule.strict > 0 ? 0 : rule.threshold - 1;
     if (untold > silent)
       this.fail(
         `the owner of ${client} under ${rule.name} does not count ${untold} that ${isolate.name} admitted`,
       );
     // Merged with a later one, an admission counts for longer, but never for two windows.
-    const held = record.credit.getUsedOrReserved(isolate.now()) - own(0, now - 2 * rule.window);
+    const held = record.lease.getUsedOrReserved(isolate.now()) - own(0, now - 2 * rule.window);
     if (held > 0)
       this.fail(`${isolate.name} holds ${held} of ${client}'s credit under ${rule.name} for nobody`);
   }

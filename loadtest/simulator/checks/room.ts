@@ -33,28 +33,28 @@ export class Room extends Checker {
     const until = barredBy(done);
     const { now } = this.truth.world.agenda;
     if (truth !== undefined && isReleaseAction(done.command.action)) {
-      const shares = [...(done.account?.shares.all.values() ?? [])].filter(isAssumedSpent);
+      const shares = [...(done.account?.leases.all.values() ?? [])].filter(isAssumedSpent);
       this.#countsOn.set(
         truth,
-        shares.reduce((sum, { paid }) => sum + (paid?.cost ?? 0), 0),
+        shares.reduce((sum, { granted }) => sum + (granted?.cost ?? 0), 0),
       );
     }
     if (truth !== undefined && until !== undefined)
       this.#barredUntil.set(truth, Math.max(now, until - clock.aheadMs));
   }
 
-  override served({ clock }: Owner, { policy, key, barredUntil, shares }: Account): void {
+  override served({ clock }: Owner, { policy, key, bannedUntil, leases }: Account): void {
     const truth = this.truth.byAccount(`${policy.version}.${key}`);
     if (truth === undefined) return;
     const { now } = this.truth.world.agenda;
-    const until = now + between(clock.now(), barredUntil);
+    const until = now + between(clock.now(), bannedUntil);
     this.#barredUntil.set(truth, Math.max(until, this.#barredUntil.get(truth) ?? 0));
     // Who hears a recall returns what he holds.
     const deafSince = now - REVOKE_TIMEOUT - this.truth.newsMs;
     const isHeard = this.truth.world.isolates.every((one) => this.truth.deafAt(one) < deafSince);
     let cost = 0;
-    for (const { isLost, unused, paid } of shares.all.values())
-      if (isLost && !isHeard) cost += unused + (paid?.cost ?? 0);
+    for (const { isLost, unused, granted } of leases.all.values())
+      if (isLost && !isHeard) cost += unused + (granted?.cost ?? 0);
     const lost = this.#lost.get(truth) ?? [];
     this.#lost.set(truth, lost);
     if (lost.at(-1)?.cost !== cost) lost.push({ at: now, cost });

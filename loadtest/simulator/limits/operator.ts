@@ -81,7 +81,7 @@ export class Operator {
 
   /** A caller can name a plan, but not a number. */
   #send(isolate: Isolate, client: string, index: number, action: CommandAction): void {
-    const { rule, heard } = isolate.clients.allowances[index] ?? {};
+    const { rule, latestChange } = isolate.clients.localLimits[index] ?? {};
     if (rule === undefined) throw new RangeError(`there is no rule ${index}`);
     const { key, tag } = this.#history.getLedger(client);
     const limit = rule.sharesId === true ? "rule" : "unknown";
@@ -91,7 +91,7 @@ export class Operator {
         `${isolate.name} sends ${JSON.stringify(action)} for ${client}, plan ${rule.plan?.name ?? "none"}`,
     );
     this.#history.noteCall(isolate, client, rule, limit);
-    this.#world.send(isolate, rule, { ...stated, change: heard, key, action }, () => {});
+    this.#world.send(isolate, rule, { ...stated, change: latestChange, key, action }, () => {});
   }
 
   #change(isolate: Isolate): void {

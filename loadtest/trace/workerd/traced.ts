@@ -17,7 +17,7 @@ export class KeyOwner extends DeployedOwner {
     events.push(...asks.map(toldAsk));
     const reply = await super.ask(frame);
     const answered = decodeReply(reply, asks);
-    if (answered.ok) events.push(...answered.answers.map(toldAnswer));
+    if (answered.ok) events.push(...answered.replies.map(toldAnswer));
     return reply;
   }
 }

@@ -68,13 +68,13 @@ export function encodeAudit(state: AuditState): Uint8Array {
   });
 }
 
-function serializeKey({ actual, exact, wanted, before, windows, ...key }: AuditedKey): StoredKey {
+function serializeKey({ actual, exact, demand, previous, windows, ...key }: AuditedKey): StoredKey {
   return {
     ...key,
-    wanted: serializeCount(wanted),
+    wanted: serializeCount(demand),
     actual: serializeCount(actual),
     exact: serializeCount(exact),
-    ...(before !== undefined && { before: { ...before, sources: [...before.sources] } }),
+    ...(previous !== undefined && { before: { ...previous, sources: [...previous.sources] } }),
     windows: Array.from(windows, ([index, window]) => [index, { ...window, sources: [...window.sources] }]),
   };
 }
@@ -109,8 +109,8 @@ function deserializeKey(
     const { actual, exact, wanted, before } = key;
     return {
       ...{ offsetMs, trustedFrom, windows, actual: deserializeCount(actual), exact: deserializeCount(exact) },
-      wanted: wanted === undefined ? createAuditCount() : deserializeCount(wanted),
-      before: before && { ...before, sources: new Set(before.sources) },
+      demand: wanted === undefined ? createAuditCount() : deserializeCount(wanted),
+      previous: before && { ...before, sources: new Set(before.sources) },
     };
   }
   // The old estimate is too coarse to continue from, so the key's count restarts after that window.

@@ -50,12 +50,12 @@ export interface AuditedKey {
   /** The cost that the exact count allows. */
   exact: AuditCount;
   /** The demand: all requested cost, whether allowed or rejected. */
-  readonly wanted: AuditCount;
+  readonly demand: AuditCount;
   /** Observations are complete from this time on. */
   trustedFrom: EpochMs;
   readonly windows: Map<number, AuditedWindow>;
   /** The most recently closed window. Its cost may still count in the next window. */
-  before: (WindowSources & { readonly window: number }) | undefined;
+  previous: (WindowSources & { readonly window: number }) | undefined;
 }
 
 export const createAuditedKey = (offsetMs: DurationMs, trustedFrom: EpochMs): AuditedKey => ({
@@ -64,9 +64,9 @@ export const createAuditedKey = (offsetMs: DurationMs, trustedFrom: EpochMs): Au
     trustedFrom,
     actual: createAuditCount(),
     exact: createAuditCount(),
-    wanted: createAuditCount(),
+    demand: createAuditCount(),
     windows: new Map(),
-    before: undefined,
+    previous: undefined,
   },
 });
 
@@ -82,7 +82,7 @@ export const createAuditedWindow = (): AuditedWindow => ({
 export function replayWindow(
   policy: RulePolicy,
   stepMs: DurationMs,
-  { actual, exact, wanted }: AuditedKey,
+  { actual, exact, demand }: AuditedKey,
   window: AuditedWindow,
   start: EpochMs,
   rows: readonly ObservedRow[],
@@ -99,7 +99,7 @@ export function replayWindow(
   batches.sort((a, b) => a.at - b.at || Number(b.wasAdmitted) - Number(a.wasAdmitted) || a.cost - b.cost);
   let peakDemand = 0;
   for (const batch of batches) {
-    peakDemand = Math.max(peakDemand, recordDemand(policy, wanted, batch));
+    peakDemand = Math.max(peakDemand, recordDemand(policy, demand, batch));
     const { admitted, left } = admitExactly(policy, exact, batch);
     recordBatch(policy, actual, batch, batch.wasAdmitted ? batch.requests : 0);
     if (batch.wasAdmitted && admitted < batch.requests) window.left = left;
@@ -117,8 +117,8 @@ export function closeWindow(
 ): AccuracyTotals | undefined {
   const { admitted, exact, sources, unowned } = window;
   const lookbackMs = getLookbackMs(policy);
-  const before = lookbackMs > 0 && key.before?.window === index - 1 ? key.before : undefined;
-  key.before = { window: index, sources, unowned };
+  const before = lookbackMs > 0 && key.previous?.window === index - 1 ? key.previous : undefined;
+  key.previous = { window: index, sources, unowned };
   key.exact = cloneAuditCount(key.actual);
   if (after(windowStart(policy.grid, index), durationMs(-lookbackMs)) < key.trustedFrom) return undefined;
   const over = Math.max(0, admitted - exact);

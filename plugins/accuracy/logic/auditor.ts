@@ -14,8 +14,8 @@
 import { findAlgorithm } from "../../../shared/algorithms/table.ts";
 import { alignToWindow, getCalendarWindowByIndex } from "../../../shared/calendar.ts";
 import { MESSAGE_AGE_MAX } from "../../../shared/owner/leases.ts";
+import type { AccuracyStats, DemandSummary } from "../../../shared/protocol/dashboard-stream.ts";
 import type { RulePolicy } from "../../../shared/protocol/policy.ts";
-import type { AccuracyStats, DemandSummary } from "../../../shared/telemetry/live.ts";
 import {
   after,
   type DurationMs,

@@ -3,8 +3,8 @@
  * rejected the clients whose peak demand exceeds it.
  */
 import * as v from "valibot";
+import type { DemandSummary } from "../../../shared/protocol/dashboard-stream.ts";
 import { count, time } from "../../../shared/protocol/fields.ts";
-import type { DemandSummary } from "../../../shared/telemetry/live.ts";
 import { after, type DurationMs, durationMs, type EpochMs } from "../../../shared/time.ts";
 import { AUDIT_SAMPLE_RATE } from "./key-sample.ts";
 

@@ -60,11 +60,13 @@ interface OpenWindow extends Omit<ObservedWindow, "rows" | "complete"> {
   readonly rows: Map<string, [number, number, number, number, number]>;
 }
 
-/** The buffered observations for one rule's auditor. `flight` is the report that awaits acknowledgement. */
+/** The buffered observations for one rule's auditor. `inFlight` is the report that awaits acknowledgement. */
 interface RuleBuffer {
   readonly open: Map<string, OpenWindow>;
   seq: number;
-  flight: { readonly bytes: Uint8Array; readonly madeAt: EpochMs; readonly lostUntil: EpochMs } | undefined;
+  inFlight:
+    | { readonly bytes: Uint8Array; readonly createdAt: EpochMs; readonly lostUntil: EpochMs }
+    | undefined;
   lostUntil: EpochMs;
 }
 
@@ -79,11 +81,11 @@ export class Observations {
   constructor(source: string, rules: readonly Rule[]) {
     this.#source = source;
     this.#rules = rules;
-    this.#buffers = rules.map(() => ({ open: new Map(), seq: 0, flight: undefined, lostUntil: NEVER }));
+    this.#buffers = rules.map(() => ({ open: new Map(), seq: 0, inFlight: undefined, lostUntil: NEVER }));
   }
 
   /** Records the outcome of a request. */
-  record({ ruleIndex, hi, lo, at, cost, outcome, byHand }: AuditSample): void {
+  record({ ruleIndex, hi, lo, at, cost, outcome, isOverridden }: AuditSample): void {
     const rule = this.#rules[ruleIndex];
     const buffer = this.#buffers[ruleIndex];
     // An auditor replays requests under a single limit, which is the rule's own.
@@ -95,7 +97,7 @@ export class Observations {
       buffer.lostUntil = later(buffer.lostUntil, windowEnd(grid, window));
       return;
     }
-    if (byHand) this.#markIncomplete(open);
+    if (isOverridden) this.#markIncomplete(open);
     if (!open.complete) return;
     const stepMs = getStepMs(rule);
     const lastStep = Math.ceil(grid.lengthMs / stepMs) - 1;
@@ -143,7 +145,7 @@ export class Observations {
   getDueRules(now: EpochMs): readonly number[] {
     return this.#buffers.flatMap((buffer, ruleIndex) => {
       this.#expire(buffer, now);
-      return buffer.flight !== undefined || buffer.open.size > 0 || buffer.lostUntil !== NEVER
+      return buffer.inFlight !== undefined || buffer.open.size > 0 || buffer.lostUntil !== NEVER
         ? [ruleIndex]
         : [];
     });
@@ -158,7 +160,7 @@ export class Observations {
     const rule = this.#rules[ruleIndex];
     if (buffer === undefined || rule === undefined) return undefined;
     this.#expire(buffer, now);
-    if (buffer.flight !== undefined) return buffer.flight.bytes;
+    if (buffer.inFlight !== undefined) return buffer.inFlight.bytes;
     if (buffer.open.size === 0 && buffer.lostUntil === NEVER) return undefined;
     const windows = Array.from(buffer.open.values(), (open) => ({ ...open, rows: listRows(open) }));
     buffer.seq += 1;
@@ -170,7 +172,7 @@ export class Observations {
       windows,
       ...(buffer.lostUntil !== NEVER && { lostUntil: buffer.lostUntil }),
     });
-    buffer.flight = { bytes, madeAt: now, lostUntil: buffer.lostUntil };
+    buffer.inFlight = { bytes, createdAt: now, lostUntil: buffer.lostUntil };
     buffer.lostUntil = NEVER;
     for (const open of buffer.open.values()) this.#rowCount -= open.rows.size;
     this.#windowCount -= buffer.open.size;
@@ -181,23 +183,23 @@ export class Observations {
   /** Called when the auditor has acknowledged a report. */
   onAcknowledged(ruleIndex: number, bytes: Uint8Array): void {
     const buffer = this.#buffers[ruleIndex];
-    if (buffer?.flight?.bytes === bytes) buffer.flight = undefined;
+    if (buffer?.inFlight?.bytes === bytes) buffer.inFlight = undefined;
   }
 
   /** Called when the auditor cannot decode a report. */
   onRefused(ruleIndex: number, bytes: Uint8Array, now: EpochMs): void {
     const buffer = this.#buffers[ruleIndex];
-    if (buffer?.flight?.bytes === bytes) this.#dropReport(buffer, now);
+    if (buffer?.inFlight?.bytes === bytes) this.#dropReport(buffer, now);
   }
 
   #expire(buffer: RuleBuffer, now: EpochMs): void {
-    if (buffer.flight !== undefined && after(buffer.flight.madeAt, OBSERVED_TTL) <= now)
+    if (buffer.inFlight !== undefined && after(buffer.inFlight.createdAt, OBSERVED_TTL) <= now)
       this.#dropReport(buffer, now);
   }
 
   #dropReport(buffer: RuleBuffer, now: EpochMs): void {
-    const reportedLostUntil = buffer.flight?.lostUntil ?? NEVER;
-    buffer.flight = undefined;
+    const reportedLostUntil = buffer.inFlight?.lostUntil ?? NEVER;
+    buffer.inFlight = undefined;
     buffer.lostUntil = later(later(buffer.lostUntil, reportedLostUntil), now);
   }
 }

@@ -6,7 +6,7 @@
 import { getTagDigits } from "../../../shared/keys/key.ts";
 
 import type { RetainedAnnouncement } from "../../../shared/protocol/announcements.ts";
-import type { TimelineEvent } from "../../../shared/telemetry/live.ts";
+import type { TimelineEvent } from "../../../shared/protocol/dashboard-stream.ts";
 import { type EpochMs, later, NEVER } from "../../../shared/time.ts";
 import type { ReportedKey } from "../../metrics/logic/report.ts";
 
@@ -58,7 +58,7 @@ export class Timelines {
     if (!isExpired && (epoch < timeline.epoch || (epoch === timeline.epoch && version <= timeline.version)))
       return;
     const { claimedUntil } = announcement;
-    const blockedUntil = later(announcement.fullUntil, announcement.barredUntil);
+    const blockedUntil = later(announcement.overLimitUntil, announcement.bannedUntil);
     const pop = announcement.claimedBy ?? null;
     if (!isExpired && epoch > timeline.epoch && timeline.epoch > 0)
       appendEvent(timeline, { at: now, what: "moved", pop, epoch, until: null });

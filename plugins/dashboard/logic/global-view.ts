@@ -13,7 +13,7 @@ import {
   type LiveRule,
   type ManualChangeView,
   OUTCOMES,
-} from "../../../shared/telemetry/live.ts";
+} from "../../../shared/protocol/dashboard-stream.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import {
   GROUP_ATTRIBUTES,

@@ -81,7 +81,7 @@ export interface ListedClient {
   /** A lower bound. If `LimitedClients` lists the client's denial period, that has the exact count. */
   readonly denied: number;
   /** Missing if there are few enough clients to list all of them. */
-  readonly why?: OutlierReason;
+  readonly reason?: OutlierReason;
 }
 
 /**
@@ -100,9 +100,9 @@ export interface LimitedSummary {
   /** Largest first. */
   readonly groups: readonly ClientGroup[];
   /** The clients that are listed individually, most important first. */
-  readonly alone: readonly ListedClient[];
+  readonly listed: readonly ListedClient[];
   /** The number of clients in groups that are not listed. */
-  readonly more: number;
+  readonly unlistedCount: number;
 }
 
 export function summarizeLimited(members: readonly LimitedSetEntry[], now: EpochMs): LimitedSummary {
@@ -120,11 +120,11 @@ export function summarizeLimited(members: readonly LimitedSetEntry[], now: Epoch
       (a, b) => b.clients - a.clients,
     ),
     groups: groups.slice(0, GROUPS_LISTED_MAX),
-    alone: Array.from(individuals, ([{ texts, hash, since, denied }, reason]) => ({
+    listed: Array.from(individuals, ([{ texts, hash, since, denied }, reason]) => ({
       ...{ rule: texts[0] ?? "", hash, since, denied },
-      ...(reason && { why: reason }),
+      ...(reason && { reason }),
     })),
-    more: groups.slice(GROUPS_LISTED_MAX).reduce((sum, group) => sum + group.clients, 0),
+    unlistedCount: groups.slice(GROUPS_LISTED_MAX).reduce((sum, group) => sum + group.clients, 0),
   };
 }
 

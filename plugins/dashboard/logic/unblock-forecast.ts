@@ -12,14 +12,14 @@ const HEADROOM = 1.1;
 
 export interface UnblockForecast {
   /** The demand in one window, as cost. */
-  readonly asks: number;
+  readonly demand: number;
   /**
    * Roughly how long the client is allowed after its counter is reset, or `null` if it never reaches the
    * limit.
    */
-  readonly lastsMs: number | null;
+  readonly allowedForMs: number | null;
   /** A limit that covers the demand. */
-  readonly enough: number;
+  readonly sufficientLimit: number;
 }
 
 /**
@@ -42,9 +42,9 @@ export function forecastUnblock(
   // A bucket refills while the client empties it.
   const drainPerWindow = findAlgorithm(algorithm)?.refillsEvenly ? demand - limit : demand;
   return {
-    asks: demand,
-    lastsMs: exceedsLimit ? Math.round((windowMs * limit) / drainPerWindow) : null,
-    enough: exceedsLimit ? roundUp(demand * HEADROOM) : limit,
+    demand,
+    allowedForMs: exceedsLimit ? Math.round((windowMs * limit) / drainPerWindow) : null,
+    sufficientLimit: exceedsLimit ? roundUp(demand * HEADROOM) : limit,
   };
 }
 

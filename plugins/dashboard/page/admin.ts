@@ -1,6 +1,10 @@
 /** The dashboard's calls to the HTTP API. */
 
-import type { AttributedRuleChange, BulkChangeResult, FoundClient } from "../../../shared/telemetry/live.ts";
+import type {
+  AttributedRuleChange,
+  BulkChangeResult,
+  FoundClient,
+} from "../../../shared/protocol/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 

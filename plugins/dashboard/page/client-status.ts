@@ -1,7 +1,7 @@
 /** Describes a client's current state in one sentence. Pure. */
 
 import { formatKey } from "../../../shared/keys/display.ts";
-import type { LiveClient } from "../../../shared/telemetry/live.ts";
+import type { LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
 import type { LimitedRow } from "./denial-history.ts";
 import { formatCount, formatTimeLeft } from "./format.ts";
 import { formatCurrentWindow, formatTimeOfDay, formatTimes } from "./phrases.ts";

@@ -1,7 +1,11 @@
 /** The card for the selected client: its current state, its timeline and its counter. */
 import { formatKey } from "../../../shared/keys/display.ts";
+import type {
+  LiveClient,
+  ManualChangeView,
+  TimelineEvent,
+} from "../../../shared/protocol/dashboard-stream.ts";
 import type { RuleSettings } from "../../../shared/rules/rule-settings.ts";
-import type { LiveClient, ManualChangeView, TimelineEvent } from "../../../shared/telemetry/live.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import { isUnlimited } from "./action-dialog.ts";
 import { canQueryOwner, type OperatorActionKind } from "./admin.ts";

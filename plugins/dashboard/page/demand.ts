@@ -30,18 +30,18 @@ export function getForecast(row: LimitedRow, now: number): UnblockForecast | und
 /** `asks for about 180 a minute, 100 a minute allowed`. Empty for an unknown rule. */
 export function describeDemand(row: LimitedRow, now: number): string {
   if (row.quota === undefined) return "";
-  const demand = getForecast(row, now)?.asks;
+  const demand = getForecast(row, now)?.demand;
   const allowed = `${formatQuota(row.quota)} allowed`;
   return demand === undefined ? allowed : `asks for ${formatApproxRate(demand, row.quota)}, ${allowed}`;
 }
 
 /** Describes the expected effect of unblocking the client, for the unblock dialog. */
-export function describeForecast(row: LimitedRow, { asks: demand, lastsMs }: UnblockForecast): string {
+export function describeForecast(row: LimitedRow, { demand, allowedForMs }: UnblockForecast): string {
   if (row.quota === undefined) return "";
   const summary = `It asks for ${formatApproxRate(demand, row.quota)} and may have ${formatCount(row.quota.limit)}`;
-  return lastsMs === null
+  return allowedForMs === null
     ? `It asks for ${formatApproxRate(demand, row.quota)}, which the limit allows: it stays let in.`
-    : `${summary}: at this pace it is limited again after about ${formatApproxDuration(lastsMs).replace(".0", "")}.`;
+    : `${summary}: at this pace it is limited again after about ${formatApproxDuration(allowedForMs).replace(".0", "")}.`;
 }
 
 const formatApproxRate = (demand: number, clientQuota: NonNullable<LimitedRow["quota"]>): string =>

@@ -5,7 +5,7 @@ import type {
   LimitedClients,
   LiveRule,
   ManualChangeView,
-} from "../../../shared/telemetry/live.ts";
+} from "../../../shared/protocol/dashboard-stream.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import { type CachedHistory, getClaimId, type State } from "./state.ts";
 

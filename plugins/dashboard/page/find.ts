@@ -1,6 +1,6 @@
 /** Finds a client by an IP address, a key's value, part of a displayed key, or a hash. */
 import { formatKey } from "../../../shared/keys/display.ts";
-import type { FoundClient, LiveClient } from "../../../shared/telemetry/live.ts";
+import type { FoundClient, LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
 import { byId, html, setText } from "./dom.ts";
 import type { SelectedClient } from "./selected-client.ts";
 

@@ -1,7 +1,7 @@
 /** The dialog for banning or unblocking a group of similar clients. It shows the number of clients first. */
 
 import { BULK_CHANGE_MAX, type CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
-import type { BulkChangeResult } from "../../../shared/telemetry/live.ts";
+import type { BulkChangeResult } from "../../../shared/protocol/dashboard-stream.ts";
 import { showActionResult } from "./action-result.ts";
 import { byId, setText } from "./dom.ts";
 import { formatCount } from "./format.ts";

@@ -1,6 +1,6 @@
 /** Loads the hubs' history when the page opens, and keeps it up to date. */
 import { REGIONS } from "../../../shared/places/region.ts";
-import type { Cell, HistoryView } from "../../../shared/telemetry/live.ts";
+import type { Cell, HistoryView } from "../../../shared/protocol/dashboard-stream.ts";
 import { createCachedHistory, mergeHistory } from "./denial-history.ts";
 import { Series } from "./series.ts";
 import type { CachedHistory, State } from "./state.ts";

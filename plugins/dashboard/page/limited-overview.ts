@@ -85,7 +85,7 @@ export function getCurrentOverview(
   const isKnown = hasTotals || rows.length > 0 || now - state.beganAt > HUB_REPLY_MS;
   const summary = hasTotals ? totals : summarizeRows(rows, now);
   return {
-    ...buildLimitedOverview(summary, createRowLookup(state, rows, now, summary.alone), ruleFilter),
+    ...buildLimitedOverview(summary, createRowLookup(state, rows, now, summary.listed), ruleFilter),
     ...(!isKnown && { clients: undefined }),
     ...{ deniedPerSecond, isAtLeast: hasTotals ? missing.length > 0 : rows.length >= HUB_LIST_MAX },
   };
@@ -115,15 +115,15 @@ const getClientId = ({ rule, hash }: { readonly rule: string; readonly hash: str
   `${rule} ${hash}`;
 
 function buildLimitedOverview(
-  { clients, isEstimate, rules, alone: individuals, groups, more }: LimitedSummary,
-  getRow: (client: LimitedSummary["alone"][number]) => LimitedRow | undefined,
+  { clients, isEstimate, rules, listed: individuals, groups, unlistedCount }: LimitedSummary,
+  getRow: (client: LimitedSummary["listed"][number]) => LimitedRow | undefined,
   ruleFilter: string | undefined,
 ): Pick<LimitedOverview, "clients" | "isEstimate" | "rules" | "lines" | "more"> {
   const isShown = ({ rule }: { readonly rule: string }): boolean =>
     ruleFilter === undefined || rule === ruleFilter;
   const clientLines = individuals.filter(isShown).flatMap((client): readonly ClientLine[] => {
     const row = getRow(client);
-    return row === undefined ? [] : [{ kind: "client", id: getClientId(client), row, why: client.why }];
+    return row === undefined ? [] : [{ kind: "client", id: getClientId(client), row, why: client.reason }];
   });
   const groupLines = groups.filter(isShown).map((group): GroupLine => {
     const id = `${group.rule} ${JSON.stringify(group.common)}`;
@@ -134,7 +134,7 @@ function buildLimitedOverview(
   return {
     ...{ isEstimate, rules, lines: [...clientLines, ...groupLines] },
     ...(ruleFilter === undefined
-      ? { clients, more }
+      ? { clients, more: unlistedCount }
       : { clients: ruleClients, more: Math.max(0, ruleClients - listed) }),
   };
 }
@@ -147,8 +147,8 @@ function createRowLookup(
   state: State,
   rows: readonly LimitedRow[],
   now: number,
-  individuals: LimitedSummary["alone"],
-): (client: LimitedSummary["alone"][number]) => LimitedRow {
+  individuals: LimitedSummary["listed"],
+): (client: LimitedSummary["listed"][number]) => LimitedRow {
   const byClient = new Map(rows.map((row) => [getClientId(row), row]));
   const getQuota = createQuotaLookup(state, now);
   let pastRows: ReadonlyMap<string, LimitedRow> | undefined;

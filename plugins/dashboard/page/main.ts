@@ -10,7 +10,7 @@
  */
 import { formatKey } from "../../../shared/keys/display.ts";
 import "./page.css";
-import type { LiveClient } from "../../../shared/telemetry/live.ts";
+import type { LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import { ActionDialog } from "./action-dialog.ts";
 import { formatUrlState, parseUrlState, SANDBOX_FRAGMENT } from "./address-bar.ts";
@@ -145,7 +145,7 @@ const actionDialog = new ActionDialog({
   getForecast: (client) => {
     const row = findLimitedRow(client);
     const forecast = row && getForecast(row, getWorkerTime());
-    return row && forecast && { words: describeForecast(row, forecast), enough: forecast.enough };
+    return row && forecast && { words: describeForecast(row, forecast), enough: forecast.sufficientLimit };
   },
 });
 const openAction = (kind: OperatorActionKind, client: SelectedClient): void =>
@@ -183,7 +183,7 @@ const list = new LimitedList({
   openAction,
   select: openClient,
   openGroupAction: (kind, { rule, common, clients }) => {
-    const individuals = state.everywhere.getTotals(getWorkerTime()).alone.map(({ hash }) => hash);
+    const individuals = state.everywhere.getTotals(getWorkerTime()).listed.map(({ hash }) => hash);
     groupDialog.open(kind, { rule, common, clients, except: new Set(individuals) });
   },
 });

@@ -1,7 +1,7 @@
 /** A snapshot of the dashboard's state, as clients, rules and POPs. Pure. */
 
+import type { KeyCount, LiveAnnouncement, LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
 import type { RuleSettings } from "../../../shared/rules/rule-settings.ts";
-import type { KeyCount, LiveAnnouncement, LiveClient } from "../../../shared/telemetry/live.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import type { State } from "./state.ts";
 

@@ -1,5 +1,5 @@
 /** Summarises the decisions of one minute or hour for the map and the statistics. Pure. */
-import type { Cell } from "../../../shared/telemetry/live.ts";
+import type { Cell } from "../../../shared/protocol/dashboard-stream.ts";
 import type { Overview } from "./overview.ts";
 
 export interface PastDecisions {

@@ -1,6 +1,6 @@
 /** Formats phrases about clients so that an on-call engineer can read them at a glance. Pure. */
 import { isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
-import type { LiveRule } from "../../../shared/telemetry/live.ts";
+import type { LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
 import { formatCount } from "./format.ts";
 

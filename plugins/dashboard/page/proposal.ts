@@ -6,7 +6,7 @@
  * always proposed as a trial.
  */
 import { formatProposalStats, formatRate, proposeLimit } from "../../../shared/proposals/limit.ts";
-import type { DemandSummary, LiveRule } from "../../../shared/telemetry/live.ts";
+import type { DemandSummary, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
 import { getForecast } from "./demand.ts";
 import { formatCount } from "./format.ts";
@@ -30,7 +30,7 @@ export const getCustomerDemands = (
 ): readonly number[] =>
   lines.flatMap((line) =>
     line.kind === "client" && line.why === "regular" && line.row.rule === rule
-      ? (getForecast(line.row, now)?.asks ?? [])
+      ? (getForecast(line.row, now)?.demand ?? [])
       : [],
   );
 

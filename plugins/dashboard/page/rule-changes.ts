@@ -3,7 +3,7 @@
  * ends it, and the dialog that makes a change.
  */
 import { formatKey } from "../../../shared/keys/display.ts";
-import type { AttributedRuleChange, LiveRule } from "../../../shared/telemetry/live.ts";
+import type { AttributedRuleChange, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { formatDuration } from "../../../shared/time.ts";
 import { showActionResult } from "./action-result.ts";
 import type { UnconfirmedRuleChange } from "./admin.ts";

@@ -1,5 +1,5 @@
 /** Requests per second by kind of decision, derived from counters that only grow. Pure. */
-import { type Counts, OUTCOMES } from "../../../shared/telemetry/live.ts";
+import { type Counts, OUTCOMES } from "../../../shared/protocol/dashboard-stream.ts";
 
 /** The number of seconds to keep. */
 export const SERIES_SECONDS = 120;

@@ -8,7 +8,7 @@ import type {
   LiveAnnouncement,
   LiveMessage,
   LiveRule,
-} from "../../../shared/telemetry/live.ts";
+} from "../../../shared/protocol/dashboard-stream.ts";
 import { applyLimitedMessage } from "./denial-history.ts";
 
 import { getClaimId, getRuleKey, type State } from "./state.ts";

@@ -9,7 +9,7 @@ import type {
   LiveAnnouncement,
   LiveClient,
   LiveRule,
-} from "../../../shared/telemetry/live.ts";
+} from "../../../shared/protocol/dashboard-stream.ts";
 import { GlobalView } from "../logic/global-view.ts";
 import { Series } from "./series.ts";
 

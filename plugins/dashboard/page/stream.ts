@@ -1,6 +1,7 @@
 /** Reads the live stream while the page is open. Reconnects whenever the stream ends. */
+
+import type { LiveMessage } from "../../../shared/protocol/dashboard-stream.ts";
 import { NOT_FOUND_MESSAGE } from "../../../shared/status.ts";
-import type { LiveMessage } from "../../../shared/telemetry/live.ts";
 import { parseErrorDetail } from "./admin.ts";
 import { EventStreamReader } from "./event-stream.ts";
 

@@ -2,7 +2,7 @@
  * The tables of the busiest clients, of claims by rule, and of the measured overshoot next to its maximum.
  */
 import { formatKey } from "../../../shared/keys/display.ts";
-import type { Accuracy, AccuracyStats } from "../../../shared/telemetry/live.ts";
+import type { Accuracy, AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { byId, createKeyedList, html, setText } from "./dom.ts";
 import { formatCount, formatTimeLeft } from "./format.ts";
 import type { ClientRow, Overview, RuleRow } from "./overview.ts";

@@ -1,5 +1,5 @@
 /** The time slider: requests and denials by minute or hour, with times below and marks for manual changes. */
-import type { ManualChangeView } from "../../../shared/telemetry/live.ts";
+import type { ManualChangeView } from "../../../shared/protocol/dashboard-stream.ts";
 import { byId, html, setAttribute, setText, svg } from "./dom.ts";
 import { formatTimeOfDay, formatWeekday } from "./phrases.ts";
 import type { CachedHistory } from "./state.ts";

@@ -2,7 +2,7 @@
  * This month's usage under rules that record it: a bar for each day, and the clients with the highest usage.
  */
 import { formatKey } from "../../../shared/keys/display.ts";
-import type { LiveRule } from "../../../shared/telemetry/live.ts";
+import type { LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { type ApiAccess, fetchJson } from "./admin.ts";
 import { byId, html, setAttribute, setText, svg } from "./dom.ts";
 import { formatCompact, formatCount } from "./format.ts";

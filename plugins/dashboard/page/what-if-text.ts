@@ -1,5 +1,5 @@
 /** Describes how many clients a different limit would have rejected. Pure. */
-import type { DemandSummary } from "../../../shared/telemetry/live.ts";
+import type { DemandSummary } from "../../../shared/protocol/dashboard-stream.ts";
 import { estimateOverLimit } from "./estimate.ts";
 import { formatCount } from "./format.ts";
 

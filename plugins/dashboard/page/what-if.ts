@@ -3,7 +3,7 @@
  * exactly.
  */
 import { findAlgorithm, isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
-import type { Accuracy, DemandSummary, LiveRule } from "../../../shared/telemetry/live.ts";
+import type { Accuracy, DemandSummary, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { byId, setAttribute, setText } from "./dom.ts";
 import type { LimitedOverview } from "./limited-overview.ts";
 import { formatQuota } from "./phrases.ts";

@@ -61,9 +61,9 @@ function buildReportedKey(
   now: EpochMs,
 ): ReportedKey {
   const client = clients.getRecordAt(slot);
-  const until = client?.credit.blocks.getBlockedUntil(now) ?? NEVER;
+  const until = client?.lease.blocks.getBlockedUntil(now) ?? NEVER;
   const { version, excessMax } = getRuleAt(clients, slot);
-  const leased = client?.credit.getLeased(now) ?? 0;
+  const leased = client?.lease.getLeased(now) ?? 0;
   return {
     rule: version,
     tag: getTagAt(clients, slot),
@@ -75,8 +75,8 @@ function buildReportedKey(
     ...(excessMax !== undefined && {
       threshold: clients.getThreshold(clients.table.getRuleIndex(slot), now),
     }),
-    claimed: (client?.credit.claimedUntil ?? NEVER) > now,
+    claimed: (client?.lease.claimedUntil ?? NEVER) > now,
     blockedUntil: until > now ? until : null,
-    blockedSince: until > now ? (client?.credit.blocks.since ?? null) : null,
+    blockedSince: until > now ? (client?.lease.blocks.since ?? null) : null,
   };
 }

@@ -10,8 +10,8 @@
  * is counted twice (Wegman's adaptive sampling, Flajolet 1990).
  */
 import { parseTag } from "../../../shared/keys/key.ts";
+import type { LimitedSetDelta } from "../../../shared/protocol/dashboard-stream.ts";
 import type { KeyHash } from "../../../shared/protocol/policy.ts";
-import type { LimitedSetDelta } from "../../../shared/telemetry/live.ts";
 import {
   after,
   type DurationMs,

@@ -1,8 +1,8 @@
 /** Counts a region's decisions by POP and rule for each minute, and rolls them up for each hour. */
 import * as v from "valibot";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
+import { type Cell, OUTCOMES } from "../../../shared/protocol/dashboard-stream.ts";
 import { count } from "../../../shared/protocol/fields.ts";
-import { type Cell, OUTCOMES } from "../../../shared/telemetry/live.ts";
 import type { Report } from "./report.ts";
 
 export const MINUTE_MS = 60_000;

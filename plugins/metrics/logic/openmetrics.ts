@@ -4,8 +4,12 @@
  */
 import type { RegionMetrics } from "../../../shared/hub/region-metrics.ts";
 import type { Region } from "../../../shared/places/region.ts";
+import {
+  type AccuracyStats,
+  type AttributedRuleChange,
+  OUTCOMES,
+} from "../../../shared/protocol/dashboard-stream.ts";
 import { SCHEMA } from "../../../shared/protocol/schema.ts";
-import { type AccuracyStats, type AttributedRuleChange, OUTCOMES } from "../../../shared/telemetry/live.ts";
 import { VERSION } from "../../../shared/version.ts";
 import {
   classifyFailure,

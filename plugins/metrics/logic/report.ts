@@ -7,8 +7,8 @@ import * as v from "valibot";
 import { RULES_REPORTED_MAX } from "../../../shared/hub/region-metrics.ts";
 
 import { type Decoded, decode, encode } from "../../../shared/protocol/codec.ts";
+import type { LimitedSetDelta } from "../../../shared/protocol/dashboard-stream.ts";
 import { count, hex, positive, time } from "../../../shared/protocol/fields.ts";
-import type { LimitedSetDelta } from "../../../shared/telemetry/live.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 import { DENIED_REPORTED_MAX, type DeniedClient, OTHER_RULES_MAX } from "./denials.ts";
 import {
@@ -137,7 +137,7 @@ export type IsolateStatus = Pick<
   | "adrift"
 > & {
   /** Requests paid from a lease since the last report, by rule. They are added to the counters. */
-  readonly paidByLoan?: Float64Array;
+  readonly paidByLease?: Float64Array;
 };
 
 /** Acknowledges that a hub has stored a report. */
@@ -159,7 +159,7 @@ const receiptSchema = v.union([
 export type ReceiptReply = v.InferOutput<typeof receiptSchema>;
 
 export const encodeReport = (
-  report: Receipt & TallyReading & Omit<IsolateStatus, "paidByLoan">,
+  report: Receipt & TallyReading & Omit<IsolateStatus, "paidByLease">,
 ): Uint8Array => encode(report);
 export const decodeReport = (bytes: unknown): Decoded<Report> => decode(reportSchema, bytes);
 export const encodeReceipt = (reply: ReceiptReply, schema?: number): Uint8Array => encode(reply, schema);

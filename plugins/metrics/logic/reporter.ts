@@ -38,7 +38,7 @@ export const REPORT_IDLE_MAX: DurationMs = durationMs(300_000);
 interface UnackedReport {
   readonly seq: number;
   readonly frame: Uint8Array;
-  readonly counted: TallySnapshot;
+  readonly snapshot: TallySnapshot;
   readonly builtAt: EpochMs;
 }
 
@@ -85,9 +85,9 @@ export class Reporter {
 
   /** Returns how long new counts may be batched, or `undefined` if there are none. */
   getInterval(now: EpochMs): DurationMs | undefined {
-    const { requests, anything } = this.#tally.diffSince(this.#inFlight?.counted ?? this.#acked);
-    if (this.#isWatched(now) && (anything || this.#isDirty)) return durationMs(0);
-    if (!anything) return undefined;
+    const { requests, hasChanges } = this.#tally.diffSince(this.#inFlight?.snapshot ?? this.#acked);
+    if (this.#isWatched(now) && (hasChanges || this.#isDirty)) return durationMs(0);
+    if (!hasChanges) return undefined;
     return requests >= REPORT_BUSY_REQUESTS ? REPORT_INTERVAL_MIN : REPORT_INTERVAL_MAX;
   }
 
@@ -96,7 +96,7 @@ export class Reporter {
     const last = this.#unacked.at(-1);
     const hasChanges =
       last === undefined ||
-      this.#tally.diffSince(last.counted).anything ||
+      this.#tally.diffSince(last.snapshot).hasChanges ||
       (this.#isDirty && this.#isWatched(now));
     this.#inFlight = hasChanges && this.#unacked.length < REPORTS_UNACKED_MAX ? this.#build(now) : last;
     return (this.#inFlight as UnackedReport).frame;
@@ -108,12 +108,12 @@ export class Reporter {
     this.#seq += 1;
     this.#isDirty = false;
     const since = this.#inFlight?.builtAt ?? this.#ackedBuiltAt;
-    const { paidByLoan, ...status } = this.#getStatus(this.#isWatched(now), now, since);
+    const { paidByLease, ...status } = this.#getStatus(this.#isWatched(now), now, since);
     this.#tally.updateEvictions(status.replacements);
-    if (paidByLoan !== undefined) this.#tally.drainPaidByLease(paidByLoan);
+    if (paidByLease !== undefined) this.#tally.drainPaidByLease(paidByLease);
     const snapshot = this.#tally.snapshot();
     const report = { source: this.source, seq: this.#seq, ...status, ...this.#tally.toReading(snapshot) };
-    const built = { seq: this.#seq, frame: encodeReport(report), counted: snapshot, builtAt: now };
+    const built = { seq: this.#seq, frame: encodeReport(report), snapshot, builtAt: now };
     this.#unacked = [...this.#unacked, built];
     return built;
   }
@@ -159,7 +159,7 @@ export class Reporter {
     this.#unacked = putAway ? [] : this.#unacked.filter((pending) => pending.seq > seq);
     if (putAway || (this.#inFlight?.seq ?? 0) <= seq) this.#inFlight = undefined;
     if (stored !== undefined) {
-      this.#acked = stored.counted;
+      this.#acked = stored.snapshot;
       this.#ackedBuiltAt = stored.builtAt;
     }
     if (putAway) this.#startNewTally();

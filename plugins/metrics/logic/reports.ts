@@ -15,8 +15,8 @@
 import * as v from "valibot";
 import type { PopGauges, PopTotals, RegionMetrics } from "../../../shared/hub/region-metrics.ts";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
+import type { UnreachableOwners } from "../../../shared/protocol/dashboard-stream.ts";
 import { count } from "../../../shared/protocol/fields.ts";
-import type { UnreachableOwners } from "../../../shared/telemetry/live.ts";
 import type { DurationMs } from "../../../shared/time.ts";
 import { after, durationMs, type EpochMs, earlier } from "../../../shared/time.ts";
 import { DEGRADED_CAUSES, EMPTY_EXTRA_COUNTERS, LATENCY_BUCKET_COUNT, OUTCOME_COUNT } from "./outcomes.ts";
@@ -94,7 +94,7 @@ type Sums = Record<(typeof SUMS)[number], number>;
 /** The changes that the caller must persist after `compact`. */
 export interface CompactionResult {
   /** The isolates whose reports are now part of the base. Their stored rows can be deleted. */
-  readonly gone: readonly string[];
+  readonly archived: readonly string[];
   /** True if the base has changed. */
   readonly base: boolean;
 }
@@ -203,7 +203,7 @@ export class Reports {
       if (this.#archived.size <= ARCHIVED_REPORTERS_MAX) break;
       this.#archived.delete(oldest);
     }
-    return { gone: archived, base: archived.length > 0 };
+    return { archived, base: archived.length > 0 };
   }
 
   #archive(report: Report): void {

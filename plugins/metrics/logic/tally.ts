@@ -101,16 +101,19 @@ export class Tally {
   }
 
   /** Returns the number of requests counted since a snapshot, and whether any counter has changed. */
-  diffSince(snapshot: TallySnapshot | undefined): { readonly requests: number; readonly anything: boolean } {
+  diffSince(snapshot: TallySnapshot | undefined): {
+    readonly requests: number;
+    readonly hasChanges: boolean;
+  } {
     let requests = 0;
-    let anything = false;
+    let hasChanges = false;
     for (let index = 0; index < this.#counts.length; index++) {
       const delta = (this.#counts[index] as number) - (snapshot?.counts[index] ?? 0);
       if (delta === 0) continue;
-      anything = true;
+      hasChanges = true;
       if (index < this.#degradedOffset || index === this.#scalarOffset + UNLIMITED) requests += delta;
     }
-    return { requests, anything };
+    return { requests, hasChanges };
   }
 
   /** Converts a snapshot to named fields. Rules without requests are omitted. */

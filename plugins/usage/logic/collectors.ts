@@ -13,9 +13,9 @@ export const getCollectorName = (rule: string, id: CollectorId): string => `${PR
 /** Returns the other collector of the pair, or `undefined` if `name` is not a collector's name. */
 export function getPeerCollector(
   name: string,
-): { readonly name: string; readonly which: CollectorId } | undefined {
+): { readonly name: string; readonly id: CollectorId } | undefined {
   const [, id, rule] = /^usage:([ab]):(.+)$/s.exec(name) ?? [];
   if (id === undefined || rule === undefined) return undefined;
   const other = id === "a" ? "b" : "a";
-  return { name: getCollectorName(rule, other), which: other };
+  return { name: getCollectorName(rule, other), id: other };
 }

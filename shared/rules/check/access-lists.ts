@@ -21,7 +21,7 @@ export function findAccessListWarnings({ allow, deny, action, mode }: Rule): rea
 }
 
 interface ListedRange extends IpRange {
-  readonly written: string;
+  readonly raw: string;
   readonly isAllowed: boolean;
 }
 
@@ -43,7 +43,7 @@ function findCoveringEntries(allow: readonly string[], deny: readonly string[]):
     while (openRanges.length > 0 && compare(openRanges.at(-1)?.last ?? [], entry.first) < 0) openRanges.pop();
     const enclosing = openRanges.at(-1);
     if (entry.isAllowed) openRanges.push(entry);
-    else if (enclosing !== undefined) coveredBy.set(entry.written, enclosing.written);
+    else if (enclosing !== undefined) coveredBy.set(entry.raw, enclosing.raw);
   }
   return coveredBy;
 }
@@ -56,7 +56,7 @@ function normalizeHeaderEntry(entry: string): string | undefined {
 const parseRanges = (list: readonly string[], isAllowed: boolean): readonly ListedRange[] =>
   list.flatMap((entry) => {
     const range = parseIpRange(entry);
-    return range === undefined ? [] : [{ ...range, written: entry, isAllowed }];
+    return range === undefined ? [] : [{ ...range, raw: entry, isAllowed }];
   });
 
 const compareOuterFirst = (a: ListedRange, b: ListedRange): number =>

@@ -154,7 +154,7 @@ describe("block and unblock", () => {
   it("bars a client that nobody asked for: its account is opened, written, and announced without a claim", () => {
     const owner = new OneOwner({ limit: 4 });
     const action = { kind: "block", until: at(90_000) } as const;
-    const { reply, rows, alarmAt, news } = owner.accounts.executeCommand(
+    const { reply, rows, alarmAt, announcements } = owner.accounts.executeCommand(
       { rule: owner.rule, key: KEY, action },
       T0,
     );
@@ -177,7 +177,7 @@ describe("block and unblock", () => {
       claimedMs: 0,
       recall: [],
     };
-    expect(news).toEqual([{ key: KEY, ruleVersion: owner.rule.version, ...said }]);
+    expect(announcements).toEqual([{ key: KEY, ruleVersion: owner.rule.version, ...said }]);
     owner.row = rows.values().next().value;
     expect(owner.restart().answer({ want: [1] })).toMatchObject({ epoch: 2, credit: 0, barredMs: 90_000 });
     expect(owner.account).toMatchObject({ claimedBy: "LHR" });
@@ -185,13 +185,13 @@ describe("block and unblock", () => {
 
   it("replaces a penalty that stands, by a longer block or a shorter one, and is not extended by denials", () => {
     const owner = full({ blockForMs: durationMs(20_000) });
-    expect(owner.account.barredUntil).toBe(at(20_000));
+    expect(owner.account.bannedUntil).toBe(at(20_000));
     // It is full for longer.
     expect(owner.result({ kind: "block", until: at(50_000) }).blockedUntil).toBe(at(MINUTE));
     expect(owner.command({ kind: "block", until: at(10_000) }).news).toMatchObject({ barredMs: 10_000 });
     const told = { seq: 2, spent: 4, credit: 4, recent: [ago(5_000, 4)] };
     expect(owner.answer({ ...told, want: [1] }, 5_000)).toMatchObject({ credit: 4, barredMs: 5_000 });
-    expect(owner.account.barredUntil).toBe(at(10_000));
+    expect(owner.account.bannedUntil).toBe(at(10_000));
   });
 
   it("unblock lets in whoever was blocked, with a new count", () => {
@@ -337,7 +337,8 @@ describe("a command", () => {
     owner.answer({ want: [1] });
     const block = (label: string) => {
       const action = { kind: "block", until: at(5_000) } as const;
-      return owner.accounts.executeCommand({ rule: owner.rule, key: KEY, label, action }, T0).news[0]?.label;
+      return owner.accounts.executeCommand({ rule: owner.rule, key: KEY, label, action }, T0).announcements[0]
+        ?.label;
     };
     expect([block("ip=203.0.113.9"), block("another")]).toEqual(["ip=203.0.113.9", "ip=203.0.113.9"]);
     expect(owner.shown().key).toBe("ip=203.0.113.9");
@@ -352,9 +353,9 @@ describe("a command", () => {
     expect(structuredClone(owner.account)).toEqual(before);
     const { accounts, rule } = new OneOwner({ limit: 4 });
     for (const action of [{ kind: "peek" }, { kind: "override", limit: null }] as const) {
-      const { reply, rows, alarmAt, news } = accounts.executeCommand({ rule, key: KEY, action }, T0);
+      const { reply, rows, alarmAt, announcements } = accounts.executeCommand({ rule, key: KEY, action }, T0);
       expect(reply).toMatchObject({ result: { epoch: 0, count: 0, limit: 4, sources: 0, claimed: false } });
-      expect([rows.size, alarmAt, news, accounts.size]).toEqual([0, undefined, [], 0]);
+      expect([rows.size, alarmAt, announcements, accounts.size]).toEqual([0, undefined, [], 0]);
     }
   });
 
@@ -458,7 +459,14 @@ describe("a command", () => {
     expect(structuredClone(owner.account)).toEqual(before);
     const { accounts, rule } = new OneOwner({ limit: 4 });
     expect(accounts.executeCommand({ rule, key: KEY, action }, T0)).toEqual({
-      ...{ rows: new Map(), answers: [], turns: [], changes: [], alarmAt: undefined, news: [] },
+      ...{
+        rows: new Map(),
+        replies: [],
+        grantedTickets: [],
+        changes: [],
+        alarmAt: undefined,
+        announcements: [],
+      },
       warnings: [],
       reply: { error },
     });

@@ -245,16 +245,16 @@ it.each([
   ["by their number", {}, 6],
 ])("a rule that charges requests %s is compared with an exact count, or not at all", (_, said, judged) => {
   const world = new World({ rules: rulesOf({ limit: 5, threshold: 6, ...said }) });
-  const requests = new RequestDecider(world.node(0).clients, { enforce: true, sampled: () => true });
+  const requests = new RequestDecider(world.node(0).clients, { enforce: true, isSampled: () => true });
   const set = RuleSet.empty(world.rules).withRule(0);
   const charged = { getKey: () => "ip=c", getCost: () => 1 };
   for (let times = 0; times < 6; times += 1) {
     const outcome = requests.decide(set, times < 5 ? charged : { ...charged, getCost: () => 6 }, world.now);
-    if (outcome.kind === "decided" && outcome.held)
+    if (outcome.kind === "decided" && outcome.reservedCharges)
       requests.onResponse(outcome, (_rule, held) => held, world.now);
   }
   // What could never fit is no matter of a count.
-  expect(requests.judged).toHaveLength(Math.max(0, judged - 1));
+  expect(requests.auditSamples).toHaveLength(Math.max(0, judged - 1));
 });
 
 it.each<[string, Partial<Rule>, number, number]>([

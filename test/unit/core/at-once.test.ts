@@ -30,7 +30,7 @@ function killOwner(world: World, random: () => number): void {
     for (const client of node.known) {
       const { call } = client.sender;
       if (call !== undefined && !isOut(client))
-        world.network.push({ kind: "ask", node, client, ask: call.ask });
+        world.network.push({ kind: "ask", node, client, ask: call.request });
     }
 }
 
@@ -51,7 +51,11 @@ describe("three at once", () => {
       if (requests.length < 500 && random() < 0.25) requests.push(world.request(requests.length % 4));
       step(world);
       for (const request of requests)
-        if (isAdmitted(request) === true && request.decision?.held !== undefined && !under.has(request))
+        if (
+          isAdmitted(request) === true &&
+          request.decision?.reservedCharges !== undefined &&
+          !under.has(request)
+        )
           under.set(request, after(world.now, durationMs(Math.floor(100 * random()))));
       most = Math.max(most, under.size);
       const isWaited = requests.some(({ decision }) => decision === undefined);
@@ -82,7 +86,7 @@ describe("three at once", () => {
       if (steps % 50 === 0) killOwner(world, random);
       step(world);
       for (const request of requests)
-        if (request.decision?.held !== undefined && !under.has(request))
+        if (request.decision?.reservedCharges !== undefined && !under.has(request))
           under.set(request, epochMs(world.now + 100 * random()));
       most = Math.max(most, under.size);
       for (const [request, until] of under) {

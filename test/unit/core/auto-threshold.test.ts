@@ -104,7 +104,7 @@ describe("the estimate of sources", () => {
     const silentIn = (rule: Rule, sources: number): readonly [quiet: number, silent: number] => {
       const silence = new LocalLimits(rule);
       silence.observe(sources, T0);
-      return [silence.quiet, silence.silent];
+      return [silence.reportThreshold, silence.localAllowance];
     };
     expect([1, 4, 11].map((sources) => silentIn(parsed({ grace: 0 }), sources))).toEqual([
       [6, 6],
@@ -123,7 +123,7 @@ describe("the estimate of sources", () => {
     const silence = new LocalLimits(parsed({ grace: 0 }));
     silence.observe(11, T0);
     expect([silence.isClaimDue(3, T0), silence.refresh(T0)]).toEqual([false, false]);
-    expect([silence.refresh(at(20 * MINUTE)), silence.silent]).toEqual([true, 6]);
+    expect([silence.refresh(at(20 * MINUTE)), silence.localAllowance]).toEqual([true, 6]);
   });
 });
 
@@ -170,7 +170,7 @@ describe("an owner", () => {
     expect(decodeLeaseRequests(encodeLeaseRequests([ask]))).toMatchObject({
       value: [{ rule: { tellSources: true } }],
     });
-    expect(decodeReply(encodeReply([told.answer]), [ask])).toMatchObject({ answers: [{ sources: 1 }] });
+    expect(decodeReply(encodeReply([told.answer]), [ask])).toMatchObject({ replies: [{ sources: 1 }] });
     expect(decodeAnnouncements(encodeAnnouncements([told.news]))).toMatchObject({ value: [{ sources: 1 }] });
   });
 });

@@ -202,7 +202,7 @@ export class World {
     const now = this.clockOf(node);
     for (const request of node.waiting) {
       const { waits } = request;
-      if (waits === undefined || (waits.waiter.state === "waits" && waits.until > now)) continue;
+      if (waits === undefined || (waits.waiter.state === "waiting" && waits.until > now)) continue;
       this.#decided(request, node.requests.resume(waits, now, 0.5));
     }
   }
@@ -212,7 +212,7 @@ export class World {
     const now = this.clockOf(node);
     for (const client of node.known)
       for (let call = dueCall(client.sender, now); call !== undefined; call = dueCall(client.sender, now))
-        if (call.attempts === 1) this.network.push({ kind: "ask", node, client, ask: call.ask });
+        if (call.attempts === 1) this.network.push({ kind: "ask", node, client, ask: call.request });
   }
 
   /** Time passes, and what is due happens when it is: Asks are given up, requests decided, reports leave, owners look again. */
@@ -351,11 +351,11 @@ export class World {
     return owner;
   }
 
-  #take({ node, client, ask }: Of<"ask">): void {
-    const owner = this.#ownerOf(getAccountName(ask));
+  #take({ node, client, ask: request }: Of<"ask">): void {
+    const owner = this.#ownerOf(getAccountName(request));
     const call = this.#calls.size;
     this.#calls.set(call, { node, client });
-    const taken = owner.accounts.handleLeaseRequests([{ ask, call }], this.clockOf(owner));
+    const taken = owner.accounts.handleLeaseRequests([{ request, call }], this.clockOf(owner));
     if (taken !== "stale") this.#carryOut(owner, taken);
     else {
       this.stale += 1;
@@ -363,17 +363,17 @@ export class World {
     }
   }
 
-  #carryOut(owner: Owner, { rows, answers, news }: OwnerEffects): void {
+  #carryOut(owner: Owner, { rows, replies, announcements }: OwnerEffects): void {
     for (const row of rows.values()) owner.row = row;
     if (owner.accounts.nextWakeAt === NEVER) this.#waited.delete(owner);
     else this.#waited.add(owner);
-    for (const { calls, answer } of answers)
+    for (const { calls, reply } of replies)
       for (const call of calls) {
         const from = this.#calls.get(call);
-        if (from !== undefined) this.network.push({ kind: "answer", ...from, answer });
+        if (from !== undefined) this.network.push({ kind: "answer", ...from, answer: reply });
       }
     if (!this.#announces) return;
-    for (const said of news)
+    for (const said of announcements)
       for (const node of this.nodes) this.network.push({ kind: "news", node, news: said });
   }
 }

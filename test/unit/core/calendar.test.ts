@@ -122,13 +122,13 @@ describe("an isolate that ends the month with credit", () => {
     const world = worldAt(epochMs(END - 5_000), AHEAD);
     for (let times = 0; times < 40; times += 1) ask(world, times % 2);
     const lent = [0, 1].map(
-      (node) => [...world.node(node).clients.records()][0]?.credit.getLeased(world.now) ?? 0,
+      (node) => [...world.node(node).clients.records()][0]?.lease.getLeased(world.now) ?? 0,
     );
     expect(Math.max(...lent)).toBeGreaterThan(5);
     goTo(world, END);
     for (const { clients } of world.nodes)
-      for (const { credit } of clients.records())
-        expect([credit.getLeased(END), credit.getUsedOrReserved(END)]).toEqual([0, 0]);
+      for (const { lease } of clients.records())
+        expect([lease.getLeased(END), lease.getUsedOrReserved(END)]).toEqual([0, 0]);
     expect(world.count()).toBe(0);
   });
 

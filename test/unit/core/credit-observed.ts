@@ -16,8 +16,8 @@ import { between } from "../../../shared/time.ts";
 
 /** What became of a request, and what was noted of it. */
 export interface Outcome extends Decision {
-  readonly judged: readonly AuditSample[];
-  readonly picked: readonly SampledRequest[];
+  readonly auditSamples: readonly AuditSample[];
+  readonly spreadSamples: readonly SampledRequest[];
 }
 
 export class Observed {
@@ -36,7 +36,7 @@ export class Observed {
     this.isolate.listen();
     this.#requests = new RequestDecider(this.isolate.clients, {
       enforce: true,
-      sampled: () => true,
+      isSampled: () => true,
       ...options,
     });
   }
@@ -62,8 +62,8 @@ export class Observed {
       return;
     }
     for (const client of outcome.due) isolate.flush(client);
-    const { judged, picked } = this.#requests;
-    done({ ...outcome, judged: judged.splice(0), picked: picked.splice(0) });
+    const { auditSamples, spreadSamples } = this.#requests;
+    done({ ...outcome, auditSamples: auditSamples.splice(0), spreadSamples: spreadSamples.splice(0) });
   }
 
   /** The same, with the time that it takes. */

@@ -49,8 +49,8 @@ export class OneOwner {
   /** An Ask comes in, so long after T0. */
   ask(fields: Partial<LeaseRequest>, ms = 0): Told | "stale" {
     this.#calls += 1;
-    const ask = askWith({ source: A, rule: this.rule, ...fields });
-    const taken = this.accounts.handleLeaseRequests([{ ask, call: this.#calls }], at(ms));
+    const request = askWith({ source: A, rule: this.rule, ...fields });
+    const taken = this.accounts.handleLeaseRequests([{ request, call: this.#calls }], at(ms));
     return taken === "stale" ? taken : this.#carryOut(taken, this.#calls);
   }
 
@@ -92,12 +92,12 @@ export class OneOwner {
     return this;
   }
 
-  #carryOut({ answers, rows, news, changes, alarmAt }: OwnerEffects, call: number): Told {
+  #carryOut({ replies, rows, announcements, changes, alarmAt }: OwnerEffects, call: number): Told {
     const [row] = rows.values();
     this.row = row ?? this.row;
     this.alarmAt = alarmAt ?? this.alarmAt;
-    const answer = answers.find(({ calls }) => calls.includes(call))?.answer;
-    return { answer, stored: row !== undefined, news: news[0], changes };
+    const answer = replies.find(({ calls }) => calls.includes(call))?.reply;
+    return { answer, stored: row !== undefined, news: announcements[0], changes };
   }
 
   /** Its memory goes, its row stays. */

@@ -153,7 +153,7 @@ function isolateWith(sets: number, ...rules: readonly Rule[]) {
       clients.onAnnouncement({ ...claim, key: keyOf(client), recall: [] }, at(ms), 0);
     },
     used: (client: number, ms = 0): number =>
-      clients.getRecordAt(find(client, ms))?.credit.getUsedOrReserved(at(ms)) ??
+      clients.getRecordAt(find(client, ms))?.lease.getUsedOrReserved(at(ms)) ??
       table.used(find(client, ms), at(ms)),
   };
 }
@@ -253,7 +253,7 @@ describe("what a client leaves behind who is pushed out", () => {
     for (const client of [0, 0]) spend(client);
     evict(0);
     expect([spend(1), getAvailableAt(clients, find(1), at(0))]).toEqual([false, 0]);
-    expect(clients.getRecordAt(find(1))?.credit.startLeaseRequest(true, at(0))).toMatchObject({
+    expect(clients.getRecordAt(find(1))?.lease.startLeaseRequest(true, at(0))).toMatchObject({
       spent: 0,
       kept: 0,
       recent: [],
@@ -304,7 +304,7 @@ describe("a full set", () => {
   it("keeps those of whom something is kept for a request, until that request can have no context any more", () => {
     const { clients, find } = isolateWith(1, ruleWith({ threshold: 3 }));
     for (const client of all)
-      clients.openRecord(find(client), "", undefined, at(0))?.credit.reserve(1, at(WAIT_MAX));
+      clients.openRecord(find(client), "", undefined, at(0))?.lease.reserve(1, at(WAIT_MAX));
     expect(find(99)).toBe(-1);
     expect(find(99, WAIT_MAX - 1)).toBe(-1);
     expect(find(99, WAIT_MAX)).toBeGreaterThanOrEqual(0);

@@ -52,7 +52,11 @@ export interface Code {
   readonly Clients: new (options: object) => IsolateClients;
   readonly Requests: new (clients: IsolateClients, options: object) => IsolateRequests;
   isDue(client: object, now: EpochMs): boolean;
-  depart(clients: IsolateClients, client: object, now: EpochMs): { readonly ask: LeaseRequest } | undefined;
+  depart(
+    clients: IsolateClients,
+    client: object,
+    now: EpochMs,
+  ): { readonly request: LeaseRequest } | { readonly ask: LeaseRequest } | undefined;
   answered(client: object, answer: LeaseReply, now: EpochMs, jitter: number): unknown;
   hear(clients: IsolateClients, news: Announcement, now: EpochMs, jitter: number): unknown;
   readonly KeyHasher: typeof KeyHasher;
@@ -114,7 +118,8 @@ export const toCode = (modules: CoreModules): Code => ({
   },
   decodeReply(frame, asks) {
     const read = modules.decodeReply(frame, asks);
-    return read.ok ? read.answers : undefined;
+    // In a release, the replies are called `answers`.
+    return read.ok ? (read.replies ?? (read as { answers?: LeaseReply[] }).answers) : undefined;
   },
   decodeNews(frame) {
     const read = modules.decodeNews(frame);
@@ -218,7 +223,7 @@ export class Fleet {
   #send({ code, clients }: Isolate, client: object): void {
     const flight = code.depart(clients, client, this.now);
     if (flight === undefined) return;
-    const asks = [flight.ask];
+    const asks = ["ask" in flight ? flight.ask : flight.request];
     const answers = read(code.decodeReply(this.ask(code.encodeAsks(asks, this.now)), asks, this.now));
     code.answered(client, answers[0] as LeaseReply, this.now, 0.5);
   }
@@ -228,7 +233,7 @@ export class Fleet {
     this.calls += 1;
     const { asks, reply } = read(this.#code.hearAsks(frame, this.now));
     this.#load(this.#owner.findUnloaded(asks));
-    const calls = asks.map((ask) => ({ ask, call: this.#nextCall++ }));
+    const calls = asks.map((request) => ({ request, call: this.#nextCall++ }));
     const taken = this.#owner.handleLeaseRequests(calls, this.now);
     if (taken === "stale") throw new Error("the owner takes itself for stale");
     this.#carryOut(taken);
@@ -248,11 +253,15 @@ export class Fleet {
   }
 
   /** Stores, answers, and tells everyone. */
-  #carryOut({ rows, answers, news }: Pick<OwnerEffects, "rows" | "answers" | "news">): void {
+  #carryOut({
+    rows,
+    replies,
+    announcements,
+  }: Pick<OwnerEffects, "rows" | "replies" | "announcements">): void {
     for (const [name, row] of rows) this.rows.set(name, row);
-    for (const { calls, answer } of answers) for (const call of calls) this.#answers.set(call, answer);
-    if (news.length === 0) return;
-    const frame = this.#code.encodeNews(news, this.now);
+    for (const { calls, reply } of replies) for (const call of calls) this.#answers.set(call, reply);
+    if (announcements.length === 0) return;
+    const frame = this.#code.encodeNews(announcements, this.now);
     for (const { code, clients } of this.#isolates)
       for (const one of read(code.decodeNews(frame, this.now))) code.hear(clients, one, this.now, 0.5);
   }

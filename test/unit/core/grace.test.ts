@@ -83,7 +83,7 @@ describe("grace", () => {
     while (world.count() < 30) use(world, 0, 1);
     world.pass(100);
     // What was silent before is known by now, and nothing is any more: exactly the limit passes.
-    expect([...world.account().shares.all.values()].map(({ spent }) => spent)).toContain(1);
+    expect([...world.account().leases.all.values()].map(({ spent }) => spent)).toContain(1);
     use(world, 1, 40);
     expect(world.nodes.reduce((sum, { clients }) => sum + usedIn(clients, world.now), 0)).toBe(40);
   });
@@ -94,7 +94,7 @@ describe("grace", () => {
     world.request(1, { cost: 5 });
     world.deliver(world.take("ask"));
     const kept = retainAnnouncement(world.take("news").news, world.now);
-    expect(kept.fullUntil).toBe(world.now + MINUTE);
+    expect(kept.overLimitUntil).toBe(world.now + MINUTE);
     const other = new World({ rules: [lending] });
     other.tick(2 * MINUTE);
     // Hubs of the release before say 0 of what is over.

@@ -28,7 +28,7 @@ describe("an owner of a client that many isolates see", () => {
   it("does not count one twice that was folded and comes back", () => {
     const owner = seenBy(SOURCES_MAX);
     owner.ask(newcomer, later);
-    expect(owner.account.shares.all.size).toBe(1);
+    expect(owner.account.leases.all.size).toBe(1);
     const count = 3 + SOURCES_MAX - 1 + 1;
     expect(owner.shown(later)).toMatchObject({ count });
     const told = { source: source(0), seq: 2, spent: 5, confirmed: 3, credit: 5 };
@@ -42,9 +42,9 @@ describe("an owner of a client that many isolates see", () => {
     const owner = seenBy(SOURCES_MAX - 1);
     owner.ask({ source: source(8_888), want: [1] });
     owner.ask(newcomer, MESSAGE_AGE_MAX);
-    expect(owner.account.shares.all.size).toBe(SOURCES_MAX + 1);
+    expect(owner.account.leases.all.size).toBe(SOURCES_MAX + 1);
     owner.ask({ source: source(7_777) }, later);
-    expect([...owner.account.shares.all.keys()]).toEqual([8_888, 9_999, 7_777].map(source));
+    expect([...owner.account.leases.all.keys()]).toEqual([8_888, 9_999, 7_777].map(source));
   });
 
   // To fill it takes seconds.
@@ -54,9 +54,9 @@ describe("an owner of a client that many isolates see", () => {
     const { account } = crowded;
     const row = encodeRow(account, T0);
     expect(row.byteLength).toBeLessThan(2_000_000);
-    const { slots, shares } = decodeRow(row) ?? {};
+    const { slots, leases } = decodeRow(row) ?? {};
     expect(slots).toEqual(account.slots);
-    expect(shares).toEqual(account.shares);
+    expect(leases).toEqual(account.leases);
   });
 
   it.runIf(isFull)(

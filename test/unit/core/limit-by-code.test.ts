@@ -27,7 +27,7 @@ it("is stored and announced only when it changes or grows old, and never replace
       now,
     );
     account = decodeRow(encodeRow(account, now)) as Account;
-    return [account.override?.limit, step.store, step.news !== undefined];
+    return [account.override?.limit, step.store, step.announcement !== undefined];
   };
   expect(say(0, 50, true)).toEqual([50, true, true]);
   expect(say(14, 50, true)).toEqual([50, false, false]);

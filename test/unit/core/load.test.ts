@@ -87,7 +87,7 @@ describe("a busy owner", () => {
     const waits = { want: [4], patienceMs: REVOKE_TIMEOUT };
     expect(owner.ask(waits)).toMatchObject({ answer: undefined });
     press(owner, HIGH_LOAD_PER_SECOND + 1, REVOKE_TIMEOUT);
-    const { answers } = owner.accounts.servePending(at(REVOKE_TIMEOUT));
-    expect(answers).toMatchObject([{ answer: { kind: "granted", credit: 0, busy: true } }]);
+    const { replies } = owner.accounts.servePending(at(REVOKE_TIMEOUT));
+    expect(replies).toMatchObject([{ reply: { kind: "granted", credit: 0, busy: true } }]);
   });
 });

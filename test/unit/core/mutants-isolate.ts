@@ -73,9 +73,9 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/clients.ts",
-        "    client.credit.onAnnouncement(announcement,",
-        "  for (const { rule, credit } of this.records()) if (rule === client.rule) credit.blocks.applyNotice(announcement, now, true, now);\n" +
-          "    client.credit.onAnnouncement(announcement,",
+        "    client.lease.onAnnouncement(announcement,",
+        "  for (const { rule, lease } of this.records()) if (rule === client.rule) lease.blocks.applyNotice(announcement, now, true, now);\n" +
+          "    client.lease.onAnnouncement(announcement,",
       ),
     ],
     caughtBy: ["room", "blocked", "retry"],
@@ -93,7 +93,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "return this.claimedUntil > now || this.#recent.used(now) > this.allowance.quiet;",
+        "return this.claimedUntil > now || this.#recent.used(now) > this.limits.reportThreshold;",
         "return now < 0;",
       ),
     ],
@@ -104,8 +104,8 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/clients.ts",
-        "return used + cost + floor <= allowance.silent ?",
-        "return used + cost + floor <= allowance.silent + 1 ?",
+        "return used + cost + floor <= limits.localAllowance ?",
+        "return used + cost + floor <= limits.localAllowance + 1 ?",
       ),
     ],
     caughtBy: ["spending", "bound"],
@@ -114,7 +114,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     name: "the first Ask does not say what was silent",
     seed: 3,
     edits: [
-      edit("isolate/clients.ts", "spend: (cost, at) => credit.importUsage(cost, at)", "spend: () => {}"),
+      edit("isolate/clients.ts", "spend: (cost, at) => lease.importUsage(cost, at)", "spend: () => {}"),
     ],
     caughtBy: ["charges", "spending", "bound"],
   },
@@ -132,7 +132,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/blocks.ts",
-        "if (after(this.#receivedAt, durationMs(2 * this.allowance.rule.window)) > now) return;",
+        "if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) return;",
         "if (now > 0) return;",
       ),
     ],

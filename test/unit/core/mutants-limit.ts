@@ -70,8 +70,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/clients.ts",
-        "getOverride(now) ?? allowance).capacity",
-        "getOverride(now) ?? allowance.base).capacity",
+        "getOverride(now) ?? limits).capacity",
+        "getOverride(now) ?? limits.base).capacity",
       ),
     ],
     caughtBy: ["fallback"],
@@ -187,8 +187,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "  if (penalty === undefined) return false;",
-        "  if (penalty === undefined) return false;\n  if (policy.blockForMs !== account.policy.blockForMs) return true;",
+        "  if (autoBan === undefined) return false;",
+        "  if (autoBan === undefined) return false;\n  if (policy.blockForMs !== account.policy.blockForMs) return true;",
       ),
     ],
     caughtBy: ["bans", "escalation"],
@@ -201,7 +201,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/request-limit.ts",
         APPLY,
-        `  if (request.rule.limit < account.policy.limit && account.barredUntil <= now) account.penalty = undefined;\n${APPLY}`,
+        `  if (request.rule.limit < account.policy.limit && account.bannedUntil <= now) account.autoBan = undefined;\n${APPLY}`,
       ),
     ],
     caughtBy: ["escalation"],
@@ -213,8 +213,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/request-limit.ts",
-        "override }) > penalty.limit) return true;",
-        "override }) > penalty.limit) return false;",
+        "override }) > autoBan.limit) return true;",
+        "override }) > autoBan.limit) return false;",
       ),
     ],
     caughtBy: ["own-room"],
@@ -254,7 +254,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
       edit(
         "owner/request-limit.ts",
         "  if (!liftsBan) return { override };",
-        "  if (!liftsBan) return { override, ...(!isAutoBanned(account) && { barredUntil: NEVER }) };",
+        "  if (!liftsBan) return { override, ...(!isAutoBanned(account) && { bannedUntil: NEVER }) };",
       ),
     ],
     caughtBy: ["bans"],
@@ -279,7 +279,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a refund under a higher limit leaves a block in place",
     seed: 41_820,
-    edits: [edit("owner/commands.ts", "isQuiet && later(saidFullUntil, barredUntil) <= now", "isQuiet")],
+    edits: [edit("owner/commands.ts", "isQuiet && later(sentOverLimitUntil, bannedUntil) <= now", "isQuiet")],
     caughtBy: ["own-room"],
     limits: "only",
     faults: ["reorder", "sleep", "hub", "idle", "command"],

@@ -33,10 +33,10 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     seed: 14,
     trace: "the same Ask gets the same answer",
     edits: [
-      edit("owner/lease-requests.ts", "{ again: request.source }", "{}"),
+      edit("owner/lease-requests.ts", "{ repeatSource: request.source }", "{}"),
       edit(
         "owner/lease-requests.ts",
-        "if (priorGrant === undefined) record.paid = toGrantedCost(now, kept, keptOpen);",
+        "if (priorGrant === undefined) record.granted = toGrantedCost(now, reserved, keptOpen);",
         "",
       ),
     ],
@@ -50,8 +50,8 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/grant.ts",
-        "if (paid + cost > available) unpaid.push({ cost, isOpen });",
-        "if (paid + cost > available) {\n      unpaid.push({ cost, isOpen });\n      paid = Math.max(paid, available);\n    }",
+        "if (granted + cost > available) unpaid.push({ cost, isOpen });",
+        "if (granted + cost > available) {\n      unpaid.push({ cost, isOpen });\n      granted = Math.max(granted, available);\n    }",
       ),
     ],
     caughtBy: ["room", "retry", "decided"],
@@ -69,7 +69,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
     name: "a command is in no row when it is acknowledged",
     seed: 36,
     trace: "write-ahead",
-    edits: [edit("owner/commands.ts", "store: true, news:", "store: false, news:")],
+    edits: [edit("owner/commands.ts", "store: true, announcement:", "store: false, announcement:")],
     caughtBy: ["penalty", "room", "durable", "bound"],
     faults: ["command", "sleep"],
   },
@@ -105,7 +105,7 @@ export const OWNER_MUTANTS: readonly Mutant[] = [
   {
     name: "every denial makes a penalty longer",
     seed: 34,
-    edits: [edit("owner/auto-ban.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
+    edits: [edit("owner/auto-ban.ts", "!== undefined && bannedUntil <= now &&", "!== undefined &&")],
     caughtBy: ["penalty"],
   },
   {

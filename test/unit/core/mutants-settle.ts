@@ -33,8 +33,8 @@ export const SETTLE_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/slot-queue.ts",
-        "expired\n      .filter(({ isTold }) => isTold)",
-        "expired.filter(({ isTold }) => !isTold)",
+        "expired\n      .filter(({ isNotified }) => isNotified)",
+        "expired.filter(({ isNotified }) => !isNotified)",
       ),
     ],
     caughtBy,

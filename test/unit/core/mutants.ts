@@ -43,8 +43,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/leases.ts",
-        "after(record.recalledAt, REVOKE_TIMEOUT) <= now) record.isLost = true;",
-        "after(record.recalledAt, REVOKE_TIMEOUT) <= now) record.recalledAt = NEVER;",
+        "after(record.revokedAt, REVOKE_TIMEOUT) <= now) record.isLost = true;",
+        "after(record.revokedAt, REVOKE_TIMEOUT) <= now) record.revokedAt = NEVER;",
       ),
     ],
     caughtBy: ["decided"],
@@ -81,8 +81,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "this.allowance.silent - floor - this.getUsedOrReserved(now)",
-        "this.allowance.silent - floor - Math.max(0, this.getUsedOrReserved(now) - this.#confirmed)",
+        "this.limits.localAllowance - floor - this.getUsedOrReserved(now)",
+        "this.limits.localAllowance - floor - Math.max(0, this.getUsedOrReserved(now) - this.#confirmed)",
       ),
     ],
     caughtBy: ["bound", "spending"],
@@ -125,7 +125,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "a client is told when there is room as if all that was granted had been used at once",
     seed: 141_796,
     trace: "whoever comes again when he was told to is let in",
-    edits: [edit("owner/grant.ts", ", shares.lateMs)", ")")],
+    edits: [edit("owner/grant.ts", ", leases.useDelayMs)", ")")],
     caughtBy: ["retry"],
     faults: COMMANDED,
   },
@@ -167,7 +167,11 @@ export const MUTANTS: readonly Mutant[] = [
     name: "an owner lends more than there is",
     seed: 4,
     edits: [
-      edit("owner/grant.ts", "computeLeaseSize(account, free - paid)", "computeLeaseSize(account, free + 1)"),
+      edit(
+        "owner/grant.ts",
+        "computeLeaseSize(account, free - granted)",
+        "computeLeaseSize(account, free + 1)",
+      ),
     ],
     caughtBy: ["lending"],
   },
@@ -279,7 +283,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands.ts",
-        "        if (!isAssumedSpent(record) || record.until <= now) record.paid = undefined;\n",
+        "        if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
         "",
       ),
     ],
@@ -288,7 +292,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a reset by hand leaves the client barred",
-    edits: [edit("owner/commands.ts", "kept = 0;\n      account.barredUntil = NEVER;\n", "stored = 0;\n")],
+    edits: [
+      edit("owner/commands.ts", "reserved = 0;\n      account.bannedUntil = NEVER;\n", "reserved = 0;\n"),
+    ],
     caughtBy: ["penalty"],
     faults: COMMANDED,
   },
@@ -297,8 +303,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "owner/commands.ts",
-        "        if (!isAssumedSpent(record) || record.until <= now) record.paid = undefined;\n",
-        "        [record.paid, record.unused] = [undefined, 0];\n",
+        "        if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
+        "        [record.granted, record.unused] = [undefined, 0];\n",
       ),
     ],
     caughtBy: ["known", "bound", "lending"],
@@ -308,14 +314,20 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a block by hand is carried out, and kept nowhere",
     seed: 68,
-    edits: [edit("owner/commands.ts", "store: true, news:", 'store: action.kind !== "block", news:')],
+    edits: [
+      edit(
+        "owner/commands.ts",
+        "store: true, announcement:",
+        'store: action.kind !== "block", announcement:',
+      ),
+    ],
     caughtBy: ["blocked"],
     faults: COMMANDED,
   },
   {
     name: "a block by hand ends with the next denial",
     seed: 6,
-    edits: [edit("owner/auto-ban.ts", "!== undefined && barredUntil <= now &&", "!== undefined &&")],
+    edits: [edit("owner/auto-ban.ts", "!== undefined && bannedUntil <= now &&", "!== undefined &&")],
     caughtBy: ["penalty"],
     faults: COMMANDED,
   },

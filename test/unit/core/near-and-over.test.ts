@@ -15,14 +15,14 @@ describe("warn_at", () => {
   function warnings(rule: Partial<RulePolicy>, requests: readonly (readonly [ms: number, cost: number])[]) {
     const owner = new OneOwner({ limit: 100, warnAt: 0.55, ...rule });
     return requests.flatMap(([ms, cost], call) => {
-      const ask = askWith({
+      const request = askWith({
         source: `isolate${call}.1`,
         rule: owner.rule,
         spent: cost,
         credit: cost,
         recent: [ago(0, cost)],
       });
-      const done = owner.restart().accounts.handleLeaseRequests([{ ask, call }], at(ms));
+      const done = owner.restart().accounts.handleLeaseRequests([{ request, call }], at(ms));
       if (done === "stale") throw new Error(done);
       owner.row = [...done.rows.values()][0] ?? owner.row;
       return done.warnings.map(([, warning]) => [warning.used, warning.at - at(0)]);
@@ -130,5 +130,5 @@ it.each([
   [{ over: "wait", cost: { by: "response-header:x", max: 5 } }, "over"],
   [{ over: "wait", algorithm: "concurrent", hold_max: "1m", window: undefined }, "over"],
 ])("%j is wrong in %s, and the rule holds without that field", (fields, field) => {
-  expect(read(fields)).toMatchObject({ ok: false, problems: [{ field }], leftOut: [] });
+  expect(read(fields)).toMatchObject({ ok: false, problems: [{ field }], skippedRules: [] });
 });

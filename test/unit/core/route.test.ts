@@ -20,12 +20,12 @@ describe("a route", () => {
     const [first, second, third] = [until(1_000), until(1_000), until(1_000)];
     expect(route.enqueue(first, T0)).toBe(T0);
     const load = route.takeBatch(T0, T0);
-    expect(load?.parcels).toEqual([first]);
+    expect(load?.items).toEqual([first]);
     expect([route.enqueue(second, at(1)), route.enqueue(third, at(2))]).toEqual([
       at(BATCH_WAIT_MAX),
       at(BATCH_WAIT_MAX),
     ]);
-    expect(route.takeBatch(T0, at(50), load?.ticket)?.parcels).toEqual([second, third]);
+    expect(route.takeBatch(T0, at(50), load?.ticket)?.items).toEqual([second, third]);
     expect([first, second, third].some((parcel) => route.has(parcel))).toBe(false);
   });
 
@@ -33,8 +33,8 @@ describe("a route", () => {
     const route = new LeaseBatcher();
     for (let n = 0; n < BATCH_MAX + 1; n += 1) route.enqueue(until(1_000), T0);
     const load = route.takeBatch(T0, T0);
-    expect(load?.parcels.length).toBe(BATCH_MAX);
-    expect(route.takeBatch(T0, T0, load?.ticket)?.parcels.length).toBe(1);
+    expect(load?.items.length).toBe(BATCH_MAX);
+    expect(route.takeBatch(T0, T0, load?.ticket)?.items.length).toBe(1);
   });
 
   it("lets another carry once a call is out for too long; the first one stops when it comes back", () => {
@@ -43,7 +43,7 @@ describe("a route", () => {
     const hangs = route.takeBatch(T0, T0);
     const lapse = at(BATCH_WAIT_MAX);
     expect([99, 100].map((ms) => route.enqueue(until(1_000), at(ms)))).toEqual([lapse, lapse]);
-    expect(route.takeBatch(lapse, lapse)?.parcels.length).toBe(2);
+    expect(route.takeBatch(lapse, lapse)?.items.length).toBe(2);
     route.enqueue(until(1_000), at(150));
     expect(route.takeBatch(T0, at(150), hangs?.ticket)).toBeUndefined();
     expect(route.isEmpty).toBe(false);
@@ -62,7 +62,7 @@ describe("a route", () => {
     const late = until(1_001, () => told.push("late"));
     for (const parcel of [late, until(1_000, ({ kind }) => told.push(`early ${kind}`))])
       route.enqueue(parcel, T0);
-    expect(route.takeBatch(at(1_000), at(1_000))?.parcels).toEqual([late]);
+    expect(route.takeBatch(at(1_000), at(1_000))?.items).toEqual([late]);
     expect(told).toEqual(["early failed"]);
   });
 
@@ -77,7 +77,7 @@ describe("a route", () => {
       }
     }
     let held = 0;
-    while (!route.isEmpty) held += route.takeBatch(at(59_999), at(59_999))?.parcels.length ?? 0;
+    while (!route.isEmpty) held += route.takeBatch(at(59_999), at(59_999))?.items.length ?? 0;
     expect(held).toBeLessThanOrEqual(2 * keys);
     expect(held).toBeGreaterThan(keys);
   });

@@ -40,23 +40,23 @@ function usedBy(isolates: number, requests: number): Account {
 }
 
 const share: LeaseRecord = {
-  ...{ seq: 1, spent: 2, unused: 3, paid: { at: NOW, cost: 4 }, until: after(NOW, durationMs(5)) },
-  ...{ seenAt: NOW, recalledAt: NEVER, isTelling: false, lateMs: durationMs(0), isLost: false },
+  ...{ seq: 1, spent: 2, unused: 3, granted: { at: NOW, cost: 4 }, until: after(NOW, durationMs(5)) },
+  ...{ seenAt: NOW, revokedAt: NEVER, willReport: false, useDelayMs: durationMs(0), isLost: false },
 };
 
 describe("the row of an account", () => {
   it("brings the account back with all it holds, one epoch higher and yet to be written", () => {
     const account = usedBy(3, 5);
     const later = (ms: number) => after(NOW, durationMs(ms));
-    Object.assign(account, { epoch: 4, version: 8, label: "ip=203.0.113.*", barredUntil: later(9) });
+    Object.assign(account, { epoch: 4, version: 8, label: "ip=203.0.113.*", bannedUntil: later(9) });
     Object.assign(account, { override: { limit: 9, until: later(1) }, forgivenUntil: epochMs(NOW - 3) });
     Object.assign(account, { former: [{ limit: 7, burst: 8, until: NOW }], commandedAt: epochMs(NOW - 2) });
     account.warnedUntil = later(5);
     account.change = { id: 1, until: later(7), limit: 0, blockForMs: durationMs(6) };
-    account.penalty = { until: later(9), forgottenAt: later(99), limit: 3, shadow: true };
+    account.autoBan = { until: later(9), forgottenAt: later(99), limit: 3, shadow: true };
     account.slots.push({ at: NOW, cost: 2, spanMs: durationMs(7) });
-    account.shares.all.set("3f9c21d07ab84e55.7", share);
-    account.shares.foldedUntil = later(60_000);
+    account.leases.all.set("3f9c21d07ab84e55.7", share);
+    account.leases.foldedUntil = later(60_000);
     // A field with the value that it has in a new account would not be missed in the row.
     const fresh = new Account({ rule: POLICY, key: account.key });
     const others = ["key", "waiting", "announced", "epochUnwritten", "isBusy"];
@@ -74,7 +74,7 @@ describe("the row of an account", () => {
   it("stays under 4 KB with 8 isolates, however much the client did", () => {
     const account = usedBy(8, 80);
     expect(account.slots.length).toBe(USAGE_ENTRIES_MAX);
-    expect(account.shares.all.size).toBe(8);
+    expect(account.leases.all.size).toBe(8);
     expect(encodeRow(account, NOW).length).toBeLessThan(4_096);
   });
 
@@ -85,13 +85,13 @@ describe("the row of an account", () => {
       seq: 2 ** 40,
       spent: 2 ** 40,
       unused: 2 ** 40,
-      paid: { at: NOW, cost: 2 ** 40 },
+      granted: { at: NOW, cost: 2 ** 40 },
     };
-    const add = (index: number) => full.shares.all.set(`3f9c21d07ab84e55.${index}`, large);
+    const add = (index: number) => full.leases.all.set(`3f9c21d07ab84e55.${index}`, large);
     for (let index = 1; index < SOURCES_HARD_MAX; index += 1) add(index);
     const row = encodeRow(full, NOW);
     expect(row.length).toBeLessThan(2_000_000);
-    expect(decodeRow(row)?.shares.all.size).toBe(SOURCES_HARD_MAX);
+    expect(decodeRow(row)?.leases.all.size).toBe(SOURCES_HARD_MAX);
     add(SOURCES_HARD_MAX);
     expect(decodeRow(encodeRow(full, NOW))).toBeUndefined();
   });
@@ -117,7 +117,7 @@ describe("a row of another release, or damaged", () => {
 
   it("of the first release is read: its counts, and a bucket that nothing is missing from", () => {
     const account = decodeRow(firstRelease.row);
-    expect(account).toMatchObject({ epoch: 2, claimedBy: "LHR", barredUntil: 0 });
+    expect(account).toMatchObject({ epoch: 2, claimedBy: "LHR", bannedUntil: 0 });
     const value = decodeEnvelope(firstRelease.row)?.value as { readonly policy: typeof POLICY };
     const policy = { ...value.policy, algorithm: "token-bucket" as const };
     const bucket = decodeRow(encodeEnvelope(1, { ...value, policy }));
@@ -132,7 +132,7 @@ describe("a row of another release, or damaged", () => {
     const until = epochMs(then - 60_000 + 3_600_000);
     const account = decodeRow(row) as Account;
     expect(account).toMatchObject({
-      ...{ epoch: 2, claimedBy: "P0", barredUntil: then - 60_000 + 600_000, override: { limit: 25, until } },
+      ...{ epoch: 2, claimedBy: "P0", bannedUntil: then - 60_000 + 600_000, override: { limit: 25, until } },
       policy: { name: "login", limit: 20, threshold: 1, blockForMs: 600_000 },
     });
     // What it counted fades as it did there.
@@ -142,7 +142,7 @@ describe("a row of another release, or damaged", () => {
     );
     expect(counted).toEqual(counts);
     // Its isolates say no more: all that they were granted is in the count.
-    expect(account.shares.all.size).toBe(0);
+    expect(account.leases.all.size).toBe(0);
   });
 
   it.each<[string, unknown]>([

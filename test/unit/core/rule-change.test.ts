@@ -107,7 +107,7 @@ describe("a change ends on time while nothing runs", () => {
     const { until } = change({ limit: 1_000 }, 5_000);
     expect(admitted(20)).toBe(20);
     const lent = () =>
-      [...(world.isolates[0] as Isolate).clients.records()][0]?.credit.getLeased(epochMs(world.agenda.now));
+      [...(world.isolates[0] as Isolate).clients.records()][0]?.lease.getLeased(epochMs(world.agenda.now));
     expect(lent()).toBeGreaterThan(0);
     world.runUntil(until);
     expect([lent(), admitted(5)]).toEqual([0, 0]);

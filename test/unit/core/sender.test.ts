@@ -3,12 +3,11 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { backoff } from "../../../shared/backoff.ts";
 import type { Client } from "../../../shared/isolate/client.ts";
+import { DEADLINE_AUTO_MAX, DEADLINE_AUTO_MIN } from "../../../shared/isolate/latency.ts";
 import { LeaseState } from "../../../shared/isolate/lease-state.ts";
 import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import {
   CONTEXT_MAX,
-  DEADLINE_AUTO_MAX,
-  DEADLINE_AUTO_MIN,
   getLeaseRequestAt,
   type LeaseSender,
   PROBE_MIN,
@@ -63,17 +62,17 @@ function send(sender: LeaseSender, ms: number): SentLeaseRequest {
 }
 
 /** The owner admits all that it was asked for, and lends nothing. */
-const grant = ({ ask }: SentLeaseRequest, fields: Partial<GrantReply> = {}): LeaseReply => ({
+const grant = ({ request }: SentLeaseRequest, fields: Partial<GrantReply> = {}): LeaseReply => ({
   ...{
     kind: "granted",
-    seq: ask.seq,
+    seq: request.seq,
     epoch: 1,
-    version: ask.seq,
+    version: request.seq,
     retryMs: [],
     remaining: 5,
     resetMs: MINUTE,
   },
-  credit: ask.credit + ask.want.reduce((sum, cost) => sum + cost, 0),
+  credit: request.credit + request.want.reduce((sum, cost) => sum + cost, 0),
   creditMs: MINUTE,
   ...fields,
 });
@@ -99,13 +98,13 @@ describe("a sender", () => {
     const sender = senderOf();
     enqueue(sender, 1, T0);
     const first = send(sender, 0);
-    expect(first.ask).toMatchObject({ seq: 1, want: [1] });
+    expect(first.request).toMatchObject({ seq: 1, want: [1] });
     for (const cost of [2, 3, 1]) enqueue(sender, cost, at(5));
     expect(sender.isNeeded(at(99))).toBe(true);
     expect(look(sender, 99)).toEqual({ kind: "wait", until: at(100) });
     expect(sender.isNeeded(at(99))).toBe(false);
     sender.onReply({ kind: "replaced", seq: 1 }, at(99), 0);
-    expect(send(sender, 99).ask).toMatchObject({ seq: 2, want: [1, 2, 3, 1] });
+    expect(send(sender, 99).request).toMatchObject({ seq: 2, want: [1, 2, 3, 1] });
   });
 
   it("does not let a request wait for an Ask that asked for nobody: a new one says all that it did", () => {
@@ -113,7 +112,7 @@ describe("a sender", () => {
     sender.startCall(T0);
     expect(look(sender, 1).kind).toBe("wait");
     enqueue(sender, 1, at(1));
-    expect(send(sender, 1).ask).toMatchObject({ seq: 2, spent: 1, want: [1] });
+    expect(send(sender, 1).request).toMatchObject({ seq: 2, spent: 1, want: [1] });
   });
 
   it("sends a second Ask for the requests of a page, which come a moment after the first one has left", () => {
@@ -124,7 +123,7 @@ describe("a sender", () => {
     enqueue(sender, 3, at(3));
     expect([sender.isNeeded(at(3)), look(sender, 3)]).toEqual([true, { kind: "wait", until: at(10) }]);
     const second = send(sender, 10);
-    expect(second.ask.want).toEqual([1, 2, 3]);
+    expect(second.request.want).toEqual([1, 2, 3]);
     // Once: a request that comes later waits for that answer.
     enqueue(sender, 4, at(12));
     expect(sender.getNextActionAt(at(12))).toBeGreaterThan(at(300));
@@ -161,11 +160,11 @@ describe("a sender", () => {
     const waiter = enqueue(sender, 1, T0);
     send(sender, 0);
     send(sender, 100);
-    expect([look(sender, 199).kind, waiter.state]).toEqual(["wait", "waits"]);
+    expect([look(sender, 199).kind, waiter.state]).toEqual(["wait", "waiting"]);
     const probeAt = 200 + PROBE_MIN / 2;
     expect(look(sender, 200)).toEqual({ kind: "wait", until: at(probeAt) });
     expect([waiter.state, sender.isInFlight(at(200))]).toEqual(["failed", false]);
-    expect(send(sender, probeAt).ask).toMatchObject({ seq: 2, want: [] });
+    expect(send(sender, probeAt).request).toMatchObject({ seq: 2, want: [] });
   });
 
   it("decides a request that comes just when an Ask is given up with those that it carried: none waits anew", () => {
@@ -185,39 +184,39 @@ describe("a sender", () => {
 
   it("has given an Ask up for good, also when the clock is put back; its answer still counts, once", () => {
     const client = clientOf();
-    const { sender, credit } = client;
+    const { sender, lease } = client;
     enqueue(sender, 1, T0);
     const call = send(sender, 0);
     sender.markUnreachable("deadline", at(200), 0);
     expect([sender.isInFlight(T0), look(sender, 0).kind]).toEqual([false, "wait"]);
     answer(sender, call, 300, { credit: 4 });
     // What was granted for the request that was given up goes back.
-    expect([sender.cause, credit.getLeased(at(300))]).toEqual([undefined, 2]);
-    credit.spend(1, at(300));
+    expect([sender.cause, lease.getLeased(at(300))]).toEqual([undefined, 2]);
+    lease.spend(1, at(300));
     answer(sender, call, 301, { credit: 4 });
-    expect(credit.getLeased(at(301))).toBe(1);
+    expect(lease.getLeased(at(301))).toBe(1);
   });
 
   it("uses no answer to an Ask after which another has left", () => {
-    const { sender, credit } = clientOf();
+    const { sender, lease } = clientOf();
     enqueue(sender, 1, T0);
     const old = send(sender, 0);
     sender.markUnreachable("deadline", at(200), 0);
     const probe = send(sender, 400);
-    const before = credit.getLeased(at(400));
+    const before = lease.getLeased(at(400));
     answer(sender, old, 401, { credit: 6 });
-    expect([sender.cause, credit.getLeased(at(401))]).toEqual(["deadline", before]);
+    expect([sender.cause, lease.getLeased(at(401))]).toEqual(["deadline", before]);
     answer(sender, probe, 402, { credit: 6 });
-    expect([sender.cause, credit.getLeased(at(402))]).toEqual([undefined, 5]);
+    expect([sender.cause, lease.getLeased(at(402))]).toEqual([undefined, 5]);
   });
 
   it("carries WANT_MAX costs at most, and lets the rest wait for the next Ask", () => {
     const sender = senderOf();
     for (let n = 0; n < WANT_MAX + 3; n += 1) enqueue(sender, 1, T0);
     const call = send(sender, 0);
-    expect(call.ask.want.length).toBe(WANT_MAX);
+    expect(call.request.want.length).toBe(WANT_MAX);
     answer(sender, call, 1);
-    expect(send(sender, 1).ask.want).toEqual([1, 1, 1]);
+    expect(send(sender, 1).request.want).toEqual([1, 1, 1]);
   });
 
   it("lets WAITERS_MAX requests wait, those under way included, and no more", () => {
@@ -227,7 +226,7 @@ describe("a sender", () => {
     const call = send(sender, 0);
     expect(sender.enqueue(1, T0)).toBe("no-room");
     answer(sender, call, 1);
-    expect(sender.enqueue(1, at(1))).toMatchObject({ state: "waits" });
+    expect(sender.enqueue(1, at(1))).toMatchObject({ state: "waiting" });
   });
 
   it("has room again for a client all of whose requests' contexts have ended", () => {
@@ -254,8 +253,8 @@ describe("a sender", () => {
     const call = send(sender, 0);
     enqueue(sender, 3, at(1));
     answer(sender, call, 10, { credit: 2, retryMs: [NONE] });
-    expect([first.state, second.state]).toEqual(["granted", "waits"]);
-    expect(send(sender, 10).ask.want).toEqual([2, 3]);
+    expect([first.state, second.state]).toEqual(["granted", "waiting"]);
+    expect(send(sender, 10).request.want).toEqual([2, 3]);
   });
 
   it("after overload sends nothing and lets nobody wait until the pause is over, then probes with one Ask", () => {
@@ -264,7 +263,7 @@ describe("a sender", () => {
     expect(sender.enqueue(1, at(124))).toBe("overloaded");
     expect(look(sender, 124)).toEqual({ kind: "wait", until: at(125) });
     const probe = send(sender, 125);
-    expect(probe.ask).toMatchObject({ seq: 1, want: [] });
+    expect(probe.request).toMatchObject({ seq: 1, want: [] });
     sender.onAttemptEnd(probe, { kind: "overloaded" }, at(125), 0);
     expect(sender.getNextActionAt(at(125))).toBe(at(375));
   });
@@ -304,10 +303,10 @@ describe("how long an owner may be silent", () => {
   it("an owner gets the time to ask others that the way leaves of the deadline, and nobody waits longer for one that is gone", () => {
     const sender = measured(AUTO, 160);
     enqueue(sender, 1, T0);
-    const { ask, giveUpAt } = send(sender, 0);
+    const { request, giveUpAt } = send(sender, 0);
     expect(giveUpAt).toBe(at(sender.deadline));
-    expect(ask.patienceMs + 160).toBeLessThan(sender.deadline);
-    expect(ask.patienceMs).toBeGreaterThan(200);
+    expect(request.patienceMs + 160).toBeLessThan(sender.deadline);
+    expect(request.patienceMs).toBeGreaterThan(200);
   });
 
   it("an owner that may take its time is asked again later: its answer comes no earlier for that", () => {
@@ -316,14 +315,14 @@ describe("how long an owner may be silent", () => {
     expect(sender.getNextActionAt(T0)).toBe(at(420 / 2));
     answer(sender, sender.startCall(T0), 160);
     enqueue(sender, 1, T0);
-    const { ask } = send(sender, 0);
-    expect(sender.getNextActionAt(at(20))).toBe(at((420 + ask.patienceMs) / 2));
+    const { request } = send(sender, 0);
+    expect(sender.getNextActionAt(at(20))).toBe(at((420 + request.patienceMs) / 2));
   });
 
   it("an owner that several clients share gets none: there one must not make others wait", () => {
     const sender = measured({ ...AUTO, owners: 4 }, 160);
     enqueue(sender, 1, T0);
-    expect(send(sender, 0).ask.patienceMs).toBe(0);
+    expect(send(sender, 0).request.patienceMs).toBe(0);
   });
 
   it("the time that an owner was given to ask others is not taken for a longer way, but a shorter one is seen", () => {
@@ -355,17 +354,20 @@ describe("an Ask", () => {
   };
 
   it("says of whom it is, what waits, and what was spent when", () => {
-    const { ask } = late().call;
-    expect(ask).toMatchObject({ key: KEY, label: "ip=203.0.113.*", pop: "P0", want: [2], spent: 1 });
-    expect(ask.recent).toEqual([{ agoMs: 1_000, cost: 1 }]);
+    const { request } = late().call;
+    expect(request).toMatchObject({ key: KEY, label: "ip=203.0.113.*", pop: "P0", want: [2], spent: 1 });
+    expect(request.recent).toEqual([{ agoMs: 1_000, cost: 1 }]);
   });
 
   it("that had to wait, or leaves once more, says how long ago that is by then", () => {
     const { call } = late();
-    expect(getLeaseRequestAt(call, at(1_000))).toEqual(call.ask);
-    expect(getLeaseRequestAt(call, at(1_300))).toEqual({ ...call.ask, recent: [{ agoMs: 1_300, cost: 1 }] });
+    expect(getLeaseRequestAt(call, at(1_000))).toEqual(call.request);
+    expect(getLeaseRequestAt(call, at(1_300))).toEqual({
+      ...call.request,
+      recent: [{ agoMs: 1_300, cost: 1 }],
+    });
     // A clock that was put back makes nothing younger than it was.
-    expect(getLeaseRequestAt(call, at(900))).toEqual(call.ask);
+    expect(getLeaseRequestAt(call, at(900))).toEqual(call.request);
   });
 
   it("leaves once more after half its deadline, or as soon as it has failed, and then no more", () => {
@@ -425,19 +427,19 @@ describe("a report that nobody waits for", () => {
   };
 
   it("is due at the earliest time said, goes with the next Ask, and is then due no more", () => {
-    const credit = new LeaseState(new LocalLimits(ruleWith()));
-    credit.spend(1, T0);
+    const lease = new LeaseState(new LocalLimits(ruleWith()));
+    lease.spend(1, T0);
     for (const [version, ms] of [40, 20, 30].entries())
-      credit.onAnnouncement({ ...claim, version }, false, durationMs(ms), T0);
-    expect(credit.getReportDueAt(T0)).toBe(at(20));
-    expect(credit.startLeaseRequest(true, at(5))).toMatchObject({ spent: 1 });
-    expect(credit.getReportDueAt(at(5))).toBe(NEVER);
+      lease.onAnnouncement({ ...claim, version }, false, durationMs(ms), T0);
+    expect(lease.getReportDueAt(T0)).toBe(at(20));
+    expect(lease.startLeaseRequest(true, at(5))).toMatchObject({ spent: 1 });
+    expect(lease.getReportDueAt(at(5))).toBe(NEVER);
   });
 
   it("has one context at a time that sleeps for it, and if that one ends another takes over", () => {
     const sender = reporting();
     expect(look(sender, 0)).toEqual({ kind: "wait", until: at(25) });
-    expect([sender.isNeeded(at(1)), look(sender, 1, { since: at(1) }).kind]).toEqual([false, "over"]);
+    expect([sender.isNeeded(at(1)), look(sender, 1, { since: at(1) }).kind]).toEqual([false, "done"]);
     expect(look(sender, 2)).toEqual({ kind: "wait", until: at(25) });
     sender.markUnreachable("overloaded", at(3), 0.999);
     expect([25 + WATCHER_TIMEOUT - 1, 25 + WATCHER_TIMEOUT].map((ms) => sender.isNeeded(at(ms)))).toEqual([

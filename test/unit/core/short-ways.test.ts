@@ -138,7 +138,7 @@ it("tells of a request what others want to know, whichever way it goes", () => {
     const meter: Meter = { count, getUser: () => ({}), add: () => undefined };
     const requests = new RequestDecider(world.node(0).clients, {
       enforce: true,
-      sampled: () => isSampled,
+      isSampled: () => isSampled,
       meter,
     });
     const decisions = Array.from({ length: 500 }, (_, n) =>
@@ -148,7 +148,7 @@ it("tells of a request what others want to know, whichever way it goes", () => {
         world.now,
       ),
     );
-    return { decisions, used, picked: requests.picked, judged: requests.judged.length };
+    return { decisions, used, picked: requests.spreadSamples, judged: requests.auditSamples.length };
   });
   expect(quiet).toEqual({ ...counted, judged: 0 });
   expect(quiet?.picked.length).toBeGreaterThan(0);

@@ -121,7 +121,7 @@ describe("an isolate that hears of an owner that begins anew, with a lower epoch
     const { hear, recordOf, clients } = listener();
     hear("c", { epoch: 3, claimedMs: durationMs(1) });
     hear("c", { epoch: 1, fullMs: MINUTE });
-    expect(recordOf("c")?.credit).toMatchObject({ claimedUntil: at(2 * MINUTE), blocks: { epoch: 3 } });
+    expect(recordOf("c")?.lease).toMatchObject({ claimedUntil: at(2 * MINUTE), blocks: { epoch: 3 } });
     expect(states({ clients }, T0)).toMatchObject([{ claimed: true, blockedUntil: null }]);
     hear("c", { epoch: 1, fullMs: MINUTE }, at(2 * MINUTE));
     expect(states({ clients }, at(2 * MINUTE))).toMatchObject([{ blockedUntil: at(3 * MINUTE) }]);

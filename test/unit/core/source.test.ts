@@ -104,16 +104,16 @@ describe("an isolate", () => {
     const world = new World({ rules: [exact(3)], announces: false });
     const request = world.request(0, { cost: 2 });
     const { client } = world.take("ask");
-    world.deliver({ kind: "ask", node: world.node(0), client, ask: client.sender.call?.ask as never });
+    world.deliver({ kind: "ask", node: world.node(0), client, ask: client.sender.call?.request as never });
     const late = world.take("answer");
     world.tick(200);
     expect(howOf(request)).toBe("denied (degraded)");
     world.deliver(late);
     // It was granted for a request that is gone: it goes back, and the owner is known to be well.
-    expect(client.credit.getLeased(world.now)).toBe(0);
+    expect(client.lease.getLeased(world.now)).toBe(0);
     expect(world.take("ask")).toMatchObject({ ask: { seq: 2, spent: 0, kept: 0, credit: 0, want: [] } });
     world.deliver(late);
-    expect(client.credit.getLeased(world.now)).toBe(0);
+    expect(client.lease.getLeased(world.now)).toBe(0);
     expect(client.sender.cause).toBeUndefined();
   });
 
@@ -149,11 +149,11 @@ describe("an isolate", () => {
     const { clients } = new World({ sets: 1 }).node(0);
     const slot = clients.table.findOrCreate(0, 5, 6, T0);
     const client = clients.openRecord(slot, "", undefined, T0);
-    const kept = client?.credit.reserve(1, at(1_000));
+    const kept = client?.lease.reserve(1, at(1_000));
     clients.table.remove(slot, at(2_000));
     clients.openRecord(clients.table.findOrCreate(0, 5, 6, at(2_000)), "", undefined, at(2_000));
     expect(client?.slot).toBe(-1);
-    expect(() => kept && client?.credit.settle(kept, 1, at(2_000))).not.toThrow();
+    expect(() => kept && client?.lease.settle(kept, 1, at(2_000))).not.toThrow();
   });
 
   it("while nothing is lost nobody is denied as long as the true count is within the limit", () => {

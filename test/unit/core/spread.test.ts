@@ -110,7 +110,8 @@ describe("what an isolate picks", () => {
     const places = CITY_PLACES.slice(0, 1);
     return new World({ rules: readRules(rules), places, random: seededRandom(1) });
   };
-  const pickedOf = ({ picked }: Outcome) => picked.map(({ ruleIndex, seen }) => [ruleIndex, seen]);
+  const pickedOf = ({ spreadSamples }: Outcome) =>
+    spreadSamples.map(({ ruleIndex, sampledCost }) => [ruleIndex, sampledCost]);
 
   it("are the units that nobody else hears of, by the rules that look for such clients", () => {
     const observed = new Observed(worldUnder(small, { ...small, spread: "off" }, { ...small, limit: 9 }));
@@ -142,7 +143,7 @@ describe("what an isolate picks", () => {
   it("tell a hub whom to claim, in which window, and after how many", () => {
     const observed = new Observed(worldUnder({ ...small, name: "login" }));
     const { clients } = observed.isolate;
-    const [picked] = observed.request("ip=1", 2).picked;
+    const [picked] = observed.request("ip=1", 2).spreadSamples;
     const [hasher] = clients.hashers;
     const key = hasher?.hash("ip=1") ?? "";
     if (picked === undefined) throw new Error("nothing was picked");
@@ -207,7 +208,10 @@ describe("hubs", () => {
     expect(hub.addSamples([sighting(other)], at(0)).claims).toEqual([]);
     const { claims } = hub.addSamples([sighting(key, { pop: "TYO", label: "ip=1.2.3.4" })], at(1));
     expect(claims).toMatchObject([
-      { owner: `owner of ${key}`, ask: { key, pop: "TYO", label: "ip=1.2.3.4", spent: 0, want: [], seq: 1 } },
+      {
+        owner: `owner of ${key}`,
+        request: { key, pop: "TYO", label: "ip=1.2.3.4", spent: 0, want: [], seq: 1 },
+      },
     ]);
     expect(hub.addSamples([sighting(key, { seen: 5 })], at(2)).claims).toEqual([]);
     const next = windowAt(grid, at(0)) + 1;

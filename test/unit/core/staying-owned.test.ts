@@ -202,7 +202,7 @@ describe("the row", () => {
       const request = world.ask(1);
       expect([world.account().epoch, world.stale]).toEqual([1, 0]);
       expect(isAdmitted(request)).toBe(true);
-      expect([...world.node(1).known].at(-1)?.credit.blocks.epoch).toBe(1);
+      expect([...world.node(1).known].at(-1)?.lease.blocks.epoch).toBe(1);
     },
   );
 });

@@ -49,7 +49,7 @@ it.each([
   world.pass(1_000);
   const node = world.node(0);
   const [client] = node.clients.records();
-  if (says) client?.credit.returnLease(world.now);
+  if (says) client?.lease.returnLease(world.now);
   world.send(node);
   world.settle();
   // It has no request any more under which it could say something later.

@@ -64,7 +64,7 @@ describe("a hub's feed", () => {
     // One a second, each for a hundred.
     const second = (n: number): EpochMs => at(1_000 * n);
     const told = (after: number, now: EpochMs): number =>
-      feed.catchUp("f", after, now).reduce((sum, { news }) => sum + news.length, 0);
+      feed.catchUp("f", after, now).reduce((sum, { announcements }) => sum + announcements.length, 0);
     let most = 0;
     for (let n = 1; n <= FEED_RECENT_MAX; n += 1) {
       feed.publish(claimOf(n, n + 100), second(n));

@@ -158,7 +158,7 @@ describe("beside requests that isolates let in, a caller", () => {
     use(world, 10);
     world.command(acquire(1, 5, 20_000));
     use(world, 6);
-    expect(world.account().shares.turns.reservedCost).toBe(5);
+    expect(world.account().leases.queue.reservedCost).toBe(5);
   });
 
   it("that has gone keeps nothing from them", () => {
@@ -194,9 +194,9 @@ describe("what an owner keeps of turns", () => {
   it("is no more than a row holds: one more caller is turned away, and nothing is forgotten", () => {
     const owner = new OneOwner({ limit: 1 });
     owner.command(acquire(0));
-    const { turns } = owner.account.shares;
+    const { queue } = owner.account.leases;
     for (let ticket = 1; ticket < QUEUE_SLOTS_MAX; ticket += 1)
-      turns.enqueue({ ...acquire(ticket), askedAt: at(0) }, durationMs(3_000), at(0));
+      queue.enqueue({ ...acquire(ticket), requestedAt: at(0) }, durationMs(3_000), at(0));
     expect(owner.result(acquire(QUEUE_SLOTS_MAX)).turn?.state).toBe("none");
     owner.command(acquire(1));
     expect(owner.restart().shown().count).toBe(1);
@@ -226,17 +226,17 @@ it("who does not wait gets what isolates only hold, as it is there in a moment",
   const accounts = new Accounts();
   const rule = { ...POLICY, limit: 20 };
   const lent = accounts.handleLeaseRequests(
-    [{ ask: askWith({ rule, want: [1], refill: true }), call: 1 }],
+    [{ request: askWith({ rule, want: [1], refill: true }), call: 1 }],
     NOW,
   );
-  expect(lent).toMatchObject({ answers: [{ answer: { credit: expect.toSatisfy((credit) => credit > 1) } }] });
+  expect(lent).toMatchObject({ replies: [{ reply: { credit: expect.toSatisfy((credit) => credit > 1) } }] });
   const asked = { kind: "acquire", ticket: ticketOf(1), cost: 19, holdMs: HOLD } as const;
   const none = durationMs(0);
-  const { reply, news } = accounts.executeCommand(
+  const { reply, announcements } = accounts.executeCommand(
     { rule, key: askWith().key, action: { ...asked, waitMs: none, waitedMs: none } },
     NOW,
   );
-  expect([reply, news]).toMatchObject([
+  expect([reply, announcements]).toMatchObject([
     { result: { turn: { state: "waits" } } },
     [{ recall: [askWith().source] }],
   ]);
@@ -248,7 +248,9 @@ it("who does not wait gets what isolates only hold, as it is there in a moment",
     credit: 1,
     recent: [{ agoMs: none, cost: 1 }],
   });
-  expect(accounts.handleLeaseRequests([{ ask: back, call: 2 }], NOW)).toMatchObject({ turns: [ticketOf(1)] });
+  expect(accounts.handleLeaseRequests([{ request: back, call: 2 }], NOW)).toMatchObject({
+    grantedTickets: [ticketOf(1)],
+  });
 });
 
 it("a place that somebody holds may be free at any moment, and nobody is told to wait for its last", () => {

@@ -27,8 +27,8 @@ function look([one, other]: readonly [Site, Site], hour: number): void {
     [one.collector, other.collector],
     [other.collector, one.collector],
   ] as const) {
-    here.ingest(there.getMissingParts(here.through, hour), hour);
-    here.recordPeerProgress(there.through, hour);
+    here.ingest(there.getMissingParts(here.ackedSeqs, hour), hour);
+    here.recordPeerProgress(there.ackedSeqs, hour);
   }
 }
 

@@ -24,7 +24,7 @@ describe("what an isolate believes of an owner", () => {
     expect(believing([both]).getBlockedUntil(T0)).toBe(at(90_000));
     expect(believing([both], [{ version: 2, fullMs: 60_000 }]).getBlockedUntil(T0)).toBe(at(60_000));
     const barred = believing([both], [{ version: 2, barredMs: 90_000 }]);
-    expect([barred.getBlockedUntil(T0), barred.barredUntil]).toEqual([at(90_000), at(90_000)]);
+    expect([barred.getBlockedUntil(T0), barred.bannedUntil]).toEqual([at(90_000), at(90_000)]);
     expect(believing([both], [{ version: 2 }]).getBlockedUntil(T0)).toBe(NEVER);
   });
 

@@ -13,8 +13,8 @@ import { ruleWith, World } from "./by-hand.ts";
 import { at, T0 } from "./credit-owner.ts";
 
 const waiterAt = (queuedAt: EpochMs): Waiter => ({
-  ...{ cost: 1, isOpen: false, queuedAt, state: "waits", kept: undefined, retryAt: NEVER },
-  allowance: new LocalLimits(ruleWith()),
+  ...{ cost: 1, isOpen: false, queuedAt, state: "waiting", reservation: undefined, retryAt: NEVER },
+  limits: new LocalLimits(ruleWith()),
   wake: () => {},
 });
 /** Lets as many requests of one key in as may come at once. */

@@ -14,7 +14,7 @@ import { Auditor } from "../../../plugins/accuracy/logic/auditor.ts";
 import { Observations } from "../../../plugins/accuracy/logic/observations.ts";
 import { decodeReport } from "../../../plugins/accuracy/logic/report.ts";
 import { buildProposal } from "../../../plugins/dashboard/page/proposal.ts";
-import type { DemandSummary, LiveRule } from "../../../shared/telemetry/live.ts";
+import type { DemandSummary, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { readText } from "../logs/read-text.ts";
 import { ruleWith } from "../rules/rule-with.ts";
@@ -98,7 +98,7 @@ it("the page says the replay's words and figures for the same requests", async (
   for (const [number, entry] of entries.entries()) {
     proposer.add(entry);
     const hi = Number(entry.client.split(".")[3]);
-    seen.record({ at: entry.at, ruleIndex: 0, hi, lo: 0, cost: 1, outcome: "admitted", byHand: false });
+    seen.record({ at: entry.at, ruleIndex: 0, hi, lo: 0, cost: 1, outcome: "admitted", isOverridden: false });
     const bytes = entries[number + 1]?.at === entry.at ? undefined : seen.takeReport(0, entry.at);
     if (bytes === undefined) continue;
     const report = decodeReport(bytes);

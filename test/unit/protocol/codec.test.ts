@@ -45,7 +45,7 @@ describe("a message", () => {
         const asks = pairs.map(([ask]) => ask);
         const answers = pairs.map(([, answer]) => answer);
         expect(decodeLeaseRequests(encodeLeaseRequests(asks))).toEqual({ ok: true, schema, value: asks });
-        expect(decodeReply(encodeReply(answers), asks)).toEqual({ ok: true, answers });
+        expect(decodeReply(encodeReply(answers), asks)).toEqual({ ok: true, replies: answers });
       }),
     );
   });
@@ -122,7 +122,7 @@ describe("a message", () => {
     expect(decodeLeaseRequests(pack([3, [{ ...own, colour }]]))).toMatchObject({ ok: true, value: [own] });
     const replaced = { kind: "replaced", seq: 1 };
     const reply = pack([3, { answers: [{ ...replaced, colour }], colour }]);
-    expect(decodeReply(reply, [own])).toEqual({ ok: true, answers: [replaced] });
+    expect(decodeReply(reply, [own])).toEqual({ ok: true, replies: [replaced] });
   });
 
   it.each<[string, object]>([

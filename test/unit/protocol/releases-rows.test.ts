@@ -158,7 +158,7 @@ const countOf = (row: Uint8Array, now: EpochMs): number => {
   if (account === undefined) throw new Error("it cannot be read");
   return getAlgorithm(account.policy).count(
     account.slots,
-    account.shares.getAssumedUsage(now),
+    account.leases.getAssumedUsage(now),
     account.policy,
     now,
   );
@@ -167,7 +167,7 @@ const countOf = (row: Uint8Array, now: EpochMs): number => {
 describe("a row of an older release", () => {
   it("of the first one, too, is opened with all it holds", () => {
     const next = epochMs(1_800_000_000_007);
-    expect(decodeRow(firstRelease.row)).toMatchObject({ epoch: 2, claimedBy: "LHR", barredUntil: 0 });
+    expect(decodeRow(firstRelease.row)).toMatchObject({ epoch: 2, claimedBy: "LHR", bannedUntil: 0 });
     // Four in this window, and one in the one before that has faded by half: a half counts as one.
     expect([
       countOf(firstRelease.row, plus(next, -WINDOW / 2)),
@@ -178,13 +178,13 @@ describe("a row of an older release", () => {
 
   it("is opened with a bucket's fill, a penalty and another limit", () => {
     const override = { limit: 9, until: plus(NOW, 60_000) };
-    const barredUntil = plus(NOW, 30_000);
+    const bannedUntil = plus(NOW, 30_000);
     const policy = { ...POLICY, algorithm: "token-bucket", burst: 5 };
     const meter = { window: 28_333_333, current: 3, previous: 0, fill: 150_000, fillAt: NOW };
-    const row = olderRow({ policy, meter, penaltyUntil: barredUntil, override });
+    const row = olderRow({ policy, meter, penaltyUntil: bannedUntil, override });
     expect(decodeRow(row)).toMatchObject({
       epoch: 5,
-      barredUntil,
+      bannedUntil,
       override,
       slots: [{ at: NOW, cost: 150_000 }],
     });
@@ -199,7 +199,7 @@ describe("a row of an older release", () => {
       1,
       NOW,
     ]);
-    expect(decodeRow(olderRow({ sources }))?.shares.all.size).toBe(0);
+    expect(decodeRow(olderRow({ sources }))?.leases.all.size).toBe(0);
   });
 
   it("of a large count takes no more room than that of a small one", () => {

@@ -17,7 +17,7 @@ function said(text: string, type = "application/json", cuts: readonly number[] =
     reader.read(bytes.subarray(places[at], end));
   });
   reader.end();
-  return reader.said;
+  return reader.rawValue;
 }
 
 it.each([
@@ -102,7 +102,7 @@ it("reads anything at all, and keeps no more than it needs", () => {
       const reader = createFieldReader(FIELD, isStream ? "text/event-stream" : null);
       reader.read(bytes);
       reader.end();
-      expect(reader.said).toBe(undefined);
+      expect(reader.rawValue).toBe(undefined);
     }),
     { seed: 24 },
   );

@@ -90,7 +90,7 @@ describe("it is refused with the reason", () => {
 
   it("and the Worker does without what is wrong, but not without the zone", () => {
     expect(parse({ algorithm: "sliding-window" }).rules).toHaveLength(1);
-    expect(parse({ time_zone: "Europe/Atlantis" })).toMatchObject({ rules: [], leftOut: ["api"] });
+    expect(parse({ time_zone: "Europe/Atlantis" })).toMatchObject({ rules: [], skippedRules: ["api"] });
   });
 });
 

@@ -21,8 +21,12 @@ test.each([
 ])("the rule keeps its other conditions and its version, %s RULE_IDS", (_, createIds) => {
   const { rules } = parseRules([{ ...LOGIN, count: { status: [401] } }], undefined, createIds());
   expect(rules[0]?.count).toEqual({ status: [401] });
-  // With a rule in `leftOut`, FAIL_CLOSED_ON_BAD_CONFIG would reject all requests.
-  expect(parseRules([MISSPELLED], undefined, createIds())).toMatchObject({ ok: false, rules, leftOut: [] });
+  // With a rule in `skippedRules`, FAIL_CLOSED_ON_BAD_CONFIG would reject all requests.
+  expect(parseRules([MISSPELLED], undefined, createIds())).toMatchObject({
+    ok: false,
+    rules,
+    skippedRules: [],
+  });
 });
 
 test.each([

@@ -124,7 +124,7 @@ describe("two rules that would get one id", () => {
     const ids = new RuleIds();
     const [first, second] = [API, { ...API, limit: 5 }].map((rule) => parseRules([rule], undefined, ids));
     expect(first).toEqual({ ok: true, rules: parse({}, API) });
-    expect(second).toMatchObject({ ok: false, leftOut: [], problems: [{ rule: "api", field: "name" }] });
+    expect(second).toMatchObject({ ok: false, skippedRules: [], problems: [{ rule: "api", field: "name" }] });
     expect(second?.rules[0]?.version).not.toBe(first?.rules[0]?.version);
   });
 

@@ -290,7 +290,7 @@ test("hold_max without a value is none, and one that means nothing leaves the ru
   expect(problemsOf([{ ...LOGIN, hold_max: undefined }])).toEqual([]);
   expect(parseRules([{ ...LOGIN, hold_max: "1m" }])).toMatchObject({ ok: false, rules: [{ name: "login" }] });
   const calls = { name: "calls", limit: 3, algorithm: "concurrent", hold_max: "soon" };
-  expect(parseRules([calls])).toMatchObject({ ok: false, rules: [], leftOut: ["calls"] });
+  expect(parseRules([calls])).toMatchObject({ ok: false, rules: [], skippedRules: ["calls"] });
 });
 
 describe("no JSON throws", () => {

@@ -6,7 +6,7 @@ import { LOGIN } from "./rule-with.ts";
 
 function held(rules: unknown): { names: readonly string[]; leftOut: readonly string[] } {
   const parsed = parseRules(rules);
-  return { names: parsed.rules.map(({ name }) => name), leftOut: parsed.ok ? [] : parsed.leftOut };
+  return { names: parsed.rules.map(({ name }) => name), leftOut: parsed.ok ? [] : parsed.skippedRules };
 }
 
 describe("a field that a rule can do without has its default", () => {

@@ -28,7 +28,7 @@ export const traitsOf = (said: Said = {}): RequestAttributes => ({
   client: said.client === undefined ? "203.0.113.9" : said.client,
   country: said.country,
   asn: said.asn,
-  place: said.place,
+  networkLocation: said.place,
   // Headers have no `constructor` of their own, as objects do.
   header: (name) => (Object.hasOwn(said.headers ?? {}, name) ? said.headers?.[name] : undefined),
   cookie: (name) => [said.cookies?.[name] ?? []].flat(),
@@ -39,8 +39,8 @@ export const traitsOf = (said: Said = {}): RequestAttributes => ({
 export function matching(rules: readonly Rule[], enforce = true): (said: Said) => RuleSet {
   const match = compileMatcher(rules, enforce);
   return (said) => {
-    const traits = traitsOf(said);
-    return match(traits, new ClientAddress().read(traits.client));
+    const attributes = traitsOf(said);
+    return match(attributes, new ClientAddress().read(attributes.client));
   };
 }
 

@@ -68,7 +68,7 @@ class Site {
   }
 
   note(isolate: string, part: Partial<AuditSample> & { at: EpochMs }): void {
-    const common = { ...KEY, cost: 1, outcome: "admitted" as const, byHand: false };
+    const common = { ...KEY, cost: 1, outcome: "admitted" as const, isOverridden: false };
     this.isolate(isolate).record({ ...common, ...part });
   }
 
@@ -234,7 +234,7 @@ describe("figures of a sliding window", () => {
 
   it("leave a window out that follows one in which something is missing", () => {
     const site = new Site(rule);
-    site.saw("a", 10, { at: at(0), byHand: true });
+    site.saw("a", 10, { at: at(0), isOverridden: true });
     // It is over and judged before the client comes back.
     site.figures(at(MINUTE + 50_000));
     for (const window of [1, 2, 3]) site.saw("a", 12, { at: at(window * MINUTE + 59_000) });
@@ -431,10 +431,10 @@ describe("an auditor that starts again from what it stored", () => {
       .saw("b", 2, { at: at(50_000), outcome: "denied" })
       .saw("b", 1, { at: at(51_000), outcome: "unowned" });
     site.figures(at(MINUTE + AUDIT_WAIT));
-    const { actual, before } = stored();
+    const { actual, previous } = stored();
     expect(actual.slots.some(({ spanMs }) => spanMs !== undefined)).toBe(true);
     expect(actual.penaltyUntil).toBeGreaterThan(0);
-    expect([before?.sources.size, before?.unowned]).toEqual([2, 1]);
+    expect([previous?.sources.size, previous?.unowned]).toEqual([2, 1]);
     // Of two windows that are under way one was replayed, and one waits.
     for (const ms of [0, 50_000]) site.saw("a", 1, { at: at(MINUTE + AUDIT_WAIT + ms), cost: 3 });
     expect([...stored().windows.values()]).toMatchObject([

@@ -26,7 +26,9 @@ function start(kv: MemoryRows, ms = 0) {
     store.record(kept, at(ms));
   };
   const told = () =>
-    feed.catchUp("", 0, at(ms)).flatMap(({ news }) => news.map(({ key }) => Number(`0x${key}`)));
+    feed
+      .catchUp("", 0, at(ms))
+      .flatMap(({ announcements }) => announcements.map(({ key }) => Number(`0x${key}`)));
   return { hear, told };
 }
 const rowsIn = (kv: MemoryRows): number => [...kv.list({ prefix: "" })].length;

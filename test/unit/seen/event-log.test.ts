@@ -1,9 +1,9 @@
 /** Lines of the log: their shape, how many of them, and what makes one. */
 import { describe, expect, it } from "vitest";
+import { DEGRADED_RECOVERY, DegradedTracker } from "../../../shared/isolate/degraded-tracker.ts";
+import { EventLog, LOG_BURST, LOG_PER_SECOND, type LogEvent } from "../../../shared/log-events.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import type { LeaseRequest } from "../../../shared/protocol/messages.ts";
-import { DEGRADED_RECOVERY, DegradedTracker } from "../../../shared/telemetry/degraded.ts";
-import { EventLog, LOG_BURST, LOG_PER_SECOND, type LogEvent } from "../../../shared/telemetry/log.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { T0 as ASKED, ago, B, OneOwner } from "../core/credit-owner.ts";
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { GlobalView } from "../../../plugins/dashboard/logic/global-view.ts";
 import { REGIONS, type Region } from "../../../shared/places/region.ts";
-import type { Counts, LiveRule, ManualChangeView } from "../../../shared/telemetry/live.ts";
+import type { Counts, LiveRule, ManualChangeView } from "../../../shared/protocol/dashboard-stream.ts";
 import type { EpochMs } from "../../../shared/time.ts";
 
 const T0 = Date.UTC(2026, 11, 24);

@@ -27,11 +27,11 @@ const news = (key: number, version: number, untilMs = 60_000, epoch = 1): Retain
   version,
   recall: [],
   claimedUntil: at(untilMs),
-  ...{ fullUntil: NEVER, barredUntil: NEVER, askFirstUntil: NEVER },
+  ...{ overLimitUntil: NEVER, bannedUntil: NEVER, allowanceSuspendedUntil: NEVER },
 });
 const told = (frames: readonly HubFrame[]): string[] =>
   frames.flatMap((frame) =>
-    frame.news.map(({ key, epoch, version }) => `${Number.parseInt(key, 16)}:${epoch}.${version}`),
+    frame.announcements.map(({ key, epoch, version }) => `${Number.parseInt(key, 16)}:${epoch}.${version}`),
   );
 /** Every news that a feed took, numbered from 1, and how long after T0. */
 type Published = readonly { readonly said: RetainedAnnouncement; readonly at: number }[];
@@ -102,9 +102,9 @@ describe("a hub's feed", () => {
 
   it("keeps the end of a block for as long as a watcher that was away may believe the block, and no longer", () => {
     const feed = new Feed("f");
-    const block = { ...news(1, 1), claimedUntil: NEVER, barredUntil: at(60_000) };
+    const block = { ...news(1, 1), claimedUntil: NEVER, bannedUntil: at(60_000) };
     feed.publish(block, T0);
-    feed.publish({ ...block, version: 2, barredUntil: NEVER }, at(5));
+    feed.publish({ ...block, version: 2, bannedUntil: NEVER }, at(5));
     // The block, which comes once more by another way, is older than its end.
     expect(feed.publish(block, at(6))).toBe(false);
     expect(told(feed.catchUp("f", 1, at(4 + BLOCK_TTL)))).toEqual(["1:1.2"]);
@@ -123,7 +123,7 @@ describe("a hub's feed", () => {
     feed.publish({ ...news(2, 2), ruleVersion: "f".repeat(16) }, T0);
     feed.publish(news(3, 3, 10), T0);
     const key4 = { ...news(4, 4), claimedUntil: NEVER };
-    feed.publish({ ...key4, barredUntil: at(20) }, T0);
+    feed.publish({ ...key4, bannedUntil: at(20) }, T0);
     feed.publish({ ...key4, key: "5".repeat(32), version: 5, released: true }, T0);
     expect(versions(9)).toEqual([4, 3, 1]);
     expect(versions(2)).toEqual([4, 3]);
@@ -164,7 +164,7 @@ describe("a hub's feed", () => {
     feed.publish(news(2, 2), T0);
     expect(told(feed.catchUp("", 0, at(BLOCK_TTL)))).toEqual(["3:1.1", "2:1.2"]);
     expect(told(feed.catchUp("f", 3, at(BLOCK_TTL)))).toEqual(["2:1.2"]);
-    expect(feed.catchUp("f", 4, T0)).toEqual([{ feed: "f", after: 4, upTo: 4, news: [] }]);
+    expect(feed.catchUp("f", 4, T0)).toEqual([{ feed: "f", after: 4, upTo: 4, announcements: [] }]);
   });
 
   it("gives everything to a watcher of another incarnation, and to one that claims to be ahead", () => {
@@ -179,7 +179,7 @@ describe("a hub's feed", () => {
     for (let key = 0; key < 2 * FRAME_MAX + 1; key += 1) feed.publish(news(key, 1), T0);
     const place = newcomer();
     const frames = feed.flush();
-    expect(frames.map((frame) => [frame.after, frame.upTo, frame.news.length])).toEqual([
+    expect(frames.map((frame) => [frame.after, frame.upTo, frame.announcements.length])).toEqual([
       [0, FRAME_MAX, FRAME_MAX],
       [FRAME_MAX, 2 * FRAME_MAX, FRAME_MAX],
       [2 * FRAME_MAX, 2 * FRAME_MAX + 1, 1],
@@ -267,7 +267,7 @@ describe("a hub's feed", () => {
         const hear = (frames: readonly HubFrame[]): boolean => {
           let gap = false;
           for (const frame of frames) {
-            for (const { key, version } of frame.news)
+            for (const { key, version } of frame.announcements)
               known.set(key, Math.max(version, known.get(key) ?? -1));
             gap = advanceCursor(place, frame) === "gap" || gap;
           }

@@ -26,7 +26,7 @@ const asking = { limit: 3, window: "1m", threshold: 1, lease: 0, grace: 0 };
 function judgedOf(rules: readonly object[], requests: number) {
   const observed = new Observed(worldOf(rules));
   for (let before = 1; before < requests; before += 1) observed.request(CLIENT);
-  return observed.request(CLIENT).judged.map(({ ruleIndex, outcome }) => [ruleIndex, outcome]);
+  return observed.request(CLIENT).auditSamples.map(({ ruleIndex, outcome }) => [ruleIndex, outcome]);
 }
 
 describe("what rules made of a request", () => {
@@ -53,26 +53,28 @@ describe("what rules made of a request", () => {
 
   it("is nobody's, where it costs more than any quota", () => {
     const observed = new Observed(worldOf([asking]));
-    const { admitted, judged } = observed.request(CLIENT, 4);
-    expect([admitted, judged]).toEqual([false, []]);
+    const { admitted, auditSamples } = observed.request(CLIENT, 4);
+    expect([admitted, auditSamples]).toEqual([false, []]);
   });
 
   it("is said of sampled clients alone, with their tags, costs and the time of the decision", () => {
     const world = worldOf([asking]);
     const [hasher] = world.hashers;
     const key = hasher?.hash(CLIENT) ?? "";
-    const sampled = (hi: number): boolean => (hi >>> 0).toString(16).padStart(8, "0") === key.slice(0, 8);
-    const observed = new Observed(world, 0, { sampled });
-    expect(observed.request("ip=203.0.113.10", 2).judged).toEqual([]);
-    const { judged } = observed.request(CLIENT, 2);
-    expect(judged).toMatchObject([{ cost: 2, at: observed.isolate.now(), byHand: false }]);
-    expect(new Observed(worldOf([asking]), 0, { sampled: () => false }).request(CLIENT).judged).toEqual([]);
+    const isSampled = (hi: number): boolean => (hi >>> 0).toString(16).padStart(8, "0") === key.slice(0, 8);
+    const observed = new Observed(world, 0, { isSampled });
+    expect(observed.request("ip=203.0.113.10", 2).auditSamples).toEqual([]);
+    const { auditSamples } = observed.request(CLIENT, 2);
+    expect(auditSamples).toMatchObject([{ cost: 2, at: observed.isolate.now(), isOverridden: false }]);
+    expect(
+      new Observed(worldOf([asking]), 0, { isSampled: () => false }).request(CLIENT).auditSamples,
+    ).toEqual([]);
   });
 
   it("says where on_failure stood in for an owner", () => {
     const world = worldOf([{ ...asking, on_failure: "open" }]);
     for (const { toOwner } of world.links) toOwner.cut = true;
-    expect(new Observed(world).request(CLIENT).judged).toMatchObject([{ outcome: "unowned" }]);
+    expect(new Observed(world).request(CLIENT).auditSamples).toMatchObject([{ outcome: "unowned" }]);
   });
 });
 
@@ -81,7 +83,7 @@ describe("what a person decided", () => {
   function known(rule: object) {
     const world = worldOf([rule]);
     const observed = new Observed(world);
-    expect(observed.request(CLIENT).judged).toMatchObject([{ byHand: false }]);
+    expect(observed.request(CLIENT).auditSamples).toMatchObject([{ isOverridden: false }]);
     const command = (action: CommandAction): void => {
       world.command(0, 0, CLIENT, action, () => {});
       world.runUntil(world.agenda.now + 1_000);
@@ -92,22 +94,29 @@ describe("what a person decided", () => {
   it("is told apart: a block, until it is lifted", () => {
     const { observed, command, until } = known(asking);
     command({ kind: "block", until });
-    expect(observed.request(CLIENT).judged).toMatchObject([{ outcome: "denied", byHand: true }]);
+    expect(observed.request(CLIENT).auditSamples).toMatchObject([{ outcome: "denied", isOverridden: true }]);
     command({ kind: "unblock" });
-    expect(observed.request(CLIENT).judged).toMatchObject([{ outcome: "admitted", byHand: false }]);
+    expect(observed.request(CLIENT).auditSamples).toMatchObject([
+      { outcome: "admitted", isOverridden: false },
+    ]);
   });
 
   it("is told apart: another limit, for as long as it holds", () => {
     const { observed, command, until } = known(asking);
     command({ kind: "override", limit: 2, until });
-    expect(observed.request(CLIENT).judged).toMatchObject([{ outcome: "admitted", byHand: true }]);
-    expect(observed.request(CLIENT).judged).toMatchObject([{ outcome: "denied", byHand: true }]);
+    expect(observed.request(CLIENT).auditSamples).toMatchObject([
+      { outcome: "admitted", isOverridden: true },
+    ]);
+    expect(observed.request(CLIENT).auditSamples).toMatchObject([{ outcome: "denied", isOverridden: true }]);
   });
 
   it("is not a block that the rule itself began", () => {
     const { observed } = known({ ...asking, limit: 1, block_for: "10m" });
     for (let again = 0; again < 2; again += 1)
-      expect(observed.request(CLIENT)).toMatchObject({ admitted: false, judged: [{ byHand: false }] });
+      expect(observed.request(CLIENT)).toMatchObject({
+        admitted: false,
+        auditSamples: [{ isOverridden: false }],
+      });
   });
 });
 
@@ -134,8 +143,8 @@ function audited(written: object, seed: number) {
     const { observed, observations } = isolates[
       Math.floor(random() * isolates.length)
     ] as (typeof isolates)[number];
-    const done = ({ judged }: Outcome): void => {
-      for (const one of judged) observations.record(one);
+    const done = ({ auditSamples }: Outcome): void => {
+      for (const one of auditSamples) observations.record(one);
     };
     observed.send(client, done, random() < 0.1 ? 3 : 1);
   };

@@ -14,7 +14,7 @@ import { LimitedClientSet } from "../../../plugins/metrics/logic/limited-client-
 import { HOUR_MS, MINUTE_MS } from "../../../plugins/metrics/logic/minutes.ts";
 import { encodeReport, type Report } from "../../../plugins/metrics/logic/report.ts";
 import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
-import type { ManualChangeView } from "../../../shared/telemetry/live.ts";
+import type { ManualChangeView } from "../../../shared/protocol/dashboard-stream.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
 import { cases } from "../../length.ts";
 import { Hub, readReport, reportOf } from "./hub.ts";
@@ -71,7 +71,7 @@ class Isolate {
 }
 
 const deniedIn = (hub: Hub) =>
-  hub.memory.episodes.listByRate(hub.now).map(({ key, denied, pops }) => ({ key, denied, pops }));
+  hub.memory.denialPeriods.listByRate(hub.now).map(({ key, denied, pops }) => ({ key, denied, pops }));
 
 describe("an episode", () => {
   it("has the sum of what isolates counted, also when they repeat it, and the hub dies in between", () => {
@@ -89,7 +89,7 @@ describe("an episode", () => {
       if (second === 40) hub.restart();
     }
     expect(deniedIn(hub)).toEqual([{ key: "key=7", denied: 120, pops: { LHR: 90, CDG: 30 } }]);
-    const [told] = hub.memory.episodes.listByRate(hub.now);
+    const [told] = hub.memory.denialPeriods.listByRate(hub.now);
     expect(told).toMatchObject({
       since: T0,
       name: "login",
@@ -215,12 +215,12 @@ describe("who is limited", () => {
       roster.recordDenial(tag, later(T0, HOUR_MS), T0, who);
     }
     isolate.request(7, true, T0);
-    hub.memory.roster.merge(roster.getDelta(T0, T0), T0);
+    hub.memory.limitedClients.merge(roster.getDelta(T0, T0), T0);
     hub.take(isolate.report(T0));
     const { writes } = hub.storage;
     hub.now = later(T0, 180_000);
     hub.restart();
-    expect(hub.memory.roster.listLimited(hub.now)).toHaveLength(300);
+    expect(hub.memory.limitedClients.listLimited(hub.now)).toHaveLength(300);
     expect([writes, hub.storage.rows.size]).toEqual([1, 1]);
   });
 });
@@ -230,7 +230,7 @@ it("forgets within eight days who is limited, though he is for a month", () => {
   const isolate = new LimitedClientSet();
   const who = () => ({ id: 7, hash: taggedAs(7), texts: ["login", "GET /", "curl", "", "GB"], regular: 0 });
   isolate.recordDenial({ hi: 7, lo: 0 }, later(T0, 30 * 24 * HOUR_MS), T0, who);
-  hub.memory.roster.merge(isolate.getDelta(T0, T0), T0);
+  hub.memory.limitedClients.merge(isolate.getDelta(T0, T0), T0);
   for (const [day, left] of [
     [6, true],
     [8, false],
@@ -239,7 +239,7 @@ it("forgets within eight days who is limited, though he is for a month", () => {
     expect(hub.forget()).toBe(left);
   }
   hub.restart();
-  expect(hub.memory.roster.listLimited(hub.now)).toEqual([]);
+  expect(hub.memory.limitedClients.listLimited(hub.now)).toEqual([]);
 });
 
 describe("minutes", () => {

@@ -11,7 +11,7 @@ import { decodeReport, encodeReport } from "../../../plugins/metrics/logic/repor
 import { Reports } from "../../../plugins/metrics/logic/reports.ts";
 import { Tally } from "../../../plugins/metrics/logic/tally.ts";
 import { createRefusal } from "../../../shared/isolate/decision.ts";
-import { OUTCOMES } from "../../../shared/telemetry/live.ts";
+import { OUTCOMES } from "../../../shared/protocol/dashboard-stream.ts";
 import { VERSION } from "../../../shared/version.ts";
 import { Observed } from "../core/credit-observed.ts";
 import { T0 } from "../core/credit-owner.ts";
@@ -171,7 +171,7 @@ describe("metrics", () => {
       tally.countDecision(decision);
       return decision.how;
     });
-    tally.drainPaidByLease(observed.isolate.clients.paidByLoan);
+    tally.drainPaidByLease(observed.isolate.clients.paidByLease);
     const [counted] = tally.toReading(tally.snapshot()).rules;
     // Three were silent.
     const lent = hows.filter((how) => how === "credit").length - 3;

@@ -10,7 +10,11 @@ import { createState, type State } from "../../../plugins/dashboard/page/state.t
 import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
 import { describeWhatIf } from "../../../plugins/dashboard/page/what-if-text.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
-import type { DenialPeriodView, LimitedClients, LiveRule } from "../../../shared/telemetry/live.ts";
+import type {
+  DenialPeriodView,
+  LimitedClients,
+  LiveRule,
+} from "../../../shared/protocol/dashboard-stream.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const T0 = Date.UTC(2026, 11, 24, 3, 12);
@@ -199,7 +203,7 @@ describe("what an unblock will bring", () => {
     expect(outlook && describeForecast(row, outlook)).toBe(
       "It asks for about 180 a minute and may have 100: at this pace it is limited again after about 33 s.",
     );
-    expect(outlook?.enough).toBe(200);
+    expect(outlook?.sufficientLimit).toBe(200);
   });
 
   it("is unknown where nobody asks", () => {

@@ -18,7 +18,7 @@ import type {
   LimitedClients,
   LiveRule,
   ManualChangeView,
-} from "../../../shared/telemetry/live.ts";
+} from "../../../shared/protocol/dashboard-stream.ts";
 
 const T0 = Date.UTC(2026, 10, 25, 12);
 const HASH = "5f".repeat(16);

@@ -7,7 +7,13 @@ import type { SelectedClient } from "../../../plugins/dashboard/page/selected-cl
 import { SERIES_SECONDS } from "../../../plugins/dashboard/page/series.ts";
 import { createState, type State } from "../../../plugins/dashboard/page/state.ts";
 import { applyMessage } from "../../../plugins/dashboard/page/state-updates.ts";
-import type { Counts, KeyCount, Keys, LiveAnnouncement, LiveRule } from "../../../shared/telemetry/live.ts";
+import type {
+  Counts,
+  KeyCount,
+  Keys,
+  LiveAnnouncement,
+  LiveRule,
+} from "../../../shared/protocol/dashboard-stream.ts";
 
 const NOW = 1_700_000_000_000;
 const HASH = "0123456789abcdef0123456789abcdef";

@@ -196,7 +196,11 @@ describe("an isolate's reports", () => {
 
 describe("clients' usage", () => {
   it("is told by the next request's context though the clock was put back by an hour", () => {
-    const usage = { pause: USAGE_INTERVAL, getPendingMessages: () => ["used"], onMessage: () => undefined };
+    const usage = {
+      batchDelayMs: USAGE_INTERVAL,
+      getPendingMessages: () => ["used"],
+      onMessage: () => undefined,
+    };
     const letters = lettersOf(new Reporter(new Tally(rules), "x", situation), usage);
     letters.begin(at(0), at(CONTEXT));
     expect(letters.takeDue(at(USAGE_INTERVAL))).toHaveLength(1);
@@ -364,7 +368,7 @@ describe("counts", () => {
     const reports = new Reports();
     for (let index = 0; index < REPORTERS_MAX + 3; index++)
       reports.addReport(emptyReport(`s${index}`), at(index));
-    expect(reports.compact(at(REPORTERS_MAX + 3))).toEqual({ gone: ["s0", "s1", "s2"], base: true });
+    expect(reports.compact(at(REPORTERS_MAX + 3))).toEqual({ archived: ["s0", "s1", "s2"], base: true });
     expect(reports.size).toBe(REPORTERS_MAX);
     expect(reports.getMetrics(at(REPORTERS_MAX + 3)).unlimited).toBe(REPORTERS_MAX + 3);
     // One of those gone is repeated.
@@ -373,7 +377,7 @@ describe("counts", () => {
     expect(reports.buildReceipt({ ...emptyReport("s1"), seq: 2 })).toEqual(receipt);
     const read = decodeReceipt(encodeReceipt(receipt));
     expect(read.ok && read.value).toEqual(receipt);
-    expect(reports.compact(at(REPORTERS_MAX + 4 + REPORTER_RETENTION)).gone).toHaveLength(REPORTERS_MAX);
+    expect(reports.compact(at(REPORTERS_MAX + 4 + REPORTER_RETENTION)).archived).toHaveLength(REPORTERS_MAX);
     expect(reports.getMetrics(at(REPORTER_RETENTION)).unlimited).toBe(REPORTERS_MAX + 3);
   });
 });

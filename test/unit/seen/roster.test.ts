@@ -9,7 +9,7 @@ import {
 } from "../../../plugins/metrics/logic/limited-client-set.ts";
 import { limitedSetDeltaSchema } from "../../../plugins/metrics/logic/report.ts";
 import { decode, encode } from "../../../shared/protocol/codec.ts";
-import type { LimitedSetDelta } from "../../../shared/telemetry/live.ts";
+import type { LimitedSetDelta } from "../../../shared/protocol/dashboard-stream.ts";
 import { after, durationMs, type EpochMs, epochMs, NEVER } from "../../../shared/time.ts";
 import { isFull } from "../../length.ts";
 
@@ -174,33 +174,33 @@ describe("the lines of an attack", () => {
   it("are one for all who are alike, and one for the customer among them", () => {
     const botnet = { path: "GET /search", agent: "botnet/1" };
     const customer = { client: 5_000, rule: "api", path: "GET /v1/orders", agent: "acme/2" };
-    const { clients, groups, alone } = attacked([customer], botnet);
+    const { clients, groups, listed } = attacked([customer], botnet);
     expect(clients).toBe(1_800);
     expect(groups).toEqual([{ rule: "search", common: botnet, clients: 1_799, regulars: 0, since: at(100) }]);
-    expect(alone).toMatchObject([{ rule: "api", denied: 40, why: "most" }]);
+    expect(listed).toMatchObject([{ rule: "api", denied: 40, reason: "most" }]);
   });
 
   it("are the same where nobody may know more than the rule", () => {
-    const { groups, alone } = attacked([{ client: 5_000 }]);
+    const { groups, listed } = attacked([{ client: 5_000 }]);
     expect(groups).toMatchObject([{ rule: "search", common: {}, clients: 1_799 }]);
-    expect(alone).toHaveLength(1);
+    expect(listed).toHaveLength(1);
   });
 
   it("say of a client that was admitted for long that it is a regular, though it is denied once like all others", () => {
     const roster = new LimitedClientSet();
     for (let client = 0; client < 100; client += 1) deny(roster, T0, { client, isRegular: client === 42 });
-    expect(countOf(roster, at(1)).alone).toMatchObject([{ why: "regular" }]);
+    expect(countOf(roster, at(1)).listed).toMatchObject([{ reason: "regular" }]);
     // Where many are regulars the limit is what is wrong.
     for (let client = 200; client < 300; client += 1) deny(roster, T0, { client, isRegular: true });
-    const { alone, groups } = countOf(roster, at(1));
-    expect(alone).toEqual([]);
+    const { listed, groups } = countOf(roster, at(1));
+    expect(listed).toEqual([]);
     expect(groups).toMatchObject([{ clients: 200, regulars: 101 }]);
   });
 
   it("are one for each client while they are few", () => {
     const roster = new LimitedClientSet();
     for (let client = 0; client < 20; client += 1) deny(roster, T0, { client, path: "GET /" });
-    const { alone, groups } = countOf(roster, T0);
-    expect([alone.length, groups.length, alone[0]?.why]).toEqual([20, 0, undefined]);
+    const { listed, groups } = countOf(roster, T0);
+    expect([listed.length, groups.length, listed[0]?.reason]).toEqual([20, 0, undefined]);
   });
 });

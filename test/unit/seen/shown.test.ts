@@ -113,7 +113,7 @@ test("what is said of it goes over the wire, and need not be said", () => {
   expect(decodeLeaseRequests(encodeLeaseRequests([ask]))).toMatchObject({ ok: true, value: [ask] });
   const answer = new OneOwner().answer({});
   for (const said of [answer, { ...answer, busy: true }])
-    expect(decodeReply(encodeReply([said]), [ask])).toEqual({ ok: true, answers: [said] });
+    expect(decodeReply(encodeReply([said]), [ask])).toEqual({ ok: true, replies: [said] });
   const news = { key: KEY, ruleVersion: strict.version, epoch: 1, version: 1, claimedMs: MINUTE, recall: [] };
   for (const said of [news, { ...news, found: true, released: true }])
     expect(decodeAnnouncements(encodeAnnouncements([said]))).toMatchObject({ ok: true, value: [said] });
@@ -213,7 +213,7 @@ it("a blocked client is shown when its window is over, with nothing used in the 
 });
 
 describe("requests that credit held ahead paid for", () => {
-  const paid = (world: World) => [...world.node(0).clients.paidByLoan];
+  const paid = (world: World) => [...world.node(0).clients.paidByLease];
   const requests = (world: World, many: number): void => {
     for (let sent = 0; sent < many; sent += 1) world.ask(0);
   };
@@ -259,7 +259,7 @@ test("a hub adds up what isolates counted of it, and reads those that did not co
     if (report.ok) reports.addReport(report.value, T0);
   expect(reports.getMetrics(T0)).toMatchObject({ rules: [{ further: [4, 6] }], thresholds: new Map() });
   const restored = new Reports();
-  expect(reports.compact(at(REPORTER_RETENTION)).gone).toHaveLength(3);
+  expect(reports.compact(at(REPORTER_RETENTION)).archived).toHaveLength(3);
   restored.restore([], reports.encodeBase(), at(REPORTER_RETENTION));
   expect(restored.getMetrics(at(REPORTER_RETENTION))).toMatchObject({ rules: [{ further: [4, 6] }] });
 });

@@ -17,7 +17,7 @@ const news = (more: Partial<RetainedAnnouncement>): RetainedAnnouncement => ({
   claimedBy: "LHR",
   recall: [],
   claimedUntil: at(60_000),
-  ...{ fullUntil: NEVER, barredUntil: NEVER, askFirstUntil: NEVER },
+  ...{ overLimitUntil: NEVER, bannedUntil: NEVER, allowanceSuspendedUntil: NEVER },
   ...more,
 });
 const told = (stories: Timelines): readonly string[] =>
@@ -31,11 +31,11 @@ describe("a client's story", () => {
     stories.recordSeen({ rule: RULE, tag: TAG }, "LHR", at(1));
     stories.recordSeen({ rule: RULE, tag: TAG }, "CDG", at(2));
     stories.recordAnnouncement(news({}), at(3));
-    stories.recordAnnouncement(news({ version: 2, fullUntil: at(50_000) }), at(4));
-    stories.recordAnnouncement(news({ version: 3, fullUntil: at(51_000) }), at(5));
-    stories.recordAnnouncement(news({ epoch: 2, version: 1, fullUntil: at(51_000) }), at(6));
+    stories.recordAnnouncement(news({ version: 2, overLimitUntil: at(50_000) }), at(4));
+    stories.recordAnnouncement(news({ version: 3, overLimitUntil: at(51_000) }), at(5));
+    stories.recordAnnouncement(news({ epoch: 2, version: 1, overLimitUntil: at(51_000) }), at(6));
     stories.recordAnnouncement(news({ epoch: 2, version: 2, released: true }), at(7));
-    stories.recordAnnouncement(news({ epoch: 2, version: 3, barredUntil: at(70_000) }), at(8));
+    stories.recordAnnouncement(news({ epoch: 2, version: 3, bannedUntil: at(70_000) }), at(8));
     expect(told(stories)).toEqual([
       "1 seen LHR 0",
       "3 claimed LHR 1",
@@ -80,8 +80,8 @@ describe("a client's story", () => {
   it("takes nothing older than it knows, but begins anew when all that is over", () => {
     const stories = new Timelines();
     stories.recordAnnouncement(news({ epoch: 5, version: 4 }), at(1));
-    stories.recordAnnouncement(news({ epoch: 5, version: 4, fullUntil: at(50_000) }), at(2));
-    stories.recordAnnouncement(news({ epoch: 4, version: 9, fullUntil: at(50_000) }), at(3));
+    stories.recordAnnouncement(news({ epoch: 5, version: 4, overLimitUntil: at(50_000) }), at(2));
+    stories.recordAnnouncement(news({ epoch: 4, version: 9, overLimitUntil: at(50_000) }), at(3));
     expect(told(stories)).toEqual(["1 claimed LHR 5"]);
     stories.recordAnnouncement(
       news({ epoch: 1, version: 1, claimedUntil: at(200_000), claimedBy: "TYO" }),
@@ -95,7 +95,7 @@ describe("a client's story", () => {
     stories.recordSeen({ rule: RULE, tag: TAG }, "LHR", at(0));
     for (let version = 1; version <= 2 * TIMELINE_EVENTS_MAX; version++)
       stories.recordAnnouncement(
-        news({ version, ...(version % 2 === 0 ? { released: true } : { fullUntil: at(50_000) }) }),
+        news({ version, ...(version % 2 === 0 ? { released: true } : { overLimitUntil: at(50_000) }) }),
         at(version),
       );
     expect(stories.getEvents(RULE, TAG)).toHaveLength(TIMELINE_EVENTS_MAX);

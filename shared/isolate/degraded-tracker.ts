@@ -5,10 +5,10 @@
  *    degraded ──a decision by an owner, or DEGRADED_RECOVERY without a degraded decision──▶ healthy
  */
 
-import type { DecisionSource } from "../isolate/decision-source.ts";
-import type { FailureCause } from "../isolate/sender.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs } from "../time.ts";
+import type { DecisionSource } from "./decision-source.ts";
+import type { FailureCause } from "./sender.ts";
 
 /** A rule counts as recovered after this time without a degraded decision. */
 export const DEGRADED_RECOVERY: DurationMs = durationMs(10_000);
@@ -19,7 +19,7 @@ interface DegradedPeriod {
    * When an owner was first unreachable. `undefined` if no owner was contacted, for example because there
    * were too many new clients.
    */
-  readonly adriftAt: EpochMs | undefined;
+  readonly unreachableAt: EpochMs | undefined;
   readonly lastAt: EpochMs;
   readonly decisions: number;
 }
@@ -48,9 +48,9 @@ export class DegradedTracker {
     if (source === "owner" && period !== undefined) return [...ended, this.#end(ruleIndex, period)];
     if (source !== "degraded") return ended;
     const isUnreachable = cause === "deadline" || cause === "unreachable" || cause === "overloaded";
-    const unreachableAt = period?.adriftAt ?? (isUnreachable ? now : undefined);
+    const unreachableAt = period?.unreachableAt ?? (isUnreachable ? now : undefined);
     this.#periods.set(ruleIndex, {
-      adriftAt: unreachableAt,
+      unreachableAt,
       lastAt: now,
       decisions: (period?.decisions ?? 0) + 1,
     });
@@ -59,10 +59,10 @@ export class DegradedTracker {
 
   /** Returns the rules whose owners are unreachable, and since when. */
   listUnreachable(now: EpochMs): readonly (readonly [ruleIndex: number, since: EpochMs])[] {
-    return Array.from(this.#periods).flatMap(([ruleIndex, { adriftAt, lastAt }]) =>
-      adriftAt === undefined || after(lastAt, DEGRADED_RECOVERY) <= now
+    return Array.from(this.#periods).flatMap(([ruleIndex, { unreachableAt, lastAt }]) =>
+      unreachableAt === undefined || after(lastAt, DEGRADED_RECOVERY) <= now
         ? []
-        : [[ruleIndex, adriftAt] as const],
+        : [[ruleIndex, unreachableAt] as const],
     );
   }
 

@@ -2,11 +2,11 @@
  * Log events, written as one JSON line each, with a rate limit on the lines. Keys appear as hashes: IP
  * addresses and readable keys are never logged.
  */
-import { Budget } from "../budget.ts";
-import type { FailureCause } from "../isolate/sender.ts";
-import type { AccountEventName } from "../owner/announcements.ts";
-import type { KeyHash } from "../protocol/policy.ts";
-import type { EpochMs } from "../time.ts";
+import { Budget } from "./budget.ts";
+import type { FailureCause } from "./isolate/sender.ts";
+import type { AccountEventName } from "./owner/announcements.ts";
+import type { KeyHash } from "./protocol/policy.ts";
+import type { EpochMs } from "./time.ts";
 
 /**
  * The burst size and the sustained rate of log lines for one isolate or Durable Object. In a flood, every key

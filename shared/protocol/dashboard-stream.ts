@@ -7,11 +7,11 @@
  */
 
 import type { Region } from "../places/region.ts";
-import type { RuleChange } from "../protocol/change.ts";
-import type { CommandResult } from "../protocol/command-result.ts";
 import type { RuleSettings } from "../rules/rule-settings.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { durationMs } from "../time.ts";
+import type { RuleChange } from "./change.ts";
+import type { CommandResult } from "./command-result.ts";
 
 /**
  * A hub notifies its isolates that a dashboard is open. The notice lasts this long, and is renewed halfway
