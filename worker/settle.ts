@@ -31,13 +31,22 @@ import type { RequestState } from "./request-state.ts";
  * responses report costs.
  */
 export interface CallbackCost {
-  readonly rawValue: string | undefined | Promise<string | undefined>;
+  readonly rawValue: CallbackValue | Promise<CallbackValue>;
   /** Receives the response body as it streams, so that the callback can read it. */
   readonly body: BodyObserver;
 }
 
-/** @param response a copy without the body, because reading the body would take it from the client */
-export type CostFunction = (response: Response) => CallbackCost;
+/** One cost for all rules, or a cost for each. */
+export type CallbackValue = string | undefined | ReadonlyMap<Rule, string | undefined>;
+
+const selectCost = (value: CallbackValue, rule: Rule): string | undefined =>
+  typeof value === "object" ? value.get(rule) : value;
+
+/**
+ * @param response a copy without the body, because reading the body would take it from the client
+ * @param rules the rules that wait for the callback
+ */
+export type CostFunction = (response: Response, rules: readonly Rule[]) => CallbackCost;
 
 /** The application's callbacks that are still needed after a request is decided. */
 export interface AppCallbacks {
@@ -139,9 +148,13 @@ export function settleFailure(requestContext: SettlingRequest): void {
 export function settleResponse(requestContext: SettlingRequest, response: Response): Response {
   if (!markHandlerEnded(requestContext)) return response;
   const { request } = requestContext;
-  const callbackCost = getCostSources(requestContext).some((cost) => "code" in cost)
-    ? requestContext.callbacks?.costAfter(request)?.(copyWithoutBody(response))
-    : undefined;
+  const callbackRules = (requestContext.decision?.reservedCharges ?? [])
+    .map(({ part }) => part.limits.rule)
+    .filter(({ costAfter = {} }) => "code" in costAfter);
+  const callbackCost =
+    callbackRules.length > 0
+      ? requestContext.callbacks?.costAfter(request)?.(copyWithoutBody(response), callbackRules)
+      : undefined;
   const costResult = callbackCost?.rawValue;
   const isAsync = costResult instanceof Promise;
   const hasBody = response.body !== null && request.method !== "HEAD";
@@ -150,10 +163,14 @@ export function settleResponse(requestContext: SettlingRequest, response: Respon
     header: (name) => response.headers.get(name),
     isEmpty: !hasBody || request.method === "OPTIONS",
     sentBytes: hasBody ? getBodyLength(response) : 0,
-    ...(!isAsync && { ownCost: costResult }),
   };
   charge(requestContext, (rule, reserved, onMissingCost) =>
-    getCostAtHeaders(rule, attributes, reserved, onMissingCost),
+    getCostAtHeaders(
+      rule,
+      isAsync ? attributes : { ...attributes, ownCost: selectCost(costResult, rule) },
+      reserved,
+      onMissingCost,
+    ),
   );
   // A WebSocket cannot be observed, so it keeps its reservation for the maximum time.
   const isSettled =
@@ -178,13 +195,13 @@ function settleAtEnd(
     ),
   );
   const end = async (isComplete: boolean): Promise<void> => {
+    const costs = await callbackCost?.rawValue;
     const ending = {
       isComplete,
       getField: (field: string) => readers.get(field)?.rawValue,
-      ownCost: await callbackCost?.rawValue,
     };
     charge(requestContext, (rule, reserved, onMissingCost) =>
-      getCostAtEnd(rule, ending, reserved, onMissingCost),
+      getCostAtEnd(rule, { ...ending, ownCost: selectCost(costs, rule) }, reserved, onMissingCost),
     );
   };
   // The body of a response to HEAD is never sent. Hono drops it without reading it.
