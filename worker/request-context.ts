@@ -227,8 +227,13 @@ export class RequestContext implements SettlingRequest {
    * Settles the request and adds the quota headers to the handler's response. Returns the response for the
    * client.
    */
-  finishResponse(response: Response): Response {
-    if (response instanceof Response) return withRateLimitHeaders(this, settleResponse(this, response));
+  finishResponse(response: Response): Response | Promise<Response> {
+    if (response instanceof Response) {
+      const settled = settleResponse(this, response);
+      return settled instanceof Promise
+        ? settled.then((observed) => withRateLimitHeaders(this, observed))
+        : withRateLimitHeaders(this, settled);
+    }
     // The runtime reports this mistake of the handler, as it does without the limiter.
     this.onHandlerError();
     return response;

@@ -120,9 +120,11 @@ export class WaitQueue {
       holdMs: COMMAND_TIMEOUT,
       signal,
       isOutdated,
+      ctx,
     };
     const settleTicket = (charged: number): Promise<unknown> => {
-      const send = () => sendCommand(this.#env, rule, key, { kind: "settle", ticket, cost: charged });
+      const action = { kind: "settle", ticket, cost: charged, sentAt: epochMs(Date.now()) } as const;
+      const send = () => sendCommand(this.#env, rule, key, action, ctx);
       // Retry once, because a crashed owner restarts immediately. A slot that is never settled is charged
       // when it expires.
       return send()

@@ -54,6 +54,7 @@ const exact = { match: false, window: "30d", algorithm: "fixed-window", threshol
 const RULES = [
   { name: "site", limit: 100_000, window: "1h" },
   { ...exact, name: "patient", limit: 100_000, deadline: "10s" },
+  { name: "queued", match: false, limit: 1, window: "1s", over: "wait", wait_max: "1m", deadline: "10s" },
   { ...exact, name: "small", limit: 5, deadline: "2s" },
 ];
 const site = { code: CODE, variables: { RULES } };
@@ -119,6 +120,17 @@ it("reconnectAfterCalls moves that point, and must be a number", async () => {
   expect(await sendOnWrong(message)).toMatchObject({
     error: 'messageLimiter: reconnectAfterCalls must be a positive number or Infinity, got "20"',
   });
+});
+
+it.each([
+  ["refunds", { rule: "patient", key: "cy", cost: -1 }],
+  ["drained limits", { rule: "small", key: "cy", cost: 5, drain: true }],
+  ["waits", { rule: "queued", key: "cy" }],
+])("%s count towards reconnectAfterCalls", async (_, message) => {
+  const send = await connect(`${urls.advised}/socket-20`);
+  const replies: Reply[] = [];
+  while (replies.length < 22 && !replies.at(-1)?.reconnect) replies.push(await send(message));
+  expect(replies.at(-1)).toMatchObject({ reconnect: true });
 });
 
 it("a connection without calls left is limited locally, and does not disturb other connections", async () => {

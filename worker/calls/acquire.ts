@@ -7,7 +7,7 @@ import type { Env } from "../../platform/env.ts";
 import { sleep } from "../../platform/timer.ts";
 import { hex64 } from "../../shared/keys/hash.ts";
 import type { QueueSlotResult } from "../../shared/protocol/command-result.ts";
-import { COMMAND_TIMEOUT, type CommandResult } from "../../shared/protocol/commands.ts";
+import { COMMAND_TIMEOUT, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import {
   between,
@@ -17,6 +17,7 @@ import {
   epochMs,
   secondsUntil,
 } from "../../shared/time.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { sendCommand } from "./command.ts";
 import { DEFAULT_HOLD_MS, type TurnRequest, Unavailable } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
@@ -43,6 +44,8 @@ export interface AcquireOptions extends Pick<TurnRequest, "waitMs" | "holdMs" | 
   readonly maxQueueLength?: number;
   /** After an abort the owner is not called again. The caller still has to settle the ticket. */
   readonly signal?: AbortSignal | undefined;
+  /** The request whose call budget counts the calls. */
+  readonly ctx?: WaitUntilContext;
 }
 
 /** @param key the resolved key under `rule` */
@@ -68,7 +71,7 @@ export async function acquireSlot(
     const waitedMs = between(since, epochMs(Date.now()));
     const remainingMs = durationMs(Math.max(0, waitMs - waitedMs));
     try {
-      const result = await sendCommand(env, rule, key, {
+      const action: CommandAction = {
         ...{
           kind: "acquire",
           ticket,
@@ -79,7 +82,8 @@ export async function acquireSlot(
           holdMs: durationMs(holdMs),
         },
         waitMs: durationMs(Math.min(remainingMs, LONG_POLL_MAX)),
-      });
+      };
+      const result = await sendCommand(env, rule, key, action, options.ctx);
       failures = 0;
       const { turn } = result;
       const isDone = turn?.state !== "waits" || epochMs(Date.now()) - since >= waitMs;

@@ -19,6 +19,8 @@ import { buildLimitFields } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs, formatDuration } from "../../shared/time.ts";
+import { countCall } from "../owners/call-budget.ts";
+import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { BadRequest, throwIfPluginMissing, Unavailable } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
 
@@ -35,16 +37,18 @@ const REFUSAL_MESSAGES: Readonly<Record<CommandRefusal, string>> = {
 /**
  * Sends a command to a key's owner. Throws `BadRequest` if the owner refuses it, and `Unavailable` if the
  * outcome is unknown.
+ * @param ctx the request whose call budget counts the call
  */
 export async function sendCommand(
   env: Env,
   rule: Rule,
   { hash, tagLo, label, change, limit = "unknown" }: NamedKey,
   action: CommandAction,
+  ctx?: WaitUntilContext,
 ): Promise<CommandResult> {
   const described = buildLimitFields(rule, getWindowAlignment(rule, tagLo, epochMs(Date.now())), limit);
   const message = { ...described, change, key: hash, ...(label !== undefined && { label }), action };
-  const reply = await sendWithSchemaFallback(env, getOwnerName(rule, hash), message);
+  const reply = await sendWithSchemaFallback(env, getOwnerName(rule, hash), message, ctx);
   if (reply.ok && !("speaks" in reply.value)) {
     if ("error" in reply.value) throw new BadRequest(REFUSAL_MESSAGES[reply.value.error]);
     if (isComplete(reply.value.result, action)) return reply.value.result;
@@ -67,11 +71,14 @@ async function sendWithSchemaFallback(
   env: Env,
   owner: string,
   message: Command,
+  ctx: WaitUntilContext | undefined,
 ): Promise<Decoded<CommandReply>> {
   const send = async (schema: number) => {
     // A stub can stay broken after an error, so every call gets a new one.
     const call = () => env.KEY_OWNER.getByName(owner).command(encodeCommand(message, schema));
-    return decodeCommandReply(await callWithTimeout("the key's owner", call));
+    return decodeCommandReply(
+      await callWithTimeout("the key's owner", ctx ? () => countCall(ctx, call) : call),
+    );
   };
   const reply = await send(SCHEMA);
   const ownerSchema = reply.ok && "speaks" in reply.value ? reply.value.speaks : SCHEMA;

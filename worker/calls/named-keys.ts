@@ -41,14 +41,14 @@ export interface ResolvedRequest extends NamedRequest {
 
 export class NamedKeys {
   readonly #limiter: Limiter;
-  readonly #background: WaitUntilContext;
+  readonly background: WaitUntilContext;
   readonly #connection: ClientConnection | undefined;
 
   /** @param background the `waitUntil` context of the current call */
   constructor(limiter: Limiter, background: WaitUntilContext, connection?: ClientConnection) {
     this.#connection = connection;
     this.#limiter = limiter;
-    this.#background = background;
+    this.background = background;
   }
 
   /**
@@ -91,7 +91,7 @@ export class NamedKeys {
       set,
       fromExplicitKeys(parts),
       now,
-      this.#background,
+      this.background,
       this.#connection,
     );
     if (decision === undefined) return createUncountedDecision(rules[requests[0]?.index ?? 0] as Rule, true);
@@ -101,7 +101,7 @@ export class NamedKeys {
     return this.#limiter.charge(
       decision,
       ({ atOnce }, held) => (atOnce === true ? 0 : held),
-      this.#background,
+      this.background,
     );
   }
 
@@ -180,7 +180,7 @@ export class NamedKeys {
       amount,
       epochMs(Date.now()),
     );
-    this.#limiter.flushOutbox(epochMs(Date.now()), this.#background);
+    this.#limiter.flushOutbox(epochMs(Date.now()), this.background);
   }
 
   #findUsageKey(index: number, key: string): { readonly key: KeyMessage; readonly text: string } | undefined {

@@ -28,7 +28,7 @@ export async function refundCost(
     remaining = 0,
     resetAt,
   } = await forbidRepeat(
-    sendCommand(env, rule, named, { kind: "refund", cost }),
+    sendCommand(env, rule, named, { kind: "refund", cost }, keys.background),
     "the cost could be refunded twice",
   );
   return { ...base, how: "owner", limit, remaining, resetAt };

@@ -93,7 +93,13 @@ export class RequestsApi {
           ...(isAllowed && { receipt: `${rule.version}.${named.hash}.${NO_RESERVATION_TICKET}` }),
         };
       const isOutdated = (): boolean => this.#keys.getRuleChange(index)?.id !== named.change?.id;
-      const options = { ...request, cost: rule.cost * (request.cost ?? 1), since, isOutdated };
+      const options = {
+        ...request,
+        cost: rule.cost * (request.cost ?? 1),
+        since,
+        isOutdated,
+        ctx: this.#keys.background,
+      };
       const decision = await acquireSlot(this.#env, rule, named, options);
       if (decision.ticket === undefined || !isOutdated()) return decision;
     }
@@ -107,8 +113,13 @@ export class RequestsApi {
     const rule = this.#rules.findByVersion(version);
     // The rule has been edited since, so it has new counters.
     if (rule === undefined) return { found: false };
-    const action = { kind: "settle", ticket, ...(cost !== undefined && { cost: rule.cost * cost }) } as const;
-    const { turn } = await sendCommand(this.#env, rule, parseKeyHash(hash), action);
+    const action = {
+      kind: "settle",
+      ticket,
+      sentAt: epochMs(Date.now()),
+      ...(cost !== undefined && { cost: rule.cost * cost }),
+    } as const;
+    const { turn } = await sendCommand(this.#env, rule, parseKeyHash(hash), action, this.#keys.background);
     return { found: turn?.state === "settled" };
   }
 
@@ -129,7 +140,7 @@ export class RequestsApi {
     const isAllowed = this.#keys.decideWithoutOwner(index, key);
     if (isAllowed !== undefined) return toLimitDecision(createUncountedDecision(rule, isAllowed), rule);
     const named = this.#keys.find(index, key, true) as NamedKey;
-    const account = await sendCommand(this.#env, rule, named, { kind: "peek", cost });
+    const account = await sendCommand(this.#env, rule, named, { kind: "peek", cost }, this.#keys.background);
     const now = epochMs(Date.now());
     const { remaining, retryAt } = account;
     const admitted = retryAt === null;

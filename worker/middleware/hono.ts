@@ -11,11 +11,14 @@ import type { RateLimitInfo } from "./rate-limit-info.ts";
 
 export type { RateLimitInfo };
 
+interface LimiterVariables {
+  /** The client's quota, or `undefined` if no rule reports one. */
+  rateLimit: RateLimitInfo | undefined;
+}
+
 declare module "hono" {
-  interface ContextVariableMap {
-    /** The client's quota, or `undefined` if no rule reports one. */
-    rateLimit: RateLimitInfo | undefined;
-  }
+  // The variable is inherited, so that an application can declare its own `rateLimit` in this interface.
+  interface ContextVariableMap extends LimiterVariables {}
 }
 
 /**
@@ -75,7 +78,7 @@ export function createHonoMiddleware<Env>(
       result.onHandlerError();
       return undefined;
     }
-    const response = result.finishResponse(c.res);
+    const response = await result.finishResponse(c.res);
     if (response !== c.res) {
       // Hono merges the headers of a response that is set over another one.
       c.res = undefined;

@@ -61,7 +61,7 @@ export function createIttyStages<Env>(
       Object.defineProperty(request, "headers", { value: headers, configurable: true });
     return undefined;
   };
-  const finalize = (response: unknown, request: IRequest): Response | undefined => {
+  const finalize = (response: unknown, request: IRequest): Response | Promise<Response> | undefined => {
     const requestContext = (request as WithRequestContext)[REQUEST_CONTEXT];
     if (requestContext === undefined) return undefined;
     middleware.authOrder?.onResponse(requestContext);
