@@ -44,6 +44,13 @@ export interface Customer {
   readonly limit?: string | number | null | undefined;
 }
 
+/**
+ * Accepts any value, like `unknown`. With `void`, a call of a callback may omit the last argument, as code written before the
+ * callbacks had a context does.
+ */
+// biome-ignore lint/suspicious/noConfusingVoidType: only `void` makes a parameter optional without changing its other types
+type AnyContext = NonNullable<unknown> | null | undefined | void;
+
 type CustomerOrNone = Customer | typeof REFUSE | null | undefined;
 
 /**
@@ -59,7 +66,7 @@ export type LivePage = (request: Request, limiter: object) => Promise<Response> 
  * `Context` is the framework's object for a request: Hono's `c`, itty-router's request, or the request of a
  * plain Worker.
  */
-export interface Options<Env = unknown, Context = unknown>
+export interface Options<Env = unknown, Context = AnyContext>
   extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems" | "unread" | "plugins"> {
   /**
    * Plug-ins of this package, such as `usage` from `onecount/usage`, and your own observers. The entries `onecount`,
