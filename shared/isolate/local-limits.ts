@@ -159,7 +159,9 @@ export class LocalLimits {
     this.change = change;
     this.limit = resolved.none === true ? 0 : limit;
     this.capacity = getCapacity(resolved);
-    const cap = resolved === rule ? Number.POSITIVE_INFINITY : Math.min(limit, this.capacity);
+    const isExact = codeLimit !== undefined && codeLimit <= (rule.exactUpTo ?? -1);
+    const size = resolved === rule ? Number.POSITIVE_INFINITY : Math.min(limit, this.capacity);
+    const cap = isExact ? 0 : size;
     this.#quietMax = Math.max(0, Math.min(threshold, cap) - 1);
     // A limit from code that is below the threshold gets the default grace of a plan with that limit. A limit
     // of 1 is then exact.

@@ -200,6 +200,7 @@ function applyAction(
       refundUsage(account.slots, action.cost, account.policy);
       return true;
     case "block":
+      if (action.keepsLonger === true && account.bannedUntil >= action.until) return false;
       account.bannedUntil = action.until;
       return true;
     case "override":

@@ -59,9 +59,10 @@ const actionSchema = v.union([
   /** Subtracts this cost from the usage, but not below 0. Not idempotent: a repeat refunds the cost again. */
   v.object({ kind: v.literal("refund"), cost: positive }),
   /**
-   * Bans the key until this time, whatever its counter. Replaces a current ban or block, even a longer one.
+   * Bans the key until this time, whatever its counter. Replaces a current ban or block, even a longer one,
+   * unless `keepsLonger` is set. Owners of older releases ignore that field.
    */
-  v.object({ kind: v.literal("block"), until: time }),
+  v.object({ kind: v.literal("block"), until: time, keepsLonger: flag }),
   /** Overrides the key's limit until `until`. A token bucket's burst changes in proportion. */
   v.object({ kind: v.literal("override"), ...overrideSchema.entries }),
   /** Removes the override, so that the rule's limit applies again. */

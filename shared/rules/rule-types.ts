@@ -96,6 +96,8 @@ export interface Rule {
    * an automatic threshold, this is its initial and highest value.
    */
   readonly threshold: number;
+  /** A request that brings its own limit gets no local allowance if that limit is at most this. It is not part of the version. */
+  readonly exactUpTo?: number;
   /** Set only for an automatic threshold: the accepted overshoot, as a fraction of the limit. */
   readonly excessMax?: number;
   /**
