@@ -59,6 +59,19 @@ export const DELIVERY_DELAY: DurationMs = durationMs(100);
 /** An account's row name is this prefix followed by the account's name. */
 export const ROW_PREFIX = "account:";
 
+/** An isolate whose clock is ahead delays a settlement by at most this long. */
+const CLOCK_WAIT_MAX: DurationMs = durationMs(1_000);
+
+/**
+ * An object's clock stops at its earliest timer until that timer has run, so it lags on a busy machine. A slot that is settled then
+ * would be dated before the call that it counts, and would leave the window too early. The slot stays reserved during this wait, which
+ * takes no real time beyond the overdue timers.
+ */
+async function waitForClock(time: EpochMs = NEVER): Promise<void> {
+  const lagMs = time - Date.now();
+  if (lagMs > 0) await sleep(Math.min(lagMs, CLOCK_WAIT_MAX));
+}
+
 type SurveyTarget = Pick<Command, "rule" | "key">;
 
 export class OwnerRole implements OwnerMethods {
@@ -166,6 +179,8 @@ export class OwnerRole implements OwnerMethods {
       await this.#applyEffects(effects, now);
       return reply;
     };
+    if (action.kind === "settle" && action.cost !== 0 && command.rule.atOnce !== true)
+      await waitForClock(action.sentAt);
     const since = epochMs(Date.now());
     const reply = await execute(action);
     if (action.kind !== "acquire" || !("result" in reply) || reply.result.turn?.state !== "waits")
