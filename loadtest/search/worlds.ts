@@ -30,25 +30,33 @@ const world = (
 ): WorldSpec => ({ name, about, isolates, requests, pauses, rules, faults: {}, ...more });
 
 export const WORLDS: readonly WorldSpec[] = [
-  world("return", "`lease=0`; forgotten", [1, 4, 0], each(silent(3, { lease: 0 })), { encore: true }),
+  world(
+    "return",
+    "Limit 3 with `lease = 0`; the client returns later",
+    [1, 4, 0],
+    each(silent(3, { lease: 0 })),
+    { encore: true },
+  ),
   world(
     "retry",
-    "exact, grace; `Retry-After`",
+    "Exact and inexact limits; the client retries at `Retry-After`",
     [2, 2, 1],
     each(exact(1), grace(3), silent(2, { strict: true }), exact(1, BUCKET)),
     { encore: true },
   ),
   world(
     "edges",
-    "all algorithms; also 1 ms earlier",
+    "Sliding window, fixed window and token bucket; also 1 ms before each event",
     [2, 2, 1],
     each(exact(1), exact(1, FIXED), exact(1, BUCKET), exact(4, FIXED)),
     { edges: true },
   ),
-  world("day", "grace; calendar day", [1, 4, 1], each(grace(3, { window: "day" })), { edges: true }),
+  world("day", "Limit 3 per calendar day, with grace", [1, 4, 1], each(grace(3, { window: "day" })), {
+    edges: true,
+  }),
   world(
     "costs",
-    "`block_for`, grace; costs 1, 2",
+    "Limits with a ban or with grace; requests cost 1 or 2",
     [1, 3, 2],
     each(silent(2, BARS), grace(3, { grace: 0 }), grace(3)),
     {
@@ -57,23 +65,34 @@ export const WORLDS: readonly WorldSpec[] = [
   ),
   world(
     "kinds",
-    "fixed, bucket, `block_for`, `lease=0`",
+    "Exact limits with a fixed window, a token bucket, a ban or `lease = 0`",
     [1, 3, 2],
     each(exact(1, FIXED), exact(2, BUCKET), exact(1, { window: "20s", ...BARS }), exact(2, { lease: 0 })),
   ),
-  world("long", "exact 1; 10 min", [2, 3, 1], each(exact(1, LONG), exact(1, { ...LONG, ...BUCKET }))),
-  world("copy", "exact 1, 4", [2, 2, 1], each(exact(1), exact(4)), { faults: { copy: 1 } }),
-  world("late", "exact 1; also 10 min", [2, 2, 1], each(exact(1), exact(1, { ...LONG, deadline: "2s" })), {
-    faults: { late: 1 },
-  }),
-  world("away", "exact 1", [2, 2, 0], each(exact(1)), { faults: { loss: 2 } }),
-  world("lost-loans", "as `loans`", [2, 2, 1], each(exact(4)), {
+  world(
+    "long",
+    "Exact limit 1 per 10 minutes",
+    [2, 3, 1],
+    each(exact(1, LONG), exact(1, { ...LONG, ...BUCKET })),
+  ),
+  world("copy", "Exact limits 1 and 4", [2, 2, 1], each(exact(1), exact(4)), { faults: { copy: 1 } }),
+  world(
+    "late",
+    "Exact limit 1, per 10 s and per 10 minutes",
+    [2, 2, 1],
+    each(exact(1), exact(1, { ...LONG, deadline: "2s" })),
+    {
+      faults: { late: 1 },
+    },
+  ),
+  world("away", "Exact limit 1", [2, 2, 0], each(exact(1)), { faults: { loss: 2 } }),
+  world("lost-loans", "Exact limit 4; costs 1 or 3", [2, 2, 1], each(exact(4)), {
     costs: [1, 3],
     faults: { death: 1 },
   }),
   world(
     "two-rules",
-    "two, exact 1, 2",
+    "Two rules at once, with exact limits 1 and 2",
     [2, 2, 1],
     [
       [exact(1), exact(1, { window: "20s" })],
@@ -82,13 +101,23 @@ export const WORLDS: readonly WorldSpec[] = [
     ],
     { under: [[0, 1], [0], [1]] },
   ),
-  world("loans", "exact 4; costs 1, 3", [2, 3, 1], each(exact(4)), { costs: [1, 3] }),
-  world("silent", "default 2, 3; grace", [3, 4, 1], each(silent(2), silent(3), grace(3))),
-  world("midway", "exact 3, default 2; mid-window", [2, 3, 2], each(exact(3), silent(2)), {
-    midway: true,
+  world("loans", "Exact limit 4 with leases; requests cost 1 or 3", [2, 3, 1], each(exact(4)), {
+    costs: [1, 3],
   }),
-  world("exact", "exact 2, 3", [3, 3, 2], each(exact(2), exact(3))),
-  world("one", "exact 1", [3, 3, 1], each(exact(1))),
-  world("silent-faults", "default 2", [2, 3, 2], each(silent(2)), { faults: { loss: 1, death: 1 } }),
-  world("exact-faults", "exact 1", [2, 2, 0], each(exact(1)), { faults: { loss: 1, death: 1 } }),
+  world("silent", "Limits 2 and 3 with a local allowance", [3, 4, 1], each(silent(2), silent(3), grace(3))),
+  world(
+    "midway",
+    "Exact limit 3 and inexact limit 2; also halfway through a window",
+    [2, 3, 2],
+    each(exact(3), silent(2)),
+    {
+      midway: true,
+    },
+  ),
+  world("exact", "Exact limits 2 and 3", [3, 3, 2], each(exact(2), exact(3))),
+  world("one", "Exact limit 1", [3, 3, 1], each(exact(1))),
+  world("silent-faults", "Limit 2 with a local allowance", [2, 3, 2], each(silent(2)), {
+    faults: { loss: 1, death: 1 },
+  }),
+  world("exact-faults", "Exact limit 1", [2, 2, 0], each(exact(1)), { faults: { loss: 1, death: 1 } }),
 ];
