@@ -27,7 +27,7 @@ import { BlockStore } from "./block-store.ts";
 import { ChangeStore } from "./change-store.ts";
 import { HubLeaseClient } from "./lease-client.ts";
 import { buildEmptyReceipt, hasPluginData } from "./missing-plugins.ts";
-import { getObjectName, requireName } from "./object-name.ts";
+import { getObjectName, requireName, storeName } from "./object-name.ts";
 import type { HubExtension, HubHost, HubObserver, ObjectHost, ObjectPluginName } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
 import { send, sendFrames } from "./sockets.ts";
@@ -57,7 +57,7 @@ export class HubRole implements HubCoreMethods {
 
   constructor(host: ObjectHost, plugins: ObjectPluginSet) {
     const { ctx, env } = host;
-    const objectName = getObjectName(ctx);
+    const objectName = getObjectName(host);
     const region = REGIONS.find((name) => name === objectName) ?? REGIONS[0];
     this.#plugins = plugins;
     this.#blocks = new BlockStore(ctx.storage, this.#feed, epochMs(Date.now()));
@@ -122,9 +122,18 @@ export class HubRole implements HubCoreMethods {
     const announcements = decoded.value.map((announcement) => retainAnnouncement(announcement, now));
     const delayMs = this.#feed.enqueue(announcements, now);
     if (delayMs !== undefined) startTimer(() => this.#flush(), delayMs);
-    if (this.#blocks.record(announcements, now)) this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
+    if (this.#blocks.record(announcements, now)) this.#onStored(now);
     this.#notify((observer) => observer.onAnnouncements?.(announcements, now));
     return LEASE_SCHEMA;
+  }
+
+  /**
+   * Schedules the expiry of a stored ban or rule change. The name is stored for a rollback: without it, the
+   * alarm of an older release would take this hub for an empty owner, and delete its rows.
+   */
+  #onStored(now: EpochMs): void {
+    storeName(this.#host);
+    this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
   }
 
   #flush(): void {
@@ -174,15 +183,15 @@ export class HubRole implements HubCoreMethods {
     if (merged === previous) return merged;
     this.#broadcast([{ ...this.#feed.emptyFrame, changes: merged }]);
     this.#host.notifyChange();
-    this.#runInBackground(this.#host.alarm.scheduleCleanup(now));
+    this.#onStored(now);
     return merged;
   }
 
   /** Exchanges rule changes with another hub if that is due, in case one of the two missed a call. */
   #syncChanges(now: EpochMs): void {
-    const { ctx, env } = this.#host;
+    const { env } = this.#host;
     const own = this.#changes.merge([], now);
-    const peer = this.#changeSync.choosePeer(requireName(ctx), own, now);
+    const peer = this.#changeSync.choosePeer(requireName(this.#host), own, now);
     if (peer === undefined) return;
     const exchange = async (): Promise<void> => {
       this.ruleChanges(await env.REGION_HUB.getByName(peer, { locationHint: peer }).ruleChanges(own));

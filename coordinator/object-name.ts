@@ -1,28 +1,41 @@
-/** The name of a Durable Object, which determines its role. */
+/**
+ * The name of a Durable Object, which determines its role. An object that is woken by an alarm or a WebSocket,
+ * or is called by its id, may not be given its name.
+ */
+import { REGIONS } from "../shared/places/region.ts";
+import type { ObjectHost } from "./plugin.ts";
 
 const NAME_ROW = "name";
 
-/**
- * Objects that are woken by an alarm or called by their id may not know their name. Those that need it store
- * it.
- */
-export const getObjectName = ({ id, storage }: DurableObjectState): string | undefined =>
-  id.name ?? storage.kv.get<string>(NAME_ROW);
+type NamedHost = Pick<ObjectHost, "ctx" | "env">;
+
+/** A hub recognizes its id among those of the regions. Other objects that need their name store it. */
+export const getObjectName = ({ ctx: { id, storage }, env }: NamedHost): string | undefined =>
+  id.name ??
+  storage.kv.get<string>(NAME_ROW) ??
+  // The namespace is missing if JURISDICTION is invalid.
+  REGIONS.find((region) => env.REGION_HUB?.idFromName(region).toString() === id.toString());
 
 /**
- * Returns and stores the name of a hub or collector. Aborts an object that has no name, because it cannot
- * determine its region or rule.
+ * Returns the name of a hub or collector. Aborts an object that has no name, because it cannot determine its
+ * region or rule.
  */
-export function requireName(ctx: DurableObjectState): string {
-  const name = getObjectName(ctx);
+export function requireName(host: NamedHost): string {
+  const name = getObjectName(host);
   if (name === undefined) {
     const error = "this object was reached by its id: reach hubs and collectors by their names";
     console.error(JSON.stringify({ event: "nameless-object", error }));
     // Otherwise a later call by name would reach the same running object, which still would not know its
     // name.
-    ctx.abort(error);
+    host.ctx.abort(error);
     throw new Error(error);
   }
-  if (ctx.storage.kv.get(NAME_ROW) !== name) ctx.storage.kv.put(NAME_ROW, name);
   return name;
+}
+
+/** Stores the name of a hub or collector, unless it is stored already. */
+export function storeName(host: NamedHost): void {
+  const name = requireName(host);
+  const { kv } = host.ctx.storage;
+  if (kv.get(NAME_ROW) !== name) kv.put(NAME_ROW, name);
 }

@@ -27,6 +27,10 @@ export class ObjectPluginSet {
     this.#byName.set(plugin.name, plugin);
   }
 
+  get isEmpty(): boolean {
+    return this.#byName.size === 0;
+  }
+
   /** Lists the plug-ins, each after those that it requires. */
   list(): Iterable<ObjectPluginDefinition> {
     return this.#byName.values();

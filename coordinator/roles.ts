@@ -20,7 +20,7 @@ import {
   ROLE_PLUGINS,
   type RolePluginName,
 } from "./missing-plugins.ts";
-import { getObjectName, requireName } from "./object-name.ts";
+import { getObjectName, requireName, storeName } from "./object-name.ts";
 import { OwnerRole } from "./owner-role.ts";
 import type { ObjectHost, PluginRole } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
@@ -31,7 +31,7 @@ export class ObjectRoles {
   readonly #pluginRoles: Partial<Record<RolePluginName, PluginRole | undefined>> = {};
   #owner: OwnerRole | undefined;
   #hub: HubRole | undefined;
-  #hubName: string | undefined;
+  #isNamed = false;
 
   constructor(ctx: DurableObjectState, env: Env, plugins: ObjectPluginSet) {
     this.#host = { ctx, env, alarm: new Alarm(ctx.storage) };
@@ -45,7 +45,12 @@ export class ObjectRoles {
 
   /** Aborts an object that does not know its name. */
   get hub(): HubRole {
-    this.#hubName ??= requireName(this.#host.ctx);
+    if (!this.#isNamed) {
+      // Without plug-ins, a hub writes nothing until it has a ban or a rule change to store.
+      if (this.plugins.isEmpty) requireName(this.#host);
+      else storeName(this.#host);
+      this.#isNamed = true;
+    }
     return this.#loadHub();
   }
 
@@ -62,7 +67,7 @@ export class ObjectRoles {
 
   /** Deletes all data about a client in this collector, auditor or hub. Returns the number of deleted entries. */
   async forget(names: readonly string[]): Promise<number> {
-    const plugin = findRolePlugin(getObjectName(this.#host.ctx));
+    const plugin = findRolePlugin(getObjectName(this.#host));
     if (plugin === undefined) return this.hub.forget(names);
     const role = this.findRole(plugin);
     if (role === undefined)
@@ -82,7 +87,7 @@ export class ObjectRoles {
   async handleAlarm(): Promise<void> {
     const { ctx, alarm } = this.#host;
     // An object woken by an alarm may not know its name, and hubs of the previous release did not store it.
-    const name = getObjectName(ctx);
+    const name = getObjectName(this.#host);
     if (REGIONS.some((region) => region === name) || hasReports(ctx.storage)) return this.handleHubAlarm();
     alarm.onFired();
     // The owner comes last, because it deletes the whole storage if it finds no account.

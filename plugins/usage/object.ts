@@ -1,5 +1,5 @@
 /** The Durable Object half of the usage plug-in. Hubs relay usage from isolates to the two collectors of each rule. */
-import { getObjectName, requireName } from "../../coordinator/object-name.ts";
+import { getObjectName, storeName } from "../../coordinator/object-name.ts";
 import type { ObjectPlugin } from "../../coordinator/object-plugin.ts";
 import { ROW_PREFIX } from "../../coordinator/owner-role.ts";
 import {
@@ -45,7 +45,7 @@ function createUsageHub({ ctx, env, broadcastText }: HubHost): HubExtension {
 }
 
 function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
-  const collector = new CollectorRuntime(ctx.storage, env, getObjectName(ctx));
+  const collector = new CollectorRuntime(ctx.storage, env, getObjectName({ ctx, env }));
   /**
    * Protects the usage tables from a rollback. The previous release does not know these tables, and its alarm
    * would delete everything unless it finds the row of an unexpired account. This writes such a row.
@@ -54,7 +54,7 @@ function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
     ctx.storage.kv.put(`${ROW_PREFIX}usage`, createPlaceholderRow(ROW_RETENTION_MAX, epochMs(Date.now())));
   return {
     async used(parts) {
-      requireName(ctx);
+      storeName({ ctx, env });
       if (!alarm.isSet) writeRollbackGuard();
       const { reply, backgroundWork } = collector.ingest(parts);
       if (backgroundWork !== undefined) ctx.waitUntil(backgroundWork);

@@ -69,9 +69,7 @@ const createMeasuredWorker = (entry: string): Site => ({
         return super.observe(report);
       }
       countWrites() {
-        const { sql, kv } = this.ctx.storage;
-        // A hub stores its name once in its life, when the first isolate connects.
-        return sql.exec("SELECT total_changes() AS n").one().n - (kv.get("name") === undefined ? 0 : 1);
+        return this.ctx.storage.sql.exec("SELECT total_changes() AS n").one().n;
       }
     };
     export const KeyOwner = measure(onecount.KeyOwner, "KEY_OWNER");

@@ -11,6 +11,7 @@ import { decodeReceipt, parseReceipt } from "../../plugins/metrics/logic/report.
 import { metricsObjects } from "../../plugins/metrics/object.ts";
 import { getCollectorName } from "../../plugins/usage/logic/collectors.ts";
 import { toEpochHour } from "../../plugins/usage/logic/parts.ts";
+import type { Region } from "../../shared/places/region.ts";
 import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
 import { decodeReply } from "../../shared/protocol/lease-codec.ts";
 import { LEASE_SCHEMA } from "../../shared/protocol/schema.ts";
@@ -139,6 +140,45 @@ describe("an object without plug-ins", () => {
       expect([...state.storage.kv.list()]).toEqual([]);
     });
   });
+});
+
+describe("a hub without plug-ins", () => {
+  /** Runs the hub of a region as if it had been woken without its name. No other test file uses these objects as hubs. */
+  function runNameless(
+    region: Region,
+    run: (hub: KeyOwnerObject, state: DurableObjectState) => Promise<void>,
+  ): Promise<void> {
+    const { KEY_OWNER } = env;
+    const stub = KEY_OWNER.get(KEY_OWNER.idFromString(KEY_OWNER.idFromName(region).toString()));
+    return runInDurableObject(stub, async (_, state) => {
+      expect(state.id.name).toBeUndefined();
+      await run(new (createKeyOwner())(state, { ...env, REGION_HUB: KEY_OWNER as never }), state);
+      await state.storage.deleteAll();
+    });
+  }
+
+  it("recognizes its region by its id, and writes no row", () =>
+    runNameless("afr", async (hub, { storage }) => {
+      expect(hub.announce(encodeAnnouncements([]))).toBe(LEASE_SCHEMA);
+      expect(hub.ruleChanges([])).toEqual([]);
+      expect([...storage.kv.list()]).toEqual([]);
+    }));
+
+  it("stores its name with a rule change, because the alarm of an older release needs it", () =>
+    runNameless("me", async (hub, { storage }) => {
+      const until = epochMs(Date.now() + 60_000);
+      const change = {
+        ruleVersion: policy.version,
+        rule: policy.name,
+        by: "test",
+        id: 1,
+        until,
+        keptUntil: until,
+        limit: 5,
+      };
+      expect(hub.ruleChanges([change])).toEqual([change]);
+      expect(storage.kv.get("name")).toBe("me");
+    }));
 });
 
 const fail = (): never => {
