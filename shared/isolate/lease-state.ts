@@ -584,7 +584,7 @@ export class LeaseState {
    * requests. The caller must reserve it for them before any other request is decided.
    */
   onReply(
-    { spent, kept, codeLimit, once = false }: LeaseRequest,
+    { spent, kept, credit, codeLimit, once = false }: LeaseRequest,
     reply: GrantReply,
     sentAt: EpochMs,
     now: EpochMs,
@@ -592,7 +592,10 @@ export class LeaseState {
     this.#isInFlight = false;
     this.#isOnce = once;
     this.#confirm(spent, sentAt);
-    this.#ceiling = reply.credit;
+    // The reply still includes what was released while the lease request was in flight. That quota may have been granted
+    // under a higher limit, so it must not become a lease.
+    const released = credit - this.#ceiling;
+    this.#ceiling = Math.max(0, reply.credit - released);
     this.#leaseUntil = after(sentAt, reply.creditMs);
     this.#grantedAt = now;
     this.hasReply = true;

@@ -20,6 +20,10 @@ it.each([
   [5_000_191, "a rejected request does not ask again under a change to shadow mode"],
   [7_014_442, "a lease for the owner's new month stays valid while a slower isolate asks for more"],
   [6_002_783, "what failed open before a clock was put back over midnight does not use up the new allowance"],
+  [
+    8_003_266,
+    "a reservation that is released during a lease request does not become a lease under a lower limit",
+  ],
 ])("in world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });

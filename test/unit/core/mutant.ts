@@ -24,8 +24,8 @@ export interface Mutant {
   readonly caughtBy: readonly string[];
   /** Faults of the trials; all unless given. */
   readonly faults?: readonly Fault[];
-  /** Whether each trial has one rule, a strict one; no rule is strict unless given. */
-  readonly strict?: "all";
+  /** With `all`, each trial has one rule, a strict one. With `drawn`, some rules are strict. No rule is strict unless given. */
+  readonly strict?: "all" | "drawn";
   /** Whether windows may be those of the calendar; they are not unless given. */
   readonly calendar?: "drawn";
   /** Whether somebody changes rules for everybody; nobody does unless given. */
