@@ -17,6 +17,8 @@ export const LONG_FILES = [
   "cluster/production-clock",
   // A sender with a timeout, in real time.
   "cluster/queue-disconnect",
+  // Waits 25 s for a concurrency slot.
+  "cluster/compressed-bodies",
   // Further views of the live page, and the pages of the chat and the replay.
   "browser/{attack,chat,cluster,replay,rule-change,switches}",
   // Deploys of every edit, and of the latest release.

@@ -2,7 +2,10 @@
  * Observes a response body on its way to the client. The client gets the same bytes and the same `Content-Length` as without the
  * limiter, and the handler keeps its buffers.
  */
+import { startTimer } from "../platform/timer.ts";
+import { type DurationMs, durationMs } from "../shared/time.ts";
 import { getBodyLength } from "./body-length.ts";
+import { mayBeForwardedCompressed, splitCompressed } from "./compressed-body.ts";
 
 export interface BodyObserver {
   /** @param bytes valid only during the call */
@@ -11,24 +14,38 @@ export interface BodyObserver {
   end(isComplete: boolean): void;
 }
 
-/** A compressed body up to this size may be read faster than the client reads it. The runtime buffers the difference. */
-const READ_AHEAD_MAX_BYTES = 1024 * 1024;
+export interface ObservationEvents {
+  /** The body has ended or was cut short. */
+  onEnd(isComplete: boolean): void;
+  /** The body is still streaming, but the client may have disconnected unnoticed. */
+  onClientUnknown(): void;
+  /** The body reaches the client, but cannot be read. `onEnd(false)` follows. */
+  onUnreadable(cause: string): void;
+}
+
+/**
+ * Without `enable_request_signal`, nothing reports that the client of a compressed body has disconnected, and Cloudflare cancels the
+ * request 30 s later without notice. So the client is only known to be connected, or to have left recently, for a little less than that.
+ */
+export const CLIENT_KNOWN_FOR: DurationMs = durationMs(25_000);
+
+/** Where nothing cancels such a request, as in a Durable Object, an endless body would be read forever. */
+const UNATTENDED_READ_MAX: DurationMs = durationMs(600_000);
 
 /**
  * Passes each chunk of a response body to the observers as it streams. The response is not delayed, and the
- * client's backpressure still applies.
+ * client's backpressure still applies. Returns a promise only for a compressed body.
  * @param signal the request's signal, which is aborted when the client disconnects. With the flag
  *   `enable_request_signal` that happens immediately. Without it, a disconnect is noticed when the next chunk
- *   cannot be sent.
- * @param onEnd called when the body has ended or was cut short
+ *   of an uncompressed body cannot be sent.
  */
 export function observeBody(
   response: Response,
   body: ReadableStream,
   observers: readonly BodyObserver[],
   signal: AbortSignal,
-  onEnd: (isComplete: boolean) => void,
-): Response {
+  events: ObservationEvents,
+): Response | Promise<Response> {
   let hasEnded = false;
   const combined: BodyObserver = {
     read(bytes) {
@@ -38,34 +55,78 @@ export function observeBody(
       if (hasEnded) return;
       hasEnded = true;
       for (const observer of observers) observer.end(isComplete);
-      onEnd(isComplete);
+      events.onEnd(isComplete);
     },
   };
-  const skip = (): Response => {
+  if (!canCopy(response)) {
     combined.end(false);
     return response;
-  };
-  if (!canCopy(response)) return skip();
-  const length = getBodyLength(response);
-  if (length === undefined && isForwardedCompressed(response, body)) {
-    // Reading this body decompresses it. Compressing it again would change its bytes, and a range cannot be decompressed at all.
-    // The origin has already produced all of it, so a concurrency slot does not wait for its end.
-    if (observers.length === 0 || response.status === 206) return skip();
-    if (Number(response.headers.get("Content-Length")) <= READ_AHEAD_MAX_BYTES) {
-      const [forClient, forObservers] = body.tee();
-      relay(forObservers, undefined, combined)
-        .pipeTo(new WritableStream())
-        .catch(() => undefined);
-      return new Response(forClient, response);
-    }
   }
   signal.addEventListener("abort", () => combined.end(false));
+  const length = getBodyLength(response);
+  if (length === undefined && mayBeForwardedCompressed(response, body))
+    return splitCompressed(body).then(
+      (streams) => {
+        if (streams === undefined) {
+          events.onUnreadable("this runtime cannot copy a compressed stream");
+          combined.end(false);
+          return response;
+        }
+        void readCopy(streams[1], combined, observers.length > 0, signal, events);
+        return new Response(streams[0], response);
+      },
+      (error: unknown) => {
+        combined.end(false);
+        throw error;
+      },
+    );
   const relayed = relay(body, length, combined);
   if (length === undefined) return new Response(relayed, response);
   const { readable, writable } = new FixedLengthStream(length);
   relayed.pipeTo(writable).catch(() => undefined);
   return new Response(readable, response);
 }
+
+/**
+ * Reads the decompressed copy of a body, at the client's pace. The copy keeps the origin's connection open, so it is cancelled as soon
+ * as it is no longer needed. Never rejects.
+ * @param needsContent false if only the end of the body matters
+ */
+async function readCopy(
+  copy: ReadableStream<Uint8Array>,
+  observer: BodyObserver,
+  needsContent: boolean,
+  signal: AbortSignal,
+  events: ObservationEvents,
+): Promise<void> {
+  const reader = copy.getReader();
+  const stop = (): void => {
+    observer.end(false);
+    reader.cancel().catch(() => undefined);
+  };
+  if (signal.aborted) return stop();
+  signal.addEventListener("abort", stop);
+  const timers = reportsDisconnects()
+    ? []
+    : [
+        startTimer(events.onClientUnknown, CLIENT_KNOWN_FOR),
+        startTimer(stop, needsContent ? UNATTENDED_READ_MAX : CLIENT_KNOWN_FOR),
+      ];
+  try {
+    for (let chunk = await reader.read().catch(endIfEmpty); !chunk.done; chunk = await reader.read())
+      observer.read(chunk.value);
+    observer.end(true);
+  } catch (error) {
+    // For example, a range of a compressed file cannot be decompressed.
+    if (/gzip|brotli/i.test(String(error))) events.onUnreadable(String(error));
+    stop();
+  } finally {
+    for (const timer of timers) clearTimeout(timer);
+  }
+}
+
+const reportsDisconnects = (): boolean =>
+  typeof Cloudflare === "object" && Cloudflare.compatibilityFlags?.enable_request_signal === true;
 
 /**
  * Whether a response can be rebuilt around its body. Fetched responses can have a status or a status text that the constructor
@@ -81,32 +142,16 @@ function canCopy(response: Response): boolean {
   }
 }
 
-/** Whether this looks like a complete compressed body from `fetch`, which the runtime forwards without decompressing it. */
-function isForwardedCompressed({ headers, status }: Response, body: ReadableStream): boolean {
-  const encoding = headers.get("Content-Encoding");
-  if (encoding !== "gzip" && encoding !== "br") return false;
-  if (status !== 206 && !headers.has("Content-Length")) return false;
-  try {
-    // Fetched bodies are byte streams. Streams that code has transformed usually are not.
-    body.getReader({ mode: "byob" }).releaseLock();
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /** Returns a stream that reads `body` on demand and shows each chunk to the observer. */
 function relay(body: ReadableStream, length: number | undefined, observer: BodyObserver): ReadableStream {
   const reader = body.getReader();
   let relayedBytes = 0;
-  const read = (): Promise<ReadableStreamReadResult> =>
-    relayedBytes > 0 ? reader.read() : reader.read().catch(endIfEmpty);
   // The platform's own streams do not report a disconnect until there is more to send.
   const source: UnderlyingByteSource = {
     type: "bytes",
     async pull(controller) {
       try {
-        for (let chunk = await read(); !chunk.done; chunk = await read()) {
+        for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
           const bytes = copyBytes(chunk.value);
           // Handlers may write empty chunks, which a byte stream does not accept.
           if (bytes.byteLength === 0) continue;

@@ -23,7 +23,8 @@ import { createFieldReader } from "../shared/rules/response-field.ts";
 import type { Rule } from "../shared/rules/rule.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
 import { getBodyLength } from "./body-length.ts";
-import { type BodyObserver, observeBody } from "./observe-body.ts";
+import { writeLog } from "./log.ts";
+import { type BodyObserver, CLIENT_KNOWN_FOR, observeBody } from "./observe-body.ts";
 import type { RequestState } from "./request-state.ts";
 
 /**
@@ -144,8 +145,11 @@ export function settleFailure(requestContext: SettlingRequest): void {
   );
 }
 
-/** Settles an allowed request by the handler's response. Returns the response for the client. */
-export function settleResponse(requestContext: SettlingRequest, response: Response): Response {
+/** Settles an allowed request by the handler's response. Returns the response for the client, as a promise if its body is compressed. */
+export function settleResponse(
+  requestContext: SettlingRequest,
+  response: Response,
+): Response | Promise<Response> {
   if (!markHandlerEnded(requestContext)) return response;
   const { request } = requestContext;
   const callbackRules = (requestContext.decision?.reservedCharges ?? [])
@@ -186,7 +190,7 @@ function settleAtEnd(
   requestContext: SettlingRequest,
   response: Response,
   callbackCost: CallbackCost | undefined,
-): Response {
+): Response | Promise<Response> {
   const { request, background } = requestContext;
   const type = response.headers.get("Content-Type");
   const readers = new Map(
@@ -219,12 +223,48 @@ function settleAtEnd(
     ...readers.values(),
     ...(callbackCost === undefined ? [] : [callbackCost.body]),
   ];
-  const observed = observeBody(response, response.body, observers, request.signal, onBodyEnd);
-  const releaseIfUnread = (isComplete: boolean | undefined): void => {
-    if (isComplete === undefined && observed.body?.locked === false) releaseSlots(requestContext);
+  const observed = observeBody(response, response.body, observers, request.signal, {
+    onEnd: onBodyEnd,
+    onClientUnknown: () => {
+      // If Cloudflare cancelled the request, its slots would stay taken until `hold_max`.
+      warnUnobserved(requestContext, "slot", SLOT_RELEASED_EARLY);
+      releaseSlots(requestContext);
+    },
+    onUnreadable: (cause) =>
+      warnUnobserved(
+        requestContext,
+        "any",
+        `a compressed response was sent unread (${cause}); its reserved cost is charged, and its concurrency slot is released`,
+      ),
+  });
+  const watchForReader = (forClient: Response): Response => {
+    const releaseIfUnread = (isComplete: boolean | undefined): void => {
+      if (isComplete === undefined && forClient.body?.locked === false) releaseSlots(requestContext);
+    };
+    background.waitUntil(withTimeout(bodyEnded, UNREAD_BODY_MAX).then(releaseIfUnread));
+    return forClient;
   };
-  background.waitUntil(withTimeout(bodyEnded, UNREAD_BODY_MAX).then(releaseIfUnread));
-  return observed;
+  return observed instanceof Promise ? observed.then(watchForReader) : watchForReader(observed);
+}
+
+const SLOT_RELEASED_EARLY = `a compressed response released its concurrency slot after ${CLIENT_KNOWN_FOR / 1_000} s, before its end; set the compatibility flag enable_request_signal to hold the slot until then`;
+
+/** The warnings that were logged. Each is logged once for a rule, because every response may be affected. */
+const warned = new Set<string>();
+
+/** @param reservations selects the rules that the problem affects */
+function warnUnobserved(
+  { config, decision }: SettlingRequest,
+  reservations: "slot" | "any",
+  problem: string,
+): void {
+  for (const { part } of decision?.reservedCharges ?? []) {
+    const rule = config.ok ? config.limiter.rules[part.index] : undefined;
+    if (rule === undefined || (reservations === "slot" && rule.atOnce !== true)) continue;
+    const id = `${reservations} ${rule.name}`;
+    if (!warned.has(id)) writeLog("warn", () => ({ event: "unread-cost", rule: rule.name, problem }));
+    warned.add(id);
+  }
 }
 
 const isWebSocket = ({ webSocket }: Response): boolean => (webSocket ?? null) !== null;

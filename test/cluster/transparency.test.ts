@@ -2,6 +2,7 @@
  * The limiter is invisible to an allowed request. Each random request goes over HTTP to the same Worker with and without a limiter, and
  * the client and the handler must observe the same. `SEED=7` selects other cases.
  */
+import { hash } from "node:crypto";
 import { join } from "node:path";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import fc from "fast-check";
@@ -23,7 +24,13 @@ const RESPONSES = [
     "precompressed",
     "precompressed stream",
   ],
-  ...["fetched and copied", "fetched without decoding", "fetched and rewritten"],
+  ...[
+    "fetched and copied",
+    "fetched in chunks and copied",
+    "byte stream compressed by the runtime",
+    "fetched without decoding",
+    "fetched and rewritten",
+  ],
   ...["thrown error", "error response", "no response", "used body"],
   ...Object.keys(ORIGIN_RESPONSES).map((name) => `origin: ${name}`),
 ];
@@ -99,12 +106,16 @@ type Case = (typeof anyCase extends fc.Arbitrary<infer Value> ? Value : never) &
   id: string;
 };
 
-/** A compressed body of unknown length may be split into other blocks, so its content is compared. */
-function decodeIfChunked({ headers, body }: WireResponse): Buffer {
-  const [encoding] = headers["content-encoding"] ?? [];
-  if (headers["content-length"] !== undefined || body.length === 0) return body;
-  if (encoding === "gzip") return gunzipSync(body);
-  return encoding === "br" ? brotliDecompressSync(body) : body;
+/**
+ * The handler returns these bodies uncompressed, and the runtime compresses them after the limiter has run. It ends a block at each write,
+ * so the blocks depend on timing even without a limiter. Their content is compared. Every other body is compared as it was sent.
+ */
+const COMPRESSED_ON_SENDING = /compressed by the runtime|fetched and rewritten/;
+
+function describeBody(name: string, { headers, body }: WireResponse): string {
+  const decompress = headers["content-encoding"]?.[0] === "br" ? brotliDecompressSync : gunzipSync;
+  const bytes = COMPRESSED_ON_SENDING.test(name) && body.length > 0 ? decompress(body) : body;
+  return bytes.length > 5_000 ? `${bytes.length} bytes, ${hash("sha1", bytes)}` : bytes.toString("latin1");
 }
 
 const omit = (headers: object, names: readonly string[]): object =>
@@ -141,28 +152,13 @@ async function observe(limiter: string, wanted: Case) {
       statusText,
       isComplete,
       headers: omit(response.headers, ADDED_TO_RESPONSE),
-      body: decodeIfChunked(response).toString("latin1"),
+      body: describeBody(wanted.response, response),
     },
     handler: report && {
       ...report,
       seen: { ...report.seen, headers: omit(report.seen.headers, ADDED_TO_REQUEST) },
     },
   };
-}
-
-/**
- * The one known difference. Over a service binding, a precompressed body has a length that neither a header nor the stream reveals. A
- * rule that observes the body has to compress it again, so the client gets the same content in chunks.
- */
-const isRecompressed = ({ style, response, rule, method }: Case): boolean =>
-  style === "gateway" &&
-  response === "precompressed" &&
-  method !== "HEAD" &&
-  (rule === "concurrent" || (rule === "response-json" && method !== "OPTIONS"));
-
-function toChunked(client: Awaited<ReturnType<typeof observe>>["client"]) {
-  const headers = { ...omit(client.headers, ["content-length"]), "transfer-encoding": ["chunked"] };
-  return { ...client, headers, body: gunzipSync(Buffer.from(client.body, "latin1")).toString("latin1") };
 }
 
 let requests = 0;
@@ -175,9 +171,7 @@ it.each(RESPONSES)("an allowed request is served unchanged: %s", async (response
     const actual = await observe(wanted.limiter, wanted);
     const label = JSON.stringify(wanted);
     expect(expected.handler, label).not.toBeNull();
-    expect(actual.client, label).toEqual(
-      isRecompressed(wanted) ? toChunked(expected.client) : expected.client,
-    );
+    expect(actual.client, label).toEqual(expected.client);
     expect(actual.handler, label).toEqual(expected.handler);
   }
   expect(faults.splice(0)).toEqual([]);

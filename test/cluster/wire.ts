@@ -1,8 +1,10 @@
 /** An HTTP client that neither decompresses nor adds headers, and an origin for the Workers to fetch from. */
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type OutgoingHttpHeaders, request } from "node:http";
 import type { AddressInfo } from "node:net";
-import { brotliCompressSync, gzipSync } from "node:zlib";
+import { setImmediate } from "node:timers/promises";
+import { brotliCompressSync, constants, gzipSync } from "node:zlib";
 import { afterAll } from "vitest";
 
 export interface WireRequest {
@@ -65,10 +67,25 @@ export function sendOnWire(
   });
 }
 
-type OriginResponse = readonly [status: number, headers: OutgoingHttpHeaders, body?: Buffer];
+type OriginResponse = readonly [
+  status: number,
+  headers: OutgoingHttpHeaders,
+  body?: Buffer | readonly Buffer[],
+];
 
 /** Level 1, so that compressing the same text again gives other bytes. */
 const gzip = (text: Buffer): Buffer => gzipSync(text, { level: 1 });
+const brotli = (text: Buffer): Buffer =>
+  brotliCompressSync(text, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
+/** Appends bytes that do not compress, so that the result is above 1 MiB. */
+const enlarge = (text: Buffer): Buffer =>
+  Buffer.concat([text, createHash("shake128", { outputLength: 1_100_000 }).digest()]);
+const split = (body: Buffer): Buffer[] => [
+  body.subarray(0, 1),
+  body.subarray(1, -3),
+  body.subarray(1).subarray(-3),
+];
+const BROTLI = { "Content-Encoding": "br" };
 const GZIP = { "Content-Encoding": "gzip" };
 const CHUNKED = { "Transfer-Encoding": "chunked" };
 
@@ -76,8 +93,14 @@ export const ORIGIN_RESPONSES: Readonly<Record<string, (text: Buffer) => OriginR
   plain: (text) => [200, { "Set-Cookie": ["a=1", "b=2"] }, text],
   chunked: (text) => [200, CHUNKED, text],
   gzip: (text) => [200, GZIP, gzip(text)],
-  brotli: (text) => [200, { "Content-Encoding": "br" }, brotliCompressSync(text)],
+  brotli: (text) => [200, BROTLI, brotli(text)],
   "chunked-gzip": (text) => [200, { ...GZIP, ...CHUNKED }, gzip(text)],
+  "chunked-brotli": (text) => [200, { ...BROTLI, ...CHUNKED }, brotli(text)],
+  "streamed-gzip": (text) => [200, { ...GZIP, ...CHUNKED }, split(gzip(text))],
+  "streamed-brotli": (text) => [200, { ...BROTLI, ...CHUNKED }, split(brotli(text))],
+  "large-gzip": (text) => [200, GZIP, gzip(enlarge(text))],
+  "large-streamed-brotli": (text) => [200, { ...BROTLI, ...CHUNKED }, split(brotli(enlarge(text)))],
+  "mislabelled-gzip": (text) => [200, { ...GZIP, ...CHUNKED }, text],
   "gzip-range": (text) => [206, { ...GZIP, "Content-Range": "bytes 5-14/99" }, gzip(text).subarray(5, 15)],
   "unknown-encoding": (text) => [200, { "Content-Encoding": "x-other" }, text],
   "not-modified": () => [304, { ETag: '"a"', "Content-Length": 5000 }],
@@ -87,14 +110,17 @@ export const ORIGIN_RESPONSES: Readonly<Record<string, (text: Buffer) => OriginR
 
 /** Serves `/NAME?size=N` until the tests of the file are done. Resolves to `host:port`. */
 export async function startOrigin(): Promise<string> {
-  const server = createServer((incoming, outgoing) => {
+  const server = createServer(async (incoming, outgoing) => {
     const { pathname, searchParams } = new URL(incoming.url ?? "", "http://origin.test");
     const text = Buffer.alloc(Number(searchParams.get("size")), "0123456789");
     const [status, headers, body] = ORIGIN_RESPONSES[pathname.slice(1)]?.(text) ?? [404, {}];
     const length =
       body === undefined || "Transfer-Encoding" in headers ? {} : { "Content-Length": body.length };
     outgoing.sendDate = false;
-    outgoing.writeHead(status, { ...length, ...headers }).end(body);
+    outgoing.writeHead(status, { ...length, ...headers });
+    if (!Array.isArray(body)) return void outgoing.end(body);
+    for (const part of body) await setImmediate(outgoing.write(part));
+    outgoing.end();
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   afterAll(() => void server.close().closeAllConnections());
