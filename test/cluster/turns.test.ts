@@ -13,12 +13,10 @@ const WINDOW_MS = 4_000;
 const CALLS = cases(300);
 /** A third of them get through in each window. */
 const LIMIT = CALLS / 3;
-// This file checks the limit in wall time. Production's clock lags while timers are late, and on a busy machine they are. The limit
-// then holds only by the owner's clock (docs/concepts/cloudflare.md, "The clock"). So these Workers run on the machine's clock.
-process.env.PRODUCTION_RULES = "";
 const cluster = await ownCluster({
   rules: [
     { name: "provider", match: { path: "/none" }, limit: LIMIT, window: `${WINDOW_MS}ms`, threshold: 1 },
+    { name: "lagging", match: { path: "/none" }, limit: 1, window: "1s", threshold: 1 },
     { name: "jobs", match: { path: "/none" }, limit: 2, algorithm: "concurrent", hold_max: "1h" },
   ],
   distance: 0.2,
@@ -93,4 +91,18 @@ it("jobs have so many places at once, and who has waited goes on in his own", as
   expect((await again).kind).toBe("admitted");
   await two.settle(second.receipt ?? "");
   expect((await fourth).kind).toBe("admitted");
+});
+
+it("an owner whose clock lags does not date a charge before the call that it counts", async () => {
+  const LAG_MS = 900;
+  const limiter = clientAt(0);
+  const turn = await limiter.acquire({ rule: "lagging", key: "all" });
+  if (turn.kind !== "admitted") throw new Error(JSON.stringify(turn));
+  await cluster.fault({ skewMs: LAG_MS, pop: cluster.pops[0]?.name ?? "" });
+  const calledAt = Date.now() + LAG_MS;
+  await limiter.settle(turn.receipt ?? "");
+  await cluster.fault({ heal: true });
+  const next = await limiter.acquire({ rule: "lagging", key: "all", waitMs: 60_000 });
+  expect(next.kind).toBe("admitted");
+  expect(Date.now()).toBeGreaterThanOrEqual(calledAt + 1_000);
 });
