@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createBrotliCompress, createGzip, gunzipSync, gzipSync } from "node:zlib";
+import { constants, createBrotliCompress, createGzip, gunzipSync, gzipSync } from "node:zlib";
 import { afterAll, expect, it } from "vitest";
 import { ROOT } from "../../scripts/entries.ts";
 import { newAddress, until } from "./client.ts";
@@ -104,7 +104,12 @@ it.each(
   ]),
 )("a compressed event stream is charged what it reports (%s, %s)", async (site, encoding) => {
   const exchange = await open(site, "/tokens", encoding);
-  const events = await startEvents(exchange, encoding === "br" ? createBrotliCompress() : createGzip());
+  const events = await startEvents(
+    exchange,
+    encoding === "br"
+      ? createBrotliCompress({ params: { [constants.BROTLI_PARAM_QUALITY]: 1 } })
+      : createGzip(),
+  );
   events.write(`data: {"text":"${randomBytes(1_500_000).toString("hex")}"}\n\n`);
   events.end('data: {"usage":345}\n\n');
   await once(exchange.client, "end");
