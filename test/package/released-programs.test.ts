@@ -1,0 +1,163 @@
+/**
+ * A program written for each released commit compiles and behaves the same with today's packed package. Each program is also
+ * compiled with its own release, which shows that it was valid there.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { describe, expect, it } from "vitest";
+import {
+  LATEST_RELEASE,
+  NO_HISTORY,
+  OLDER_RELEASE,
+  RELEASE,
+  releasedSource,
+} from "../../loadtest/tools/released.ts";
+import { runWorkers } from "../cluster/workers.ts";
+import { isFull } from "../length.ts";
+import { type Compiler, compileWith } from "./compile.ts";
+import { projectOf, ROOT } from "./tools.ts";
+
+if (releasedSource() === undefined) console.warn(NO_HISTORY);
+
+const COMPILERS: readonly Compiler[] = isFull ? ["typescript", "typescript-api"] : ["typescript"];
+
+/** What each program returns at /special. */
+const SPECIAL = {
+  [OLDER_RELEASE]: [true, false, true],
+  [RELEASE]: ["gold", "gold"],
+  [LATEST_RELEASE]: ["special", 100, true, false],
+};
+
+/** The headers of each request, and the response under a limit of 4. */
+const listExchanges = (rule: string): readonly (readonly [Record<string, string>, string])[] => [
+  [{ "x-user": "a", "x-cost": "3" }, "200 ok"],
+  [{ "x-user": "a" }, "200 ok"],
+  [{ "x-user": "a" }, `429 denied by ${rule}`],
+  [{ "x-user": "a", "x-skip": "1" }, "200 ok"],
+  [{ "x-user": "b" }, "200 ok"],
+];
+
+function createProject(name: string, code: string, compilerOptions: object = {}): string {
+  return projectOf(`programs/${name}`, {
+    "src/index.ts": code,
+    "tsconfig.json": JSON.stringify({
+      compilerOptions: {
+        ...{ strict: true, noEmit: true, skipLibCheck: true, target: "es2023", lib: ["es2023"] },
+        ...{ module: "esnext", moduleResolution: "bundler", types: ["@cloudflare/workers-types"] },
+        ...compilerOptions,
+      },
+    }),
+  });
+}
+
+/** Maps the package's entries to the source files of a release. */
+async function readEntries(source: string): Promise<Record<string, string>> {
+  const { ENTRIES } = await import(/* @vite-ignore */ pathToFileURL(join(source, "package/entries.ts")).href);
+  return Object.fromEntries(
+    Object.entries<string>(ENTRIES).map(([name, file]) => [
+      name === "index" ? "onecount" : `onecount/${name}`,
+      join(source, file),
+    ]),
+  );
+}
+
+/** Compiles code against the source of a release, and returns the errors in that code. */
+async function compileWithRelease(name: string, code: string, source: string): Promise<readonly string[]> {
+  const entries = Object.entries(await readEntries(source));
+  const paths = Object.fromEntries(entries.map(([entry, file]) => [entry, [file]]));
+  const folder = createProject(name, code, { paths, allowImportingTsExtensions: true });
+  // The release's own files need its compiler options, so their errors are ignored.
+  return compileWith("typescript", folder, [folder])
+    .split("\n")
+    .filter((line) => /^\S/.test(line) && !line.includes(".wrangler/released"));
+}
+
+async function expectBehavior(folder: string, special: unknown): Promise<void> {
+  const main = JSON.stringify(join(folder, "src/index.ts"));
+  const code = `export * from ${main};\nexport { default } from ${main};\n`;
+  const variables = { RULES: [{ name: "calls", limit: 3, window: "1h", threshold: 1 }] };
+  const { urls, stop } = await runWorkers({ site: { code, variables } });
+  try {
+    for (const rule of ["plain", "hono", "itty"])
+      for (const [headers, expected] of listExchanges(rule)) {
+        const response = await fetch(`${urls.site}/${rule}`, { headers });
+        expect(`${response.status} ${await response.text()}`, `${rule} ${JSON.stringify(headers)}`).toBe(
+          expected,
+        );
+      }
+    expect(await (await fetch(`${urls.site}/special`)).json()).toEqual(special);
+  } finally {
+    await stop();
+  }
+}
+
+describe.each(Object.entries(SPECIAL))("the program for %s", (release, special) => {
+  const code = readFileSync(join(ROOT, "test/package/programs", `${release}.ts`), "utf8");
+  const source = releasedSource(release);
+
+  it.each(COMPILERS)("compiles with today's package and %s", (compiler) => {
+    const folder = createProject(release, code);
+    expect(compileWith(compiler, folder, [folder])).toBe("");
+  });
+
+  it("runs with today's package", () => expectBehavior(createProject(release, code), special));
+
+  it.skipIf(!isFull || source === undefined)("compiles with its own release", async () => {
+    expect(await compileWithRelease(`${release}-own`, code, source ?? "")).toEqual([]);
+  });
+});
+
+/** These cannot compile again without breaking programs for a346ff38. The upgrade guide gives the same fixes. */
+describe("code that needs an edit", () => {
+  const PRELUDE = `
+    import { Hono } from "hono";
+    import type { Options } from "onecount";
+    import "onecount/hono";
+    declare const options: Required<Options>;
+    declare const request: Request;
+    declare const body: never;
+    declare const parsed: unknown;
+    const app = new Hono<{ Variables: { rateLimit: { limit: string } } }>();
+  `;
+  const EDITS = [
+    [RELEASE, "options.costOf?.(request);", "await options.costOf?.(request, body);"],
+    [
+      RELEASE,
+      'app.get("/", (c) => c.text(c.var.rateLimit.limit.trim()));',
+      'app.get("/", (c) => c.text(c.get("rateLimit").limit.trim()));',
+    ],
+    [
+      RELEASE,
+      '(await options.keyOf?.(request, "api", body))?.trim();',
+      'const key = await options.keyOf?.(request, "api", body); if (typeof key === "string") key.trim();',
+    ],
+    [OLDER_RELEASE, 'options.keyOf?.(request, "api");', 'await options.keyOf?.(request, "api", body);'],
+    [OLDER_RELEASE, "options.skip?.(request);", "await options.skip?.(request, body);"],
+    [
+      OLDER_RELEASE,
+      "({ rules: parsed }) satisfies Options;",
+      '({ rules: parsed as Options["rules"] }) satisfies Options;',
+    ],
+  ] as const;
+
+  it.skipIf(!isFull || releasedSource() === undefined).each([RELEASE, OLDER_RELEASE])(
+    "compiled with %s",
+    async (release) => {
+      const lines = EDITS.filter(([from]) => from === release).map(([, before]) => before);
+      expect(
+        await compileWithRelease(
+          `${release}-edits`,
+          PRELUDE + lines.join("\n"),
+          releasedSource(release) ?? "",
+        ),
+      ).toEqual([]);
+    },
+  );
+
+  it("is reported by the compiler, and compiles after the edit", () => {
+    const lines = EDITS.map(([, before, after]) => `// @ts-expect-error\n${before}\n${after}`);
+    const folder = createProject("edits", PRELUDE + lines.join("\n"));
+    expect(compileWith("typescript", folder, [folder])).toBe("");
+  });
+});
