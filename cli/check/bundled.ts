@@ -6,6 +6,7 @@ import { readFileSync, statSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { readSource, type Source } from "./source.ts";
+import type { SourceRules } from "./source-rules/read.ts";
 
 export interface BundledRules {
   readonly source: Source;
@@ -19,8 +20,12 @@ export interface BundledRules {
 
 export interface CodeAnalysis {
   readonly files: readonly BundledRules[];
-  /** A module that defines rules in code. Only the running Worker can read them. */
+  /** A module that seems to define rules in code. */
   readonly ownRules?: string | undefined;
+  /** The rules in code. Only `addSourceRules` sets it, because it has to parse the modules. */
+  readonly sourceRules?: SourceRules;
+  /** True if code may choose a rule's key, cost or limit, or whether it applies. */
+  readonly choosesKeys?: boolean;
   /** The first module that imports the package. Set only if no such module uses a limiter. */
   readonly uncalled?: string | undefined;
   /** The main module. Set only if it does not export `KeyOwner`. */
@@ -53,13 +58,16 @@ const RULES_PROPERTY = /[{,]\s*rules\s*[:,}]/;
  * Matches anything that applies limits: a middleware, the `RateLimiter` service, or the standalone Worker.
  */
 const USES_LIMITER =
-  /\b(?:withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)\b|["']onecount\/worker["']/;
+  /\b(?:createLimiter|withRateLimit|rateLimit|rateLimiter|messageLimiter|RateLimiter)\b|["']onecount\/worker["']/;
+
+const CHOOSES_KEYS =
+  /\b(?:createLimiter|customerOf|keyOf|costOf|costAfter|messageLimiter)\b|\bRateLimiter\s*\./;
 
 /** Matches an inline `customerOf` function with at most one parameter. */
 const CUSTOMER_OF_ANY_RULE = /\bcustomerOf\s*(?::\s*(?:async\s*)?(?:\w+\s*=>|\([^,()]*\))|\([^,()]*\)\s*\{)/;
 /** Matches the features through which code, or a caller of the API, can select a plan. */
 const SELECTS_PLANS =
-  /\b(?:customerOf|messageLimiter|RateLimiter|livePage)\b|["']onecount\/(?:worker|api|dashboard)["']/;
+  /\b(?:createLimiter|customerOf|messageLimiter|RateLimiter|livePage)\b|["']onecount\/(?:worker|api|dashboard)["']/;
 
 /**
  * Matches TanStack's default entry. The framework uses the project's `src/server.ts` instead if that file
@@ -98,7 +106,7 @@ export function analyzeCode({ file, config }: Source): CodeAnalysis {
     const imports = Array.from(code.matchAll(IMPORT), ([, , name = ""]) => name);
     if (imports.some((name) => PACKAGE.test(name))) withPackage.push({ module, code });
     for (const name of imports) {
-      const target = getImportCandidates(name, dirname(module), folder).map(resolveFile).find(isDefined);
+      const target = resolveImport(name, module, folder);
       if (target === undefined) continue;
       if (isRulesFile(target)) rules.add(target);
       else modules.add(target);
@@ -127,6 +135,7 @@ export function analyzeCode({ file, config }: Source): CodeAnalysis {
     hasApi:
       withPackage.length === 0 ? undefined : withPackage.some((importer) => SERVES_API.test(importer.code)),
     customers: withPackage.length === 0 ? undefined : detectCustomerOption(codes),
+    choosesKeys: withPackage.length > 0 && codes.some((each) => CHOOSES_KEYS.test(each)),
     modules: [...modules].filter((_, index) => codes[index] !== ""),
     usesPackage: withPackage.length > 0,
     entrypoints: {
@@ -144,6 +153,13 @@ function detectCustomerOption(codes: readonly string[]): CodeAnalysis["customers
   if (codes.some((code) => CUSTOMER_OF_ANY_RULE.test(code))) return "under-every-rule";
   return codes.some((code) => SELECTS_PLANS.test(code)) ? undefined : "none";
 }
+
+/**
+ * Returns the project's file that `importer` imports under this name, or `undefined` for a package.
+ * @param folder the directory of the configuration
+ */
+export const resolveImport = (name: string, importer: string, folder: string): string | undefined =>
+  getImportCandidates(name, dirname(importer), folder).map(resolveFile).find(isDefined);
 
 const isDefined = <T>(value: T | undefined): value is T => value !== undefined;
 

@@ -20,6 +20,7 @@ import { findSignalWarnings } from "./request-signal.ts";
 import { checkEntries, findIdWarnings } from "./rule-ids.ts";
 import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rule-sets.ts";
 import type { Source } from "./source.ts";
+import { findUnusedVariableWarnings } from "./source-rules/findings.ts";
 import {
   findAssetsOnlyWarnings,
   findCodeWarnings,
@@ -181,7 +182,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...parts.flatMap((ruleSet) => {
         const baseRules = groupRuleVariants(ruleSet.rules);
         return [
-          ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code.customers),
+          ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code),
           ...findSignalWarnings(baseRules, ruleSet.scope?.compatibilityFlags),
           ...findIdWarnings(ruleSet),
         ].map((warning) => locateInList(ruleSet, warning));
@@ -189,6 +190,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...[
         ...findUnlimitedWarnings([...(scopes?.withoutRules ?? []), ...unboundPreviews]),
         ...findAssetsOnlyWarnings(scopes?.checked ?? []),
+        ...findUnusedVariableWarnings(code.sourceRules, scopes?.checked ?? []),
         ...findProxyWarnings(scopes?.checked ?? []),
         ...findCustomDomainWarnings(code, scopes?.checked ?? []),
         ...findCacheWarnings(scopes?.checked ?? [], code),

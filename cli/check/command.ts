@@ -20,6 +20,7 @@ import { parseCheckArgs } from "./options.ts";
 import { checkOtherConfigs } from "./other-configs.ts";
 import { checkRunningWorker } from "./running.ts";
 import { findAdjacentRulesFile, readSource } from "./source.ts";
+import { addSourceRules } from "./source-rules/read.ts";
 
 /**
  * Runs the command and returns the exit code. Call it only inside `runCli`.
@@ -41,7 +42,7 @@ export function checkRules(args: string[], usage: string): number {
   const source = readSource(file);
   if (source.rulesIn !== undefined && env !== undefined)
     fail(`--env ${env}: a file of rules has no environments`);
-  const code = source.rulesIn === undefined ? analyzeCode(source) : undefined;
+  const code = source.rulesIn === undefined ? addSourceRules(file, analyzeCode(source)) : undefined;
   const unimportedRules = code?.files.length === 0 ? findAdjacentRulesFile(file) : undefined;
   const checked = checkSource(source, {
     env,

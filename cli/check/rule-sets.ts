@@ -4,7 +4,7 @@
  */
 import { dirname } from "node:path";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
-import { parseRuleIds, type RuleIds } from "../../shared/rules/rule-ids.ts";
+import { parseRuleIds, RuleIds } from "../../shared/rules/rule-ids.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { extractRuleList } from "../../shared/rules/rules-text.ts";
@@ -17,6 +17,7 @@ import type { CodeAnalysis } from "./bundled.ts";
 import { withHint } from "./hints.ts";
 import { type ScopeSelection, type Scopes, selectScopes } from "./scopes.ts";
 import type { Source } from "./source.ts";
+import { findNameConflicts } from "./source-rules/findings.ts";
 import { VARIABLE_BYTES_MAX } from "./variable-size.ts";
 import { findScopeVariableProblems } from "./variables.ts";
 import type { Scope } from "./worker-config.ts";
@@ -41,7 +42,9 @@ export function readRuleSets(
     (bundled) => bundled.isOption || getRuleList(bundled.source).length > 0,
   );
   const scopes =
-    source.rulesIn === undefined ? selectScopes(source.config, choice, rulesFiles.length > 0) : undefined;
+    source.rulesIn === undefined
+      ? selectScopes(source.config, choice, rulesFiles.length > 0 || hasSourceRules(code))
+      : undefined;
   const parts = scopes?.checked.flatMap((scope) =>
     readScopeRuleSets(scope, source, { ...code, files: rulesFiles }, { unread, wrangler }),
   ) ?? [readFileRuleSet(source, undefined)];
@@ -74,6 +77,9 @@ export interface ConfiguredRuleSet {
   readonly scope?: Scope;
 }
 
+const hasSourceRules = ({ sourceRules }: CodeAnalysis): boolean =>
+  sourceRules !== undefined && sourceRules.lists.length + sourceRules.unreadable.length > 0;
+
 const getRuleList = ({ config, rulesIn = "rules" }: Source): readonly unknown[] => {
   const list = config[rulesIn];
   return Array.isArray(list) ? list : [];
@@ -86,7 +92,7 @@ const readFileRuleSet = (source: Source, env: string | undefined, ids?: RuleIds)
   return { env, source, at: [rulesIn], ...checkList(config[rulesIn], ids), ...none };
 };
 
-/** Reads a Worker's rules, from either the RULES variable or the bundled files. */
+/** Reads a Worker's rules, from its code, the bundled files and the RULES variable. */
 function readScopeRuleSets(
   scope: Scope,
   source: Source,
@@ -104,28 +110,38 @@ function readScopeRuleSets(
   const raw = vars.RULES;
   const { ids } = parseRuleIds(vars.RULE_IDS, epochMs(Date.now()));
   const effectiveFiles = code.files.filter(({ isOption }) => raw === undefined || isOption);
-  if (effectiveFiles.length > 0)
-    return effectiveFiles.map((bundled, index) => ({
-      ...readFileRuleSet(bundled.source, env, ids),
-      ...shared,
-      ...(index === 0 && scopeProblems),
-    }));
+  const { lists = [], readsVariable = true } = code.sourceRules ?? {};
+  // The rules of `createLimiter` have stable ids also without the variable RULE_IDS.
+  const codeIds = ids ?? new RuleIds();
+  const bundledSets = [
+    ...lists.map((list) => readFileRuleSet(list.source, env, list.isCreateLimiter ? codeIds : ids)),
+    ...effectiveFiles.map((bundled) => readFileRuleSet(bundled.source, env, ids)),
+  ].map((ruleSet) => ({ ...ruleSet, ...shared }));
+  const hasLimiter = lists.some(({ isCreateLimiter }) => isCreateLimiter);
+  const usesVariable = raw !== undefined && readsVariable && (effectiveFiles.length === 0 || hasLimiter);
+  const [first, ...others] = bundledSets;
+  if (first !== undefined && !usesVariable) return [{ ...first, ...scopeProblems }, ...others];
   const at = [...scope.at, "vars", "RULES", ...getListPath(raw)];
   const { problems, ...list } =
     raw === undefined
-      ? { rules: [], tables: [], problems: [buildNoRulesProblem(code.ownRules, unread)] }
+      ? {
+          rules: [],
+          tables: [],
+          problems: hasSourceRules(code) ? [] : [buildNoRulesProblem(code.ownRules, unread)],
+        }
       : checkList(extractRuleList(raw), ids);
   const additions =
-    raw === undefined && code.ownRules === undefined && unread === undefined
+    raw === undefined && !hasSourceRules(code) && code.ownRules === undefined && unread === undefined
       ? [{ into: scope.at, at: ["vars", "RULES"], value: [STARTER_RULE] }]
       : [];
   return [
+    ...bundledSets,
     {
       env,
       source,
       at,
       ...list,
-      problems: [...problems, ...findSizeProblems(raw)],
+      problems: [...problems, ...findSizeProblems(raw), ...findNameConflicts(list.tables, lists)],
       ...scopeProblems,
       ...shared,
       additions,

@@ -5,6 +5,7 @@
 import { quote } from "../../shared/quote.ts";
 import { canReachOwner } from "./bindings.ts";
 import type { CodeAnalysis } from "./bundled.ts";
+import { describeUnreadableRules } from "./source-rules/findings.ts";
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
@@ -31,23 +32,23 @@ export function findUnlimitedWarnings(
   });
 }
 
-/** Warns about rules that are defined in code, and about code that never calls a limiter. */
-export function findCodeWarnings({
-  ownRules,
-  uncalled,
-}: CodeAnalysis): readonly (Omit<Warning, "at"> & { readonly file: string })[] {
+/** Warns about rules in code that cannot be read, and about code that never calls a limiter. */
+export function findCodeWarnings(
+  code: CodeAnalysis,
+): readonly (Omit<Warning, "at"> & { readonly file: string })[] {
   const warn = (kind: string, file: string | undefined, text: string) =>
     file === undefined ? [] : [{ kind, rule: "RULES", field: "", text, file }];
   return [
-    ...warn(
-      UNCHECKED,
-      ownRules,
-      "rules in code count before RULES, and only the Worker can read them; to have them checked, import them from a rules.json",
-    ),
+    ...describeUnreadableRules(code).map((warning) => ({
+      kind: UNCHECKED,
+      rule: "RULES",
+      field: "",
+      ...warning,
+    })),
     ...warn(
       UNLIMITED,
-      uncalled,
-      "nobody is limited: the code has the package's classes, but no module calls withRateLimit, rateLimit or rateLimiter",
+      code.uncalled,
+      "nobody is limited: the code has the package's classes, but no module calls createLimiter, withRateLimit, rateLimit or rateLimiter",
     ),
   ];
 }

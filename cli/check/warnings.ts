@@ -43,14 +43,15 @@ export function findRuleWarnings(
   configured: readonly RuleWithPlans[],
   tables: readonly unknown[] = [],
   served?: ServedAssets,
-  customers?: CodeAnalysis["customers"],
+  { customers, choosesKeys }: Pick<CodeAnalysis, "customers" | "choosesKeys"> = {},
 ): readonly Warning[] {
   return configured.flatMap((entry) =>
     [
       ...findAssetWarnings(entry.rules[0], served),
       ...findZeroLimitWarnings(entry),
       ...findThresholdWarnings(entry),
-      ...findNeverActsWarnings(entry, configured),
+      // Rules that look alike, such as one for a user and one for a team, differ if code supplies their keys.
+      ...(choosesKeys === true ? [] : findNeverActsWarnings(entry, configured)),
       ...findCandidateWarnings(entry),
       ...findHeaderWarnings(entry.rules[0]),
       ...findKeyWarnings(entry, configured),

@@ -273,7 +273,9 @@ describe("what is deployed without limits is named", () => {
       stdout: expect.stringContaining(`${text}KEY_OWNER\n`),
     });
     const own = { ...shop, previews: { vars: { RULES: [{ ...home, limit: -1 }] } } };
-    expect(check({ "wrangler.jsonc": own }).stderr).toContain('previews, rule "home", limit: expected an integer');
+    expect(check({ "wrangler.jsonc": own }).stderr).toContain(
+      'previews, rule "home", limit: expected an integer',
+    );
   });
 
   it("files that are deployed without code", () => {

@@ -108,22 +108,6 @@ describe("what the Worker reads is checked, or the check says that it cannot", (
     });
   });
 
-  it.each([
-    ["src/index.ts", { "src/index.ts": `${PLAIN}withRateLimit(site, { rules: [{ name: "a" }] });\n` }],
-    [
-      "src/index.ts",
-      {
-        "src/index.ts": `${PLAIN}import { rules } from "./limits.js";\nwithRateLimit(site, { rules });\n`,
-        "src/limits.js": "export const rules = [];\n",
-      },
-    ],
-  ])("rules in the code of %s, %j", (file, files) => {
-    write({ "wrangler.json": configOf(vars), ...files });
-    expect(check().stdout).toContain(`\n${file}: warning: rules in code count before RULES, `);
-    write({ "wrangler.json": configOf({}) });
-    expect(check().stderr).toContain(`got nothing (those in the code of ${file} cannot be checked)`);
-  });
-
   it("a Worker that has the classes and never asks", () => {
     const classes = 'export { KeyOwner, RegionHub } from "onecount";\nexport default site;\n';
     write({ "wrangler.json": configOf(vars), "src/index.ts": classes });
