@@ -23,6 +23,8 @@ export const LONG_FILES = [
   "browser/{attack,chat,cluster,replay,rule-change,switches}",
   // Deploys of every edit, and of the latest release.
   "package/{rule-edits,rule-ids}",
+  // Compiles and runs a program for each release.
+  "package/released-programs",
   // Further examples and recipes.
   "package/{nightly-job,testing}",
 ].map((names) => `test/${names}.test.ts`);

@@ -4,6 +4,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { toRawRules } from "../../../shared/rules/code-rules.ts";
 import type { ProblemPath } from "../../../shared/rules/rule-problem.ts";
 import { extractRuleList } from "../../../shared/rules/rules-text.ts";
+import { findRuleOptions } from "../../ids/rule-options.ts";
 import { type CodeAnalysis, resolveImport } from "../bundled.ts";
 import type { Position } from "../positions.ts";
 import type { Source } from "../source.ts";
@@ -126,7 +127,12 @@ class RuleFinder {
     const isAbsent = option === undefined || (!isOpaque && option.node.name === "undefined");
     this.readsVariable ||= isCreateLimiter || isOpaque || isAbsent;
     // `rateLimit` also takes a limiter in place of options. Other options have no rules if the code mentions none.
-    if (isOpaque && !isCreateLimiter && (name === "rateLimit" || this.#code.ownRules === undefined)) return;
+    if (
+      isOpaque &&
+      !isCreateLimiter &&
+      (name === "rateLimit" || findRuleOptions(this.#code).every(({ isFile }) => isFile))
+    )
+      return;
     this.hasCalls = true;
     const result = isOpaque || isAbsent ? option : attempt(() => this.#readRules(option, isCreateLimiter));
     if (result instanceof NotConstant) this.#addUnreadable(result);

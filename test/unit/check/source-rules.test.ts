@@ -172,6 +172,11 @@ describe("a value that is known only at run time", () => {
       'import { rules } from "./a"; createLimiter({ rules });',
       { "src/a.ts": 'export * from "./a";' },
     ],
+    [
+      "options from another module",
+      'import { build } from "./options"; withRateLimit(site, build());',
+      { "src/options.ts": `export const build = () => ({ rules: [${OPTION}] });` },
+    ],
     ["a syntax error", "createLimiter({ rules: { login: } });"],
     [
       "a wrapper",
