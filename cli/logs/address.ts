@@ -5,9 +5,20 @@ import { IpRanges, parseIpRange } from "../../shared/rules/ip-ranges.ts";
 import type { LogEntry } from "./entry.ts";
 import { Memo } from "./memo.ts";
 
-/** Extracts the IP address from `203.0.113.9`, `203.0.113.9:51554`, `2001:db8::1` or `[2001:db8::1]:443`. */
+/** Whether the text ends in a placeholder, as `198.51.100.x`, `198.51.*.*` and `2001:db8::xxxx` do. */
+export function isMaskedAddress(text: string): boolean {
+  const last = text[text.length - 1];
+  return last === "x" || last === "X" || last === "*";
+}
+
+export const unmaskAddress = (text: string): string => text.replace(/(?<=[.:])[x*]+(?=[.:]|$)/gi, "0");
+
+/**
+ * Extracts the IP address from `203.0.113.9`, `203.0.113.9:51554`, `2001:db8::1` or `[2001:db8::1]:443`. A
+ * masked address is returned as it is, for `MaskDetector`.
+ */
 export function parseIpAddress(text: string): string | undefined {
-  if (isIP(text) !== 0) return text;
+  if (isIP(isMaskedAddress(text) ? unmaskAddress(text) : text) !== 0) return text;
   const bare = /^\[([^\]]+)\](?::\d+)?$/.exec(text)?.[1] ?? /^([\d.]+):\d+$/.exec(text)?.[1];
   return bare !== undefined && isIP(bare) !== 0 ? bare : undefined;
 }

@@ -3,8 +3,12 @@
  * as assets, because users request them one at a time.
  */
 
-const ASSET_EXTENSION =
-  /\.(css|m?js|map|wasm|png|jpe?g|gif|webp|avif|svg|ico|woff2?|ttf|otf|eot|mp[34]|webm|m4s|webmanifest)$/i;
+export const ASSET_EXTENSIONS: readonly string[] =
+  "css js mjs map wasm png jpg jpeg gif webp avif svg ico bmp woff woff2 ttf otf eot mp3 mp4 webm m4s webmanifest".split(
+    " ",
+  );
+
+const ASSET_EXTENSION = new RegExp(String.raw`\.(${ASSET_EXTENSIONS.join("|")})$`, "i");
 
 /** Returns `js` for `/assets/app.js`, or `undefined` if the path is not an asset's. */
 export const getAssetExtension = (path: string): string | undefined =>

@@ -66,7 +66,7 @@ export function createBalancerFormats(position: ClientPosition | undefined): rea
       // The HAProxy pattern has already removed the port, because its IPv6 addresses are ambiguous with one.
       const origin =
         position === "last" ? parseLastQuotedClient(line) : parseClientOrigin(copyString(rawClient));
-      if (origin === undefined) return rawClient === "-" ? 'no client, just "-"' : NO_CLIENT;
+      if (origin === undefined) return rawClient === "-" ? 'the client field is "-"' : NO_CLIENT;
       const host =
         omitPlaceholder(groups.host)?.replace(/:\d+$/, "") ?? getUrlHost(request.split(" ")[1] ?? "");
       const agent = omitPlaceholder(groups.agent);

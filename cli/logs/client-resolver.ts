@@ -78,16 +78,16 @@ export class ClientResolver {
       )
       .map(
         ([sender]) =>
-          `most requests come from ${sender}, with many other addresses in X-Forwarded-For. It is a proxy, or a client that ` +
-          "invents them. A Worker counts it as one client unless TRUSTED_PROXIES names it, and so does the replay.",
+          `Most requests come from ${sender}, with many other IP addresses in X-Forwarded-For. It is either a proxy or a client ` +
+          "that forges the header. Both a Worker and the replay count it as one client, unless TRUSTED_PROXIES lists it.",
       );
     if (forwarders.length === 0) return warnings;
     return [
       ...warnings,
       this.#isBehindProxy === true
-        ? `this is the log of a server behind a proxy (${examples}), so clients were read from X-Forwarded-For. If that proxy ` +
-          "will stand in front of the Worker, name it in TRUSTED_PROXIES."
-        : `X-Forwarded-For of ${examples} was not believed, as any client can write it. TRUSTED_PROXIES names real proxies.`,
+        ? `The server is behind a proxy (${examples}), so clients were read from X-Forwarded-For. If that proxy will also be ` +
+          "in front of the Worker, add it to TRUSTED_PROXIES."
+        : `X-Forwarded-For from ${examples} was ignored, because any client can forge it. Add real proxies to TRUSTED_PROXIES.`,
     ];
   }
 

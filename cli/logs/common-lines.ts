@@ -1,6 +1,7 @@
 /**
  * Parses the Common Log Format and its variants from nginx and Apache: combined, with a leading virtual host
- * or proxy list, and with a trailing `X-Forwarded-For` as in nginx's example configuration.
+ * or proxy list, with the host before the referer as shared hosting providers write it, and with a trailing
+ * `X-Forwarded-For` as in nginx's example configuration.
  */
 import { isIP } from "node:net";
 import { parseClientOrigin, parseIpAddress } from "./address.ts";
@@ -20,7 +21,7 @@ import { parseLoggedTime } from "./log-time.ts";
 import { copyString, Memo } from "./memo.ts";
 
 /**
- * Matches `host ident user [time] "request" status size "referer" "agent" …`.
+ * Matches `host ident user [time] "request" status size [host] "referer" "agent" …`.
  *
  * The user name may contain spaces, but no quote and no bracket. The client chooses that name, and with a
  * bracket it could forge a time and a request. Only IP addresses may appear in brackets before the time, as
@@ -28,7 +29,7 @@ import { copyString, Memo } from "./memo.ts";
  */
 const LINE = new RegExp(
   String.raw`^((?:\[[\da-fA-F.:]+\])?[^"[]+(?:\[[\da-fA-F.:, ]*\][^"[]*)?) \[([^\]]*)\] "(${QUOTED})"` +
-    `(?: (\\d{3}|-) \\S+(?: ("${QUOTED}" "${QUOTED}")(.*)| |$)| |$)`,
+    `(?: (\\d{3}|-) \\S+(?:(?: ([^\\s"]+))? ("${QUOTED}" "${QUOTED}")(.*)| |$)| |$)`,
 );
 const AGENT = new RegExp(`^"(${QUOTED})" "(${QUOTED})"$`);
 /**
@@ -37,6 +38,8 @@ const AGENT = new RegExp(`^"(${QUOTED})" "(${QUOTED})"$`);
  */
 const FORWARDED = /^ "([\da-fA-F.:, ]+|-)"/;
 const HOST = /^([A-Za-z\d][\w.-]*)(?::\d+)?$/;
+/** The field before the referer may also be a duration or a size. */
+const DOMAIN = /^((?:[a-z\d-]+\.)+[a-z][a-z\d-]+)(?::\d+)?$/i;
 
 interface ClientAndHost {
   readonly client: string | undefined;
@@ -53,13 +56,14 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
   const requests = new Memo(parseQuotedRequest);
   const times = new Memo((stamp) => ({ time: parseLoggedTime(stamp) }));
   const agents = new Memo(parseRefererAndAgent);
+  const hosts = new Memo((field) => ({ name: DOMAIN.exec(field)?.[1] }));
   const forwarded = new Memo((list) => ({ list }));
   return {
     name: "common or combined log format (nginx, Apache)",
     read(line): ParseResult | undefined {
       const match = LINE.exec(line);
       if (match === null) return undefined;
-      const [, head = "", stamp = "", request = "", status, agent, rest = ""] = match;
+      const [, head = "", stamp = "", request = "", status, hostField, agent, rest = ""] = match;
       const { time } = times.get(stamp);
       if (typeof time === "string") return time;
       const parsedHead = parseClientAndHost(head, position);
@@ -71,7 +75,9 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
         origin?.client ??
         (position === undefined && forwardedFor ? parseClientOrigin(forwardedFor.list)?.client : undefined);
       if (client === undefined)
-        return position === "last" ? "no client in the last field in quotes" : describeClientProblem(head);
+        return position === "last"
+          ? "the last quoted field is not an IP address"
+          : describeClientProblem(head);
       const entry: Writable<LogEntry> = {
         at: time.at,
         wholeSecond: time.wholeSecond,
@@ -80,7 +86,8 @@ export function createCommonLogFormat(position: ClientPosition | undefined): Lin
       };
       const forwardedList = origin?.forwarded ?? (position === undefined ? forwardedFor?.list : undefined);
       if (forwardedList !== undefined) entry.forwarded = forwardedList;
-      if (parsedHead.host !== undefined) entry.host = parsedHead.host;
+      const host = parsedHead.host ?? (hostField === undefined ? undefined : hosts.get(hostField).name);
+      if (host !== undefined) entry.host = host;
       if (status !== undefined && status !== "-") entry.status = Number(status);
       if (agent !== undefined) {
         const { userAgent, headers } = agents.get(agent);
@@ -118,8 +125,10 @@ function parseClientAndHost(head: string, position: ClientPosition | undefined):
 
 function describeClientProblem(head: string): string {
   const [first = ""] = head.split(" ", 1);
-  if (first === "-") return 'no client, just "-"';
-  return /^[a-z\d-]+(?:\.[a-z\d-]+)+$/i.test(first) ? "the client is a host name, not an address" : NO_CLIENT;
+  if (first === "-") return 'the client field is "-"';
+  return /^[a-z\d-]+(?:\.[a-z\d-]+)+$/i.test(first)
+    ? "the client is a host name, not an IP address"
+    : NO_CLIENT;
 }
 
 function parseRefererAndAgent(quotedPair: string): AgentHeaders {

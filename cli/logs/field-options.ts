@@ -23,9 +23,9 @@ export function resolveFieldOverrides({
   const allowed = Object.keys(FIELDS).filter((field) => field !== "line");
   for (const [field, name] of Object.entries(fields)) {
     if (!allowed.includes(field))
-      fail(`--fields ${quote(`${field}=${name}`)}: ${allowed.join(", ")} can be named`);
-    if (name === "") fail(`--fields ${quote(`${field}=`)}: it needs the log's name for that`);
+      fail(`--fields ${quote(`${field}=${name}`)}: expected one of ${allowed.join(", ")}`);
+    if (name === "") fail(`--fields ${quote(`${field}=`)}: expected the field's name in the log after =`);
   }
-  if (client === "") fail('--client "": it needs the name of a field, such as x-forwarded-for');
+  if (client === "") fail('--client "": expected the name of a field, such as x-forwarded-for');
   return { ...fields, ...(client !== undefined && { client }) };
 }

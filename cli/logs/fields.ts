@@ -90,8 +90,8 @@ export class FieldExtractor {
   /** Returns the reason for skipping a record that lacks this field. */
   describeMissing(field: "time" | "client" | "method" | "path"): string {
     const name = this.#overrides[field];
-    if (name !== undefined) return `no ${quote(name)}, which is to hold the ${field}`;
-    return `no ${field} under a name that is known: --fields ${field}=NAME names it`;
+    if (name !== undefined) return `the ${field} field ${quote(name)} is missing`;
+    return `no ${field} field was recognized: select one with --fields ${field}=NAME`;
   }
 
   /**

@@ -12,13 +12,13 @@ const JSON_FORMATS: readonly JsonFormat[] = [
     name: "Cloudflare Workers Trace Events",
     has: ["EventTimestampMs", "ScriptName"],
     refusal:
-      "they name no client: push the dataset HTTP requests instead, or keep what wrangler tail --format json prints",
+      "this dataset has no IP addresses: push the HTTP requests dataset instead, or save the output of wrangler tail --format json",
   },
-  { name: "Cloudflare DNS logs", has: ["QueryName"], refusal: "they hold no HTTP requests" },
+  { name: "Cloudflare DNS logs", has: ["QueryName"], refusal: "this dataset has no HTTP requests" },
   {
     name: "AWS CloudTrail",
     has: ["eventSource", "eventName"],
-    refusal: "it holds calls of AWS's API, no requests of a site",
+    refusal: "this log has AWS API calls, not a site's requests",
   },
   { name: "Cloudflare Logpush, firewall events", has: ["Action", "Datetime"] },
   { name: "Cloudflare Logpush, HTTP requests", has: ["EdgeStartTimestamp"] },

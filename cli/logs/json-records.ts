@@ -36,8 +36,8 @@ export class JsonRecordParser {
 
   read(text: string): ParseResult | readonly ParseResult[] {
     const record = parseLenientJson(text);
-    if (record === undefined) return "broken JSON";
-    return isObject(record) ? this.#readRecord(record) : "JSON, but no record with names";
+    if (record === undefined) return "invalid JSON";
+    return isObject(record) ? this.#readRecord(record) : "JSON that is not an object";
   }
 
   /** Parses a single record, without searching it for a list of records. */
@@ -65,7 +65,9 @@ export class JsonRecordParser {
     if (typeof parsed !== "string") return parsed;
     const list = findRecordList(record, LIST_DEPTH_MAX);
     if (list === undefined) return parsed;
-    const results = list.map((item) => (isObject(item) ? this.readObject(item) : "no record with names"));
+    const results = list.map((item) =>
+      isObject(item) ? this.readObject(item) : "a list item that is not an object",
+    );
     return results.some((item) => typeof item !== "string") ? results : parsed;
   }
 }

@@ -39,7 +39,7 @@ export function parseLastQuotedClient(line: string): ClientOrigin | undefined {
   return start < 0 ? undefined : parseClientOrigin(copyString(line.slice(start + 1, end)));
 }
 
-export const NO_CLIENT = "the client is no IP address";
+export const NO_CLIENT = "the client is not an IP address";
 
 /** A regular expression fragment for the content of a quoted string, including escapes. */
 export const QUOTED = String.raw`[^"\\]*(?:\\.[^"\\]*)*`;

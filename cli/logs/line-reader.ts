@@ -16,7 +16,8 @@ import { unwrap } from "./wrappers.ts";
 
 /** The maximum number of nested wrappers, such as syslog around Docker around a log line. */
 const WRAPPERS_MAX = 3;
-const NO_FIELD_NAMES = "its fields have no names: here --client takes first or last, and --fields nothing";
+const NO_FIELD_NAMES =
+  "this format has no field names: --client accepts only first or last, and --fields does not apply";
 const CADDY_CONSOLE = /^(\S+ \S+)\t[A-Z]+\t(http\.log\.access\S*)\t[^{]*(\{.*\})$/;
 
 export class LineReader {
@@ -103,7 +104,7 @@ export class LineReader {
     }
     const unwrapped = this.#depth < WRAPPERS_MAX ? this.#readWrapped(line) : undefined;
     if (unwrapped !== undefined && typeof unwrapped !== "string") return unwrapped;
-    return problem ?? unwrapped ?? describeUnsupportedFormat(line) ?? "neither a known log format nor JSON";
+    return problem ?? unwrapped ?? describeUnsupportedFormat(line) ?? "not a known log format or JSON";
   }
 
   #readWrapped(line: string): ParseResult | undefined {

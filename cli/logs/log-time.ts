@@ -98,19 +98,20 @@ export function parseEpoch(value: number): LoggedTime | undefined {
 
 /** Parses a log's time field. Returns the reason as a string if the value is unusable. */
 export function parseLoggedTime(value: string | number): LoggedTime | string {
-  if (typeof value === "number") return parseEpoch(value) ?? "an unreadable time";
+  if (typeof value === "number") return parseEpoch(value) ?? "an invalid timestamp";
   const text = value.startsWith("[") ? value.slice(1, -1) : value;
   const time = parseTime(text);
-  if (time !== undefined) return /\d:\d{2}:\d{2}/.test(text) ? time : "a time without seconds";
+  if (time !== undefined) return /\d:\d{2}:\d{2}/.test(text) ? time : "a timestamp without seconds";
   // A spreadsheet in a German locale writes a decimal comma: 1768202820,12.
   if (/^\d+([.,]\d+)?$/.test(text)) {
     const epochTime = parseEpoch(Number(text.replace(",", ".")));
-    if (epochTime === undefined) return "an unreadable time";
+    if (epochTime === undefined) return "an invalid timestamp";
     return { ...epochTime, wholeSecond: epochTime.wholeSecond && !/[.,]/.test(text) };
   }
-  if (/^\d+([.,]\d+)?E\+?\d+$/i.test(text)) return "a time that a spreadsheet rounded, such as 1.7682E+18";
+  if (/^\d+([.,]\d+)?E\+?\d+$/i.test(text))
+    return "a timestamp that a spreadsheet rounded, such as 1.7682E+18";
   if (/^\d{1,2}[/.-]\d{1,2}[/.-]\d{2,4}\b/.test(text)) {
-    return "a date that may mean two days, such as 01/12/2026 (2026-01-12 means one)";
+    return "an ambiguous date such as 01/12/2026: write it as 2026-01-12";
   }
-  return "an unreadable time";
+  return "an invalid timestamp";
 }

@@ -32,21 +32,21 @@ export class ProxyDetector {
     const cloudflareShare = getShare(clients.filter(([client]) => isCloudflare(client)));
     if (cloudflareShare > 0.5)
       return [
-        `${formatPercent(cloudflareShare)} of the requests come from Cloudflare's own addresses. ${ADVICE}`,
+        `${formatPercent(cloudflareShare)} of the requests come from Cloudflare's IP addresses. ${ADVICE}`,
       ];
     const topClients = clients.slice(0, TOP_CLIENTS);
     if (this.#sampled < REQUESTS_MIN || getShare(topClients) < PROXY_SHARE_MIN) return [];
     const significant = topClients.filter(([, count]) => count >= this.#sampled / 100);
     const names = significant.map(([client]) => client).join(", ");
     const kind = significant.every(([client]) => isPrivate(client))
-      ? ", private addresses as of a proxy"
-      : ", maybe a proxy";
+      ? ", which is a private network and probably a proxy"
+      : ", which may be a proxy";
     return [`${formatPercent(getShare(topClients))} of the requests come from ${names}${kind}. ${ADVICE}`];
   }
 }
 
 const ADVICE =
-  "If the log names the clients in another field, --client FIELD reads that one, such as x-forwarded-for; of a line in " +
-  "the common format it reads the first address or the last field in quotes: --client first, --client last.";
+  "If another field holds the client's IP address, select it with --client FIELD, for example --client x-forwarded-for. " +
+  "In the common log format, --client first selects the first IP address and --client last the last quoted field.";
 
 const formatPercent = (share: number): string => `${Math.floor(share * 100)} %`;

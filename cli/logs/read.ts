@@ -8,6 +8,7 @@ import type { Field } from "./field-names.ts";
 import { type FieldOptions, resolveFieldOverrides } from "./field-options.ts";
 import type { ParseResult } from "./line-format.ts";
 import { LineReader } from "./line-reader.ts";
+import { MaskDetector } from "./masking.ts";
 import { ProxyDetector } from "./proxies.ts";
 import { formatLogName, readLogBytes, STDIN } from "./source.ts";
 import { createSplitter } from "./split.ts";
@@ -63,6 +64,7 @@ async function readFile(
   const reader = new LineReader(fields);
   const tally = new LineTally();
   const proxies = new ProxyDetector();
+  const masks = new MaskDetector();
   let entries: LogEntry[] = [];
   let lastLine = 0;
   const collect = (parsed: ParseResult, line: string, lineNumber: number): void => {
@@ -71,7 +73,7 @@ async function readFile(
       return;
     }
     tally.parsed++;
-    entries.push(parsed);
+    entries.push(masks.normalize(parsed));
   };
   const lineSplitter = createSplitter((line, lineNumber, isRecord) => {
     lastLine = lineNumber;
@@ -88,6 +90,7 @@ async function readFile(
     entries = [];
     for (const entry of ready) {
       proxies.record(entry);
+      masks.record(entry);
       const done = onEntry(entry);
       if (done !== undefined) await done;
     }
@@ -99,6 +102,7 @@ async function readFile(
   }
   lineSplitter.end();
   await flush(true);
+  const maskWarning = masks.getWarning();
   return {
     path,
     kind: reader.format ?? (lastLine === 0 ? EMPTY : "unknown"),
@@ -106,7 +110,12 @@ async function readFile(
     parsed: tally.parsed,
     leftOut: tally.leftOut,
     reasons: tally.reasons,
-    warnings: [...clientResolver.getWarnings(), ...proxies.getWarnings()],
+    warnings: [
+      ...clientResolver.getWarnings(),
+      ...proxies.getWarnings(),
+      ...(maskWarning === undefined ? [] : [maskWarning]),
+    ],
+    masked: maskWarning !== undefined,
   };
 }
 
@@ -114,7 +123,7 @@ function explainNoRequests({ path, kind, lines, reasons }: FileSummary): string 
   const [reason] = reasons;
   const [first] = reason?.shown ?? [];
   if (reason === undefined || first === undefined) {
-    return `${formatLogName(path)} ${kind === EMPTY ? "is empty" : "has a header and no requests"}`;
+    return `${formatLogName(path)} ${kind === EMPTY ? "is empty" : "has a header but no requests"}`;
   }
-  return `${formatLogName(path)} has no usable line among ${lines}; line ${first.lineNumber}: ${reason.problem}: ${first.text}`;
+  return `${formatLogName(path)} has no usable lines (${lines} skipped); line ${first.lineNumber}: ${reason.problem}: ${first.text}`;
 }

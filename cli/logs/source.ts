@@ -79,24 +79,29 @@ const detectCompression = (head: Buffer): Compression | undefined =>
   COMPRESSIONS.find(({ magic }) => head.toString("hex", 0, magic.length / 2) === magic);
 
 function rejectCompression(path: string, { name, since, command }: Compression): never {
-  const node =
-    since === undefined ? "" : `Node ${since} or later reads it, this is ${process.versions.node}; or `;
+  const advice =
+    since === undefined
+      ? "Decompress it first"
+      : `Use Node ${since} or later (this is ${process.versions.node}), or decompress it first`;
   const file = path === STDIN ? "FILE" : path;
   return fail(
-    `${formatLogName(path)} is packed with ${name}: ${node}unpack it on the way: ${command} ${file} | npx --no-install onecount replay -`,
+    `${formatLogName(path)} is compressed with ${name}. ${advice}: ${command} ${file} | npx --no-install onecount replay -`,
   );
 }
 
 /** Exits for binary formats, which would otherwise produce an error for every line. */
 function rejectBinaryFormats(path: string, head: Buffer, layers: readonly Compression[]): void {
   if (head.toString("latin1", 257, 262) === "ustar") {
-    const flags = layers.length > 0 ? "-xzOf" : "-xOf";
+    const file = path === STDIN ? "FILE" : path;
+    // tar cannot detect the compression of a pipe, and not every tar has a flag for zstd.
+    const steps = layers.map(({ command }, index) => (index === 0 ? `${command} ${file}` : command));
+    const extract = [...steps, `tar -xOf ${steps.length === 0 ? file : "-"}`].join(" | ");
     fail(
-      `${formatLogName(path)} is a tar archive: unpack it on the way: tar ${flags} ${path === STDIN ? "FILE" : path} | npx --no-install onecount replay -`,
+      `${formatLogName(path)} is a tar archive. Extract it first: ${extract} | npx --no-install onecount replay -`,
     );
   }
   if (head.toString("latin1", 0, 4) === "PAR1")
-    fail(`${formatLogName(path)} is a Parquet table: export it as CSV or JSON`);
+    fail(`${formatLogName(path)} is a Parquet file. Export it as CSV or JSON.`);
 }
 
 /** Returns the first bytes of a stream, and a stream that still yields all of its bytes. */
@@ -136,7 +141,7 @@ function describeReadError(
     return formatFileError(formatLogName(path), error);
   const suffix = compression.name === "gzip" ? "gz" : "zst";
   const isTruncated = code === "Z_BUF_ERROR";
-  return `cannot read ${formatLogName(path)}: the .${suffix} is ${isTruncated ? "cut off" : "damaged"} (after ${position})`;
+  return `cannot read ${formatLogName(path)}: the .${suffix} file is ${isTruncated ? "truncated" : "corrupt"} (after ${position})`;
 }
 
 export const formatLogName = (path: string): string => (path === STDIN ? "standard input" : path);

@@ -1,4 +1,6 @@
 /** Statistics on the parsed and skipped lines of each log. */
+import { formatCount, formatNumber } from "../terminal/columns.ts";
+import { formatLogText } from "./display.ts";
 
 export interface LogSummary {
   readonly files: readonly FileSummary[];
@@ -20,6 +22,8 @@ export interface FileSummary {
   readonly reasons: readonly SkippedLines[];
   /** Warnings for the user about what may make the result misleading, with the option that helps. */
   readonly warnings: readonly string[];
+  /** Whether the IP addresses were masked, so that each client is a network. */
+  readonly masked: boolean;
 }
 
 export interface SkippedLines {
@@ -33,4 +37,24 @@ export interface ExampleLine {
   readonly lineNumber: number;
   /** Escaped and truncated, so that it is safe to print to a terminal. */
   readonly text: string;
+}
+
+/** `199 lines read, 19 skipped`. */
+export function formatLineCounts(files: readonly FileSummary[]): string {
+  const sum = (field: "lines" | "leftOut"): number => files.reduce((total, file) => total + file[field], 0);
+  return `${formatCount(sum("lines"), "line")} read, ${formatNumber(sum("leftOut"))} skipped`;
+}
+
+/** Returns each file's warnings, and every reason for which it had lines skipped, with an example. */
+export function describeLogProblems(files: readonly FileSummary[]): readonly string[] {
+  return files.flatMap(({ path, lines, leftOut, reasons, warnings }) => {
+    const skipped = [
+      `Skipped ${formatNumber(leftOut)} of ${formatCount(lines, "line")}.`,
+      ...reasons.map(({ problem, count, shown: [first] }) => {
+        const example = first === undefined ? "" : ` (line ${first.lineNumber}: ${first.text})`;
+        return `${formatNumber(count)} × ${problem}${example}`;
+      }),
+    ].join("\n    ");
+    return [...warnings, ...(leftOut > 0 ? [skipped] : [])].map((text) => `${formatLogText(path)}: ${text}`);
+  });
 }

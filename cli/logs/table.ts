@@ -42,13 +42,13 @@ export class TableParser {
 
   read(row: string): ParseResult {
     const cells = this.#split(row);
-    if (cells === undefined) return "a quote without an end";
+    if (cells === undefined) return "an unterminated quote";
     // With an extra or a missing separator, all later values would land in the wrong columns.
     if (
       cells.length < this.#columns.length ||
       cells.slice(this.#columns.length).some((cell) => cell !== "")
     ) {
-      return "more or fewer columns than the header has";
+      return "a different number of columns than the header";
     }
     this.#fields.clear();
     for (const [index, name] of this.#columns.entries()) {

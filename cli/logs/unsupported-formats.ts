@@ -14,13 +14,13 @@ const UNSUPPORTED_FORMATS: readonly (readonly [pattern: RegExp, refusal: string]
   ],
   [
     /^[A-Z]+ https?:\/\/\S+ - (?:Ok|Canceled|Exce|Unknown)/,
-    "what wrangler tail prints for people, without clients: add --format json",
+    "wrangler tail's pretty format, which has no IP addresses: add --format json",
   ],
-  [/^[\da-f]{64} \S+ \[/, "an access log of S3, whose requests are no site's"],
-  [/^\s*<(?:!doctype|html|\?xml)/i, "HTML or XML, no log"],
+  [/^[\da-f]{64} \S+ \[/, "an S3 access log, which does not record a site's requests"],
+  [/^\s*<(?:!doctype|html|\?xml)/i, "HTML or XML, not a log"],
   [
     /^"?(?:[\da-fA-F.:]+|\d{10,19}|\d{4}-\d\d-\d\d[^",;\t|]*)"?[,;\t|]/,
-    "a table without a header: name its columns in a first line, such as ClientIP,EdgeStartTimestamp,ClientRequestMethod,ClientRequestURI",
+    "a table without a header: add a first line with the column names, such as ClientIP,EdgeStartTimestamp,ClientRequestMethod,ClientRequestURI",
   ],
 ];
 

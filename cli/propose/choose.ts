@@ -2,13 +2,13 @@
  * Chooses the rules to propose. Each request group gets a rule with the window that suits normal use. Rules
  * with longer windows are added only if they stop further suspects.
  */
-import { proposeLimit } from "../../shared/proposals/limit.ts";
 import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { findRuleWarnings } from "../check/warnings.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
 import { formatCount } from "../terminal/columns.ts";
-import type { ClientClassifier, GroupPeaks, Suspect } from "./classifier.ts";
+import type { ClientClassifier, LegitimateClient, Suspect } from "./classifier.ts";
+import { countClients, type DerivedLimit, deriveLimit, type PeakBucket, roundLimit } from "./distribution.ts";
 import { GROUP_DEFINITIONS, type RequestGroup } from "./groups.ts";
 import { WINDOWS, type Window } from "./peak-rates.ts";
 import type { SiteProfile } from "./site-profile.ts";
@@ -24,25 +24,38 @@ export interface Evidence {
   readonly doubts: readonly string[];
 }
 
-export interface RuleChoice {
+export interface RuleChoice extends DerivedLimit {
   readonly name: string;
   readonly group: RequestGroup;
   readonly window: Window;
-  readonly limit: number;
   readonly census: ClientClassifier;
   /** The suspects that exceed this rule's limit. */
   readonly stops: readonly Suspect[];
+  /** The clients that look legitimate and exceed this rule's limit, starting with the busiest. */
+  readonly outliers: readonly PeakBucket<LegitimateClient>[];
   readonly doubts: readonly string[];
 }
 
-/** With fewer legitimate clients, the busiest one is a poor predictor of future clients. */
+/** Fewer legitimate clients are a poor predictor of future clients. */
 const LEGITIMATE_CLIENTS_MIN = 20;
 /** Each additional rule causes occasional calls to the owner for the busy clients that it matches. */
 const LONG_WINDOW_RULES_MAX = 3;
 /** The fraction of a window that the log must span. A one-day log may lack some of the night. */
 const WINDOW_COVERAGE_MIN = 0.8;
-/** One IP address may belong to a platform with several customers. */
-const KEYS_PER_ADDRESS = 3;
+/**
+ * One IP address may belong to a platform with several customers, so its limit is about three times that of a
+ * key. Limits are related by rounding steps, because a rounded multiple could move by two steps at once.
+ */
+const ADDRESS_STEPS_ABOVE_KEY = 4;
+/** A longer window allows at least twice as much. */
+const LONG_WINDOW_STEPS = 3;
+/** Without a ban, a brute-force attacker gets new attempts as fast as the window frees them. */
+const LOGIN_BANS = ["10m", "1h"];
+/** A crawler's rate varies from day to day, so it is allowlisted well before it reaches a limit. */
+const CRAWLER_HEADROOM = 2;
+
+const getWindows = (group: RequestGroup): readonly Window[] =>
+  Object.keys(GROUP_DEFINITIONS[group].minLimits) as Window[];
 
 export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
   const { matches, byAddress, byKey } = evidence;
@@ -50,21 +63,32 @@ export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
   // If the response status identifies failed logins, limit only those, so that successful logins are free.
   const groups = [...matches.keys()].filter((group) => group !== "login" || !matches.has("wrong-login"));
   const baseRules = groups.map((group) => {
-    const minLimit = group === "api" && keyRule ? KEYS_PER_ADDRESS * keyRule.limit : 0;
-    return buildChoice(evidence, byAddress, group, group, GROUP_DEFINITIONS[group].windows[0], minLimit);
+    const minLimit = group === "api" && keyRule ? roundLimit(keyRule.limit, ADDRESS_STEPS_ABOVE_KEY) : 0;
+    return buildChoice(evidence, byAddress, group, group, getWindows(group)[0] as Window, minLimit);
   });
   // A rule on failed page or API requests makes every such request reserve its cost, so it is proposed only
   // if it stops a suspect.
-  const selected = baseRules.filter(({ group }) =>
-    group === "wrong-login"
-      ? byAddress.honest.has("login")
-      : !GROUP_DEFINITIONS[group].counts && byAddress.honest.has(group),
-  );
+  const selected = baseRules.filter(({ group }) => {
+    const { isLogin, counts } = GROUP_DEFINITIONS[group];
+    // The rule for pages leaves static files out, so a site with pages also needs the rule for files.
+    const isUsed =
+      byAddress.usedGroups.has(group) || (group === "files" && byAddress.usedGroups.has("pages"));
+    return isLogin === true || (counts === undefined && isUsed);
+  });
   const longWindowRules = baseRules.flatMap(({ group, limit }) =>
-    GROUP_DEFINITIONS[group].windows
+    getWindows(group)
       .slice(1)
       .filter((window) => evidence.spanSeconds >= WINDOW_COVERAGE_MIN * WINDOWS[window])
-      .map((window) => buildChoice(evidence, byAddress, group, `${group}-${window}`, window, 2 * limit)),
+      .map((window) =>
+        buildChoice(
+          evidence,
+          byAddress,
+          group,
+          `${group}-${window}`,
+          window,
+          roundLimit(limit, LONG_WINDOW_STEPS),
+        ),
+      ),
   );
   const candidates = [...baseRules, ...longWindowRules];
   for (const pool of [baseRules, ...Array.from({ length: LONG_WINDOW_RULES_MAX }, () => longWindowRules)]) {
@@ -101,35 +125,33 @@ function buildChoice(
   window: Window,
   minLimit: number,
 ): RuleChoice {
-  const { counts } = GROUP_DEFINITIONS[group];
-  const users = census.honest.get(counts?.of ?? group);
-  const limit = proposeLimit(group, getPeakUsage(census.honest, group, window), minLimit);
-  const stops = census.suspects.filter(({ peaks }) => (peaks[group]?.[window] ?? 0) > limit);
-  const clients = users?.clients ?? 0;
-  const tooFewClients = `the log has ${clients === 0 ? "no honest client" : `only ${formatCount(clients, "honest client")}`} of these`;
-  return {
-    name,
-    group,
-    window,
-    limit,
-    census,
-    stops,
-    doubts: [...evidence.doubts, ...(clients < LEGITIMATE_CLIENTS_MIN ? [tooFewClients] : [])],
+  const { counts, minLimits, isLogin } = GROUP_DEFINITIONS[group];
+  const derive = (of: RequestGroup, within: Window): DerivedLimit => {
+    const { headroom, minLimits: ownMinLimits } = GROUP_DEFINITIONS[of];
+    const min = ownMinLimits[within] ?? minLimits[window] ?? 0;
+    return deriveLimit(census.legitimate.getBuckets(of, within), census.legitimate.size, { min, headroom });
   };
-}
-
-/**
- * Returns the most quota that any of these clients would have needed under the rule, including reservations
- * for requests in flight.
- */
-function getPeakUsage(
-  busiest: ReadonlyMap<RequestGroup, GroupPeaks>,
-  group: RequestGroup,
-  window: Window,
-): number {
-  const { counts } = GROUP_DEFINITIONS[group];
-  const inFlight = counts && busiest.get(counts.of)?.peaks[counts.takes];
-  return Math.max(busiest.get(group)?.peaks[window] ?? 0, inFlight ?? 0);
+  const derived = derive(group, window);
+  // The limit must also cover the reservations of requests in flight.
+  const inFlight = counts === undefined ? 0 : derive(counts.of, counts.takes).limit;
+  const limit = Math.max(minLimit, derived.limit, inFlight);
+  const outliers = census.legitimate.getBuckets(group, window).filter(({ peak }) => peak > limit);
+  // The lowest limits for logins and files are safe even on a site where few clients send such requests.
+  const isSiteWide = isLogin === true || group === "files";
+  const clients = isSiteWide
+    ? census.legitimate.size
+    : countClients(census.legitimate.getBuckets(counts?.of ?? group, window));
+  const few = clients === 0 ? "no legitimate client" : `only ${formatCount(clients, "legitimate client")}`;
+  const doubts = [
+    clients < LEGITIMATE_CLIENTS_MIN && (isSiteWide ? `the log has ${few}` : `${few} sent such requests`),
+    outliers.length > 0 && `the rule rejects ${formatCount(countClients(outliers), "outlier")}`,
+  ].filter((doubt) => doubt !== false);
+  return {
+    ...derived,
+    ...{ name, group, window, limit, census, outliers },
+    stops: census.suspects.filter(({ peaks }) => (peaks[group]?.[window] ?? 0) > limit),
+    doubts: [...evidence.doubts, ...doubts],
+  };
 }
 
 /** Builds the rule as it is written in a configuration. */
@@ -138,11 +160,15 @@ export function buildRuleConfig(
   { site, matches, byKey }: Evidence,
 ): RuleTable {
   const match = matches.get(group) ?? {};
-  const { counts } = GROUP_DEFINITIONS[group];
-  const allow = [...census.crawlers.values()].flatMap(({ crawler, busiest }) => {
-    return crawler.proof === "verified" && proposeLimit(group, getPeakUsage(busiest, group, window)) > limit
-      ? crawler.network
-      : [];
+  const { counts, isLogin } = GROUP_DEFINITIONS[group];
+  const allow = [...census.crawlers.values()].flatMap(({ crawler, addresses }) => {
+    const getPeak = (of: RequestGroup, within: Window): number =>
+      addresses.getBuckets(of, within)[0]?.peak ?? 0;
+    const peak = Math.max(
+      getPeak(group, window),
+      counts === undefined ? 0 : getPeak(counts.of, counts.takes),
+    );
+    return crawler.proof === "verified" && CRAWLER_HEADROOM * peak > limit ? crawler.network : [];
   });
   const threshold = chooseThreshold(limit);
   return {
@@ -152,6 +178,7 @@ export function buildRuleConfig(
     ...{ limit, window },
     ...(threshold !== undefined && { threshold }),
     ...(counts !== undefined && { count: { status: counts.status } }),
+    ...(isLogin === true && window === getWindows(group)[0] && { block_for: LOGIN_BANS }),
     ...(allow.length > 0 && { allow }),
     ...(doubts.length > 0 && { mode: "shadow" }),
   };

@@ -1,40 +1,69 @@
 /**
  * Tracks the clients in a log, and classifies them as legitimate clients, verified crawlers or suspects. For
- * legitimate clients, only the peak rates of each request group are kept. If there are too many clients to
- * track, the less active half is classified early, based on its requests so far.
+ * legitimate clients, only the distribution of peak rates in each request group is kept. If there are too many
+ * clients to track, the less active half is classified early, based on its requests so far.
  */
 import { isCloudflare } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
 import { ClientActivity } from "./client-activity.ts";
+import { type PeakBucket, PeakDistribution } from "./distribution.ts";
 import type { RequestClassification, RequestGroup } from "./groups.ts";
-import { NO_PEAKS, type Peaks, WINDOW_NAMES, type Window } from "./peak-rates.ts";
-import type { SiteProfile } from "./site-profile.ts";
-import { findSuspicionReasons, type SuspicionReason } from "./suspicion.ts";
+import { type Peaks, WINDOW_NAMES, type Window } from "./peak-rates.ts";
+import type { SiteEndpoint, SiteProfile } from "./site-profile.ts";
+import {
+  behavesLikeBrowser,
+  describeBehavior,
+  findSuspicionReasons,
+  loadsAssets,
+  type SuspicionReason,
+} from "./suspicion.ts";
 import { type Crawler, identifyCrawler } from "./user-agents.ts";
 
 /** About 40 MB of memory for typical clients. */
 const TRACKED_CLIENTS_MAX = 40_000;
-/** This many clients are tracked however few requests they send, to show how many clients use each group. */
-const ALWAYS_TRACKED_CLIENTS = 2_000;
 /** The number of suspects that are kept, starting with the busiest. */
 const SUSPECTS_MAX = 2_000;
 
-/** For a set of clients, the highest request count in each window, and the client that reached it. */
-export class GroupPeaks {
-  /** The number of clients that had at least one successful request. */
-  clients = 0;
-  readonly peaks: Record<Window, number> = { ...NO_PEAKS };
-  readonly names: Partial<Record<Window, string>> = {};
+/** Programs with fewer requests are left out of the distribution. On a small site, they outnumber its users. */
+const PROGRAM_REQUESTS_MIN = 3;
+/** A program with this many successful API requests is a user of the site, and not a probe. */
+const API_USER_CALLS_MIN = 5;
+/** A client with this many attempts shows that a login endpoint is worth attacking. */
+const ATTACK_LOGINS_MIN = 10;
 
-  add({ name, served }: ClientActivity, peaks: Peaks): void {
-    if (served > 0) this.clients += 1;
-    for (const window of WINDOW_NAMES) {
-      if (peaks[window] <= this.peaks[window]) continue;
-      this.peaks[window] = peaks[window];
-      this.names[window] = name;
+export interface LegitimateClient {
+  readonly name: string;
+  readonly requests: number;
+  readonly behavior: string;
+}
+
+/** The peak rates of a set of clients, by request group and window. */
+export class Population {
+  size = 0;
+  readonly #groups = new Map<RequestGroup, Record<Window, PeakDistribution<LegitimateClient>>>();
+
+  add(client: ClientActivity): void {
+    const { name, requests, weight } = client;
+    this.size += weight;
+    const describe = (): LegitimateClient => ({ name, requests, behavior: describeBehavior(client) });
+    for (const group of client.groups) {
+      const distributions = this.#groups.get(group) ?? createDistributions();
+      this.#groups.set(group, distributions);
+      const peaks = client.getPeaks(group);
+      for (const window of WINDOW_NAMES) distributions[window].add(peaks[window], weight, describe);
     }
   }
+
+  /** Returns the clients by their peak, highest first. */
+  getBuckets(group: RequestGroup, window: Window): readonly PeakBucket<LegitimateClient>[] {
+    return this.#groups.get(group)?.[window].buckets ?? [];
+  }
 }
+
+const createDistributions = (): Record<Window, PeakDistribution<LegitimateClient>> =>
+  Object.fromEntries(WINDOW_NAMES.map((window) => [window, new PeakDistribution()])) as ReturnType<
+    typeof createDistributions
+  >;
 
 export interface Suspect {
   readonly name: string;
@@ -46,17 +75,19 @@ export interface Suspect {
 export interface CrawlerStats {
   readonly crawler: Crawler;
   requests: number;
-  readonly busiest: Map<RequestGroup, GroupPeaks>;
+  readonly addresses: Population;
 }
 
 export class ClientClassifier {
-  readonly honest = new Map<RequestGroup, GroupPeaks>();
+  readonly legitimate = new Population();
+  /** The groups in which any legitimate client sent a request. */
+  readonly usedGroups = new Set<RequestGroup>();
   /** Sorted by request count, highest first, once `end` has been called. */
   readonly suspects: Suspect[] = [];
   suspectCount = 0;
   /**
    * Crawlers that are not suspects, by name and network. Verified crawlers do not count as legitimate clients
-   * (`honest`), because the rules allowlist them instead.
+   * here, because the rules allowlist them instead.
    */
   readonly crawlers = new Map<string, CrawlerStats>();
   /** The number of requests from Cloudflare's IP addresses, which hide the real clients. */
@@ -65,16 +96,21 @@ export class ClientClassifier {
   cutAt = 0;
   readonly #clients = new Map<string, ClientActivity>();
   readonly #profile: SiteProfile;
-  readonly #isNegligible: (key: string) => boolean;
+  readonly #getWeight: (key: string) => number;
+  /** One bit for each of the profile's endpoints that a legitimate client used, or that was attacked. */
+  #usedEndpoints = 0;
+  #attackedEndpoints = 0;
+  /** The same for any legitimate client, even one with a single request. */
+  #visitedEndpoints = 0;
   readonly #trackedMax: number;
 
-  /** @param isNegligible whether a client is known to send too few requests to matter */
+  /** @param getWeight how many clients a client stands for in a sample, or 0 if it is not sampled */
   constructor(
     profile: SiteProfile,
-    isNegligible: (key: string) => boolean = () => false,
+    getWeight: (key: string) => number = () => 1,
     trackedMax = TRACKED_CLIENTS_MAX,
   ) {
-    this.#isNegligible = isNegligible;
+    this.#getWeight = getWeight;
     this.#profile = profile;
     this.#trackedMax = trackedMax;
   }
@@ -89,9 +125,10 @@ export class ClientClassifier {
   ): void {
     let client = this.#clients.get(key);
     if (client === undefined) {
-      if (this.#clients.size >= ALWAYS_TRACKED_CLIENTS && this.#isNegligible(key)) return;
+      const weight = this.#getWeight(key);
+      if (weight === 0) return;
       if (this.#clients.size >= this.#trackedMax) this.#evictLeastActive();
-      client = new ClientActivity(name, entry);
+      client = new ClientActivity(name, entry, weight);
       this.#clients.set(key, client);
     }
     client.add(entry, classification, second);
@@ -101,6 +138,14 @@ export class ClientClassifier {
     for (const client of this.#clients.values()) this.#classify(client);
     this.#clients.clear();
     this.#trimSuspects();
+  }
+
+  /** Returns the profile's endpoints, without those that only probes requested. */
+  getConfirmedEndpoints(): readonly SiteEndpoint[] {
+    return this.#profile.endpoints.filter(({ kind, isMajor }, index) => {
+      const confirmed = this.#usedEndpoints | (kind === "api" ? 0 : this.#attackedEndpoints);
+      return (confirmed & (1 << index)) !== 0 || (isMajor && (this.#visitedEndpoints & (1 << index)) !== 0);
+    });
   }
 
   #evictLeastActive(): void {
@@ -125,7 +170,8 @@ export class ClientClassifier {
 
   #classify(client: ClientActivity): void {
     const { name, requests, agent, address } = client;
-    if (isCloudflare(address)) this.hidden += requests;
+    if (isCloudflare(address)) this.hidden += client.weight * requests;
+    if (client.logins >= ATTACK_LOGINS_MIN) this.#attackedEndpoints |= client.endpoints;
     const crawler = identifyCrawler(agent, address);
     const reasons = findSuspicionReasons(client, this.#profile, crawler);
     if (reasons.length > 0) {
@@ -134,20 +180,23 @@ export class ClientClassifier {
       this.suspectCount += 1;
       return;
     }
-    if (crawler?.proof !== "verified") recordPeaks(this.honest, client);
+    if (crawler?.proof !== "verified") this.#addLegitimate(client, crawler);
     if (crawler === undefined || crawler.proof === "elsewhere") return;
     const key = `${crawler.name.toLowerCase()} ${crawler.proof === "verified" ? crawler.network : ""}`;
-    const stats = this.crawlers.get(key) ?? { crawler, requests: 0, busiest: new Map() };
+    const stats = this.crawlers.get(key) ?? { crawler, requests: 0, addresses: new Population() };
     this.crawlers.set(key, stats);
-    stats.requests += requests;
-    recordPeaks(stats.busiest, client);
+    stats.requests += client.weight * requests;
+    stats.addresses.add(client);
   }
-}
 
-function recordPeaks(peaksByGroup: Map<RequestGroup, GroupPeaks>, client: ClientActivity): void {
-  for (const group of client.groups) {
-    const groupPeaks = peaksByGroup.get(group) ?? new GroupPeaks();
-    peaksByGroup.set(group, groupPeaks);
-    groupPeaks.add(client, client.getPeaks(group));
+  #addLegitimate(client: ClientActivity, crawler: Crawler | undefined): void {
+    // A client that only failed, or that probed, says nothing about what the site's users need.
+    if (client.served === 0 || (client.probes > 0 && !loadsAssets(client))) return;
+    const isBrowserLike = crawler === undefined && behavesLikeBrowser(client, this.#profile);
+    if (isBrowserLike || client.requests >= PROGRAM_REQUESTS_MIN) this.legitimate.add(client);
+    for (const group of client.groups) this.usedGroups.add(group);
+    this.#visitedEndpoints |= client.endpoints;
+    if ((isBrowserLike && client.served > 1) || client.servedCalls >= API_USER_CALLS_MIN)
+      this.#usedEndpoints |= client.endpoints;
   }
 }

@@ -2,10 +2,11 @@
 import type { LogEntry } from "../logs/entry.ts";
 import { GROUPS, type RequestClassification, type RequestGroup } from "./groups.ts";
 import { NO_PEAKS, type Peaks, PeakTracker } from "./peak-rates.ts";
-import { AUTH_FAILURE_STATUSES, isSuccessful } from "./site-profile.ts";
+import { AUTH_FAILURE_STATUSES, isFailedLogin, isSuccessful } from "./site-profile.ts";
 
 /** The maximum number of distinct paths that are counted. More would add no information. */
 export const DISTINCT_PATHS_MAX = 100;
+const NOT_FOUND = 404;
 const TOO_MANY_REQUESTS = 429;
 
 export class ClientActivity {
@@ -14,9 +15,12 @@ export class ClientActivity {
   /** The IP address and user agent of the client's first request. */
   readonly address: string;
   readonly agent: string | undefined;
+  /** The number of clients that this one stands for in a sample. */
+  readonly weight: number;
   requests = 0;
   served = 0;
   servedFiles = 0;
+  servedCalls = 0;
   referred = 0;
   /** `pages` counts requests for pages and forms, and `calls` counts API requests. */
   pages = 0;
@@ -29,6 +33,12 @@ export class ClientActivity {
   rejected = 0;
   logins = 0;
   wrongLogins = 0;
+  /** The number of requests for static files that got a 404. */
+  missingFiles = 0;
+  /** The number of requests for paths that only scanners request. */
+  probes = 0;
+  /** One bit for each of the site's endpoints that responded to the client. */
+  endpoints = 0;
   /** The number of requests whose user agent differed from the previous request's. */
   agentChanges = 0;
   /** The longest run of consecutive hours that each had a request. */
@@ -41,7 +51,8 @@ export class ClientActivity {
   #lastHour = -2;
   #streakHours = 0;
 
-  constructor(name: string, { client, userAgent }: LogEntry) {
+  constructor(name: string, { client, userAgent }: LogEntry, weight: number) {
+    this.weight = weight;
     this.name = name;
     this.address = client;
     this.agent = userAgent;
@@ -49,30 +60,37 @@ export class ClientActivity {
   }
 
   /** @param second the number of seconds since the start of the log */
-  add(entry: LogEntry, { groups, kind, path }: RequestClassification, second: number): void {
+  add(entry: LogEntry, classification: RequestClassification, second: number): void {
+    const { groups, kind, path } = classification;
     const { status = 200, userAgent } = entry;
     this.requests += 1;
-    if (isSuccessful(entry)) this.served += 1;
+    const isServed = isSuccessful(entry);
+    if (isServed) this.served += 1;
+    if (isServed || (classification.isLogin && isFailedLogin(entry)))
+      this.endpoints |= classification.endpoints;
+    if (classification.isLogin) this.logins += 1;
+    if (classification.isLogin && isFailedLogin(entry)) this.wrongLogins += 1;
+    if (classification.isProbe) this.probes += 1;
     if (entry.headers?.referer !== undefined) this.referred += 1;
     if (userAgent !== this.#lastAgent) {
       this.agentChanges += 1;
       this.#lastAgent = userAgent;
     }
     this.#recordActiveHour(Math.floor(second / 3_600));
-    for (const { group, place, counted } of groups) {
+    for (const { place, counted } of groups) {
       if (counted?.includes(status) === false) continue;
       const tracker = this.#trackers[place];
       if (tracker === undefined) this.#trackers[place] = new PeakTracker(second);
       else tracker.add(second);
-      if (group === "login") this.logins += 1;
-      else if (group === "wrong-login") this.wrongLogins += 1;
     }
     if (kind === "file") {
-      if (isSuccessful(entry)) this.servedFiles += 1;
+      if (isServed) this.servedFiles += 1;
+      else if (status === NOT_FOUND) this.missingFiles += 1;
       return;
     }
     if (kind === "call") this.calls += 1;
     else this.pages += 1;
+    if (kind === "call" && isServed) this.servedCalls += 1;
     if (this.paths.length < DISTINCT_PATHS_MAX && !this.paths.includes(path)) this.paths.push(path);
     if (status < 400 || status >= 500 || status === TOO_MANY_REQUESTS) return;
     this.failed += 1;

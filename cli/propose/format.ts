@@ -1,7 +1,8 @@
 /** Formats a proposal for the terminal and for the replay's page. */
-import { formatProposalStats, formatRate } from "../../shared/proposals/limit.ts";
-import { formatCount } from "../terminal/columns.ts";
+import { formatRate } from "../../shared/proposals/limit.ts";
+import { formatCount, formatNumber } from "../terminal/columns.ts";
 import type { CrawlerSummary, Proposal, ProposedRule, SuspectSummary } from "./proposal.ts";
+import type { SuspicionReason } from "./suspicion.ts";
 
 export interface ProposalItem {
   readonly head: string;
@@ -24,15 +25,28 @@ export function buildProposalSections({
   const omitted = suspectCount - suspects.length;
   const more = omitted > 0 ? [toPlainItem(`… and ${formatCount(omitted, "other client")}`)] : [];
   return [
-    { title: "who is no person, and why", items: [...suspects.map(toSuspectItem), ...more] },
-    { title: "crawlers of search engines", items: toCrawlerItems(crawlers) },
-    { title: "proposed rules", items: [...rules.map(toRuleItem), ...notes.map(toPlainItem)] },
+    { title: "Suspected abusers", items: [...suspects.map(toSuspectItem), ...more] },
+    { title: "Search engine crawlers", items: toCrawlerItems(crawlers) },
+    {
+      title: "Outliers: over a proposed limit, but not clearly abusive",
+      items: rules.flatMap(toOutlierItems),
+    },
+    { title: "Proposed rules", items: [...rules.map(toRuleItem), ...notes.map(toPlainItem)] },
   ].filter(({ items }) => items.length > 0);
 }
 
+const REASON_LABELS: Readonly<Record<SuspicionReason["kind"], string>> = {
+  failures: "failures",
+  repetition: "repetition",
+  pace: "rate",
+  breadth: "paths",
+  agent: "user agent",
+  "no nights": "no pause",
+};
+
 const toSuspectItem = ({ client, requests, reasons, deniedBy }: SuspectSummary): ProposalItem => ({
   head: `${client}: ${formatCount(requests, "request")}, ${deniedBy.length === 0 ? "within the proposed limits" : `over the proposed ${deniedBy.length === 1 ? "limit" : "limits"} of ${deniedBy.join(", ")}`}`,
-  lines: reasons.map(({ kind, text }) => `${kind}: ${text}`),
+  lines: reasons.map(({ kind, text }) => `${REASON_LABELS[kind]}: ${text}`),
 });
 
 function toCrawlerItems(crawlers: readonly CrawlerSummary[]): readonly ProposalItem[] {
@@ -41,33 +55,55 @@ function toCrawlerItems(crawlers: readonly CrawlerSummary[]): readonly ProposalI
     .map(({ name, requests, networks }) => ({
       head: `${name}: ${formatCount(requests, "request")}, verified by its published networks`,
       lines: [
-        `a rule lets it pass with allow = ${JSON.stringify(networks)}; proposed rules have that where it is needed`,
+        `To exempt it from a rule, add allow = ${JSON.stringify(networks)}. The proposed rules do so where needed.`,
       ],
     }));
   const unverified = crawlers.filter(({ networks }) => networks.length === 0).map(({ name }) => name);
   if (unverified.length === 0) return verified;
   const line =
-    "the limits leave them room. To let one pass, put the networks that its owner publishes into allow";
+    "They count as ordinary clients. To exempt one, add the networks that its operator publishes to allow.";
   return [
     ...verified,
-    { head: `${unverified.join(", ")}: not verified, as anybody can take these names`, lines: [line] },
+    {
+      head: `${unverified.join(", ")}: not verified, and any client can send these user agents`,
+      lines: [line],
+    },
   ];
 }
 
-const toRuleItem = (rule: ProposedRule): ProposalItem => ({
-  head: `${rule.name}: ${formatRate(rule.limit, rule.windowMs)} (${rule.what})`,
-  lines: [
-    formatProposalStats(rule),
-    ...(rule.busiest === undefined ? [] : [`that honest client is ${rule.busiest}`]),
-    ...(rule.doubts.length === 0
-      ? []
-      : [`begin with mode = "shadow", as ${rule.doubts.join(", and ").replaceAll("and the log ", "and ")}`]),
-  ],
-});
+function toOutlierItems({ name, windowMs, outliers, outlierCount }: ProposedRule): readonly ProposalItem[] {
+  const omitted = outlierCount - outliers.length;
+  return [
+    ...outliers.map(({ client, requests, peak, evidence, limitToAllow }) => ({
+      head: `${client}: ${formatRate(peak, windowMs)} under the rule ${name}. A limit of ${formatNumber(limitToAllow)} would allow it.`,
+      lines: [`${formatCount(requests, "request")}, ${evidence}`],
+    })),
+    ...(omitted > 0
+      ? [{ head: `… and ${formatCount(omitted, "other client")} over the limit of ${name}`, lines: [] }]
+      : []),
+  ];
+}
+
+function toRuleItem(rule: ProposedRule): ProposalItem {
+  const { name, limit, windowMs, what, basis, honest, busiest, suspects, doubts } = rule;
+  const [min, max] = [Math.min(...suspects), Math.max(...suspects)];
+  const range = `${min === max ? "" : `${formatNumber(min)} to `}${formatRate(max, windowMs)}`;
+  return {
+    head: `${name}: ${formatRate(limit, windowMs)} (${what})`,
+    lines: [
+      basis !== undefined &&
+        `${formatNumber(basis.clients)} of ${formatCount(basis.population, "legitimate client")} sent ${formatRate(basis.peak, windowMs)} or more.`,
+      busiest !== undefined &&
+        `The busiest legitimate client within the limit, ${busiest}, sent ${formatRate(honest, windowMs)}.`,
+      suspects.length > 0 && `The limit stops ${formatCount(suspects.length, "suspect")}, at ${range}.`,
+      doubts.length > 0 && `Start with mode = "shadow": ${doubts.join("; ")}.`,
+    ].filter((line) => line !== false),
+  };
+}
 
 export const formatPasteTitle = ({ file, under }: Proposal): string =>
-  `to paste into ${file}${under === undefined ? "" : ` under "${under}"`}, in place of rules for the same requests ` +
-  "(or let onecount init LOG add them)";
+  `Paste these rules into ${file}${under === undefined ? "" : ` under "${under}"`}, replacing any rules for the same requests ` +
+  "(or add them with onecount init LOG)";
 
 /** Formats the reasons for a proposal, without the rules' configuration snippet. */
 export const formatProposalReasons = (proposal: Proposal): string =>

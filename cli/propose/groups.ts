@@ -4,18 +4,24 @@
 import { ClientAddress } from "../../shared/request/address.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
-import { getEndpointKey, type LogEntry } from "../logs/entry.ts";
-import { Memo } from "../logs/memo.ts";
+import { ASSET_EXTENSIONS } from "../logs/asset-extension.ts";
+import { getEntryPath, type LogEntry } from "../logs/entry.ts";
 import { toRequestAttributes } from "../replay/attributes.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
+import type { LimitPolicy } from "./distribution.ts";
+import { type Endpoint, findEndpoints, getEndpointId, isProbePath } from "./endpoints.ts";
 import type { Window } from "./peak-rates.ts";
-import { AUTH_FAILURE_STATUSES, type SiteProfile, WRITE_METHODS } from "./site-profile.ts";
+import { AUTH_FAILURE_STATUSES, memoizeByRequest, type SiteProfile, WRITE_METHODS } from "./site-profile.ts";
 
-export interface GroupDefinition {
+export interface GroupDefinition extends Omit<LimitPolicy, "min"> {
   /** A description of the group's requests, for display. */
   readonly what: string;
-  /** The window that suits normal use, followed by longer ones that catch slow attackers. */
-  readonly windows: readonly [Window, ...Window[]];
+  /**
+   * The lowest limit for each window. The first window suits normal use, and longer ones catch slow
+   * attackers.
+   */
+  readonly minLimits: Readonly<Partial<Record<Window, number>>>;
+  readonly isLogin?: true;
   /**
    * Set for a rule that counts only some responses. `status` lists those, `of` is the group of all matching
    * requests, and `takes` is how long a response may take. A request reserves its cost until its response
@@ -28,59 +34,94 @@ export interface GroupDefinition {
   };
 }
 
-const LONG_WINDOWS = ["1h", "1d"] as const;
-const FORM_WINDOWS = { windows: ["10m", ...LONG_WINDOWS] } as const;
-const BROWSING_WINDOWS = { windows: ["1m", ...LONG_WINDOWS] } as const;
+/** The busiest people on real sites reach about ten times the peak of an ordinary busy visitor. */
+const USUAL = { headroom: 10 } as const;
+/** People vary less in how often they mistype a password. */
+const LOGIN = {
+  headroom: 3,
+  minLimits: { "10m": 10, "1h": 20, "1d": 50 },
+  isLogin: true,
+} as const;
+const FAILURES = { ...USUAL, minLimits: { "10m": 30, "1h": 100, "1d": 300 } } as const;
 
 const DEFINITIONS = {
-  login: { what: "log-ins", ...FORM_WINDOWS },
+  login: { what: "login attempts", ...LOGIN },
   "wrong-login": {
-    what: "log-ins that fail",
-    ...FORM_WINDOWS,
+    what: "failed logins",
+    ...LOGIN,
     counts: { status: AUTH_FAILURE_STATUSES, of: "login", takes: "1s" },
   },
-  forms: { what: "other forms", ...FORM_WINDOWS },
-  api: { what: "calls of the API", ...BROWSING_WINDOWS },
+  "login-query": { what: "login attempts named in the query string", ...LOGIN },
+  "login-joomla": { what: "login attempts at Joomla's admin area", ...LOGIN },
+  forms: { what: "other form submissions", ...USUAL, minLimits: { "10m": 30, "1h": 100, "1d": 300 } },
+  api: { what: "API requests", ...USUAL, minLimits: { "1m": 100, "1h": 1_000, "1d": 5_000 } },
   "wrong-key": {
-    what: "calls that are refused",
-    ...FORM_WINDOWS,
+    what: "unauthorized API requests",
+    ...FAILURES,
     counts: { status: AUTH_FAILURE_STATUSES, of: "api", takes: "1m" },
   },
-  pages: { what: "pages", ...BROWSING_WINDOWS },
+  pages: { what: "page requests", ...USUAL, minLimits: { "1m": 30, "1h": 300, "1d": 1_000 } },
   "not-found": {
-    what: "pages that do not exist",
-    ...FORM_WINDOWS,
+    what: "requests for missing pages",
+    ...FAILURES,
     counts: { status: [404], of: "pages", takes: "1s" },
   },
-  files: { what: "files", windows: ["1m"] },
+  files: { what: "static files", ...USUAL, minLimits: { "1m": 500 } },
 } as const;
 
 export type RequestGroup = keyof typeof DEFINITIONS;
 export const GROUP_DEFINITIONS: Readonly<Record<RequestGroup, GroupDefinition>> = DEFINITIONS;
 export const GROUPS = Object.keys(GROUP_DEFINITIONS) as readonly RequestGroup[];
 
+/** The maximum number of endpoints of one kind in a rule. More would not fit in an environment variable. */
+const PATTERNS_MAX = 8;
+/** All usual file types, so that a type which the site starts to use later does not count as a page. */
+const FILE_PATTERNS = ASSET_EXTENSIONS.map((extension) => `/*.${extension}`);
+
+const toOneOrList = (values: readonly string[]): unknown => (values.length === 1 ? values[0] : values);
+
+/** Builds a condition on the most used parameter. A rule's query conditions must all be met. */
+function buildQueryCondition(patterns: readonly string[]): RuleTable {
+  const pairs = patterns.map((pattern) => pattern.split("="));
+  const name = pairs[0]?.[0] ?? "";
+  return { [name]: toOneOrList(pairs.flatMap(([other, value = ""]) => (other === name ? value : []))) };
+}
+
 /** Returns the `match` of each group that occurs in the site's traffic. */
 export function buildGroupMatches(profile: SiteProfile): ReadonlyMap<RequestGroup, RuleTable> {
-  const { logins } = profile;
-  const apis = profile.apis.map((api) => `/${api}/*`);
-  const files = profile.endings.map((ending) => `/*.${ending}`);
-  const only = (paths: readonly string[]): RuleTable => ({ path: paths.length === 1 ? paths[0] : paths });
+  const getPatterns = (wanted: Endpoint["kind"]): readonly string[] =>
+    profile.endpoints.flatMap(({ kind, pattern }) => (kind === wanted ? pattern : [])).slice(0, PATTERNS_MAX);
+  const logins = getPatterns("login");
+  const queries = getPatterns("login-query");
+  const joomla = getPatterns("login-joomla");
+  const apis = getPatterns("api");
+  const only = (paths: readonly string[]): RuleTable => ({ path: toOneOrList(paths) });
   const except = (paths: readonly string[]): RuleTable => (paths.length === 0 ? {} : { not: only(paths) });
-  const login = { ...only(logins), methods: ["POST"] };
-  const pages = except([...apis, ...files]);
+  const methods = ["POST"];
+  const login = { ...only(logins), methods };
+  const pages = except([...apis, ...FILE_PATTERNS]);
   const matchByGroup: Readonly<Record<RequestGroup, RuleTable | false>> = {
     login: logins.length > 0 && login,
-    "wrong-login": profile.showsWrongLogins && login,
+    "wrong-login": showsFailedLogins(profile) && login,
+    "login-query": queries.length > 0 && { methods, query: buildQueryCondition(queries) },
+    // After the login, the admin area posts to the same path, with the component in `option`.
+    "login-joomla": joomla.length > 0 && { ...only(joomla), methods, not: { query: { option: "*" } } },
     forms: profile.hasForms && { methods: WRITE_METHODS, ...except([...logins, ...apis]) },
     api: apis.length > 0 && only(apis),
-    "wrong-key": profile.apiKey !== undefined && profile.hasStatus && only(apis),
+    "wrong-key": apis.length > 0 && profile.apiKey !== undefined && profile.hasStatus && only(apis),
     pages,
     "not-found": profile.hasStatus && pages,
-    files: files.length > 0 && only(files),
+    files: only(FILE_PATTERNS),
   };
   return new Map(
     GROUPS.flatMap((group) => (matchByGroup[group] === false ? [] : [[group, matchByGroup[group]]])),
   );
+}
+
+/** Whether the response status identifies a failed login at every login path. */
+function showsFailedLogins({ endpoints }: SiteProfile): boolean {
+  const logins = endpoints.filter(({ kind }) => kind === "login");
+  return logins.length > 0 && logins.every(({ showsFailures }) => showsFailures === true);
 }
 
 interface MatchedGroup {
@@ -95,42 +136,51 @@ export interface RequestClassification {
   /** The groups whose rules match the request, regardless of its response. */
   readonly groups: readonly MatchedGroup[];
   readonly kind: "page" | "call" | "file";
+  readonly isLogin: boolean;
+  readonly isProbe: boolean;
+  /** One bit for each of the site's endpoints that the request points to. */
+  readonly endpoints: number;
   /** A hash of the request's method and path. */
   readonly path: number;
 }
 
-export function createRequestClassifier(
-  matches: ReadonlyMap<RequestGroup, RuleTable>,
-): (entry: LogEntry) => RequestClassification {
+type GroupClassification = Pick<RequestClassification, "groups" | "kind" | "isLogin">;
+
+export function createRequestClassifier(profile: SiteProfile): (entry: LogEntry) => RequestClassification {
+  const matches = buildGroupMatches(profile);
   const groups = [...matches.keys()];
   const tables = Array.from(matches, ([name, match]) => ({ name, match, limit: 1, window: "1m" }));
   const match = compileMatcher(parseRules(tables).rules);
   const emptyAddress = new ClientAddress();
-  const byIndexes = new Map<readonly number[], Omit<RequestClassification, "path">>();
-  let currentEntry: LogEntry;
-  const cache = new Memo((text): RequestClassification => {
-    const { indexes } = match(toRequestAttributes(currentEntry), emptyAddress);
-    const classification =
+  const bits = new Map(profile.endpoints.map((endpoint, index) => [getEndpointId(endpoint), 1 << index]));
+  const byIndexes = new Map<readonly number[], GroupClassification>();
+  return memoizeByRequest((entry, key): RequestClassification => {
+    const { indexes } = match(toRequestAttributes(entry), emptyAddress);
+    const matched =
       byIndexes.get(indexes) ?? classifyByGroups(indexes.map((index) => groups[index] as RequestGroup));
-    byIndexes.set(indexes, classification);
-    return { groups: classification.groups, kind: classification.kind, path: hashString(text) };
+    byIndexes.set(indexes, matched);
+    return {
+      groups: matched.groups,
+      kind: matched.kind,
+      isLogin: matched.isLogin,
+      isProbe: isProbePath(getEntryPath(entry)),
+      endpoints: findEndpoints(entry).reduce((all, found) => all | (bits.get(getEndpointId(found)) ?? 0), 0),
+      path: hashString(key),
+    };
   });
-  return (entry) => {
-    currentEntry = entry;
-    return cache.get(getEndpointKey(entry));
-  };
 }
 
-export const classifyByGroups = (groups: readonly RequestGroup[]): Omit<RequestClassification, "path"> => ({
+const classifyByGroups = (groups: readonly RequestGroup[]): GroupClassification => ({
   groups: groups.map((group) => ({
     group,
     place: GROUPS.indexOf(group),
     counted: GROUP_DEFINITIONS[group].counts?.status,
   })),
   kind: groups.includes("files") ? "file" : groups.includes("api") ? "call" : "page",
+  isLogin: groups.some((group) => GROUP_DEFINITIONS[group].isLogin),
 });
 
-function hashString(text: string): number {
+export function hashString(text: string): number {
   let hash = 0;
   for (let index = 0; index < text.length; index++)
     hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);

@@ -1,8 +1,8 @@
 /** Proposes rules from access logs without replaying them. */
 
-import { formatLogText } from "../logs/display.ts";
 import type { FieldOptions } from "../logs/field-options.ts";
 import { readLogs } from "../logs/read.ts";
+import { describeLogProblems, formatLineCounts } from "../logs/summary.ts";
 import { SortedLog } from "../replay/sorted.ts";
 import { TopCounter } from "../replay/top-counter.ts";
 import { withProgress } from "../terminal/progress.ts";
@@ -11,7 +11,7 @@ import type { Proposal } from "./proposal.ts";
 import { Proposer } from "./proposer.ts";
 import { SiteProfiler } from "./site-profile.ts";
 
-/** The proposal's notes start with the log reader's warnings. Call this only inside `runCli`. */
+/** The proposal's notes start with the line counts and the log reader's warnings. Call this only inside `runCli`. */
 export async function proposeFromLogs(
   logs: readonly string[],
   fieldOptions: FieldOptions,
@@ -37,11 +37,9 @@ export async function proposeFromLogs(
     );
     const proposer = new Proposer(survey, requests);
     for (const entry of log) proposer.add(entry);
-    const proposal = proposer.buildProposal(destination);
-    const warnings = files.flatMap(({ path, warnings }) =>
-      warnings.map((text) => `${formatLogText(path)}: ${text}`),
-    );
-    return { ...proposal, notes: [...warnings, ...proposal.notes] };
+    const proposal = proposer.buildProposal(destination, { files });
+    const counts = `Log: ${formatLineCounts(files)}.`;
+    return { ...proposal, notes: [counts, ...describeLogProblems(files), ...proposal.notes] };
   } finally {
     log.close();
   }

@@ -1,6 +1,7 @@
 /** The rules proposed for a log, with their reasons. This is part of the replay's result. */
 import type { ProposalStats } from "../../shared/proposals/limit.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
+import type { LimitBasis } from "./distribution.ts";
 import type { SuspicionReason } from "./suspicion.ts";
 
 export interface ProposedRule extends ProposalStats {
@@ -8,12 +9,29 @@ export interface ProposedRule extends ProposalStats {
   /** A description of what the rule counts. */
   readonly what: string;
   readonly limit: number;
-  /** The busiest legitimate client, which the limit must not reject. */
+  /** The clients that the limit is derived from. Absent if too few clients need more than the lowest limit. */
+  readonly basis?: LimitBasis;
+  /** The busiest legitimate client within the limit. `honest` is its peak. */
   readonly busiest?: string;
+  /** Only the busiest outliers. `outlierCount` is the total. */
+  readonly outliers: readonly OutlierSummary[];
+  readonly outlierCount: number;
   /** Reasons why the log is insufficient evidence. If there are any, the rule is proposed in shadow mode. */
   readonly doubts: readonly string[];
   /** The rule as it is written in a configuration. */
   readonly rule: RuleTable;
+}
+
+/** A client that exceeds a proposed limit, although there is too little evidence to call it a suspect. */
+export interface OutlierSummary {
+  readonly client: string;
+  readonly requests: number;
+  /** The most requests that it sent within the rule's window. */
+  readonly peak: number;
+  /** What the client did, so that the user can judge it. */
+  readonly evidence: string;
+  /** The limit that would allow all of its requests. */
+  readonly limitToAllow: number;
 }
 
 export interface SuspectSummary {

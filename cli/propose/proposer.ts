@@ -2,33 +2,36 @@
  * Proposes rules for a log in two passes:
  *
  *    1. in any order:  SiteProfiler (logins, forms, APIs, assets) ──▶ request groups
- *    2. in time order: ClientClassifier (peak rates per group, suspects) ──▶ chooseRules ──▶ Proposal
+ *    2. in time order: ClientClassifier (distributions of peak rates, suspects) ──▶ chooseRules ──▶ Proposal
  */
 
 import { toClientKey } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
+import type { LogSummary } from "../logs/summary.ts";
 import type { TopCounter } from "../replay/top-counter.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { buildRuleConfig, chooseRules, type Evidence, type RuleChoice } from "./choose.ts";
 import { ClientClassifier } from "./classifier.ts";
 import { formatRulesSnippet, type RulesDestination } from "./destination.ts";
-import { buildGroupMatches, createRequestClassifier, GROUP_DEFINITIONS } from "./groups.ts";
+import { countClients, roundLimit } from "./distribution.ts";
+import { buildGroupMatches, createRequestClassifier, GROUP_DEFINITIONS, hashString } from "./groups.ts";
 import { WINDOWS } from "./peak-rates.ts";
 import type { CrawlerSummary, Proposal, ProposedRule } from "./proposal.ts";
 import { getKeyPart, type SiteProfile, type SiteProfiler } from "./site-profile.ts";
 
 /** A shorter log may miss the site's peak hours. */
 const SPAN_MIN_HOURS = 12;
-/**
- * Half of the lowest limit that is ever proposed. Most clients in a large log send no more requests than
- * this.
- */
-const NEGLIGIBLE_REQUESTS_MAX = 5;
+/** Most clients in a large log send no more requests than this. They cannot exceed any proposed limit. */
+const MINOR_CLIENT_REQUESTS_MAX = 5;
+/** Only a sample of about this many of those clients is tracked. */
+const MINOR_CLIENTS_SAMPLE = 2_000;
 const SUSPECTS_LISTED_MAX = 10;
+const OUTLIERS_LISTED_MAX = 5;
+/** A sliding window counts a request for slightly longer than its length. */
+const OUTLIER_HEADROOM = 1.1;
 
 export class Proposer {
   readonly #profile: SiteProfile;
-  readonly #matches: Evidence["matches"];
   readonly #classify: ReturnType<typeof createRequestClassifier>;
   readonly #byAddress: ClientClassifier;
   readonly #byKey: ClientClassifier | undefined;
@@ -39,11 +42,9 @@ export class Proposer {
   /** @param requests the number of requests from each IP address in the whole log */
   constructor({ site }: SiteProfiler, requests: TopCounter) {
     this.#profile = site;
-    this.#matches = buildGroupMatches(site);
-    this.#classify = createRequestClassifier(this.#matches);
-    // A truncated ranking may have lost requests, so it cannot show that a client is negligible.
-    const busy = requests.isCut ? undefined : findBusyClients(requests);
-    this.#byAddress = new ClientClassifier(site, (key) => busy?.has(key) === false);
+    this.#classify = createRequestClassifier(site);
+    // A truncated ranking may have lost requests, so it cannot show that a client is a minor one.
+    this.#byAddress = new ClientClassifier(site, requests.isCut ? undefined : createClientSampler(requests));
     this.#byKey = site.apiKey === undefined ? undefined : new ClientClassifier(site);
   }
 
@@ -60,25 +61,26 @@ export class Proposer {
       return;
     // A request without an API key is counted by its IP address, as the rule would count it.
     const key = getKeyPart(entry, this.#profile.apiKey);
-    const name = key === undefined ? address : `a key of ${address}`;
+    const name = key === undefined ? address : `an API key used by ${address}`;
     this.#byKey?.add(key === undefined ? address : `key ${key}`, name, entry, classification, this.#second);
   }
 
   /** Builds the proposal. Call this after the last request has been added. */
-  buildProposal(destination: RulesDestination): Proposal {
+  buildProposal(destination: RulesDestination, { files }: LogSummary): Proposal {
     const [byAddress, byKey] = [this.#byAddress, this.#byKey];
     byAddress.end();
     byKey?.end();
+    const site = { ...this.#profile, endpoints: byAddress.getConfirmedEndpoints() };
     const matches = new Map(
-      [...this.#matches].filter(([group]) => group !== "files" || !destination.servesFiles),
+      [...buildGroupMatches(site)].filter(([group]) => group !== "files" || !destination.servesFiles),
     );
     const evidence = {
-      site: this.#profile,
+      site,
       matches,
       byAddress,
       byKey,
       spanSeconds: this.#second,
-      doubts: this.#getCaveats(),
+      doubts: this.#getCaveats(files.some(({ masked }) => masked)),
     };
     const choices = chooseRules(evidence);
     const rules = choices.map((choice) => toProposedRule(choice, evidence));
@@ -91,10 +93,10 @@ export class Proposer {
       suspectCount: byAddress.suspectCount,
       crawlers: summarizeCrawlers(byAddress),
       notes: [
-        matches.size < this.#matches.size &&
-          "files get no rule, as the project's static files answer before its Worker",
+        destination.servesFiles &&
+          "Static files get no rule, because Cloudflare serves them before the Worker runs.",
         byAddress.cutAt > 0 &&
-          `there were too many clients to follow all: some with up to ${formatNumber(byAddress.cutAt)} requests were counted anew when they came back`,
+          `The log has too many clients to track. Some with up to ${formatNumber(byAddress.cutAt)} requests were counted as new clients when they returned.`,
       ].filter((note) => note !== false),
       text: formatRulesSnippet(
         destination,
@@ -106,19 +108,23 @@ export class Proposer {
     };
   }
 
-  #getCaveats(): readonly string[] {
+  #getCaveats(isMasked: boolean): readonly string[] {
     return [
       this.#second < SPAN_MIN_HOURS * 3_600 && `the log covers less than ${SPAN_MIN_HOURS} hours`,
-      !this.#profile.hasStatus && "the log does not have the answers' status",
+      !this.#profile.hasStatus && "the log has no status codes",
+      isMasked && "the log's IP addresses are masked",
       !this.#profile.hasAgents && "the log has no user agents",
       this.#byAddress.hidden > this.#requests / 2 &&
-        "the log has Cloudflare's addresses in place of the clients'",
+        "the log has Cloudflare's IP addresses instead of the clients'",
     ].filter((caveat) => caveat !== false);
   }
 }
 
-/** Returns the IPv4 addresses and IPv6 networks that send too many requests to be ignored. */
-function findBusyClients(requests: TopCounter): ReadonlySet<string> {
+/**
+ * Returns a function that gives each client its weight in a sample. Every busy client is in the sample. Of
+ * the minor clients, one in n is, with the weight n.
+ */
+function createClientSampler(requests: TopCounter): (key: string) => number {
   const busy = new Set<string>();
   const networks = new Map<string, number>();
   for (const [address, addressRequests] of requests) {
@@ -126,21 +132,33 @@ function findBusyClients(requests: TopCounter): ReadonlySet<string> {
     const total =
       client === address ? addressRequests : addressRequests + (networks.get(client) ?? requests.get(client));
     if (client !== address) networks.set(client, total);
-    if (total > NEGLIGIBLE_REQUESTS_MAX) busy.add(client);
+    if (total > MINOR_CLIENT_REQUESTS_MAX) busy.add(client);
   }
-  return busy;
+  const weight = Math.ceil((requests.size - busy.size) / MINOR_CLIENTS_SAMPLE);
+  if (weight <= 1) return () => 1;
+  return (key) => (busy.has(key) ? 1 : (hashString(key) >>> 8) % weight === 0 ? weight : 0);
 }
 
 function toProposedRule(choice: RuleChoice, evidence: Evidence): ProposedRule {
-  const { name, group, window, limit, census, stops, doubts } = choice;
-  const legitimate = census.honest.get(group);
-  const busiest = legitimate?.names[window];
+  const { name, group, window, limit, census, stops, basis, outliers, doubts } = choice;
+  const allowed = census.legitimate.getBuckets(group, window).find(({ peak }) => peak <= limit);
+  const busiest = allowed?.examples[0]?.name;
   return {
     ...{ name, limit, doubts },
-    what: `${GROUP_DEFINITIONS[group].what}, for each ${census === evidence.byKey ? "key" : "address"}`,
+    ...(basis !== undefined && { basis }),
+    what: `${GROUP_DEFINITIONS[group].what}, per ${census === evidence.byKey ? "API key" : "IP address"}`,
     windowMs: 1_000 * WINDOWS[window],
-    honest: legitimate?.peaks[window] ?? 0,
+    honest: allowed?.peak ?? 0,
     ...(busiest !== undefined && { busiest }),
+    outliers: outliers
+      .flatMap(({ peak, examples }) =>
+        examples.map(({ name: client, requests, behavior }) => ({
+          ...{ client, requests, peak, evidence: behavior },
+          limitToAllow: roundLimit(OUTLIER_HEADROOM * peak),
+        })),
+      )
+      .slice(0, OUTLIERS_LISTED_MAX),
+    outlierCount: countClients(outliers),
     suspects: stops.map(({ peaks }) => peaks[group]?.[window] ?? 0),
     rule: buildRuleConfig(choice, evidence),
   };

@@ -35,10 +35,10 @@ export function renderChart({ admitted, denied }: TimelineCounts, axis: TimeAxis
   const width = axis.parts * BAR;
   const end = axis.start + axis.parts * axis.partMs;
   const bucketLabel = formatDuration(axis.partMs);
-  return html`<svg viewBox="0 0 ${width} ${HEIGHT}" preserveAspectRatio="none" role="img" aria-label="${subject} over time: ${formatTotal(admitted)} requests admitted, ${formatTotal(denied)} denied">
+  return html`<svg viewBox="0 0 ${width} ${HEIGHT}" preserveAspectRatio="none" role="img" aria-label="${subject} over time: ${formatTotal(admitted)} requests allowed, ${formatTotal(denied)} rejected">
 <path class="admitted" d="${buildBarPath(admitted, -1)}"/><path class="denied" d="${buildBarPath(denied, 1)}"/>
 <line class="axis" x1="0" x2="${width}" y1="${middle.toFixed(1)}" y2="${middle.toFixed(1)}"/></svg>
-<p class="ends muted"><span>${formatAxisTime(axis.start)}</span><span>at most ${formatNumber(up)} admitted and ${formatNumber(down)} denied in ${bucketLabel}</span><span>${formatAxisTime(end)}</span></p>`;
+<p class="ends muted"><span>${formatAxisTime(axis.start)}</span><span>at most ${formatNumber(up)} allowed and ${formatNumber(down)} rejected in ${bucketLabel}</span><span>${formatAxisTime(end)}</span></p>`;
 }
 
 const formatAxisTime = (at: number): string => formatTimestamp(new Date(at).toISOString()).slice(0, 16);

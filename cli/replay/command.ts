@@ -42,11 +42,11 @@ export async function emitReport<Result extends ReplayReport>(
 /** Checks the output folder first, so that the user does not see this error only after a long replay. */
 function assertWritableFolder(file: string): void {
   const folder = dirname(file);
-  if (!existsSync(folder)) fail(`cannot write ${file}: there is no folder ${folder}`);
+  if (!existsSync(folder)) fail(`cannot write ${file}: the directory ${folder} does not exist`);
   try {
     accessSync(folder, constants.W_OK);
   } catch {
-    fail(`cannot write ${file}: nothing may be written there (permissions)`);
+    fail(`cannot write ${file}: permission denied`);
   }
 }
 

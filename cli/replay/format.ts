@@ -2,6 +2,7 @@
 
 import { ALGORITHMS } from "../../shared/algorithms/table.ts";
 import { formatLogText } from "../logs/display.ts";
+import { describeLogProblems } from "../logs/summary.ts";
 import { formatCount, formatNumber } from "../terminal/columns.ts";
 import { DISTINCT_PATHS_MAX } from "./client-history.ts";
 import type { LogGap } from "./gaps.ts";
@@ -29,21 +30,21 @@ export const formatPercent = (part: number, whole: number): string => {
 /** Describes which requests share a counter under a rule. */
 export function formatKeyScope({ key }: RuleReport): string {
   if (key.join() === "all") return "for all clients together";
-  return `for each ${key.map((part) => (part === "ip" ? "address" : part.replace(":", " "))).join(" and ")}`;
+  return `for each ${key.map((part) => (part === "ip" ? "IP address" : part.replace(":", " "))).join(" and ")}`;
 }
 
 /** Summarizes what a rule would do, in one sentence. */
 export function formatVerdict(rule: RuleReport): string {
-  if (rule.requests === 0) return "covers none of the requests";
+  if (rule.requests === 0) return "matches no requests";
   if (rule.denied === 0) {
     const [closest] = rule.nearest;
     const near =
       closest === undefined
-        ? "nobody came to half of it"
-        : `the closest came to ${formatPeakUsage(closest, rule)}`;
-    return `would deny nobody: ${near}`;
+        ? "no client used half of the limit"
+        : `the busiest client used ${formatPeakUsage(closest, rule)}`;
+    return `would reject no requests: ${near}`;
   }
-  return `would deny ${formatCount(rule.deniedClients, "client")}, ${formatNumber(rule.denied)} of ${formatCount(rule.requests, "request")}`;
+  return `would reject ${formatNumber(rule.denied)} of ${formatCount(rule.requests, "request")}, from ${formatCount(rule.deniedClients, "client")}`;
 }
 
 /**
@@ -84,33 +85,24 @@ export function buildDenialLists(denials: DenialReport | undefined): readonly Pa
       ? `at ${formatTimestamp(first)}`
       : `from ${formatTimestamp(first)} to ${formatTimestamp(last)}`;
   return [
-    buildPathList(`denied ${when}:`, paths, pathCount),
-    ...(usedBy.length === 0 ? [] : [buildPathList("the limit was used up by:", usedBy, usedByCount)]),
+    buildPathList(`rejected ${when}:`, paths, pathCount),
+    ...(usedBy.length === 0 ? [] : [buildPathList("the quota was used by:", usedBy, usedByCount)]),
   ];
 }
 
-export const formatGap = ({ rule, lacks, instead }: LogGap): string =>
-  `rule ${rule}: the log does not have ${lacks}, so ${instead}`;
+const formatGap = ({ rule, lacks, instead }: LogGap): string =>
+  `Rule ${rule}: the log does not record ${lacks}, so ${instead}.`;
 
-/**
- * If a larger fraction of the lines is skipped, the report may not cover the requests that the user meant.
- */
-const SKIPPED_FRACTION_MAX = 0.1;
-const EXAMPLE_LINES = 3;
+/** Returns the caveats of a report: gaps in the log, notes, warnings and skipped lines. */
+export const getCaveats = ({ gaps, notes, log }: ReplayReport): readonly string[] => [
+  ...gaps.map(formatGap),
+  ...notes,
+  ...describeLogProblems(log.files),
+];
 
-/** Returns the log parser's warnings, and examples of skipped lines if there are many. */
-export function getLogWarnings({ log }: ReplayReport): readonly string[] {
-  return log.files.flatMap(({ path, lines, leftOut, reasons, warnings }) => {
-    const parserWarnings = warnings.map((warning) => `${formatLogText(path)}: ${warning}`);
-    if (leftOut <= SKIPPED_FRACTION_MAX * lines) return parserWarnings;
-    const examples = reasons
-      .flatMap(({ problem, shown: samples }) => samples.map((line) => ({ problem, ...line })))
-      .sort((a, b) => a.lineNumber - b.lineNumber)
-      .slice(0, EXAMPLE_LINES);
-    const exampleLines = examples.map(
-      ({ lineNumber, problem, text }) => `line ${lineNumber}: ${problem}: ${text}`,
-    );
-    const head = `${formatLogText(path)}: ${formatNumber(leftOut)} of ${formatCount(lines, "line")} were left out (${formatPercent(leftOut, lines)}), such as`;
-    return [...parserWarnings, [head, ...exampleLines].join("\n  ")];
-  });
+/** Names a client's most frequent request if it is the majority, and otherwise the number of paths. */
+export function formatMainActivity({ requests, paths: [top], pathCount }: ClientReport): string {
+  if (top !== undefined && top.requests > requests / 2)
+    return `${top.requests < requests ? "mostly " : ""}${formatLogText(top.text)}`;
+  return `${pathCount < DISTINCT_PATHS_MAX ? "" : "at least "}${formatCount(pathCount, "different path")}`;
 }

@@ -28,29 +28,29 @@ export function adaptRuleToLog(rule: Rule, fields: AvailableFields): AdaptedRule
     if (lacks.length > 0) gaps.push({ rule: rule.name, lacks: escapeUnsafe(lacks.join(" and ")), instead });
   };
   if (rule.atOnce === true) {
-    addGap(["how long requests took"], "it was left out, as it limits how many are under way at once");
+    addGap(["request durations"], "this concurrency limit was not replayed");
     return { rule: undefined, gaps };
   }
   if (rule.waitMax !== undefined)
-    addGap(["how long clients would wait"], "requests that would wait for their turn were counted as denied");
+    addGap(["how long clients would wait"], "requests that would be queued were counted as rejected");
   const { not, ...match } = rule.match;
   const conditions = dropMissingConditions(match, fields);
-  addGap(conditions.lacks, "all requests that it would otherwise cover were counted");
+  addGap(conditions.lacks, "that condition was ignored");
   const excepted = not === undefined ? [] : dropMissingConditions(not, fields).lacks;
-  addGap(excepted, "no request was excepted");
+  addGap(excepted, "the exception in match.not was ignored");
   const parts = rule.key.flatMap((part) => findMissingPart(part, fields) ?? []);
-  addGap(parts, "clients were told apart by their addresses");
+  addGap(parts, "clients were counted by IP address");
   const plan = rule.plan === undefined ? undefined : findMissingPart(rule.plan.by, fields);
   if (plan !== undefined) {
     // Clients without a plan are counted by the first of the rule's variants, so the variants for named plans
     // are dropped.
     if (rule.plan?.name !== undefined) return { rule: undefined, gaps: [] };
-    addGap([plan], "everybody was taken to have no plan");
+    addGap([plan], "every client got the default limit");
   }
   const lists = [rule.allow, rule.deny].map((list) => list.filter((item) => !isMissing(item, fields)));
   const [allow = [], deny = []] = lists;
   const unusable = [...rule.allow, ...rule.deny].filter((item) => isMissing(item, fields));
-  addGap([...new Set(unusable.map(describeItemHeader))], "nobody was allowed or denied by it");
+  addGap([...new Set(unusable.map(describeItemHeader))], "those allow and deny entries were ignored");
   return {
     rule: {
       ...rule,
@@ -84,8 +84,8 @@ function adaptCharging(rule: Rule, fields: AvailableFields, addGap: AddGap): Par
   if (count === undefined) return changed as Partial<Rule>;
   const { status, headers } = count;
   if (headers !== undefined)
-    addGap(["the answers' headers"], "answers were counted whatever headers they had");
-  if (status !== undefined && !fields.status) addGap(["the answers' status"], "every request was counted");
+    addGap(["response headers"], "responses were counted regardless of their headers");
+  if (status !== undefined && !fields.status) addGap(["status codes"], "every request was counted");
   changed.count = status !== undefined && fields.status ? { status } : undefined;
   return changed as Partial<Rule>;
 }
@@ -122,7 +122,7 @@ function findMissingPart(part: string, fields: AvailableFields): string | undefi
   if (kind === "header") return fields.hasHeader(name.toLowerCase()) ? undefined : describeHeader(name);
   if (kind === "cookie") return fields.hasHeader("cookie") ? undefined : `the cookie ${name}`;
   if (kind === "country") return fields.country ? undefined : "countries";
-  if (kind === "code") return "the plans that your code names";
+  if (kind === "code") return "the plans that your code selects";
   if (kind === "host") return fields.host ? undefined : "hosts";
   return kind === "asn" ? "networks (asn)" : undefined;
 }

@@ -18,26 +18,26 @@ export const formatReplayHelp = (
 
 ${description}
 
-LOG              access logs of any server or CDN, plain or compressed; several count as one, in any order. "-" is
-                 standard input
+LOG              Access logs of any server or CDN, plain or compressed. Several files are merged by time.
+                 Use "-" for standard input.
 
 Options:
-  --rules FILE   a wrangler.toml or .json, or a file of rules (by default what wrangler reads here; without one each
-                 client may send 100 requests a minute, or what --limit says)
-  --env NAME     the rules of this environment
-  --rule NAME    tell of this rule alone
-  --limit LIST   what other limits would do, beside each rule's own: 10,20,50 or with windows 100/1m,1000/day
-  --client FIELD the log's field that names the client, such as x-real-ip, where it is not the one that is found
-  --fields LIST  the log's own names of fields: time=when,path=page
-  --from TIME    from then on: 2026-01-12T07:27:00Z; without a zone UTC
-  --for LENGTH   with --from: for so long, such as 30s, 5m or 1h
-  --html FILE    write the answer as a page
-  --json         one JSON document on stdout
-  --help         this text
+  --rules FILE   A Wrangler configuration or a rules file. The default is the configuration in this directory.
+                 Without one, each IP address gets 100 requests a minute, or the first value of --limit.
+  --env NAME     Use the rules of this environment.
+  --rule NAME    Report only this rule.
+  --limit LIST   Compare other limits with each rule's own: 10,20,50, or with windows: 100/1m,1000/day.
+  --client FIELD Read the client's IP address from this field, such as x-real-ip.
+  --fields LIST  Set the log's field names: time=when,path=page.
+  --from TIME    Start at this time: 2026-01-12T07:27:00Z. A time without a zone is UTC.
+  --for LENGTH   With --from, stop after this duration: 30s, 5m or 1h.
+  --html FILE    Also write the report as an HTML page.
+  --json         Print the report as JSON.
+  --help         Show this help.
 ${extraOptions}`;
 
-const DESCRIPTION = `Tells who would have been denied: it puts the requests of access logs through the limiter, in the log's own time, and says
-what each rule would do to whom. It ends with rules that fit these requests, and the reasons for them. Nothing is sent anywhere.`;
+const DESCRIPTION = `Replays access logs through the rate limiter, and reports which clients each rule would have rejected. It then proposes
+rules that fit the traffic, with the reasons for them. It runs locally and sends no data anywhere.`;
 
 export const OPTION_SPEC = {
   rules: { type: "string" },
@@ -69,8 +69,7 @@ export function parseReplayArgs(args: string[], usage: string): ReplayCliOptions
   );
   const parsed = toReplayOptions(values, positionals, usage);
   // A log may be sorted newest first, so its first request is no usable default for `--from`.
-  if (values.for !== undefined && values.from === undefined)
-    fail("--for says how long, and --from when that begins: add --from");
+  if (values.for !== undefined && values.from === undefined) fail("--for needs a start time: add --from");
   return parsed;
 }
 
@@ -81,7 +80,7 @@ export function toReplayOptions(
   logs: readonly string[],
   usage: string,
 ): ReplayCliOptions {
-  if (logs.length === 0) fail(`which log? ${usage} LOG (see --help)`);
+  if (logs.length === 0) fail(`no log file given. Usage: ${usage} LOG (see --help)`);
   return {
     ...{ logs, fields: toFieldOptions(values), rules: values.rules, env: values.env, rule: values.rule },
     quotas: values.limit === undefined ? [] : parseTrialLimits(values.limit),
@@ -104,9 +103,7 @@ function parseFieldNames(text: string): Readonly<Record<string, string>> {
   const pairs = text.split(",").map((pair) => {
     const [, field, name] = /^\s*(\w+)=(.+?)\s*$/.exec(pair) ?? [];
     if (field === undefined || name === undefined)
-      return fail(
-        `--fields ${quote(text)}: what a field holds and the log's name for it are allowed: time=when,path=page`,
-      );
+      return fail(`--fields ${quote(text)}: expected FIELD=NAME pairs such as time=when,path=page`);
     return [field, name];
   });
   return Object.fromEntries(pairs);

@@ -46,7 +46,8 @@ export class ReplayOwners {
     this.#lastCallId += 1;
     this.#calls.set(this.#lastCallId, onReply);
     const step = handleLeaseRequest(account, request, this.#lastCallId, now);
-    if (step === "stale") throw new Error("there is one owner, which knows of all that it said");
+    if (step === "stale")
+      throw new Error("A lease request cannot be stale, because the replay has a single owner");
     if (existing === undefined) {
       this.#accounts.set(name, account);
       this.#scheduleEviction(name, account);

@@ -1,6 +1,7 @@
 /** Renders the report as one self-contained HTML page, which loads no scripts, fonts or images. */
 import { createHash } from "node:crypto";
 import { formatLogText } from "../logs/display.ts";
+import { formatLineCounts } from "../logs/summary.ts";
 import { buildProposalSections, formatPasteTitle } from "../propose/format.ts";
 import type { Proposal } from "../propose/proposal.ts";
 import { formatCount, formatNumber, formatShortDuration } from "../terminal/columns.ts";
@@ -9,14 +10,13 @@ import {
   buildDenialLists,
   buildPathList,
   formatClientName,
-  formatGap,
   formatKeyScope,
   formatLimit,
   formatPeakUsage,
   formatPercent,
   formatTimestamp,
   formatVerdict,
-  getLogWarnings,
+  getCaveats,
 } from "./format.ts";
 import { EMPTY_HTML, Html, html } from "./html.ts";
 import { PAGE_STYLE } from "./page-style.ts";
@@ -32,7 +32,7 @@ const CONTENT_SECURITY_POLICY = [
 
 export function renderReportPage(report: ReplayReport): string {
   const { rules, log, slice, requests, clientCount, run, timeline } = report;
-  const notes = [...report.gaps.map(formatGap), ...report.notes, ...getLogWarnings(report)];
+  const notes = getCaveats(report);
   const { markup } = html`<!doctype html>
 <html lang="en">
 <head>
@@ -40,18 +40,18 @@ export function renderReportPage(report: ReplayReport): string {
 <meta http-equiv="Content-Security-Policy" content="${CONTENT_SECURITY_POLICY}">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="referrer" content="no-referrer">
-<title>Who would have been denied</title>
+<title>Rate limit replay</title>
 <style>${new Html(PAGE_STYLE)}</style>
 </head>
 <body>
 <header>
-<h1>Who would have been denied</h1>
-<p>${formatCount(requests, "request")} of ${formatCount(clientCount, "client")}, from ${formatTimestamp(slice.from)} on, within ${formatShortDuration(slice.spanMs)} (UTC)</p>
-<p class="muted">${formatLogText(log.path)}, rules of ${formatLogText(run.rules)}</p>
+<h1>Rate limit replay</h1>
+<p>${formatCount(requests, "request")} from ${formatCount(clientCount, "client")} in ${formatShortDuration(slice.spanMs)}, starting ${formatTimestamp(slice.from)} UTC</p>
+<p class="muted">Log: ${formatLogText(log.path)} (${formatLineCounts(log.files)}). Rules: ${formatLogText(run.rules)}.</p>
 </header>
 <main>
 ${[...rules].sort((a, b) => b.denied - a.denied).map((rule) => renderRuleSection(rule, timeline))}
-${notes.length === 0 ? EMPTY_HTML : html`<section><h2>To know</h2><ul class="notes">${notes.map((note) => html`<li>${note}</li>`)}</ul></section>`}
+${notes.length === 0 ? EMPTY_HTML : html`<section><h2>Notes</h2><ul class="notes">${notes.map(renderNote)}</ul></section>`}
 ${report.proposal === undefined ? EMPTY_HTML : renderProposalSections(report.proposal)}
 </main>
 </body>
@@ -60,36 +60,41 @@ ${report.proposal === undefined ? EMPTY_HTML : renderProposalSections(report.pro
   return markup;
 }
 
+function renderNote(note: string): Html {
+  const [head = "", ...details] = note.split("\n");
+  return html`<li>${head}${details.map((line) => html`<p class="muted">${line.trim()}</p>`)}</li>`;
+}
+
 const renderRuleSection = (rule: RuleReport, axis: TimeAxis): Html => html`<section>
 <h2>${rule.name}</h2>
 <p class="muted">${formatLimit(rule)} ${formatKeyScope(rule)}${rule.dormant === undefined ? "" : `; ${rule.dormant}`}</p>
 <p class="verdict${rule.denied > 0 ? " hit" : ""}">${capitalize(formatVerdict(rule))}</p>
 ${rule.requests === 0 ? EMPTY_HTML : renderChart(rule.timeline, axis, `Rule ${rule.name}`)}
-${rule.requests === 0 ? EMPTY_HTML : html`<p class="key muted"><span>admitted</span><span class="denied">denied</span></p>`}
+${rule.requests === 0 ? EMPTY_HTML : html`<p class="key muted"><span>allowed</span><span class="denied">rejected</span></p>`}
 ${rule.limits.length < 2 ? EMPTY_HTML : renderLimitsTable(rule)}
-${renderClients("Who would be denied", rule.most, axis, ({ denied, requests }) => `${formatNumber(denied)} of ${formatCount(requests, "request")} denied`)}
+${renderClients("Rejected clients", rule.most, axis, ({ denied, requests }) => `${formatNumber(denied)} of ${formatCount(requests, "request")} rejected`)}
 ${rule.deniedClients > rule.most.length ? html`<p class="muted">and ${formatCount(rule.deniedClients - rule.most.length, "other client")}</p>` : EMPTY_HTML}
-${renderClients("Who came closest without a denial", rule.nearest, axis, (client) => `used ${formatPeakUsage(client, rule)}`)}
+${renderClients("Clients closest to the limit", rule.nearest, axis, (client) => `used ${formatPeakUsage(client, rule)}`)}
 </section>`;
 
 const renderProposalSections = (proposal: Proposal): readonly Html[] => [
   ...buildProposalSections(proposal).map(
-    ({ title, items }) => html`<section><h2>${capitalize(title)}</h2><ul class="notes">
+    ({ title, items }) => html`<section><h2>${title}</h2><ul class="notes">
 ${items.map(({ head, lines }) => html`<li>${head}${lines.map((line) => html`<p class="muted">${line}</p>`)}</li>`)}
 </ul></section>`,
   ),
   proposal.text === ""
     ? EMPTY_HTML
-    : html`<section><h2>${capitalize(formatPasteTitle(proposal))}</h2><pre>${proposal.text}</pre></section>`,
+    : html`<section><h2>${formatPasteTitle(proposal)}</h2><pre>${proposal.text}</pre></section>`,
 ];
 
 const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
 const renderLimitsTable = ({ limits }: RuleReport): Html => html`<h3>Other limits</h3>
-<table><thead><tr><th scope="col">limit</th><th scope="col">clients denied</th><th scope="col">requests denied</th></tr></thead><tbody>
+<table><thead><tr><th scope="col">limit</th><th scope="col">clients rejected</th><th scope="col">requests rejected</th></tr></thead><tbody>
 ${limits.map(
   (row) =>
-    html`<tr${row.own ? new Html(' class="own"') : EMPTY_HTML}><th scope="row">${formatLimit(row)}${row.own ? " (the rule's own)" : ""}</th><td>${formatNumber(row.deniedClients)}</td><td>${formatNumber(row.denied)} (${formatPercent(row.denied, row.requests)})</td></tr>`,
+    html`<tr${row.own ? new Html(' class="own"') : EMPTY_HTML}><th scope="row">${formatLimit(row)}${row.own ? " (current)" : ""}</th><td>${formatNumber(row.deniedClients)}</td><td>${formatNumber(row.denied)} (${formatPercent(row.denied, row.requests)})</td></tr>`,
 )}
 </tbody></table>`;
 
@@ -114,7 +119,7 @@ function renderActivity({ paths, pathCount, agents, denials }: ClientReport): re
   const renderItem = ({ text, requests }: RequestCount): Html =>
     html`<li><span>${formatNumber(requests)} ×</span>${formatLogText(text)}</li>`;
   const lists =
-    denials === undefined ? [buildPathList("asked for:", paths, pathCount)] : buildDenialLists(denials);
+    denials === undefined ? [buildPathList("requested:", paths, pathCount)] : buildDenialLists(denials);
   return [...lists, ...(agents.length === 0 ? [] : [buildPathList("user agents:", agents, 0)])].flatMap(
     (list) => [
       html`<li class="muted">${capitalize(list.title)}</li>`,

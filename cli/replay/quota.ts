@@ -19,7 +19,7 @@ export function parseTrialLimits(text: string): readonly TrialLimit[] {
   const valid = quotas.filter((quota) => quota !== undefined);
   if (valid.length === quotas.length && valid.length <= TRIAL_LIMITS_MAX) return valid;
   return fail(
-    `--limit ${quote(text)}: up to ${TRIAL_LIMITS_MAX} whole numbers from 1 on are allowed, with commas between them, each with a window of its own if need be: 10,20 or 100/1m,1000/day`,
+    `--limit ${quote(text)}: expected up to ${TRIAL_LIMITS_MAX} positive integers separated by commas, each with an optional window, such as 10,20 or 100/1m,1000/day`,
   );
 }
 

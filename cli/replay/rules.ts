@@ -47,12 +47,12 @@ export function findRules(
   const path = file ?? getDefaultConfigFile();
   if (file === undefined && env === undefined && !existsSync(path))
     return {
-      ...createDefaultDeployment(defaultLimit, "there is no file of them here"),
+      ...createDefaultDeployment(defaultLimit, "no configuration file was found"),
       proxies: getTrustedProxies(),
     };
   const source = readSource(path);
   if (source.rulesIn !== undefined && env !== undefined)
-    fail(`--env ${env}: a file of rules has no environments`);
+    fail(`--env ${env}: a rules file has no environments`);
   const code = source.rulesIn === undefined ? analyzeCode(source) : undefined;
   const unread = code?.files.length === 0 ? findAdjacentRulesFile(path) : undefined;
   const options = { env, code, unread };
@@ -62,14 +62,14 @@ export function findRules(
   // The project has no rules yet.
   const isNew = lists.every(({ tables, vars }) => tables.length === 0 && vars.RULES === undefined);
   if (file === undefined && isNew && source.rulesIn === undefined && code?.ownRules === undefined)
-    return { ...createDefaultDeployment(defaultLimit, `${path} has none`), proxies, home };
+    return { ...createDefaultDeployment(defaultLimit, `${path} has no rules`), proxies, home };
   const { problems, ...report } = checkSource(source, options);
   const envProblems = problems.filter((problem) => problem.env === lists[0]?.env);
   if (envProblems.length > 0) {
     console.error(formatProblems(path, { ...report, problems: envProblems, bindings: [], warnings: [] }));
     const hint =
       isNew && code?.ownRules !== undefined
-        ? ". To try rules that are in code, copy them into a file and name it: --rules rules.json"
+        ? ". To replay rules that are defined in code, copy them into a file and pass it: --rules rules.json"
         : "";
     fail(`${path}: ${formatCount(envProblems.length, "problem")}${hint}`);
   }
@@ -91,7 +91,7 @@ export function findRules(
  */
 export function getTrustedProxies(vars: RuleList["vars"] = {}): TrustedProxies | undefined {
   const { proxies, problems } = parseTrustedProxies(process.env.TRUSTED_PROXIES ?? vars.TRUSTED_PROXIES);
-  for (const { name, found, allowed } of problems) fail(`${name} has ${found}: ${allowed} is allowed`);
+  for (const { name, found, allowed } of problems) fail(`${name}: expected ${allowed}, got ${found}`);
   return proxies;
 }
 
@@ -112,7 +112,7 @@ function createDefaultDeployment({ limit, window = DEFAULT_WINDOW }: TrialLimit,
   const parsed = parseRules([table]);
   if (!parsed.ok) fail(`--limit ${limit}/${window}: expected ${parsed.problems[0]?.allowed}`);
   return {
-    from: `none, as ${reason}: each client is counted by its address`,
+    from: `a default limit per IP address, because ${reason}`,
     tables: [table],
     enforce: true,
     secret: undefined,

@@ -100,7 +100,7 @@ export async function runReplay(
           progress,
         ),
     );
-    if (log.count === 0) fail(`no request lies in that time: the log holds ${formatRange(range)}`);
+    if (log.count === 0) fail(`no requests in that time range: the log covers ${formatRange(range)}`);
     const fields = live?.fields ?? seen;
     const trials = planTrials(deployment, fields, options.quotas, options.rule, live !== undefined);
     const axis = createTimeAxis(seen.first, seen.last);
@@ -117,7 +117,7 @@ export async function runReplay(
     const selected = selectClients(trials, tallies, seen, axis);
     const proposer = survey && new Proposer(survey, seen.busiest);
     await collectDetails({ entries, count: log.count }, trials, selected, proposer);
-    const proposal = proposer?.buildProposal(deployment.home);
+    const proposal = proposer?.buildProposal(deployment.home, summary);
     return { summary, seen, trials, axis, tallies, selected, requests: log.count, proposal };
   } finally {
     log.close();
@@ -206,7 +206,7 @@ const collectDetails = (
   proposer: Proposer | undefined,
 ): Promise<void> => {
   const collector = new HistoryCollector(deployed, tracked);
-  return forEachWithProgress(requests, "looked at", (entry, number) => {
+  return forEachWithProgress(requests, "analyzed", (entry, number) => {
     collector.add(entry, number);
     overall.add(entry, number);
     proposer?.add(entry);

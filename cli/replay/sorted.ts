@@ -118,7 +118,7 @@ export class SortedLog {
         done += writeSync(this.#file, block, done, block.length - done, this.#bytesWritten + done);
     } catch (error) {
       fail(
-        `cannot write to ${tmpdir()}, where a long log is sorted: ${getErrorMessage(error)} (TMPDIR names another folder)`,
+        `cannot write a temporary file to ${tmpdir()}: ${getErrorMessage(error)} (set TMPDIR to use another directory)`,
       );
     }
     this.#bytesWritten += block.length;
@@ -151,7 +151,7 @@ function openTemporaryFile(): number {
     return file;
   } catch (error) {
     return fail(
-      `cannot write to ${tmpdir()}, where a long log is sorted: ${getErrorMessage(error)} (TMPDIR names another folder)`,
+      `cannot write a temporary file to ${tmpdir()}: ${getErrorMessage(error)} (set TMPDIR to use another directory)`,
     );
   }
 }

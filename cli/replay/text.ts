@@ -1,18 +1,19 @@
 /** Formats the report as plain text, starting with a summary of what each rule would do. */
 
 import { formatLogText } from "../logs/display.ts";
+import { formatLineCounts } from "../logs/summary.ts";
 import { formatProposal } from "../propose/format.ts";
 import { formatCount, formatNumber, formatShortDuration, formatTable } from "../terminal/columns.ts";
 import {
   buildDenialLists,
   formatClientName,
-  formatGap,
   formatLimit,
+  formatMainActivity,
   formatPeakUsage,
   formatPercent,
   formatTimestamp,
   formatVerdict,
-  getLogWarnings,
+  getCaveats,
 } from "./format.ts";
 import type { ClientReport, ReplayReport, RequestCount, RuleReport } from "./report.ts";
 
@@ -23,7 +24,7 @@ export function formatReport(report: ReplayReport, measured: readonly string[] =
     ...report.rules.flatMap(formatRuleSections),
     ...measured,
     formatInputs(report),
-    [...report.gaps.map(formatGap), ...report.notes, ...getLogWarnings(report)]
+    getCaveats(report)
       .map((note) => `! ${note}`)
       .join("\n"),
     report.proposal === undefined ? "" : formatProposal(report.proposal),
@@ -41,16 +42,16 @@ function formatRuleSections(rule: RuleReport): readonly string[] {
     most.length === 0
       ? ""
       : [
-          `${name}: who would be denied`,
+          `${name}: rejected clients`,
           ...most.map((client) => formatDeniedClient(client)),
           ...(others > 0 ? [`  … and ${formatCount(others, "other client")}`] : []),
         ].join("\n\n"),
     nearest.length === 0
       ? ""
-      : `${name}: who came closest without a denial\n\n${indent(formatTable([["client", "used", "requests", "mostly"], ...nearest.map((client) => buildNearClientRow(client, rule))], 1, [3]))}`,
+      : `${name}: clients closest to the limit\n\n${indent(formatTable([["client", "used", "requests", "activity"], ...nearest.map((client) => buildNearClientRow(client, rule))], 1, [3]))}`,
     limits.length < 2
       ? ""
-      : `${name}: other limits\n\n${indent(formatTable([["limit", "clients denied", "requests denied", ""], ...buildLimitRows(rule)], 1, [3]))}`,
+      : `${name}: other limits\n\n${indent(formatTable([["limit", "clients rejected", "requests rejected", ""], ...buildLimitRows(rule)], 1, [3]))}`,
   ];
 }
 
@@ -58,7 +59,7 @@ const indent = (text: string): string => text.replace(/^/gm, "  ");
 
 function formatDeniedClient({ key, requests, denied, denials, agents }: ClientReport): string {
   const lines = [
-    `${formatClientName(key)}: ${formatNumber(denied)} of ${formatCount(requests, "request")} denied`,
+    `${formatClientName(key)}: ${formatNumber(denied)} of ${formatCount(requests, "request")} rejected`,
   ];
   for (const { title, paths, others } of buildDenialLists(denials))
     lines.push(
@@ -75,7 +76,7 @@ const buildNearClientRow = (client: ClientReport, rule: RuleReport): readonly st
   formatClientName(client.key),
   formatPeakUsage(client, rule),
   formatNumber(client.requests),
-  formatLogText(client.paths[0]?.text ?? ""),
+  formatMainActivity(client),
 ];
 
 const buildLimitRows = ({ limits }: RuleReport): readonly (readonly string[])[] =>
@@ -83,13 +84,14 @@ const buildLimitRows = ({ limits }: RuleReport): readonly (readonly string[])[] 
     formatLimit(row),
     formatNumber(row.deniedClients),
     `${formatNumber(row.denied)} (${formatPercent(row.denied, row.requests)})`,
-    row.own ? "the rule's own" : "",
+    row.own ? "current" : "",
   ]);
 
 function formatInputs({ log, slice, run, requests, clientCount }: ReplayReport): string {
-  const span = `${formatTimestamp(slice.from)} on, within ${formatShortDuration(slice.spanMs)}`;
+  const span = `in ${formatShortDuration(slice.spanMs)}, starting ${formatTimestamp(slice.from)} UTC`;
   return [
-    `log    ${formatLogText(log.path)}: ${formatCount(requests, "request")} of ${formatCount(clientCount, "client")}, from ${span} (UTC)`,
+    `log    ${formatLogText(log.path)}: ${formatLineCounts(log.files)}`,
+    `       ${formatCount(requests, "request")} from ${formatCount(clientCount, "client")} ${span}`,
     `rules  ${formatLogText(run.rules)}`,
   ].join("\n");
 }

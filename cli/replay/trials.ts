@@ -64,7 +64,7 @@ export function planTrials(
   const isReported = ({ name }: Rule): boolean => only === undefined || name === only;
   if (only !== undefined && !configured.some(isReported)) {
     const names = [...new Set(configured.map(({ name }) => name))].join(", ");
-    fail(`--rule ${only}: there is no such rule; there are ${names}`);
+    fail(`--rule ${only}: no such rule. Expected one of: ${names}`);
   }
   const active = rules.filter(isEnforced);
   const dormant = rules.filter((rule) => !isEnforced(rule));
@@ -91,7 +91,7 @@ export function planTrials(
   );
   if (deployed.length + others.length > TRIALS_MAX)
     fail(
-      `${deployed.length + others.length} runs are too many at once: choose one rule with --rule NAME, or fewer limits`,
+      `${deployed.length + others.length} combinations of rules and limits are too many: select one rule with --rule NAME, or pass fewer limits`,
     );
   const gaps = adapted
     .flatMap((adaptedRule) => adaptedRule.gaps)
@@ -137,7 +137,7 @@ function getDormantReason({ mode, action, isCandidate }: Rule, { enforce }: Depl
   if (!enforce) return "ENFORCE is off";
   return mode === "shadow"
     ? "in shadow mode"
-    : `it ${action.kind === "tag" ? "tags requests" : "denies"} only`;
+    : `it only ${action.kind === "tag" ? "tags" : "rejects"} requests`;
 }
 
 /** Creates a trial that differs from the deployment in one limit only. */

@@ -10,7 +10,7 @@ import type { Labelled } from "./terms.ts";
 
 export interface Line extends Labelled {
   readonly text: string;
-  readonly label: Label | "unclear";
+  readonly label: Label | "person" | "brute-force" | "flood" | "unclear";
   /** How a miss is told: the part that the client plays, or its first line. */
   readonly who: string;
 }
@@ -42,12 +42,12 @@ export function madeUpLog(site: Site, days: readonly number[]): LabelledLog {
 }
 
 /** Ends the command for a log that has no labels. */
-export function realLog(path: string): LabelledLog {
+export function realLog(path: string, labelFile = "labels.txt"): LabelledLog {
   const bytes = unpacked(path);
   const hash = createHash("sha256").update(bytes).digest("hex");
-  const parts = readFileSync(new URL("labels.txt", import.meta.url), "utf8").split(/^log /m);
+  const parts = readFileSync(new URL(labelFile, import.meta.url), "utf8").split(/^log /m);
   const [head = "", ...rows] =
-    parts.find((part) => part.includes(hash))?.split("\n") ?? fail(`${path} is no log that labels.txt knows`);
+    parts.find((part) => part.includes(hash))?.split("\n") ?? fail(`${labelFile} has no labels for ${path}`);
   const labels = new Map(
     rows.flatMap((row) => {
       const [label, ...numbers] = row.split(" ");

@@ -1,19 +1,22 @@
 /** `npm run proposals -- [LOG...]`: how proposed rules treat clients that were labelled beforehand. */
 
+import { LOGS_MAX } from "../../cli/replay/options.ts";
 import { formatTable } from "../../cli/terminal/columns.ts";
 import { parseOptions, runCli } from "../../cli/terminal/run.ts";
 import { SITES } from "./days.ts";
+import { scoreHalves } from "./halves.ts";
 import { type Line, madeUpLog, realLog } from "./logs.ts";
 import { type Outcome, score } from "./score.ts";
 import { isTuning, MADE_UP_DAYS } from "./terms.ts";
 
-const HELP = `npm run proposals -- [LOG...] [--tuning]
+const HELP = `npm run proposals -- [LOG...] [--tuning | --halves]
 
 Proposes rules for every second day of labelled logs, enforces them on the other days, and counts who is denied. Labels are
 model-labelled. "Told apart" are the others that sent over three times what any honest client did (terms.ts).
 
 LOG       the real logs that labels.txt names, besides three made-up sites
 --tuning  use the tuning days only, half of them against the other half: for work on the proposals
+--halves  instead, propose rules from the first half of each log in halves-labels.txt, and enforce them on the second half
 
 Exit code: 1 if an honest client is denied, or fewer than nine in ten of those that can be told apart.
 `;
@@ -27,9 +30,14 @@ function listed(names: readonly string[]): string {
 }
 
 void runCli(async () => {
-  const { values, positionals } = parseOptions({ tuning: { type: "boolean" } }, HELP, 2);
+  const { values, positionals } = parseOptions(
+    { tuning: { type: "boolean" }, halves: { type: "boolean" } },
+    HELP,
+    LOGS_MAX,
+  );
+  if (values.halves) return (await scoreHalves(positionals)) ? 0 : 1;
   const days = Array.from({ length: MADE_UP_DAYS }, (_, day) => day);
-  const logs = [...positionals.map(realLog), ...SITES.map((site) => madeUpLog(site, days))];
+  const logs = [...positionals.map((path) => realLog(path)), ...SITES.map((site) => madeUpLog(site, days))];
   const rows = [["log", "rules", "shadow", "honest denied", "told apart, denied", "all others", "unclear"]];
   const misses: string[] = [];
   let isMet = true;

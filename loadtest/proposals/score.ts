@@ -4,7 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DEFAULT_DESTINATION } from "../../cli/propose/destination.ts";
 import { proposeFromLogs } from "../../cli/propose/logs.ts";
-import type { Proposal } from "../../cli/propose/proposal.ts";
+import type { Proposal, ProposedRule } from "../../cli/propose/proposal.ts";
+import type { RuleTable } from "../../cli/replay/rule-table.ts";
 import { runReplay } from "../../cli/replay/run.ts";
 import type { Line } from "./logs.ts";
 import { toldApart } from "./terms.ts";
@@ -24,15 +25,12 @@ export interface Score {
   readonly toldApart: Outcome;
 }
 
-/**
- * Rules in shadow mode are enforced, too.
- * @param whole all days, whose honest clients others have to be told from
- */
-export async function score(
+/** Proposes rules from some lines, and enforces them on others. Rules in shadow mode are enforced too. */
+export async function proposeAndEnforce(
   learnt: readonly Line[],
   tried: readonly Line[],
-  whole: readonly Line[],
-): Promise<Score> {
+  adjust: (rule: ProposedRule) => RuleTable = ({ rule }) => rule,
+): Promise<{ readonly proposal: Proposal; readonly rejected: readonly Line[] }> {
   const folder = mkdtempSync(join(tmpdir(), "onecount-proposals-"));
   const logOf = (name: string, lines: readonly Line[]): readonly string[] => {
     writeFileSync(join(folder, name), lines.map(({ text }) => `${text}\n`).join(""));
@@ -40,7 +38,7 @@ export async function score(
   };
   try {
     const proposal = await proposeFromLogs(logOf("learnt", learnt), {}, DEFAULT_DESTINATION);
-    const tables = proposal.rules.map(({ rule }) => ({ ...rule, mode: "enforce" }));
+    const tables = proposal.rules.map((rule) => ({ ...adjust(rule), mode: "enforce" }));
     const { tallies, requests } = await runReplay(
       { from: "", tables, enforce: true, secret: undefined, home: DEFAULT_DESTINATION },
       {
@@ -53,29 +51,35 @@ export async function score(
       },
     );
     if (requests !== tried.length) throw new Error(`${requests} of ${tried.length} lines were replayed`);
-    const denied = new Set(
-      tried.filter((_, number) => tallies[0]?.denied.has(number)).map(({ client }) => client),
-    );
-    const clients = [...new Map(tried.map((line) => [line.client, line])).values()];
-    const told = toldApart(
-      tried,
-      whole.filter(({ label }) => label === "honest"),
-    );
-    const outcome = (label: Line["label"], among = clients): Outcome => {
-      const those = (isDenied: boolean): readonly string[] =>
-        among
-          .filter((one) => one.label === label && denied.has(one.client) === isDenied)
-          .map(({ who }) => who);
-      return { denied: those(true), passed: those(false) };
-    };
-    return {
-      ...{ proposal, honest: outcome("honest"), unclear: outcome("unclear"), others: outcome("other") },
-      toldApart: outcome(
-        "other",
-        clients.filter(({ client }) => told.has(client)),
-      ),
-    };
+    return { proposal, rejected: tried.filter((_, number) => tallies[0]?.denied.has(number)) };
   } finally {
     rmSync(folder, { recursive: true });
   }
+}
+
+/** @param whole all days, whose honest clients others have to be told from */
+export async function score(
+  learnt: readonly Line[],
+  tried: readonly Line[],
+  whole: readonly Line[],
+): Promise<Score> {
+  const { proposal, rejected } = await proposeAndEnforce(learnt, tried);
+  const denied = new Set(rejected.map(({ client }) => client));
+  const clients = [...new Map(tried.map((line) => [line.client, line])).values()];
+  const told = toldApart(
+    tried,
+    whole.filter(({ label }) => label === "honest"),
+  );
+  const outcome = (label: Line["label"], among = clients): Outcome => {
+    const those = (isDenied: boolean): readonly string[] =>
+      among.filter((one) => one.label === label && denied.has(one.client) === isDenied).map(({ who }) => who);
+    return { denied: those(true), passed: those(false) };
+  };
+  return {
+    ...{ proposal, honest: outcome("honest"), unclear: outcome("unclear"), others: outcome("other") },
+    toldApart: outcome(
+      "other",
+      clients.filter(({ client }) => told.has(client)),
+    ),
+  };
 }

@@ -108,7 +108,7 @@ describeInBrowser("the page of a replay", () => {
     await page.getByText("203.0.113.66", { exact: true }).click();
     await page.locator("details").getByText(EVIL).waitFor();
     expect(await page.locator("script, img, iframe, link, [style]").count()).toBe(0);
-    expect(await page.title()).toBe("Who would have been denied");
+    expect(await page.title()).toBe("Rate limit replay");
     expect(wrongs).toEqual([]);
   });
 
@@ -119,7 +119,7 @@ describeInBrowser("the page of a replay", () => {
       script.textContent = "document.title = 'hit'";
       document.body.append(script);
     });
-    expect(await page.title()).toBe("Who would have been denied");
+    expect(await page.title()).toBe("Rate limit replay");
   });
 });
 

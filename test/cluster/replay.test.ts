@@ -61,7 +61,7 @@ describe("a replay", { concurrent: false }, () => {
     expect(found.log.shown).toEqual([
       {
         lineNumber: 31,
-        problem: "neither a known log format nor JSON",
+        problem: "not a known log format or JSON",
         text: "not a request",
       },
     ]);

@@ -19,8 +19,8 @@ it("names who would have been denied, and writes the page, in a folder without a
     ...["replay", "access.log", "--limit", "20,40", "--html", "page.html"],
   );
   expect([code, stderr]).toEqual([0, ""]);
-  expect(stdout.split("\n")[0]).toBe("all (20 per 1m) would deny 1 client, 30 of 60 requests");
-  expect(stdout).toContain("203.0.113.80: 30 of 50 requests denied");
+  expect(stdout.split("\n")[0]).toBe("all (20 per 1m) would reject 30 of 60 requests, from 1 client");
+  expect(stdout).toContain("203.0.113.80: 30 of 50 requests rejected");
   expect(stdout).toContain("20 × GET /api/stock\n    python-requests/2.32.3");
   expect(stdout).toMatch(/40 per 1m +1 +10 \(17 %\)/);
   expect(readFileSync(join(folder, "page.html"), "utf8")).toContain("<b>203.0.113.80</b>");

@@ -64,12 +64,12 @@ describe("a line in common or combined format", () => {
   test("whose user name holds a bracket is not parsed, because it could forge a time", () => {
     // Servers write a quote within a field as \\x22, and leave brackets as they are.
     const forged = COMMON.replace("- -", String.raw`- x [01/Jan/2020:00:00:00 +0000] \x22GET / HTTP/1.1\x22`);
-    expect(problem(parseLine(forged))).toMatch(/neither/);
-    expect(problem(parseLine(COMMON.replace("- -", "- ';echo '[S]';")))).toMatch(/neither/);
+    expect(problem(parseLine(forged))).toMatch(/not a known log format/);
+    expect(problem(parseLine(COMMON.replace("- -", "- ';echo '[S]';")))).toMatch(/not a known log format/);
   });
 
   test("that is none says why", () => {
-    expect(problem(parseLine("hello"))).toMatch(/neither/);
+    expect(problem(parseLine("hello"))).toMatch(/not a known log format/);
     expect(problem(parseLine(COMMON.replace("17/Dec", "31/Feb")))).toMatch(/time/);
     expect(problem(parseLine(COMMON.replace("203.0.113.9", "host.example")))).toMatch(/address/);
   });
@@ -145,9 +145,9 @@ describe("a line of JSON", () => {
   });
 
   test("that lacks something names it", () => {
-    expect(problem(parseLine("{"))).toBe("broken JSON");
+    expect(problem(parseLine("{"))).toBe("invalid JSON");
     expect(problem(parseLine(json({ ...base, time: undefined })))).toMatch(/no time/);
-    expect(problem(parseLine(json({ ...base, time: "soon" })))).toMatch(/unreadable time/);
+    expect(problem(parseLine(json({ ...base, time: "soon" })))).toMatch(/invalid timestamp/);
     expect(problem(parseLine(json({ ...base, remote_addr: undefined })))).toMatch(/no client/);
     expect(problem(parseLine(json({ ...base, path: undefined })))).toMatch(/no path/);
   });

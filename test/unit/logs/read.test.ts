@@ -34,8 +34,8 @@ describe("a packed log", () => {
     );
     const clients = await clientsOf(many);
     expect([clients.length, new Set(clients).size, clients.at(-1)]).toEqual([500, 500, "192.0.1.243"]);
-    await expect(readText(many.subarray(0, many.length - 9))).rejects.toThrow(/the \.zst is cut off/);
-    await expect(readText(many.fill(0xff, 20, 60))).rejects.toThrow(/the \.zst is damaged/);
+    await expect(readText(many.subarray(0, many.length - 9))).rejects.toThrow(/the \.zst file is truncated/);
+    await expect(readText(many.fill(0xff, 20, 60))).rejects.toThrow(/the \.zst file is corrupt/);
   });
 
   test("that Node cannot unpack is refused with the command that can", async () => {
@@ -50,17 +50,18 @@ describe("a packed log", () => {
     tar.write("access.log");
     tar.write("ustar", 257);
     await expect(readText(tar)).rejects.toThrow(/tar archive.*tar -xOf/);
-    await expect(readText(gzipSync(tar))).rejects.toThrow(/tar -xzOf/);
+    await expect(readText(gzipSync(tar))).rejects.toThrow(/gzip -dc \S+ \| tar -xOf - \|/);
+    await expect(readText(zlib.zstdCompressSync(tar))).rejects.toThrow(/zstd -dc \S+ \| tar -xOf - \|/);
   });
 
   test("that was cut off or damaged says so", async () => {
     const zipped = gzipSync(`${LINE}\n`.repeat(5_000));
     await expect(readText(zipped.subarray(0, zipped.length / 2))).rejects.toThrow(
-      /the \.gz is cut off \(after line/,
+      /the \.gz file is truncated \(after line/,
     );
     const damaged = Buffer.from(zipped);
     damaged.fill(0xff, 20, 60);
-    await expect(readText(damaged)).rejects.toThrow(/the \.gz is damaged/);
+    await expect(readText(damaged)).rejects.toThrow(/the \.gz file is corrupt/);
   });
 });
 
@@ -125,7 +126,7 @@ test("a request that several records tell of counts once", async () => {
   const { file } = await readText(ids.join("\n"));
   expect([file.parsed, file.reasons]).toMatchObject([
     2,
-    [{ count: 2, problem: "one more line about the same request" }],
+    [{ count: 2, problem: "a duplicate of an earlier request" }],
   ]);
 });
 
@@ -143,9 +144,9 @@ test("standard input is a log named -", () => {
 describe("a log that cannot be used", () => {
   test("fails with one clear line", async () => {
     await expect(readText("")).rejects.toThrow(/is empty/);
-    await expect(readText("no\nlog\n")).rejects.toThrow(/no usable line among 2; line 1: neither/);
+    await expect(readText("no\nlog\n")).rejects.toThrow(/no usable lines \(2 skipped\); line 1: not a known/);
     await expect(readText("ClientIP,EdgeStartTimestamp,ClientRequestURI\n")).rejects.toThrow(
-      /a header and no requests/,
+      /a header but no requests/,
     );
     await expect(readLogs([join(folder, "none")], {}, () => {})).rejects.toThrow(/there is no such file/);
     await expect(readLogs([folder], {}, () => {})).rejects.toThrow(/it is a directory/);
@@ -158,13 +159,13 @@ describe("a log that cannot be used", () => {
       ScriptName: "a",
     };
     for (const [line, words] of [
-      [JSON.stringify(trace), /Workers Trace Events: they name no client/],
+      [JSON.stringify(trace), /Workers Trace Events: this dataset has no IP addresses/],
       ["GET https://a.example/ - Ok @ 1/12/2026, 7:27:00 AM", /--format json/],
       ["2026/01/12 07:27:00 [error] 31#31: *1 open() failed, client: 203.0.113.9", /error log/],
       ['"203.0.113.9",1506702504433000200,"3a6050bcbe121a87"', /a table without a header/],
-      [LINE.replace("203.0.113.9", "client7.example.net"), /a host name, not an address/],
-      [from("-"), /no client, just/],
-      ['{"time":"01/12/2026 07:27:00","ip":"203.0.113.9","method":"GET","path":"/"}', /may mean two days/],
+      [LINE.replace("203.0.113.9", "client7.example.net"), /a host name, not an IP address/],
+      [from("-"), /the client field is "-"/],
+      ['{"time":"01/12/2026 07:27:00","ip":"203.0.113.9","method":"GET","path":"/"}', /ambiguous date/],
     ] as const) {
       await expect(readText(`${line}\n`)).rejects.toThrow(words);
     }
@@ -199,18 +200,20 @@ describe("names of the log's own", () => {
   test("that the log lacks are told, and never replaced by others", async () => {
     await expect(readText(own)).rejects.toThrow(/no time .*--fields time=NAME/);
     await expect(readText(own, { client: "guest", fields: { time: "when", path: "page" } })).rejects.toThrow(
-      'no "guest", which is to hold the client',
+      'the client field "guest" is missing',
     );
   });
 
   test("are refused for lines without names", async () => {
-    await expect(readText(LINE, { client: "x-real-ip" })).rejects.toThrow(/--client takes first or last/);
-    await expect(readText(LINE, { fields: { time: "when" } })).rejects.toThrow(/no names/);
+    await expect(readText(LINE, { client: "x-real-ip" })).rejects.toThrow(
+      /--client accepts only first or last/,
+    );
+    await expect(readText(LINE, { fields: { time: "when" } })).rejects.toThrow(/no field names/);
   });
 
   test("that nothing is read by are refused", async () => {
     await expect(readText(own, { fields: { tiem: "when" } })).rejects.toThrow(
-      /--fields "tiem=when": time, client/,
+      /--fields "tiem=when": expected one of time, client/,
     );
     await expect(readText(own, { client: "" })).rejects.toThrow(/--client/);
   });
@@ -256,7 +259,7 @@ describe("the client of a log from behind a proxy", () => {
       .join("");
     const { entries, file } = await readText(log);
     expect(entries.map(({ client }) => client)).toEqual(all);
-    expect(file.warnings).toEqual([expect.stringMatching(/of 192\.0\.2\.7 was not believed/)]);
+    expect(file.warnings).toEqual([expect.stringMatching(/from 192\.0\.2\.7 was ignored/)]);
     const plain = await readText(log, { client: "remote_addr" });
     expect(plain.entries.map(({ client }) => client)).toEqual(all);
     expect(plain.file.warnings).toEqual([]);
@@ -273,7 +276,7 @@ describe("the client of a log from behind a proxy", () => {
     ]);
     const edges = all.map((_, index) => `${from(`172.68.${index}.7`)}\n`).join("");
     expect((await readText(edges)).file.warnings).toEqual([
-      expect.stringMatching(/Cloudflare's own addresses.*--client/),
+      expect.stringMatching(/Cloudflare's IP addresses.*--client/),
     ]);
   });
 });
@@ -308,10 +311,10 @@ describe("a table that a spreadsheet saved", () => {
 
   test("is refused where it lost or changed a value", async () => {
     await expect(readText(rows("1.76596E+18"))).rejects.toThrow(/a spreadsheet rounded/);
-    await expect(readText(rows("17/12/2025 09:03"))).rejects.toThrow(/may mean two days/);
+    await expect(readText(rows("17/12/2025 09:03"))).rejects.toThrow(/ambiguous date/);
     await expect(readText(rows("2025-12-17 09:03"))).rejects.toThrow(/without seconds/);
     await expect(readText(rows("2025-12-17T09:03:01Z").replaceAll('"', ""))).rejects.toThrow(
-      /more or fewer columns/,
+      /different number of columns/,
     );
   });
 });

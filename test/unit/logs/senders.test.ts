@@ -47,7 +47,7 @@ test("one address with many forwarded ones is said to be a proxy's, until it is 
     combined("162.158.90.10", `192.0.2.${at}, 198.51.100.7`),
   );
   expect((await read(lines.join(""))).file.warnings).toEqual([
-    expect.stringMatching(/from 198\.51\.100\.7, .* a proxy, .*TRUSTED_PROXIES/),
+    expect.stringMatching(/from 198\.51\.100\.7, .* a proxy .*TRUSTED_PROXIES/),
   ]);
   expect((await read(lines.join(""), "198.51.100.7")).file.warnings).toEqual([]);
 });

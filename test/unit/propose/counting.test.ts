@@ -2,8 +2,7 @@
 import { expect, it } from "vitest";
 import { ClientClassifier } from "../../../cli/propose/classifier.ts";
 import { DEFAULT_DESTINATION } from "../../../cli/propose/destination.ts";
-import { formatProposalReasons } from "../../../cli/propose/format.ts";
-import { classifyByGroups } from "../../../cli/propose/groups.ts";
+import { createRequestClassifier } from "../../../cli/propose/groups.ts";
 import { PeakTracker, WINDOW_NAMES, WINDOWS } from "../../../cli/propose/peak-rates.ts";
 import { Proposer } from "../../../cli/propose/proposer.ts";
 import { SiteProfiler } from "../../../cli/propose/site-profile.ts";
@@ -44,22 +43,18 @@ it.each([2, 30, 200])(
 
 it("a busy client stays exact while a flood of others is forgotten", async () => {
   const log = times(500, (at) =>
-    line(at % 5 ? `10.0.${at >> 8}.${at & 255}` : "192.0.2.1", at / 10, "GET /"),
+    line(at % 5 ? `10.0.${at >> 8}.${at & 255}` : "192.0.2.1", at / 10, `GET /${at}`),
   );
-  const census = new ClientClassifier(new SiteProfiler().site, undefined, 20);
+  const { site } = new SiteProfiler();
+  const classify = createRequestClassifier(site);
+  const census = new ClientClassifier(site, undefined, 20);
   for (const entry of (await readText(log)).entries)
-    census.add(
-      entry.client,
-      entry.client,
-      entry,
-      { ...classifyByGroups(["pages"]), path: 0 },
-      (entry.at - START) / 1_000,
-    );
+    census.add(entry.client, entry.client, entry, classify(entry), (entry.at - START) / 1_000);
   census.end();
-  expect([census.honest.get("pages")?.peaks["1m"], census.cutAt]).toEqual([100, 1]);
+  expect([census.legitimate.getBuckets("pages", "1m")[0]?.peak, census.cutAt]).toEqual([100, 1]);
 });
 
-it("among thousands of clients a late one counts as soon as it could raise a limit", async () => {
+it("among thousands of clients only the least active ones are sampled", async () => {
   const crowd = times(2_100, (at) => line(`10.0.${at >> 8}.${at & 255}`, 0, "GET /"));
   const late = times(6, (at) => line(`2001:db8::${at + 1}`, 1 + at, "GET /"));
   const { entries } = await readText(crowd + late);
@@ -69,9 +64,8 @@ it("among thousands of clients a late one counts as soon as it could raise a lim
   for (const entry of entries) survey.add(entry);
   const proposer = new Proposer(survey, requests);
   for (const entry of entries) proposer.add(entry);
-  expect(proposer.buildProposal(DEFAULT_DESTINATION).rules).toMatchObject([
-    { honest: 6, busiest: "2001:db8::/64" },
-  ]);
+  const [pages] = proposer.buildProposal(DEFAULT_DESTINATION, { files: [] }).rules;
+  expect(pages).toMatchObject({ limit: 30, honest: 6, busiest: "2001:db8::/64" });
 });
 
 const RULE: LiveRule = {
@@ -79,7 +73,7 @@ const RULE: LiveRule = {
   ...{ algorithm: "sliding-window", mode: "enforce", guarantee: "" },
 };
 
-it("the page says the replay's words and figures for the same requests", async () => {
+it("the dashboard and the replay find the same clients in the same requests", async () => {
   const program = { agent: "curl/8", referer: "-" };
   const log = [
     times(41, (person) =>
@@ -108,9 +102,8 @@ it("the page says the replay's words and figures for the same requests", async (
   const later = epochMs(START + 3_600_000);
   auditor.advance(later);
   const figures = "busiest honest client: 41 a minute; 3 that are no people: 900 to 4,000";
-  expect(formatProposalReasons(proposer.buildProposal(DEFAULT_DESTINATION))).toContain(
-    `pages: 100 a minute (pages, for each address)\n    ${figures}\n`,
-  );
+  const [pages] = proposer.buildProposal(DEFAULT_DESTINATION, { files: [] }).rules;
+  expect(pages).toMatchObject({ honest: 41, suspects: [4_000, 2_000, 900] });
   const page = buildProposal(RULE, auditor.getDemand(later) as DemandSummary, []);
   expect(page.words).toContain(`Proposed: 100 a minute (${figures}).`);
   expect(page.line).toBe('candidate = { limit = 100, window = "1m" }');

@@ -34,9 +34,9 @@ it("writes the proposed rules with their reasons, and nothing the second time", 
   expect(await init()).toMatchObject({
     status: 0,
     stderr: "",
-    stdout: expect.stringContaining("busiest honest client: 1 in"),
+    stdout: expect.stringContaining("100 lines read, 0 skipped"),
   });
-  expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 10, api 30, pages 30, files 100" });
+  expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 10, api 100, pages 30, files 500" });
   const before = text();
   expect(await init()).toMatchObject({
     status: 0,
@@ -63,7 +63,7 @@ it("keeps the project's own rules, and gives files that answer before the Worker
     status: 0,
     stderr: expect.stringContaining("your own rules stay (login)"),
   });
-  expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 20, api 30, pages 30" });
+  expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 20, api 100, pages 30" });
 });
 
 it("prints the rules that it cannot add, and refuses a path beside logs", async () => {
@@ -74,7 +74,7 @@ it("prints the rules that it cannot add, and refuses a path beside logs", async 
     status: 1,
     stderr: expect.stringMatching(/Add to it:.*name = "login"/s),
   });
-  expect((await init("--client", "last")).stderr).toContain("no client in the last field");
+  expect((await init("--client", "last")).stderr).toContain("the last quoted field is not an IP address");
   expect((await init("--path", "/a")).stderr).toContain("leave one out");
 });
 

@@ -25,23 +25,27 @@ const proposalOf = async (log: string): Promise<Proposal> => JSON.parse(await re
 /** What only this site has to get right. */
 const SAID = {
   shop: [
-    /wrong-login: \d+ in 10 minutes.*\n {4}busiest honest client: \d+ in 10 minutes; 2 that are no people: \d+ to \d+\n/,
+    /wrong-login: 10 in 10 minutes.*\n(?: {4}.*\n)* {4}The limit stops \d suspects, at \d+ to \d+ in 10/,
     /Googlebot: 700 requests, verified.*\n.*allow = \["66\.249\.64\.0\/19"\]/,
-    /agent: calls itself Googlebot, from no network/,
-    /breadth: 100 or more different paths\n {4}no nights: requests in each of 24 hours/,
-    /pace: 600 pages a minute\n.*\n {4}agent: calls itself Scrapy/,
-    /failures: (\d+) of \1 log-ins failed/,
+    /user agent: claims to be Googlebot, but is outside/,
+    /paths: 100 or more different paths\n {4}no pause: active for 24 consecutive hours/,
+    /repetition: 600 pages a minute\n.*\n {4}user agent: Scrapy/,
+    /failures: (\d+) of \1 logins failed/,
   ],
-  dashboard: [/failures: \d+ log-ins, and hardly anything after them/, /files: \d,000 a minute/],
+  dashboard: [/repetition: \d+ login attempts, and little else/, /files: \d,000 a minute/],
   api: [/"key": \["header:x-api-key"\]/, /^(?!.*key-\d)/s],
 };
 
 it.each(SITES.filter((site) => isFull || site !== "dashboard"))(
-  "rules for one day of the %s deny no honest client on the next, and nine in ten others",
+  "rules for one day of the %s reject nine in ten abusers on the next, and no legitimate client except outliers",
   async (site) => {
     const [learnt = [], tried = []] = [0, 1].map((day) => madeUpLog(site, [day]).lines);
     const { proposal, honest, toldApart } = await score(learnt, tried, [...learnt, ...tried]);
-    expect(honest.denied).toEqual([]);
+    // The dashboard's office logs in more often than a single client may, and the proposal says so.
+    const clients = new Map(learnt.map(({ client, who }) => [client, who]));
+    const outliers = proposal.rules.flatMap((rule) => rule.outliers.map(({ client }) => clients.get(client)));
+    expect(honest.denied).toEqual(site === "dashboard" ? ["office"] : []);
+    expect(outliers).toEqual(expect.arrayContaining([...honest.denied]));
     expect(toldApart.denied.length).toBeGreaterThan(Math.max(2, 9 * toldApart.passed.length - 1));
     for (const said of SAID[site]) expect(formatProposal(proposal)).toMatch(said);
     const { ok, warnings, rules } = checkSource(readSource(file("rules.json", `{ ${proposal.text} }`)));
@@ -58,10 +62,14 @@ describe("the replay", () => {
   it("ends with rules to paste, in the language of the project's file", async () => {
     const text = await replay(PEOPLE);
     expect(text).toContain(
-      "pages: 50 a minute (pages, for each address)\n    busiest honest client: 25 a minute;",
+      "pages: 200 a minute (page requests, per IP address)\n    10 of 25 legitimate clients sent 16 a minute or more.\n",
     );
+    const files = { path: expect.arrayContaining(["/*.css", "/*.webp"]) };
     expect(parse(text.slice(text.indexOf("[[rules]]")))).toEqual({
-      rules: [{ name: "pages", limit: 50, window: "1m", threshold: 5 }],
+      rules: [
+        { name: "pages", match: { not: files }, limit: 200, window: "1m", threshold: 20 },
+        { name: "files", match: files, limit: 500, window: "1m", threshold: 50 },
+      ],
     });
   });
 
@@ -73,18 +81,19 @@ describe("the replay", () => {
       times(2_500, (at) => line("192.0.2.1", at, `GET /p/${at}`)),
     );
     const text = await replayLogs([log, "--rules", config], "replay");
-    expect(text).toContain('wrangler.json under "vars", in place of');
+    expect(text).toContain('wrangler.json under "vars", replacing');
     expect(text).toContain("… and at least 1,995 other paths");
   });
 
   it.each([
     ["covers less than 12 hours", times(25, (at) => line(`192.0.2.${at}`, at, "GET /"))],
-    ["has only 2 honest clients", line("192.0.2.1", 0, "GET /") + line("192.0.2.2", 80_000, "GET /")],
+    ["only 2 legitimate clients", line("192.0.2.1", 0, "GET /") + line("192.0.2.2", 80_000, "GET /")],
     ["has no user agents", PEOPLE.replaceAll(BROWSER, "-")],
-    ["has Cloudflare's addresses", PEOPLE.replaceAll("192.0.2.", "162.158.0.")],
-  ])("proposes shadow mode for a log that %s", async (why, log) => {
+    ["has Cloudflare's IP addresses", PEOPLE.replaceAll("192.0.2.", "162.158.0.")],
+  ])("proposes shadow mode with the reason: %s", async (why, log) => {
     const { rules } = await proposalOf(log);
     expect(rules.map(({ rule, doubts }) => [rule.mode, doubts])).toEqual([
+      ["shadow", [expect.stringContaining(why)]],
       ["shadow", [expect.stringContaining(why)]],
     ]);
   });
@@ -95,19 +104,19 @@ describe("the replay", () => {
       line("203.0.113.2", 600 * turn, "GET /feed", { agent: "FeedBot/1", referer: "-" }),
     );
     const { suspects, rules } = await proposalOf(PEOPLE + eager + feed + line("192.0.2.1", 1, "GET /a.css"));
-    expect([suspects, rules[0]?.limit, rules[0]?.busiest]).toEqual([[], 400, "203.0.113.1"]);
+    expect([suspects, rules[0]?.limit, rules[0]?.busiest]).toEqual([[], 200, "203.0.113.1"]);
   });
 
   it("counts all log-ins where a rare refusal is no wrong password", async () => {
     const logins = times(40, (at) =>
       line(`192.0.2.${at}`, at, "POST /login", { status: at === 0 ? 403 : 200 }),
     );
-    expect((await proposalOf(logins)).rules.map(({ name }) => name)).toEqual(["login", "pages"]);
+    expect((await proposalOf(logins)).rules.map(({ name }) => name)).toEqual(["login", "pages", "files"]);
   });
 
   it("counts the addresses of one IPv6 network as one client", async () => {
     const log = times(40, (at) => line(`2001:db8::${at + 1}`, at, "GET /"));
-    expect((await proposalOf(log)).rules[0]).toMatchObject({ honest: 40, busiest: "2001:db8::/64" });
+    expect((await proposalOf(log)).rules[0]?.outliers).toMatchObject([{ peak: 40, client: "2001:db8::/64" }]);
   });
 
   it("puts no path into a rule that the site did not serve, or that is not plain, and shows agents as text", async () => {
@@ -117,10 +126,10 @@ describe("the replay", () => {
       line("203.0.113.8", 0, "POST /{a}*/login");
     const page = join(folder, "page.html");
     const text = await replay(PEOPLE + log, "--html", page);
-    expect(text.slice(text.indexOf("[[rules]]"))).not.toMatch(/login|api|\.js/);
-    expect(text).toContain("agent: calls itself <script>");
+    expect(text.slice(text.indexOf("[[rules]]"))).not.toMatch(/login|api/);
+    expect(text).toContain("user agent: <script>");
     expect(text).not.toContain("\u009b");
-    expect(readFileSync(page, "utf8")).toMatch(/calls itself &lt;script&gt;.*<pre>\[\[rules\]\]/s);
+    expect(readFileSync(page, "utf8")).toMatch(/user agent: &lt;script&gt;.*<pre>\[\[rules\]\]/s);
   });
 });
 

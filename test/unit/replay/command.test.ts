@@ -49,9 +49,9 @@ describe("npx onecount replay", () => {
 
   it("says first what each rule would do, and then to whom and why", async () => {
     const text = await replay(LOG, ...RULES);
-    expect(text.split("\n\n")[0]).toBe("login (5 per 1m) would deny 1 client, 7 of 16 requests");
+    expect(text.split("\n\n")[0]).toBe("login (5 per 1m) would reject 7 of 16 requests, from 1 client");
     expect(text).toContain(
-      "203.0.113.9: 7 of 12 requests denied\n    denied from 2026-01-12 07:27:05 to 2026-01-12 07:27:11:\n      7 × POST /login\n",
+      "203.0.113.9: 7 of 12 requests rejected\n    rejected from 2026-01-12 07:27:05 to 2026-01-12 07:27:11:\n      7 × POST /login\n",
     );
     expect(text).toMatch(/198\.51\.100\.7 +4 of 5 +4 {2}POST \/login/);
   });
@@ -68,10 +68,10 @@ describe("npx onecount replay", () => {
     ];
     const rules = file("five.toml", LOGIN.replace(/match.*\n/, ""));
     expect(await replay(file("pay.log", log.join("")), "--rules", rules)).toContain(`
-  203.0.113.9: 1 of 8 requests denied
-    denied at 2026-01-12 07:27:03:
+  203.0.113.9: 1 of 8 requests rejected
+    rejected at 2026-01-12 07:27:03:
       1 × POST /pay
-    the limit was used up by:
+    the quota was used by:
       4 × GET files *.js
       1 × GET /cart
     curl/8.5
@@ -87,7 +87,7 @@ describe("npx onecount replay", () => {
   it("has its warnings on the page, too", async () => {
     const page = file("page.html", "");
     await replay(file("broken.log", `${line("192.0.2.1", 0)}no request\n`), ...RULES, "--html", page);
-    expect(readFileSync(page, "utf8")).toMatch(/To know.*<li>/);
+    expect(readFileSync(page, "utf8")).toMatch(/Notes.*<li>/);
   });
 
   it("tells what other limits would do", async () => {
@@ -126,7 +126,7 @@ describe("npx onecount replay", () => {
       ["keys", 1],
     ]);
     expect(gaps).toEqual([
-      { rule: "keys", lacks: "the header x-api-key", instead: "clients were told apart by their addresses" },
+      { rule: "keys", lacks: "the header x-api-key", instead: "clients were counted by IP address" },
     ]);
   });
 
@@ -147,7 +147,7 @@ describe("npx onecount replay", () => {
         [30, 10],
       ],
     ]);
-    expect(run.rules).toBe("none, as there is no file of them here: each client is counted by its address");
+    expect(run.rules).toBe("a default limit per IP address, because no configuration file was found");
   });
 
   it("counts by headers where the log has them", async () => {
@@ -173,29 +173,18 @@ describe("npx onecount replay", () => {
     });
   });
 
-  it("tells of the lines that were left out, if they are many, and three of them", async () => {
-    const few = file("few.log", `${readFileSync(LOG, "utf8")}no request\n`);
-    expect(await replay(few, ...RULES)).not.toContain("left out");
-    const many = file("many.log", `${line("192.0.2.1", 1)}${"no request\n".repeat(9)}`);
-    const text = await replay(many, ...RULES);
-    expect(text.split("\n\nproposed rules")[0]?.split("\n").slice(-4)).toEqual([
-      `! ${many}: 9 of 10 lines were left out (90 %), such as`,
-      ...[2, 3, 4].map((at) => expect.stringMatching(new RegExp(`^ {2}line ${at}: .+: no request$`))),
-    ]);
-  });
-
   it.each([
-    [[], "which log? npx --no-install onecount replay LOG (see --help)"],
-    [[LOG, "--limit", "0"], '--limit "0": up to 16 whole numbers from 1 on are allowed'],
-    [[LOG, "--for", "1m"], "--for says how long, and --from when that begins: add --from"],
+    [[], "no log file given. Usage: npx --no-install onecount replay LOG (see --help)"],
+    [[LOG, "--limit", "0"], '--limit "0": expected up to 16 positive integers'],
+    [[LOG, "--for", "1m"], "--for needs a start time: add --from"],
     [
       [LOG, "--from", "2030-01-01"],
-      "no request lies in that time: the log holds 2026-01-12T07:27:00Z to 2026-01-12T07:27:39Z",
+      "no requests in that time range: the log covers 2026-01-12T07:27:00Z to 2026-01-12T07:27:39Z",
     ],
-    [[LOG, ...RULES, "--rule", "logout"], "--rule logout: there is no such rule; there are login"],
+    [[LOG, ...RULES, "--rule", "logout"], "--rule logout: no such rule. Expected one of: login"],
     [
       [LOG, ...RULES, "--html", "nowhere/page.html"],
-      "cannot write nowhere/page.html: there is no folder nowhere",
+      "cannot write nowhere/page.html: the directory nowhere does not exist",
     ],
   ])("refuses %j in one line", async (args, words) => {
     const refused = replay(...args);

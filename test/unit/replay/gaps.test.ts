@@ -11,19 +11,19 @@ const rulesOf = (table: object): readonly Rule[] => read({ name: "r", limit: 5, 
 
 describe("a rule that asks for what the log does not have", () => {
   it.each([
-    [{ match: { hosts: ["a.example"] } }, "hosts", "all requests that it would otherwise cover were counted"],
+    [{ match: { hosts: ["a.example"] } }, "hosts", "that condition was ignored"],
+    [{ match: { headers: { "x-a": "*" } } }, "the header x-a", "that condition was ignored"],
+    [{ match: { country: ["DE"] } }, "countries", "that condition was ignored"],
     [
-      { match: { headers: { "x-a": "*" } } },
+      { match: { not: { headers: { "x-a": "1" } } } },
       "the header x-a",
-      "all requests that it would otherwise cover were counted",
+      "the exception in match.not was ignored",
     ],
-    [{ match: { country: ["DE"] } }, "countries", "all requests that it would otherwise cover were counted"],
-    [{ match: { not: { headers: { "x-a": "1" } } } }, "the header x-a", "no request was excepted"],
-    [{ key: ["ip", "cookie:id"] }, "the cookie id", "clients were told apart by their addresses"],
-    [{ key: ["country"] }, "countries", "clients were told apart by their addresses"],
-    [{ allow: ["header:x-a=1", "192.0.2.1"] }, "the header x-a", "nobody was allowed or denied by it"],
+    [{ key: ["ip", "cookie:id"] }, "the cookie id", "clients were counted by IP address"],
+    [{ key: ["country"] }, "countries", "clients were counted by IP address"],
+    [{ allow: ["header:x-a=1", "192.0.2.1"] }, "the header x-a", "those allow and deny entries were ignored"],
     [{ cost: { by: "header:x-cost", max: 5 } }, "the header x-cost", "each request was charged 1"],
-    [{ count: { status: 401 } }, "the answers' status", "every request was counted"],
+    [{ count: { status: 401 } }, "status codes", "every request was counted"],
   ])("%j is counted for more requests rather than fewer, and it is said", (table, lacks, instead) => {
     const [rule] = rulesOf(table);
     const { rule: counted, gaps } = adaptRuleToLog(rule as Rule, NOTHING);
@@ -52,8 +52,8 @@ describe("a rule that asks for what the log does not have", () => {
       gaps: [
         {
           rule: "r",
-          lacks: "how long requests took",
-          instead: "it was left out, as it limits how many are under way at once",
+          lacks: "request durations",
+          instead: "this concurrency limit was not replayed",
         },
       ],
     });
@@ -64,7 +64,7 @@ describe("a rule that asks for what the log does not have", () => {
     const fitted = rules.map((one) => adaptRuleToLog(one, NOTHING));
     expect(fitted.flatMap(({ rule }) => rule?.limit ?? [])).toEqual([5]);
     expect(fitted.flatMap(({ gaps }) => gaps)).toEqual([
-      { rule: "r", lacks: "the header x-plan", instead: "everybody was taken to have no plan" },
+      { rule: "r", lacks: "the header x-plan", instead: "every client got the default limit" },
     ]);
   });
 });

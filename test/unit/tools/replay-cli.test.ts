@@ -22,7 +22,7 @@ const refusalOf = (...args: string[]): Promise<string> =>
 
 describe("npm run replay refuses", () => {
   it.each([
-    ["", "which log? npm run replay -- LOG (see --help)"],
+    ["", "no log file given. Usage: npm run replay -- LOG (see --help)"],
     ["LOG --speed 0.5", '--speed "0.5": a number from 1 to 1000 is allowed'],
     ["LOG --spread 0", '--spread "0": a whole number from 1 to 1000 is allowed'],
     ["LOG --seed x", '--seed "x": a whole number from 0 to 4294967295 is allowed'],

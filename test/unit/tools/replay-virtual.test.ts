@@ -60,7 +60,7 @@ describe("a replay in virtual time", () => {
 
   test("prints the published report, and with it its tables", async () => {
     const text = await printed(...FIVE);
-    expect(text).toMatch(/^all \(3 per 1h\) would deny 1 client, 2 of 5 requests\n/);
+    expect(text).toMatch(/^all \(3 per 1h\) would reject 2 of 5 requests, from 1 client\n/);
     expect(text).toContain("cluster  LHR, in virtual time, spread 1, seed 1\nanswers  3 admitted, 2 denied");
     expect(text).not.toContain("sent     ");
     // Frames: what was there at the connection, and the two announcements.

@@ -1,0 +1,171 @@
+/** Which clients are suspects or outliers, and which endpoints get a rule. */
+import { describe, expect, it } from "vitest";
+import { line, times } from "./lines.ts";
+import { ABUSER, getLimits, useReplay, VISITORS } from "./propose.ts";
+
+const { replay, propose, enforce } = useReplay();
+const NOON = 43_200;
+const CLEAN_LIMITS = { forms: 30, pages: 30, files: 500 };
+
+const send = (count: number, request: (turn: number) => string, status = 200, pause = 0.5): string =>
+  times(count, (turn) => line(ABUSER, NOON + pause * turn, request(turn), { status }));
+/** Enough static files to look like a browser. */
+const loadFiles = (count: number): string => send(count, () => "GET /a.css", 200, 5);
+
+describe("a browser's user agent, referer and static files do not excuse", () => {
+  it.each([
+    ["a scan", send(200, (turn) => `GET /probe${turn}`, 404), /200 of 200 requests got a 4xx/],
+    [
+      "a scan among successful requests",
+      send(150, (turn) => `GET /probe${turn}`, 404, 9) + send(300, (turn) => `GET /p/${turn}`, 200, 9),
+      /150 of 450 requests got a 4xx/,
+    ],
+    ["a scan for files", send(400, (turn) => `GET /${turn}.js`, 404), /400 requests for static files/],
+    ["probes that get 200", send(12, (turn) => `GET /${turn}/.env`), /12 requests for secrets/],
+    ["brute force", send(120, (turn) => (turn % 2 ? "POST /login" : "GET /login")), /60 login attempts/],
+    [
+      "brute force among other requests",
+      send(90, () => "POST /login") + send(400, (turn) => `GET /p/${turn}`, 200, 60),
+      /90 login attempts in 10 minutes/,
+    ],
+    ["a flood of one page", send(200, () => "GET /search", 200, 0.2), /200 requests a minute to only 1 path/],
+    ["a flood of many pages", send(700, (turn) => `GET /p/${turn}`, 200, 0.05), /700 pages a minute/],
+  ])("%s", async (_, abuse, evidence) => {
+    const proposal = await propose(VISITORS + abuse + loadFiles(80));
+    expect(proposal.suspects).toMatchObject([{ client: ABUSER }]);
+    expect(proposal.suspects[0]?.reasons[0]?.text).toMatch(evidence);
+    expect(getLimits(proposal)).toMatchObject(CLEAN_LIMITS);
+  });
+});
+
+it("a crawler's user agent does not excuse a flood", async () => {
+  const agent = "Mozilla/5.0 (compatible; YandexBot/3.0)";
+  const flood = times(700, (turn) => line(ABUSER, NOON + turn / 20, `GET /p/${turn}`, { agent }));
+  expect((await propose(VISITORS + flood)).suspects).toMatchObject([{ client: ABUSER }]);
+});
+
+it("a person who follows some broken links is not a suspect", async () => {
+  const log = send(15, (turn) => `GET /old/${turn}`, 404, 20) + loadFiles(5);
+  expect((await propose(VISITORS + log)).suspects).toEqual([]);
+});
+
+describe("a client that looks legitimate and is far busier than the others", () => {
+  const busy = send(200, (turn) => `GET /p/${turn}`, 200, 0.25) + loadFiles(40);
+
+  it("does not set the limit, and is reported with the evidence", async () => {
+    const text = await replay(VISITORS + busy);
+    expect(text).toContain(`Outliers: over a proposed limit, but not clearly abusive
+
+  ${ABUSER}: 200 a minute under the rule pages. A limit of 300 would allow it.
+    240 requests, 100 or more different paths, 0 4xx responses, loads static files, Mozilla/5.0`);
+    expect(text).toMatch(/pages: 30 a minute.*\n.*\n.*"shadow": the rule rejects 1 outlier\./);
+    expect(text).not.toContain("Suspected abusers");
+  });
+
+  it("is allowed by the limit that the report names", async () => {
+    const proposal = await propose(VISITORS + busy);
+    const { limitToAllow } = proposal.rules.flatMap(({ outliers }) => outliers)[0] ?? {};
+    const raised = proposal.text.replace(
+      'limit = 30\nwindow = "1m"',
+      `limit = ${limitToAllow}\nwindow = "1m"`,
+    );
+    expect((await enforce(proposal, busy)).denied).toBe(170);
+    expect((await enforce({ ...proposal, text: raised }, busy)).denied).toBe(0);
+  });
+
+  it("does not set the limit even if it is the only client", async () => {
+    expect(getLimits(await propose(busy))).toEqual({ pages: 30, files: 500 });
+  });
+});
+
+describe("login endpoints", () => {
+  it.each([
+    "//xmlrpc.php",
+    "/blog/wp-login.php?action=register",
+    "/users/sign_in",
+    "/accounts/login/",
+    "/customer/account/loginPost/",
+    "/api/auth/callback/credentials",
+    "/j_security_check",
+    "/administrator/index.php",
+    "/w/index.php?title=Special:UserLogin&returnto=Main",
+    "/index.php?title=Special%3ACreateAccount",
+    "/index.php?title=Sp%C3%A9cial:Connexion",
+    "/ucp.php?mode=login",
+    "/index.php?route=account/login",
+    "/?q=user%2Flogin",
+    "/?_task=login",
+  ])("brute force at %s is limited to 10 attempts in 10 minutes", async (target) => {
+    const attack = send(120, () => `POST ${target}`);
+    const proposal = await propose(VISITORS + attack);
+    expect(proposal.suspects).toMatchObject([{ client: ABUSER }]);
+    expect(proposal.rules[0]).toMatchObject({
+      name: expect.stringMatching(/^login/),
+      limit: 10,
+      windowMs: 600_000,
+      doubts: [],
+    });
+    expect((await enforce(proposal, attack)).denied).toBe(110);
+  });
+
+  it.each([
+    ["/index.php?title=Special:UserLogin", "/index.php?title=Main_Page&action=submit"],
+    ["/administrator/index.php", "/administrator/index.php?option=com_content"],
+  ])("the rule for %s does not count %s", async (login, edit) => {
+    const proposal = await propose(VISITORS + send(120, () => `POST ${login}`));
+    expect(
+      (
+        await enforce(
+          proposal,
+          send(25, () => `POST ${edit}`, 200, 10),
+        )
+      ).denied,
+    ).toBe(0);
+  });
+
+  it.each([
+    ["/wp-content/themes/a.css", "/xmlrpc.php"],
+    ["/load.php", "/index.php?title=Special:CreateAccount"],
+  ])("a site that serves %s gets a rule for %s before any attack", async (file, login) => {
+    const proposal = await propose(VISITORS + line("198.51.100.1", 5, `GET ${file}`));
+    expect(
+      (
+        await enforce(
+          proposal,
+          send(120, () => `POST ${login}`),
+        )
+      ).denied,
+    ).toBe(110);
+  });
+
+  it("an attacker who keeps trying is banned", async () => {
+    const attack = send(360, () => "POST /login", 200, 10);
+    expect((await enforce(await propose(VISITORS + attack), attack)).admitted).toBeLessThanOrEqual(20);
+  });
+});
+
+describe("paths that only probes requested become no rule", () => {
+  const curl = { agent: "curl/8", referer: "-" };
+  const PROBES = [
+    "GET /v2/_catalog",
+    "GET /rest/.env",
+    "GET /graphql",
+    "POST /wp-login.php",
+    "GET /api/v1/pods",
+  ];
+
+  it.each([
+    ["one client", PROBES.map((request) => line(ABUSER, NOON, request, curl)).join("")],
+    ["a client each", PROBES.map((request, at) => line(`203.0.113.${at + 1}`, NOON, request, curl)).join("")],
+    ["a scanner with a browser's headers", send(40, (turn) => PROBES[turn % PROBES.length] ?? "")],
+  ])("from %s, on a site that responds with 200 to everything", async (_, probes) => {
+    const proposal = await propose(VISITORS + times(99, (at) => line(`192.0.2.${at}`, at, "GET /")) + probes);
+    expect(proposal.text).not.toMatch(/v2|rest|graphql|api|login/);
+  });
+});
+
+it("file types that the log does not contain still count as files", async () => {
+  const gallery = send(1, () => "GET /gallery") + send(40, (turn) => `GET /img/${turn}.webp`, 200, 0.1);
+  const { denied, rules } = await enforce(await propose(VISITORS), gallery);
+  expect([denied, rules.find(({ name }) => name === "files")?.requests]).toEqual([0, 40]);
+});
