@@ -238,7 +238,7 @@ export class HubRole implements HubCoreMethods {
     // Isolates with an older schema would log each frame as unreadable. They retry periodically, and rely on
     // the owners in the meantime.
     if (!(Number(query.get("schema")) >= LEASE_SCHEMA))
-      return new Response(`a watcher has to read schema ${LEASE_SCHEMA}\n`, { status: 400 });
+      return new Response(`the isolate must support schema ${LEASE_SCHEMA}\n`, { status: 400 });
     const number = Number(query.get("number") ?? "0");
     const { 0: client, 1: server } = new WebSocketPair();
     this.#host.ctx.acceptWebSocket(server, [WATCH_TAG]);
@@ -273,7 +273,7 @@ export class HubRole implements HubCoreMethods {
       const usage = this.findExtension("usage");
       if (usage === undefined) this.#plugins.reportMissing("usage");
       else if (!usage.receiveUsage?.(socket, message))
-        socket.close(1008, "a watcher only listens, and reports");
+        socket.close(1008, "expected a report or usage records");
       return;
     }
     const frame = new Uint8Array(message);

@@ -23,7 +23,8 @@ export const getObjectName = ({ ctx: { id, storage }, env }: NamedHost): string 
 export function requireName(host: NamedHost): string {
   const name = getObjectName(host);
   if (name === undefined) {
-    const error = "this object was reached by its id: reach hubs and collectors by their names";
+    const error =
+      "this Durable Object was addressed by its id, but hubs and collectors must be addressed by name";
     console.error(JSON.stringify({ event: "nameless-object", error }));
     // Otherwise a later call by name would reach the same running object, which still would not know its
     // name.

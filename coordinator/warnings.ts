@@ -119,5 +119,5 @@ async function send(warning: QuotaWarning, env: Env, now: EpochMs): Promise<void
     },
   });
   await response.body?.cancel();
-  if (!response.ok) throw new Error(`WARN_URL answers ${response.status}`);
+  if (!response.ok) throw new Error(`WARN_URL responded with status ${response.status}`);
 }

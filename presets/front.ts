@@ -30,7 +30,9 @@ export function handleRequest(
   const standaloneTarget = isStandalone(target, env) ? target : undefined;
   // A Worker without an origin forwards nothing, so no request can loop.
   if (standaloneTarget === undefined && isLoop(request, config))
-    return new Response("this request came back to the Worker that sent it\n", { status: 508 });
+    return new Response("loop detected: the Worker received the request that it forwarded\n", {
+      status: 508,
+    });
   const requestContext = new RequestContext(request, env, config, ctx);
   const rejection = requestContext.enter(target);
   return rejection instanceof Promise

@@ -11,7 +11,7 @@ export interface CorsPolicy {
 
 export const ALLOW_ANY_ORIGIN: CorsPolicy = { allowsAnyOrigin: true, origins: new Set() };
 
-const ALLOWED = "*, none, or origins such as https://app.example.com, with a comma between two";
+const ALLOWED = "*, none, or a comma-separated list of origins such as https://app.example.com";
 
 /**
  * Matches an `Origin` header as browsers and apps send it, with an optional trailing slash. Apps use custom

@@ -3,10 +3,10 @@ import { writeLog } from "./log.ts";
 
 const PROBLEMS: Readonly<Record<HiddenIpCause, string>> = {
   removed:
-    "requests come without CF-Connecting-IP, so clients of one network and place count as one: turn off the zone's " +
-    'managed transform "Remove visitor IP headers", or hand the header on if it is a Worker of yours that sends them',
+    "requests have no CF-Connecting-IP header, so all clients in one network and location share a counter. Turn off the zone's " +
+    'managed transform "Remove visitor IP headers", or forward the header if your own Worker sends the requests',
   "pseudo-ipv4":
-    "CF-Connecting-IP has pseudo addresses for IPv6; clients count by CF-Connecting-IPv6 instead where it is there: set " +
+    "CF-Connecting-IP has pseudo IPv4 addresses for IPv6 clients, so CF-Connecting-IPv6 is used where it is present. Set " +
     'the zone\'s "Pseudo IPv4" to "Add header" or off',
 };
 

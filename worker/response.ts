@@ -4,7 +4,7 @@
  */
 
 import { isEnabled } from "../platform/env.ts";
-import { formatWindow } from "../shared/calendar.ts";
+import { describeLimit, describeWait } from "../shared/denial-text.ts";
 import {
   buildForbiddenBody,
   buildLegacyHeaders,
@@ -45,10 +45,11 @@ export function buildDenialResponse(
   decision: Decision,
   now: EpochMs = epochMs(Date.now()),
 ): Response {
-  const { contentType, body } = buildDenialBody(decision);
+  const seconds = secondsUntil(decision.retryAt, now);
+  const { contentType, body } = buildDenialBody(decision, seconds);
   const headers: HeaderValues = { "Content-Type": contentType, "Cache-Control": "no-store" };
   if (decision.isDenyListed !== true && decision.tooLarge !== true)
-    headers["Retry-After"] = formatRetryAfter(secondsUntil(decision.retryAt, now));
+    headers["Retry-After"] = formatRetryAfter(seconds);
   addRateLimitHeaders(requestContext, now, headers);
   const cors = buildCorsHeaders(requestContext.request, requestContext.config.cors);
   if (cors !== undefined) Object.assign(headers, cors, { [EXPOSE_HEADERS]: listExposedHeaders(headers) });
@@ -63,7 +64,7 @@ export function buildNotConfiguredResponse({ request, config }: RequestState, st
 }
 
 export const buildBadUrlResponse = (): Response =>
-  new Response("the host or the path cannot be read\n", { status: 400 });
+  new Response("the request's host or path is invalid\n", { status: 400 });
 
 /** Lists the headers that a cross-origin script may read in addition to the CORS-safelisted ones. */
 export const EXPOSE_HEADERS = "Access-Control-Expose-Headers";
@@ -78,48 +79,40 @@ interface DenialBody {
   readonly body: string;
 }
 
-function buildDenialBody({
-  rule,
-  quotas,
-  unavailable,
-  isDenyListed,
-  tooLarge,
-  ban,
-  retryAt,
-}: Decision): DenialBody {
+/** @param seconds the time until a retry may succeed */
+function buildDenialBody(decision: Decision, seconds: number): DenialBody {
+  const { rule, quotas, unavailable, isDenyListed, tooLarge, ban, retryAt } = decision;
   const { action } = rule;
-  if (unavailable) {
-    const detail = `The count for "${rule.name}" cannot be reached; the request was refused to be safe.`;
-    return { contentType: PROBLEM_TYPE, body: buildUnavailableBody(detail) };
-  }
+  if (unavailable)
+    return {
+      contentType: PROBLEM_TYPE,
+      body: buildUnavailableBody(`The rate limit "${rule.name}" cannot be checked now. Try again later.`),
+    };
   if (action.kind === "deny" && action.body !== undefined)
     return { contentType: action.contentType ?? "text/plain; charset=utf-8", body: action.body };
   if (isDenyListed === true)
     return {
       contentType: PROBLEM_TYPE,
-      body: buildForbiddenBody(`"${rule.name}" does not admit this client.`),
+      body: buildForbiddenBody(`Access is denied by the rule "${rule.name}".`),
     };
   if (ban !== undefined && tooLarge !== true)
     return { contentType: PROBLEM_TYPE, body: getBanBody(rule, ban, retryAt) };
   const limit = quotas.find((quota) => quota.rule === rule)?.limit ?? rule.limit;
   const body =
-    tooLarge === true && limit > 0
-      ? buildLimitProblem(rule, limit, TOO_LARGE)
-      : getQuotaExceededBody(rule, limit);
+    tooLarge === true
+      ? buildLimitProblem(rule, limit, limit > 0 ? " This request costs more than the whole quota." : "")
+      : getQuotaExceededBody(rule, limit, seconds);
   return { contentType: PROBLEM_TYPE, body };
 }
 
-const TOO_LARGE = " This request costs more than there ever is.";
+/** Caches the last 429 body of each rule. A client that keeps sending requests gets the same body for a second. */
+const bodyCache = new WeakMap<Rule, { limit: number; seconds: number; body: string }>();
 
-/** Caches the 429 body of each rule. It is the same for all clients that have the rule's default limit. */
-const bodyCache = new WeakMap<Rule, string>();
-
-function getQuotaExceededBody(rule: Rule, limit: number): string {
-  if (limit !== rule.limit) return buildLimitProblem(rule, limit);
+function getQuotaExceededBody(rule: Rule, limit: number, seconds: number): string {
   const cached = bodyCache.get(rule);
-  if (cached !== undefined) return cached;
-  const body = buildLimitProblem(rule, limit);
-  bodyCache.set(rule, body);
+  if (cached?.limit === limit && cached.seconds === seconds) return cached.body;
+  const body = buildLimitProblem(rule, limit, ` Try again in ${describeWait(seconds)}.`);
+  bodyCache.set(rule, { limit, seconds, body });
   return body;
 }
 
@@ -131,24 +124,18 @@ let lastBanBody: { rule: Rule; ban: Decision["ban"]; until: EpochMs; body: strin
 
 function getBanBody(rule: Rule, ban: Decision["ban"], until: EpochMs): string {
   if (lastBanBody?.rule !== rule || lastBanBody.ban !== ban || lastBanBody.until !== until) {
-    const reason = ban === "automatic" ? ", as it went over its limit" : "";
-    const body = buildProblem(rule, `blocks this client until ${new Date(until).toISOString()}${reason}.`);
+    const reason = ban === "automatic" ? "Rate limit exceeded. " : "";
+    const body = buildProblem(rule, `${reason}You are blocked until ${new Date(until).toISOString()}.`);
     lastBanBody = { rule, ban, until, body };
   }
   return lastBanBody.body;
 }
 
-function buildLimitProblem(rule: Rule, limit: number, suffix = ""): string {
-  const { atOnce, calendar } = rule;
-  const period =
-    atOnce === true ? "at once" : `in ${calendar === undefined ? "" : "a "}${formatWindow(rule)}`;
-  return buildProblem(rule, `admits ${limit} ${period}.${suffix}`);
-}
+const buildLimitProblem = (rule: Rule, limit: number, advice: string): string =>
+  buildProblem(rule, `Rate limit exceeded: ${describeLimit(rule, limit)}.${advice}`);
 
-/** @param message the text that follows the rule's name */
-function buildProblem(rule: Rule, message: string): string {
-  const { name, action } = rule;
-  const detail = `"${name}" ${message}`;
+function buildProblem(rule: Rule, detail: string): string {
+  const { action } = rule;
   const status = action.kind === "deny" ? action.status : 429;
   return buildProblemBody({ title: "Quota exceeded", status, detail, violated: [getPolicyName(rule)] });
 }

@@ -20,7 +20,7 @@ export function findSharedNames(parsed: ParsedRules): ParsedRules {
     const content = hashVersion(JSON.stringify(rule));
     if (!seen.has(rule.version) && seen.size < SEEN_MAX) seen.set(rule.version, content);
     if ((seen.get(rule.version) ?? content) === content) return [];
-    const found = `${quote(rule.name)}, which a different rule of another limiter has too, so that both share one counter`;
+    const found = `${quote(rule.name)}, which is also the name of a different rule of another limiter, so both share one counter`;
     return createProblem(rule.name, "name", found, "a unique name");
   });
   if (problems.length === 0) return parsed;

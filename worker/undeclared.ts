@@ -9,21 +9,21 @@
 const hasCtxExports = (): boolean =>
   typeof Cloudflare === "object" && Cloudflare.compatibilityFlags?.enable_ctx_exports === true;
 
-const DECLARE_CLASS_HINT = `the class KeyOwner is not declared; add to wrangler.jsonc:
+const DECLARE_CLASS_HINT = `the class KeyOwner is not declared. Add to wrangler.jsonc:
 
 "exports": { "KeyOwner": { "type": "durable-object", "storage": "sqlite" } }
 
-or, if it has migrations, one more:`;
+If the file has migrations, add this migration instead:`;
 
-const ADD_BINDING_HINT = `KEY_OWNER has to be bound before the compatibility_date 2025-11-17; add to wrangler.jsonc:
+const ADD_BINDING_HINT = `the binding KEY_OWNER is required with a compatibility_date before 2025-11-17. Add to wrangler.jsonc:
 
 "durable_objects": { "bindings": [{ "name": "KEY_OWNER", "class_name": "KeyOwner" }] }
 
-and to its migrations, unless one has the class:`;
+Add this migration too, unless one already creates the class:`;
 
 export const describeMissingObjects =
   (): string => `${hasCtxExports() ? DECLARE_CLASS_HINT : ADD_BINDING_HINT}
 
 { "tag": "v2", "new_sqlite_classes": ["KeyOwner"] }
 
-and to the Worker's main file, unless it has it: export { KeyOwner } from "onecount";`;
+The Worker's main module also needs: export { KeyOwner } from "onecount";`;

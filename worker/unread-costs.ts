@@ -15,7 +15,7 @@ export class UnreadCostWarnings {
     if (costAfter === undefined || this.#logged.has(name)) return;
     this.#logged.add(name);
     const found = rawCost === undefined ? "nothing" : quote(rawCost);
-    const problem = `${formatCostSource(costAfter)}: found ${found}; allowed is a whole number up to ${costAfter.max}, which is charged`;
+    const problem = `${formatCostSource(costAfter)}: expected an integer from 0 to ${costAfter.max}, got ${found}. The maximum was charged`;
     writeLog("warn", () => ({ event: "unread-cost", rule: name, problem }));
   }
 }

@@ -4,12 +4,12 @@ import { trace } from "./trace.ts";
 
 const HELP = `npm run trace [-- --all]
 
-Sends requests of one client to the deployable Worker, under a rule of its own that admits 20 a minute and has a threshold of 4.
-Tells the way of the 4th, of which the client's owner hears, and of the 21st, which is denied: each function, with the first
-sentence of its comment, and the messages in between.
+Sends one client's requests to the proxy Worker, under a rule with a limit of 20 per minute and a threshold of 4.
+Prints the path of the 4th request, which is reported to the client's owner, and of the 21st, which is rejected.
+The path lists each function with the first sentence of its comment, and the messages between the isolate and the owner.
 
---all    all functions that have a comment, not just those that decide something
---help   this text
+--all    list every function that has a comment, not only those that make a decision
+--help   show this help
 `;
 
 void runCli(async () => {

@@ -1,12 +1,12 @@
-/** Messages between an isolate and an owner in words. Times are left out: they are others in each run. */
+/** Describes the messages between an isolate and an owner. Times are omitted, because they differ in each run. */
 import type { LeaseReply, LeaseRequest } from "../../shared/protocol/messages.ts";
 
-export const toldAsk = ({ spent, credit, want }: LeaseRequest): string =>
-  `Ask: "I have admitted ${spent}, and go no further than ${credit} until you answer. Requests that wait: ${want.length}."`;
+export const describeLeaseRequest = ({ spent, credit, want }: LeaseRequest): string =>
+  `Lease request: the isolate has allowed ${spent}, and allows at most ${credit} in total until the reply. Waiting requests: ${want.length}.`;
 
-export function toldAnswer(answer: LeaseReply): string {
-  if (answer.kind !== "granted") return `Answer: ${answer.kind}`;
-  const { credit, retryMs, fullMs = 0 } = answer;
-  const denied = retryMs.length === 0 ? "" : ` Denied: ${retryMs.length}, and when that would fit.`;
-  return `Answer: "You may go up to ${credit}.${denied}${fullMs > 0 ? " The limit is used up." : ""}"`;
+export function describeReply(reply: LeaseReply): string {
+  if (reply.kind !== "granted") return `Reply: ${reply.kind}`;
+  const { credit, retryMs, fullMs = 0 } = reply;
+  const rejected = retryMs.length === 0 ? "" : ` Rejected requests: ${retryMs.length}.`;
+  return `Reply: the isolate may allow ${credit} in total.${rejected}${fullMs > 0 ? " The quota is used up." : ""}`;
 }

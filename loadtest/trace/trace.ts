@@ -88,7 +88,7 @@ export async function trace(isWhole = false): Promise<string> {
     const missing = Object.entries(STEPS).flatMap(([file, names]) =>
       names.map((name) => `${file} ${name}`).filter((name) => !seen.has(name)),
     );
-    if (missing.length > 0) throw new Error(`no request came by ${missing.join(", ")}`);
+    if (missing.length > 0) throw new Error(`no request reached ${missing.join(", ")}`);
     const known = new Set<string>();
     return told.map((request) => formatted(request, known, isWhole)).join("\n");
   } finally {

@@ -30,7 +30,7 @@ export class KeyHasher {
    */
   constructor(secret: Readonly<ArrayLike<number>>, version: string) {
     if (secret.length < SECRET_WORDS)
-      throw new RangeError(`a key secret has ${SECRET_WORDS} words of 32 bits`);
+      throw new RangeError(`a key secret must have ${SECRET_WORDS} words of 32 bits`);
     deriveKey(secret, 0, `tag.${version}`, this.#tagKey);
     deriveKey(secret, 4, `rest.${version}`, this.#restKey);
   }

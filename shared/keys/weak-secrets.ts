@@ -4,7 +4,7 @@
 const TOKEN_LENGTH_MIN = 16;
 
 export const NO_KEY_SECRET =
-  "KEY_SECRET is not set: keys are hashed under a fixed key that anybody can read (wrangler secret put KEY_SECRET)";
+  "KEY_SECRET is not set: client keys are hashed with a public default. Run: wrangler secret put KEY_SECRET";
 
 /**
  * Describes a token that is too short; `undefined` if it is long enough or not set.
@@ -14,5 +14,5 @@ export function describeShortToken(token: unknown, name: "ADMIN_TOKEN" | "VIEW_T
   if (typeof token !== "string" && typeof token !== "number") return undefined;
   const { length } = String(token).trim();
   if (length === 0 || length >= TOKEN_LENGTH_MIN) return undefined;
-  return `${name} has fewer than ${TOKEN_LENGTH_MIN} characters and can be guessed; take 32 random bytes (openssl rand -hex 32)`;
+  return `${name} has fewer than ${TOKEN_LENGTH_MIN} characters and can be guessed. Generate a token with: openssl rand -hex 32`;
 }

@@ -29,7 +29,7 @@ const FORWARDED_FOR = "x-forwarded-for";
  */
 const ENTRY = /^(?:header:([\w-]+)=(.{16,})|client:(?!forwarded$)([\w-]+)|(worker:[a-z\d][a-z\d.-]*))$/i;
 const ALLOWED =
-  "a list of networks, worker:ZONE or header:NAME=SECRET (16 characters or more), and one client:HEADER of plain addresses";
+  "a list of networks, worker:ZONE or header:NAME=SECRET (at least 16 characters), and at most one client:HEADER whose header has plain IP addresses";
 
 /**
  * Parses `TRUSTED_PROXIES`, an array or a comma-separated string. If one entry is invalid, no proxy is
@@ -56,7 +56,11 @@ export function parseTrustedProxies(value: unknown): {
     else if (client && !header && entries.length > 1) header = client.toLowerCase();
     // The entry is not quoted, as it may be a secret.
     else
-      return { problems: [{ name: "TRUSTED_PROXIES", found: `a wrong entry ${at + 1}`, allowed: ALLOWED }] };
+      return {
+        problems: [
+          { name: "TRUSTED_PROXIES", found: `an invalid entry at position ${at + 1}`, allowed: ALLOWED },
+        ],
+      };
   }
   if (entries.length === 0) return { problems: [] };
   header ??= FORWARDED_FOR;

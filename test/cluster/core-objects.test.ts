@@ -32,7 +32,19 @@ const lines: string[] = [];
 const urls = await startWorkers(
   {
     core: {
-      code: `export { KeyOwner, RegionHub } from ${JSON.stringify(join(ROOT, "presets/core-objects.ts"))};
+      code: `import * as core from ${JSON.stringify(join(ROOT, "presets/core-objects.ts"))};
+        export const KeyOwner = core.KeyOwner;
+        export class RegionHub extends core.RegionHub {
+          async usage(...args) {
+            const reply = await super.usage(...args);
+            console.log("the hub received usage");
+            return reply;
+          }
+          webSocketMessage(socket, message) {
+            super.webSocketMessage(socket, message);
+            if (typeof message === "string") console.log("the hub received usage");
+          }
+        }
         export default { fetch: () => new Response("origin") };`,
     },
     today: defineWorker(ROOT),
@@ -61,8 +73,12 @@ describe.each(Object.keys(urls).filter((name) => name !== "core"))("the Worker %
 
   it("receives a ban from its hub, which logs the missing usage plug-in once", async () => {
     const listUsageErrors = () => lines.filter((line) => line.includes("usageObjects"));
-    expect((await call("/api")).status).toBe(200);
-    await until("the hub to receive usage", async () => listUsageErrors().length > 0);
+    const countDeliveries = () => lines.filter((line) => line.includes("the hub received usage")).length;
+    const expected = countDeliveries() + 2;
+    await until("the hub to receive usage twice", async () => {
+      expect((await call("/api")).status).toBe(200);
+      return countDeliveries() >= expected && listUsageErrors().length > 0;
+    });
     const ban = { method: "PUT", body: JSON.stringify({ seconds: 3_600 }) };
     expect((await call(`/_onecount/v1/blocks/api/ip=${ip}`, ban)).status).toBe(200);
     await until("the ban to arrive", async () => (await call("/api")).status === 429);

@@ -105,7 +105,7 @@ describe.each(["hono", "itty"])("%s at four POPs", (framework) => {
       Authorization: JSON.stringify({ id: `user ${plan}`, plan }),
       "CF-Connecting-IP": order === "forgotten" && plan === "free" ? "192.0.2.2" : "192.0.2.1",
     }));
-  const warnings = (): number => logged.filter((line) => line.includes("put the log-in before")).length;
+  const warnings = (): number => logged.filter((line) => line.includes("Run authentication before")).length;
 
   it.each([
     ["before", "the log-in comes before the limiter"],

@@ -77,7 +77,7 @@ it("asks for a binding where a Worker is too old to be given its own objects", a
   await withExports({}, () => site.fetch());
   vi.unstubAllGlobals();
   const binding = '"durable_objects": { "bindings": [{ "name": "KEY_OWNER", "class_name": "KeyOwner" }] }';
-  const asked = `before the compatibility_date 2025-11-17; add to wrangler.jsonc:\n\n${binding}\n`;
+  const asked = `a compatibility_date before 2025-11-17. Add to wrangler.jsonc:\n\n${binding}\n`;
   expect(lines).toEqual([{ problems: [expect.stringContaining(asked)], leftOut: undefined }]);
 });
 

@@ -23,7 +23,9 @@ it("is used up until midnight there, and whole again then", async () => {
   expect(await ask()).toEqual([200, '"test";r=0;t=90', long, null]);
   expect(await ask()).toEqual([429, '"test";r=0;t=90', long, "90"]);
   const denied = await worker.fetch("/");
-  expect(await denied.json()).toMatchObject({ detail: '"test" admits 3 in a day.' });
+  expect(await denied.json()).toMatchObject({
+    detail: "Rate limit exceeded: 3 requests per day. Try again in 90 seconds.",
+  });
   vi.setSystemTime(END - 1_000);
   expect((await ask()).at(-1)).toBe("1");
   vi.setSystemTime(END);

@@ -35,7 +35,7 @@ describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
     const site = freshSite(siteOf({ rules: [{ name: "a", limit: 0, window: "1m" }] }));
     const denied = await site.fetch();
     expect([denied.status, denied.headers.get("RateLimit-Policy")]).toEqual([429, '"a";q=0;w=60']);
-    expect(await denied.json()).toMatchObject({ detail: '"a" admits 0 in 1m.' });
+    expect(await denied.json()).toMatchObject({ detail: "Rate limit exceeded: 0 requests per minute." });
     expect(warned.mock.calls.join()).toContain('"event":"denies-all"');
   });
 
@@ -157,7 +157,7 @@ describe.each(Object.entries(SITES))("%s", (_name, siteOf) => {
     expect([denied.status, denied.headers.get("Retry-After")]).toEqual([429, null]);
     expect(denied.headers.get("RateLimit")).toMatch(/^"test";r=1;t=\d+$/);
     expect(await denied.json()).toMatchObject({
-      detail: expect.stringContaining("costs more than there ever is"),
+      detail: expect.stringContaining("costs more than the whole quota"),
     });
   });
 

@@ -37,11 +37,11 @@ it("the denial says why and until when, and a higher limit lets the client in", 
     block_for: ["1m", "10m"],
   });
   const worker = await freshWorker({ RULES: [rule], ADMIN_TOKEN });
-  const blocked = (ms: number, why = "") =>
-    `"api" blocks this client until ${new Date(now + ms).toISOString()}${why}.`;
-  expect(await detailOf(worker, 429)).toBe(blocked(60_000, ", as it went over its limit"));
+  const blocked = (ms: number, reason = "") =>
+    `${reason}You are blocked until ${new Date(now + ms).toISOString()}.`;
+  expect(await detailOf(worker, 429)).toBe(blocked(60_000, "Rate limit exceeded. "));
   now += 60_000;
-  expect(await detailOf(worker, 429)).toBe(blocked(600_000, ", as it went over its limit"));
+  expect(await detailOf(worker, 429)).toBe(blocked(600_000, "Rate limit exceeded. "));
   // Nothing counts any more.
   now += 5_000;
   await tell(worker, "override", { limit: 100 });

@@ -177,7 +177,7 @@ describe.each([
     const error: unknown = await byId(name)
       .announce(said)
       .then(String, ({ message }) => message);
-    expect(error).toContain("reach hubs and collectors by their names");
+    expect(error).toContain("must be addressed by name");
     expect(log.mock.calls.map(([line]) => JSON.parse(line))).toEqual([
       { event: "nameless-object", error: expect.stringContaining("by its id") },
     ]);

@@ -29,7 +29,8 @@ async function told(response: Response): Promise<unknown> {
     const isEnd = hasWindow && /retry-after|reset/.test(name);
     headers[name] = isEnd ? value.replace(/^\d+$/, "seconds") : value.replace(/(t=|dur=)[\d.]+/g, "$1");
   }
-  return { status: response.status, headers, ...(!response.ok && { body }) };
+  const masked = hasWindow ? body.replace(/Try again in \d+ \w+/, "Try again") : body;
+  return { status: response.status, headers, ...(!response.ok && { body: masked }) };
 }
 
 describe.each(Object.entries(CASES))("a client is told %s", (_, [bindings, requests]) => {

@@ -195,6 +195,6 @@ it("a collector that is reached by its id takes nothing", async () => {
   const said: unknown = await env.KEY_OWNER.get(env.KEY_OWNER.idFromString(id))
     .used("[]")
     .then(String, ({ message }) => message);
-  expect(said).toContain("reach hubs and collectors by their names");
+  expect(said).toContain("must be addressed by name");
   expect(log).toHaveBeenCalledOnce();
 });

@@ -71,7 +71,7 @@ describe("the Worker", () => {
       type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
       title: "Quota exceeded",
       status: 429,
-      detail: '"test" admits 1 in 30d.',
+      detail: expect.stringMatching(/^Rate limit exceeded: 1 request per 30 days\. Try again in \d+ \w+\.$/),
       "violated-policies": ["test"],
     });
   });

@@ -176,7 +176,7 @@ export class HubConnection {
     this.#connected.delete(session);
     this.#outbox.onDisconnect(session);
     this.#closedAt = epochMs(Date.now());
-    socket.close(1000, "a successor follows");
+    socket.close(1000, "reconnecting");
     return outcome;
   }
 

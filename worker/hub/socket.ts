@@ -35,5 +35,5 @@ export async function openHubSocket(
 /** Closes a connection that opened after the timeout. Otherwise the hub would keep sending to it. */
 function closeLateSocket({ webSocket }: Response): void {
   webSocket?.accept();
-  webSocket?.close(1000, "too late");
+  webSocket?.close(1000, "timed out");
 }

@@ -38,7 +38,7 @@ export class AuthOrderCheck {
     const isKnownNow = this.#rechecks.get(requestContext);
     if (isKnownNow === undefined) return;
     const problem =
-      "customerOf knows a customer only after the limiter has decided, so customers count as strangers: put the log-in before the limiter";
+      "customerOf identifies the customer only after the limiter has run, so customers are limited as anonymous clients. Run authentication before the limiter";
     const report = (isKnown: boolean): void => {
       if (isKnown) warnMisplacedOnce(anonymousCounts.get(requestContext.config) as object, problem);
     };

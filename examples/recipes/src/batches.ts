@@ -13,7 +13,7 @@ async function callsIn(request: Request, body: SmallBody): Promise<number> {
   const { pathname } = new URL(request.url);
   const inPath = pathname.split(/,|%2c/i).length;
   if (request.method !== "POST" || pathname.startsWith("/trpc/")) return inPath;
-  // GraphQL sends a list. A body that is too long or no JSON may hold any number of calls, so it costs more than there ever is.
+  // GraphQL sends a list. A body that is too long or no JSON may hold any number of calls, so it costs more than the whole quota.
   const sent = await body.json();
   if (sent === undefined) return LIMIT + 1;
   return Math.max(inPath, Array.isArray(sent) ? sent.length : 1);

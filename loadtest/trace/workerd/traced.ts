@@ -2,7 +2,7 @@
 import { KeyOwner as DeployedOwner } from "../../../presets/objects.ts";
 import { decodeLeaseRequests, decodeReply } from "../../../shared/protocol/lease-codec.ts";
 import worker from "../../../worker/index.ts";
-import { toldAnswer, toldAsk } from "../messages.ts";
+import { describeLeaseRequest, describeReply } from "../messages.ts";
 
 export { RegionHub } from "../../../presets/objects.ts";
 
@@ -14,10 +14,10 @@ export class KeyOwner extends DeployedOwner {
   override async ask(frame: Uint8Array): Promise<Uint8Array> {
     const read = decodeLeaseRequests(frame);
     const asks = read.ok ? read.value : [];
-    events.push(...asks.map(toldAsk));
+    events.push(...asks.map(describeLeaseRequest));
     const reply = await super.ask(frame);
     const answered = decodeReply(reply, asks);
-    if (answered.ok) events.push(...answered.replies.map(toldAnswer));
+    if (answered.ok) events.push(...answered.replies.map(describeReply));
     return reply;
   }
 }

@@ -89,7 +89,9 @@ describe("TRUSTED_PROXIES", () => {
     const { proxies, problems } = parseTrustedProxies(said);
     expect(proxies).toBeUndefined();
     expect(problems.map(formatVariableProblem)).toEqual([
-      expect.stringMatching(`^TRUSTED_PROXIES: expected a list of networks.*, got a wrong entry ${place}`),
+      expect.stringMatching(
+        `^TRUSTED_PROXIES: expected a list of networks.*, got an invalid entry at position ${place}`,
+      ),
     ]);
   });
 });
