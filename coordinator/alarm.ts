@@ -24,6 +24,11 @@ export class Alarm {
     if ((await this.#storage.getAlarm()) === null) await this.#storage.setAlarm(time);
   }
 
+  /** Makes the alarm fire at `time` at the latest. */
+  async advanceTo(time: EpochMs): Promise<void> {
+    await this.#storage.setAlarm(Math.min(time, (await this.#storage.getAlarm()) ?? time));
+  }
+
   /** Schedules the next scan for expired data, unless an alarm is set. */
   scheduleCleanup(now: EpochMs): Promise<void> {
     return this.ensure(after(now, CLEANUP_INTERVAL));

@@ -225,8 +225,7 @@ export class OwnerRole implements OwnerMethods {
     this.#scheduleServe();
     if (alarmAt !== undefined) await this.#alarm.ensure(alarmAt);
     // The existing alarm may be weeks away.
-    if (retryAt !== undefined)
-      await this.#ctx.storage.setAlarm(Math.min(retryAt, (await this.#ctx.storage.getAlarm()) ?? retryAt));
+    if (retryAt !== undefined) await this.#alarm.advanceTo(retryAt);
     if (announcements.length > 0) this.#ctx.waitUntil(this.#announcer.announce(announcements));
     for (const change of changes) this.#publishEvent(change, now);
   }
@@ -286,9 +285,12 @@ export class OwnerRole implements OwnerMethods {
     const { expired, unreadable, nextAt } = this.#accounts.sweep(this.#listRows(), epochMs(Date.now()));
     if (unreadable !== undefined) this.#reportUnreadable(unreadable);
     for (const name of expired) this.#ctx.storage.kv.delete(ROW_PREFIX + name);
-    const wakeAt = this.#warnings.retryDue(epochMs(Date.now())) ?? nextAt;
+    const retryAt = this.#warnings.retryDue(epochMs(Date.now()));
+    const wakeAt = retryAt ?? nextAt;
     if (wakeAt === undefined) await this.#ctx.storage.deleteAll();
     else await this.#alarm.ensure(earlier(wakeAt, nextAt ?? wakeAt));
+    // A request may have set a later alarm while this one was being delivered.
+    if (retryAt !== undefined) await this.#alarm.advanceTo(retryAt);
   }
 
   *#listRows(): Iterable<readonly [name: string, row: unknown]> {

@@ -65,6 +65,20 @@ it("an owner keeps a warning that is not taken yet beyond its client's row, unle
   expect(await runInDurableObject(owner, (_owner, { storage }) => [...storage.kv.list()])).toEqual([]);
 });
 
+it("a retry is not postponed by a later alarm that a request sets while the alarm fires", async () => {
+  const retryAt = Date.now() + 3_600_000;
+  const alarmAt = await runInDurableObject(
+    env.KEY_OWNER.getByName(crypto.randomUUID()),
+    async (owner, { storage }) => {
+      storage.kv.put(`warning:${getAccountName(askWith())}`, [{ id: "one", at: Date.now() }, retryAt]);
+      await storage.setAlarm(retryAt + 3_600_000);
+      await owner.alarm?.();
+      return storage.getAlarm();
+    },
+  );
+  expect(alarmAt).toBe(retryAt);
+});
+
 it("a warning that is taken is deleted, but not the client's next one", async () => {
   const left = await runInDurableObject(
     env.KEY_OWNER.getByName(crypto.randomUUID()),
