@@ -1,2 +1,2 @@
 /** The entry `onecount/core/hono`: the middleware for Hono, without any plug-in. */
-export { type RateLimitInfo, rateLimiter } from "../worker/middleware/hono.ts";
+export { type RateLimitInfo, rateLimit, rateLimiter } from "../worker/middleware/hono.ts";

@@ -1,2 +1,2 @@
 /** The entry `onecount/core/itty`: the middleware for itty-router, without any plug-in. */
-export { type RateLimitInfo, rateLimit } from "../worker/middleware/itty.ts";
+export { finishRateLimit, type RateLimitInfo, rateLimit } from "../worker/middleware/itty.ts";

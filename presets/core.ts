@@ -6,6 +6,31 @@ export type { ObjectPlugin } from "../coordinator/object-plugin.ts";
 export type { Env as RateLimitEnv } from "../platform/env.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
 export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
+export type { RejectionReason } from "../worker/calls/results.ts";
+export { createLimiter } from "../worker/create-limiter/create-limiter.ts";
+export { LimiterError } from "../worker/create-limiter/error.ts";
+export type {
+  CallbackInfo,
+  MiddlewareOptions,
+  RuleCallbacks,
+} from "../worker/create-limiter/middleware-types.ts";
+export { getLimitResult } from "../worker/create-limiter/request-result.ts";
+export type {
+  LimitQuota,
+  LimitReservation as Reservation,
+  LimitResult,
+} from "../worker/create-limiter/result-types.ts";
+export type {
+  BlockOptions,
+  Key,
+  KeyOptions,
+  LimiterOptions,
+  LimitOptions,
+  OnecountLimiter as Limiter,
+  PeekOptions,
+  ReserveOptions,
+  RuleName,
+} from "../worker/create-limiter/types.ts";
 export {
   type LimitedMessage,
   type LimitMessage,
@@ -13,10 +38,11 @@ export {
   type MessageLimiterOptions,
   messageLimiter,
 } from "../worker/middleware/messages.ts";
-export type { Customer, Denied, Options } from "../worker/middleware/options.ts";
+export type { Customer, Denied, Options, PerRuleOptions } from "../worker/middleware/options.ts";
 export { rateLimitOf, withRateLimit } from "../worker/middleware/plain.ts";
 export type { RateLimitInfo } from "../worker/middleware/rate-limit-info.ts";
 export type { DecisionEvent, ObservedQuota, Observer, Plugin } from "../worker/plugin.ts";
+export type { Duration, RuleDefinition, RuleDefinitions } from "../worker/rule-types.ts";
 export type { RuleOption, RulesOption } from "../worker/rules-option.ts";
 export { REFUSE, type SmallBody } from "../worker/small-body.ts";
 export { KeyOwner, RegionHub } from "./core-objects.ts";

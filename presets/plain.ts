@@ -1,9 +1,10 @@
-import type { Options } from "../worker/middleware/options.ts";
+import { createMiddleware } from "../worker/middleware/from-options.ts";
+import type { PerRuleOptions } from "../worker/middleware/options.ts";
 import { limitHandler, type withRateLimit as withCoreRateLimit } from "../worker/middleware/plain.ts";
 import { PRESET_PLUGINS } from "./plugins.ts";
 
 /** Puts the limiter in front of a Worker, with the plug-ins `metrics`, `accuracy` and `usage`. */
 export const withRateLimit: typeof withCoreRateLimit = ((
   handler: object,
-  options: Options<unknown, Request> = {},
-) => limitHandler(handler, options, PRESET_PLUGINS)) as typeof withCoreRateLimit;
+  options: PerRuleOptions<unknown, Request> = {},
+) => limitHandler(handler, createMiddleware(options, PRESET_PLUGINS))) as typeof withCoreRateLimit;

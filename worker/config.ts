@@ -16,7 +16,7 @@ import { parseTrustedProxies, type TrustedProxies } from "../shared/request/prox
 import { identifyCounters, type LimiterIdentity } from "../shared/rules/counter-identity.ts";
 import { withCostFromCode } from "../shared/rules/response-cost.ts";
 import { formatProblem, type ParsedRules, parseRules, type Rule } from "../shared/rules/rule.ts";
-import { type ParsedRuleIds, parseRuleIds, type RuleIds } from "../shared/rules/rule-ids.ts";
+import { type ParsedRuleIds, parseRuleIds, RuleIds } from "../shared/rules/rule-ids.ts";
 import { createVersionResolver } from "../shared/rules/rule-versions.ts";
 import { isSecretBinding } from "../shared/rules/variable-kinds.ts";
 import { findVariableProblems, formatVariableProblem } from "../shared/rules/variables.ts";
@@ -37,6 +37,8 @@ import { describeMissingObjects } from "./undeclared.ts";
 export type ResolvedConfig = {
   /** Marks requests that this deployment sends to its origin. */
   readonly originMark: string;
+  /** The bindings that the configuration was built from. */
+  readonly bindings: Env;
   readonly plugins: PluginList;
   /**
    * Creates a limiter for a plug-in's own rules. It gets no variables and no observers, because those apply only to the
@@ -67,6 +69,8 @@ export type ResolvedConfig = {
     }
   | { readonly ok: false }
 );
+
+export type WorkingConfig = Extract<ResolvedConfig, { readonly ok: true }>;
 
 /**
  * Returns a limiter's unparsed rules: from code, or else from the RULES variable, or else from the bundled
@@ -139,6 +143,7 @@ export async function buildConfig(
   };
   const common = {
     originMark: getDeploymentMark(env),
+    bindings,
     plugins,
     createInternalLimiter: (ownRules: readonly Rule[], table: TableSize) => {
       const { KEY_OWNER, REGION_HUB } = env;
@@ -147,7 +152,8 @@ export async function buildConfig(
     unusable: invalidNames,
     getBackgroundContext,
     objects,
-    headers: HEADER_STYLES.find((known) => known === style) ?? "draft-10",
+    headers:
+      HEADER_STYLES.find((known) => known === style) ?? (settings.code === undefined ? "draft-10" : "near"),
     cors: parseCorsOrigins(corsOrigins) ?? ALLOW_ANY_ORIGIN,
     proxies,
     listLimiters: () => ConfigLoader.listLimiters(bindings, settings),
@@ -175,6 +181,22 @@ const moduleSettings: Settings[] = [DEPLOYED_SETTINGS];
 /** Maps each rule version to the name of its rule; see rule-versions.ts. */
 const versionNames = new Map<string, string>();
 
+/** The loaders that were created at module scope. */
+export const moduleLoaders: ConfigLoader[] = [];
+
+/** Returns a function that parses the rules of one limiter after the other, in the order of `moduleSettings`. */
+function createRuleParser(
+  env: Env,
+  ids: RuleIds | undefined,
+): (settings: Settings, isOrdered: boolean) => ParsedRules {
+  const stableIds = ids ?? new RuleIds();
+  return (settings, isOrdered) =>
+    settings.code !== undefined && settings.rules !== undefined
+      ? // These rules always have stable ids, and must not change the versions of other rules.
+        parseRules(settings.rules, undefined, stableIds)
+      : parseRules(selectRawRules(env, settings), createVersionResolver(versionNames, isOrdered), ids);
+}
+
 /** How often secrets are read from the Secrets Store again. Isolates that disagree on KEY_SECRET have separate counters. */
 const RELOAD_MS = 60_000;
 /**
@@ -194,6 +216,8 @@ const NO_CONTEXT: WaitUntilContext = { waitUntil: () => {} };
  */
 export class ConfigLoader {
   readonly #settings: Settings;
+  /** The loaders of rules that calls have derived from this limiter's rules, by rule name. */
+  readonly derived: Map<string, ConfigLoader> = new Map();
   readonly #plugins: PluginList;
   #config: ResolvedConfig | undefined;
   /** The secrets that `#config` was built with. */
@@ -211,27 +235,36 @@ export class ConfigLoader {
     this.#settings = settings;
     this.#plugins = parsePlugins(settings.plugins, preset);
     // `Date.now()` is 0 while modules are evaluated.
-    if (Date.now() === 0 && settings !== DEPLOYED_SETTINGS) moduleSettings.splice(-1, 0, settings);
+    if (Date.now() !== 0) return;
+    if (settings !== DEPLOYED_SETTINGS) moduleSettings.splice(-1, 0, settings);
+    moduleLoaders.push(this);
+  }
+
+  /** False if the limiter has no rules in code, and the Worker has no variable RULES. */
+  hasRules(env: Env): boolean {
+    return (this.#settings.rules ?? env.RULES) !== undefined;
   }
 
   /** Parses the rules of all earlier limiters first, because rule versions depend on that order. */
   #parseRules(env: Env, ids: RuleIds | undefined): ParsedRules {
-    const parse = (settings: Settings, isOrdered: boolean): ParsedRules =>
-      parseRules(selectRawRules(env, settings), createVersionResolver(versionNames, isOrdered), ids);
-    for (const settings of moduleSettings) {
-      const parsed = parse(settings, true);
-      if (settings === this.#settings) return parsed;
-    }
-    return findSharedNames(parse(this.#settings, false));
+    const parse = createRuleParser(env, ids);
+    const { code, rules } = this.#settings;
+    const position = moduleSettings.indexOf(this.#settings);
+    const isOrdered = position >= 0;
+    for (const settings of isOrdered ? moduleSettings.slice(0, position) : moduleSettings)
+      parse(settings, true);
+    const own = isOrdered ? parse(this.#settings, true) : findSharedNames(parse(this.#settings, false));
+    if (code === undefined) return own;
+    return code.complete(own, rules === undefined || env.RULES == null ? undefined : parse({}, isOrdered));
   }
 
   /** Lists the limiters that were created at module scope, and the one with these settings. */
   static listLimiters(env: Env, ownSettings: Settings): readonly LimiterIdentity[] {
-    const { ids } = readIds(env);
+    const parse = createRuleParser(env, readIds(env).ids);
     return [...new Set([...moduleSettings, ownSettings])].map((settings) => {
       const isOrdered = moduleSettings.includes(settings);
       const rawRules = selectRawRules(env, settings);
-      const { rules } = parseRules(rawRules, createVersionResolver(versionNames, isOrdered), ids);
+      const { rules } = parse(settings, isOrdered);
       const hasOwnRules = settings.rules !== undefined;
       return { hasOwnRules, isCreatedInRequest: !isOrdered, rules: identifyCounters(rawRules, rules) };
     });

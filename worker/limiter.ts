@@ -51,7 +51,7 @@ import { WaitQueue, type WaitQueueResult } from "./wait-queue.ts";
 /** Overrides from application code for how a request is counted. */
 export interface CountingOverrides {
   /** The number of requests that this one counts as. The default is 1. */
-  readonly cost?: number | undefined;
+  readonly cost?: number | ((ruleIndex: number) => number) | undefined;
   /** Returns a key that replaces the rule's `key`, or `undefined` to use the rule's. */
   readonly keyOf?: ((ruleIndex: number) => string | undefined) | undefined;
   /** The request's own limits by rule index. `rulesFor` fills them in. */
@@ -60,7 +60,7 @@ export interface CountingOverrides {
    * Calls the application's callbacks and returns the rules that then decide the request. Returns a promise
    * if a callback is asynchronous. The keys are available from `keyOf` once it resolves.
    */
-  readonly rulesFor?: ((set: RuleSet, requested: CountedRequest) => RuleSet | Promise<RuleSet>) | undefined;
+  readonly rulesFor?: ((set: RuleSet, requested: ParsedRequest) => RuleSet | Promise<RuleSet>) | undefined;
 }
 
 /** The client's connection, usually the request itself. Only a queued request reads `signal`, which is created on first use. */
@@ -78,7 +78,19 @@ const NO_OVERRIDES: CountingOverrides = {};
 
 const notifyUnmatched = (hooks: IsolateHooks): void => hooks.onUnmatched?.();
 
-export class Limiter {
+/** A rule's limiter, and the rule's index in it. */
+export interface LocatedRule {
+  readonly limiter: Limiter;
+  readonly localIndex: number;
+}
+
+/** The rules of one limiter, or of all limiters of a Worker (worker-rules.ts). */
+export interface RuleHost {
+  readonly rules: readonly Rule[];
+  locate(index: number): LocatedRule;
+}
+
+export class Limiter implements RuleHost {
   readonly rules: readonly Rule[];
   /** The request headers that the limiter sets for the origin: those of `tag` actions, and `x-near-limit`. */
   readonly tagHeaders: readonly string[];
@@ -312,6 +324,10 @@ export class Limiter {
     }
     this.flushOutbox(now, ctx);
     return updated;
+  }
+
+  locate(localIndex: number): LocatedRule {
+    return { limiter: this, localIndex };
   }
 
   /** Records that a request was allowed because of an internal error. */

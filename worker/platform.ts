@@ -1,13 +1,12 @@
-/**
- * The two things that only the platform's own module, `cloudflare:workers`, provides: the Worker's exports
- * and `waitUntil`.
- */
+/** What only the platform's own module, `cloudflare:workers`, provides: the Worker's exports and bindings, and `waitUntil`. */
 import type { WorkerExports } from "../coordinator/objects.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
 
 export interface Platform {
   /** The Worker's exports, or `undefined` if the platform does not provide them. */
   readonly exported?: WorkerExports;
+  /** The Worker's bindings and `waitUntil`, for code that was not given them. It is `undefined` if the platform provides neither. */
+  readonly ambient?: { readonly env: object } & WaitUntilContext;
   /**
    * Returns the context that runs a request's background work, given the request's own execution context. In
    * production the two are equivalent. In a test the execution context belongs to the test, and
@@ -23,9 +22,10 @@ export interface Platform {
  */
 export async function loadPlatform(): Promise<Platform> {
   try {
-    const { exports, waitUntil } = await import("cloudflare:workers");
+    const { env, exports, waitUntil } = await import("cloudflare:workers");
     return {
       exported: exports as WorkerExports,
+      ...(typeof waitUntil === "function" && { ambient: { env, waitUntil } }),
       // Each request gets its own object, because the object is the key under which its wake-up callback is
       // stored.
       getBackgroundContext: typeof waitUntil === "function" ? () => ({ waitUntil }) : (ctx) => ctx,

@@ -94,6 +94,8 @@ export class RequestContext implements SettlingRequest {
    * a local decision takes 0 ms.
    */
   decidedInMs: number | undefined;
+  /** True if another middleware of the same limiter has already removed the tag headers that the client sent. */
+  hasTrustedTags = false;
   #enteredAt: EpochMs | undefined;
   /**
    * Call this when the handler has stopped working on the request. It is `undefined` if no rule waits for
@@ -210,7 +212,7 @@ export class RequestContext implements SettlingRequest {
     const tagHeaders = this.config.ok ? this.config.limiter.tagHeaders : [];
     if (tagHeaders.length === 0) return undefined;
     const headers = new Headers(this.request.headers);
-    for (const header of tagHeaders) headers.delete(header);
+    if (!this.hasTrustedTags) for (const header of tagHeaders) headers.delete(header);
     for (const { name, action } of this.decision?.tags ?? [])
       if (action.kind === "tag") headers.append(action.header, name);
     for (const { rule, limit, remaining } of this.decision?.quotas ?? []) {

@@ -1,7 +1,20 @@
 import type { HeaderStyle } from "../shared/headers.ts";
 import type { TableSize } from "../shared/isolate/client-table.ts";
+import type { ParsedRules } from "../shared/rules/rule.ts";
 import type { Plugin } from "./plugin.ts";
 import type { RulesOption } from "./rules-option.ts";
+
+/** What a limiter from `createLimiter` adds to the settings. */
+export interface CodeRuleSettings {
+  /** The names of the rules that a middleware charges by `costAfter`. */
+  readonly costAfterRules: readonly string[];
+  /**
+   * Returns the limiter's final rules.
+   * @param own the parsed option `rules`, or the variable RULES without that option
+   * @param variable the parsed variable RULES, if both are set
+   */
+  complete(own: ParsedRules, variable: ParsedRules | undefined): ParsedRules;
+}
 
 /** Settings that a Worker can pass in code instead of in variables. */
 export interface Settings {
@@ -27,6 +40,8 @@ export interface Settings {
    * request.
    */
   readonly costAfter?: unknown;
+  /** Only `createLimiter` sets this. */
+  readonly code?: CodeRuleSettings;
   /** The plug-ins to run. */
   readonly plugins?: readonly Plugin[] | undefined;
   /** The style of the quota headers. The default is the variable HEADERS, or else `draft-10`. */

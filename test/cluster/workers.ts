@@ -40,6 +40,8 @@ export interface Surroundings extends Pick<NonNullable<Parameters<typeof bundle>
   readonly outside?: string;
   /** A folder for what objects store, which is kept at the end. */
   readonly kept?: string;
+  /** Further arguments of `workerd serve`. */
+  readonly args?: readonly string[];
   readonly onOutput?: (line: string) => void;
 }
 
@@ -61,7 +63,7 @@ export async function startWorkers(
 /** Starts them until they are stopped. */
 export async function runWorkers(
   sites: Readonly<Record<string, Site>>,
-  { outside, kept, onOutput = () => undefined, ...build }: Surroundings = {},
+  { outside, kept, args = [], onOutput = () => undefined, ...build }: Surroundings = {},
 ): Promise<Workers> {
   const folder = await mkdtemp(join(tmpdir(), "onecount-workers-"));
   const stored = kept ?? join(folder, "storage");
@@ -83,7 +85,7 @@ export async function runWorkers(
   const sockets = names.map((name) => socket(name, `${HOST}:0`, name));
   const configFile = join(folder, "config.capnp");
   await writeFile(configFile, configOf([...services, storage(stored), network], sockets));
-  const workerd = await startWorkerd({ configFile, folder, sockets: names, onOutput });
+  const workerd = await startWorkerd({ configFile, folder, sockets: names, args, onOutput });
   return {
     ...workerd,
     urls: Object.fromEntries(names.map((name) => [name, `http://${HOST}:${workerd.ports.get(name)}`])),

@@ -41,7 +41,7 @@ describe("a key on the list of those that a rule denies", () => {
       await binding.peek({ rule, key }),
       await binding.acquire({ rule, key }),
     ])
-      expect(decision).toEqual({ admitted: false, ...denied });
+      expect(decision).toEqual({ admitted: false, reason: "denied", ...denied });
   });
 
   it("is denied under several rules, and none counts it", async () => {

@@ -39,7 +39,7 @@ function createProject() {
       const request = new Request(url, { headers: { "CF-Connecting-IP": "203.0.113.9" } });
       const callbacks = new Callbacks({ customerOf: () => ({ key, limit }) });
       const visit = new RequestContext(request, all, config, createExecutionContext(), callbacks);
-      const question = callbacks.buildArgs(request, all, request) as never;
+      const question = callbacks.buildArgs(request, all, createExecutionContext(), request) as never;
       const rejection = await visit.enter(url, await callbacks.getOverrides(question, visit, limiter));
       return rejection ?? visit.finishResponse(new Response("ok"));
     }

@@ -19,6 +19,7 @@ import {
 } from "../../shared/time.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { sendCommand } from "./command.ts";
+import { getLargestCost, getOwnerReason } from "./limit-decision.ts";
 import { DEFAULT_HOLD_MS, type TurnRequest, Unavailable } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
 import type { LimitDecision } from "./results.ts";
@@ -87,7 +88,7 @@ export async function acquireSlot(
       failures = 0;
       const { turn } = result;
       const isDone = turn?.state !== "waits" || epochMs(Date.now()) - since >= waitMs;
-      if (isDone || options.isOutdated?.()) return toAcquireDecision(result, turn, rule, key, ticket);
+      if (isDone || options.isOutdated?.()) return toAcquireDecision(result, turn, rule, key, ticket, cost);
     } catch (error) {
       const delayMs = RETRY_DELAYS_MS[failures] ?? RETRY_DELAYS_MS.at(-1) ?? 0;
       failures += 1;
@@ -104,12 +105,14 @@ export const newTicket = (): string => {
 };
 
 function toAcquireDecision(
-  { limit, count, resetAt }: CommandResult,
+  result: CommandResult,
   turn: QueueSlotResult | undefined,
   rule: Rule,
   { hash }: NamedKey,
   ticket: string,
+  cost: number,
 ): LimitDecision {
+  const { limit, count, resetAt } = result;
   const admitted = turn?.state === "held";
   const base = {
     admitted,
@@ -123,6 +126,7 @@ function toAcquireDecision(
   const retryAt: EpochMs | undefined = turn?.retryAt;
   return {
     ...base,
+    reason: getOwnerReason(result, cost > getLargestCost(rule, limit)),
     ...(retryAt !== undefined && {
       retryAfterSeconds: Math.max(1, secondsUntil(retryAt, epochMs(Date.now()))),
     }),

@@ -5,10 +5,11 @@
  */
 
 import { createUncountedDecision, type Decision, type Quota } from "../../shared/isolate/decision.ts";
-import { type KeyMessage, parseTag } from "../../shared/keys/key.ts";
+import { parseTag } from "../../shared/keys/key.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
+import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
 import {
   type ExplicitKey,
@@ -18,11 +19,11 @@ import {
 } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { ClientConnection, Limiter } from "../limiter.ts";
+import type { ClientConnection, LocatedRule, RuleHost } from "../limiter.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import type { UsageRecorder } from "../plugin-hooks.ts";
 import { describeMissingPlugin } from "../plugin-list.ts";
-import { MissingPlugin } from "./limit-request.ts";
+import { BadRequest, MissingPlugin } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
 
 /** A request with a key that the caller supplied. */
@@ -32,6 +33,8 @@ export interface NamedRequest {
   /** Any non-empty string. */
   readonly key: string;
   readonly cost: number;
+  /** The limit that the request brings. Without it, the client keeps the number that the Worker's code gave it last. */
+  readonly limit?: RequestLimit | undefined;
 }
 
 /** A request whose rule name and plan have been resolved to a rule. */
@@ -40,14 +43,17 @@ export interface ResolvedRequest extends NamedRequest {
 }
 
 export class NamedKeys {
-  readonly #limiter: Limiter;
+  readonly #host: RuleHost;
   readonly background: WaitUntilContext;
   readonly #connection: ClientConnection | undefined;
 
-  /** @param background the `waitUntil` context of the current call */
-  constructor(limiter: Limiter, background: WaitUntilContext, connection?: ClientConnection) {
+  /**
+   * @param host a limiter, or all limiters of the Worker. Every `index` refers to its `rules`.
+   * @param background the `waitUntil` context of the current call
+   */
+  constructor(host: RuleHost, background: WaitUntilContext, connection?: ClientConnection) {
     this.#connection = connection;
-    this.#limiter = limiter;
+    this.#host = host;
     this.background = background;
   }
 
@@ -56,9 +62,11 @@ export class NamedKeys {
    * false to reject regardless of the counter, or `undefined` if the counter decides.
    */
   checkAccessLists(index: number, key: string): boolean | undefined {
-    const { rules, noRules } = this.#limiter;
-    const isAllowed = checkKeyAccess(rules[index] as Rule, key);
-    return isAllowed === false ? noRules.withRejection(index).refusedBy === undefined : isAllowed;
+    const { limiter, localIndex } = this.#host.locate(index);
+    const isAllowed = checkKeyAccess(limiter.rules[localIndex] as Rule, key);
+    return isAllowed === false
+      ? limiter.noRules.withRejection(localIndex).refusedBy === undefined
+      : isAllowed;
   }
 
   /**
@@ -66,54 +74,67 @@ export class NamedKeys {
    * rule's mode, so this also allows the request if the rule was temporarily set to `shadow` or `off`.
    */
   decideWithoutOwner(index: number, key: string): boolean | undefined {
-    return this.#limiter.clients.modes[index] ? true : this.checkAccessLists(index, key);
+    const { limiter, localIndex } = this.#host.locate(index);
+    return limiter.clients.modes[localIndex] ? true : this.checkAccessLists(index, key);
+  }
+
+  /** False in shadow mode, with `ENFORCE = false`, and for a rule that only tags requests. Owners know none of these. */
+  isEnforced(index: number): boolean {
+    const { limiter, localIndex } = this.#host.locate(index);
+    return limiter.noRules.withRule(localIndex).enforced.length > 0;
   }
 
   getRuleChange(index: number): RuleChange | undefined {
-    return this.#limiter.clients.localLimits[index]?.latestChange;
+    const { limiter, localIndex } = this.#host.locate(index);
+    return limiter.clients.localLimits[localIndex]?.latestChange;
   }
 
   /** Decides one request under one or more rules. Either all rules allow it, or none counts it. */
   async decide(requests: readonly NamedRequest[]): Promise<Decision> {
-    const { rules, keyExtractors, noRules } = this.#limiter;
+    const [first] = requests as [NamedRequest];
+    const { limiter } = this.#host.locate(first.index);
+    const firstRule = this.#host.rules[first.index] as Rule;
     const parts = new Map<number, ExplicitKey>();
-    let set = noRules;
+    let set = limiter.noRules;
     // `RuleSet.withRule` requires rules in ascending order.
-    for (const { index, key, cost } of requests.toSorted((a, b) => a.index - b.index)) {
-      const found = (keyExtractors[index] as KeyExtractor).resolveSuppliedKey(key) as ResolvedKey;
-      parts.set(index, { ...found, cost, limit: this.#getLimit(index) });
+    for (const { index, key, cost, limit } of requests.toSorted((a, b) => a.index - b.index)) {
+      const located = this.#host.locate(index);
+      if (located.limiter !== limiter)
+        throw new BadRequest(
+          `all: expected rules of one limiter, got ${quote(firstRule.name)} and ${quote(this.#host.rules[index]?.name)}`,
+        );
+      const found = getExtractor(located).resolveSuppliedKey(key) as ResolvedKey;
+      parts.set(located.localIndex, { ...found, cost, limit: limit ?? this.#getDefaultLimit(index) });
       const isAllowed = this.checkAccessLists(index, key);
-      if (isAllowed === undefined) set = set.withRule(index);
-      else if (!isAllowed) set = set.withRejection(index);
+      if (isAllowed === undefined) set = set.withRule(located.localIndex);
+      else if (!isAllowed) set = set.withRejection(located.localIndex);
     }
     const now = epochMs(Date.now());
-    const decision = await this.#limiter.decideWithRules(
+    const decision = await limiter.decideWithRules(
       set,
       fromExplicitKeys(parts),
       now,
       this.background,
       this.#connection,
     );
-    if (decision === undefined) return createUncountedDecision(rules[requests[0]?.index ?? 0] as Rule, true);
+    if (decision === undefined) return createUncountedDecision(firstRule, true);
     if (decision.reservedCharges === undefined) return decision;
     // There is no response to wait for, so settle now. A concurrency slot is released, and any other
     // reservation is charged in full.
-    return this.#limiter.charge(
-      decision,
-      ({ atOnce }, held) => (atOnce === true ? 0 : held),
-      this.background,
-    );
+    return limiter.charge(decision, ({ atOnce }, held) => (atOnce === true ? 0 : held), this.background);
   }
 
   /**
    * Resolves a key. Returns `undefined` if no client of the rule can have it.
    * @param isCounted true to count a request, which accepts any string; false to look up an existing client
+   * @param limit the limit that the request brings
    */
-  find(index: number, key: string, isCounted: boolean): NamedKey | undefined {
-    const { keyExtractors, clients, keyLabels } = this.#limiter;
-    const counting = keyExtractors[index];
-    const found = isCounted ? counting?.resolveSuppliedKey(key) : counting?.resolveLookupKey(key);
-    const hasher = clients.hashers[index];
+  find(index: number, key: string, isCounted: boolean, limit?: RequestLimit): NamedKey | undefined {
+    const located = this.#host.locate(index);
+    const { clients, keyLabels } = located.limiter;
+    const extractor = getExtractor(located);
+    const found = isCounted ? extractor.resolveSuppliedKey(key) : extractor.resolveLookupKey(key);
+    const hasher = clients.hashers[located.localIndex];
     if (found === undefined || hasher === undefined) return undefined;
     const hash = hasher.hash(found.key);
     return {
@@ -121,18 +142,18 @@ export class NamedKeys {
       tagLo: hasher.lo,
       label: keyLabels.formatLabel(found.text),
       change: this.getRuleChange(index),
-      limit: isCounted ? this.#getLimit(index) : "unknown",
+      limit: limit ?? (isCounted ? this.#getDefaultLimit(index) : "unknown"),
     };
   }
 
-  /** A caller can name a plan, but not a number. Without a plan, the client keeps the number that the Worker's code gave it last. */
-  #getLimit(index: number): RequestLimit {
-    return this.#limiter.rules[index]?.sharesId === true ? "rule" : "unknown";
+  /** Without a plan, the client keeps the number that the Worker's code gave it last. */
+  #getDefaultLimit(index: number): RequestLimit {
+    return this.#host.rules[index]?.sharesId === true ? "rule" : "unknown";
   }
 
   /** Describes, for an error message, the keys that `find` accepts in a lookup. */
   describeValidKeys(index: number): string | undefined {
-    return this.#limiter.keyExtractors[index]?.expectedKeyFormat;
+    return getExtractor(this.#host.locate(index)).expectedKeyFormat;
   }
 
   /**
@@ -140,8 +161,9 @@ export class NamedKeys {
    * Returns `undefined` and refunds nothing if the owner has to make the refund.
    */
   refundLocally(index: number, hash: KeyHash, cost: number): Quota | undefined {
+    const { limiter, localIndex } = this.#host.locate(index);
     const { hi, lo } = parseTag(hash);
-    return this.#limiter.clients.refund(index, hi, lo, cost, epochMs(Date.now()));
+    return limiter.clients.refund(localIndex, hi, lo, cost, epochMs(Date.now()));
   }
 
   /**
@@ -149,42 +171,44 @@ export class NamedKeys {
    * rule records no usage.
    */
   getUsageKey(index: number, key: string): string | undefined {
-    const { rules, keyExtractors } = this.#limiter;
-    const found =
-      rules[index]?.usage && (keyExtractors[index]?.resolveLookupKey(key) ?? this.#findUsageKey(index, key));
-    return found && this.requireUsage().getUsageKey(index, found.key);
+    if (this.#host.rules[index]?.usage !== true) return undefined;
+    const located = this.#host.locate(index);
+    const extractor = getExtractor(located);
+    const found = extractor.resolveLookupKey(key) ?? extractor.resolveSuppliedKey(key);
+    return found && this.requireUsage(index).getUsageKey(located.localIndex, found.key);
   }
 
-  /** Returns the usage recorder. Call it only for a rule that records usage. Throws if the plug-in is missing. */
-  requireUsage(): UsageRecorder {
-    const { usage } = this.#limiter;
+  /** Returns the usage recorder of a rule that records usage. Throws if the plug-in is missing. */
+  requireUsage(index = 0): UsageRecorder {
+    const { usage } = this.#host.locate(index).limiter;
     if (usage === undefined)
       throw new MissingPlugin(describeMissingPlugin("a rule with usage = true", "usage"));
     return usage;
   }
 
-  /** Closes this isolate's current usage part, so that earlier and later usage are reported separately. */
+  /** Closes this isolate's current usage parts, so that earlier and later usage are reported separately. */
   cutUsage(): void {
-    this.#limiter.usage?.cut(Math.floor(Date.now()));
+    const limiters = new Set(this.#host.rules.map((_, index) => this.#host.locate(index).limiter));
+    for (const { usage } of limiters) usage?.cut(Math.floor(Date.now()));
   }
 
   /** Records usage that happened elsewhere, regardless of the client's limit. */
   recordUsage(index: number, key: string, amount: number): void {
-    const { keyLabels } = this.#limiter;
-    const found = this.#findUsageKey(index, key);
+    const located = this.#host.locate(index);
+    const { limiter, localIndex } = located;
+    const found = limiter.rules[localIndex]?.usage && getExtractor(located).resolveSuppliedKey(key);
     if (found === undefined) return;
-    this.requireUsage().record(
-      index,
+    const now = epochMs(Date.now());
+    this.requireUsage(index).record(
+      localIndex,
       found.key,
-      keyLabels.formatLabel(found.text),
+      limiter.keyLabels.formatLabel(found.text),
       amount,
-      epochMs(Date.now()),
+      now,
     );
-    this.#limiter.flushOutbox(epochMs(Date.now()), this.background);
-  }
-
-  #findUsageKey(index: number, key: string): { readonly key: KeyMessage; readonly text: string } | undefined {
-    const { rules, keyExtractors } = this.#limiter;
-    return rules[index]?.usage === true ? keyExtractors[index]?.resolveSuppliedKey(key) : undefined;
+    limiter.flushOutbox(now, this.background);
   }
 }
+
+const getExtractor = ({ limiter, localIndex }: LocatedRule): KeyExtractor =>
+  limiter.keyExtractors[localIndex] as KeyExtractor;

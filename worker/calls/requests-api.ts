@@ -1,15 +1,10 @@
 /**
- * Decides requests for which the caller supplies the rule, the key and the cost. Every call throws
- * `BadRequest` if it is invalid, and `Unavailable` if the key's owner is unreachable.
+ * The operations of the HTTP API and the service binding on requests. It validates their input, and passes it on to
+ * `operations.ts`. Every call throws `BadRequest` if it is invalid, and `Unavailable` if the key's owner is unreachable.
  */
 
 import type { Env } from "../../platform/env.ts";
-import { createUncountedDecision, type Decision, type Quota } from "../../shared/isolate/decision.ts";
-import { withLimit } from "../../shared/protocol/limit.ts";
-import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
-import { type EpochMs, epochMs, secondsUntil } from "../../shared/time.ts";
-import { acquireSlot, newTicket } from "./acquire.ts";
-import { forbidRepeat, sendCommand } from "./command.ts";
+import { toLimitDecision, toRuleQuota } from "./limit-decision.ts";
 import {
   type LimitRequest,
   parseAcquireRequest,
@@ -18,21 +13,20 @@ import {
   parseSettlement,
   type TurnRequest,
 } from "./limit-request.ts";
-import { type NamedKey, parseKeyHash } from "./named-key.ts";
 import type { NamedKeys, ResolvedRequest } from "./named-keys.ts";
-import { refundCost } from "./refund.ts";
-import type { LimitDecision, RuleQuota, SettlementResult } from "./results.ts";
+import { Operations } from "./operations.ts";
+import type { LimitDecision, SettlementResult } from "./results.ts";
 import type { RuleLookup } from "./rule-names.ts";
 
 export class RequestsApi {
-  readonly #env: Env;
   readonly #rules: RuleLookup;
   readonly #keys: NamedKeys;
+  readonly #operations: Operations;
 
   constructor(env: Env, rules: RuleLookup, keys: NamedKeys) {
-    this.#env = env;
     this.#rules = rules;
     this.#keys = keys;
+    this.#operations = new Operations(env, rules, keys);
   }
 
   /**
@@ -45,7 +39,8 @@ export class RequestsApi {
     if (firstInput?.holdMs !== undefined) return this.#acquire(firstInput);
     const resolved = this.#resolveRequests(requests);
     const [first, ...others] = resolved;
-    if (first !== undefined && first.cost < 0) return refundCost(this.#env, this.#keys, first);
+    if (first !== undefined && first.cost < 0)
+      return this.#operations.refund({ ...first, cost: -first.cost });
     const decide = () => this.#keys.decide(resolved);
     let decision = await decide();
     if (
@@ -60,7 +55,7 @@ export class RequestsApi {
 
   /** Uses up the client's remaining quota. Returns false if none remained. */
   async #drain([request]: readonly [ResolvedRequest]): Promise<boolean> {
-    const { remaining: cost = 0 } = await this.#peek({ ...request, cost: 1 });
+    const { remaining: cost = 0 } = await this.#operations.peek({ ...request, cost: 1 });
     if (cost > 0) await this.#keys.decide([{ ...request, cost }]);
     return cost > 0;
   }
@@ -71,62 +66,19 @@ export class RequestsApi {
   }
 
   #acquire(request: TurnRequest): Promise<LimitDecision> {
-    const acquired = this.#waitForSlot(
-      { ...request, ticket: request.ticket ?? newTicket() },
-      epochMs(Date.now()),
-    );
-    // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.
-    return request.ticket === undefined
-      ? forbidRepeat(acquired, "the cost could be charged twice")
-      : acquired;
-  }
-
-  /** Starts over, with the same ticket, whenever a temporary change of the rule begins or ends. */
-  async #waitForSlot(request: TurnRequest, since: EpochMs): Promise<LimitDecision> {
-    const { index, rule } = this.#rules.resolve(request);
-    for (;;) {
-      const named = this.#keys.find(index, request.key, true) as NamedKey;
-      const isAllowed = this.#keys.decideWithoutOwner(index, request.key);
-      if (isAllowed !== undefined)
-        return {
-          ...toLimitDecision(createUncountedDecision(rule, isAllowed), rule),
-          ...(isAllowed && { receipt: `${rule.version}.${named.hash}.${NO_RESERVATION_TICKET}` }),
-        };
-      const isOutdated = (): boolean => this.#keys.getRuleChange(index)?.id !== named.change?.id;
-      const options = {
-        ...request,
-        cost: rule.cost * (request.cost ?? 1),
-        since,
-        isOutdated,
-        ctx: this.#keys.background,
-      };
-      const decision = await acquireSlot(this.#env, rule, named, options);
-      if (decision.ticket === undefined || !isOutdated()) return decision;
-    }
+    return this.#operations.acquire(this.#resolveRequest(request), request);
   }
 
   /** Settles a reservation. A second call changes nothing. */
   async settle(input: unknown): Promise<SettlementResult> {
     const { receipt, cost } = parseSettlement(input);
-    const [version = "", hash = "", ticket = ""] = receipt.split(".");
-    if (ticket === NO_RESERVATION_TICKET) return { found: true };
-    const rule = this.#rules.findByVersion(version);
-    // The rule has been edited since, so it has new counters.
-    if (rule === undefined) return { found: false };
-    const action = {
-      kind: "settle",
-      ticket,
-      sentAt: epochMs(Date.now()),
-      ...(cost !== undefined && { cost: rule.cost * cost }),
-    } as const;
-    const { turn } = await sendCommand(this.#env, rule, parseKeyHash(hash), action, this.#keys.background);
-    return { found: turn?.state === "settled" };
+    return { found: await this.#operations.settle(receipt, cost) };
   }
 
   /** Returns what `limit` would return. Calls the key's owner, and charges nothing. */
   async peek(input: unknown): Promise<LimitDecision> {
     const decisions = await Promise.all(
-      this.#resolveRequests(parseLimitRequest(input)).map((request) => this.#peek(request)),
+      this.#resolveRequests(parseLimitRequest(input)).map((request) => this.#operations.peek(request)),
     );
     const [first] = decisions as [LimitDecision];
     if (decisions.length === 1) return first;
@@ -136,55 +88,13 @@ export class RequestsApi {
     return { ...(decisions.find(({ admitted }) => !admitted) ?? first), quotas };
   }
 
-  async #peek({ index, rule, key, cost }: ResolvedRequest): Promise<LimitDecision> {
-    const isAllowed = this.#keys.decideWithoutOwner(index, key);
-    if (isAllowed !== undefined) return toLimitDecision(createUncountedDecision(rule, isAllowed), rule);
-    const named = this.#keys.find(index, key, true) as NamedKey;
-    const account = await sendCommand(this.#env, rule, named, { kind: "peek", cost }, this.#keys.background);
-    const now = epochMs(Date.now());
-    const { remaining, retryAt } = account;
-    const admitted = retryAt === null;
-    const tooLarge =
-      cost > Math.max(getCapacity(rule), getCapacity(withLimit(rule, account.limit, rule.window)));
-    return {
-      admitted,
-      how: "owner",
-      rule: rule.name,
-      limit: account.limit,
-      ...(remaining !== undefined && { remaining }),
-      resetAt: account.resetAt,
-      ...(!admitted && !tooLarge && { retryAfterSeconds: Math.max(1, secondsUntil(retryAt ?? now, now)) }),
-    };
+  #resolveRequest(request: LimitRequest): ResolvedRequest {
+    const { index, rule } = this.#rules.resolve(request);
+    return { index, rule, key: request.key, cost: rule.cost * (request.cost ?? 1) };
   }
 
   /** Resolves the rule of each request, and sorts the requests by rule index. */
   #resolveRequests(requests: readonly LimitRequest[]): readonly ResolvedRequest[] {
-    const resolved = requests.map((request) => {
-      const { index, rule } = this.#rules.resolve(request);
-      return { index, rule, key: request.key, cost: rule.cost * (request.cost ?? 1) };
-    });
-    return resolved.toSorted((a, b) => a.index - b.index);
+    return requests.map((request) => this.#resolveRequest(request)).toSorted((a, b) => a.index - b.index);
   }
-}
-
-const toRuleQuota = ({ rule, limit, remaining, resetAt }: Quota): RuleQuota => ({
-  ...{ rule: rule.name, limit, remaining, resetAt },
-});
-
-/** The ticket in a receipt for which nothing was reserved, because the rule does not count the key. */
-const NO_RESERVATION_TICKET = "0".repeat(16);
-
-function toLimitDecision(decision: Decision, rule: Rule): LimitDecision {
-  const quota = decision.quotas.find((candidate) => candidate.rule === rule);
-  const now = epochMs(Date.now());
-  return {
-    admitted: decision.admitted,
-    how: decision.how,
-    rule: rule.name,
-    limit: quota?.limit ?? rule.limit,
-    ...(quota !== undefined && { remaining: quota.remaining, resetAt: quota.resetAt }),
-    ...(!decision.admitted &&
-      decision.isDenyListed !== true &&
-      decision.tooLarge !== true && { retryAfterSeconds: Math.max(1, secondsUntil(decision.retryAt, now)) }),
-  };
 }

@@ -4,6 +4,17 @@ import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { RuleSettings } from "../../shared/rules/rule-settings.ts";
 
+/**
+ * Why a request was rejected:
+ *
+ * - `"limit"`: the quota is used up.
+ * - `"blocked"`: the key is banned, by `block` or by the rule's `block_for`.
+ * - `"denied"`: the key is on the rule's `deny` list, its limit is 0, or a `key` function returned `REFUSE`.
+ * - `"too-large"`: the cost is higher than the whole quota.
+ * - `"unavailable"`: the key's Durable Object is unreachable, and the rule has `on_failure: "closed"`.
+ */
+export type RejectionReason = "limit" | "blocked" | "denied" | "too-large" | "unavailable";
+
 /** A key's quota under one rule. */
 export interface RuleQuota {
   readonly rule: string;
@@ -36,6 +47,8 @@ export interface LimitDecision {
    * because the cost exceeds the rule's capacity.
    */
   readonly retryAfterSeconds?: number;
+  /** For a rejected request: why it was rejected. */
+  readonly reason?: RejectionReason;
   /** Set if the request reserved its cost. Pass it to `settle`. */
   readonly receipt?: string;
   /** A caller that retries with this ticket within a minute keeps its position in the queue. */

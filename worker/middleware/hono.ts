@@ -1,13 +1,16 @@
-import type { Context, MiddlewareHandler } from "hono";
+import type { Context, Env as HonoEnv, MiddlewareHandler } from "hono";
 import { CDN_CACHE_HEADERS, isSharedCacheable } from "../../shared/shared-cache.ts";
 import { epochMs } from "../../shared/time.ts";
-import type { Plugin } from "../plugin.ts";
+import type { CheckedPlan, MiddlewareOptions } from "../create-limiter/middleware-types.ts";
+import type { OnecountLimiter, RulePlanNames } from "../create-limiter/types.ts";
 import { copyRequest, RequestContext } from "../request-context.ts";
 import { EXPOSE_HEADERS } from "../response.ts";
+import { createMiddleware } from "./from-options.ts";
 import { attachLimiterResult, copyLimiterResult } from "./limiter-result.ts";
-import { Middleware } from "./middleware.ts";
-import type { Options } from "./options.ts";
+import type { Middleware } from "./middleware.ts";
+import type { PerRuleOptions } from "./options.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
+import { createRoute } from "./route-factory.ts";
 
 export type { RateLimitInfo };
 
@@ -32,16 +35,57 @@ declare module "hono" {
  * Call it once per Worker. A call inside a handler reuses the limiter of the first call with the same
  * options. See `withRateLimit` for what happens if the Durable Objects are missing.
  */
-export function rateLimiter<Env = unknown>(options: Options<Env, Context> = {}): MiddlewareHandler {
-  return createHonoMiddleware(options, []);
+export function rateLimiter<Env = unknown>(options: PerRuleOptions<Env, Context> = {}): MiddlewareHandler {
+  return createHonoMiddleware(createMiddleware(options, []));
 }
 
-/** @param preset the plug-ins that run in addition to `options.plugins` */
-export function createHonoMiddleware<Env>(
-  options: Options<Env, Context>,
-  preset: readonly Plugin[],
-): MiddlewareHandler {
-  const middleware = new Middleware(options, preset);
+/** Hono's own default, under which `c.get` and `c.env` accept any name. */
+// biome-ignore lint/suspicious/noExplicitAny: Hono's types require it
+type AnyEnv = any;
+
+/**
+ * Applies the named rules of a limiter to a Hono route. Rejected requests get a 429 response, and never reach the handler. Register it
+ * after the authentication that its functions read.
+ *
+ * @example
+ * app.post("/login", rateLimit(limiter, "login"), login);
+ * app.use("/api/*", rateLimit(limiter, "api", { key: (c) => c.get("user").id, plan: (c) => c.get("user").plan }));
+ */
+export function rateLimit<
+  Plans extends RulePlanNames,
+  Name extends keyof Plans & string,
+  E extends HonoEnv = AnyEnv,
+  const Plan extends string | null | undefined = Plans[Name],
+>(
+  limiter: OnecountLimiter<Plans>,
+  rules: Name | readonly Name[],
+  options?: MiddlewareOptions<Name, Context<E>, E["Bindings"], Plan & CheckedPlan<Plan, Plans[Name]>>,
+): MiddlewareHandler<E>;
+/**
+ * Applies a limiter to a Hono app: the rules that have `match`, and those of the variable RULES. If the limiter has a single rule in
+ * code, that rule needs no `match`.
+ *
+ * @example
+ * app.use(rateLimit(limiter));
+ */
+export function rateLimit<
+  Plans extends RulePlanNames,
+  E extends HonoEnv = AnyEnv,
+  const Plan extends string | null | undefined = Plans[keyof Plans],
+>(
+  limiter: OnecountLimiter<Plans>,
+  options?: MiddlewareOptions<
+    keyof Plans & string,
+    Context<E>,
+    E["Bindings"],
+    Plan & CheckedPlan<Plan, Plans[keyof Plans]>
+  >,
+): MiddlewareHandler<E>;
+export function rateLimit(limiter: unknown, ...args: unknown[]): MiddlewareHandler {
+  return createHonoMiddleware(createRoute(limiter, args));
+}
+
+export function createHonoMiddleware<Env>(middleware: Middleware<Env, Context>): MiddlewareHandler {
   return async (c, next) => {
     copyLimiterResult(c, c.req.raw);
     const pending = middleware.enter(c.req.raw, c.env, getExecutionContext(c), c);

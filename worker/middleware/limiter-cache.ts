@@ -22,7 +22,7 @@ import { findOptionProblems, type Options } from "./options.ts";
  * most 1.3 MB each.
  */
 const CACHED_LIMITERS_MAX = 16;
-const SMALL_TABLE: TableSize = { sets: 4_096 };
+export const SMALL_TABLE: TableSize = { sets: 4_096 };
 
 /**
  * The parts of `env` that a limiter reads. They are compared one by one, because handlers may get a new copy
@@ -46,6 +46,13 @@ interface LimiterCache {
 
 /** An isolate has one `env`; only tests give it several. */
 let cache: LimiterCache | undefined;
+
+/** Lists the loaders of the limiters that this isolate has created in handlers. */
+export const listCachedLoaders = (env: Env): readonly ConfigLoader[] =>
+  isCacheFor(env) ? [...(cache as LimiterCache).limiters.values()] : [];
+
+const isCacheFor = (env: Env): boolean =>
+  cache !== undefined && LIMITER_VARIABLES.every((name) => isSameValue(env[name], cache?.env[name]));
 
 /** The options of any middleware. */
 type LoaderOptions = Pick<Options, "livePage" | "timeoutMs"> & Settings;
@@ -75,7 +82,8 @@ function createLoader(options: LoaderOptions, preset: readonly Plugin[], table?:
       ...options,
       hasApi,
       unread: ["ORIGIN", "ASSETS", ...(hasApi ? [] : ["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"])],
-      problems: findOptionProblems(options),
+      // `createLimiter` has validated its own options.
+      problems: typeof options.code?.complete === "function" ? [] : findOptionProblems(options),
       ...(table !== undefined && { table }),
     },
     preset,
@@ -100,8 +108,7 @@ export function createLoaderResolver(
 }
 
 function getCachedLoader(env: Env, options: LoaderOptions, preset: readonly Plugin[]): ConfigLoader {
-  if (cache === undefined || LIMITER_VARIABLES.some((name) => !isSameValue(env[name], cache?.env[name])))
-    cache = { env, limiters: new Map() };
+  if (cache === undefined || !isCacheFor(env)) cache = { env, limiters: new Map() };
   const { limiters } = cache;
   const cacheKey = serializeOptions(options, preset);
   // The invalid options are logged when the configuration is built.

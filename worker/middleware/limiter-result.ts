@@ -19,13 +19,13 @@ export class LimiterResult {
   /** Never read: see `RequestContext.specimen`. */
   static readonly specimen: object = Reflect.construct(LimiterResult, []);
 
-  readonly #requestContext: RequestContext;
+  readonly requestContext: RequestContext;
   /** The result of the previous limiter. */
   readonly previous: LimiterResult | undefined;
   #rateLimit: RateLimitInfo | undefined;
 
   constructor(requestContext: RequestContext, previous: LimiterResult | undefined) {
-    this.#requestContext = requestContext;
+    this.requestContext = requestContext;
     this.previous = previous;
   }
 
@@ -42,9 +42,14 @@ export class LimiterResult {
     return this.#rateLimit;
   }
 
+  /** True if the request has passed a middleware of the limiter with this configuration. */
+  hasPassed(config: object): boolean {
+    return this.requestContext.config === config || this.previous?.hasPassed(config) === true;
+  }
+
   /** The quota with the least remaining. */
   get tightestQuota(): Quota | undefined {
-    const own = findLowestQuota(this.#requestContext.decision?.quotas ?? []);
+    const own = findLowestQuota(this.requestContext.decision?.quotas ?? []);
     const previous = this.previous?.tightestQuota;
     return previous === undefined || (own !== undefined && own.remaining < previous.remaining)
       ? own
@@ -56,8 +61,8 @@ export class LimiterResult {
    * by the same key, or `undefined` if there is none.
    */
   findDuplicateRule({ quotas }: Decision, keyOf: unknown): string | undefined {
-    if (keyOf !== this.#requestContext.callbacks?.keyOf) return undefined;
-    const previous = this.#requestContext.decision?.quotas ?? [];
+    if (keyOf !== this.requestContext.callbacks?.keyOf) return undefined;
+    const previous = this.requestContext.decision?.quotas ?? [];
     return quotas.find(({ rule }) => previous.some((quota) => quota.rule.version === rule.version))?.rule
       .name;
   }

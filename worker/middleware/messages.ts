@@ -4,18 +4,12 @@
  */
 
 import type { Env } from "../../platform/env.ts";
-import { WAIT_MAX } from "../../shared/isolate/timeouts.ts";
-import { quote } from "../../shared/quote.ts";
-import { after, epochMs } from "../../shared/time.ts";
 import type { LimitRequest } from "../calls/limit-request.ts";
-import { NamedKeys } from "../calls/named-keys.ts";
 import { RequestsApi } from "../calls/requests-api.ts";
 import type { LimitDecision } from "../calls/results.ts";
-import { RuleLookup } from "../calls/rule-names.ts";
-import { type CallBudget, canCall, createBudget, shareBudget } from "../owners/call-budget.ts";
+import { decideMessage, findReconnectProblem, openSession, RECONNECT_AFTER_CALLS } from "../calls/session.ts";
 import type { Plugin } from "../plugin.ts";
 import { createLoaderResolver } from "./limiter-cache.ts";
-import { MessageOrder, type PendingMessage } from "./message-order.ts";
 import type { Options } from "./options.ts";
 
 /** A message to count. The fields are the same as in a call of `limit`. */
@@ -50,15 +44,6 @@ export type LimitMessage = (
   message: LimitedMessage,
 ) => Promise<MessageDecision>;
 
-const RECONNECT_AFTER_CALLS = 500;
-
-interface ConnectionState {
-  readonly order: MessageOrder;
-  readonly budget: CallBudget;
-}
-
-const connections = new WeakMap<object, ConnectionState>();
-
 /**
  * Creates a function that counts and decides one message of a WebSocket or a stream, in a Worker or a Durable
  * Object. It adds a round trip to the client's owner only when an HTTP request would. A connection's
@@ -82,41 +67,14 @@ export function createMessageLimiter(
   preset: readonly Plugin[],
 ): LimitMessage {
   const getLoader = createLoaderResolver(options, preset);
-  const decide = async (
-    env: Env,
-    { request, ...message }: LimitedMessage,
-    budget: CallBudget,
-    pending: PendingMessage,
-  ): Promise<MessageDecision> => {
-    if (!(typeof reconnectAfterCalls === "number" && reconnectAfterCalls > 0))
-      throw new Error(
-        `messageLimiter: reconnectAfterCalls must be a positive number or Infinity, got ${quote(reconnectAfterCalls)}`,
-      );
-    const config = await getLoader(env).for(env);
-    if (!config.ok) throw new Error(`the limiter is not configured: ${config.problems.join("; ")}`);
-    const { limiter, objects } = config;
-    // An open connection keeps its context alive by itself.
-    const ctx = config.getBackgroundContext({ waitUntil: () => {} });
-    shareBudget(ctx, budget);
-    // A queued message calls its owner both before and after it waits.
-    const waitMax = limiter.rules.find(({ name }) => name === message.rule)?.waitMax;
-    if (waitMax !== undefined) pending.expiresAt = after(after(pending.expiresAt, waitMax), WAIT_MAX);
-    limiter.keepHubConnected(request, epochMs(Date.now()), ctx);
-    const requests = new RequestsApi(
-      { ...env, ...objects },
-      new RuleLookup(limiter.rules),
-      new NamedKeys(limiter, ctx),
-    );
-    const decision = await requests.limit(message);
-    const hasCalls = budget.calls < reconnectAfterCalls && canCall(ctx, epochMs(Date.now()));
-    return hasCalls ? decision : { ...decision, reconnect: true };
-  };
-  return (connection, env, message) => {
-    const state = connections.get(connection) ?? { order: new MessageOrder(), budget: createBudget() };
-    connections.set(connection, state);
-    const pending = { expiresAt: after(epochMs(Date.now()), WAIT_MAX) };
-    // Messages are decided concurrently, so that one lease request serves all that are waiting. Only their
-    // results are ordered.
-    return state.order.add(pending, decide(env as Env, message, state.budget, pending));
-  };
+  const problem = findReconnectProblem(reconnectAfterCalls);
+  return (connection, bindings, input) =>
+    decideMessage(connection, reconnectAfterCalls, async (message) => {
+      if (problem !== undefined) throw new Error(`messageLimiter: ${problem}`);
+      const { request, ...call } = input;
+      const config = await getLoader(bindings as Env).for(bindings as Env);
+      if (!config.ok) throw new Error(`the limiter is not configured: ${config.problems.join("; ")}`);
+      const { env, rules, keys } = openSession(config, bindings as Env, request, message, [call.rule]);
+      return new RequestsApi(env, rules, keys).limit(call);
+    });
 }

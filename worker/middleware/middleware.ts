@@ -1,9 +1,9 @@
 /**
  * The core that all middlewares share. It puts a limiter in front of the application's handler and calls the
- * application's callbacks. Each middleware has one limiter per isolate.
+ * application's callbacks. `createLimiter` (create-limiter/route.ts) and the older options (from-options.ts) only supply its parts.
  *
- *    request ─▶ for the dashboard? ─▶ `skip`? ─▶ `costOf`, `customerOf`, `keyOf` ─▶ the common path (request-context.ts)
- *                                                                                     └─▶ rejected ─▶ `onDenied`
+ *    request ─▶ for the dashboard? ─▶ skipped? ─▶ each rule's key, limit and cost ─▶ the common path (request-context.ts)
+ *                                                                                      └─▶ rejected ─▶ `onDenied`
  */
 
 import { type Env, omitVariables } from "../../platform/env.ts";
@@ -12,19 +12,19 @@ import { quote } from "../../shared/quote.ts";
 import { isSharedCacheable } from "../../shared/shared-cache.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { ConfigLoader, ResolvedConfig } from "../config.ts";
+import type { CountingOverrides, Limiter } from "../limiter.ts";
 import { writeLog } from "../log.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
-import type { Plugin } from "../plugin.ts";
-import { findRequestHandler, parsePlugins } from "../plugin-list.ts";
+import type { Platform } from "../platform.ts";
 import { parseTarget } from "../request-attributes.ts";
 import { RequestContext } from "../request-context.ts";
 import { buildDenialResponse, EXPOSE_HEADERS, SERVER_TIMING } from "../response.ts";
+import type { AppCallbacks } from "../settle.ts";
 import type { AuthOrderCheck } from "./auth-order.ts";
-import { type CallbackArgs, Callbacks } from "./callbacks.ts";
-import { createLoaderResolver } from "./limiter-cache.ts";
+import { andThen, type CallbackArgs } from "./callback-runner.ts";
 import { getLimiterResult, registerResultReader } from "./limiter-result.ts";
 import { warnMisplacedOnce } from "./misplaced.ts";
-import type { LivePage, Options } from "./options.ts";
+import type { Denied, LivePage } from "./options.ts";
 
 /**
  * The argument of `livePage` and of a plug-in's `serve`. Its public type is `object`, because applications must not depend
@@ -38,20 +38,59 @@ export interface ServeContext {
 
 export type MiddlewareResult = RequestContext | Response | undefined;
 
+/** The application's callbacks of one middleware. None of these methods throws. */
+export interface MiddlewareCallbacks<AppEnv, Context> {
+  readonly authOrder?: AuthOrderCheck | undefined;
+  /** Returns `undefined` if no callback has to run before the decision. */
+  buildArgs(
+    request: Request,
+    env: AppEnv,
+    ctx: ExecutionContext,
+    context: Context,
+  ): CallbackArgs<AppEnv, Context> | undefined;
+  /** Returns the callbacks that are still needed after the decision. */
+  getAppCallbacks(args: CallbackArgs<AppEnv, Context> | undefined): AppCallbacks;
+  /** True if no rule applies to the request. */
+  shouldSkip?(args: CallbackArgs<AppEnv, Context>): boolean | undefined | Promise<boolean | undefined>;
+  getOverrides(
+    args: CallbackArgs<AppEnv, Context>,
+    requestContext: RequestContext,
+    limiter: Limiter,
+  ): CountingOverrides | Promise<CountingOverrides>;
+  /** Returns the application's response to a rejected request, or `undefined` if it has no such callback or returns no response. */
+  invokeOnDenied(
+    denied: Denied,
+    requestContext: RequestContext,
+    env: AppEnv,
+    ctx: ExecutionContext,
+    context: Context,
+  ): Promise<Response | undefined> | undefined;
+}
+
+export interface MiddlewareParts<AppEnv, Context> {
+  readonly getLoader: (env: Env) => ConfigLoader;
+  readonly callbacks: MiddlewareCallbacks<AppEnv, Context>;
+  /** Serves the API and the dashboard. */
+  readonly serve: LivePage | undefined;
+  /** The bindings to read in place of the request's. */
+  readonly bindings?: object | undefined;
+  /** Supplies `env` and `ctx` where the framework has none, as in a Durable Object. */
+  readonly loadAmbient?: () => Promise<Platform["ambient"]>;
+}
+
+const NO_CONTEXT = "no context: pass (request, env, ctx) on";
+
 export class Middleware<AppEnv, Context> {
-  readonly #getLoader: (env: Env) => ConfigLoader;
-  readonly #callbacks: Callbacks<AppEnv, Context>;
+  readonly #parts: MiddlewareParts<AppEnv, Context>;
+  readonly #callbacks: MiddlewareCallbacks<AppEnv, Context>;
   /** Must be notified when the handler has responded. It is `undefined` without `customerOf`. */
   readonly authOrder: AuthOrderCheck | undefined;
-  readonly #livePage: LivePage | undefined;
   #hasLoggedFault = false;
 
-  /** @param preset the plug-ins that run in addition to `options.plugins` */
-  constructor(options: Options<AppEnv, Context>, preset: readonly Plugin[]) {
-    this.#livePage = options.livePage ?? findRequestHandler(parsePlugins(options.plugins, preset));
-    this.#getLoader = createLoaderResolver(options, preset);
-    this.#callbacks = new Callbacks(options);
-    this.authOrder = this.#callbacks.authOrder;
+  constructor(parts: MiddlewareParts<AppEnv, Context>) {
+    this.#parts = parts;
+    this.#callbacks = parts.callbacks;
+    this.authOrder = parts.callbacks.authOrder;
     registerResultReader(this);
   }
 
@@ -67,13 +106,13 @@ export class Middleware<AppEnv, Context> {
     context: Context,
   ): MiddlewareResult | Promise<MiddlewareResult> {
     // The bindings are validated when the limiter is configured.
-    const bindings = (appEnv ?? {}) as unknown as Env;
+    const bindings = (this.#parts.bindings ?? appEnv ?? {}) as unknown as Env;
     // Without `waitUntil`, work that outlives its request would be cancelled, and other requests that wait
     // for it would hang.
-    if (ctx === undefined) return this.#failOpen("no context: pass (request, env, ctx) on");
+    if (ctx === undefined) return this.#enterWithoutContext(request, appEnv, context);
     let config: ResolvedConfig | Promise<ResolvedConfig>;
     try {
-      config = this.#getLoader(bindings).for(bindings, ctx);
+      config = this.#parts.getLoader(bindings).for(bindings, ctx);
     } catch (error) {
       return this.#failOpen(String(error));
     }
@@ -84,39 +123,56 @@ export class Middleware<AppEnv, Context> {
       );
     const env = omitVariables(bindings, config.unusable);
     const background = config.getBackgroundContext(ctx);
-    const dashboardResponse = this.#livePage?.(request, {
+    const dashboardResponse = this.#parts.serve?.(request, {
       env,
       config,
       background,
     } satisfies ServeContext);
     if (dashboardResponse !== undefined) return dashboardResponse;
-    const requestContext = new RequestContext(request, env, config, background, this.#callbacks);
-    const args = this.#callbacks.buildArgs(request, appEnv, context);
-    if (args !== undefined) return this.#decideWithCallbacks(requestContext, args, ctx);
-    const rejection = requestContext.enter(parseTarget(request));
+    const args = this.#callbacks.buildArgs(request, appEnv, ctx, context);
+    const requestContext = new RequestContext(
+      request,
+      env,
+      config,
+      background,
+      this.#callbacks.getAppCallbacks(args),
+    );
+    const rejection =
+      args === undefined
+        ? requestContext.enter(parseTarget(request))
+        : this.#decideWithCallbacks(requestContext, args);
     return rejection instanceof Promise
-      ? rejection.then((resolved) => this.#afterDecision(requestContext, resolved, appEnv, ctx))
-      : this.#afterDecision(requestContext, rejection, appEnv, ctx);
+      ? rejection.then((resolved) => this.#afterDecision(requestContext, resolved, appEnv, ctx, context))
+      : this.#afterDecision(requestContext, rejection, appEnv, ctx, context);
   }
 
-  /** Calls the application's callbacks, and decides the request with their results. */
-  async #decideWithCallbacks(
+  #enterWithoutContext(
+    request: Request,
+    appEnv: AppEnv,
+    context: Context,
+  ): Promise<MiddlewareResult> | undefined {
+    const { loadAmbient } = this.#parts;
+    if (loadAmbient === undefined) return this.#failOpen(NO_CONTEXT);
+    return loadAmbient().then((ambient) => {
+      if (ambient === undefined) return this.#failOpen(NO_CONTEXT);
+      const ctx = { waitUntil: ambient.waitUntil } as ExecutionContext;
+      return this.enter(request, appEnv ?? (ambient.env as AppEnv), ctx, context);
+    });
+  }
+
+  /** Calls the application's callbacks, and decides the request with their results. Returns the rejection, if there is one. */
+  #decideWithCallbacks(
     requestContext: RequestContext,
     args: CallbackArgs<AppEnv, Context>,
-    ctx: ExecutionContext,
-  ): Promise<MiddlewareResult> {
-    if (await this.#callbacks.shouldSkip(args)) return requestContext;
+  ): Response | undefined | Promise<Response | undefined> {
     const { config, request } = requestContext;
-    const pending = config.ok
-      ? this.#callbacks.getOverrides(args, requestContext, config.limiter)
-      : undefined;
-    const overrides = pending instanceof Promise ? await pending : pending;
-    return this.#afterDecision(
-      requestContext,
-      await requestContext.enter(parseTarget(request), overrides),
-      args.env,
-      ctx,
-    );
+    return andThen(this.#callbacks.shouldSkip?.(args), (isSkipped) => {
+      if (isSkipped === true) return undefined;
+      const pending = config.ok
+        ? this.#callbacks.getOverrides(args, requestContext, config.limiter)
+        : undefined;
+      return andThen(pending, (overrides) => requestContext.enter(parseTarget(request), overrides));
+    });
   }
 
   #afterDecision(
@@ -124,10 +180,12 @@ export class Middleware<AppEnv, Context> {
     rejection: Response | undefined,
     env: AppEnv,
     ctx: ExecutionContext,
+    context: Context,
   ): MiddlewareResult | Promise<MiddlewareResult> {
     const { decision, request, config } = requestContext;
-    const duplicateRule =
-      decision && getLimiterResult(request)?.findDuplicateRule(decision, this.#callbacks.keyOf);
+    const previous = getLimiterResult(request);
+    requestContext.hasTrustedTags = previous?.hasPassed(config) === true;
+    const duplicateRule = decision && previous?.findDuplicateRule(decision, requestContext.callbacks?.keyOf);
     if (duplicateRule !== undefined)
       warnMisplacedOnce(
         config,
@@ -136,7 +194,7 @@ export class Middleware<AppEnv, Context> {
     if (rejection === undefined) return requestContext;
     return decision === undefined
       ? rejection
-      : this.#respondToDenial(requestContext, decision, rejection, env, ctx);
+      : this.#respondToDenial(requestContext, decision, rejection, env, ctx, context);
   }
 
   /** Returns the response from `onDenied`, or else the default rejection. */
@@ -146,12 +204,13 @@ export class Middleware<AppEnv, Context> {
     response: Response,
     env: AppEnv,
     ctx: ExecutionContext,
+    context: Context,
   ): Promise<Response> {
     const { rule, how } = decision;
     const retryAfter = response.headers.get("Retry-After");
     const retryAfterSeconds = retryAfter === null ? undefined : Number(retryAfter);
     const denied = { rule: rule.name, status: response.status, retryAfterSeconds, how, response };
-    const pending = this.#callbacks.invokeOnDenied(denied, requestContext.request, env, ctx);
+    const pending = this.#callbacks.invokeOnDenied(denied, requestContext, env, ctx, context);
     if (pending === undefined) return response;
     const custom = await pending;
     // `onDenied` may have consumed the default response's body, so that response is built again.

@@ -67,7 +67,7 @@ export type LivePage = (request: Request, limiter: object) => Promise<Response> 
  * plain Worker.
  */
 export interface Options<Env = unknown, Context = AnyContext>
-  extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems" | "unread" | "plugins"> {
+  extends Omit<Settings, "bundled" | "hasApi" | "table" | "problems" | "unread" | "plugins" | "code"> {
   /**
    * Plug-ins of this package, such as `usage` from `onecount/usage`, and your own observers. The entries `onecount`,
    * `onecount/hono` and `onecount/itty` always run `metrics`, `accuracy` and `usage`. `onecount/core` runs only this list.
@@ -143,6 +143,82 @@ export interface Options<Env = unknown, Context = AnyContext>
     | ((request: Request, body: SmallBody, context: Context) => boolean | Promise<boolean>)
     | undefined;
 }
+
+/**
+ * The options of a middleware, with all arguments that its callbacks receive. `costOf`, `costAfter` and `skip` are called once for each
+ * matching rule if they declare the parameter `ruleName`, and otherwise once for a request.
+ *
+ * @example
+ * const options: PerRuleOptions = {
+ *   costOf: (request, _body, _context, ruleName) => (ruleName === "tokens" ? 500 : 1),
+ * };
+ */
+export interface PerRuleOptions<Env = unknown, Context = unknown>
+  extends Omit<Options<Env, Context>, "customerOf" | "keyOf" | "costOf" | "costAfter" | "skip"> {
+  /**
+   * Returns a request's customer and its limit under a rule: `customerOf: (c) => ({ key: c.get("user")?.id,
+   * limit: c.get("user")?.plan })`. The limiter therefore has to run after your authentication.
+   *
+   * The callback is called for every rule that matches the request. Return `undefined` for rules that count
+   * by IP address or globally. To detect a wrong middleware order, it is called a second time after some
+   * requests that had no key.
+   */
+  readonly customerOf?:
+    | ((
+        context: Context,
+        ruleName: string,
+        env: Env,
+        ctx: ExecutionContext,
+      ) => CustomerOrNone | Promise<CustomerOrNone>)
+    | undefined;
+  /**
+   * Returns the key that a request is counted by under a rule. Return `undefined` or `""` to use the rule's
+   * `key`, or `REFUSE` to reject the request with 403. `body` reads up to 64 KiB of the request's body
+   * without consuming it, so the handler can still read it.
+   */
+  readonly keyOf?:
+    | ((
+        request: Request,
+        ruleName: string,
+        body: SmallBody,
+        context: Context,
+        env: Env,
+        ctx: ExecutionContext,
+      ) => CustomKey | Promise<CustomKey>)
+    | undefined;
+  /**
+   * Returns the number of requests that this one counts as: an integer of at least 1. `body` works as in `keyOf`. Declare `ruleName` to
+   * return a cost for each rule.
+   */
+  readonly costOf?: PerRuleCallback<Env, Context, number> | undefined;
+  /**
+   * Returns a request's final cost once the handler has responded: an integer of at least 0, or `undefined`
+   * to keep the cost from `costOf`. Until then, each rule reserves the cost from `costOf`. Declare `ruleName` to return a cost for each
+   * rule.
+   *
+   * `response` has no body. `body` resolves to the response body, up to 64 KiB, once it has been sent to the
+   * client. Rules that define their own response cost ignore this callback, and token buckets use `costOf`.
+   */
+  readonly costAfter?:
+    | ((
+        response: Response,
+        request: Request,
+        body: SmallBody,
+        ruleName: string,
+      ) => number | undefined | Promise<number | undefined>)
+    | undefined;
+  /** Return true to let a request pass without counting it. `body` works as in `keyOf`. Declare `ruleName` to skip single rules. */
+  readonly skip?: PerRuleCallback<Env, Context, boolean> | undefined;
+}
+
+type PerRuleCallback<Env, Context, Result> = (
+  request: Request,
+  body: SmallBody,
+  context: Context,
+  ruleName: string,
+  env: Env,
+  ctx: ExecutionContext,
+) => Result | Promise<Result>;
 
 /** The names of all options. */
 const OPTION_NAMES: Record<keyof Options, true> = {

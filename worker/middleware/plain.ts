@@ -1,9 +1,9 @@
-import type { Plugin } from "../plugin.ts";
 import { RequestContext } from "../request-context.ts";
 import { type EntrypointClass, isClass, limitEntrypoint } from "./entrypoint.ts";
+import { createMiddleware } from "./from-options.ts";
 import { attachLimiterResult, getLimiterResult, registerResultReader } from "./limiter-result.ts";
-import { Middleware, type MiddlewareResult } from "./middleware.ts";
-import type { Options } from "./options.ts";
+import type { Middleware, MiddlewareResult } from "./middleware.ts";
+import type { PerRuleOptions } from "./options.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
 
 type AppHandler<Env, Message> = ExportedHandler<Env, Message>;
@@ -42,6 +42,23 @@ type Preserved<Handler> = unknown extends Handler
           >]: Handler[Name];
         };
 
+/** A handler, its fetch function, or a class that extends `WorkerEntrypoint`. */
+export type AppHandlerInput<Env> =
+  | (AppHandler<Env, unknown> & { prototype?: undefined })
+  | (AppHandler<Env, never> & { prototype?: undefined })
+  | Fetch<Env>
+  | (new (
+      ctx: never,
+      env: Env,
+    ) => object);
+
+/** A class keeps its type. A handler keeps the types of its members. */
+export type WrappedHandler<Handler, Env> = [NotInferred<Handler>] extends [
+  abstract new (...args: never) => unknown,
+]
+  ? NotInferred<Handler>
+  : Preserved<NotInferred<Handler>> & { fetch: Fetch<Env> };
+
 /**
  * Puts the limiter in front of a Worker: `export default withRateLimit({ fetch(request, env, ctx) { … } })`.
  * Takes a handler or its fetch function. Every other handler (scheduled, queue, email, …) is passed through
@@ -59,7 +76,7 @@ type Preserved<Handler> = unknown extends Handler
 export function withRateLimit<Env = unknown, Message = unknown, TestRequest = unknown, Handler = unknown>(
   handler: Handler &
     ((AppHandler<Env, Message> & { request?: TestRequest; prototype?: undefined }) | Fetch<Env>),
-  options?: Options<Env, Request>,
+  options?: PerRuleOptions<Env, Request>,
 ): Preserved<NotInferred<Handler>> & LimitedHandler<Env, Message, TestRequest>;
 /**
  * Puts the limiter in front of a class that extends `WorkerEntrypoint`. Returns a subclass in which only `fetch` is limited:
@@ -75,24 +92,18 @@ export function withRateLimit<Env = unknown, Message = unknown, TestRequest = un
  */
 export function withRateLimit<Env = unknown, Class = new (ctx: ExecutionContext, env: Env) => object>(
   entrypoint: Class & (new (ctx: never, env: Env) => object),
-  options?: Options<Env, Request>,
+  options?: PerRuleOptions<Env, Request>,
 ): Class;
 /** Puts the limiter in front of a handler or its fetch function. `Parameters` and `ReturnType` use this last signature. */
 export function withRateLimit<Env = unknown, Message = unknown, TestRequest = unknown>(
   handler: (AppHandler<Env, Message> & { request?: TestRequest }) | Fetch<Env>,
-  options?: Options<Env, Request>,
+  options?: PerRuleOptions<Env, Request>,
 ): LimitedHandler<Env, Message, TestRequest>;
-export function withRateLimit<Env>(wrapped: object, options: Options<Env, Request> = {}): object {
-  return limitHandler(wrapped, options, []);
+export function withRateLimit<Env>(wrapped: object, options: PerRuleOptions<Env, Request> = {}): object {
+  return limitHandler(wrapped, createMiddleware(options, []));
 }
 
-/** @param preset the plug-ins that run in addition to `options.plugins` */
-export function limitHandler<Env>(
-  wrapped: object,
-  options: Options<Env, Request>,
-  preset: readonly Plugin[],
-): object {
-  const middleware = new Middleware(options, preset);
+export function limitHandler<Env>(wrapped: object, middleware: Middleware<Env, Request>): object {
   const limit = (
     appFetch: Fetch<Env>,
     request: Request,

@@ -1,0 +1,17 @@
+import {
+  buildLimiter,
+  type createLimiter as createCoreLimiter,
+} from "../worker/create-limiter/create-limiter.ts";
+import type { LimiterOptions } from "../worker/create-limiter/types.ts";
+import { PRESET_PLUGINS } from "./plugins.ts";
+
+/**
+ * Creates a rate limiter, with the plug-ins `metrics`, `accuracy` and `usage`. Call it at the top level of a module. It throws if a rule
+ * is invalid, so that the deploy fails.
+ *
+ * @example
+ * const limiter = createLimiter({ rules: { login: { limit: 5, window: "15m" } } });
+ * const { success } = await limiter.limit("login", email);
+ */
+export const createLimiter: typeof createCoreLimiter = ((options?: LimiterOptions) =>
+  buildLimiter(options, PRESET_PLUGINS)) as typeof createCoreLimiter;

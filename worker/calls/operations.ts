@@ -1,0 +1,143 @@
+/**
+ * The operations on a key that go to its owner. `createLimiter`, the service binding and the HTTP API all use them, each after
+ * validating its own input. Every call throws `Unavailable` if the owner is unreachable.
+ */
+
+import type { Env } from "../../platform/env.ts";
+import { createUncountedDecision } from "../../shared/isolate/decision.ts";
+import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { type EpochMs, epochMs, secondsUntil } from "../../shared/time.ts";
+import { acquireSlot, newTicket } from "./acquire.ts";
+import { forbidRepeat, sendCommand } from "./command.ts";
+import { getLargestCost, getOwnerReason, getResetAt, toLimitDecision } from "./limit-decision.ts";
+import type { TurnRequest } from "./limit-request.ts";
+import { type NamedKey, parseKeyHash } from "./named-key.ts";
+import type { NamedKeys, ResolvedRequest } from "./named-keys.ts";
+import type { LimitDecision } from "./results.ts";
+import type { RuleLookup } from "./rule-names.ts";
+
+/** The ticket in a receipt for which nothing was reserved, because the rule does not count the key. */
+const NO_RESERVATION_TICKET = "0".repeat(16);
+
+type QueueOptions = Pick<TurnRequest, "waitMs" | "holdMs" | "ticket">;
+
+export class Operations {
+  readonly #env: Env;
+  readonly #rules: RuleLookup;
+  readonly #keys: NamedKeys;
+
+  constructor(env: Env, rules: RuleLookup, keys: NamedKeys) {
+    this.#env = env;
+    this.#rules = rules;
+    this.#keys = keys;
+  }
+
+  #resolveKey({ index, key, limit }: ResolvedRequest): NamedKey {
+    return this.#keys.find(index, key, true, limit) as NamedKey;
+  }
+
+  /** Sends a command, and counts it towards the calls of the current request. */
+  send(rule: Rule, key: NamedKey, action: CommandAction): Promise<CommandResult> {
+    return sendCommand(this.#env, rule, key, action, this.#keys.background);
+  }
+
+  /** Returns the decision that the request would get, and charges nothing. */
+  async peek(request: ResolvedRequest): Promise<LimitDecision> {
+    const { index, rule, key, cost } = request;
+    const isAllowed = this.#keys.decideWithoutOwner(index, key);
+    if (isAllowed !== undefined) return toLimitDecision(createUncountedDecision(rule, isAllowed), rule);
+    const account = await this.send(rule, this.#resolveKey(request), { kind: "peek", cost });
+    const now = epochMs(Date.now());
+    const { remaining, retryAt } = account;
+    const admitted = retryAt === null || !this.#keys.isEnforced(index);
+    const tooLarge = cost > getLargestCost(rule, account.limit);
+    return {
+      admitted,
+      how: "owner",
+      rule: rule.name,
+      limit: account.limit,
+      ...(remaining !== undefined && { remaining }),
+      resetAt: getResetAt(rule, account, now),
+      ...(!admitted && { reason: getOwnerReason(account, tooLarge) }),
+      ...(!admitted && !tooLarge && { retryAfterSeconds: Math.max(1, secondsUntil(retryAt ?? now, now)) }),
+    };
+  }
+
+  /**
+   * Refunds the request's cost, but never more than was counted. The refund is local if only this isolate knows of the cost.
+   */
+  async refund(request: ResolvedRequest): Promise<LimitDecision> {
+    const { index, rule, cost } = request;
+    const named = this.#resolveKey(request);
+    const quota = this.#keys.refundLocally(index, named.hash, cost);
+    const base = { admitted: true, rule: rule.name } as const;
+    if (quota !== undefined) {
+      const { limit, remaining, resetAt } = quota;
+      return { ...base, how: "credit", limit, remaining, resetAt };
+    }
+    const {
+      limit,
+      remaining = 0,
+      resetAt,
+    } = await forbidRepeat(
+      this.send(rule, named, { kind: "refund", cost }),
+      "the cost could be refunded twice",
+    );
+    return { ...base, how: "owner", limit, remaining, resetAt };
+  }
+
+  /** Waits in the queue for quota, and reserves it until `settle`. */
+  acquire(request: ResolvedRequest, options: QueueOptions): Promise<LimitDecision> {
+    const ticket = options.ticket ?? newTicket();
+    const acquired = this.#waitForSlot(request, { ...options, ticket }, epochMs(Date.now()));
+    // The owner recognizes a repeat by its ticket, and the caller never learns a generated one.
+    return options.ticket === undefined
+      ? forbidRepeat(acquired, "the cost could be charged twice")
+      : acquired;
+  }
+
+  /** Starts over, with the same ticket, whenever a temporary change of the rule begins or ends. */
+  async #waitForSlot(
+    request: ResolvedRequest,
+    options: QueueOptions,
+    since: EpochMs,
+  ): Promise<LimitDecision> {
+    const { index, rule, key, cost } = request;
+    for (;;) {
+      const named = this.#resolveKey(request);
+      const isAllowed = this.#keys.decideWithoutOwner(index, key);
+      const decideUncounted = (admitted: boolean): LimitDecision => ({
+        ...toLimitDecision(createUncountedDecision(rule, admitted), rule),
+        ...(admitted && { receipt: `${rule.version}.${named.hash}.${NO_RESERVATION_TICKET}` }),
+      });
+      if (isAllowed !== undefined) return decideUncounted(isAllowed);
+      const isEnforced = this.#keys.isEnforced(index);
+      const isOutdated = (): boolean => this.#keys.getRuleChange(index)?.id !== named.change?.id;
+      const decision = await acquireSlot(this.#env, rule, named, {
+        ...options,
+        ...(!isEnforced && { waitMs: 0 }),
+        ...{ cost, since, isOutdated, ctx: this.#keys.background },
+      });
+      if (!decision.admitted && !isEnforced) return decideUncounted(true);
+      if (decision.ticket === undefined || !isOutdated()) return decision;
+    }
+  }
+
+  /** Settles a reservation. Returns false if it was already settled or has expired. */
+  async settle(receipt: string, cost: number | undefined): Promise<boolean> {
+    const [version = "", hash = "", ticket = ""] = receipt.split(".");
+    if (ticket === NO_RESERVATION_TICKET) return true;
+    const rule = this.#rules.findByVersion(version);
+    // The rule has been edited since, so it has new counters.
+    if (rule === undefined) return false;
+    const action = {
+      kind: "settle",
+      ticket,
+      sentAt: epochMs(Date.now()),
+      ...(cost !== undefined && { cost: rule.cost * cost }),
+    } as const;
+    const { turn } = await this.send(rule, parseKeyHash(hash), action);
+    return turn?.state === "settled";
+  }
+}

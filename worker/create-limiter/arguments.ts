@@ -1,0 +1,101 @@
+/** Validates the arguments of a limiter's methods. Each function throws a `LimiterError` that names the argument. */
+import { CALENDAR_UNITS } from "../../shared/calendar.ts";
+import { quote } from "../../shared/quote.ts";
+import { ClientAddress } from "../../shared/request/address.ts";
+import { readCaller } from "../../shared/request/caller.ts";
+import type { TrustedProxies } from "../../shared/request/proxies.ts";
+import type { KeyExtractor } from "../../shared/rules/request-key.ts";
+import { isTable, LIMIT_MAX, WINDOW_MAX, WINDOW_MIN } from "../../shared/rules/rule-schema.ts";
+import { type DurationMs, durationMs, formatDuration, parseDuration } from "../../shared/time.ts";
+import type { ResolvedRequest } from "../calls/named-keys.ts";
+import { findPlanRule, type IndexedRule } from "../calls/rule-names.ts";
+import type { Session } from "../calls/session.ts";
+import { isCountableLimit } from "../middleware/callback-runner.ts";
+import { parseTarget, WorkerRequestAttributes } from "../request-attributes.ts";
+import { createArgumentError, LimiterError } from "./error.ts";
+import type { CountOptions } from "./types.ts";
+
+/** Stands for the key "", so that clients without a header or an id share one counter. */
+const EMPTY_KEY = "(empty)";
+
+export interface CallSession extends Session {
+  readonly proxies: TrustedProxies | undefined;
+}
+
+/** Without this check, a misspelled option such as `costs` would be ignored silently. */
+export function checkOptions(
+  options: unknown,
+  names: readonly string[],
+  code: LimiterError["code"] = "invalid-argument",
+  subject = "options",
+): void {
+  if (!isTable(options))
+    throw new LimiterError(code, `${subject}: expected an object, got ${quote(options)}`);
+  for (const name of Object.keys(options))
+    if (!names.includes(name))
+      throw new LimiterError(code, `${subject}: expected one of ${names.join(", ")}, got ${quote(name)}`);
+}
+
+export function parseCost(cost: unknown, min: 0 | 1): number {
+  if (Number.isSafeInteger(cost) && (cost as number) >= min) return cost as number;
+  const hint = typeof cost === "number" && cost < 0 ? " (use refund to give cost back)" : "";
+  throw createArgumentError("cost", `an integer of at least ${min}${hint}`, cost);
+}
+
+/** Parses a duration, or a number of seconds. */
+export function parseLength(name: string, value: unknown, min: number, max: number): DurationMs {
+  const length =
+    typeof value === "string"
+      ? parseDuration(value)
+      : typeof value === "number"
+        ? Math.ceil(value * 1_000)
+        : undefined;
+  if (length !== undefined && length >= min && length <= max) return durationMs(length);
+  const range = `from ${formatDuration(durationMs(min))} to ${formatDuration(durationMs(max))}`;
+  throw createArgumentError(name, `a duration such as "30s" or a number of seconds, ${range}`, value);
+}
+
+/** Returns a window in one spelling, so that equal windows share their counters. */
+export const normalizeWindow = (window: unknown): string =>
+  CALENDAR_UNITS.find((unit) => unit === window) ??
+  formatDuration(parseLength("window", window, WINDOW_MIN, WINDOW_MAX));
+
+/** Returns the key as text. A request gets the key by which a middleware would count it. */
+function resolveKey({ limiter, proxies }: CallSession, { index }: IndexedRule, key: unknown): string {
+  if (typeof key === "string") return key === "" ? EMPTY_KEY : key;
+  if (Number.isFinite(key)) return String(key);
+  if (!(key instanceof Request)) throw createArgumentError("key", "a string, a number or a Request", key);
+  const target = parseTarget(key) ?? { hostname: "", pathname: "/" };
+  const attributes = new WorkerRequestAttributes(key, target, proxies);
+  const client = new ClientAddress();
+  readCaller(client, attributes);
+  return (limiter.keyExtractors[index] as KeyExtractor).getKeyText(attributes, client);
+}
+
+/** Resolves a call to the variant of its rule for its plan. The cost may be 0. */
+export function resolveRequest(
+  session: CallSession,
+  name: string,
+  key: unknown,
+  { cost = 1, plan, limit }: CountOptions,
+): ResolvedRequest {
+  const variants = session.rules.listByName(name);
+  const [base] = variants;
+  const keyText = resolveKey(session, base, key);
+  if (typeof (plan ?? "") !== "string") throw createArgumentError("plan", "a string", plan);
+  if (limit != null && !isCountableLimit(limit, base.rule))
+    throw createArgumentError(
+      "limit",
+      `an integer from 0 to ${LIMIT_MAX} that ${quote(name)} can count in its window`,
+      limit,
+    );
+  const { index, rule } =
+    limit != null || variants.length === 1
+      ? base
+      : plan == null
+        ? session.rules.resolve({ rule: name, key: keyText })
+        : findPlanRule(variants, plan);
+  // No limit is this high, so a larger cost is rejected just the same. The cap keeps it countable.
+  const totalCost = Math.min(rule.cost * parseCost(cost, 0), LIMIT_MAX + 1);
+  return { index, rule, key: keyText, cost: totalCost, limit: limit ?? "rule" };
+}

@@ -1,0 +1,49 @@
+/**
+ * `createLimiter`, the package's main API. The older entry points run on the same parts.
+ *
+ *    limit, peek, reset, … (methods.ts) ──▶ calls/session.ts ──▶ calls/named-keys.ts, calls/operations.ts ─┐
+ *    messageLimiter, RateLimiter ─────────────────┘                                                        ├─▶ limiter.ts
+ *    protect, rateLimit (route.ts) ───────▶ middleware/middleware.ts ──▶ request-context.ts ───────────────┘
+ *    withRateLimit, rateLimiter ──────────────────┘
+ *
+ * The rules are validated when the limiter is created. The rest of the configuration is built by the first call, because only a request
+ * can read secrets and generate random numbers.
+ */
+import { limitHandler } from "../middleware/plain.ts";
+import { CREATE_ROUTE, type RouteFactory } from "../middleware/route-factory.ts";
+import type { Plugin } from "../plugin.ts";
+import { Engine } from "./engine.ts";
+import { createMethods } from "./methods.ts";
+import { createRouteMiddleware } from "./route.ts";
+import type { InferPlanNames, LimiterOptions, OnecountLimiter } from "./types.ts";
+
+/**
+ * Creates a rate limiter. Call it at the top level of a module. It throws if a rule is invalid, so that the deploy fails. Without
+ * `rules`, the limiter has the rules of the variable RULES.
+ *
+ * @example
+ * const limiter = createLimiter({
+ *   rules: {
+ *     login: { limit: 5, window: "15m" },
+ *     api: { limit: 100, limits: { pro: 1_000 }, window: "month" },
+ *   },
+ * });
+ * const { success, remaining, reset } = await limiter.limit("api", user.id, { plan: user.plan });
+ */
+export function createLimiter<Rules = Record<never, never>>(
+  options?: LimiterOptions<Rules>,
+): OnecountLimiter<InferPlanNames<Rules>> {
+  return buildLimiter(options as LimiterOptions | undefined, []) as OnecountLimiter<InferPlanNames<Rules>>;
+}
+
+/** @param preset the plug-ins that run in addition to `options.plugins` */
+export function buildLimiter(options: LimiterOptions = {}, preset: readonly Plugin[] = []): object {
+  const engine = new Engine(options, preset);
+  const factory: RouteFactory = { [CREATE_ROUTE]: (args) => createRouteMiddleware(engine, args) };
+  return {
+    ...createMethods(engine),
+    ...factory,
+    protect: (handler: object, ...args: unknown[]) =>
+      limitHandler(handler, createRouteMiddleware(engine, args)),
+  };
+}

@@ -1,0 +1,291 @@
+/** The methods of a limiter that name a rule and a key. They validate their arguments, and call the operations in `calls/`. */
+import { sleep } from "../../platform/timer.ts";
+import { parseTag } from "../../shared/keys/key.ts";
+import type { CommandAction } from "../../shared/protocol/commands.ts";
+import { quote } from "../../shared/quote.ts";
+import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import { after, durationMs, epochMs } from "../../shared/time.ts";
+import { BadRequest, Unavailable } from "../calls/limit-request.ts";
+import type { NamedKey } from "../calls/named-key.ts";
+import type { ResolvedRequest } from "../calls/named-keys.ts";
+import { Operations } from "../calls/operations.ts";
+import { HOLD_MS_MAX, WAIT_MS_MAX } from "../calls/request-schemas.ts";
+import { type ConnectionMessage, decideMessage } from "../calls/session.ts";
+import { type CallSession, checkOptions, parseCost, parseLength, resolveRequest } from "./arguments.ts";
+import type { CallTarget, Engine } from "./engine.ts";
+import { createArgumentError, LimiterError } from "./error.ts";
+import type { LimitReservation, LimitResult } from "./result-types.ts";
+import { estimateLocalQuota, fromAccount, fromDecision, fromLimitDecision } from "./results.ts";
+import type {
+  BlockOptions,
+  ConnectionOptions,
+  Key,
+  KeyOptions,
+  LimitOptions,
+  PeekOptions,
+  ReserveOptions,
+  WindowOption,
+} from "./types.ts";
+
+const COUNT_FIELDS = ["cost", "plan", "limit"];
+const PEEK_FIELDS = [...COUNT_FIELDS, "window"];
+const CONNECTION_FIELDS = ["request", "connection"];
+const LIMIT_FIELDS = [...PEEK_FIELDS, ...CONNECTION_FIELDS];
+
+/** A rule's version, a key's hash, and a ticket. */
+const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
+
+/** `block` waits this long for the ban's announcement, so that this isolate's next call does not use its local allowance. */
+const ANNOUNCEMENT_WAIT_MS = 1_000;
+const ANNOUNCEMENT_POLL_MS = 10;
+
+type UncheckedKeys = Readonly<Record<string, Key | KeyOptions | undefined>>;
+
+/** The methods without the generics of `OnecountLimiter`. */
+export interface Methods {
+  limit(rule: string, key: Key, options?: LimitOptions): Promise<LimitResult>;
+  limitAll(keys: UncheckedKeys, options?: ConnectionOptions): Promise<LimitResult>;
+  peek(rule: string, key: Key, options?: PeekOptions): Promise<LimitResult>;
+  reset(rule: string, key: Key, options?: WindowOption): Promise<LimitResult>;
+  refund(rule: string, key: Key, options?: PeekOptions): Promise<LimitResult>;
+  block(rule: string, key: Key, duration: string | number, options?: BlockOptions): Promise<LimitResult>;
+  reserve(rule: string, key: Key, options?: ReserveOptions): Promise<LimitReservation>;
+  settle(receipt: string, cost?: number): Promise<boolean>;
+}
+
+export function createMethods(engine: Engine): Methods {
+  /** Runs an operation in a session. The result has the name that the caller used, also under a derived rule. */
+  const run = async <Result extends LimitResult>(
+    target: CallTarget,
+    operate: (session: CallSession, name: string) => Promise<Result>,
+  ): Promise<Result> => {
+    const { session, name } = await engine.open(target);
+    const result = await operate(session, name).catch(rethrow);
+    const [rule] = target.rules;
+    return name === rule
+      ? result
+      : { ...result, rule, quotas: result.quotas.map((quota) => ({ ...quota, rule })) };
+  };
+
+  const count = (
+    target: CallTarget,
+    connection: unknown,
+    resolve: (session: CallSession, name: string) => readonly ResolvedRequest[],
+  ): Promise<LimitResult> => {
+    const decide = (message?: ConnectionMessage): Promise<LimitResult> =>
+      run({ ...target, message }, async (session, name) => countRequests(session, resolve(session, name)));
+    if (connection === undefined) return decide();
+    if (Object(connection) !== connection)
+      throw createArgumentError("connection", "a WebSocket or another object", connection);
+    return decideMessage(connection as object, engine.reconnectAfterCalls, decide);
+  };
+
+  const settleIn = async (target: CallTarget, receipt: string, cost: unknown): Promise<boolean> => {
+    const finalCost = cost === undefined ? undefined : Math.min(parseCost(cost, 0), LIMIT_MAX);
+    const { session } = await engine.open(target);
+    return getOperations(session).settle(receipt, finalCost).catch(rethrow);
+  };
+
+  return {
+    async limit(rule, key, options = {}) {
+      checkOptions(options, LIMIT_FIELDS);
+      return count(toTarget(rule, key, options), options.connection, (session, name) => [
+        resolveRequest(session, name, key, options),
+      ]);
+    },
+
+    async limitAll(keys, options = {}) {
+      checkOptions(options, CONNECTION_FIELDS);
+      const parts = Object.entries(isTable(keys) ? keys : {}).flatMap(([rule, value]) => {
+        if (value === undefined) return [];
+        const part =
+          isTable(value) && !(value instanceof Request)
+            ? (value as KeyOptions)
+            : ({ key: value } as KeyOptions);
+        checkOptions(part, ["key", ...COUNT_FIELDS], "invalid-argument", rule);
+        return [{ rule, ...part }];
+      });
+      const [first, ...others] = parts;
+      if (first === undefined)
+        throw createArgumentError("keys", "an object with a key for at least one rule", keys);
+      const target = toTarget(first.rule, parts.find(({ key }) => key instanceof Request)?.key, options);
+      return count(
+        { ...target, rules: [first.rule, ...others.map(({ rule }) => rule)] },
+        options.connection,
+        (session) => parts.map((part) => resolveRequest(session, part.rule, part.key, part)),
+      );
+    },
+
+    async peek(rule, key, options = {}) {
+      checkOptions(options, PEEK_FIELDS);
+      return run(toTarget(rule, key, options), async (session, name) =>
+        peekRequest(session, resolveRequest(session, name, key, options)),
+      );
+    },
+
+    async reset(rule, key, options = {}) {
+      checkOptions(options, ["window"]);
+      return run(toTarget(rule, key, options), (session, name) =>
+        command(session, name, key, { kind: "reset" }),
+      );
+    },
+
+    async refund(rule, key, options = {}) {
+      checkOptions(options, PEEK_FIELDS);
+      return run(toTarget(rule, key, options), async (session, name) => {
+        const request = resolveRequest(session, name, key, options);
+        return request.cost === 0 ? peekRequest(session, request) : refundRequest(session, request);
+      });
+    },
+
+    async block(rule, key, duration, options = {}) {
+      checkOptions(options, ["window", "replace"]);
+      const length = parseLength("duration", duration, 0, BLOCK_FOR_MAX);
+      return run(toTarget(rule, key, options), (session, name) => {
+        if (length === 0) return command(session, name, key, { kind: "peek" });
+        // An owner refuses a ban that has ended before it arrives.
+        const until = after(epochMs(Date.now()), durationMs(Math.max(length, BLOCK_FOR_MIN)));
+        return command(session, name, key, { kind: "block", until, keepsLonger: options.replace !== true });
+      });
+    },
+
+    async reserve(rule, key, options = {}) {
+      checkOptions(options, [...PEEK_FIELDS, "wait", "hold"]);
+      const waitMs = parseLength("wait", options.wait ?? 0, 0, WAIT_MS_MAX);
+      const holdMs =
+        options.hold === undefined ? undefined : parseLength("hold", options.hold, 1, HOLD_MS_MAX);
+      parseCost(options.cost ?? 1, 1);
+      const target = toTarget(rule, key, options);
+      return run(target, async (session, name): Promise<LimitReservation> => {
+        const request = resolveRequest(session, name, key, options);
+        const decision = await getOperations(session).acquire(request, { waitMs, holdMs });
+        const { receipt } = decision;
+        // Another request may settle the reservation, so that needs a session of its own.
+        const settle = async (cost?: number): Promise<boolean> =>
+          receipt !== undefined && settleIn(target, receipt, cost);
+        const suffix = name === rule ? "" : ` ${rule} ${name.slice(rule.length + 1)}`;
+        return {
+          ...fromLimitDecision(decision, request.rule),
+          receipt: receipt && receipt + suffix,
+          settle,
+          cancel: () => settle(0),
+        };
+      });
+    },
+
+    async settle(receipt, cost) {
+      // The receipt of a derived rule also names that rule, because this isolate may not have derived it yet.
+      const [id = "", rule = "", window] = typeof receipt === "string" ? receipt.split(" ") : [];
+      if (!RECEIPT.test(id)) throw createArgumentError("receipt", "the receipt of a reservation", receipt);
+      return settleIn({ rules: [rule], window }, id, cost);
+    },
+  };
+}
+
+function toTarget(
+  rule: string,
+  key: unknown,
+  { window, request }: WindowOption & ConnectionOptions,
+): CallTarget {
+  if (request !== undefined && !(request instanceof Request))
+    throw createArgumentError("request", "a Request", request);
+  return { rules: [rule], window, request: key instanceof Request ? key : request };
+}
+
+const getOperations = ({ env, rules, keys }: CallSession): Operations => new Operations(env, rules, keys);
+
+function rethrow(error: unknown): never {
+  if (error instanceof BadRequest) throw new LimiterError("invalid-argument", error.message);
+  throw error instanceof Unavailable ? new LimiterError("unavailable", error.message) : error;
+}
+
+async function countRequests(
+  session: CallSession,
+  requests: readonly ResolvedRequest[],
+): Promise<LimitResult> {
+  const concurrent = requests.find(({ rule }) => rule.atOnce === true)?.rule;
+  // `limit` would release the slot at once, so it would limit nothing.
+  if (concurrent !== undefined)
+    throw new LimiterError(
+      "invalid-argument",
+      `rule ${quote(concurrent.name)} is a concurrency limit: use reserve and cancel, or a middleware`,
+    );
+  const counted = requests.filter(({ cost }) => cost > 0);
+  if (counted.length < requests.length) {
+    const free = requests.filter(({ cost }) => cost === 0);
+    const peeked = await Promise.all(free.map((request) => peekFree(session, request)));
+    const rejection = peeked.find(({ success }) => !success);
+    if (rejection !== undefined || counted.length === 0) return rejection ?? (peeked[0] as LimitResult);
+  }
+  const { limiter, keys } = session;
+  const decision = await keys.decide(counted);
+  const quotas = counted.map(({ index, rule, key, limit = "rule" }) => {
+    const known = decision.quotas.find((quota) => quota.rule === rule);
+    if (known !== undefined) return known;
+    const resolved = (limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(key) as ResolvedKey;
+    return estimateLocalQuota(limiter, index, resolved.key, limit);
+  });
+  return fromDecision(decision, quotas);
+}
+
+/** Decides a request that costs nothing. Like any other request, it follows `on_failure` if the owner is unreachable. */
+const peekFree = (session: CallSession, request: ResolvedRequest): Promise<LimitResult> =>
+  peekRequest(session, request).catch((error: unknown) => {
+    if (!(error instanceof Unavailable)) throw error;
+    const { name, limit, onFailure } = request.rule;
+    const rejection = onFailure === "closed" && {
+      admitted: false,
+      reason: "unavailable" as const,
+      retryAfterSeconds: 1,
+    };
+    return fromLimitDecision(
+      { admitted: true, how: "degraded", rule: name, limit, ...rejection },
+      request.rule,
+    );
+  });
+
+async function peekRequest(session: CallSession, request: ResolvedRequest): Promise<LimitResult> {
+  const decision = await getOperations(session).peek({ ...request, cost: Math.max(1, request.cost) });
+  return fromLimitDecision(decision, request.rule);
+}
+
+async function refundRequest(session: CallSession, request: ResolvedRequest): Promise<LimitResult> {
+  const { index, rule, key, limit = "rule" } = request;
+  const decision = await getOperations(session).refund(request);
+  if (decision.how === "owner") return fromLimitDecision(decision, rule);
+  // A local refund reports the quota under the rule's limit, not under the call's.
+  const resolved = (session.limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(
+    key,
+  ) as ResolvedKey;
+  const { rule: _, ...quota } = estimateLocalQuota(session.limiter, index, resolved.key, limit);
+  return fromLimitDecision({ ...decision, ...quota }, rule);
+}
+
+/** Sends a command to the key's owner, or to one owner per plan if the plans have separate counters. */
+async function command(
+  session: CallSession,
+  name: string,
+  key: Key,
+  action: CommandAction,
+): Promise<LimitResult> {
+  const { key: keyText } = resolveRequest(session, name, key, {});
+  const results = await Promise.all(
+    session.rules.listCounters(name).map(async ({ index, rule }) => {
+      const named = session.keys.find(index, keyText, true, "unknown") as NamedKey;
+      const account = await getOperations(session).send(rule, named, action);
+      if (action.kind === "block") await waitForBan(session, named);
+      return fromAccount(account, rule);
+    }),
+  );
+  return results[0] as LimitResult;
+}
+
+async function waitForBan({ limiter: { clients } }: CallSession, { hash }: NamedKey): Promise<void> {
+  const { hi, lo } = parseTag(hash);
+  for (let waited = 0; waited < ANNOUNCEMENT_WAIT_MS; waited += ANNOUNCEMENT_POLL_MS) {
+    const slot = clients.table.lookup(hi, lo);
+    if (slot >= 0 && clients.getRecordAt(slot)?.lease.blocks.isBanned(epochMs(Date.now()))) return;
+    await sleep(ANNOUNCEMENT_POLL_MS);
+  }
+}

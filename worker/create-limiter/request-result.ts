@@ -1,0 +1,36 @@
+/** The result of the middlewares that a request has passed. */
+import type { Quota } from "../../shared/isolate/decision.ts";
+import { getLimiterResult, registerResultReader } from "../middleware/limiter-result.ts";
+import type { RequestContext } from "../request-context.ts";
+import type { LimitResult } from "./result-types.ts";
+import { fromDecision } from "./results.ts";
+
+/** For a request under a rule that may report no quota: returns this isolate's estimates for all of its rules. */
+export const quotaEstimators: WeakMap<RequestContext, () => readonly Quota[]> = new WeakMap();
+
+export function listQuotas(requestContext: RequestContext): readonly Quota[] {
+  const known = requestContext.decision?.quotas ?? [];
+  const estimates = quotaEstimators.get(requestContext)?.() ?? [];
+  return [...known, ...estimates.filter(({ rule }) => !known.some((quota) => quota.rule === rule))];
+}
+
+function readResult(source: object): LimitResult | undefined {
+  const last = getLimiterResult(source);
+  const decision = last?.requestContext.decision;
+  if (decision === undefined) return undefined;
+  const quotas: Quota[] = [];
+  for (let result = last; result !== undefined; result = result.previous)
+    quotas.unshift(...listQuotas(result.requestContext));
+  return fromDecision(decision, quotas);
+}
+
+/**
+ * Returns the result of the middlewares that a request has passed, or `undefined` if no rule applied to it. Pass Hono's `c`, or the
+ * request that your handler received.
+ *
+ * @example
+ * app.get("/api/me", rateLimit(limiter, "api"), (c) => c.json({ remaining: getLimitResult(c)?.remaining }));
+ */
+export const getLimitResult: (requestOrContext: object) => LimitResult | undefined =
+  // A bundler drops this call if the application does not use the function.
+  /* @__PURE__ */ registerResultReader(readResult);

@@ -1,0 +1,102 @@
+/** Converts decisions and owners' replies to `LimitResult`. */
+import type { Decision, Quota } from "../../shared/isolate/decision.ts";
+import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
+import type { LocalLimits } from "../../shared/isolate/local-limits.ts";
+import { createPart } from "../../shared/isolate/part.ts";
+import { estimateQuota } from "../../shared/isolate/quota-estimate.ts";
+import type { KeyHasher, KeyMessage } from "../../shared/keys/key.ts";
+import type { CommandResult } from "../../shared/protocol/command-result.ts";
+import type { RequestLimit } from "../../shared/protocol/limit.ts";
+import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
+import { epochMs, secondsUntil } from "../../shared/time.ts";
+import { getOwnerReason, getResetAt, toLimitDecision } from "../calls/limit-decision.ts";
+import type { LimitDecision } from "../calls/results.ts";
+import type { Limiter } from "../limiter.ts";
+import type { LimitQuota, LimitResult } from "./result-types.ts";
+
+const SOURCES: Readonly<Record<DecisionSource, LimitResult["source"]>> = {
+  credit: "local",
+  blocked: "local",
+  owner: "owner",
+  degraded: "fallback",
+};
+
+/**
+ * Returns a key's quota as far as this isolate knows it. A decision omits such a quota if the rule is in shadow mode, or if it has a
+ * long window and the owner has not replied yet.
+ */
+export function estimateLocalQuota(
+  { clients }: Limiter,
+  index: number,
+  key: KeyMessage,
+  limit: RequestLimit,
+): Quota {
+  const now = epochMs(Date.now());
+  const hasher = clients.hashers[index] as KeyHasher;
+  hasher.tag(key);
+  const { hi, lo } = hasher;
+  const slot = clients.table.lookup(hi, lo);
+  const client = slot < 0 ? undefined : clients.getRecordAt(slot);
+  const used = slot < 0 || client !== undefined ? 0 : clients.table.used(slot, now);
+  const limits = (clients.localLimits[index] as LocalLimits).forRequest(limit, undefined, now);
+  return estimateQuota({ ...createPart(limits, index), slot, hi, lo, client, used }, clients.table, now);
+}
+
+function toLimitQuota(rule: Rule, limit: number, remaining: number, resetAt: number): LimitQuota {
+  const now = epochMs(Date.now());
+  const counter = { resetAt: epochMs(Math.max(now, resetAt)), count: resetAt <= now ? 0 : limit - remaining };
+  const reset = Math.ceil(getResetAt(rule, counter, now));
+  return { rule: rule.name, limit, remaining: Math.max(0, Math.floor(remaining)), reset };
+}
+
+/** @param main the quota that the top-level fields describe */
+function buildResult(
+  {
+    admitted,
+    retryAfterSeconds = 0,
+    reason,
+    how,
+  }: Pick<LimitDecision, "admitted" | "retryAfterSeconds" | "reason" | "how">,
+  main: LimitQuota,
+  quotas: readonly LimitQuota[] = [main],
+): LimitResult {
+  return { success: admitted, ...main, retryAfter: retryAfterSeconds, reason, source: SOURCES[how], quotas };
+}
+
+/** @param quotas the quota under each rule, including the estimated ones */
+export function fromDecision(decision: Decision, quotas: readonly Quota[]): LimitResult {
+  const { rule, admitted } = decision;
+  const converted = toLimitDecision(decision, rule);
+  const all = quotas.map((quota) => {
+    const isRefused = converted.reason === "denied" && quota.rule === rule;
+    return toLimitQuota(quota.rule, quota.limit, isRefused ? 0 : quota.remaining, quota.resetAt);
+  });
+  const main = admitted
+    ? all.reduce<LimitQuota | undefined>(
+        (a, b) => (a === undefined || b.remaining < a.remaining ? b : a),
+        undefined,
+      )
+    : all.find((quota) => quota.rule === rule.name);
+  if (main !== undefined) return buildResult(converted, main, all);
+  const unknown = toLimitQuota(rule, rule.limit, admitted ? getCapacity(rule) : 0, 0);
+  return buildResult(converted, unknown, [...all, unknown]);
+}
+
+/** A decision has no quota if the rule does not count the key, for example because it is on the `allow` list. */
+export function fromLimitDecision(decision: LimitDecision, rule: Rule): LimitResult {
+  const { admitted, limit, remaining = admitted ? limit : 0, resetAt = 0 } = decision;
+  return buildResult(decision, toLimitQuota(rule, limit, remaining, resetAt));
+}
+
+/** Describes a key's state after a command. */
+export function fromAccount(account: CommandResult, rule: Rule): LimitResult {
+  const { limit, count, resetAt, blockedUntil } = account;
+  const capacity = limit === rule.limit ? getCapacity(rule) : limit;
+  const admitted = blockedUntil === null && limit > 0;
+  const rejection = {
+    reason: getOwnerReason(account, false),
+    retryAfterSeconds: secondsUntil(blockedUntil ?? epochMs(0), epochMs(Date.now())),
+  };
+  const quota = toLimitQuota(rule, limit, admitted ? capacity - count : 0, resetAt);
+  return buildResult({ admitted, how: "owner", ...(!admitted && rejection) }, quota);
+}

@@ -1,0 +1,262 @@
+/** Creates a middleware for some of a limiter's rules, and calls the application's functions for each of them. */
+import { quote } from "../../shared/quote.ts";
+import type { RequestAttributes } from "../../shared/request/attributes.ts";
+import { isLongWindow } from "../../shared/rules/lease-limits.ts";
+import type { KeyExtractor } from "../../shared/rules/request-key.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { isTable } from "../../shared/rules/rule-schema.ts";
+import type { CountingOverrides, Limiter } from "../limiter.ts";
+import { writeLog } from "../log.ts";
+import {
+  andThen,
+  type CallbackArgs,
+  CallbackRunner,
+  createCallbackArgs,
+  isCountableLimit,
+  normalizeThenable,
+  settleAll,
+} from "../middleware/callback-runner.ts";
+import { Middleware, type MiddlewareCallbacks } from "../middleware/middleware.ts";
+import { type Denied, findOptionProblems } from "../middleware/options.ts";
+import { type CallbackOverride, createRuleOverrides } from "../middleware/rule-overrides.ts";
+import { getConfiguredName, type RuleSelection } from "../middleware/rule-selection.ts";
+import type { RequestContext } from "../request-context.ts";
+import type { AppCallbacks } from "../settle.ts";
+import { REFUSE } from "../small-body.ts";
+import { checkOptions } from "./arguments.ts";
+import { type Engine, EVERY_RULE, loadAmbient } from "./engine.ts";
+import { LimiterError } from "./error.ts";
+import type { CallbackInfo, MiddlewareOptions, RuleCallbacks } from "./middleware-types.ts";
+import { listQuotas, quotaEstimators } from "./request-result.ts";
+import { estimateLocalQuota, fromDecision } from "./results.ts";
+
+const CALLBACK_NAMES = ["key", "plan", "limit", "cost", "costAfter", "skip"] as const;
+
+type RouteOptions<Env, Context> = MiddlewareOptions<string, Context, Env>;
+
+const createConfigError = (message: string): LimiterError =>
+  new LimiterError("invalid-config", `Rate limit middleware: ${message}`);
+
+/**
+ * Throws if the arguments are invalid.
+ * @param args the rule names, the options, or both
+ */
+export function createRouteMiddleware<Env, Context>(
+  engine: Engine,
+  args: readonly unknown[],
+): Middleware<Env, Context> {
+  const hasNames = !isTable(args[0]) && (args[0] !== undefined || args[1] !== undefined);
+  const options = (args[hasNames ? 1 : 0] ?? {}) as RouteOptions<Env, Context>;
+  validateOptions(options);
+  const listed = Object.keys(options.rules ?? {});
+  const selection = hasNames ? selectByName(args[0], listed) : selectByMatch(engine, listed);
+  const chargedRules = listed.filter((name) => options.rules?.[name]?.costAfter !== undefined);
+  const allRules = selection.keepsOthers ? [EVERY_RULE] : selection.named;
+  engine.chargeByResponse(options.costAfter === undefined ? chargedRules : allRules);
+  const { getLoader, serve, bindings } = engine;
+  return new Middleware({
+    getLoader,
+    serve,
+    bindings,
+    loadAmbient,
+    callbacks: new RouteCallbacks(selection, options),
+  });
+}
+
+function validateOptions<Env, Context>(options: RouteOptions<Env, Context>): void {
+  const subject = "Rate limit middleware, options";
+  checkOptions(options, [...CALLBACK_NAMES, "rules", "onDenied", "timeoutMs"], "invalid-config", subject);
+  const { rules = {}, timeoutMs, ...callbacks } = options;
+  const [problem] = findOptionProblems({ timeoutMs });
+  if (problem !== undefined) throw createConfigError(problem);
+  if (!isTable(rules))
+    throw createConfigError(`rules: expected an object with functions for each rule, got ${quote(rules)}`);
+  for (const [name, own = {}] of Object.entries(rules))
+    checkOptions(own, CALLBACK_NAMES, "invalid-config", `${subject} of rule ${quote(name)}`);
+  for (const [name, value] of [callbacks, ...Object.values(rules)].flatMap((own) =>
+    Object.entries(own ?? {}),
+  ))
+    if (value !== undefined && typeof value !== "function")
+      throw createConfigError(`${name}: expected a function, got ${quote(value)}`);
+}
+
+function selectByName(names: unknown, listed: readonly string[]): RuleSelection {
+  const named: unknown[] = [names].flat();
+  if (!named.every((name) => typeof name === "string"))
+    throw createConfigError(`expected the name of a rule or a list of names, got ${quote(names)}`);
+  const stray = listed.find((name) => !named.includes(name));
+  if (stray !== undefined)
+    throw createConfigError(
+      `rules: expected one of the middleware's rules (${named.join(", ")}), got ${quote(stray)}`,
+    );
+  return { named, keepsOthers: false, skipped: [] };
+}
+
+/** Applying every rule without `match` would put a login limit on the whole site. Applying none would limit nothing. */
+function selectByMatch({ definitions }: Engine, listed: readonly string[]): RuleSelection {
+  const names = Object.keys(definitions);
+  const unmatched = names.filter((name) => definitions[name]?.match === undefined);
+  const named = names.length === 1 ? [...unmatched, ...listed] : listed;
+  if (named.length === 0 && unmatched.length > 0 && !names.some((name) => definitions[name]?.match))
+    throw createConfigError(
+      `none of the rules ${names.join(", ")} has "match", so no request would be limited. ` +
+        `Name the rules, as in rateLimit(limiter, ${quote(unmatched[0])}) or limiter.protect(handler, ${quote(unmatched[0])}). ` +
+        'To apply only the variable RULES, give each rule in code "match: false".',
+    );
+  return { named, keepsOthers: true, skipped: [] };
+}
+
+class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> {
+  readonly #selection: RuleSelection;
+  readonly #options: RouteOptions<Env, Context>;
+  readonly #runner: CallbackRunner;
+  #hasCheckedNames = false;
+
+  constructor(selection: RuleSelection, options: RouteOptions<Env, Context>) {
+    this.#selection = selection;
+    this.#options = options;
+    this.#runner = new CallbackRunner(options);
+  }
+
+  readonly buildArgs = createCallbackArgs<Env, Context>;
+
+  /** Returns a rule's own function, or else the middleware's. */
+  #find<Name extends keyof RuleCallbacks>(rule: Rule, name: Name): RuleCallbacks<string, Context, Env>[Name] {
+    const { rules = {} } = this.#options;
+    const ruleName = getConfiguredName(rule);
+    return (Object.hasOwn(rules, ruleName) ? rules[ruleName]?.[name] : undefined) ?? this.#options[name];
+  }
+
+  getAppCallbacks(maybeArgs: CallbackArgs<Env, Context> | undefined): AppCallbacks {
+    const args = maybeArgs as CallbackArgs<Env, Context>;
+    return {
+      keyOf: this.#options.key ?? this.#options.rules,
+      costAfter: () => (response, rules) =>
+        this.#runner.invokeCostAfter(rules, true, (rule, body) =>
+          this.#find(rule, "costAfter")?.(response, args.context, buildInfo({ ...args, body }, rule)),
+        ),
+    };
+  }
+
+  getOverrides(
+    args: CallbackArgs<Env, Context>,
+    requestContext: RequestContext,
+    limiter: Limiter,
+  ): CountingOverrides {
+    if (!this.#hasCheckedNames) this.#checkNames(limiter);
+    return createRuleOverrides(limiter, (rule) => this.#resolveOverride(args, rule), {
+      selection: this.#selection,
+      // Only the client's own IP address counts as one. Otherwise a user named "203.0.113.9" could spend that address's quota.
+      isOwnKey(index, key, { attributes, client }) {
+        const extractor = limiter.keyExtractors[index] as KeyExtractor;
+        const text = extractor.resolveSuppliedKey(key)?.text ?? "";
+        return (
+          !text.startsWith("key=") && text === extractor.getKeyText(attributes as RequestAttributes, client)
+        );
+      },
+      onResolved({ indexes, enforced }, current) {
+        if (!enforced.some(({ window }) => isLongWindow(window))) return;
+        const requested = current.copy();
+        quotaEstimators.set(requestContext, () =>
+          indexes
+            .filter((index) => enforced.includes(limiter.rules[index] as Rule))
+            .map((index) =>
+              estimateLocalQuota(limiter, index, requested.getKey(index), requested.getLimit(index)),
+            ),
+        );
+      },
+    });
+  }
+
+  /** A name may come from the variable RULES, so it cannot be checked at startup. */
+  #checkNames({ rules }: Limiter): void {
+    this.#hasCheckedNames = true;
+    const names = new Set(rules.map(({ name }) => name));
+    const problems = this.#selection.named
+      .filter((name) => !names.has(name))
+      .map(
+        (name) =>
+          `a middleware names the unknown rule ${quote(name)}; the rules are ${[...names].join(", ")}`,
+      );
+    if (problems.length > 0) writeLog("error", () => ({ event: "bad-config", problems }));
+  }
+
+  #resolveOverride(
+    args: CallbackArgs<Env, Context>,
+    rule: Rule,
+  ): CallbackOverride | Promise<CallbackOverride> {
+    const info = buildInfo(args, rule);
+    const skip = this.#find(rule, "skip");
+    const skipResult = skip && this.#runner.invokeSkip(args, () => skip(args.context, info));
+    return andThen(skipResult, (isSkipped) =>
+      isSkipped === true ? { key: undefined, isSkipped } : this.#resolveCounting(args, rule, info),
+    );
+  }
+
+  #resolveCounting(
+    args: CallbackArgs<Env, Context>,
+    rule: Rule,
+    info: CallbackInfo<string, Env>,
+  ): CallbackOverride | Promise<CallbackOverride> {
+    /** Returns `null` if there is no value, and `undefined` if the function failed. */
+    const invoke = <T>(
+      name: "key" | "plan" | "limit",
+      expected: string,
+      isValid: (value: unknown) => value is T,
+    ) => {
+      const callback = this.#find(rule, name);
+      // A candidate tests its own limit, so the customer's limit does not apply.
+      if (callback === undefined || (name !== "key" && rule.isCandidate)) return null;
+      return this.#runner.invokeWithTimeout(
+        args,
+        name,
+        expected,
+        (value): value is T | null => value === null || isValid(value),
+        () => andThen(normalizeThenable<unknown>(callback(args.context, info)), (value) => value ?? null),
+      );
+    };
+    const cost = this.#find(rule, "cost");
+    const results = settleAll([
+      invoke("key", "a string, a number, REFUSE or undefined", isKey),
+      invoke("plan", "a string or undefined", (value) => typeof value === "string"),
+      invoke("limit", "a whole number that the rule can count in its window", (value) =>
+        isCountableLimit(value, rule),
+      ),
+      cost && this.#runner.invokeCost(args, "cost", () => cost(args.context, info)),
+    ]);
+    return andThen(results, ([key, plan, limit, finalCost]) => ({
+      key: typeof key === "number" ? String(key) : (key ?? undefined),
+      limit: limit === null ? plan : (limit ?? plan ?? undefined),
+      cost: finalCost,
+    }));
+  }
+
+  invokeOnDenied(
+    _denied: Denied,
+    requestContext: RequestContext,
+    _env: Env,
+    _ctx: ExecutionContext,
+    context: Context,
+  ): Promise<Response | undefined> | undefined {
+    const { onDenied } = this.#options;
+    const { decision } = requestContext;
+    if (onDenied === undefined || decision === undefined) return undefined;
+    return this.#runner.awaitResponse(async () =>
+      onDenied(context, fromDecision(decision, listQuotas(requestContext))),
+    );
+  }
+}
+
+const buildInfo = <Env>(
+  { request, env, ctx, body }: CallbackArgs<Env>,
+  rule: Rule,
+): CallbackInfo<string, Env> => ({
+  rule: getConfiguredName(rule),
+  request,
+  env,
+  ctx,
+  body,
+});
+
+const isKey = (value: unknown): value is string | number | typeof REFUSE =>
+  typeof value === "string" || Number.isFinite(value) || value === REFUSE;

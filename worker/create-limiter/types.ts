@@ -1,0 +1,300 @@
+/** The public types of `createLimiter`. */
+import type { HeaderStyle } from "../../shared/headers.ts";
+import type { AppHandlerInput, WrappedHandler } from "../middleware/plain.ts";
+import type { Plugin } from "../plugin.ts";
+import type { Duration, PlanName, RuleDefinitions } from "../rule-types.ts";
+import type { CheckedPlan, MiddlewareOptions } from "./middleware-types.ts";
+import type { LimitReservation, LimitResult } from "./result-types.ts";
+
+declare global {
+  namespace Cloudflare {
+    /** `wrangler types` adds the Worker's variables to this interface. */
+    interface Env {}
+  }
+}
+
+/** The options of `createLimiter`. */
+export interface LimiterOptions<Rules = Record<string, Record<string, unknown>>> {
+  /**
+   * The rules, by name. The limiter also has the rules of the variable RULES, if the Worker sets it.
+   *
+   * @example
+   * createLimiter({ rules: { login: { limit: 5, window: "15m" } } });
+   */
+  readonly rules?: RuleDefinitions<Rules> | undefined;
+  /**
+   * Plug-ins, such as `api` from `onecount/api`, and your own observers. The entry `onecount` always runs `metrics`, `accuracy` and
+   * `usage`. `onecount/core` runs only this list.
+   */
+  readonly plugins?: readonly Plugin<Cloudflare.Env>[] | undefined;
+  /**
+   * The style of a middleware's quota headers. The default is the variable HEADERS, or else `"near"`, which sends them only to clients
+   * that are close to their limit.
+   */
+  readonly headers?: HeaderStyle | undefined;
+  /**
+   * The origins that may read a middleware's rejection (CORS): `"*"`, `"none"`, or origins such as `"https://app.example.com"`. The
+   * default is the variable CORS_ORIGINS, or else `"*"`.
+   */
+  readonly corsOrigins?: string | readonly string[] | undefined;
+  /**
+   * Results have `reconnect: true` once the limiter has made this many calls for a `connection`. The default of 500 leaves half of the
+   * Free plan's 1,000 calls to your own code.
+   */
+  readonly reconnectAfterCalls?: number | undefined;
+  /** The bindings that the limiter reads. The default is the Worker's own. Set it in a test that needs other variables. */
+  readonly env?: object | undefined;
+}
+
+/** Maps the name of each rule to the names of its plans. */
+export type RulePlanNames = { readonly [rule: string]: string };
+
+type VariableRule = Cloudflare.Env extends { readonly RULES?: infer List }
+  ? List extends readonly (infer Rule)[]
+    ? Rule
+    : never
+  : never;
+
+/** The rules of the variable RULES, as far as `wrangler types` has written their names as literals. */
+type VariablePlanNames = {
+  readonly [Rule in VariableRule as Rule extends { readonly name: infer Name extends string }
+    ? string extends Name
+      ? never
+      : Name
+    : never]: Rule extends { readonly limits: infer Limits } ? ListedPlans<Limits> : never;
+};
+
+/** A pattern under `like` can match any plan. */
+type ListedPlans<Limits> = "like" extends keyof Limits ? string : PlanName<Limits>;
+
+/** The rules of a limiter with these rules in code. Any name is accepted if none is known. */
+export type InferPlanNames<Rules> = [keyof Rules | keyof VariablePlanNames] extends [never]
+  ? RulePlanNames
+  : {
+      readonly [Name in (keyof Rules | keyof VariablePlanNames) & string]: Name extends keyof Rules
+        ? ListedPlans<Rules[Name]>
+        : VariablePlanNames[Name & keyof VariablePlanNames] & string;
+    };
+
+/**
+ * The names of a limiter's rules.
+ *
+ * @example
+ * const check = (rule: RuleName<typeof limiter>, key: string) => limiter.limit(rule, key);
+ */
+export type RuleName<L> = L extends OnecountLimiter<infer Plans> ? keyof Plans & string : never;
+
+/**
+ * Identifies a client, such as a user id or an IP address. A `Request` is counted by the rule's `key`, which is the client's IP
+ * address by default.
+ */
+export type Key = string | number | Request;
+
+type AnyPlan = string | null | undefined;
+
+/** How much a call counts, and against which limit. */
+export interface CountOptions<Plan = AnyPlan> {
+  /** How many requests this one counts as: a whole number, 1 by default. A cost of 0 counts nothing. A negative cost throws. */
+  readonly cost?: number | undefined;
+  /** The name of one of the rule's `limits`. Any other plan gets the rule's own limit. */
+  readonly plan?: Plan;
+  /** The limit for this call, which takes precedence over the plan's. The key keeps its counter when its limit changes. */
+  readonly limit?: number | null | undefined;
+}
+
+export interface WindowOption {
+  /**
+   * Another window than the rule's, as a duration or in seconds. The call then uses a copy of the rule with its own counters, which is
+   * named like `auth.10s`. The rule must be defined in code, and a limiter makes at most 16 such copies.
+   */
+  readonly window?: Duration | "day" | "month" | number | undefined;
+}
+
+export interface ConnectionOptions {
+  /** The current request. The isolate reads its location from it, in order to hear of bans from the nearest region. */
+  readonly request?: Request | undefined;
+  /**
+   * The WebSocket that a message arrived on. Results then resolve in the order of its messages, and have `reconnect: true` before the
+   * connection reaches Cloudflare's limit on calls.
+   */
+  readonly connection?: object | undefined;
+}
+
+/** The options of `limiter.limit`. */
+export interface LimitOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption, ConnectionOptions {}
+
+/** The options of `limiter.peek` and `limiter.refund`. */
+export interface PeekOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption {}
+
+/** The options of `limiter.block`. */
+export interface BlockOptions extends WindowOption {
+  /** Replaces the key's current ban, even if that would last longer. */
+  readonly replace?: boolean | undefined;
+}
+
+/** The options of `limiter.reserve`. */
+export interface ReserveOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption {
+  /** How long to wait for quota in a first-come, first-served queue, as a duration or in seconds. The default is 0, the maximum 15 minutes. */
+  readonly wait?: Duration | number | undefined;
+  /** After this time an unsettled reservation is charged in full. The default is 2 minutes, the maximum 1 hour. */
+  readonly hold?: Duration | number | undefined;
+}
+
+/** One rule's part of `limiter.limitAll`. */
+export interface KeyOptions<Plan = AnyPlan> extends CountOptions<Plan> {
+  /** The key to count under this rule. */
+  readonly key: Key;
+}
+
+/** The argument of `limiter.limitAll`. `Given` has the plan that the caller passes for each rule. */
+type KeysByRule<Plans extends RulePlanNames, Given> = {
+  readonly [Name in keyof Plans]?: Key | KeyOptions | undefined;
+} & {
+  readonly [Name in keyof Given]: Name extends keyof Plans
+    ? Given[Name] extends { readonly plan?: infer Plan }
+      ? Given[Name] & { readonly plan?: CheckedPlan<Plan, Plans[Name]> } & {
+          readonly [Field in Exclude<keyof Given[Name], keyof KeyOptions>]: never;
+        }
+      : Given[Name]
+    : never;
+};
+
+/**
+ * A rate limiter. Its methods work in every handler and in Durable Objects, and need neither `env` nor `this`. They reject with a
+ * `LimiterError` if an argument or the configuration is invalid.
+ */
+export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
+  /**
+   * Counts a request and decides whether to allow it. Below the rule's threshold this needs no I/O. If the key's Durable Object is
+   * unreachable, the rule's `on_failure` decides.
+   *
+   * @example
+   * const { success, retryAfter } = await limiter.limit("api", user.id, { plan: user.plan });
+   * if (!success) return new Response("Too many requests", { status: 429, headers: { "Retry-After": `${retryAfter}` } });
+   */
+  limit<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
+    rule: Name,
+    key: Key,
+    options?: LimitOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+  ): Promise<LimitResult<Name>>;
+
+  /**
+   * Counts a request under several rules. Either all of them count it, or none does. A rule whose value is `undefined` is left out.
+   *
+   * @example
+   * const { success, rule } = await limiter.limitAll({ requests: user.id, tokens: { key: user.id, cost: 900 } });
+   */
+  limitAll<const Given extends object>(
+    keys: Given & KeysByRule<Plans, Given>,
+    options?: ConnectionOptions,
+  ): Promise<LimitResult<keyof Given & string>>;
+
+  /**
+   * Returns the key's quota, and whether `limit` would allow a request now. It counts nothing. It collects the counts of all isolates,
+   * which takes about half a second. Pass the same `plan` or `limit` as to `limit`.
+   *
+   * @example
+   * const { remaining, reset } = await limiter.peek("api", user.id, { plan: user.plan });
+   */
+  peek<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
+    rule: Name,
+    key: Key,
+    options?: PeekOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+  ): Promise<LimitResult<Name>>;
+
+  /**
+   * Sets the key's counter to 0 and lifts its ban. It collects the counts of all isolates first, which takes about half a second.
+   *
+   * @example
+   * if (await verifyPassword(email, password)) await limiter.reset("login", email);
+   */
+  reset<Name extends keyof Plans & string>(
+    rule: Name,
+    key: Key,
+    options?: WindowOption,
+  ): Promise<LimitResult<Name>>;
+
+  /**
+   * Gives back cost that `limit` has counted, 1 by default. The counter never falls below 0.
+   *
+   * @example
+   * if (!response.ok) await limiter.refund("api", user.id, { cost: 5 });
+   */
+  refund<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
+    rule: Name,
+    key: Key,
+    options?: PeekOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+  ): Promise<LimitResult<Name>>;
+
+  /**
+   * Bans a key for a duration or a number of seconds, up to 30 days. A longer ban stays in place unless you pass `replace`.
+   *
+   * @example
+   * if (response.status === 429) await limiter.block("provider", "openai", Number(response.headers.get("Retry-After")));
+   */
+  block<Name extends keyof Plans & string>(
+    rule: Name,
+    key: Key,
+    duration: Duration | number,
+    options?: BlockOptions,
+  ): Promise<LimitResult<Name>>;
+
+  /**
+   * Holds quota until you know the actual cost. It always asks the key's Durable Object, and can wait there for quota. Under a
+   * concurrency limit it holds a slot.
+   *
+   * @example
+   * const reservation = await limiter.reserve("tokens", user.id, { cost: 4_000, wait: "30s" });
+   * if (reservation.success) await reservation.settle(await generate(prompt));
+   */
+  reserve<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
+    rule: Name,
+    key: Key,
+    options?: ReserveOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+  ): Promise<LimitReservation<Name>>;
+
+  /**
+   * Settles a reservation by its receipt, for example in a later request. The default cost is the reserved one. Resolves to false if
+   * the reservation was already settled or has expired.
+   *
+   * @example
+   * await limiter.settle(message.body.receipt, tokens);
+   */
+  settle(receipt: string, cost?: number): Promise<boolean>;
+
+  /**
+   * Puts the named rules in front of a Worker: a handler, a fetch function, or a class that extends `WorkerEntrypoint`. Rejected
+   * requests get a 429 response. Other handlers, such as `queue`, are passed through.
+   *
+   * @example
+   * export default limiter.protect({ fetch: () => new Response("Hello") }, "api", {
+   *   key: (request) => request.headers.get("x-api-key"),
+   * });
+   */
+  protect<
+    Name extends keyof Plans & string,
+    Env = Cloudflare.Env,
+    Handler = unknown,
+    const Plan extends AnyPlan = Plans[Name],
+  >(
+    handler: Handler & AppHandlerInput<Env>,
+    rules: Name | readonly Name[],
+    options?: MiddlewareOptions<Name, Request, Env, Plan & CheckedPlan<Plan, Plans[Name]>>,
+  ): WrappedHandler<Handler, Env>;
+  /**
+   * Puts the limiter in front of a Worker. It applies the rules that have `match`, and those of the variable RULES. If the limiter
+   * has a single rule in code, that rule needs no `match`.
+   *
+   * @example
+   * export default limiter.protect({ fetch: () => new Response("Hello") });
+   */
+  protect<Env = Cloudflare.Env, Handler = unknown, const Plan extends AnyPlan = Plans[keyof Plans]>(
+    handler: Handler & AppHandlerInput<Env>,
+    options?: MiddlewareOptions<
+      keyof Plans & string,
+      Request,
+      Env,
+      Plan & CheckedPlan<Plan, Plans[keyof Plans]>
+    >,
+  ): WrappedHandler<Handler, Env>;
+}

@@ -1,0 +1,217 @@
+/**
+ * Calls the application's callbacks. If a callback throws or returns an invalid value, the only consequence
+ * is a log line.
+ */
+import { withTimeout } from "../../platform/timer.ts";
+import { quote } from "../../shared/quote.ts";
+import { isLimitInRange } from "../../shared/rules/capacity.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import type { CallbackCost } from "../settle.ts";
+import { peekRequestBody, ResponseBodyCapture, type SmallBody } from "../small-body.ts";
+import { getCallbackTimeout } from "./options.ts";
+
+/** The arguments that the application's callbacks receive for one request. */
+export interface CallbackArgs<Env = unknown, Context = unknown> {
+  readonly request: Request;
+  readonly body: SmallBody;
+  /** False if the application had read the body before the limiter ran. */
+  readonly isBodyUnread: boolean;
+  readonly env: Env;
+  readonly ctx: ExecutionContext;
+  readonly context: Context;
+}
+
+export const createCallbackArgs = <Env, Context>(
+  request: Request,
+  env: Env,
+  ctx: ExecutionContext,
+  context: Context,
+): CallbackArgs<Env, Context> => ({
+  request,
+  body: peekRequestBody(request),
+  isBodyUnread: !request.bodyUsed,
+  env,
+  ctx,
+  context,
+});
+
+/**
+ * Converts a thenable to a promise. RPC calls and database queries can be awaited, but are not instances of
+ * `Promise`.
+ */
+export const normalizeThenable = <T>(value: T): T =>
+  typeof (value as Partial<Promise<T>> | undefined)?.then === "function"
+    ? (Promise.resolve(value) as T)
+    : value;
+
+/** Passes a value to `next`, synchronously unless the value is a promise. */
+export const andThen = <T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> =>
+  value instanceof Promise ? value.then(next) : next(value);
+
+/** Like `Promise.all`, but synchronous unless a value is a promise. */
+export const settleAll = <const T extends readonly unknown[]>(values: T): Settled<T> | Promise<Settled<T>> =>
+  values.some((value) => value instanceof Promise) ? Promise.all(values) : (values as Settled<T>);
+
+type Settled<T> = { -readonly [Index in keyof T]: Awaited<T[Index]> };
+
+/** These have no default timeout, because falling back to another key or to a limit is worse than waiting. */
+const UNTIMED_CALLBACKS: readonly string[] = ["keyOf", "key", "skip"];
+
+export class CallbackRunner {
+  readonly #options: { readonly timeoutMs?: number | undefined };
+  /** The callbacks whose failure was logged. Each is logged once, because it may fail on every request. */
+  readonly #reported = new Set<string>();
+
+  constructor(options: { readonly timeoutMs?: number | undefined }) {
+    this.#options = options;
+  }
+
+  invokeSkip(args: CallbackArgs, skip: () => unknown): boolean | undefined | Promise<boolean | undefined> {
+    return this.invokeWithTimeout(args, "skip", "a boolean", isBoolean, skip);
+  }
+
+  invokeCost(
+    args: CallbackArgs,
+    name: string,
+    cost: () => unknown,
+  ): number | undefined | Promise<number | undefined> {
+    return this.invokeWithTimeout(args, name, "a whole number from 1 on", isCost, cost);
+  }
+
+  /** Returns the response of `onDenied`, or `undefined` if it fails. */
+  async awaitResponse(onDenied: () => Promise<unknown>): Promise<Response | undefined> {
+    try {
+      const response = await onDenied();
+      if (response instanceof Response) return response;
+      this.report("onDenied", `returned ${quote(response)}, not a Response`);
+    } catch (error) {
+      this.report("onDenied", `threw ${String(error)}`);
+    }
+    return undefined;
+  }
+
+  /** Like `invoke`, but a promise that times out counts as a failure. */
+  invokeWithTimeout<T>(
+    args: CallbackArgs,
+    name: string,
+    expected: string,
+    isValid: (value: unknown) => value is T,
+    callback: () => unknown,
+  ): T | undefined | Promise<T | undefined> {
+    const returned = this.invoke(name, expected, isValid, callback);
+    const hasNoTimeout = this.#options.timeoutMs === undefined && UNTIMED_CALLBACKS.includes(name);
+    if (!(returned instanceof Promise) || hasNoTimeout) return returned;
+    const ms = getCallbackTimeout(this.#options);
+    const done = returned.then((value) => ({ value }));
+    return awaitCallback(done, args, ms).then((result) => {
+      if (result === undefined) this.report(name, `took longer than timeoutMs, ${ms}`);
+      return result?.value;
+    });
+  }
+
+  /**
+   * Calls a callback that may return a value or a promise, and validates the value as `#callAndValidate`
+   * does.
+   */
+  invoke<T>(
+    name: string,
+    expected: string,
+    isValid: (value: unknown) => value is T,
+    callback: () => unknown,
+  ): T | undefined | Promise<T | undefined> {
+    const isPromise = (value: unknown): value is Promise<unknown> => value instanceof Promise;
+    const returned = this.#callAndValidate(
+      name,
+      expected,
+      (value) => isPromise(value) || isValid(value),
+      callback,
+    );
+    if (!isPromise(returned)) return returned as T | undefined;
+    return returned.then(
+      (value) => this.#callAndValidate(name, expected, isValid, () => value),
+      (error: unknown) => this.report(name, `threw ${String(error)}`),
+    ) as Promise<T | undefined>;
+  }
+
+  /**
+   * Calls a callback and returns its value. If it throws or returns an invalid value, logs that and returns
+   * `undefined`.
+   */
+  #callAndValidate<T>(
+    name: string,
+    expected: string,
+    isValid: (value: unknown) => value is T,
+    callback: () => unknown,
+  ): T | undefined {
+    let result: unknown;
+    try {
+      result = normalizeThenable(callback());
+    } catch (error) {
+      this.report(name, `threw ${String(error)}`);
+      return undefined;
+    }
+    if (isValid(result)) return result;
+    // Prevent an unhandled rejection.
+    if (result instanceof Promise) result.catch(() => undefined);
+    this.report(name, `returned ${result instanceof Promise ? "a promise" : quote(result)}, not ${expected}`);
+    return undefined;
+  }
+
+  /**
+   * Calls `costAfter` once, or once for each rule.
+   * @param call calls it for a rule, with the response's body
+   */
+  invokeCostAfter(
+    rules: readonly Rule[],
+    isPerRule: boolean,
+    call: (rule: Rule, body: SmallBody) => unknown,
+  ): CallbackCost {
+    const body = new ResponseBodyCapture();
+    const expected = "a whole number from 0 on, or undefined";
+    const results = (isPerRule ? rules : rules.slice(0, 1)).map((rule) =>
+      this.invoke("costAfter", expected, isCostAfter, () => call(rule, body.body)),
+    );
+    const rawValue = andThen(settleAll(results), (costs) =>
+      isPerRule
+        ? new Map(rules.map((rule, index) => [rule, costs[index]?.toString()]))
+        : costs[0]?.toString(),
+    );
+    // An asynchronous callback may request the body long after streaming has begun.
+    if (rawValue instanceof Promise) body.isWanted = true;
+    return { rawValue, body };
+  }
+
+  report(callback: string, problem: string): void {
+    if (this.#reported.has(callback)) return;
+    this.#reported.add(callback);
+    console.error(JSON.stringify({ event: "callback-fault", callback, problem }));
+  }
+}
+
+/**
+ * Waits for a callback, which may itself wait for the request's body. The upload time does not count towards
+ * the timeout. Otherwise a slow upload would bypass `keyOf` and `costOf`.
+ */
+async function awaitCallback<T extends object>(
+  done: Promise<T>,
+  { request, body, isBodyUnread }: CallbackArgs,
+  ms: number,
+): Promise<T | undefined> {
+  const result = await withTimeout(done, ms);
+  if (result !== undefined || !isBodyUnread || request.body === null) return result;
+  const arrived = body.text().catch(() => undefined);
+  return Promise.race([done, arrived.then((text) => (text === undefined ? done : withTimeout(done, ms)))]);
+}
+
+/** True for a limit that the rule can count in its window. */
+export const isCountableLimit = (limit: unknown, { window, calendar }: Rule): limit is number =>
+  limit === 0 || (isCost(limit) && limit <= LIMIT_MAX && isLimitInRange(limit, window, calendar));
+
+const isBoolean = (value: unknown): value is boolean => typeof value === "boolean";
+
+const isCost = (value: unknown): value is number =>
+  typeof value === "number" && Number.isSafeInteger(value) && value >= 1;
+
+const isCostAfter = (value: unknown): value is number | undefined =>
+  value === undefined || value === 0 || isCost(value);
