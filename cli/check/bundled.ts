@@ -5,6 +5,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import { removeLiteralText } from "./package-imports.ts";
 import { readSource, type Source } from "./source.ts";
 import type { SourceRules } from "./source-rules/read.ts";
 
@@ -30,6 +31,8 @@ export interface CodeAnalysis {
   readonly uncalled?: string | undefined;
   /** The main module. Set only if it does not export `KeyOwner`. */
   readonly unexported?: string | undefined;
+  /** The main module. Set only if it exports `KeyOwner`, but not `RegionHub`. */
+  readonly withoutHub?: string | undefined;
   /**
    * Whether the code forwards requests to an origin, as the standalone Worker does. `undefined` if unknown.
    */
@@ -78,6 +81,7 @@ const STANDALONE_WORKER = /["']onecount\/worker["']/;
 const SERVES_API = /["']onecount\/(?:worker|live-page|api|dashboard)["']/;
 /** Matches an export of `KeyOwner`, or any `export *`. */
 const EXPORTS_OWNER = /\bexport\s*\*|\bexport\b[^;]*\bKeyOwner\b/;
+const EXPORTS_HUB = /\bexport\s*\*|\bexport\b[^;]*\bRegionHub\b/;
 
 const LIMITED_ENTRYPOINT = /\bexport\s+(?:const|class)\s+([\w$]+)\s*(?:=|extends)\s*withRateLimit\b/g;
 const INTERNAL_ENTRYPOINT = /\bexports\s*\.\s*([\w$]+)\s*[.(]/g;
@@ -145,6 +149,7 @@ export function analyzeCode({ file, config }: Source): CodeAnalysis {
     ...((code !== "" || isFramework) && {
       forwards: isStandalone,
       ...(!hasOwner && { unexported: toDisplayPath(main) }),
+      ...(hasOwner && !EXPORTS_HUB.test(code) && { withoutHub: toDisplayPath(main) }),
     }),
   };
 }
@@ -195,12 +200,12 @@ const COMMENTS = /("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*')|`(?:\\.|[^`\\])*`|\/
 const IMPORT = /\b(?:from|import|require)\s*\(?\s*(["'])([^"'\n]+)\1/g;
 
 /**
- * Reads a module's source without comments and template literals. Returns an empty string if it is not a
+ * Reads a module's source without comments and the text of literals. Returns an empty string if it is not a
  * source file.
  */
 const readModuleCode = (module: string): string =>
   /\.[cm]?[jt]sx?$/.test(module) && isFile(module)
-    ? readFileSync(module, "utf8").replace(COMMENTS, "$1")
+    ? removeLiteralText(module, readFileSync(module, "utf8")).replace(COMMENTS, "$1")
     : "";
 
 const EXTENSIONS = ["", ".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs", "/index.ts", "/index.tsx", "/index.js"];

@@ -14,6 +14,7 @@ import { type BindingProblem, canReachOwner } from "./bindings.ts";
 import { findCacheWarnings } from "./cache.ts";
 import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "./cost.ts";
 import { getDeployNotes, getFreePlanNotes, getWebhookNotes } from "./notes.ts";
+import { PluginImports } from "./plugins.ts";
 import type { Position } from "./positions.ts";
 import { findProxyWarnings } from "./proxies.ts";
 import { findSignalWarnings } from "./request-signal.ts";
@@ -126,6 +127,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
     ruleSet: ConfiguredRuleSet,
     finding: T,
   ): Located<T> => locate(ruleSet, ruleSet.source, { ...finding, at: [...ruleSet.at, ...finding.at] });
+  const plugins = new PluginImports(code);
   const problems = parts.flatMap((ruleSet) => [
     ...ruleSet.problems.map((problem) => locateInList(ruleSet, problem)),
     ...ruleSet.variables.map((problem) => locate(ruleSet, source, problem)),
@@ -185,12 +187,14 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
           ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code),
           ...findSignalWarnings(baseRules, ruleSet.scope?.compatibilityFlags),
           ...findIdWarnings(ruleSet),
+          ...plugins.findRuleWarnings(baseRules),
         ].map((warning) => locateInList(ruleSet, warning));
       }),
       ...[
         ...findUnlimitedWarnings([...(scopes?.withoutRules ?? []), ...unboundPreviews]),
         ...findAssetsOnlyWarnings(scopes?.checked ?? []),
         ...findUnusedVariableWarnings(code.sourceRules, scopes?.checked ?? []),
+        ...plugins.findProjectWarnings(scopes?.checked ?? []),
         ...findProxyWarnings(scopes?.checked ?? []),
         ...findCustomDomainWarnings(code, scopes?.checked ?? []),
         ...findCacheWarnings(scopes?.checked ?? [], code),

@@ -234,5 +234,5 @@ function formatWarning(file: string, warning: CheckReport["warnings"][number]): 
     kind === UNLIMITED || kind === UNCHECKED || kind === CALLS_ITSELF || kind === CACHED
       ? ""
       : `${formatScopePrefix(warning)}${rule === VARS ? field : `rule ${quote(rule)}${field === "" ? "" : `, ${field}`}`}: `;
-  return `${formatLocation(warningFile, warning)}: warning: ${subject}${text}`;
+  return `${formatLocation(warningFile, warning)}: warning: ${rule === "" ? "" : subject}${text}`;
 }

@@ -15,6 +15,7 @@ import { readServedAssets, type ServedAssets } from "./assets.ts";
 import { type BindingProblem, findBindingProblems } from "./bindings.ts";
 import type { CodeAnalysis } from "./bundled.ts";
 import { withHint } from "./hints.ts";
+import { findHubExportProblems } from "./hub-export.ts";
 import { type ScopeSelection, type Scopes, selectScopes } from "./scopes.ts";
 import type { Source } from "./source.ts";
 import { findNameConflicts } from "./source-rules/findings.ts";
@@ -103,7 +104,9 @@ function readScopeRuleSets(
   const scopeProblems = {
     variables: findScopeVariableProblems(scope, code),
     // Missing bindings in previews must not block a deploy.
-    bindings: isPreview ? [] : findBindingProblems(scope, { ...code, wrangler }),
+    bindings: isPreview
+      ? []
+      : [...findBindingProblems(scope, { ...code, wrangler }), ...findHubExportProblems(scope, code)],
   };
   const served = scope.hasCode ? readServedAssets(assets, dirname(source.file)) : undefined;
   const shared = { scope, isPreview, served, isOff: parseBoolean(vars.ENFORCE) === false };

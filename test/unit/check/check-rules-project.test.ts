@@ -20,7 +20,7 @@ const configOf = (vars: object, more: object = {}): string =>
     vars,
     ...more,
   });
-const PLAIN = 'import { withRateLimit } from "onecount";\nexport { KeyOwner } from "onecount";\n';
+const PLAIN = 'import { withRateLimit } from "onecount";\nexport { KeyOwner, RegionHub } from "onecount";\n';
 const WITH_FILE = `${PLAIN}import { rules } from "./limits";\nexport default withRateLimit(site, { rules });\n`;
 const FILE_RULES = JSON.stringify({ rules: rulesOf("of-file") });
 
@@ -54,7 +54,8 @@ describe("a rules.json", () => {
     // The repository's own is empty.
     expect(check().stderr).toContain('for the option "rules", got nothing\n');
     write({
-      "worker/index.ts": 'import "./config.ts";\nexport { KeyOwner } from "../coordinator/key-owner.ts";\n',
+      "worker/index.ts":
+        'import "./config.ts";\nexport { KeyOwner, RegionHub } from "../coordinator/key-owner.ts";\n',
       "worker/config.ts": 'import bundled from "../rules.json";\n',
       "rules.json": FILE_RULES,
       "wrangler.json": configOf({}, { main: "worker/index.ts", env: { staging: {} } }),
