@@ -102,7 +102,7 @@ const readIds = (env: Env): ParsedRuleIds => parseRuleIds(env.RULE_IDS, epochMs(
 export async function buildConfig(
   bindings: Env,
   settings: Settings = {},
-  parsed = parseRules(selectRawRules(bindings, settings), undefined, readIds(bindings).ids),
+  parsed: ParsedRules = parseRules(selectRawRules(bindings, settings), undefined, readIds(bindings).ids),
   loaded?: KeySecrets,
   plugins: PluginList = parsePlugins(settings.plugins),
 ): Promise<ResolvedConfig> {
