@@ -54,7 +54,7 @@ const exact = { match: false, window: "30d", algorithm: "fixed-window", threshol
 const RULES = [
   { name: "site", limit: 100_000, window: "1h" },
   { ...exact, name: "patient", limit: 100_000, deadline: "10s" },
-  { name: "queued", match: false, limit: 1, window: "1s", over: "wait", wait_max: "1m", deadline: "10s" },
+  { name: "queued", match: false, limit: 1, window: "2s", over: "wait", wait_max: "1m", deadline: "10s" },
   { ...exact, name: "small", limit: 5, deadline: "2s" },
 ];
 const site = { code: CODE, variables: { RULES } };
@@ -131,6 +131,8 @@ it.each([
   const replies: Reply[] = [];
   while (replies.length < 22 && !replies.at(-1)?.reconnect) replies.push(await send(message));
   expect(replies.at(-1)).toMatchObject({ reconnect: true });
+  // Besides its lease request, a wait takes one call to acquire a slot and one to settle it.
+  if (message.rule === "queued") expect(replies.length).toBeLessThan(15);
 });
 
 it("a connection without calls left is limited locally, and does not disturb other connections", async () => {
