@@ -1,6 +1,7 @@
 /** The entry `onecount/hono`. */
 import { createMiddleware } from "../worker/middleware/from-options.ts";
-import { type rateLimiter as coreRateLimiter, createHonoMiddleware } from "../worker/middleware/hono.ts";
+import type { rateLimiter as coreRateLimiter } from "../worker/middleware/hono.ts";
+import { createHonoMiddleware } from "../worker/middleware/hono-adapter.ts";
 import { PRESET_PLUGINS } from "./plugins.ts";
 
 export { rateLimit } from "../worker/middleware/hono.ts";

@@ -1,6 +1,7 @@
 import { createMiddleware } from "../worker/middleware/from-options.ts";
 import type { PerRuleOptions } from "../worker/middleware/options.ts";
-import { limitHandler, type withRateLimit as withCoreRateLimit } from "../worker/middleware/plain.ts";
+import type { withRateLimit as withCoreRateLimit } from "../worker/middleware/plain.ts";
+import { limitHandler } from "../worker/middleware/wrap-handler.ts";
 import { PRESET_PLUGINS } from "./plugins.ts";
 
 /** Puts the limiter in front of a Worker, with the plug-ins `metrics`, `accuracy` and `usage`. */

@@ -9,8 +9,9 @@
  * The rules are validated when the limiter is created. The rest of the configuration is built by the first call, because only a request
  * can read secrets and generate random numbers.
  */
-import { limitHandler } from "../middleware/plain.ts";
+
 import { CREATE_ROUTE, type RouteFactory } from "../middleware/route-factory.ts";
+import { limitHandler } from "../middleware/wrap-handler.ts";
 import type { Plugin } from "../plugin.ts";
 import { Engine } from "./engine.ts";
 import { createMethods } from "./methods.ts";

@@ -1,18 +1,8 @@
 /** The result of the middlewares that a request has passed. */
 import type { Quota } from "../../shared/isolate/decision.ts";
 import { getLimiterResult, registerResultReader } from "../middleware/limiter-result.ts";
-import type { RequestContext } from "../request-context.ts";
 import type { LimitResult } from "./result-types.ts";
-import { fromDecision } from "./results.ts";
-
-/** For a request under a rule that may report no quota: returns this isolate's estimates for all of its rules. */
-export const quotaEstimators: WeakMap<RequestContext, () => readonly Quota[]> = new WeakMap();
-
-export function listQuotas(requestContext: RequestContext): readonly Quota[] {
-  const known = requestContext.decision?.quotas ?? [];
-  const estimates = quotaEstimators.get(requestContext)?.() ?? [];
-  return [...known, ...estimates.filter(({ rule }) => !known.some((quota) => quota.rule === rule))];
-}
+import { fromDecision, listQuotas } from "./results.ts";
 
 function readResult(source: object): LimitResult | undefined {
   const last = getLimiterResult(source);

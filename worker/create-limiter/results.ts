@@ -12,6 +12,7 @@ import { epochMs, secondsUntil } from "../../shared/time.ts";
 import { getOwnerReason, getResetAt, toLimitDecision } from "../calls/limit-decision.ts";
 import type { LimitDecision } from "../calls/results.ts";
 import type { Limiter } from "../limiter.ts";
+import type { RequestContext } from "../request-context.ts";
 import type { LimitQuota, LimitResult } from "./result-types.ts";
 
 const SOURCES: Readonly<Record<DecisionSource, LimitResult["source"]>> = {
@@ -99,4 +100,13 @@ export function fromAccount(account: CommandResult, rule: Rule): LimitResult {
   };
   const quota = toLimitQuota(rule, limit, admitted ? capacity - count : 0, resetAt);
   return buildResult({ admitted, how: "owner", ...(!admitted && rejection) }, quota);
+}
+
+/** For a request under a rule that may report no quota: returns this isolate's estimates for all of its rules. */
+export const quotaEstimators: WeakMap<RequestContext, () => readonly Quota[]> = new WeakMap();
+
+export function listQuotas(requestContext: RequestContext): readonly Quota[] {
+  const known = requestContext.decision?.quotas ?? [];
+  const estimates = quotaEstimators.get(requestContext)?.() ?? [];
+  return [...known, ...estimates.filter(({ rule }) => !known.some((quota) => quota.rule === rule))];
 }

@@ -27,8 +27,7 @@ import { checkOptions } from "./arguments.ts";
 import { type Engine, EVERY_RULE, loadAmbient } from "./engine.ts";
 import { LimiterError } from "./error.ts";
 import type { CallbackInfo, MiddlewareOptions, RuleCallbacks } from "./middleware-types.ts";
-import { listQuotas, quotaEstimators } from "./request-result.ts";
-import { estimateLocalQuota, fromDecision } from "./results.ts";
+import { estimateLocalQuota, fromDecision, listQuotas, quotaEstimators } from "./results.ts";
 
 const CALLBACK_NAMES = ["key", "plan", "limit", "cost", "costAfter", "skip"] as const;
 

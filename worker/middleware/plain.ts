@@ -1,10 +1,8 @@
-import { RequestContext } from "../request-context.ts";
-import { type EntrypointClass, isClass, limitEntrypoint } from "./entrypoint.ts";
 import { createMiddleware } from "./from-options.ts";
-import { attachLimiterResult, getLimiterResult, registerResultReader } from "./limiter-result.ts";
-import type { Middleware, MiddlewareResult } from "./middleware.ts";
+import { getLimiterResult, registerResultReader } from "./limiter-result.ts";
 import type { PerRuleOptions } from "./options.ts";
 import type { RateLimitInfo } from "./rate-limit-info.ts";
+import { limitHandler } from "./wrap-handler.ts";
 
 type AppHandler<Env, Message> = ExportedHandler<Env, Message>;
 type Fetch<Env> = ExportedHandlerFetchHandler<Env>;
@@ -13,7 +11,6 @@ type Fetch<Env> = ExportedHandlerFetchHandler<Env>;
  * none.
  */
 type WithTestRequest<TestRequest> = unknown extends TestRequest ? unknown : { request: TestRequest };
-type IncomingRequest = Parameters<Fetch<unknown>>[0];
 type LimitedHandler<Env, Message, TestRequest> = AppHandler<Env, Message> & {
   fetch: Fetch<Env>;
 } & WithTestRequest<TestRequest>;
@@ -103,58 +100,6 @@ export function withRateLimit<Env>(wrapped: object, options: PerRuleOptions<Env,
   return limitHandler(wrapped, createMiddleware(options, []));
 }
 
-export function limitHandler<Env>(wrapped: object, middleware: Middleware<Env, Request>): object {
-  const limit = (
-    appFetch: Fetch<Env>,
-    request: Request,
-    env: Env,
-    ctx: ExecutionContext,
-  ): Promise<Response> => {
-    const result = middleware.enter(request, env, ctx, request);
-    return result instanceof RequestContext
-      ? runHandler(appFetch, result, env, ctx)
-      : runAfterDecision(appFetch, result, request, env, ctx);
-  };
-  if (isClass(wrapped)) return limitEntrypoint(wrapped as EntrypointClass<Env>, limit);
-  const handler = wrapped as AppHandler<Env, unknown> | Fetch<Env>;
-  const others = typeof handler === "function" ? { ...handler } : bindMembers(handler);
-  const appFetch =
-    typeof handler === "function" ? handler : (handler.fetch?.bind(handler) ?? throwMissingFetch);
-  return {
-    ...others,
-    fetch: (request: Request, env: Env, ctx: ExecutionContext) => limit(appFetch, request, env, ctx),
-  };
-}
-
-function runHandler<Env>(
-  appFetch: Fetch<Env>,
-  requestContext: RequestContext,
-  env: Env,
-  ctx: ExecutionContext,
-): Promise<Response> {
-  return requestContext.runHandler((allowedRequest) => {
-    attachLimiterResult(requestContext, allowedRequest);
-    // The request may be a copy. It has the same properties, so a handler can treat it as the original.
-    return appFetch(allowedRequest as IncomingRequest, env, ctx);
-  });
-}
-
-async function runAfterDecision<Env>(
-  appFetch: Fetch<Env>,
-  pending: MiddlewareResult | Promise<MiddlewareResult>,
-  request: Request,
-  env: Env,
-  ctx: ExecutionContext,
-): Promise<Response> {
-  const result = await pending;
-  if (result instanceof RequestContext) return runHandler(appFetch, result, env, ctx);
-  return result ?? appFetch(request as IncomingRequest, env, ctx);
-}
-
-function throwMissingFetch(): never {
-  throw new Error("onecount: the handler has no fetch function");
-}
-
 /**
  * Returns the client's quota for a request that has passed the limiter, or `undefined` if no rule reports
  * one.
@@ -162,19 +107,3 @@ function throwMissingFetch(): never {
 export const rateLimitOf: (request: object) => RateLimitInfo | undefined =
   // A bundler drops this call if the application does not use the function.
   /* @__PURE__ */ registerResultReader((request) => getLimiterResult(request)?.rateLimit);
-
-/** Copies a handler's own and inherited members. Functions are bound, so that they keep their `this`. */
-function bindMembers(handler: object): object {
-  const functions: Record<string, unknown> = {};
-  for (
-    let level = handler;
-    level !== Object.prototype && level !== null;
-    level = Object.getPrototypeOf(level)
-  )
-    for (const name of Object.getOwnPropertyNames(level)) {
-      if (name === "constructor" || name in functions) continue;
-      const value: unknown = Reflect.get(handler, name);
-      functions[name] = typeof value === "function" ? value.bind(handler) : value;
-    }
-  return functions;
-}

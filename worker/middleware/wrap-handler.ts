@@ -1,0 +1,76 @@
+/** Puts a middleware in front of a Worker's handler, fetch function or entrypoint class. */
+import { RequestContext } from "../request-context.ts";
+import { type EntrypointClass, isClass, limitEntrypoint } from "./entrypoint.ts";
+import { attachLimiterResult } from "./limiter-result.ts";
+import type { Middleware, MiddlewareResult } from "./middleware.ts";
+
+type Fetch<Env> = ExportedHandlerFetchHandler<Env>;
+type IncomingRequest = Parameters<Fetch<unknown>>[0];
+
+export function limitHandler<Env>(wrapped: object, middleware: Middleware<Env, Request>): object {
+  const limit = (
+    appFetch: Fetch<Env>,
+    request: Request,
+    env: Env,
+    ctx: ExecutionContext,
+  ): Promise<Response> => {
+    const result = middleware.enter(request, env, ctx, request);
+    return result instanceof RequestContext
+      ? runHandler(appFetch, result, env, ctx)
+      : runAfterDecision(appFetch, result, request, env, ctx);
+  };
+  if (isClass(wrapped)) return limitEntrypoint(wrapped as EntrypointClass<Env>, limit);
+  const handler = wrapped as ExportedHandler<Env> | Fetch<Env>;
+  const others = typeof handler === "function" ? { ...handler } : bindMembers(handler);
+  const appFetch =
+    typeof handler === "function" ? handler : (handler.fetch?.bind(handler) ?? throwMissingFetch);
+  return {
+    ...others,
+    fetch: (request: Request, env: Env, ctx: ExecutionContext) => limit(appFetch, request, env, ctx),
+  };
+}
+
+function runHandler<Env>(
+  appFetch: Fetch<Env>,
+  requestContext: RequestContext,
+  env: Env,
+  ctx: ExecutionContext,
+): Promise<Response> {
+  return requestContext.runHandler((allowedRequest) => {
+    attachLimiterResult(requestContext, allowedRequest);
+    // The request may be a copy. It has the same properties, so a handler can treat it as the original.
+    return appFetch(allowedRequest as IncomingRequest, env, ctx);
+  });
+}
+
+async function runAfterDecision<Env>(
+  appFetch: Fetch<Env>,
+  pending: MiddlewareResult | Promise<MiddlewareResult>,
+  request: Request,
+  env: Env,
+  ctx: ExecutionContext,
+): Promise<Response> {
+  const result = await pending;
+  if (result instanceof RequestContext) return runHandler(appFetch, result, env, ctx);
+  return result ?? appFetch(request as IncomingRequest, env, ctx);
+}
+
+function throwMissingFetch(): never {
+  throw new Error("onecount: the handler has no fetch function");
+}
+
+/** Copies a handler's own and inherited members. Functions are bound, so that they keep their `this`. */
+function bindMembers(handler: object): object {
+  const functions: Record<string, unknown> = {};
+  for (
+    let level = handler;
+    level !== Object.prototype && level !== null;
+    level = Object.getPrototypeOf(level)
+  )
+    for (const name of Object.getOwnPropertyNames(level)) {
+      if (name === "constructor" || name in functions) continue;
+      const value: unknown = Reflect.get(handler, name);
+      functions[name] = typeof value === "function" ? value.bind(handler) : value;
+    }
+  return functions;
+}
