@@ -1,20 +1,25 @@
 #!/usr/bin/env node
-import { quote } from "../shared/quote.ts";
 /** `npx --no-install onecount COMMAND`: the CLI for projects that use the package. */
+import { readFileSync } from "node:fs";
+import { quote } from "../shared/quote.ts";
 import { fail, runCli } from "./terminal/run.ts";
 
 const HELP = `Usage: npx --no-install onecount COMMAND [options]
 
 Commands:
-  init [LOG...]  puts the limiter into the Worker's project in this folder, with rules that fit the access logs
-  check [FILE]   says whether a deploy of a wrangler.jsonc, wrangler.json or wrangler.toml (by default the one that
-                 wrangler reads here) limits as its rules say, and what to add; also checks a rules.json alone
-  ids [FILE]     gives the rules of an existing project stable ids, so that edits keep their counters, bans and overrides
-  replay LOG...  puts the requests of access logs through these rules, tells who would have been denied, and
-                 proposes rules
+  init [LOG...]  Add rate limiting to the Worker in this folder
+  check [FILE]   Validate the rules and the Wrangler configuration
+  ids [FILE]     Give existing rules stable ids, so that edits keep their counters, bans and overrides
+  replay LOG...  Replay access logs against the rules, show which clients would be rejected, and propose rules
 
-Each command has --help.
+Options:
+  --version      Show the version
+  --help         Show this help. Each command has its own --help
 `;
+
+/** Both this file and its bundle are one folder below package.json. */
+const readVersion = (): string =>
+  JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8")).version;
 
 const [command, ...rest] = process.argv.slice(2);
 
@@ -39,8 +44,11 @@ if (command === "init") {
 } else {
   await runCli(() => {
     if (command === "--help" || command === "-h") return process.stdout.write(HELP) && 0;
+    if (command === "--version" || command === "-v") return console.log(readVersion());
     return fail(
-      command === undefined ? "no command (see --help)" : `unknown command ${quote(command)} (see --help)`,
+      command === undefined
+        ? "missing command (see --help)"
+        : `unknown command ${quote(command)} (see --help)`,
     );
   });
 }

@@ -1,22 +1,42 @@
 /**
- * `prepare`: npm runs it for whoever installs this repository by its URL or its folder, and then takes what `files` of
- * package.json names. JavaScript, as the Node of a linked folder may read no types.
+ * The `prepare` script. It builds dist/ when the package is installed from a git URL or from a folder. It is
+ * JavaScript, because the Node that runs it may not support TypeScript.
  */
-import { existsSync } from "node:fs";
-import { resolve } from "node:path";
+import { execSync } from "node:child_process";
+import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const ROOT = resolve(fileURLToPath(new URL("..", import.meta.url)));
 
-// `npm ci` in the repository itself runs it, too, where nobody imports the package; `npm pack` has `prepack`.
+// `npm ci` in the repository itself runs this script too, and needs no build. `npm pack` builds in `prepack`.
 const isInstalledElsewhere = process.env.npm_config_local_prefix !== ROOT;
 
 if (isInstalledElsewhere) {
   if (existsSync(`${ROOT}/node_modules/esbuild`)) await import("./build.ts");
+  else if (/[\\/]node_modules[\\/]/.test(ROOT)) buildInCopy();
   else {
     console.error(
-      `onecount: cannot be built in ${ROOT}, which has no node_modules; run \`npm ci\` there first`,
+      `onecount: cannot build in ${ROOT}, because it has no node_modules. Run \`npm ci\` there first.`,
     );
     process.exitCode = 1;
+  }
+}
+
+/** Bun runs this script inside the project's node_modules, without installing the tools that the build needs. */
+function buildInCopy() {
+  const copy = mkdtempSync(join(tmpdir(), "onecount-build-"));
+  try {
+    cpSync(ROOT, copy, { recursive: true, filter: (path) => path !== join(ROOT, "node_modules") });
+    const { npm_config_local_prefix: _prefix, ...env } = process.env;
+    execSync("npm ci --include=dev --no-audit --no-fund && npm run build", {
+      cwd: copy,
+      env,
+      stdio: "inherit",
+    });
+    cpSync(join(copy, "dist"), join(ROOT, "dist"), { recursive: true });
+  } finally {
+    rmSync(copy, { recursive: true, force: true });
   }
 }

@@ -3,7 +3,7 @@
  * method. If `run_worker_first` is a list of paths and `not_found_handling` is set, the Worker sees only the
  * listed paths.
  */
-import { readdirSync, statSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 import { normalizePathStrict } from "../../shared/request/path.ts";
 import type { Finding } from "../../shared/rules/check/finding.ts";
@@ -11,6 +11,7 @@ import { compilePathMatcher } from "../../shared/rules/path-matcher.ts";
 import { EVERY_PATH, expandPattern, isLiteral } from "../../shared/rules/path-pattern.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { formatCount } from "../terminal/columns.ts";
+import { isFile, readManifest } from "../terminal/manifest.ts";
 import type { Assets } from "./worker-config.ts";
 
 export const SERVED_BY_ASSETS = "answered-by-files";
@@ -25,22 +26,48 @@ export interface ServedAssets {
 /** Files that the asset server reads but never serves. */
 const UNSERVED_FILES = ["_headers", "_redirects", ".assetsignore", "_worker.js"];
 
+export const VITE_PLUGIN = "@cloudflare/vite-plugin";
+
+const DEFAULT_ASSETS: Assets = {
+  directory: undefined,
+  binding: undefined,
+  workerFirst: false,
+  answersNavigation: false,
+  at: ["assets"],
+};
+
 /** @param folder the directory of the Wrangler configuration */
 export function readServedAssets(assets: Assets | undefined, folder: string): ServedAssets | undefined {
-  if (assets === undefined || assets.workerFirst === true) return undefined;
-  if (assets.directory === undefined) return { assets, files: undefined };
-  const root = join(folder, assets.directory);
+  if (assets?.workerFirst === true) return undefined;
+  const files = assets?.directory === undefined ? undefined : listFiles(join(folder, assets.directory));
+  if (!(VITE_PLUGIN in readManifest(folder).packages)) return assets && { assets, files };
+  // The Vite plugin deploys index.html and the folder `public`, even if the configuration has no `assets`.
+  const home = join(folder, "index.html");
+  const sources = new Map([
+    ...(files ?? []),
+    ...(listFiles(join(folder, "public")) ?? []),
+    ...(isFile(home) ? [["/", home] as const] : []),
+  ]);
+  if (assets === undefined && sources.size === 0) return undefined;
+  return { assets: assets ?? DEFAULT_ASSETS, files: sources };
+}
+
+function listFiles(root: string): ReadonlyMap<string, string> | undefined {
   try {
     const names = readdirSync(root, { recursive: true, encoding: "utf8" });
-    const servable = names.filter(
-      (name) => !UNSERVED_FILES.includes(name) && statSync(join(root, name)).isFile(),
-    );
-    return { assets, files: new Map(servable.map((name) => [toUrlPath(name), join(root, name)])) };
+    const servable = names.filter((name) => !UNSERVED_FILES.includes(name) && isFile(join(root, name)));
+    return new Map(servable.map((name) => [toUrlPath(name), join(root, name)]));
   } catch {
     // The directory may not exist until the project is built.
-    return { assets, files: undefined };
+    return undefined;
   }
 }
+
+/** Whether the fallback page (`not_found_handling`) answers every request for a path, so that none reaches the Worker. */
+export const isHiddenByFallback = (assets: Assets | undefined, path: string): boolean =>
+  assets?.answersNavigation === true &&
+  typeof assets.workerFirst !== "boolean" &&
+  !isWorkerFirst(assets, path);
 
 /** `blog/index.html` serves `/blog/`, and `login.html` serves `/login`. */
 function toUrlPath(file: string): string {
@@ -91,9 +118,11 @@ export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined):
   if (first !== undefined) {
     const [path, file] = first;
     const more =
-      others.length === 0 ? "" : ` (and ${formatCount(others.length, "other file")} some other path)`;
+      others.length === 0
+        ? ""
+        : ` (and so ${others.length === 1 ? "is" : "are"} ${formatCount(others.length, "other matching file")})`;
     return warn(
-      `${relative("", file)} answers ${path} before the Worker does${more}${formatFix(assets, path)}`,
+      `${relative("", file)} is served at ${path} before the Worker runs${more}${formatFix(assets, path)}`,
     );
   }
   // The files cannot be listed, so assume that the directory has an `index.html` for the root path.
@@ -104,15 +133,14 @@ export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined):
     !isWorkerFirst(assets, "/")
   )
     return warn(
-      `index.html in ${assets.directory} answers / before the Worker does${formatFix(assets, "/")}`,
+      `index.html in ${assets.directory} is served at / before the Worker runs${formatFix(assets, "/")}`,
     );
-  if (!assets.answersNavigation || typeof assets.workerFirst === "boolean") return [];
   const unlisted = patterns.find(({ alternatives }) =>
-    alternatives.some((segments) => !isWorkerFirst(assets, toExamplePath(segments))),
+    alternatives.some((segments) => isHiddenByFallback(assets, toExamplePath(segments))),
   );
   if (unlisted === undefined) return [];
   return warn(
-    `${unlisted.path} never reaches the Worker: with not_found_handling files answer every path that run_worker_first does not name`,
+    `${unlisted.path} never reaches the Worker. With not_found_handling, static assets answer every path that is not listed in run_worker_first`,
   );
 }
 
@@ -122,8 +150,8 @@ export function findAssetWarnings(rule: Rule, served: ServedAssets | undefined):
  */
 const formatFix = ({ answersNavigation, workerFirst }: Assets, path: string): string =>
   answersNavigation && typeof workerFirst === "boolean"
-    ? `, and is not limited; list it in run_worker_first of "assets", with every other path that the Worker answers`
-    : `, and is not limited; add it to run_worker_first of "assets": ["${path}"]`;
+    ? `, so it is not limited. If the Worker can serve it, list it in assets.run_worker_first, together with every other path that the Worker handles`
+    : `, so it is not limited. If the Worker can serve it, add "${path}" to assets.run_worker_first`;
 
 /** Builds a concrete path that matches the pattern. */
 const toExamplePath = (segments: readonly string[]): string =>
@@ -133,8 +161,8 @@ const toExamplePath = (segments: readonly string[]): string =>
 export function getAssetNotes(served: ServedAssets | undefined): readonly string[] {
   if (served === undefined) return [];
   const { directory } = served.assets;
-  const files = directory === undefined ? "static files" : `the files of ${directory}`;
+  const files = directory === undefined ? "static assets" : `the static assets in ${directory}`;
   return [
-    `${files} answer before the Worker does, and no rule limits them, but where run_worker_first names their paths`,
+    `${files} are served before the Worker runs, so no rule limits them unless run_worker_first lists their paths`,
   ];
 }

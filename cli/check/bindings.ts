@@ -3,6 +3,7 @@
  * bindings to them.
  */
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
+import { EXPORTS_WRANGLER, isAtLeast, MIN_WRANGLER } from "../terminal/wrangler-version.ts";
 import type { Addition } from "./additions.ts";
 import type { CodeAnalysis } from "./bundled.ts";
 import type { ObjectBinding, Scope } from "./worker-config.ts";
@@ -33,9 +34,16 @@ export const canReachOwner = ({ hasExports, objects }: Scope): boolean =>
 
 const SQLITE = { type: "durable-object", storage: "sqlite" };
 
+interface BindingContext extends Pick<CodeAnalysis, "unexported"> {
+  /** The installed version of Wrangler. */
+  readonly wrangler?: string | undefined;
+  /** Whether a file that declares no class yet should get `migrations` instead of `exports`. */
+  readonly prefersMigrations?: boolean;
+}
+
 export function findBindingProblems(
   scope: Scope,
-  { unexported, wrangler }: Pick<CodeAnalysis, "unexported"> & { readonly wrangler?: string | undefined },
+  { unexported, wrangler, prefersMigrations = false }: BindingContext,
 ): readonly BindingProblem[] {
   const bound = Object.entries(BINDINGS).flatMap(([name, wanted]) => {
     const binding = scope.objects.find((object) => object.name === name);
@@ -47,13 +55,17 @@ export function findBindingProblems(
     ({ name, binding }) => name === "KEY_OWNER" && binding.scriptName !== undefined,
   );
   const needed = new Set([...(isInOtherWorker ? [] : [OWNER]), ...own.map(({ wanted }) => wanted)]);
-  const isOldWrangler = wrangler !== undefined && !supportsExports(wrangler);
+  const isOldWrangler = wrangler !== undefined && !isAtLeast(wrangler, EXPORTS_WRANGLER);
+  const needsMigrations = isOldWrangler || (prefersMigrations && scope.declared.by.length === 0);
   if (isOldWrangler && needed.size > 0 && scope.declared.by.join() === "exports")
     return [buildOldWranglerProblem(scope, wrangler)];
   return [
+    ...(wrangler === undefined || isAtLeast(wrangler, MIN_WRANGLER)
+      ? []
+      : [buildUnsupportedWranglerProblem(wrangler)]),
     ...findMigrationProblems(scope),
     ...own.flatMap(({ binding, name, wanted }) => findClassProblems(binding, name, wanted)),
-    ...findDeclarationProblems(scope, [...needed], isOldWrangler),
+    ...findDeclarationProblems(scope, [...needed], needsMigrations),
     ...(unexported === undefined || isInOtherWorker ? [] : [buildUnexportedProblem(unexported)]),
     ...(canReachOwner(scope) ? [] : [buildMissingBindingProblem(scope)]),
   ];
@@ -64,11 +76,12 @@ function findMigrationProblems({ declared, exportsAt, migrationsAt }: Scope): re
   const problem = { binding: "migrations", at: migrationsAt };
   const mistakes = declared.mistakes.map((mistake) => ({
     ...problem,
-    message: `the migrations ${mistake}, which Wrangler refuses`,
+    message: `the migrations ${mistake}, so Wrangler rejects them`,
     additions: [],
   }));
   if (declared.by.length < 2) return mistakes;
-  const message = 'Wrangler refuses "migrations" beside "exports"; take out the migrations';
+  const message =
+    'Wrangler rejects a configuration that has both "migrations" and "exports". Remove the migrations';
   const additions = declared.unexported.map((name) => ({
     into: exportsAt.slice(0, -1),
     at: ["exports", name],
@@ -91,10 +104,10 @@ function findClassProblems(
 function findDeclarationProblems(
   scope: Scope,
   needed: readonly string[],
-  isOldWrangler: boolean,
+  needsMigrations: boolean,
 ): readonly BindingProblem[] {
   const { declared, exportsAt, migrationsAt } = scope;
-  const byMigrations = isOldWrangler || (declared.by.length === 1 && declared.by[0] === "migrations");
+  const byMigrations = needsMigrations || (declared.by.length === 1 && declared.by[0] === "migrations");
   const [binding, at] = byMigrations ? ["migrations", migrationsAt] : ["exports", exportsAt];
   const hasStorage = (storage: string | undefined) => (name: string) =>
     declared.classes.get(name) === storage;
@@ -102,12 +115,12 @@ function findDeclarationProblems(
   const missing = needed.filter(hasStorage(undefined));
   const problems: BindingProblem[] = [];
   if (legacy.length > 0) {
-    const advice = byMigrations ? "list it under new_sqlite_classes" : 'give it the storage "sqlite"';
-    const message = `${legacy.join(" and ")} needs SQLite storage; ${advice}`;
+    const advice = byMigrations ? "List it under new_sqlite_classes" : 'Set its storage to "sqlite"';
+    const message = `${legacy.join(" and ")} needs SQLite storage. ${advice}`;
     problems.push({ binding, message, at, additions: [] });
   }
   if (missing.length > 0) {
-    const message = `nothing declares the class ${missing.join(" and ")}`;
+    const message = `the Durable Object ${missing.length === 1 ? "class" : "classes"} ${missing.join(" and ")} ${missing.length === 1 ? "is" : "are"} not declared`;
     const into = at.slice(0, -1);
     const additions = byMigrations
       ? [
@@ -131,24 +144,23 @@ function nextTag(tags: readonly unknown[]): string {
   return `v${number}`;
 }
 
-/** The first Wrangler version that supports `exports`. On Node 20, only older versions run. */
-const EXPORTS_SINCE = [4, 107] as const;
-
-function supportsExports(version: string): boolean {
-  const [major = 0, minor = 0] = version.split(".").map(Number);
-  return major > EXPORTS_SINCE[0] || (major === EXPORTS_SINCE[0] && minor >= EXPORTS_SINCE[1]);
-}
+const buildUnsupportedWranglerProblem = (wrangler: string): BindingProblem => ({
+  binding: "KEY_OWNER",
+  message: `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${wrangler} is installed. Its runtime cannot reach the Durable Objects`,
+  at: [],
+  additions: [],
+});
 
 const buildOldWranglerProblem = ({ exportsAt }: Scope, wrangler: string): BindingProblem => ({
   binding: "exports",
-  message: `Wrangler ${wrangler} passes over "exports", so that nothing declares the class ${OWNER}; install ${EXPORTS_SINCE.join(".")} or later, which needs Node 22`,
+  message: `Wrangler ${wrangler} ignores "exports", so the class ${OWNER} is not declared. Install Wrangler ${EXPORTS_WRANGLER} or later, which needs Node 22`,
   at: exportsAt,
   additions: [],
 });
 
 const buildUnexportedProblem = (main: string): BindingProblem => ({
   binding: "exports",
-  message: `${main} does not export the class ${OWNER}; write export { ${OWNER} } from "onecount" there`,
+  message: `${main} does not export the class ${OWNER}. Add: export { ${OWNER} } from "onecount"`,
   at: ["main"],
   additions: [],
 });
@@ -156,7 +168,7 @@ const buildUnexportedProblem = (main: string): BindingProblem => ({
 const buildMissingBindingProblem = ({ at }: Scope): BindingProblem => ({
   binding: "KEY_OWNER",
   message:
-    "the Durable Object binding KEY_OWNER is missing, which is needed with a compatibility date before 2025-11-17",
+    "the Durable Object binding KEY_OWNER is missing. It is required with a compatibility date before 2025-11-17",
   at: [...at, "durable_objects", "bindings"],
   additions: [
     {

@@ -2,10 +2,11 @@
  * Scans a Worker's source for its rate limit setup. Finds the rules files that a deploy would bundle, and
  * rules that cannot be read statically.
  */
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { removeLiteralText } from "./package-imports.ts";
+import { isFile } from "../terminal/manifest.ts";
 import { readSource, type Source } from "./source.ts";
 import type { SourceRules } from "./source-rules/read.ts";
 
@@ -218,5 +219,3 @@ function resolveFile(path: string): string | undefined {
   const candidates = EXTENSIONS.map((ending) => path + ending);
   return [...candidates, path.replace(/js(x?)$/, "ts$1")].find(isFile);
 }
-
-const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;

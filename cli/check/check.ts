@@ -8,16 +8,20 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath, RuleProblem } from "../../shared/rules/rule-problem.ts";
 import { epochMs } from "../../shared/time.ts";
 import { findRuleOptions } from "../ids/rule-options.ts";
+import { DEMO_PATH } from "../init/starter-rule.ts";
 import { buildSnippets, type Snippet } from "./additions.ts";
 import { getAssetNotes } from "./assets.ts";
 import { type BindingProblem, canReachOwner } from "./bindings.ts";
 import { findCacheWarnings } from "./cache.ts";
 import { buildCostReport, type CostReport, DEFAULT_TRAFFIC_MIX, type TrafficMix } from "./cost.ts";
+import { findExposedObjectWarnings } from "./exposed-objects.ts";
 import { getDeployNotes, getFreePlanNotes, getWebhookNotes } from "./notes.ts";
 import { PluginImports } from "./plugins.ts";
 import type { Position } from "./positions.ts";
 import { findProxyWarnings } from "./proxies.ts";
+import { checkRelatedWorkers } from "./related-workers.ts";
 import { findSignalWarnings } from "./request-signal.ts";
+import { findRouteWarnings } from "./routes.ts";
 import { checkEntries, findIdWarnings } from "./rule-ids.ts";
 import { type ConfiguredRuleSet, type RuleSetOptions, readRuleSets } from "./rule-sets.ts";
 import type { Source } from "./source.ts";
@@ -27,6 +31,7 @@ import {
   findCodeWarnings,
   findCustomDomainWarnings,
   findUnlimitedWarnings,
+  findUnrunnableWarnings,
 } from "./unlimited.ts";
 import { findRuleWarnings, type Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
@@ -172,6 +177,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         }),
       };
     });
+  const related = checkRelatedWorkers(source, scopes?.checked ?? []);
   return {
     ok: problems.length === 0 && bindings.length === 0,
     rules,
@@ -186,6 +192,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         return [
           ...findRuleWarnings(baseRules, ruleSet.tables, ruleSet.served, code),
           ...findSignalWarnings(baseRules, ruleSet.scope?.compatibilityFlags),
+          ...findRouteWarnings(baseRules, ruleSet.scope),
           ...findIdWarnings(ruleSet),
           ...plugins.findRuleWarnings(baseRules),
         ].map((warning) => locateInList(ruleSet, warning));
@@ -195,6 +202,9 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         ...findAssetsOnlyWarnings(scopes?.checked ?? []),
         ...findUnusedVariableWarnings(code.sourceRules, scopes?.checked ?? []),
         ...plugins.findProjectWarnings(scopes?.checked ?? []),
+        ...findUnrunnableWarnings(source, scopes?.checked ?? [], code),
+        ...related.warnings,
+        ...findExposedObjectWarnings(scopes?.checked ?? [], code),
         ...findProxyWarnings(scopes?.checked ?? []),
         ...findCustomDomainWarnings(code, scopes?.checked ?? []),
         ...findCacheWarnings(scopes?.checked ?? [], code),
@@ -207,8 +217,9 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
       ...new Set(parts.flatMap(({ served }) => getAssetNotes(served))),
       ...(scopes === undefined ? [] : getWebhookNotes(rules, scopes)),
       ...new Set(entries.flatMap(({ notes }) => notes)),
+      ...related.notes,
       ...getFreePlanNotes(rules),
-      ...buildFormatSuffixNotes(rules),
+      ...buildFormatSuffixNotes(rules.filter(({ match }) => !match.paths[0]?.endsWith(DEMO_PATH))),
     ],
     cost: buildCostReport(rules, mix),
   };

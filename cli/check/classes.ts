@@ -23,7 +23,7 @@ export interface ClassDeclarations {
    * lose them.
    */
   readonly unexported: readonly string[];
-  /** The reasons why Wrangler would reject the migrations, such as `rename Room, which none creates`. */
+  /** The reasons why Wrangler would reject the migrations, such as `rename Room, which no migration creates`. */
   readonly mistakes: readonly string[];
 }
 
@@ -67,10 +67,10 @@ function applyMigration(
     classes.set(name, storage);
   };
   for (const name of filterStrings(step.deleted_classes))
-    if (!classes.delete(name)) mistakes.push(`delete ${name}, which none creates`);
+    if (!classes.delete(name)) mistakes.push(`delete ${name}, which no migration creates`);
   for (const { from, to } of filterTables(step.renamed_classes)) {
     const storage = classes.get(String(from));
-    if (storage === undefined) mistakes.push(`rename ${from}, which none creates`);
+    if (storage === undefined) mistakes.push(`rename ${from}, which no migration creates`);
     classes.delete(String(from));
     classes.set(String(to), storage ?? "unknown");
   }

@@ -2,8 +2,10 @@
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { formatCount } from "../terminal/columns.ts";
+import { listConfigsBelow } from "../terminal/project-files.ts";
 import { fail } from "../terminal/run.ts";
-import { findCfConfig, readWranglerVersion } from "../terminal/wrangler-files.ts";
+import { findCfConfig } from "../terminal/wrangler-files.ts";
+import { readWranglerVersion } from "../terminal/wrangler-version.ts";
 import { analyzeCode } from "./bundled.ts";
 import { checkSource } from "./check.ts";
 import {
@@ -18,6 +20,7 @@ import {
 } from "./format.ts";
 import { parseCheckArgs } from "./options.ts";
 import { checkOtherConfigs } from "./other-configs.ts";
+import { findLimiterSource } from "./related-workers.ts";
 import { checkRunningWorker } from "./running.ts";
 import { findAdjacentRulesFile, readSource } from "./source.ts";
 import { addSourceRules } from "./source-rules/read.ts";
@@ -31,17 +34,26 @@ export function check(args: string[], usage: string): number | Promise<number> {
   return options.url === undefined ? checkRules(args, usage) : checkRunningWorker(options.url, options);
 }
 
-/** Runs the command for a local file and returns the exit code. */
-export function checkRules(args: string[], usage: string): number {
-  const { file, env, strict, verbose, json, mix } = parseCheckArgs(args, usage);
-  const program = existsSync(file) ? undefined : findCfConfig(dirname(file));
+/** Ends the command if it can say more than that the file does not exist. */
+function explainMissingFile(file: string, isFileNamed: boolean): void {
+  const program = findCfConfig(dirname(file));
   if (program !== undefined)
     fail(
-      `${program} is a program, which the check cannot read; have the code import its rules from a rules.json, and check that`,
+      `${program} is a program, which check cannot read. Import the rules from a rules.json, and check that file`,
     );
-  const source = readSource(file);
+  const workers = isFileNamed ? [] : listConfigsBelow(".");
+  if (workers.length > 0)
+    fail(`there is no Wrangler configuration in this folder. Name one of these: ${workers.join(", ")}`);
+}
+
+/** Runs the command for a local file and returns the exit code. */
+export function checkRules(args: string[], usage: string): number {
+  const { file: requested, isFileNamed, env, strict, verbose, json, mix } = parseCheckArgs(args, usage);
+  if (!existsSync(requested)) explainMissingFile(requested, isFileNamed);
+  const source = findLimiterSource(readSource(requested));
+  const { file } = source;
   if (source.rulesIn !== undefined && env !== undefined)
-    fail(`--env ${env}: a file of rules has no environments`);
+    fail(`--env $env: a rules file has no environments`);
   const code = source.rulesIn === undefined ? addSourceRules(file, analyzeCode(source)) : undefined;
   const unimportedRules = code?.files.length === 0 ? findAdjacentRulesFile(file) : undefined;
   const checked = checkSource(source, {
@@ -52,7 +64,8 @@ export function checkRules(args: string[], usage: string): number {
     unread: unimportedRules,
     wrangler: readWranglerVersion(dirname(file)),
   });
-  const otherFiles = source.rulesIn === undefined ? checkOtherConfigs(file) : { warnings: [], notes: [] };
+  const otherFiles =
+    source.rulesIn === undefined ? checkOtherConfigs(file, code) : { warnings: [], notes: [] };
   const report = {
     ...checked,
     warnings: [...checked.warnings, ...otherFiles.warnings],

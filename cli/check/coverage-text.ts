@@ -10,17 +10,17 @@ export function formatCoverage({ match, key, missing, ipv6Prefix, allow, deny, m
   const exclusions = not === undefined ? [] : formatConditions(not);
   const parts = [
     paths.length === 0
-      ? "no requests, only callers by name"
+      ? "limit() calls only"
       : [`${methods?.join(", ") ?? "all methods"} on ${paths.join(", ")}`, ...formatConditions(others)].join(
           " ",
         ),
-    ...(exclusions.length > 0 ? [`but not ${exclusions.join(" ")}`] : []),
+    ...(exclusions.length > 0 ? [`except ${exclusions.join(" ")}`] : []),
     ...(key.length === 1 && key[0] === "ip" ? [] : [`by ${key.join(" and ")}`]),
     ...(missing === "ip" ? [] : [`missing ${missing}`]),
     ...(ipv6Prefix === IPV6_PREFIX_DEFAULT ? [] : [`IPv6 by /${ipv6Prefix}`]),
     ...(allow.length > 0 ? [`${formatCount(allow.length, "client")} allowed`] : []),
     ...(deny.length > 0 ? [`${formatCount(deny.length, "client")} denied`] : []),
-    ...(mode === "shadow" ? ["denies nothing (shadow)"] : []),
+    ...(mode === "shadow" ? ["shadow mode (rejects nothing)"] : []),
   ];
   return parts.join(", ");
 }
@@ -48,7 +48,7 @@ function formatConditions({
     ...formatTable("header", headers),
     ...formatTable("parameter", query),
     ...formatList("from", country),
-    ...formatList("from network", asn),
+    ...formatList("from ASN", asn),
   ];
 }
 

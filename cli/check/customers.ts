@@ -21,12 +21,12 @@ export function findCustomerWarnings(
   const isByCode = isTable(raw.limits) && raw.limits.by === "code";
   if (customers === "none" && isByCode) {
     const text =
-      "no module names a plan, so every client has the rule's own limit; give the middleware the option customerOf";
+      "no module selects a plan, so every client gets the rule's default limit. Pass the option customerOf to the middleware";
     return [{ kind: "without-effect", at: ["limits", "by"], text }];
   }
   if (customers !== "under-every-rule" || isByCode || !rule.key.every((part) => SHARED_KEYS.includes(part)))
     return [];
   const text =
-    "customerOf does not take the rule's name, so a key that it gives has a count of its own here, too, and there is no total; return undefined for this rule";
+    "customerOf ignores the rule name, so each customer gets a separate counter under this rule too, and nothing limits the total. Return undefined for this rule";
   return [{ kind: "total-by-customer", at: ["key"], text }];
 }

@@ -8,6 +8,7 @@ import { ResetFinder, type ResetFinding, type ResetFindings } from "../ids/reset
 import { listStoredRules } from "../ids/stored.ts";
 import { fail } from "../terminal/run.ts";
 import type { CheckArgs } from "./options.ts";
+import { findLimiterSource } from "./related-workers.ts";
 import { readSource } from "./source.ts";
 
 export interface DeploymentReport extends ResetFindings {
@@ -42,7 +43,7 @@ export async function checkDeployment(
 }
 
 const CONSEQUENCES: Readonly<Record<string, string>> = {
-  KEY_SECRET: "Keys are hashed under a public default. Setting it resets all counters once",
+  KEY_SECRET: "Keys are hashed with a public default. Setting it resets all counters once",
   WARN_SECRET: "Nothing is sent to WARN_URL",
 };
 
@@ -59,14 +60,14 @@ function compareProject(deployed: DeployedRules, { file, isFileNamed, env }: Che
   });
   if (!isFileNamed && env === undefined && !existsSync(file))
     return skip("there is no Wrangler configuration here");
-  const source = readSource(file);
+  const source = findLimiterSource(readSource(file));
   if (source.rulesIn !== undefined)
     fail(`${file} has only rules. With --url, name the Worker's configuration`);
   const now = epochMs(Date.now());
   const project = chooseProject(source, env, now);
   const { scope, problems, unreadable } = project;
   if (!project.hasRules) return skip(`${file} has no rules`);
-  const compared = scope.env === undefined ? file : `${file}, ${describeScope(scope)}`;
+  const compared = scope.env === undefined ? source.file : `${source.file}, ${describeScope(scope)}`;
   if (problems.length > 0)
     return {
       compared: undefined,

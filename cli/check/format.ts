@@ -14,7 +14,9 @@ import { CACHED } from "./cache.ts";
 import type { CheckedRule, CheckReport } from "./check.ts";
 import type { CostReport, RuleCost } from "./cost.ts";
 import { formatCoverage } from "./coverage-text.ts";
+import { EXPOSED } from "./exposed-objects.ts";
 import { formatLocation } from "./positions.ts";
+import { NOT_ROUTED } from "./routes.ts";
 import { CALLS_ITSELF, UNCHECKED, UNLIMITED } from "./unlimited.ts";
 import { VARS } from "./variables.ts";
 
@@ -44,7 +46,7 @@ function formatSnippetHeading(
   const table = into.length === 0 ? file : `${quote(into.join("."))} in ${formatLocation(file, location)}`;
   const where = text.startsWith("[") ? `at the end of ${file}` : `after the first { of ${table}`;
   const replaced = replaces.map(quote).join(" and ");
-  return `Add this ${where}${replaced === "" ? "" : `, and take out the ${replaced} that it has`}:`;
+  return `Add this ${where}${replaced === "" ? "" : `, and remove the existing ${replaced}`}:`;
 }
 
 const formatProblemText = ({ rule, field, found, allowed }: Omit<RuleProblem, "at">): string =>
@@ -80,16 +82,18 @@ function groupRules({ rules, cost }: CheckReport): readonly RuleGroup[] {
   return groups;
 }
 
+/** Whether a warning is about requests that no rule sees. */
+export const isGap = ({ kind }: { readonly kind: string }): boolean =>
+  kind === UNLIMITED || kind === SERVED_BY_ASSETS || kind === CACHED || kind === NOT_ROUTED;
+
 /** The summary line: the number of rules and of warnings. */
 export function formatVerdict(file: string, report: CheckReport): string {
   const { length } = report.warnings;
-  const hasGaps = report.warnings.some(
-    ({ kind }) => kind === UNLIMITED || kind === SERVED_BY_ASSETS || kind === CACHED,
-  );
+  const hasGaps = report.warnings.some(isGap);
   const verdict =
     length === 0
       ? "all right"
-      : `${hasGaps ? "but not all is limited, " : ""}${formatCount(length, "warning")}`;
+      : `${hasGaps ? "but some requests are not limited, " : ""}${formatCount(length, "warning")}`;
   return `${file}: ${formatCount(groupRules(report).length, "rule")}, ${verdict}`;
 }
 
@@ -104,7 +108,7 @@ export function formatGuarantees(report: CheckReport): string {
         formatScope(warning) === formatScope(first.rule),
     );
     const caveats = [
-      ...(isServedByAssets ? [", but not where files answer first"] : []),
+      ...(isServedByAssets ? [", except where static assets are served first"] : []),
       ...(first?.rule.enforced === false ? [", once ENFORCE is on"] : []),
     ];
     return `${title}, ${variants.map(formatGuarantee).join("; ")}${caveats.join("")}`;
@@ -119,8 +123,9 @@ function formatGuarantee({ rule }: RuleGroup["variants"][number]): string {
     .split(/;| \(and|, whatever|, regardless/);
   const name = formatVariantName(rule);
   const counted =
-    rule.count === undefined ? "" : `, counting only answers with ${formatResponseTest(rule.count)}`;
-  const tagged = rule.action.kind === "tag" ? `, and more with the header ${rule.action.header}` : "";
+    rule.count === undefined ? "" : `, counting only responses with ${formatResponseTest(rule.count)}`;
+  const tagged =
+    rule.action.kind === "tag" ? `, and further requests get the header ${rule.action.header}` : "";
   return `${name === "" ? "" : `${name}: `}${maximum}${counted}${tagged}`;
 }
 
@@ -170,9 +175,9 @@ function formatLimits(rule: Rule): string {
   if (ALGORITHMS[algorithm].hasBurst) parts.push(`burst ${burst}`);
   if (costBy !== undefined) parts.push(`cost 1 to ${costBy.max} by header:${costBy.header}`);
   else if (costAfter !== undefined)
-    parts.push(`cost up to ${costAfter.max} by ${formatCostSource(costAfter)}, ${cost} held`);
+    parts.push(`cost up to ${costAfter.max} by ${formatCostSource(costAfter)}, ${cost} reserved`);
   else if (cost !== 1) parts.push(`cost ${cost}`);
-  if (responseTest !== undefined) parts.push(`only answers with ${formatResponseTest(responseTest)}`);
+  if (responseTest !== undefined) parts.push(`only responses with ${formatResponseTest(responseTest)}`);
   if (owners !== 0) parts.push(`${owners} shared ${owners === 1 ? "owner" : "owners"}`);
   return parts.join(", ");
 }
@@ -192,14 +197,14 @@ const formatThreshold = ({ threshold, excessMax }: Rule): string =>
     : `threshold auto (up to ${threshold}, excess_max ${excessMax})`;
 
 const formatCost = ({ asks, ownerRequests, hubMessages, rowsWritten, usd }: RuleCost): string =>
-  `a million requests: ${formatNumber(asks)} wait for an owner, ${formatNumber(ownerRequests)} owner calls, ` +
+  `per million requests: ${formatNumber(asks)} round trips to an owner, ${formatNumber(ownerRequests)} owner calls, ` +
   `${formatNumber(hubMessages)} hub calls, ${formatNumber(rowsWritten)} rows written: $${usd.toFixed(2)}`;
 
 const formatPercent = (share: number): string => `${formatNumber(Math.round(share * 10_000) / 100)} %`;
 
 /** The formula behind every rule's guarantee. It is printed once. */
 export const GUARANTEE_FORMULA = [
-  "guarantee: at most L + (k − 1)(T − 1 + N) in any interval of one window (of fixed windows: in each), for limit L,",
+  "guarantee: at most L + (k − 1)(T − 1 + N) in any interval of one window (with fixed windows, in each), for limit L,",
   "           threshold T, grace N and k isolates that see the client",
 ].join("\n");
 
@@ -208,16 +213,16 @@ export function formatCostAssumptions(report: CostReport): string {
   const { mix, pricesAsOf, isolateMonthUsd, hubsMonthUsd, usageUsd } = report;
   const { busy, blocked, isolates, pace } = mix;
   return [
-    `cost: of a million requests, ${formatPercent(1 - busy)} from clients below the threshold, ${formatPercent(busy)} from clients that are claimed,`,
-    `      seen by ${formatCount(isolates, "isolate")} each and using ${formatPercent(pace)} of the limit in a window; ${formatPercent(blocked)} blocked without asking`,
-    "      (--busy, --blocked, --isolates, --pace). Estimates err upwards, see docs/concepts/cost.md. Prices of",
-    `      ${pricesAsOf}, monthly allowances left out; besides, $${isolateMonthUsd.toFixed(2)} a month for each isolate that listens,`,
-    `      and up to $${hubsMonthUsd.toFixed(2)} for what hubs keep of it for the live page and the metrics.`,
+    `cost: assumes that ${formatPercent(1 - busy)} of requests come from clients below the threshold, and ${formatPercent(busy)} from clients that are tracked globally.`,
+    `      Each of those reaches ${formatCount(isolates, "isolate")} and uses ${formatPercent(pace)} of its limit per window. ${formatPercent(blocked)} of requests are rejected locally`,
+    "      (--busy, --blocked, --isolates, --pace). Estimates are on the high side; see docs/concepts/cost.md. Prices as of",
+    `      ${pricesAsOf}, without monthly allowances. In addition, each active isolate costs $${isolateMonthUsd.toFixed(2)} per month,`,
+    `      and storing data for the dashboard and the metrics costs up to $${hubsMonthUsd.toFixed(2)} per month.`,
     ...(usageUsd === undefined
       ? []
       : [
-          `      What clients use: up to $${usageUsd.month.toFixed(2)} a month for each rule with usage = true, and $${usageUsd.clientHours.toFixed(2)}`,
-          "      for each million hours in which a client came.",
+          `      Usage records cost up to $${usageUsd.month.toFixed(2)} per month for each rule with usage = true, plus $${usageUsd.clientHours.toFixed(2)}`,
+          "      per million client-hours.",
         ]),
   ].join("\n");
 }
@@ -228,10 +233,10 @@ export function formatWarningsAndNotes(file: string, { warnings, notes }: CheckR
   return [...lines, ...notes.map((note) => `note: ${note}`)].join("\n");
 }
 
-function formatWarning(file: string, warning: CheckReport["warnings"][number]): string {
+export function formatWarning(file: string, warning: CheckReport["warnings"][number]): string {
   const { kind, rule, field, text, file: warningFile = file } = warning;
   const subject =
-    kind === UNLIMITED || kind === UNCHECKED || kind === CALLS_ITSELF || kind === CACHED
+    kind === UNLIMITED || kind === UNCHECKED || kind === CALLS_ITSELF || kind === EXPOSED || kind === CACHED
       ? ""
       : `${formatScopePrefix(warning)}${rule === VARS ? field : `rule ${quote(rule)}${field === "" ? "" : `, ${field}`}`}: `;
   return `${formatLocation(warningFile, warning)}: warning: ${rule === "" ? "" : subject}${text}`;

@@ -37,7 +37,7 @@ export function readJson(
   };
   const tooDeepOffset = findExcessiveNesting(text);
   if (tooDeepOffset !== undefined)
-    failAt(tooDeepOffset, `more than ${DEPTH_MAX} lists and tables within each other`);
+    failAt(tooDeepOffset, `arrays and objects are nested more than ${DEPTH_MAX} levels deep`);
   const errors: ParseError[] = [];
   const root = parseTree(text, errors, { allowTrailingComma: true });
   const [error] = errors;
@@ -46,12 +46,12 @@ export function readJson(
   const isList = Array.isArray(value);
   const config = isList ? { rules: value } : value;
   if (root === undefined || !isTable(config))
-    return fail(`${file}: a table is expected, such as { "rules": […] }`);
+    return fail(`${file}: expected an object, such as { "rules": […] }`);
   const [duplicate] = findDuplicateKeyNodes(root);
   if (duplicate !== undefined)
     failAt(
       duplicate.offset,
-      `${JSON.stringify(duplicate.value)} is there twice, and only the last one would count`,
+      `${JSON.stringify(duplicate.value)} is a duplicate key, and only its last value would apply`,
     );
   const find = (path: ProblemPath): Position | undefined => {
     const node = findClosestNode(root, isList ? path.slice(1) : path);

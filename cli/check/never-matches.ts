@@ -31,7 +31,7 @@ export function findNeverMatchesWarnings(
       ? [
           createFinding(
             ["match", "not"],
-            "excepts all that the rule covers, which then is nothing; take it out, or ask for less",
+            "excludes every request that the rule matches. Remove it, or make it narrower",
           ),
         ]
       : []),
@@ -44,7 +44,7 @@ export function findNeverMatchesWarnings(
   ];
 }
 
-const SINGLE_NAME_ADVICE = "it is the name of one, or of none";
+const SINGLE_NAME_ADVICE = "Use an exact name";
 
 const createFinding = (at: ProblemPath, text: string): Finding => ({ kind: "never-matches", at, text });
 
@@ -73,7 +73,7 @@ function checkConditions(
       checkHost(host, host.replace(/^\*\./, ""), [...at, "hosts", index]),
     ),
     ...Object.keys(others).flatMap((name) =>
-      checkLiteralAsterisk(name, [...at, "headers", name], "name each header"),
+      checkLiteralAsterisk(name, [...at, "headers", name], "List each header"),
     ),
     ...checkTable("headers", others),
     // The Accept header legitimately contains ranges such as "text/*".
@@ -81,7 +81,7 @@ function checkConditions(
     ...Object.keys(query ?? {}).flatMap((name) => {
       const fieldPath = [...at, "query", name];
       return [
-        ...checkLiteralAsterisk(name, fieldPath, "name each parameter"),
+        ...checkLiteralAsterisk(name, fieldPath, "List each parameter"),
         ...checkEscapes(name, fieldPath),
       ];
     }),
@@ -90,26 +90,28 @@ function checkConditions(
   ];
 }
 
-const WILDCARD_ADVICE = 'only "*" alone stands for any value, or write { like = "…" }';
+const WILDCARD_ADVICE = 'Use "*" alone for any value, or { like = "…" } for a pattern';
 
 /** Warns about a value that this part of a request can never have. */
 function checkValue(part: string | undefined, value: string, at: ProblemPath): readonly Finding[] {
   const quoted = JSON.stringify(value);
   if (part === "method" && !METHODS.includes(value))
-    return [createFinding(at, `${quoted} is no method that clients send${formatDidYouMean(value, METHODS)}`)];
+    return [createFinding(at, `${quoted} is not a known HTTP method${formatDidYouMean(value, METHODS)}`)];
   if (part === "country" && !isCountry(value)) {
     const country = suggestCountry(value);
     const hint = country === undefined ? "" : `; did you mean ${JSON.stringify(country)}?`;
-    return [
-      createFinding(at, `${quoted} is no country of ISO 3166-1, which is what the platform tells${hint}`),
-    ];
+    return [createFinding(at, `${quoted} is not an ISO 3166-1 country code${hint}`)];
   }
   if (part === "asn" && !/^[1-9]\d*$/.test(value)) {
     const [number] = /[1-9]\d*/.exec(value) ?? [];
     const hint = number === undefined ? "" : `; did you mean "${number}"?`;
-    return [createFinding(at, `${quoted} is no number of a network${hint}`)];
+    return [createFinding(at, `${quoted} is not an AS number${hint}`)];
   }
-  const wildcardFindings = checkLiteralAsterisk(value, at, "name each value, or write it under limits.like");
+  const wildcardFindings = checkLiteralAsterisk(
+    value,
+    at,
+    "List each value, or put the pattern under limits.like",
+  );
   if (part === "host" && wildcardFindings.length === 0) return checkHost(value, value, at);
   return part?.startsWith("header:")
     ? [...wildcardFindings, ...checkWhitespace(value, at)]
@@ -120,8 +122,8 @@ function checkValue(part: string | undefined, value: string, at: ProblemPath): r
 function checkHost(raw: string, name: string, at: ProblemPath): readonly Finding[] {
   const host = normalizeHost(name);
   if (host === name) return [];
-  const hint = host === undefined ? "" : `; write ${JSON.stringify(raw.slice(0, -name.length) + host)}`;
-  return [createFinding(at, `${JSON.stringify(raw)} is no host as requests have it${hint}`)];
+  const hint = host === undefined ? "" : `. Use ${JSON.stringify(raw.slice(0, -name.length) + host)}`;
+  return [createFinding(at, `${JSON.stringify(raw)} is not a hostname that a request can have${hint}`)];
 }
 
 /**
@@ -142,11 +144,11 @@ function checkPath(path: string, at: ProblemPath): readonly Finding[] {
   if (found === undefined) return [];
   const advice =
     found === "$"
-      ? "a path is covered as a whole anyway"
+      ? "Remove it, because a pattern always matches the whole path"
       : /[,|]/.test(found)
-        ? "write a list of paths"
-        : `write ":name" for any characters up to the next "/"`;
-  return [createFinding(at, `${JSON.stringify(path)} is compared as it stands, with "${found}"; ${advice}`)];
+        ? "Use a list of paths"
+        : `Use ":name" to match one path segment`;
+  return [createFinding(at, `${JSON.stringify(path)} is matched literally, including "${found}". ${advice}`)];
 }
 
 /** The platform trims whitespace around header values. */
@@ -156,7 +158,7 @@ const checkWhitespace = (value: string, at: ProblemPath): readonly Finding[] =>
     : [
         createFinding(
           at,
-          `${JSON.stringify(value)} has blanks around it, which no header has; take them off`,
+          `${JSON.stringify(value)} has leading or trailing whitespace, which header values never have. Remove it`,
         ),
       ];
 
@@ -166,7 +168,7 @@ const checkEscapes = (text: string, at: ProblemPath): readonly Finding[] =>
     ? [
         createFinding(
           at,
-          `${JSON.stringify(text)} is compared with parameters without escapes; write what it stands for`,
+          `${JSON.stringify(text)} is compared with percent-decoded parameters. Write the decoded text`,
         ),
       ]
     : [];
@@ -174,7 +176,7 @@ const checkEscapes = (text: string, at: ProblemPath): readonly Finding[] =>
 /** Warns about a `*` that looks like a wildcard but is compared literally. */
 const checkLiteralAsterisk = (text: string, at: ProblemPath, advice: string): readonly Finding[] =>
   text.includes("*")
-    ? [createFinding(at, `${JSON.stringify(text)} is compared as it stands, with its "*"; ${advice}`)]
+    ? [createFinding(at, `${JSON.stringify(text)} is matched literally, including "*". ${advice}`)]
     : [];
 
 const checkAccessList = (list: readonly string[], field: string): readonly Finding[] =>
@@ -184,11 +186,11 @@ const checkAccessList = (list: readonly string[], field: string): readonly Findi
       return [
         createFinding(
           at,
-          `${JSON.stringify(entry)} allows every client that has such an address; ask for less`,
+          `${JSON.stringify(entry)} exempts every IP address of that version. Use a narrower range`,
         ),
       ];
     const header = parseHeaderEntry(entry);
     return header === undefined
       ? []
-      : [...checkLiteralAsterisk(entry, at, "name each value"), ...checkWhitespace(header.value, at)];
+      : [...checkLiteralAsterisk(entry, at, "List each value"), ...checkWhitespace(header.value, at)];
   });

@@ -37,10 +37,10 @@ export const getDeployNotes = (
 ];
 
 const WARN_SECRET_NOTE =
-  "WARN_SECRET stands in the file for anybody to read; make it a secret (wrangler secret put WARN_SECRET)";
+  "WARN_SECRET is in the file as plain text. Make it a secret (wrangler secret put WARN_SECRET)";
 
 const PROXY_SECRET_NOTE =
-  "TRUSTED_PROXIES has a secret that stands in the file for anybody to read; make the variable a secret (wrangler secret put TRUSTED_PROXIES)";
+  "TRUSTED_PROXIES contains a secret as plain text. Make the variable a secret (wrangler secret put TRUSTED_PROXIES)";
 
 /**
  * These are notes rather than warnings. The destination may be set by a secret or a queue, or the user may
@@ -50,38 +50,37 @@ export function getWebhookNotes(rules: readonly Rule[], { checked }: Scopes): re
   const ruleWithWarnAt = rules.find(({ warnAt }) => warnAt !== undefined);
   const hooks = checked.filter((scope) => scope.vars.WARN_URL || isInSecretsStore(scope, "WARN_URL"));
   if (ruleWithWarnAt === undefined)
-    return hooks.length === 0 ? [] : ["WARN_URL gets nothing, as no rule here has warn_at"];
+    return hooks.length === 0 ? [] : ["nothing is sent to WARN_URL, because no rule here has warn_at"];
   if (hooks.length === 0)
     return [
-      `the rule ${quote(ruleWithWarnAt.name)} has warn_at, and there is no WARN_URL here: without that or the queue WARN_QUEUE only the header x-near-limit tells of it`,
+      `the rule ${quote(ruleWithWarnAt.name)} has warn_at, but WARN_URL is not set here. Without WARN_URL or the queue WARN_QUEUE, only the header x-near-limit reports the warning`,
     ];
   return hooks.some(
     (scope) => scope.vars.WARN_SECRET === undefined && !isInSecretsStore(scope, "WARN_SECRET"),
   )
     ? [
-        "WARN_SECRET is a secret and cannot be seen here; without it nothing is sent to WARN_URL (openssl rand -base64 32 | wrangler secret put WARN_SECRET)",
+        "WARN_SECRET is a secret, so it cannot be checked here. Make sure that it is set. Without it, nothing is sent to WARN_URL (openssl rand -base64 32 | wrangler secret put WARN_SECRET)",
       ]
     : [];
 }
 
-const TOP_WITHOUT_RULES =
-  "the top level has no RULES: a deploy that names no environment goes out without any";
+const TOP_WITHOUT_RULES = "the top level has no RULES, so a deploy without --env is not rate limited";
 
 const CUSTOM_DOMAIN_NOTE =
-  "on a Custom Domain this Worker is the origin: if it is onecount/worker, which passes requests on, it needs the site as the service ORIGIN";
+  "on a Custom Domain this Worker is its own origin. If it forwards requests, as onecount/worker does, bind your application as the service ORIGIN";
 
 const formatEnforceOffNote = (env: string | undefined): string =>
-  `ENFORCE is off${env === undefined ? "" : ` in the environment ${quote(env)}`}: everything is counted, and nobody is denied`;
+  `ENFORCE is off${env === undefined ? "" : ` in the environment ${quote(env)}`}, so requests are counted but never rejected`;
 
 const formatKeySecretNote = (isInFile: boolean): string =>
   isInFile
-    ? "KEY_SECRET stands in the file for anybody to read; make it a secret (wrangler secret put KEY_SECRET)"
-    : "KEY_SECRET is a secret and cannot be seen here; without it keys are hashed under a fixed key that anybody can read (wrangler secret put KEY_SECRET)";
+    ? "KEY_SECRET is in the file as plain text. Make it a secret (wrangler secret put KEY_SECRET)"
+    : "KEY_SECRET is a secret, so it cannot be checked here. Make sure that it is set. Without it, client keys are hashed with a public default (wrangler secret put KEY_SECRET)";
 
 /** Checks only a token in `vars`. A secret is not visible here, so the Worker checks it at run time. */
 function getTokenNotes(token: unknown, name: "ADMIN_TOKEN" | "VIEW_TOKEN"): readonly string[] {
   if (token === undefined) return [];
-  const inFile = `${name} stands in the file for anybody to read; make it a secret (wrangler secret put ${name})`;
+  const inFile = `${name} is in the file as plain text. Make it a secret (wrangler secret put ${name})`;
   return [inFile, describeShortToken(token, name)].filter((note) => note !== undefined);
 }
 
@@ -96,7 +95,7 @@ export function getFreePlanNotes(rules: readonly Rule[]): readonly string[] {
   );
   if (costlyRule === undefined) return [];
   return [
-    `the rule ${quote(costlyRule.name)} has threshold = 1 on all traffic: with ${formatNumber(FREE_PLAN.requests)} requests a day it needs all calls of objects that the Free plan has, and more rows; a higher threshold needs half of that`,
+    `the rule ${quote(costlyRule.name)} has threshold = 1 on all traffic. At ${formatNumber(FREE_PLAN.requests)} requests a day, it uses all of the Free plan's Durable Object requests and exceeds its row writes. A higher threshold uses about half as much`,
   ];
 }
 

@@ -12,30 +12,31 @@ const buildHelp = (
 ): string => `Usage: ${usage} [FILE] [--env NAME] [--strict] [--verbose] [--json] [--busy S] [--blocked S] [--isolates N] [--pace S]
        ${usage} [FILE] --url URL [--env NAME] [--strict] [--json]
 
-Says whether a deploy would limit as it should, and what each rule admits. Every error is told at once, with its line and
-column, and with the lines to add.
+Validate the rules and the Wrangler configuration, and show the maximum that each rule allows. Reports all errors, each
+with its line, its column and the settings to add.
 
-FILE is a wrangler.json, wrangler.jsonc or wrangler.toml (by default the one that wrangler reads in this folder), or a
-rules.toml or rules.json with a list "rules" alone. A rules.json that the Worker's code imports is checked with its
-configuration.
+Arguments:
+  FILE          A wrangler.json, wrangler.jsonc or wrangler.toml (default: the one that Wrangler reads in this folder), or a
+                rules.json or rules.toml with a list "rules". Rules that the Worker's code imports are checked too. If a
+                rate-limiting proxy in a subfolder is in front of the Worker, the proxy is checked
 
 Options:
-  --env NAME    check the environment NAME alone; else the top level and all environments
-  --strict      exit with 1 on warnings, too
-  --verbose     say what each rule guarantees and why, and what a million requests under it cost
-  --json        one JSON document on stdout: { file, ok, rules, problems, bindings, add, warnings, notes, cost }
-  --url URL     check the deployed Worker whose API is at URL. This lists its rules and their temporary changes, and warns
+  --env NAME    Check only this environment (default: the top level and all environments)
+  --strict      Also exit with 1 on warnings
+  --verbose     Explain each rule's guarantee, and estimate its cost per million requests
+  --json        Print one JSON document: { file, ok, rules, problems, bindings, add, warnings, notes, cost }
+  --url URL     Check the deployed Worker whose API is at URL. This lists its rules and their temporary changes, and warns
                 about each rule whose counters a deploy of FILE would reset, about missing secrets and about unreachable
                 hubs. It needs a token in the variable ONECOUNT_TOKEN. With --strict, a temporary change is an error too
-  --help        this text
+  --help        Show this help
 
-The traffic that the cost of a million requests is told for. Each option turns on --verbose, and S is a share from 0 to 1:
-  --busy S      requests from clients that are claimed (${DEFAULT_TRAFFIC_MIX.busy})
-  --blocked S   requests that are denied without asking, at most --busy (${DEFAULT_TRAFFIC_MIX.blocked})
-  --isolates N  isolates that see a claimed client in a window (${DEFAULT_TRAFFIC_MIX.isolates})
-  --pace S      how much of its limit a claimed client uses in a window (${DEFAULT_TRAFFIC_MIX.pace})
+Traffic assumptions for the cost estimate. Each option implies --verbose, and S is a fraction from 0 to 1:
+  --busy S      Requests from clients that are tracked globally (default: ${DEFAULT_TRAFFIC_MIX.busy})
+  --blocked S   Requests that are rejected locally, at most --busy (default: ${DEFAULT_TRAFFIC_MIX.blocked})
+  --isolates N  Isolates that such a client reaches in one window (default: ${DEFAULT_TRAFFIC_MIX.isolates})
+  --pace S      The part of its limit that such a client uses in one window (default: ${DEFAULT_TRAFFIC_MIX.pace})
 
-Exit code: 0 if all is well, else 1.`;
+Exit code: 0 if there are no errors, otherwise 1.`;
 
 const TRAFFIC_OPTIONS = ["busy", "blocked", "isolates", "pace"] as const;
 
@@ -67,7 +68,7 @@ export function parseCheckArgs(args: string[], usage: string): CheckArgs {
   const { values, positionals } = parseOptions(spec, buildHelp(usage), 1, args);
   const fileOnlyValues = [values.verbose, ...TRAFFIC_OPTIONS.map((name) => values[name])];
   if (values.url !== undefined && fileOnlyValues.some((value) => value !== undefined))
-    fail("--url asks a running Worker: only a file, --env, --strict and --json go with it");
+    fail("--url can only be combined with a file, --env, --strict and --json");
   const readShare = (name: "busy" | "blocked" | "pace"): number => {
     const text = values[name];
     return text === undefined ? DEFAULT_TRAFFIC_MIX[name] : parseNumberOption(`--${name}`, text, 0, 1);
@@ -76,8 +77,7 @@ export function parseCheckArgs(args: string[], usage: string): CheckArgs {
   // The default for --blocked is capped at --busy, so that a low --busy works on its own.
   const blocked =
     values.blocked === undefined ? Math.min(DEFAULT_TRAFFIC_MIX.blocked, busy) : readShare("blocked");
-  if (blocked > busy)
-    fail(`--blocked ${blocked}: at most --busy is allowed, ${busy}, for who is blocked was claimed`);
+  if (blocked > busy) fail(`--blocked: expected at most the value of --busy (${busy}), got ${blocked}`);
   const isolates =
     values.isolates === undefined
       ? DEFAULT_TRAFFIC_MIX.isolates

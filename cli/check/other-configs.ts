@@ -2,17 +2,19 @@
  * Finds cases in which Wrangler deploys a different file from the one that was checked, or ignores a file
  * that has rules.
  */
-import { dirname, relative, resolve } from "node:path";
+import { basename, dirname, relative, resolve } from "node:path";
+import { listSiblingConfigs } from "../terminal/project-files.ts";
 import { findCfConfig, findGeneratedConfig, findIgnoredConfigs } from "../terminal/wrangler-files.ts";
+import type { CodeAnalysis } from "./bundled.ts";
 import type { CheckReport } from "./check.ts";
-import { readSource } from "./source.ts";
+import { tryReadSource } from "./related-workers.ts";
 import { UNCHECKED, UNLIMITED } from "./unlimited.ts";
-import { readScopes } from "./worker-config.ts";
+import { readScopes, type Scope } from "./worker-config.ts";
 
 type WarningsAndNotes = Pick<CheckReport, "warnings" | "notes">;
 
 /** @param file a Worker's Wrangler configuration */
-export function checkOtherConfigs(file: string): WarningsAndNotes {
+export function checkOtherConfigs(file: string, code?: CodeAnalysis): WarningsAndNotes {
   const { read, unread } = findIgnoredConfigs(file);
   const ignoredWithRules = unread.filter(hasRules);
   const others = unread.filter((other) => !ignoredWithRules.includes(other));
@@ -24,14 +26,27 @@ export function checkOtherConfigs(file: string): WarningsAndNotes {
   const hasUppercaseExtension = /\.(toml|jsonc?)$/i.test(file) && !/\.(toml|jsonc?)$/.test(file);
   const program = findCfConfig(dirname(file));
   const built = findGeneratedConfig(dirname(file));
+  const hasRulesInCode = code !== undefined && (code.files.length > 0 || code.ownRules !== undefined);
+  const siblings = listSiblingConfigs(file).filter((other) => !hasLimiter(other, hasRulesInCode));
+  const isDeployable = (other: string): boolean =>
+    !NOT_DEPLOYED.test(basename(other)) && hasSameMain(file, other);
   return {
     warnings: [
+      ...siblings
+        .filter(isDeployable)
+        .map((other) =>
+          warn(
+            UNLIMITED,
+            other,
+            `a deploy with this file is not rate limited. Run: npx --no-install onecount init --config ${other}`,
+          ),
+        ),
       ...(hasUppercaseExtension
         ? [
             warn(
               UNLIMITED,
               file,
-              "wrangler takes this file for empty, for it reads names that end in small letters alone; rename it",
+              "Wrangler treats this file as empty, because its extension is not in lower case. Rename it",
             ),
           ]
         : []),
@@ -39,33 +54,41 @@ export function checkOtherConfigs(file: string): WarningsAndNotes {
         warn(
           UNLIMITED,
           other,
-          `nobody reads the rules here: wrangler reads ${read}, unless --config names this file`,
+          `these rules are not deployed. Wrangler reads ${read}, unless --config names this file`,
         ),
       ),
       ...(program === undefined
         ? []
-        : [
-            warn(
-              UNCHECKED,
-              program,
-              "it is a program, which the check cannot read: what it deploys was not checked",
-            ),
-          ]),
+        : [warn(UNCHECKED, program, "this configuration is a program, so what it deploys was not checked")]),
     ],
     notes: [
-      ...others.map((other) => `wrangler reads ${read}; ${other} counts only where --config names it`),
+      ...siblings.filter((other) => !isDeployable(other)).map((other) => `${other} has no rate limits`),
+      ...others.map((other) => `Wrangler reads ${read}. It reads ${other} only if --config names it`),
       ...(built === undefined || built === resolve(file)
         ? []
-        : [`wrangler deploys ${relative("", built)}, which a build made of this; check that as well`]),
+        : [
+            `Wrangler deploys ${relative("", built)}, which a build generated from this file. Check that file too`,
+          ]),
     ],
   };
 }
 
 /** A file that cannot be parsed has no effective rules, so it counts as having none. */
-function hasRules(file: string): boolean {
-  try {
-    return readScopes(readSource(file).config).some(({ vars }) => vars.RULES !== undefined);
-  } catch {
-    return false;
-  }
-}
+const hasRules = (file: string): boolean => readFileScopes(file).some(({ vars }) => vars.RULES !== undefined);
+
+const readFileScopes = (file: string): readonly Scope[] => readScopes(tryReadSource(file)?.config ?? {});
+
+/** Matches the names of examples, and of configurations for tests or local development. */
+const NOT_DEPLOYED = /[._-](?:example|sample|template|tests?|e2e|mock|dev|local)[._-]/;
+
+const hasSameMain = (file: string, other: string): boolean => {
+  const [main, otherMain] = [file, other].map((path) => tryReadSource(path)?.config.main);
+  return typeof main === "string" && typeof otherMain === "string" && resolve(main) === resolve(otherMain);
+};
+
+const hasLimiter = (file: string, hasRulesInCode: boolean): boolean =>
+  readFileScopes(file).some(
+    ({ vars, declared, objects }) =>
+      (hasRulesInCode || vars.RULES !== undefined) &&
+      (declared.classes.has("KeyOwner") || objects.some(({ name }) => name === "KEY_OWNER")),
+  );

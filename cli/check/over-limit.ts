@@ -16,7 +16,7 @@ function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding[
   const lengths = [blockFor ?? 0, ...blockAgain];
   return blockAgain.flatMap((length, previousIndex) => {
     if (length >= (lengths[previousIndex] ?? 0)) return [];
-    const text = `a client that comes back gets ${formatDuration(length)}, less than the time before; write the shortest block first`;
+    const text = `a repeat offender is banned for ${formatDuration(length)}, which is shorter than the previous ban. List the shortest ban first`;
     return [{ kind: "block-shrinks", at: ["block_for"], text }];
   });
 }
@@ -24,7 +24,7 @@ function findBanWarnings({ blockFor, blockAgain = [] }: Rule): readonly Finding[
 /** An owner first learns of a client at the threshold, so it cannot warn earlier. */
 function findWarnAtWarnings({ warnAt, limit, threshold }: Rule): readonly Finding[] {
   if (warnAt === undefined || limit === 0 || (threshold - 1) / limit < warnAt) return [];
-  const text = `an isolate admits ${threshold - 1} of ${limit} before it tells anybody, so the warning comes late or never; lower threshold, or raise warn_at`;
+  const text = `each isolate allows ${threshold - 1} of ${limit} before it reports the client, so the warning comes late or never. Lower threshold, or raise warn_at`;
   return [{ kind: "warns-late", at: ["warn_at"], text }];
 }
 
@@ -35,21 +35,21 @@ function findWaitWarnings(rule: Rule, raw: unknown): readonly Finding[] {
   ];
   if (waitMax === undefined)
     return isTable(raw) && raw.wait_max !== undefined
-      ? warn("without-effect", "wait_max", 'has no effect without over = "wait"; write both or none')
+      ? warn("without-effect", "wait_max", 'has no effect without over = "wait". Set both or neither')
       : [];
   if (rule.action.kind === "tag")
     return warn(
       "without-effect",
       "over",
-      'has no effect with action.kind = "tag", which lets every request in at once; take it out',
+      'has no effect with action.kind = "tag", which never delays a request. Remove it',
     );
   if (threshold > 1 || lease !== 0)
     return warn(
       "wait-overtaken",
       "over",
-      "requests that isolates admit by themselves go past those that wait; leave threshold and lease out",
+      "requests that isolates allow locally overtake queued requests. Remove threshold and lease",
     );
   if (window <= waitMax || ALGORITHMS[algorithm].refillsEvenly || !isEnforced(rule)) return [];
-  const text = `after a burst there is no room for ${formatDuration(window)}, and requests wait ${formatDuration(waitMax)} at most, so most get 429; shorten the window, or set algorithm to "token-bucket"`;
+  const text = `after a burst no quota is available for ${formatDuration(window)}, but requests wait at most ${formatDuration(waitMax)}, so most get a 429. Shorten the window, or set algorithm to "token-bucket"`;
   return warn("wait-too-short", "over", text);
 }

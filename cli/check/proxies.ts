@@ -21,6 +21,6 @@ export const findProxyWarnings = (scopes: readonly Scope[]): readonly Warning[] 
     const entries = parseTrustedProxies(value).proxies === undefined ? [] : String(value).split(/[\s,]+/);
     const matchAll = entries.find((entry) => /^[\da-f.:]+\/0$/i.test(entry));
     if (matchAll === undefined) return [];
-    const text = `${matchAll} trusts everybody, so a client gets a new count with each address that it makes up; name the proxy's networks, or a secret that it sends`;
+    const text = `${matchAll} trusts every client, so a client gets a new counter for each IP address that it forges. List the proxy's IP ranges, or a secret that it sends`;
     return warn("key-chosen", NAME, text);
   });

@@ -12,16 +12,16 @@ import { readSource, type Source } from "./source.ts";
 
 const HELP = `Usage: npm run rules -- [FILE.toml] [FILE.json]
 
-Reads the rules ([[rules]] tables) of a TOML file, by default rules.toml, and writes them as the JSON that the Worker
-bundles, by default rules.json. Nothing is written unless every rule is good. To have it done by every deploy:
+Convert the [[rules]] tables of a TOML file (default: rules.toml) to the JSON file that the Worker bundles (default:
+rules.json). Nothing is written unless every rule is valid. To run it on every deploy, add:
 
   [build]
   command = "npm run rules"
 
 Options:
-  --help   this text
+  --help   Show this help
 
-Exit code: 0 if the file was written, else 1.`;
+Exit code: 0 if the file was written, otherwise 1.`;
 
 /** Formats the `FILE:LINE:COLUMN: ` prefix of a problem. */
 function formatLocationPrefix(source: Source, at: ProblemPath): string {
@@ -45,6 +45,6 @@ await runCli(() => {
   } catch (error) {
     fail(formatFileError(to, error));
   }
-  console.log(`${to}: ${Array.isArray(rules) ? rules.length : 0} rules of ${from}`);
+  console.log(`${to}: ${formatCount(Array.isArray(rules) ? rules.length : 0, "rule")} from ${from}`);
   return 0;
 });

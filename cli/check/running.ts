@@ -48,8 +48,8 @@ export async function checkRunningWorker(url: string, options: CheckArgs): Promi
 }
 
 function describeRule({ name, plan, limit, windowMs, calendar, algorithm, mode }: LiveRule): string {
-  const window = calendar === undefined ? formatDuration(durationMs(windowMs)) : `a ${calendar.unit}`;
-  const quota = isConcurrencyLimit(algorithm) ? `${limit} at once` : `${limit} in ${window}`;
+  const window = calendar === undefined ? formatDuration(durationMs(windowMs)) : calendar.unit;
+  const quota = isConcurrencyLimit(algorithm) ? `${limit} concurrent` : `${limit} per ${window}`;
   return `${name}${plan === undefined ? "" : `, plan ${plan}`}: ${quota}${mode === "shadow" ? ", shadow" : ""}`;
 }
 

@@ -41,9 +41,9 @@ export function selectScopes(
   if (env !== undefined || top === undefined) {
     const requested = named.find((scope) => scope.env === env);
     const known = named.map((scope) => quote(scope.env)).join(", ");
-    const available = known === "" ? "there are none" : `there are ${known}`;
+    const available = known === "" ? "It has no environments" : `It has ${known}`;
     if (requested === undefined)
-      return fail(`there is no environment ${quote(env)} in the file: ${available}`);
+      return fail(`there is no environment ${quote(env)} in the file. ${available}`);
     return { checked: [requested, ...previewsWithRules], withoutRules: previewsWithoutRules };
   }
   const namedWithRules = named.filter(hasRules);

@@ -24,7 +24,7 @@ export function readSource(file: string): Source {
   const text = readUtf8(file);
   const extension = extname(file).toLowerCase();
   const isJson = extension === ".json" || extension === ".jsonc";
-  if (!isJson && extension !== ".toml") fail(`${file}: a .toml, .json or .jsonc file is expected`);
+  if (!isJson && extension !== ".toml") fail(`${file}: expected a .toml, .json or .jsonc file`);
   const { config, places } = isJson ? readJson(file, text) : readToml(file, text);
   return {
     file,
@@ -45,7 +45,7 @@ export function findRulesField(file: string, config: Readonly<Record<string, unk
   if (name.startsWith("wrangler.") || ["main", "vars", "durable_objects"].some((key) => key in config))
     return undefined;
   if ("rules" in config && "RULES" in config)
-    fail(`${file}: it has both rules and RULES, and only one of them would count`);
+    fail(`${file}: it has both rules and RULES, and only one of them would apply`);
   if ("rules" in config) return "rules";
   if ("RULES" in config) return "RULES";
   return name.startsWith("rules.") ? "rules" : undefined;

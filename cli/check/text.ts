@@ -14,13 +14,13 @@ const MAX_FILE_MB = 8;
 export function readUtf8(file: string): string {
   const bytes = readBytes(file);
   const wide = detectWideEncoding(bytes);
-  if (wide !== undefined) return fail(`${file}: it is in ${wide}; save it as UTF-8`);
+  if (wide !== undefined) return fail(`${file}: the file is encoded as ${wide}. Save it as UTF-8`);
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {
     const line = 1 + splitLines(bytes).findIndex((text) => !isUtf8(text));
     return fail(
-      `${file}, line ${line}: a character is not in UTF-8, but in an older encoding such as Windows-1252; save the file as UTF-8`,
+      `${file}, line ${line}: a character is not valid UTF-8. The encoding may be Windows-1252. Save the file as UTF-8`,
     );
   }
 }
@@ -35,7 +35,9 @@ const LOOKALIKE = /[\u00a0\u2000-\u200f\u2018-\u201f\u2028-\u202f\u205f-\u2060\u
 export function formatLookalikeHint(text: string, line: number): string {
   const [found] = LOOKALIKE.exec(text.split(/\r\n|\r|\n/)[line - 1] ?? "") ?? [];
   const code = found?.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
-  return code === undefined ? "" : `; the line has a U+${code}, which only looks like a plain space or quote`;
+  return code === undefined
+    ? ""
+    : `. The line contains U+${code}, which only looks like a plain space or quote`;
 }
 
 function readBytes(file: string): Buffer {
@@ -43,9 +45,7 @@ function readBytes(file: string): Buffer {
     const { size } = statSync(file);
     const mb = Math.ceil(size / 2 ** 20);
     if (mb <= MAX_FILE_MB) return readFileSync(file);
-    return fail(
-      `${file}: it has ${mb} MB, and at most ${MAX_FILE_MB} are read; rules that may be deployed fit in`,
-    );
+    return fail(`${file}: the file has ${mb} MB, and the maximum is ${MAX_FILE_MB} MB`);
   } catch (error) {
     if (error instanceof Error && "code" in error) fail(formatFileError(file, error));
     throw error;

@@ -18,7 +18,7 @@ export function readToml(
   if (cr !== null) {
     const line = text.slice(0, cr.index).split("\n").length;
     return fail(
-      `${file}, line ${line}: it ends in CR alone, which ends no line in TOML; save the file with LF`,
+      `${file}, line ${line}: TOML does not allow a bare CR as a line ending. Save the file with LF line endings`,
     );
   }
   try {

@@ -2,10 +2,22 @@
  * Warns about deployments that limit nothing, or that use rules which the check cannot read. All checked
  * rules may be valid, so nothing else would report these cases.
  */
+import { readFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { quote } from "../../shared/quote.ts";
+import { recognizeHandler } from "../init/handler.ts";
+import { readManifest } from "../terminal/manifest.ts";
+import { VITE_PLUGIN } from "./assets.ts";
 import { canReachOwner } from "./bindings.ts";
 import type { CodeAnalysis } from "./bundled.ts";
+
+
 import { describeUnreadableRules } from "./source-rules/findings.ts";
+
+
+import type { Source } from "./source.ts";
+
+
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";
 
@@ -26,8 +38,8 @@ export function findUnlimitedWarnings(
       ...(canReachOwner(scope) ? [] : ["KEY_OWNER"]),
     ];
     const text = isPreview
-      ? `previews limit nobody: they inherit neither variables nor bindings, and need their own ${needed.join(", ")}`
-      : `a deploy to the environment ${quote(env)} limits nobody: it inherits neither variables nor bindings, and needs its own ${needed.join(", ")}`;
+      ? `previews are not rate limited. They inherit neither variables nor bindings, and need their own ${needed.join(", ")}`
+      : `the environment ${quote(env)} is not rate limited. It inherits neither variables nor bindings, and needs its own ${needed.join(", ")}`;
     return [{ kind: UNLIMITED, rule: "RULES", field: "", text, at, ...(env !== undefined && { env }) }];
   });
 }
@@ -48,7 +60,7 @@ export function findCodeWarnings(
     ...warn(
       UNLIMITED,
       code.uncalled,
-      "nobody is limited: the code has the package's classes, but no module calls createLimiter, withRateLimit, rateLimit or rateLimiter",
+      "nothing is rate limited. The code imports Onecount, but no module calls createLimiter, withRateLimit, rateLimit or rateLimiter",
     ),
   ];
 }
@@ -61,9 +73,38 @@ export const findAssetsOnlyWarnings = (scopes: readonly Scope[]): readonly Warni
       kind: UNLIMITED,
       rule: "RULES",
       field: "",
-      text: 'nobody is limited: without "main" the files are all that is deployed, and no code runs',
+      text: 'nothing is rate limited. Without "main", only static assets are deployed and no code runs',
       at: assets?.at ?? [],
     }));
+
+/** Warns about projects in which the limiter cannot start, or never receives a request. */
+export function findUnrunnableWarnings(
+  { file, config }: Source,
+  scopes: readonly Scope[],
+  { usesPackage, modules = [] }: CodeAnalysis,
+): readonly Warning[] {
+  const warn = (field: string, text: string): readonly Warning[] => [
+    { kind: UNLIMITED, rule: "RULES", field: "", text, at: [field] },
+  ];
+  const [main] = modules;
+  const folder = dirname(file);
+  if (config.pages_build_output_dir !== undefined && scopes.some(({ declared }) => declared.classes.size > 0))
+    return warn(
+      "pages_build_output_dir",
+      "nothing is rate limited, because a Pages project cannot define Durable Objects",
+    );
+  if (usesPackage !== true || main === undefined) return [];
+  if (scopes.some(({ isBundled }) => !isBundled) && !(VITE_PLUGIN in readManifest(folder).packages))
+    return warn(
+      "no_bundle",
+      "with no_bundle the Worker cannot import Onecount, and fails to start. Remove no_bundle",
+    );
+  // A scheduled job or a queue consumer may use rules by name.
+  const wrapsHandler = /\bwithRateLimit\s*[(<]/.test(readFileSync(main, "utf8"));
+  return wrapsHandler && recognizeHandler(main, folder) === "no-fetch"
+    ? warn("main", "the Worker has no fetch handler, so withRateLimit has no requests to limit")
+    : [];
+}
 
 /**
  * On a Custom Domain, a Worker that forwards allowed requests is its own origin. It then needs an ORIGIN
@@ -78,7 +119,7 @@ export function findCustomDomainWarnings(
     kind: CALLS_ITSELF,
     rule: "RULES",
     field: "",
-    text: `${customDomains.join(", ")} is a Custom Domain, where this Worker is the origin: admitted requests come back to it and fail with 508; bind the site as the service ORIGIN, or take a route with a zone_name`,
+    text: `${customDomains.join(", ")} is a Custom Domain, so this Worker is its own origin, and allowed requests loop back and fail with 508. Bind your application as the service ORIGIN, or use a route with a zone_name`,
     at: [...at, "routes"],
   }));
 }

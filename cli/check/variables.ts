@@ -45,9 +45,7 @@ export function findScopeVariableProblems(scope: Scope, code: CodeAnalysis): rea
 function findWebhookProblems(url: unknown): readonly VariableProblem[] {
   if (url === undefined || url === "" || (typeof url === "string" && /^https?:\/\/[^\s/]+\S*$/.test(url)))
     return [];
-  return [
-    { name: "WARN_URL", found: quote(url), allowed: 'an address such as "https://example.com/warnings"' },
-  ];
+  return [{ name: "WARN_URL", found: quote(url), allowed: 'a URL such as "https://example.com/warnings"' }];
 }
 
 function findQueueProblems(queue: unknown): readonly VariableProblem[] {

@@ -75,7 +75,7 @@ export function findRuleWarnings(
 /** In some other tools, a limit of 0 means unlimited. */
 function findZeroLimitWarnings({ rules }: RuleWithPlans): readonly Finding[] {
   if (!rules.every((rule) => rule.limit === 0 && isEnforced(rule))) return [];
-  const text = "limit = 0 denies every request that the rule covers; to admit all, take the rule out";
+  const text = "limit = 0 rejects every matching request. To allow them all, remove the rule";
   return [{ kind: "denies-all", at: ["limit"], text }];
 }
 
@@ -100,12 +100,12 @@ function findThresholdWarnings({ rules }: RuleWithPlans): readonly Finding[] {
   const suggested = Math.max(1, Math.floor(limit / ASSUMED_ISOLATES));
   if (threshold >= limit) {
     const advice =
-      suggested === 1 ? "set threshold to 1" : `set threshold to ${suggested}, or to 1 for an exact count`;
-    const text = `the threshold ${threshold} is no less than ${limitText}: each isolate by itself may let ${threshold - 1} through; ${advice}`;
+      suggested === 1 ? "Set threshold to 1" : `Set threshold to ${suggested}, or to 1 for an exact limit`;
+    const text = `the threshold ${threshold} is not below ${limitText}, so each isolate may allow ${threshold - 1} requests locally. ${advice}`;
     return [{ kind: "threshold-at-limit", at: ["threshold"], text }];
   }
   const allowedLocally = ASSUMED_ISOLATES * (threshold - 1);
-  const text = `the threshold ${threshold} is above a quarter of ${limitText}: ${ASSUMED_ISOLATES} isolates may let ${allowedLocally} through before they ask; set threshold to ${suggested}${suggested === 1 ? "" : " or less"}`;
+  const text = `the threshold ${threshold} is above a quarter of ${limitText}, so ${ASSUMED_ISOLATES} isolates may allow ${allowedLocally} requests before they contact the Durable Object. Set threshold to ${suggested}${suggested === 1 ? "" : " or less"}`;
   return [{ kind: "threshold-high", at: ["threshold"], text }];
 }
 
@@ -121,14 +121,14 @@ function findNeverActsWarnings(entry: RuleWithPlans, all: readonly RuleWithPlans
   }));
   if (preempted.every(({ by }) => by === undefined)) return [];
   if (preempted.every(({ by }) => by !== undefined)) {
-    const text = `the rule ${JSON.stringify(preempted[0]?.by?.name)} denies every request before this one would; lower this limit, or remove the rule`;
+    const text = `the rule ${JSON.stringify(preempted[0]?.by?.name)} always rejects a request before this rule would. Lower this limit, or remove the rule`;
     return [{ kind: "never-acts", at: [], text }];
   }
   return preempted.flatMap(({ rule, by }) => {
     if (by === undefined) return [];
     const name = rule.plan?.name;
     const at = name === undefined ? ["limit"] : ["limits", name];
-    const text = `the rule ${JSON.stringify(by.name)} denies every request of ${formatVariantName(rule)} before this one would; lower this limit, or raise the other`;
+    const text = `the rule ${JSON.stringify(by.name)} always rejects a request of ${formatVariantName(rule)} before this rule would. Lower this limit, or raise the other`;
     return [{ kind: "never-acts", at, text }];
   });
 }
@@ -146,7 +146,8 @@ function findCandidateWarnings({ rules, candidate }: RuleWithPlans): readonly Fi
     candidate.calendar?.unit !== rule.calendar?.unit
   )
     return [];
-  const text = "the candidate has the rule's own limit and window; give it another, or remove it";
+  const text =
+    "the candidate has the same limit and window as the rule. Change one of them, or remove the candidate";
   return [{ kind: "candidate-same", at: ["candidate"], text }];
 }
 
@@ -155,11 +156,11 @@ function findHeaderWarnings({ plan, costBy, key }: Rule): readonly Finding[] {
   const warnings: Finding[] = [];
   // A header that is part of the key is safe: a client that changes it is counted as a different client.
   if (plan?.by.startsWith("header:") && !key.includes(plan.by)) {
-    const text = `a client can send the header ${plan.by.slice("header:".length)} itself and choose its limit; have what stands in front of the Worker set it or take it off`;
+    const text = `clients can forge the header ${plan.by.slice("header:".length)} and choose their own limit. Use it only if a trusted proxy overwrites or removes it`;
     warnings.push({ kind: "plan-by-header", at: ["limits", "by"], text });
   }
   if (costBy !== undefined) {
-    const text = `a client can send the header ${costBy.header} itself, or none, and pay 1; have what stands in front of the Worker set it`;
+    const text = `clients can forge or omit the header ${costBy.header} and pay a cost of 1. Use it only if a trusted proxy sets it`;
     warnings.push({ kind: "cost-by-header", at: ["cost", "by"], text });
   }
   return warnings;
@@ -193,20 +194,20 @@ function findKeyWarnings(
   if (clientControlled.length === 0 || !isEnforced(rule)) return [];
   if (all.some((other) => other.at !== entry.at && isBackstopFor(other, rule))) return [];
   const parts = clientControlled.join(", ");
-  const backstopAdvice = 'add a rule with key = ["ip"] for the same requests';
+  const backstopAdvice = 'Add a rule with key = ["ip"] for the same requests';
   const isProxyHeader = /forwarded|-ip\b/.test(parts);
   const advice = isProxyHeader
-    ? 'behind a proxy set the variable TRUSTED_PROXIES, and key = ["ip"]'
+    ? 'Behind a proxy, set the variable TRUSTED_PROXIES and use key = ["ip"]'
     : backstopAdvice;
   const warnings: Finding[] = [
     {
       kind: "key-chosen",
       at: ["key"],
-      text: `a client that changes ${parts} gets a new count; ${advice}`,
+      text: `a client that changes ${parts} gets a new counter. ${advice}`,
     },
   ];
   if (rule.missing === "skip") {
-    const text = `a client that leaves out ${parts} is not limited; ${backstopAdvice}, or set missing to "ip" or "deny"`;
+    const text = `a client that omits ${parts} is not limited. ${backstopAdvice}, or set missing to "ip" or "deny"`;
     warnings.push({ kind: "missing-skips", at: ["missing"], text });
   }
   return warnings;
@@ -217,12 +218,12 @@ function findTagWarnings({ action, blockFor, missing, mode }: Rule): readonly Fi
   const warnings: Finding[] = [];
   if (blockFor !== undefined) {
     const text =
-      'with action.kind = "tag" nobody is blocked and block_for only prolongs the tag; leave it out, or set action.kind to "deny"';
+      'with action.kind = "tag", no client is banned and block_for only prolongs the tag. Remove it, or set action.kind to "deny"';
     warnings.push({ kind: "tag-block", at: ["block_for"], text });
   }
   if (missing === "deny") {
     const text =
-      'with action.kind = "tag" nothing is denied and requests that lack a part pass uncounted; set missing to "ip"';
+      'with action.kind = "tag", nothing is rejected, so requests with an incomplete key are not counted. Set missing to "ip"';
     warnings.push({ kind: "tag-missing", at: ["missing"], text });
   }
   return warnings;

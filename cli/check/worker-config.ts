@@ -21,6 +21,7 @@ export interface ObjectBinding {
 /** A Worker's static assets. By default, they are served before the Worker runs. */
 export interface Assets {
   readonly directory: string | undefined;
+  readonly binding: unknown;
   /** `run_worker_first`: whether the Worker runs first on all paths, on none, or on the listed paths. */
   readonly workerFirst: boolean | readonly string[];
   /** Whether a browser that navigates to an unknown path also gets an asset (`not_found_handling`). */
@@ -74,6 +75,17 @@ export interface Scope {
   readonly hasCode: boolean;
   /** The Custom Domains that it is deployed to. */
   readonly customDomains: readonly string[];
+  /** The patterns of its routes. A Custom Domain is `<host>/*`. */
+  readonly routes: readonly string[];
+  /** Whether it has a workers.dev URL. By default, only a Worker without routes has one. */
+  readonly hasWorkersDev: boolean;
+  /** The name under which it is deployed, and by which other Workers refer to it. */
+  readonly workerName: string | undefined;
+  readonly accountId: unknown;
+  /** The name of the Worker that the service binding ORIGIN refers to. */
+  readonly origin: unknown;
+  /** False with `no_bundle`. */
+  readonly isBundled: boolean;
 }
 
 const asTable = (value: unknown): Config => (isTable(value) ? value : {});
@@ -112,8 +124,17 @@ function readTableScopes(
   const exported = getInherited("exports");
   const migrations = getInherited("migrations");
   const previews = getInherited("previews");
+  const [own = config] = tables;
+  const routeTable = tables.find((table) => (table.routes ?? table.route) !== undefined);
+  const routes = readRoutes(routeTable?.routes ?? routeTable?.route);
+  const defaultName = typeof config.name === "string" ? `${config.name}-${env}` : undefined;
   const shared = {
     env,
+    routes,
+    hasWorkersDev: (getInherited("workers_dev").value ?? routes.length === 0) === true,
+    workerName: typeof own.name === "string" ? own.name : defaultName,
+    accountId: getInherited("account_id").value,
+    isBundled: getInherited("no_bundle").value !== true,
     declared: readClassDeclarations(exported.value, migrations.value),
     exportsAt: exported.at,
     migrationsAt: migrations.at,
@@ -126,7 +147,6 @@ function readTableScopes(
     assets: readAssets(getInherited("assets")),
     hasCode: getInherited("main").value !== undefined || getInherited("assets").value === undefined,
   };
-  const [own = config] = tables;
   const [at = []] = paths;
   const domains = readCustomDomains(getInherited("routes").value);
   const deployed = { ...shared, ...readOwnFields(own, at), isPreview: false, customDomains: domains };
@@ -136,6 +156,7 @@ function readTableScopes(
     ...readOwnFields(previews.value, previews.at),
     isPreview: true,
     customDomains: [],
+    routes: [],
   };
   const ownCache = readCacheSetting({ value: previews.value.cache, at: [...previews.at, "cache"] });
   return [deployed, { ...preview, cache: { ...shared.cache, all: ownCache ?? shared.cache.all } }];
@@ -162,7 +183,7 @@ const readEntrypoints = ({ value, at }: Field): CacheSettings["entrypoints"] =>
 const readOwnFields = (
   table: Config,
   at: ProblemPath,
-): Pick<Scope, "at" | "vars" | "objects" | "services" | "bindings"> => ({
+): Pick<Scope, "at" | "vars" | "objects" | "services" | "origin" | "bindings"> => ({
   at,
   vars: asTable(table.vars),
   bindings: findBindings(table, at),
@@ -172,6 +193,7 @@ const readOwnFields = (
     "bindings",
   ]),
   services: filterTables(table.services).map(({ binding }) => binding),
+  origin: filterTables(table.services).find(({ binding }) => binding === "ORIGIN")?.service,
 });
 
 const readObjectBindings = (list: unknown, at: ProblemPath): readonly ObjectBinding[] =>
@@ -207,14 +229,21 @@ function readAssets({
   readonly at: ProblemPath;
 }): Assets | undefined {
   if (!isTable(value)) return undefined;
-  const { directory, run_worker_first: first, not_found_handling: notFound } = value;
+  const { directory, binding, run_worker_first: first, not_found_handling: notFound } = value;
   return {
     directory: typeof directory === "string" ? directory : undefined,
+    binding,
     workerFirst: Array.isArray(first) ? filterStrings(first) : first === true,
     answersNavigation: notFound === "single-page-application" || notFound === "404-page",
     at,
   };
 }
+
+const readRoutes = (routes: unknown): readonly string[] =>
+  [routes ?? []].flat().map((route: unknown) => {
+    if (!isTable(route)) return String(route);
+    return route.custom_domain === true ? `${route.pattern}/*` : String(route.pattern);
+  });
 
 const readCustomDomains = (routes: unknown): readonly string[] =>
   filterTables(routes).flatMap(({ pattern, custom_domain: isCustom }) =>

@@ -21,7 +21,7 @@ export interface DeployedRules {
 /** Ends the command if the request fails. */
 async function get(url: string, path: string, send: Fetch = fetch): Promise<unknown> {
   if (!/^https?:\/\/[^/]/.test(url))
-    fail(`--url ${quote(url)}: allowed is the address of the API, such as https://example.com/_onecount`);
+    fail(`--url: expected the URL of the API, such as https://example.com/_onecount, got ${quote(url)}`);
   // The token comes from the environment, because a command-line option would be visible to every user of the
   // machine.
   const token =
@@ -42,8 +42,7 @@ async function get(url: string, path: string, send: Fetch = fetch): Promise<unkn
 
 export async function fetchDeployed(url: string): Promise<DeployedRules> {
   const deployed = ((await get(url, "/v1/rules?details")) ?? {}) as DeployedRules;
-  if (!Array.isArray(deployed.rules))
-    fail(`${url}: the answer has no rules; is this the address of the API?`);
+  if (!Array.isArray(deployed.rules)) fail(`${url}: the response has no rules. Is this the URL of the API?`);
   return deployed;
 }
 

@@ -1,4 +1,5 @@
 /** Parses a module and inspects its imports, exports and top-level declarations. */
+import { readFileSync } from "node:fs";
 import { type ParseResult, type ParserPlugin, parse } from "@babel/parser";
 
 export type SyntaxTree = ParseResult;
@@ -20,28 +21,16 @@ export const parseModule = (file: string, text: string): SyntaxTree =>
     ],
   });
 
-/** The package's exports that apply rate limiting. */
-const LIMITER_FUNCTIONS: readonly string[] = ["withRateLimit", "rateLimiter", "rateLimit"];
+/** Parses a file. Returns `undefined` if it cannot be read or is invalid. */
+export function tryParseFile(file: string): SyntaxTree | undefined {
+  try {
+    return parseModule(file, readFileSync(file, "utf8"));
+  } catch {
+    return undefined;
+  }
+}
 
 const isOnecountImport = (specifier: string): boolean => /^onecount(?:$|\/(?!client$))/.test(specifier);
-
-/**
- * Whether a module imports one of the package's limiter functions, or imports or re-exports
- * `onecount/worker`.
- */
-export const usesLimiter = ({ program }: SyntaxTree): boolean =>
-  program.body.some((statement) => {
-    if (statement.type === "ExportNamedDeclaration") return statement.source?.value === "onecount/worker";
-    if (statement.type !== "ImportDeclaration" || !isOnecountImport(statement.source.value)) return false;
-    return (
-      statement.source.value === "onecount/worker" ||
-      statement.specifiers.some(
-        (specifier) =>
-          specifier.type === "ImportSpecifier" &&
-          LIMITER_FUNCTIONS.includes(getSpecifierName(specifier.imported)),
-      )
-    );
-  });
 
 /**
  * Returns the names that a module exports. Names behind `export * from "…"` are missing, unless they come
@@ -53,7 +42,7 @@ export const getExportNames = ({ program }: SyntaxTree): readonly string[] =>
     // The classes that this package exports are known without reading it.
     if (statement.type === "ExportAllDeclaration")
       return isOnecountImport(statement.source.value) ? ["KeyOwner", "RegionHub"] : [];
-    if (statement.type !== "ExportNamedDeclaration") return [];
+    if (statement.type !== "ExportNamedDeclaration" || statement.exportKind === "type") return [];
     const { declaration } = statement;
     if (declaration?.type === "VariableDeclaration")
       return declaration.declarations.flatMap(({ id }) => (id.type === "Identifier" ? id.name : []));
@@ -64,8 +53,8 @@ export const getExportNames = ({ program }: SyntaxTree): readonly string[] =>
 export const getSpecifierName = (name: {
   readonly type: string;
   readonly name?: string;
-  readonly value?: string;
-}): string => name.name ?? name.value ?? "";
+  readonly value?: unknown;
+}): string => name.name ?? (typeof name.value === "string" ? name.value : "");
 
 /** Whether the name is already imported or declared at the top level of the module. */
 export const isNameDeclared = ({ program }: SyntaxTree, name: string): boolean =>

@@ -1,94 +1,107 @@
 /** `npx --no-install onecount init`: adds the rate limiter to a Workers project. */
-import { once } from "node:events";
-import { relative } from "node:path";
-import { createInterface } from "node:readline/promises";
+import { normalize } from "node:path";
 import { quote } from "../../shared/quote.ts";
 import { LOGS_MAX, toFieldOptions } from "../replay/options.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
-import { findCfConfig, findGeneratedConfig, findWranglerConfig } from "../terminal/wrangler-files.ts";
-import type { ManualStep } from "./entries.ts";
+import { findCfConfig } from "../terminal/wrangler-files.ts";
+import { MIN_WRANGLER } from "../terminal/wrangler-version.ts";
 import { writeChanges } from "./files.ts";
-import { planFromLogs } from "./from-logs.ts";
+import { proposeRules } from "./from-logs.ts";
+import { locateConfig } from "./locate.ts";
 import { formatDiff, formatNextSteps } from "./messages.ts";
-import { type InitPlan, planForConfig, planForNewProject, planForProgram } from "./project.ts";
-import { isRulePath } from "./starter-rule.ts";
+import { planForProgram } from "./program.ts";
+import { type InitOptions, type InitPlan, planForConfig, planForNewProject } from "./project.ts";
+import { ask, canAsk } from "./prompt.ts";
+import { refuse } from "./refusal.ts";
+import { buildPathRule, DEMO_PATH, isRulePath, toShadowRule } from "./starter-rule.ts";
+import { writeAndVerify } from "./verify.ts";
 
-const formatHelp = (usage: string): string => `Usage: ${usage} [LOG... | --path PATH] [--dry-run] [--yes]
+const formatHelp = (usage: string): string => `Usage: ${usage} [LOG... | --path PATH] [options]
 
-Puts the limiter into the Worker's project in this folder: it adds the class that counts, a first rule and a secret for
-\`wrangler dev\`, and wraps what the Worker exports. You see the changes first,
-and a second run changes nothing.
+Add rate limiting to the Worker in this folder. init wraps the Worker's handler, and adds a Durable Object, a demo
+rule on ${DEMO_PATH} and a secret for local development. Rules for real paths start in shadow mode, which counts
+requests but rejects none.
 
-LOG            access logs of the site: the rules are then those that the replay proposes for them. Rules that the
-               project has already stay as they are
+init shows the changes first, and either makes all of them or none. It needs Wrangler ${MIN_WRANGLER} or later.
+
+Arguments:
+  LOG                 Access logs to propose rules from. Existing rules are kept
 
 Options:
-  --path PATH  what the first rule limits, such as /login or "/api/*" (by default a path that the Worker answers)
-  --client FIELD, --fields LIST
-               the logs' own names of fields, as for the replay
-  --dry-run    show the changes, and write nothing
-  --yes        do not ask. In CI, and where no terminal is, nobody is asked either
-  --help       this text
+  --path PATH         Add a rule for a path, such as /login or "/api/*"
+  -c, --config FILE   The Wrangler configuration to change (default: the one that Wrangler reads in this folder)
+  --separate-objects  Put the Durable Objects in their own Worker, so that yours keeps preview URLs and rollbacks
+  --proxy             Leave your Worker unchanged, and create a rate-limiting Worker in front of it
+  --client FIELD      The log field that identifies a client, as for \`onecount replay\`
+  --fields LIST       The names of the logs' fields, as for \`onecount replay\`
+  --no-verify         Do not bundle the Worker to verify the changes
+  --dry-run           Show the changes without writing them
+  --yes               Do not ask for confirmation (implied in CI and without a terminal)
+  --help              Show this help
 
-Exit code: 0 if all is done, 1 if something is left for you to write.`;
+Exit code: 0 if the Worker is rate limited. Otherwise 1, and nothing was changed.`;
+
+const OPTIONS = {
+  path: { type: "string" },
+  config: { type: "string", short: "c" },
+  "separate-objects": { type: "boolean" },
+  proxy: { type: "boolean" },
+  client: { type: "string" },
+  fields: { type: "string" },
+  "no-verify": { type: "boolean" },
+  "dry-run": { type: "boolean" },
+  yes: { type: "boolean" },
+} as const;
 
 /** Runs the command and returns its exit code. Call it only inside `runCli`. */
 export async function init(args: string[], usage: string): Promise<number> {
-  const spec = {
-    path: { type: "string" },
-    client: { type: "string" },
-    fields: { type: "string" },
-    "dry-run": { type: "boolean" },
-    yes: { type: "boolean" },
-  } as const;
-  const { values, positionals: logs } = parseOptions(spec, formatHelp(usage), LOGS_MAX, args);
-  const { path } = values;
+  const { values, positionals: logs } = parseOptions(OPTIONS, formatHelp(usage), LOGS_MAX, args);
+  const { path, proxy = false, "separate-objects": separateObjects = false } = values;
   if (path !== undefined && !isRulePath(path))
-    fail(`--path ${quote(path)}: a path such as /login or "/api/*" is allowed`);
-  if (path !== undefined && logs.length > 0) fail("--path and logs both say what is limited: leave one out");
+    fail(`--path: expected a path such as /login or "/api/*", got ${quote(path)}`);
+  if (path !== undefined && logs.length > 0) fail("--path cannot be combined with log files");
   if (logs.length === 0 && (values.client ?? values.fields) !== undefined)
-    fail("--client and --fields are about logs: name one");
-  const foundConfig = findWranglerConfig(".");
-  // Ignore a generated configuration: the next build would overwrite any change to it.
-  const file = foundConfig === findGeneratedConfig(".") ? undefined : foundConfig;
-  const program = findCfConfig(".");
-  const planWith = (proposed?: readonly RuleTable[]): InitPlan =>
-    file !== undefined
-      ? planForConfig(relative("", file), path, proposed)
-      : program !== undefined
-        ? planForProgram(relative("", program), path, proposed)
-        : planForNewProject("", path, proposed);
-  const plan =
-    logs.length === 0
-      ? planWith()
-      : await planFromLogs(logs, toFieldOptions(values), file && relative("", file), planWith);
+    fail("--client and --fields need a log file");
+  const file =
+    values.config === undefined ? await locateConfig(values.yes !== true) : normalize(values.config);
+  const planWith = (rules: readonly RuleTable[]): InitPlan =>
+    planProject(file, { rules: rules.map(toShadowRule), proxy, separateObjects });
+  // With logs, this first plan rejects an unsupported project before a long log is read.
+  let plan = planWith(path === undefined ? [] : [buildPathRule(path)]);
+  if (logs.length > 0) plan = planWith(await proposeRules(logs, toFieldOptions(values), plan.configs[0]));
   for (const change of plan.changes) console.log(formatDiff(change));
-  for (const step of plan.byHand) console.error(formatManualStep(step));
-  for (const note of plan.notes) console.error(`onecount: ${note}`);
-  const exitCode = plan.byHand.length > 0 ? 1 : 0;
+  if (plan.caution !== undefined) console.log(`${plan.caution}\n`);
+  const printNotes = (): void => {
+    for (const note of plan.notes) console.error(`onecount: ${note}`);
+  };
   if (plan.changes.length > 0) {
-    if (values["dry-run"]) return exitCode;
-    if (!values.yes && !(await confirmChanges())) return fail("nothing is changed");
-    writeChanges(plan.changes);
+    if (values["dry-run"]) {
+      printNotes();
+      return 0;
+    }
+    if (!values.yes && canAsk() && !(await confirmChanges())) return fail("Cancelled. Nothing was changed.");
+    if (values["no-verify"]) writeChanges(plan.changes);
+    else console.log(writeAndVerify(plan));
   }
-  if (exitCode === 0) console.log(formatNextSteps(plan, plan.changes.length > 0));
-  return exitCode;
+  printNotes();
+  console.log(formatNextSteps(plan));
+  return 0;
 }
 
-const formatManualStep = ({ file, problem, lines }: ManualStep): string =>
-  `onecount: ${file} is left as it is: ${problem}. Add to it:\n\n${lines}`;
+function planProject(file: string | undefined, options: InitOptions): InitPlan {
+  if (file !== undefined) return planForConfig(file, options);
+  const program = findCfConfig(".");
+  if (program === undefined) return planForNewProject(options);
+  if (options.proxy || options.separateObjects)
+    refuse(
+      `${program} is a program, from which init cannot derive a second Worker`,
+      "Run init again without --proxy and --separate-objects.",
+    );
+  return planForProgram(program, options.rules);
+}
 
 async function confirmChanges(): Promise<boolean> {
-  const { CI } = process.env;
-  if ((CI !== undefined && CI !== "" && CI !== "false") || !process.stdin.isTTY || !process.stdout.isTTY)
-    return true;
-  const terminal = createInterface({ input: process.stdin, output: process.stdout });
-  // On Ctrl-C and Ctrl-D, newer versions of Node reject the question's promise, and older ones leave it
-  // pending.
-  const closed = once(terminal, "close").then(() => "n");
-  const question = terminal.question("Write these changes? [Y/n] ").catch(() => "n");
-  const answer = await Promise.race([question, closed]);
-  terminal.close();
-  return /^\s*(?:y(?:es)?)?\s*$/i.test(answer);
+  const answer = await ask("Write these changes? [Y/n] ");
+  return answer !== undefined && /^\s*(?:y(?:es)?)?\s*$/i.test(answer);
 }

@@ -2,180 +2,203 @@
  * Plans how to add the limiter to each main module of a configuration, and creates a main module if there is
  * none.
  */
-import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { readFileSync } from "node:fs";
+import { dirname, join, normalize } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { analyzeCode as readModules } from "../check/bundled.ts";
+import { analyzeCode, type CodeAnalysis } from "../check/bundled.ts";
 import type { Source } from "../check/source.ts";
-import { readScopes } from "../check/worker-config.ts";
-import { fail } from "../terminal/run.ts";
-import { getExportNames, parseModule, type SyntaxTree } from "./code.ts";
+import { type Config, readScopes } from "../check/worker-config.ts";
+import { findInstalledPackage, isFile, readManifest } from "../terminal/manifest.ts";
+import { getExportNames, isNameDeclared, tryParseFile } from "./code.ts";
 import type { ConfigChange } from "./config-change.ts";
 import { editEntry } from "./entry-edit.ts";
 import { type FileChange, readTextIfExists } from "./files.ts";
-import { generateEntry } from "./new-entry.ts";
-import { findRoutes, type Routes } from "./routes.ts";
-
-/**
- * An edit that the user must make: `file` is left unchanged because of `problem`, and `lines` is the code to
- * add.
- */
-export interface ManualStep {
-  readonly file: string;
-  readonly problem: string;
-  readonly lines: string;
-}
+import { type HandlerKind, recognizeHandler } from "./handler.ts";
+import { hasFragileImporters } from "./importers.ts";
+import { generateEntry, type HandlerSource, LEAN_ENTRY, type PackageUse } from "./new-entry.ts";
+import { ASTRO, hasAstroEntry } from "./new-project.ts";
+import { PROXY_ADVICE, refuse } from "./refusal.ts";
 
 export interface EntryPlan {
   readonly changes: readonly FileChange[];
-  readonly byHand: readonly ManualStep[];
   /** Configuration changes that newly created main modules require. */
   readonly config: readonly ConfigChange[];
-  /** The paths that the main modules handle. */
-  readonly routes: Routes;
-  /** Whether a main module serves the static assets itself when the platform runs the Worker first. */
-  readonly haveFiles: boolean;
 }
 
-const MANUAL_SNIPPET = [
-  'import { withRateLimit } from "onecount";',
-  'export { KeyOwner } from "onecount";',
-  "",
-  "export default withRateLimit(/* what it exports now */);",
-  "",
-].join("\n");
-
-/** A plan with no changes and no known routes. */
-export const EMPTY_ENTRY_PLAN: EntryPlan = {
-  changes: [],
-  byHand: [],
-  config: [],
-  routes: { routed: [], compared: [] },
-  haveFiles: false,
-};
-
-export function planEntries(source: Source): EntryPlan {
-  const mains = listMainModules(source.config);
-  if (mains.length === 0) return planAssetsOnlyEntry(source);
-  const plans = mains.map((main) => planEntry(source, main));
-  return {
-    changes: plans.flatMap(({ changes }) => changes),
-    byHand: plans.flatMap(({ byHand }) => byHand),
-    config: plans.flatMap(({ config }) => config),
-    routes: {
-      routed: plans.flatMap(({ routes }) => routes.routed),
-      compared: plans.flatMap(({ routes }) => routes.compared),
-    },
-    haveFiles: plans.some(({ haveFiles }) => haveFiles),
-  };
-}
-
-interface MainModule {
+export interface MainModule {
   readonly main: string;
-  readonly at: readonly string[];
+  /** The key path of each setting that names it. */
+  readonly places: readonly (readonly string[])[];
 }
 
 /** Returns the distinct main modules of the top level and of all environments. */
-export function listMainModules(config: Source["config"]): readonly MainModule[] {
+export function listMainModules(config: Config): readonly MainModule[] {
   const environments = Object.entries(isTable(config.env) ? config.env : {});
   const tables = [
     { table: config, at: ["main"] },
     ...environments.map(([name, table]) => ({ table, at: ["env", name, "main"] })),
   ];
-  const mains = tables.flatMap(({ table, at }) =>
-    isTable(table) && typeof table.main === "string" ? [{ main: table.main, at }] : [],
-  );
-  return mains.filter(({ main }, index) => mains.findIndex((other) => other.main === main) === index);
-}
-
-function planEntry(source: Source, { main, at }: MainModule): EntryPlan {
-  const folder = dirname(source.file);
-  const file = join(folder, main);
-  if (existsSync(file))
-    return isTestedInNode(folder, file)
-      ? planWrapperModule(source, { main, at })
-      : planInPlaceEdit(source, file);
-  if (!isPackageModule(folder, main))
-    return fail(`${source.file}: its main file ${main} is not there; build the project first`);
-  const generated = generateEntry(folder, { from: main });
-  const change = { file: join(folder, generated.main), before: undefined, after: generated.text };
-  return { ...EMPTY_ENTRY_PLAN, changes: [change], config: [{ at, value: generated.main }] };
-}
-
-/**
- * Whether the project's tests are likely to import its main module in Node, as tests of routers do. The
- * package's Durable Object classes are unavailable in Node, so a separate module must export them.
- */
-function isTestedInNode(folder: string, file: string): boolean {
-  const manifest = readTextIfExists(join(folder, "package.json")) ?? "";
-  const usesNodeRunner =
-    /"(?:vitest|jest|mocha|node --test)/.test(manifest) && !/"@cloudflare\/vitest-p/.test(manifest);
-  return usesNodeRunner && !/["'](?:cloudflare:|onecount)/.test(readTextIfExists(file) ?? "");
-}
-
-/** Leaves the main module unchanged, and creates a new main module that wraps it. */
-function planWrapperModule(source: Source, { main, at }: MainModule): EntryPlan {
-  const folder = dirname(source.file);
-  const inPlacePlan = planInPlaceEdit(source, join(folder, main));
-  if (inPlacePlan.byHand.length > 0) return inPlacePlan;
-  const generated = generateEntry(folder, { beside: main });
-  const changes = [{ file: join(folder, generated.main), before: undefined, after: generated.text }];
-  return { ...inPlacePlan, changes, config: [{ at, value: generated.main }] };
-}
-
-function planInPlaceEdit(source: Source, file: string): EntryPlan {
-  const before = readTextIfExists(file) ?? "";
-  const edited = editEntry(file, before, getRequiredClasses(source), isAlreadyLimited(source, file, before));
-  if ("problem" in edited)
-    return { ...EMPTY_ENTRY_PLAN, byHand: [{ file, problem: edited.problem, lines: MANUAL_SNIPPET }] };
-  const changes = edited.text === before ? [] : [{ file, before, after: edited.text }];
-  const binding = isTable(source.config.assets) ? source.config.assets.binding : undefined;
-  const haveFiles = typeof binding === "string" && before.includes(`.${binding}`);
-  return { ...EMPTY_ENTRY_PLAN, changes, routes: findRoutes(parseModule(file, before)), haveFiles };
-}
-
-/** Whether `main` names a module of a package, such as `@tanstack/react-start/server-entry`. */
-function isPackageModule(folder: string, main: string): boolean {
-  const [name] = /^(?:@[\w.-]+\/)?[\w-][\w.-]*/.exec(main) ?? [];
-  const manifest = readTextIfExists(join(folder, "package.json")) ?? "";
-  return (
-    name !== undefined && (manifest.includes(`"${name}"`) || existsSync(join(folder, "node_modules", name)))
-  );
-}
-
-/** For a project that has only static assets, creates a Worker that serves them. */
-function planAssetsOnlyEntry({ file, config }: Source): EntryPlan {
-  const { assets } = config;
-  if (!isTable(assets))
-    return fail(`${file}: it has neither a main file nor assets, so there is nothing to limit`);
-  const folder = dirname(file);
-  const binding = typeof assets.binding === "string" ? assets.binding : "ASSETS";
-  const { main, text } = generateEntry(folder, { assets: binding });
-  return {
-    ...EMPTY_ENTRY_PLAN,
-    changes: [{ file: join(folder, main), before: undefined, after: text }],
-    config: [
-      { at: ["main"], value: main },
-      ...(assets.binding === undefined ? [{ at: ["assets", "binding"], value: binding }] : []),
-    ],
-    haveFiles: true,
-  };
-}
-
-/** Returns the package's classes that the main module must export for a deploy to succeed. */
-function getRequiredClasses({ config }: Source): readonly string[] {
-  const scopes = readScopes(config);
-  const isDeclared = (name: string): boolean => scopes.some(({ declared }) => declared.classes.has(name));
-  return ["KeyOwner", ...(isDeclared("RegionHub") ? ["RegionHub"] : [])];
-}
-
-/** Whether the main module exports `KeyOwner` and some module of the Worker calls a limiter. */
-function isAlreadyLimited(source: Source, entry: string, text: string): boolean {
-  let tree: SyntaxTree;
-  try {
-    tree = parseModule(entry, text);
-  } catch {
-    return false;
+  const mains = new Map<string, MainModule>();
+  for (const { table, at } of tables) {
+    if (!isTable(table) || typeof table.main !== "string") continue;
+    const { main = table.main, places = [] } = mains.get(normalize(table.main)) ?? {};
+    mains.set(normalize(main), { main, places: [...places, at] });
   }
-  return getExportNames(tree).includes("KeyOwner") && readModules(source).uncalled === undefined;
+  return [...mains.values()];
+}
+
+/** @param hasSeparateObjects whether another Worker exports the Durable Object classes */
+export function planEntries(source: Source, hasSeparateObjects: boolean): EntryPlan {
+  const folder = dirname(source.file);
+  const mains = listMainModules(source.config);
+  const isDeclared = (name: string): boolean =>
+    readScopes(source.config).some(({ declared }) => declared.classes.has(name));
+  const classes = hasSeparateObjects ? [] : ["KeyOwner", ...(isDeclared("RegionHub") ? ["RegionHub"] : [])];
+  if (mains.length === 0) return planFirstEntry(source, { classes, from: LEAN_ENTRY });
+  const changes: FileChange[] = [];
+  const config: ConfigChange[] = [];
+  const generatedMains: string[] = [];
+  for (const { main, places } of mains) {
+    const code = analyzeCode({ ...source, config: { main } });
+    const use = { classes, from: choosePackageEntry(source.config, code) };
+    const file = join(folder, main);
+    const plan = isFile(file)
+      ? planModule(folder, file, use, code)
+      : planPackageModule(source, main, code, use);
+    if (plan === "wrap") {
+      const handler = isFile(file) ? { beside: main } : { from: main };
+      const generated = generateEntry(folder, handler, use, generatedMains);
+      generatedMains.push(generated.main);
+      changes.push({ file: join(folder, generated.main), before: undefined, after: generated.text });
+      config.push(...places.map((at) => ({ at, value: generated.main })));
+    } else changes.push(...plan);
+  }
+  return { changes, config };
+}
+
+const PRESET_IMPORT = /^import\s(?!type\b)[^;]*?["']onecount(?:\/(?:hono|itty|live-page|worker))?["']/m;
+
+/** The classes must have the same plugins as the limiter that the project already uses, or that its rules need. */
+export function choosePackageEntry(config: Config, { modules = [] }: CodeAnalysis): string {
+  const texts = modules.map((module) => readFileSync(module, "utf8"));
+  const needsPlugins =
+    texts.some((text) => PRESET_IMPORT.test(text) || /\bKeyOwner\b[^;]*["']onecount["']/.test(text)) ||
+    readScopes(config).some(({ vars }) => /usage\\?":\s*true/.test(JSON.stringify(vars.RULES) ?? ""));
+  return needsPlugins && !texts.some((text) => /["']onecount\/core\b/.test(text)) ? "onecount" : LEAN_ENTRY;
+}
+
+/** Returns the edit of a main module, or `wrap` if a new module must wrap it. */
+export function planModule(
+  folder: string,
+  file: string,
+  use: PackageUse,
+  code: CodeAnalysis,
+  mayWrap = true,
+): readonly FileChange[] | "wrap" {
+  const before = readTextIfExists(file) ?? "";
+  const needsWrapping = code.usesPackage !== true || code.uncalled !== undefined;
+  const kind = needsWrapping ? recognizeHandler(file, folder) : undefined;
+  if (kind !== undefined) requireHandler(file, kind, use);
+  const tree = tryParseFile(file);
+  const hasOwnClass = tree && (getExportNames(tree).includes("KeyOwner") || isNameDeclared(tree, "KeyOwner"));
+  if (hasOwnClass && code.usesPackage !== true && use.classes.length > 0)
+    refuse(
+      `${file} has its own KeyOwner, which is also the name of Onecount's Durable Object class`,
+      "To keep Onecount's class in another Worker, run init again with --separate-objects.",
+    );
+  if (mayWrap && kind !== undefined && hasFragileImporters(folder, file, kind, code.modules ?? []))
+    return "wrap";
+  const edited = editEntry(file, before, { ...use, needsWrapping });
+  if ("problem" in edited)
+    return refuse(`${file} cannot be edited, because ${edited.problem}`, formatManualEdit(use));
+  return edited.text === before ? [] : [{ file, before, after: edited.text }];
+}
+
+const MODULES_GUIDE = "https://developers.cloudflare.com/workers/reference/migrate-to-module-workers/";
+
+/** Refuses unless the module exports a handler that `withRateLimit` is known to preserve. */
+function requireHandler(file: string, kind: HandlerKind, use: PackageUse): void {
+  switch (kind) {
+    case "object":
+    case "class":
+    case "app":
+      return;
+    case "no-fetch":
+      refuse(
+        `${file} has no fetch handler, so there is nothing to limit`,
+        "init limits HTTP requests. Run it in the Worker that receives them. To limit the calls that a scheduled job\nor a queue consumer makes, see docs/guides/call-an-api.md.",
+      );
+      return;
+    case "service-worker":
+      refuse(
+        `${file} uses the Service Worker syntax (addEventListener), which cannot export a Durable Object class`,
+        `Convert it to an ES module, and run init again:\n${MODULES_GUIDE}\n\n${PROXY_ADVICE}`,
+      );
+      return;
+    case "no-default":
+      refuse(
+        `${file} has no default export, so init found no fetch handler to limit`,
+        `If "main" names the wrong file, correct it. If a library calls addEventListener, convert the Worker to an\nES module: ${MODULES_GUIDE}\n\n${PROXY_ADVICE}`,
+      );
+      return;
+    case "unparsable":
+      refuse(`${file} cannot be parsed`, `Fix its syntax errors, and run init again.\n\n${PROXY_ADVICE}`);
+      return;
+    case "unknown":
+      refuse(`init does not recognize the default export of ${file}`, formatManualEdit(use));
+  }
+}
+
+const formatManualEdit = ({ from }: PackageUse): string =>
+  [
+    "If the default export is an object or a class with a fetch handler, wrap it yourself:",
+    "",
+    `  import { withRateLimit } from "${from}";`,
+    "  export default withRateLimit(handler);",
+    "",
+    "Then run init again, and it will add the rest.",
+    "",
+    PROXY_ADVICE,
+  ].join("\n");
+
+/** Handles a `main` that is not a file of the project, such as `@tanstack/react-start/server-entry`. */
+function planPackageModule(
+  { file }: Source,
+  main: string,
+  code: CodeAnalysis,
+  use: PackageUse,
+): readonly FileChange[] | "wrap" {
+  const folder = dirname(file);
+  const [name] = /^(?:@[\w.-]+\/)?[\w-][\w.-]*/.exec(main) ?? [];
+  const isPackage =
+    name !== undefined &&
+    (name in readManifest(folder).packages || findInstalledPackage(folder, name) !== undefined);
+  if (!isPackage)
+    return refuse(
+      `${file} names the main module ${main}, which does not exist`,
+      `Correct "main". If a build generates this file, it must not be edited.\n\n${PROXY_ADVICE}`,
+    );
+  // TanStack Start uses the project's src/server.ts in place of its own entry.
+  const [own] = code.modules ?? [];
+  return own === undefined ? "wrap" : planModule(folder, join(folder, "src/server.ts"), use, code, false);
+}
+
+/** Creates the main module of a project that has only static assets, or whose adapter supplies a default one. */
+function planFirstEntry({ file, config }: Source, use: PackageUse): EntryPlan {
+  const folder = dirname(file);
+  const assets = isTable(config.assets) ? config.assets : {};
+  const isAstro = hasAstroEntry(folder);
+  const binding = typeof assets.binding === "string" ? assets.binding : "ASSETS";
+  const handler: HandlerSource = isAstro ? { from: ASTRO.entry } : { binding };
+  const { main, text } = generateEntry(folder, handler, use);
+  // An environment that has its own `assets` does not inherit the binding.
+  const bindings = readScopes(config).flatMap(({ assets }) =>
+    assets === undefined || isAstro || assets.binding === binding
+      ? []
+      : [{ at: [...assets.at.map(String), "binding"], value: binding }],
+  );
+  return {
+    changes: [{ file: join(folder, main), before: undefined, after: text }],
+    config: [{ at: ["main"], value: main }, ...bindings],
+  };
 }

@@ -2,6 +2,7 @@
  * Edits a Worker's main module: wraps its default export in the limiter and exports the Durable Object
  * classes.
  */
+import { getErrorMessage } from "../terminal/run.ts";
 import {
   type DefaultExport,
   getExportNames,
@@ -10,77 +11,71 @@ import {
   parseModule,
   type Statement,
   type SyntaxTree,
-  usesLimiter,
 } from "./code.ts";
-import { wrapExportedClass } from "./entry-class.ts";
 import { applyEdits, detectLineEnding, type TextEdit } from "./layout.ts";
 
 /** The edited source, or the reason why the user must make the edit manually. */
 export type EditResult = { readonly text: string } | { readonly problem: string };
 
-/**
- * @param classes the Durable Object classes that the configuration declares
- * @param isLimited whether another module already applies the limiter
- */
+export interface EntryEdit {
+  /** The Durable Object classes that the module must export. */
+  readonly classes: readonly string[];
+  /** Whether the default export must be wrapped. */
+  readonly needsWrapping: boolean;
+  /** The entry of the package to import from. */
+  readonly from: string;
+}
+
 export function editEntry(
   file: string,
   text: string,
-  classes: readonly string[],
-  isLimited: boolean,
+  { classes, needsWrapping, from }: EntryEdit,
 ): EditResult {
   let tree: SyntaxTree;
   try {
     tree = parseModule(file, text);
   } catch (error) {
-    return { problem: `it cannot be read: ${String(error instanceof Error ? error.message : error)}` };
+    return { problem: `it cannot be parsed: ${getErrorMessage(error)}` };
   }
   const exported = getExportNames(tree);
   const missing = classes.filter((name) => !exported.includes(name));
-  const needsWrapping = !isLimited && !usesLimiter(tree);
   if (missing.length === 0 && !needsWrapping) return { text };
   if (
     missing.includes("RegionHub") &&
     exported.includes("KeyOwner") &&
     isNameDeclared(tree, "createKeyOwner")
   )
-    return { problem: "it needs a RegionHub from createRegionHub, with the same plug-ins as its KeyOwner" };
-  const wrapEdits = needsWrapping ? wrapDefaultExport(tree, text, /\.[cm]?tsx?$/.test(file)) : [];
+    return { problem: "it needs a RegionHub from createRegionHub, with the same plugins as its KeyOwner" };
+  const wrapEdits = needsWrapping ? wrapDefaultExport(tree, text) : [];
   if ("problem" in wrapEdits) return wrapEdits;
   const lineEnd = detectLineEnding(text);
   const style = detectCodeStyle(tree, text);
-  const from = `from ${style.quote}${importsCore(tree) ? "onecount/core" : "onecount"}${style.quote}${style.end}`;
+  const clause = `from ${style.quote}${from}${style.quote}${style.end}`;
   const lines = [
-    ...(needsWrapping ? [`import { withRateLimit } ${from}`] : []),
-    ...(missing.length > 0 ? [`export { ${missing.join(", ")} } ${from}`] : []),
+    ...(needsWrapping ? [`import { withRateLimit } ${clause}`] : []),
+    ...(missing.length > 0 ? [`export { ${missing.join(", ")} } ${clause}`] : []),
   ];
   const lastImport = tree.program.body.filter(({ type }) => type === "ImportDeclaration").at(-1);
+  const importsEnd = findLineEnd(text, lastImport?.end ?? 0);
+  const isMidLine = /[^\r\n]/.test(text[importsEnd] ?? "");
   const importEdit: TextEdit =
     lastImport === undefined
       ? { start: findImportOffset(tree, text), text: [...lines, "", ""].join(lineEnd) }
-      : { start: findLineEnd(text, lastImport.end ?? 0), text: ["", ...lines].join(lineEnd) };
+      : { start: importsEnd, text: ["", ...lines, ...(isMidLine ? [""] : [])].join(lineEnd) };
   return { text: applyEdits(text, [importEdit, ...wrapEdits]) };
 }
 
-/** A module that uses the core must not get a preset's classes, which contain every plug-in. */
-const importsCore = ({ program }: SyntaxTree): boolean =>
-  program.body.some(
-    (statement) =>
-      statement.type === "ImportDeclaration" && /^onecount\/core(?:\/|$)/.test(statement.source.value),
-  );
-
 const NO_DEFAULT_EXPORT = {
-  problem: "it has no `export default`, which withRateLimit takes",
+  problem: "it has no default export",
 } as const;
 
 function wrapDefaultExport(
   tree: SyntaxTree,
   text: string,
-  isTypeScript: boolean,
 ): readonly TextEdit[] | { readonly problem: string } {
-  if (isNameDeclared(tree, "withRateLimit")) return { problem: "it has a withRateLimit of its own" };
+  if (isNameDeclared(tree, "withRateLimit")) return { problem: "it already uses the name withRateLimit" };
   for (const statement of tree.program.body) {
-    if (statement.type === "ExportDefaultDeclaration")
-      return wrapDefaultDeclaration(tree, text, statement, isTypeScript);
+    if (statement.type === "ExportDefaultDeclaration") return wrapDefaultDeclaration(tree, text, statement);
     if (statement.type === "ExportNamedDeclaration") {
       const specifier = statement.specifiers.find(({ exported }) => getSpecifierName(exported) === "default");
       if (specifier !== undefined) return wrapNamedDefault(tree, text, statement, specifier);
@@ -93,21 +88,26 @@ function wrapDefaultDeclaration(
   tree: SyntaxTree,
   text: string,
   statement: DefaultExport,
-  isTypeScript: boolean,
 ): readonly TextEdit[] | { readonly problem: string } {
   const { declaration } = statement;
   const [start, end] = [declaration.start ?? 0, declaration.end ?? 0];
-  if (declaration.type === "ClassDeclaration")
-    return wrapExportedClass(tree, text, declaration, statement, isTypeScript);
-  if (declaration.type === "Identifier") {
-    const classNode = tree.program.body.find(
-      (other) => other.type === "ClassDeclaration" && other.id?.name === declaration.name,
-    );
-    if (classNode?.type === "ClassDeclaration")
-      return wrapExportedClass(tree, text, classNode, statement, isTypeScript);
+  // The rest of the module may refer to a named class, so its declaration must remain a statement.
+  if (declaration.type === "ClassDeclaration" && declaration.id) {
+    const lineEnd = detectLineEnding(text);
+    const exported = `export default withRateLimit(${declaration.id.name})${detectCodeStyle(tree, text).end}`;
+    const keywords = /export\s+default\s+/.exec(text.slice(statement.start ?? 0));
+    const keywordsAt = (statement.start ?? 0) + (keywords?.index ?? 0);
+    return [
+      { start: keywordsAt, end: keywordsAt + (keywords?.[0].length ?? 0), text: "" },
+      { start: end, text: lineEnd + lineEnd + exported },
+    ];
   }
-  if (declaration.type === "FunctionDeclaration" || declaration.type === "TSDeclareFunction")
-    return { problem: "its default export is a function, which no Worker has" };
+  if (declaration.type === "ClassDeclaration")
+    return [
+      { start, text: "withRateLimit(" },
+      // Unlike a declaration, an expression would continue on the next line.
+      { start: end, text: ");" },
+    ];
   return [
     { start, text: "withRateLimit(" },
     { start: end, text: ")" },
@@ -125,9 +125,10 @@ function wrapNamedDefault(
 ): readonly TextEdit[] | { readonly problem: string } {
   if (specifier.type !== "ExportSpecifier") return NO_DEFAULT_EXPORT;
   const { quote, end } = detectCodeStyle(tree, text);
-  const name = statement.source === null || statement.source === undefined ? specifier.local.name : "site";
-  if (name === "site" && isNameDeclared(tree, name))
-    return { problem: "its default export comes from another module" };
+  const name = statement.source
+    ? ["handler", "appHandler"].find((candidate) => !isNameDeclared(tree, candidate))
+    : specifier.local.name;
+  if (name === undefined) return { problem: "it already uses the names handler and appHandler" };
   const lineEnd = detectLineEnding(text);
   const others = statement.specifiers.filter((other) => other !== specifier);
   const otherExports = others.map((other) => text.slice(other.start ?? 0, other.end ?? 0)).join(", ");
@@ -136,9 +137,16 @@ function wrapNamedDefault(
   const lines = [
     ...(statement.source ? [`import ${imported}${source}${end}`] : []),
     ...(otherExports === "" ? [] : [`export { ${otherExports} }${source}${end}`]),
-    `export default withRateLimit(${name})${end}`,
   ];
-  return [{ start: statement.start ?? 0, end: statement.end ?? 0, text: lines.join(lineEnd) }];
+  const exported = `export default withRateLimit(${name})${end}`;
+  const range = { start: statement.start ?? 0, end: statement.end ?? 0 };
+  const last = tree.program.body.at(-1);
+  if (statement.source || statement === last) return [{ ...range, text: [...lines, exported].join(lineEnd) }];
+  // An export list may precede the declaration that it names, but a call may not.
+  return [
+    { ...range, text: lines.join(lineEnd) },
+    { start: findLineEnd(text, last?.end ?? 0), text: lineEnd + exported },
+  ];
 }
 
 /** Detects the module's quote character and its statement terminator (a semicolon or nothing). */
@@ -148,18 +156,22 @@ export function detectCodeStyle(
 ): { readonly quote: string; readonly end: string } {
   const [, quote] = /(["'])(?:(?!\1)[^\n])*\1/.exec(text.slice(program.body[0]?.start ?? 0)) ?? [];
   const first = program.body.find(
-    ({ type }) => type !== "FunctionDeclaration" && type !== "ClassDeclaration",
+    (statement) =>
+      !/^(?:Function|Class|TSInterface)Declaration$/.test(
+        ("declaration" in statement && statement.declaration?.type) || statement.type,
+      ),
   );
   const omitsSemicolons = first !== undefined && text[(first.end ?? 0) - 1] !== ";";
   return { quote: quote ?? '"', end: omitsSemicolons ? "" : ";" };
 }
 
+/** Skips a comment that ends a statement's line. Other code on the same line is not skipped. */
 function findLineEnd(text: string, offset: number): number {
-  const [rest = ""] = /^[^\r\n]*/.exec(text.slice(offset)) ?? [];
+  const [rest = ""] = /^[ \t]*(?:\/\/[^\r\n]*|\/\*.*?\*\/[ \t]*)?(?=[\r\n]|$)/.exec(text.slice(offset)) ?? [];
   return offset + rest.length;
 }
 
-/** Comments that have to stand before all code: `#!`, `/// <reference …>`, `// @ts-…`, `/* eslint-… *\/` and licences. */
+/** Comments that must precede all code: `#!`, `/// <reference …>`, `// @ts-…`, `/* eslint-… *\/` and licences. */
 const HEADER_COMMENT = /^(?:\/|!|\s*(?:@ts-|@jsx|@license|eslint-|biome-|oxlint-|prettier-))/;
 
 /** Returns the offset at which to insert the first import into a module that has none. */

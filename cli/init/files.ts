@@ -5,6 +5,7 @@ import {
   chownSync,
   constants,
   existsSync,
+  lstatSync,
   mkdirSync,
   readFileSync,
   realpathSync,
@@ -35,66 +36,68 @@ const BOM = "\ufeff";
 const hasBom = (bytes: Buffer): boolean => bytes.toString("utf8", 0, 3) === BOM;
 
 /**
- * A change that has been written to the temporary file `fresh`, but not yet renamed to `target`. `old` is the
- * previous content, for rollback.
+ * Writes all changes. If one fails, restores every file and exits with a one-line error.
+ * @returns a function that restores every file
  */
-interface StagedFile {
-  readonly target: string;
-  readonly fresh: string;
-  readonly old: Buffer | undefined;
-  /** The outermost directory that was created for the file, if any. */
-  readonly folder: string | undefined;
-}
-
-/** Writes all changes. If one fails, restores every file and exits with a one-line error. */
-export function writeChanges(changes: readonly FileChange[]): void {
-  const staged: StagedFile[] = [];
-  const committed: StagedFile[] = [];
+export function writeChanges(changes: readonly FileChange[]): () => void {
+  const undoSteps: (() => void)[] = [];
+  const undo = (): void => {
+    for (const step of undoSteps.splice(0).reverse()) step();
+  };
   let currentPath = "";
   try {
-    for (const change of changes) {
+    // Everything that can be refused happens before the first file is replaced.
+    const commits = changes.map((change) => {
       currentPath = change.file;
-      staged.push(stageFile(change));
-    }
-    for (const stagedFile of staged) {
-      currentPath = stagedFile.target;
-      renameSync(stagedFile.fresh, stagedFile.target);
-      committed.push(stagedFile);
+      return { file: change.file, commit: stageFile(change, undoSteps) };
+    });
+    for (const { file, commit } of commits) {
+      currentPath = file;
+      commit();
     }
   } catch (error) {
-    for (const { target, old } of committed)
-      if (old === undefined) rmSync(target, { force: true });
-      else writeFileSync(target, old);
-    for (const { folder } of staged)
-      if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
-    fail(`cannot write ${currentPath}: ${getErrorMessage(error)}; nothing is changed`);
-  } finally {
-    for (const { fresh } of staged) rmSync(fresh, { force: true });
+    undo();
+    fail(`cannot write ${currentPath}: ${getErrorMessage(error)}. Nothing was changed.`);
   }
+  return undo;
 }
 
-/** Writes the new text to a temporary file next to the target, with the target's owner and permissions. */
-function stageFile({ file, before, after, secret }: FileChange): StagedFile {
+/**
+ * Writes the new text to a temporary file next to the target, with the target's owner and permissions. Each
+ * step is recorded in `undoSteps` before the next one can fail.
+ * @returns a function that replaces the target
+ */
+function stageFile({ file, before, after, secret }: FileChange, undoSteps: (() => void)[]): () => void {
+  const writeTemporary = (target: string, text: string, mode: number): string => {
+    const path = `${target}.onecount-${process.pid}`;
+    undoSteps.push(() => rmSync(path, { force: true }));
+    writeFileSync(path, text, { flag: "wx", mode });
+    return path;
+  };
   if (before === undefined) {
-    if (existsSync(file)) throw new Error("it was made meanwhile");
+    if (lstatSync(file, { throwIfNoEntry: false }) !== undefined) throw new Error("it already exists");
     const folder = mkdirSync(dirname(file), { recursive: true });
-    const tempPath = getTempPath(file);
-    writeFileSync(tempPath, after, { flag: "wx", mode: secret === undefined ? 0o666 : 0o600 });
-    return { target: file, fresh: tempPath, old: undefined, folder };
+    if (folder !== undefined) undoSteps.push(() => rmSync(folder, { recursive: true, force: true }));
+    const temporary = writeTemporary(file, after, secret === undefined ? 0o666 : 0o600);
+    return () => {
+      renameSync(temporary, file);
+      undoSteps.push(() => rmSync(file, { force: true }));
+    };
   }
   // Edit the target of a symbolic link, so that the link is preserved.
   const target = realpathSync(file);
   accessSync(target, constants.W_OK);
   const old = readFileSync(target);
   const bom = hasBom(old) ? BOM : "";
-  if (old.toString("utf8") !== bom + before) throw new Error("it was changed meanwhile");
+  if (old.toString("utf8") !== bom + before) throw new Error("another program has changed it");
   const { mode, uid, gid } = statSync(target);
-  const tempPath = getTempPath(target);
-  writeFileSync(tempPath, bom + after, { flag: "wx" });
-  const tempStats = statSync(tempPath);
-  if (tempStats.uid !== uid || tempStats.gid !== gid) chownSync(tempPath, uid, gid);
-  chmodSync(tempPath, mode);
-  return { target, fresh: tempPath, old, folder: undefined };
+  // The text may contain secrets, so the file is private until it has the target's owner.
+  const temporary = writeTemporary(target, bom + after, 0o600);
+  const written = statSync(temporary);
+  if (written.uid !== uid || written.gid !== gid) chownSync(temporary, uid, gid);
+  chmodSync(temporary, mode);
+  return () => {
+    renameSync(temporary, target);
+    undoSteps.push(() => writeFileSync(target, old));
+  };
 }
-
-const getTempPath = (file: string): string => `${file}.onecount-${process.pid}`;

@@ -37,7 +37,7 @@ export function planKeySecret(folder: string, root: string = folder): SecretPlan
   if (isCommitted(root, join(relative(root, folder), name)))
     return {
       changes: [],
-      note: `${name} is in git, so no ${SECRET_NAME} is written there; take it out with: git rm --cached ${name}`,
+      note: `${name} is tracked by git, so no ${SECRET_NAME} was added to it. To untrack it, run: git rm --cached ${name}`,
     };
   const secret = randomBytes(32).toString("hex");
   const file = join(folder, name);
@@ -52,7 +52,7 @@ const hasSecret = (text: string): boolean => /^\s*(?:export\s+)?KEY_SECRET\s*[=:
  * Runs a git command whose exit code means yes or no. Returns `undefined` if git is missing or the directory
  * is not in a repository.
  */
-function queryGit(folder: string, ...args: string[]): boolean | undefined {
+export function queryGit(folder: string, ...args: string[]): boolean | undefined {
   const { status } = spawnSync("git", args, { cwd: folder || ".", stdio: "ignore" });
   return status === 0 ? true : status === 1 ? false : undefined;
 }

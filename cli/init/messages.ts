@@ -1,8 +1,10 @@
 /** The output of `onecount init`: the changes as a diff, and the closing message. */
 import { createTwoFilesPatch, FILE_HEADERS_ONLY } from "diff";
 import type { FileChange } from "./files.ts";
+import { quoteForShell } from "./locate.ts";
 import type { InitPlan } from "./project.ts";
-import type { SampleRequests } from "./starter-rule.ts";
+import { INIT_COMMAND } from "./refusal.ts";
+import { DEMO_LIMIT } from "./starter-rule.ts";
 
 /** Formats a change as a unified diff. */
 export function formatDiff({ file, before, after, secret }: FileChange): string {
@@ -22,21 +24,32 @@ export function formatDiff({ file, before, after, secret }: FileChange): string 
   );
 }
 
-/**
- * Formats the closing message: where the rules are, how to see a 429, and how to set the production secret.
- */
-export const formatNextSteps = ({ rulesIn, options, dev, sample }: InitPlan, hasChanges: boolean): string =>
-  [
-    hasChanges
-      ? `The Worker has a limiter now, and its rules are in ${rulesIn}.`
-      : `Nothing to change: the Worker has a limiter, and its rules are in ${rulesIn}.`,
-    ...(sample === undefined
+/** Formats the closing message: how to see a 429, how to limit real paths, and what to do before a deploy. */
+export function formatNextSteps(plan: InitPlan): string {
+  const { folder, rulesIn, changes, dev, demoPath, deploySteps } = plan;
+  const url = `http://localhost:${dev.port}${demoPath}`;
+  const sections = [
+    changes.length > 0
+      ? `Rate limiting is set up. The rules are in ${rulesIn}.`
+      : `Nothing to change. The Worker is already rate limited, and the rules are in ${rulesIn}.`,
+    folder === "." ? [] : `Run the following commands in ${quoteForShell(folder)}.`,
+    demoPath === undefined
       ? []
-      : [
-          `To see a 429, run \`${dev.command}\`, and in another terminal: ${formatCurlLoop(sample, dev.port)}`,
-        ]),
-    `Before you deploy, give it a secret of its own: npx wrangler secret put KEY_SECRET${options}`,
-  ].join("\n");
+      : `The trial rule "demo" limits only ${demoPath}. To see a 429, run \`${dev.command}\`, and in another terminal:
+  for i in $(seq ${DEMO_LIMIT + 2}); do curl -s -o /dev/null -w '%{http_code} ' ${url}; done`,
+    formatShadowAdvice(plan),
+    deploySteps.length === 0
+      ? []
+      : ["Before you deploy:", ...deploySteps.map((step) => `  - ${step}`)].join("\n"),
+  ];
+  return sections.flat().join("\n\n");
+}
 
-const formatCurlLoop = ({ path, times }: SampleRequests, port: number): string =>
-  `for i in $(seq ${times}); do curl -s -o /dev/null -w '%{http_code} ' 'http://localhost:${port}${path}'; done`;
+function formatShadowAdvice({ shadowRules, demoPath }: InitPlan): string | readonly string[] {
+  if (shadowRules.length > 0)
+    return `In shadow mode, which counts requests but rejects none: ${shadowRules.join(", ")}.
+To enforce a rule, check its limit and change its mode from "shadow" to "enforce".`;
+  if (demoPath === undefined) return [];
+  return `To add a rule for a real path, run: ${INIT_COMMAND} --path /login
+It starts in shadow mode, and rejects nothing until you change its mode to "enforce".`;
+}

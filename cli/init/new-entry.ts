@@ -1,6 +1,11 @@
 /** Generates a main module for a project that has none, or whose main module is not edited in place. */
 import { existsSync } from "node:fs";
 import { basename, join } from "node:path";
+import { readTextIfExists } from "./files.ts";
+import { refuse } from "./refusal.ts";
+
+/** The entry without plugins, which adds the least code to a Worker. */
+export const LEAN_ENTRY = "onecount/core";
 
 export interface GeneratedEntry {
   /** The module's path, as it appears in the configuration's `main`. */
@@ -14,71 +19,87 @@ export type HandlerSource =
   | { readonly beside: string }
   /** A Worker that a package provides. */
   | { readonly from: string }
-  /** The static assets, through the binding of this name. */
-  | { readonly assets: string }
+  /** The static assets or another Worker, through the binding of this name. */
+  | { readonly binding: string }
   /** A placeholder handler, because the project has no code yet. */
   | "hello";
 
-const TYPESCRIPT_EXTENSION = /\.[cm]?tsx?$/;
-
-export function generateEntry(folder: string, handler: HandlerSource): GeneratedEntry {
-  // Match the language of the wrapped module. A TypeScript module that imports a JavaScript one would fail to
-  // compile for lack of types.
-  const isTypeScript =
-    typeof handler === "object" && "beside" in handler
-      ? TYPESCRIPT_EXTENSION.test(handler.beside)
-      : existsSync(join(folder, "tsconfig.json"));
-  const extension = isTypeScript ? "ts" : "js";
-  if (handler === "hello")
-    return { main: `src/index.${extension}`, text: renderEntry(handler, isTypeScript) };
-  const [, directory = ""] =
-    "beside" in handler
-      ? (/^(.*\/)/.exec(handler.beside) ?? [])
-      : existsSync(join(folder, "src"))
-        ? ["", "src/"]
-        : [];
-  const names = ["worker", "limited-worker"].map((name) => `${directory}${name}.${extension}`);
-  const main = names.find((name) => !existsSync(join(folder, name))) ?? names[0] ?? "";
-  return { main, text: renderEntry(handler, isTypeScript) };
+/** What a main module takes from the package. */
+export interface PackageUse {
+  /** The Durable Object classes that it must export. */
+  readonly classes: readonly string[];
+  /** The entry to import from. */
+  readonly from: string;
 }
 
-function renderEntry(handler: HandlerSource, isTypeScript: boolean): string {
-  const onecountLines = [
-    'import { withRateLimit } from "onecount";',
-    'export { KeyOwner } from "onecount";',
-    "",
+const TYPESCRIPT_EXTENSION = /\.[cm]?tsx?$/;
+
+/** @param taken the paths of the other modules that are being generated */
+export function generateEntry(
+  folder: string,
+  handler: HandlerSource,
+  use: PackageUse,
+  taken: readonly string[] = [],
+): GeneratedEntry {
+  const beside = typeof handler === "object" && "beside" in handler ? handler.beside : undefined;
+  const tsconfig = readTextIfExists(join(folder, "tsconfig.json"));
+  // Match the language of the wrapped module. A TypeScript module that imports a JavaScript one would fail to
+  // compile for lack of types.
+  const isTypeScript = beside === undefined ? tsconfig !== undefined : TYPESCRIPT_EXTENSION.test(beside);
+  const extension = isTypeScript ? "ts" : "js";
+  const text = renderEntry(handler, use, isTypeScript, /"node(?:1\d|2\d|next)"/i.test(tsconfig ?? ""));
+  if (handler === "hello") return { main: `src/index.${extension}`, text };
+  const directory = beside?.replace(/[^/]*$/, "") ?? (existsSync(join(folder, "src")) ? "src/" : "");
+  const stems = ["worker", "limited-worker", `limited-${basename(beside ?? "index").replace(/\.\w+$/, "")}`];
+  // A module of the same name with another extension, or a folder, would make imports ambiguous.
+  const isFree = (stem: string): boolean =>
+    ["", ".ts", ".tsx", ".js", ".jsx"].every((ending) => {
+      const path = directory + stem + ending;
+      return !existsSync(join(folder, path)) && !taken.includes(path);
+    });
+  const stem =
+    stems.find(isFree) ??
+    refuse(
+      `a new main module is needed in ${join(folder, directory)}, but the names ${stems.join(", ")} are taken`,
+      "Rename one of these files, and run init again.",
+    );
+  return { main: `${directory}${stem}.${extension}`, text };
+}
+
+/** @param needsExtensions whether TypeScript resolves imports as Node does */
+export function renderEntry(
+  handler: HandlerSource,
+  { classes, from }: PackageUse,
+  isTypeScript = false,
+  needsExtensions = false,
+): string {
+  const header = [
+    `import { withRateLimit } from "${from}";`,
+    ...(classes.length === 0 ? [] : [`export { ${classes.join(", ")} } from "${from}";`]),
   ];
-  if (handler === "hello")
-    return joinLines(
-      ...onecountLines,
-      "export default withRateLimit({",
-      '  fetch: () => new Response("hello\\n"),',
-      "});",
+  const wrapFunction = (fetch: string): string =>
+    joinLines(...header, "", "export default withRateLimit({", `  fetch: ${fetch},`, "});");
+  const wrapModule = (path: string, ...exports: string[]): string =>
+    joinLines(
+      `import handler from "${path}";`,
+      ...header,
+      ...exports,
+      "",
+      "export default withRateLimit(handler);",
     );
+  if (handler === "hello") return wrapFunction('() => new Response("hello\\n")');
+  if ("from" in handler) return wrapModule(handler.from);
   if ("beside" in handler) {
-    // TypeScript and bundlers resolve the import without its extension.
-    const from = `./${basename(handler.beside).replace(TYPESCRIPT_EXTENSION, "")}`;
-    const [first = "", ...others] = onecountLines;
-    const headerLines = [`import site from "${from}";`, first, `export * from "${from}";`, ...others];
-    return joinLines(...headerLines, "export default withRateLimit(site);");
+    const name = basename(handler.beside).replace(/\.tsx?$/, needsExtensions ? ".js" : "");
+    const path = `./${name.replace(/\.([cm])ts$/, ".$1js")}`;
+    return wrapModule(path, `export * from "${path}";`);
   }
-  if ("from" in handler)
-    return joinLines(
-      `import site from "${handler.from}";`,
-      ...onecountLines,
-      "export default withRateLimit(site);",
-    );
   // Use only types that a front-end project has too, because the Workers types may not have been generated
   // yet.
   const parameters = isTypeScript
-    ? `request: Request, env: { ${handler.assets}: { fetch: typeof fetch } }`
+    ? `request: Request, env: { ${handler.binding}: { fetch: typeof fetch } }`
     : "request, env";
-  return joinLines(
-    ...onecountLines,
-    "export default withRateLimit({",
-    `  fetch: (${parameters}) => env.${handler.assets}.fetch(request),`,
-    "});",
-  );
+  return wrapFunction(`(${parameters}) => env.${handler.binding}.fetch(request)`);
 }
 
 const joinLines = (...lines: readonly string[]): string => `${lines.join("\n")}\n`;

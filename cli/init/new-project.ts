@@ -1,21 +1,38 @@
 /** Creates a minimal Worker in a directory that has none. */
 import { existsSync } from "node:fs";
-import { basename, join, resolve } from "node:path";
-import { isTable } from "../../shared/rules/rule-schema.ts";
-import { fail } from "../terminal/run.ts";
-import { type FileChange, readTextIfExists } from "./files.ts";
-import { generateEntry } from "./new-entry.ts";
+import { basename, resolve } from "node:path";
+import { readManifest } from "../terminal/manifest.ts";
+import { listEntries, listFolders } from "../terminal/project-files.ts";
+import type { WranglerFeatures } from "../terminal/wrangler-version.ts";
+import type { FileChange } from "./files.ts";
+import { generateEntry, type PackageUse } from "./new-entry.ts";
+import { refuse } from "./refusal.ts";
 
 const CONFIG_FILE = "wrangler.jsonc";
 
 /**
  * Astro's adapter generates a configuration on every build, based on the project's own if there is one.
- * `entry` is the main module that it deploys.
+ * `entry` is the main module that it deploys. Versions before `since` build a `_worker.js` instead.
  */
-const ASTRO = { adapter: "@astrojs/cloudflare", entry: "@astrojs/cloudflare/entrypoints/server" } as const;
+export const ASTRO = {
+  adapter: "@astrojs/cloudflare",
+  entry: "@astrojs/cloudflare/entrypoints/server",
+  since: 13,
+} as const;
+
+export function hasAstroEntry(folder: string): boolean {
+  const range = readManifest(folder).packages[ASTRO.adapter];
+  return range !== undefined && !(Number(/\d+/.exec(String(range))?.[0]) < ASTRO.since);
+}
 
 /** Recent enough for a Worker to find its own Durable Objects without a binding. */
-const COMPATIBILITY_DATE = "2026-01-01";
+const RECENT_DATE = "2026-01-01";
+/** A date that the runtime of the oldest supported Wrangler knows. */
+const OLD_DATE = "2025-08-01";
+
+/** An older runtime cannot honor a newer date. */
+export const chooseCompatibilityDate = ({ ctxExports }: WranglerFeatures): string =>
+  ctxExports ? RECENT_DATE : OLD_DATE;
 
 export interface NewProject {
   /** The path of the configuration file. `config` is its content before the limiter is added. */
@@ -24,51 +41,43 @@ export interface NewProject {
   readonly entry: FileChange;
 }
 
-/**
- * Exits with a one-line error if the directory holds an existing project that Wrangler must first turn into a
- * Worker.
- */
-export function scaffoldProject(folder: string): NewProject {
-  const noConfigMessage = `there is no ${CONFIG_FILE}, wrangler.json or wrangler.toml here or in a folder above`;
-  const text = readTextIfExists(join(folder, "package.json"));
-  if (text === undefined) return fail(`${noConfigMessage}, and no package.json here`);
-  const manifest = parseManifest(text);
-  const isAstro = isTable(manifest.dependencies) && ASTRO.adapter in manifest.dependencies;
-  const existingSource = ["src", "app", "pages", "public", "index.html"].find((name) =>
-    existsSync(join(folder, name)),
-  );
-  const hasBuildScript = isTable(manifest.scripts) && manifest.scripts.build !== undefined;
-  if (!isAstro && (existingSource !== undefined || hasBuildScript))
-    return fail(
-      `${noConfigMessage}; \`npx wrangler setup\` makes a Worker of this project, and then this command limits it`,
+const PROJECT_FILE = /\.(?:[cm]?[jt]sx?|html|py|rs|go|vue|svelte|astro)$/;
+
+/** Plans a Worker in the current folder. Refuses if the folder holds a project that is not a Worker yet. */
+export function scaffoldProject(use: PackageUse, features: WranglerFeatures): NewProject {
+  const problem = `there is no ${CONFIG_FILE}, wrangler.json or wrangler.toml in this folder or above it`;
+  if (!existsSync("package.json"))
+    refuse(
+      `${problem}, and no package.json here`,
+      "Run init in your Worker's folder. To start a new Worker here, first run: npm init -y",
     );
-  const entry = generateEntry(folder, isAstro ? { from: ASTRO.entry } : "hello");
-  const $schema = "node_modules/wrangler/config-schema.json";
+  const { name, scripts } = readManifest(".");
+  const isAstro = hasAstroEntry(".");
+  const hasCode =
+    scripts.build !== undefined ||
+    ["src", "app", "pages", "public"].some((folder) => existsSync(folder)) ||
+    listFolders(".").some((folder) => listEntries(folder).some((entry) => PROJECT_FILE.test(entry.name)));
+  if (!isAstro && hasCode)
+    refuse(
+      problem,
+      "This project is not a Worker yet. Run `npx wrangler setup` to make it one, and run init again.",
+    );
+  const entry = generateEntry("", isAstro ? { from: ASTRO.entry } : "hello", use);
   return {
-    file: join(folder, CONFIG_FILE),
+    file: CONFIG_FILE,
     config: {
-      $schema,
-      name: toWorkerName(manifest.name, folder),
+      $schema: "node_modules/wrangler/config-schema.json",
+      name: toWorkerName(name),
       main: entry.main,
-      compatibility_date: COMPATIBILITY_DATE,
+      compatibility_date: chooseCompatibilityDate(features),
     },
-    entry: { file: join(folder, entry.main), before: undefined, after: entry.text },
+    entry: { file: entry.main, before: undefined, after: entry.text },
   };
 }
 
-export function parseManifest(text: string): Readonly<Record<string, unknown>> {
-  try {
-    const manifest: unknown = JSON.parse(text);
-    return isTable(manifest) ? manifest : {};
-  } catch {
-    // npm reports an invalid package.json itself.
-    return {};
-  }
-}
-
 /** Returns a name that Wrangler accepts: letters, digits and dashes. */
-function toWorkerName(name: unknown, folder: string): string {
-  const rawName = typeof name === "string" ? name.replace(/^@[^/]*\//, "") : basename(resolve(folder));
+function toWorkerName(name: unknown): string {
+  const rawName = typeof name === "string" ? name.replace(/^@[^/]*\//, "") : basename(resolve("."));
   const sanitized = rawName
     .toLowerCase()
     .replace(/[^a-z0-9]+/g, "-")

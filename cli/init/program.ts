@@ -1,39 +1,72 @@
 /**
- * Supports projects whose configuration is a program, `cloudflare.config.ts`. The Worker's code is edited,
- * but the user must edit the program.
+ * Supports projects whose configuration is a program, `cloudflare.config.ts`. The user edits the program, and
+ * `init` then edits the Worker's code.
  */
-import { dirname, join } from "node:path";
-import { parseModule } from "./code.ts";
-import { EMPTY_ENTRY_PLAN, type EntryPlan, type ManualStep } from "./entries.ts";
-import { editEntry } from "./entry-edit.ts";
+import { dirname, join, relative } from "node:path";
+import { analyzeCode, resolveImport } from "../check/bundled.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
+import { tryParseFile } from "./code.ts";
+import { buildWranglerDev } from "./dev.ts";
+import { planModule } from "./entries.ts";
 import { readTextIfExists } from "./files.ts";
-import { findRoutes } from "./routes.ts";
+import { planKeySecret } from "./key-secret.ts";
+import { LEAN_ENTRY } from "./new-entry.ts";
+import type { InitPlan } from "./project.ts";
+import { refuse } from "./refusal.ts";
+import { buildDemoRule, DEMO_PATH } from "./starter-rule.ts";
 
-/** Plans the edit of the main module, which the program imports with a `cf-worker` import attribute. */
-export function planProgramEntry(file: string): EntryPlan {
+export function planForProgram(file: string, rules: readonly RuleTable[]): InitPlan {
+  const folder = dirname(file);
   const text = readTextIfExists(file) ?? "";
-  const { program } = parseModule(file, text);
-  const workerImport = program.body.find(
-    (statement) =>
-      statement.type === "ImportDeclaration" &&
-      statement.attributes?.some(({ value }) => value.value === "cf-worker"),
-  );
-  const main =
-    workerImport?.type === "ImportDeclaration" ? join(dirname(file), workerImport.source.value) : undefined;
-  const before = main === undefined ? undefined : readTextIfExists(main);
-  if (main === undefined || before === undefined) return EMPTY_ENTRY_PLAN;
-  const edited = editEntry(main, before, ["KeyOwner"], false);
-  if ("problem" in edited) return EMPTY_ENTRY_PLAN;
-  const changes = edited.text === before ? [] : [{ file: main, before, after: edited.text }];
-  return { ...EMPTY_ENTRY_PLAN, changes, routes: findRoutes(parseModule(main, before)) };
+  const main = findMainModule(file);
+  const config = { main };
+  const code = analyzeCode({
+    file,
+    format: "json",
+    config,
+    rulesIn: undefined,
+    findPosition: () => undefined,
+  });
+  const use = { classes: ["KeyOwner"], from: LEAN_ENTRY };
+  const edit = planModule(folder, join(folder, main), use, code, false);
+  const missing = rules.filter(({ name }) => !text.includes(`"${name}"`) && !text.includes(`'${name}'`));
+  if (!text.includes("KeyOwner"))
+    refuse(
+      `${file} is a program, which init cannot edit`,
+      `Add these settings to its \`worker\`, and run init again to add the limiter to ${main}:
+
+exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
+env: { RULES: { type: "json", value: ${JSON.stringify([buildDemoRule(), ...rules])} }, RULE_IDS: { type: "json", value: {} } },`,
+    );
+  if (missing.length > 0)
+    refuse(
+      `${file} is a program, which init cannot edit`,
+      `Add these rules to its RULES:\n\n${JSON.stringify(missing)}`,
+    );
+  const secret = planKeySecret(folder);
+  return {
+    folder,
+    rulesIn: file,
+    changes: [...(edit === "wrap" ? [] : edit), ...secret.changes],
+    configs: [],
+    notes: secret.note === undefined ? [] : [secret.note],
+    dev: buildWranglerDev(" --experimental-new-config"),
+    demoPath: text.includes(DEMO_PATH) ? DEMO_PATH : undefined,
+    shadowRules: [],
+    deploySteps: ["Set a secret for hashing client keys: npx wrangler secret put KEY_SECRET --name NAME"],
+  };
 }
 
-/** Returns the lines that the user must add to the program, unless it already mentions `KeyOwner`. */
-export function getProgramManualSteps(file: string, rules: readonly object[]): readonly ManualStep[] {
-  if (readTextIfExists(file)?.includes("KeyOwner")) return [];
-  const lines = `// in \`worker\`
-exports: { KeyOwner: { type: "durable-object", storage: "sqlite" } },
-env: { RULES: { type: "json", value: ${JSON.stringify(rules)} }, RULE_IDS: { type: "json", value: {} } },
-`;
-  return [{ file, problem: "it is a program, which only its author can change", lines }];
+/** The program imports the main module with a `cf-worker` import attribute. Returns its path from the program. */
+function findMainModule(file: string): string {
+  for (const statement of tryParseFile(file)?.program.body ?? []) {
+    if (statement.type !== "ImportDeclaration") continue;
+    if (!statement.attributes?.some(({ value }) => value.value === "cf-worker")) continue;
+    const main = resolveImport(statement.source.value, file, dirname(file));
+    if (main !== undefined) return relative(dirname(file), main);
+  }
+  return refuse(
+    `init cannot find the main module that ${file} imports with { type: "cf-worker" }`,
+    "Add the limiter manually, as docs/guides/existing-project.md describes.",
+  );
 }

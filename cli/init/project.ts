@@ -1,211 +1,369 @@
-/** Inspects a project and plans the changes that add rate limiting to its Worker. */
+/** Inspects a project and plans the changes that add rate limiting to its Worker. Nothing here writes a file. */
 import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { quote } from "../../shared/quote.ts";
-import { parseRules } from "../../shared/rules/rule.ts";
+import { dirname, join, relative, resolve } from "node:path";
+import { isTable } from "../../shared/rules/rule-schema.ts";
 import { buildSnippets } from "../check/additions.ts";
-import { findAssetWarnings, readServedAssets } from "../check/assets.ts";
-import { findBindingProblems } from "../check/bindings.ts";
-import { analyzeCode } from "../check/bundled.ts";
+import { analyzeCode, type CodeAnalysis } from "../check/bundled.ts";
+import { checkSource } from "../check/check.ts";
+import { formatProblems, formatWarning, isGap } from "../check/format.ts";
+import { findObjectsConfig, findProxyConfig } from "../check/related-workers.ts";
 import { readSource, type Source } from "../check/source.ts";
-import { type Config, readScopes } from "../check/worker-config.ts";
+import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
+import { formatRulesSnippet } from "../propose/destination.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
-import { fail } from "../terminal/run.ts";
-import { readWranglerVersion } from "../terminal/wrangler-files.ts";
-import { applyConfigChange } from "./config-change.ts";
-import { type AssetPredicate, planConfigChanges } from "./config-plan.ts";
-import { type DevServer, detectDevServer, WRANGLER_DEV_PORT } from "./dev.ts";
+import { readManifest } from "../terminal/manifest.ts";
+import { listSiblingConfigs } from "../terminal/project-files.ts";
+import { findWranglerConfig } from "../terminal/wrangler-files.ts";
+import { detectWranglerFeatures } from "../terminal/wrangler-version.ts";
+import { getObjectsWorkerName, planObjectsWorker, planProxy, renderConfig } from "./companions.ts";
+import { applyConfigChange, type ConfigChange } from "./config-change.ts";
+import { hasKeySecret, planConfigChanges, removeDuplicates } from "./config-plan.ts";
+import { buildWranglerDev, type DevServer, detectBuildTool } from "./dev.ts";
 import { editConfig } from "./edit-config.ts";
-import { EMPTY_ENTRY_PLAN, type EntryPlan, type ManualStep, planEntries } from "./entries.ts";
+import { choosePackageEntry, type EntryPlan, planEntries } from "./entries.ts";
 import { type FileChange, readTextIfExists } from "./files.ts";
-import { planKeySecret } from "./key-secret.ts";
+import { planKeySecret, type SecretPlan } from "./key-secret.ts";
+import { quoteForShell } from "./locate.ts";
+import { LEAN_ENTRY } from "./new-entry.ts";
 import { scaffoldProject } from "./new-project.ts";
-import { getProgramManualSteps, planProgramEntry } from "./program.ts";
-import { needsProxyWorker, planProxyWorker } from "./proxy-worker.ts";
 import {
-  buildStarterRule,
-  chooseSampleRequests,
-  chooseStarterPath,
-  type SampleRequests,
-} from "./starter-rule.ts";
-import { matchesAsset } from "./static-files.ts";
+  findProxyReason,
+  readsVariable,
+  rejectExposedBinding,
+  rejectNameClashes,
+  rejectPages,
+  requireDeclaredClasses,
+  requireWrangler,
+} from "./placement.ts";
+import { INIT_COMMAND, refuse } from "./refusal.ts";
+import { findDemoPath } from "./starter-rule.ts";
+
+export interface InitOptions {
+  /** Rules for real paths, in shadow mode. */
+  readonly rules: readonly RuleTable[];
+  readonly proxy: boolean;
+  readonly separateObjects: boolean;
+}
 
 export interface InitPlan {
-  /** Where the rules are, for display: a file name or "its code". */
+  /** The folder in which the printed commands are run. */
+  readonly folder: string;
+  /** Where the rules are, for display: a file name or "the Worker's code". */
   readonly rulesIn: string;
   readonly changes: readonly FileChange[];
-  readonly byHand: readonly ManualStep[];
+  /** The configurations of the Workers that must still bundle after the changes. */
+  readonly configs: readonly string[];
+  /** What the changes cost the Worker. It is shown before the user confirms them. */
+  readonly caution?: string | undefined;
   readonly notes: readonly string[];
-  /** Wrangler flags that select the configuration. Empty if Wrangler finds it by default. */
-  readonly options: string;
   /** How to start the Worker locally. */
   readonly dev: DevServer;
-  /** Requests that demonstrate a 429, or `undefined` if no rule is suitable for that. */
-  readonly sample: SampleRequests | undefined;
+  /** The path of the demo rule, or `undefined` if the project has none. */
+  readonly demoPath: string | undefined;
+  /** The names of the added rules that are in shadow mode. */
+  readonly shadowRules: readonly string[];
+  /** What to do or know before deploying. */
+  readonly deploySteps: readonly string[];
+}
+
+/** Plans the changes for a project with a Wrangler configuration file. */
+export function planForConfig(file: string, options: InitOptions): InitPlan {
+  const source = readSource(file);
+  const folder = dirname(file);
+  if (source.rulesIn !== undefined)
+    refuse(`${file} has only rules`, "Name the Worker's Wrangler configuration with --config.");
+  rejectPages(folder, source.config);
+  requireWrangler(folder);
+  const code = analyzeCode(source);
+  const proxyFile = findProxyConfig(source);
+  if (options.proxy || proxyFile !== undefined) return planForProxy(source, proxyFile, undefined, options);
+  const reason = findProxyReason(source);
+  if (reason !== undefined) return planForProxy(source, undefined, reason, options);
+  requireDeclaredClasses(source);
+  rejectNameClashes(source, code);
+  const scopes = readScopes(source.config);
+  if (options.separateObjects && scopes.some(({ declared }) => declared.classes.has("KeyOwner")))
+    refuse(
+      `${file} already declares the class KeyOwner`,
+      "Moving it to another Worker would reset all counters. If that is acceptable, first remove Onecount as\ndocs/guides/removing.md describes.",
+    );
+  const entries = planEntries(source, options.separateObjects || scopes.every(usesOtherObjects));
+  const plan = planForWorker(source, entries, code, options);
+  return { ...plan, notes: [...plan.notes, ...getSiblingNotes(file)] };
+}
+
+/** Plans a new Worker in the current folder. */
+export function planForNewProject(options: InitOptions): InitPlan {
+  rejectPages(".");
+  requireWrangler(".");
+  if (options.proxy)
+    refuse(
+      "there is no Worker here to put a proxy in front of",
+      "For an origin that is not a Worker, see docs/guides/proxy.md.",
+    );
+  const use = { classes: options.separateObjects ? [] : ["KeyOwner"], from: LEAN_ENTRY };
+  const { file, config, entry } = scaffoldProject(use, detectWranglerFeatures("."));
+  const source: Source = { file, format: "json", config, rulesIn: undefined, findPosition: () => undefined };
+  return planForWorker(source, { changes: [entry], config: [] }, { files: [] }, options);
+}
+
+const usesOtherObjects = ({ objects }: Scope): boolean =>
+  objects.some(({ name, scriptName }) => name === "KEY_OWNER" && scriptName !== undefined);
+
+/** Wrangler's flag for a configuration, for commands that are run in `folder`. */
+const formatConfigFlag = (folder: string, file: string): string =>
+  ` -c ${quoteForShell(relative(folder, file))}`;
+
+/** Plans the limiter inside the project's Worker. */
+function planForWorker(
+  source: Source,
+  entries: EntryPlan,
+  code: CodeAnalysis,
+  options: InitOptions,
+): InitPlan {
+  const { file, config } = source;
+  const folder = dirname(file);
+  const objects = options.separateObjects
+    ? planObjectsWorker(source, choosePackageEntry(config, code), detectWranglerFeatures(folder))
+    : undefined;
+  const limiter = planLimiter(source, entries.config, code, options, folder);
+  const isDefault = source.text === undefined || findWranglerConfig(folder) === resolve(file);
+  const flag = isDefault ? "" : formatConfigFlag(folder, file);
+  const secret = planSecret(source, code, folder, flag);
+  const objectsFile = objects?.file ?? findObjectsConfig(source);
+  const objectsFlag = objectsFile && formatConfigFlag(folder, objectsFile);
+  const buildTool = detectBuildTool(folder);
+  const devFlags = objectsFlag === undefined ? flag : formatConfigFlag(folder, file) + objectsFlag;
+  const changes = [...limiter.changes, ...entries.changes, ...(objects?.changes ?? []), ...secret.changes];
+  return {
+    ...limiter,
+    folder,
+    changes,
+    caution:
+      objects === undefined && source.text !== undefined ? describeNewClass(readScopes(config)) : undefined,
+    configs: [file, ...(objects === undefined ? [] : [objects.file])],
+    notes: [
+      ...limiter.notes,
+      ...(secret.note === undefined ? [] : [secret.note]),
+      ...(objectsFlag === undefined || buildTool === undefined
+        ? []
+        : [
+            `Locally, run the Durable Objects next to your development server: npx wrangler dev${objectsFlag}`,
+          ]),
+      ...(limiter.changes.length === 0 ? [] : getTypesNotes(folder, entries)),
+    ],
+    dev: buildTool ?? buildWranglerDev(devFlags, isTable(config.dev) ? config.dev.port : undefined),
+    deploySteps: [
+      ...(objectsFlag === undefined
+        ? []
+        : [`Deploy the Durable Objects first: npx wrangler deploy${objectsFlag}`]),
+      ...secret.steps,
+    ],
+  };
+}
+
+function describeNewClass(scopes: readonly Scope[]): string | undefined {
+  if (scopes.some((scope) => scope.declared.classes.has("KeyOwner") || usesOtherObjects(scope)))
+    return undefined;
+  return scopes.some(({ declared }) => declared.classes.size > 0)
+    ? "This adds a Durable Object class. The deploy that adds it cannot be rolled back."
+    : "This adds the Worker's first Durable Object. Such a Worker has no preview URLs, and the deploy that adds it\ncannot be rolled back. To keep both, use --separate-objects instead.";
 }
 
 /**
- * Plans the changes for a project with a Wrangler configuration file. Exits with a one-line error if the
- * project cannot host a limiter.
- * @param path the path that the starter rule limits, if the user chose one
- * @param proposed rules proposed from the project's logs, which replace the starter rule
+ * Plans a separate Worker in front of the project's Worker, which stays as it is.
+ * @param existing the configuration of the proxy, if there is one already
+ * @param reason why the Worker's code cannot be edited
  */
-export function planForConfig(
-  file: string,
-  path: string | undefined,
-  proposed?: readonly RuleTable[],
+function planForProxy(
+  site: Source,
+  existing: string | undefined,
+  reason: string | undefined,
+  options: InitOptions,
 ): InitPlan {
-  const source = readSource(file);
-  rejectUnsupported(source);
-  if (needsProxyWorker(source)) return planForProxy(source, path, proposed);
-  return buildPlan(source, readTextIfExists(file), planEntries(source), path, proposed);
-}
-
-/** Plans a separate proxy Worker in front of a Worker whose main module must not be edited. */
-function planForProxy(source: Source, path: string | undefined, proposed?: readonly RuleTable[]): InitPlan {
-  const rule = buildStarterRule(path ?? "/");
-  const { config, changes } = planProxyWorker(source, rule, proposed);
-  const secret = planKeySecret(dirname(config), dirname(source.file));
+  if (options.separateObjects)
+    refuse(
+      `--separate-objects does not apply, because ${reason ?? "the limiter is to run in a proxy"}`,
+      "A proxy is a separate Worker that has the Durable Objects, so your Worker keeps its preview URLs and\nrollbacks. Run init again without the option.",
+    );
+  const folder = dirname(site.file);
+  const { source, changes } =
+    existing === undefined
+      ? planProxy(site, detectWranglerFeatures(folder))
+      : { source: readSource(existing), changes: [] };
+  const code = source.text === undefined ? { files: [] } : analyzeCode(source);
+  const limiter = planLimiter(source, [], code, options, folder);
+  const flag = formatConfigFlag(folder, source.file);
+  const secret = planSecret(source, code, folder, flag, site);
+  const build = "build" in readManifest(folder).scripts ? "npm run build && " : "";
+  const dev = buildWranglerDev(flag + formatConfigFlag(folder, site.file));
   return {
-    rulesIn: config,
-    changes: [...changes, ...secret.changes],
-    byHand: [],
+    ...limiter,
+    folder,
+    changes: [...limiter.changes, ...changes, ...secret.changes],
+    configs: [source.file],
     notes: [
+      ...(reason === undefined
+        ? []
+        : [
+            `The limiter is a separate Worker in front of yours, because ${reason}. Your Worker is unchanged.`,
+          ]),
       ...(secret.note === undefined ? [] : [secret.note]),
-      `it stands in front of the Worker of ${source.file}: deploy both, and move the routes to ${config}`,
-      `set workers_dev to false in ${source.file}: at its workers.dev address clients would reach the site unlimited`,
     ],
-    options: ` -c ${config}`,
-    dev: { command: `npx wrangler dev -c ${config} -c ${source.file}`, port: WRANGLER_DEV_PORT },
-    sample: chooseSampleRequests(undefined, rule, () => true),
+    dev: { ...dev, command: build + dev.command },
+    deploySteps: [
+      ...secret.steps,
+      `Add routes for the paths that you want to limit to ${source.file}. Only requests on those routes are limited.`,
+      `Set workers_dev to false in ${site.file}. Otherwise clients can bypass the limiter at its workers.dev URL.`,
+      `Deploy your Worker, and then the limiter: npx wrangler deploy${flag}`,
+    ],
   };
 }
 
-/** Plans the changes for a project whose configuration is a program. */
-export function planForProgram(
-  file: string,
-  path: string | undefined,
-  proposed?: readonly RuleTable[],
-): InitPlan {
-  const folder = dirname(file);
-  const entries = planProgramEntry(file);
-  const rule = buildStarterRule(path ?? chooseStarterPath(entries.routes, undefined, folder));
-  const { changes, note } = planKeySecret(folder);
-  return {
-    rulesIn: file,
-    changes: [...entries.changes, ...changes],
-    byHand: [...getProgramManualSteps(file, proposed ?? [rule]), ...entries.byHand],
-    notes: [note ?? []].flat(),
-    options: " --name NAME",
-    dev: { command: "npx wrangler dev --experimental-new-config", port: WRANGLER_DEV_PORT },
-    sample: chooseSampleRequests(undefined, rule, () => true),
-  };
-}
+type LimiterPlan = Pick<InitPlan, "rulesIn" | "changes" | "notes" | "demoPath" | "shadowRules">;
 
-/** Plans a new Worker in a directory that has none. */
-export function planForNewProject(
-  folder: string,
-  path: string | undefined,
-  proposed?: readonly RuleTable[],
-): InitPlan {
-  const { file, config, entry } = scaffoldProject(folder);
-  const source: Source = { file, format: "json", config, rulesIn: undefined, findPosition: () => undefined };
-  return buildPlan(source, undefined, { ...EMPTY_ENTRY_PLAN, changes: [entry] }, path, proposed);
-}
-
-function buildPlan(
+/** Plans the edit of the configuration of the Worker that runs the limiter, and checks the result. */
+function planLimiter(
   source: Source,
-  before: string | undefined,
-  entries: EntryPlan,
-  path: string | undefined,
-  proposed: readonly RuleTable[] | undefined,
-): InitPlan {
-  const { file, config, format } = source;
-  const folder = dirname(file);
-  const [scope] = readScopes(config);
-  const rule = buildStarterRule(
-    path ?? chooseStarterPath(entries.routes, entries.haveFiles ? undefined : scope?.assets, folder),
+  entryChanges: readonly ConfigChange[],
+  code: CodeAnalysis,
+  { rules, separateObjects }: InitOptions,
+  folder: string,
+): LimiterPlan {
+  const { file, config, format, text: before } = source;
+  const hasRules = code.files.length > 0 || code.ownRules !== undefined;
+  requireEditableRules(source, code, rules);
+  const edits = removeDuplicates([
+    ...entryChanges,
+    ...planConfigChanges(config, {
+      hasRules,
+      rules,
+      features: detectWranglerFeatures(folder),
+      getObjectsWorker: separateObjects ? (env) => getObjectsWorkerName(source, env) : undefined,
+    }),
+  ]);
+  if (edits.some(({ at }) => at.includes("durable_objects"))) rejectExposedBinding(code);
+  const after =
+    editConfig(before ?? renderConfig(config, format), format, edits) ?? refuseEdit(source, edits);
+  const edited: Config = edits.reduce(applyConfigChange, config);
+  const report = checkSource(
+    { ...source, config: edited, text: after, findPosition: () => undefined },
+    { previews: true, code: { files: code.files } },
   );
-  const isServedByAsset: AssetPredicate = (at, assets) =>
-    !entries.haveFiles && matchesAsset(at, assets, folder);
-  const { files, ownRules } = analyzeCode(source);
-  const hasRules = files.length > 0 || ownRules !== undefined;
-  const context = { isFile: isServedByAsset, hasRules, proposed, wrangler: readWranglerVersion(folder) };
-  const changes = [...entries.config, ...planConfigChanges(config, rule, context)];
-  const after = editConfig(before ?? `${JSON.stringify(config, undefined, 2)}\n`, format, changes);
-  const manualStep: ManualStep = {
-    file,
-    problem: "it is written in a way that this command cannot add to",
-    lines: buildSnippets(
-      source,
-      changes.map((change) => ({ into: [], ...change })),
-    )
-      .map(({ text }) => `${text}\n`)
-      .join("\n"),
-  };
-  const secret = planKeySecret(folder);
+  const problems = report.problems.filter(
+    ({ rule, field }) => !(hasRules && rule === "RULES" && field === ""),
+  );
+  if (problems.length > 0 || report.bindings.length > 0)
+    refuse(
+      `${file} has settings that the limiter cannot work with`,
+      `${formatProblems(file, { ...report, problems, warnings: [] })}\n\nFix these, and run init again.`,
+    );
+  const [scope] = readScopes(edited);
+  const existing = readScopes(config)[0]?.vars.RULES;
   return {
-    rulesIn: hasRules ? "its code" : file,
-    changes: [
-      ...(after === undefined || after === before ? [] : [{ file, before, after }]),
-      ...entries.changes,
-      ...secret.changes,
-    ],
-    byHand: [...(after === undefined ? [manualStep] : []), ...entries.byHand],
-    notes: [
-      secret.note ?? [],
-      ...new Set(getRemainingProblems(changes.reduce(applyConfigChange, config), folder)),
-      after === before ? [] : getTypesNote(folder, entries),
-    ].flat(),
-    options: "",
-    dev: detectDevServer(folder),
-    sample: hasRules
-      ? undefined
-      : chooseSampleRequests(
-          scope?.vars.RULES,
-          rule,
-          (at) => !scope?.assets || !isServedByAsset(at, scope.assets),
-        ),
+    rulesIn: code.files[0]?.source.file ?? code.ownRules ?? file,
+    changes: after === before ? [] : [{ file, before, after }],
+    notes: report.warnings.filter(isGap).map((warning) => formatWarning(file, warning)),
+    demoPath: hasRules ? undefined : findDemoPath(scope?.vars.RULES),
+    shadowRules: rules.filter((rule) => !hasRule(existing, rule)).map(({ name }) => String(name)),
   };
+}
+
+const hasRule = (list: unknown, { name }: RuleTable): boolean =>
+  Array.isArray(list) && list.some((rule) => isTable(rule) && rule.name === name);
+
+/** Refuses if rules must be added to a list that `init` does not edit, and prints them in that list's format. */
+function requireEditableRules(source: Source, code: CodeAnalysis, rules: readonly RuleTable[]): void {
+  const rulesFile = code.files[0]?.source;
+  const fixed = readScopes(source.config).find(
+    ({ vars }) => vars.RULES !== undefined && !Array.isArray(vars.RULES),
+  );
+  const missing = rules.filter((rule) => !hasRule(rulesFile?.config[rulesFile.rulesIn ?? "rules"], rule));
+  const file = rulesFile?.file ?? code.ownRules ?? (fixed && source.file);
+  if (file === undefined || missing.length === 0) return;
+  const isVariable = file === source.file;
+  const destination = {
+    file,
+    format: isVariable ? source.format : "json",
+    at: isVariable ? ["vars", "RULES"] : ["rules"],
+    servesFiles: false,
+  } as const;
+  refuse(
+    `init cannot add to the rules in ${file}`,
+    `Add these rules yourself:\n\n${formatRulesSnippet(destination, missing)}`,
+  );
+}
+
+function refuseEdit(source: Source, edits: readonly ConfigChange[]): never {
+  const snippets = buildSnippets(
+    source,
+    edits.filter(({ at }) => at.at(-1) !== "main").map((edit) => ({ into: [], ...edit })),
+  );
+  return refuse(
+    `init cannot edit ${source.file} without affecting its other settings`,
+    `Add these settings yourself, and run init again:\n\n${snippets.map(({ text }) => text).join("\n\n")}`,
+  );
+}
+
+/** @param site the Worker whose static assets may include the secret's folder */
+function planSecret(
+  { file, config }: Source,
+  code: CodeAnalysis,
+  root: string,
+  flag: string,
+  site?: Source,
+): SecretPlan & { readonly steps: readonly string[] } {
+  const scopes = readScopes(config).filter(({ isPreview }) => !isPreview);
+  // Replacing a secret that the application reads would break it.
+  if (code.usesPackage !== true && readsVariable(code, "KEY_SECRET"))
+    return {
+      changes: [],
+      steps: [],
+      note: "Your Worker already reads KEY_SECRET. Onecount hashes client keys with it too.",
+    };
+  const steps = scopes
+    .filter((scope) => !hasKeySecret(scope))
+    .map(({ env }) => {
+      const command = `openssl rand -hex 32 | npx wrangler secret put KEY_SECRET${flag}`;
+      return env === undefined
+        ? `Set a secret for hashing client keys: ${command}`
+        : `For the environment ${env}: ${command} --env ${env}`;
+    });
+  if (scopes[0] !== undefined && hasKeySecret(scopes[0])) return { changes: [], steps };
+  const isPublished = readScopes(site?.config ?? config).some(
+    ({ assets }) =>
+      assets?.directory !== undefined &&
+      !relative(join(root, assets.directory), dirname(file)).startsWith(".."),
+  );
+  if (isPublished)
+    return {
+      changes: [],
+      steps,
+      note: "No .dev.vars was created, because a deploy would publish it as a static asset.",
+    };
+  return { ...planKeySecret(dirname(file), root), steps };
+}
+
+function getSiblingNotes(file: string): readonly string[] {
+  const hasRules = (other: string): boolean => /\bKeyOwner\b/.test(readTextIfExists(other) ?? "");
+  return listSiblingConfigs(file)
+    .filter((other) => !hasRules(other))
+    .map(
+      (other) =>
+        `${other} is unchanged, so a deploy with it limits nothing. If you deploy it, run: ${INIT_COMMAND} --config ${quoteForShell(other)}`,
+    );
 }
 
 const TYPES_FILE = "worker-configuration.d.ts";
 
 /** Returns a reminder to generate the Workers types, if necessary. The package's own types depend on them. */
-function getTypesNote(folder: string, { changes }: EntryPlan): string | readonly string[] {
+function getTypesNotes(folder: string, { changes }: EntryPlan): readonly string[] {
   // Some builds fail if the generated types are older than the configuration.
-  if (existsSync(join(folder, TYPES_FILE))) return `${TYPES_FILE} is made anew by: npx wrangler types`;
+  if (existsSync(join(folder, TYPES_FILE))) return [`To update ${TYPES_FILE}, run: npx wrangler types`];
   const createsTypeScriptFile = changes.some(
     ({ file, before }) => before === undefined && file.endsWith(".ts"),
   );
-  const hasWorkersTypes = readTextIfExists(join(folder, "package.json"))?.includes(
-    '"@cloudflare/workers-types"',
-  );
-  return createsTypeScriptFile && !hasWorkersTypes
-    ? "before you run tsc, make the types of Workers: npx wrangler types"
+  return createsTypeScriptFile && !("@cloudflare/workers-types" in readManifest(folder).packages)
+    ? ["Before you run tsc, generate the Workers types: npx wrangler types"]
     : [];
-}
-
-/** Returns the problems that the user must fix manually, worded as `onecount check` reports them. */
-const getRemainingProblems = (config: Config, folder: string): readonly string[] =>
-  readScopes(config).flatMap((scope) => {
-    const served = readServedAssets(scope.assets, folder);
-    const problems = findBindingProblems(scope, { wrangler: readWranglerVersion(folder) });
-    const shadowedRules = parseRules(scope.vars.RULES).rules.flatMap((rule) =>
-      // Static assets still take precedence on paths where only the user knows whether the Worker has a
-      // handler.
-      findAssetWarnings(rule, served).map(({ text }) => `the rule ${quote(rule.name)}: ${text}`),
-    );
-    return [...problems.map(({ message }) => message), ...shadowedRules];
-  });
-
-/**
- * Exits for Pages projects, which cannot define Durable Objects, and for configurations that Wrangler
- * rejects.
- */
-function rejectUnsupported({ file, config }: Source): void {
-  if (config.pages_build_output_dir !== undefined)
-    fail(`${file}: a Pages project cannot have the objects that count; limit it by a Worker in front of it`);
-  if (readScopes(config).some(({ declared }) => declared.by.length > 1))
-    fail(`${file}: wrangler refuses migrations beside exports; take out the migrations first`);
 }

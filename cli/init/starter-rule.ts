@@ -1,100 +1,62 @@
-/** The starter rule for a new project. It is easy to trigger manually and safe to deploy. */
+/** The rules that `init` writes. None of them rejects a request to a real path. */
 import { parseRules } from "../../shared/rules/rule.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import type { Assets } from "../check/worker-config.ts";
-import type { Routes } from "./routes.ts";
-import { matchesAsset } from "./static-files.ts";
+import { isHiddenByFallback } from "../check/assets.ts";
+import { isRouted } from "../check/routes.ts";
+import type { Scope } from "../check/worker-config.ts";
+import type { RuleTable } from "../replay/rule-table.ts";
 
-export interface StarterRule {
-  readonly name: string;
-  readonly match: { readonly path: string };
-  readonly limit: number;
-  readonly window: string;
-  readonly threshold: number;
-}
+const DEMO_SEGMENT = "onecount-demo";
+export const DEMO_PATH = `/${DEMO_SEGMENT}`;
 
 /** Low enough to reach with manual requests. */
-const STARTER_LIMIT = 5;
+export const DEMO_LIMIT = 5;
 
-/** The paths that the Worker typically handles in a project whose pages are static assets. */
-const DEFAULT_API_PATH = "/api/*";
-
-export const buildStarterRule = (path: string): StarterRule => ({
-  name: toRuleName(path),
+export const buildDemoRule = (path: string = DEMO_PATH): RuleTable => ({
+  name: "demo",
   match: { path },
-  limit: STARTER_LIMIT,
+  limit: DEMO_LIMIT,
   window: "1m",
   // A threshold of 1 makes the limit exact across all locations.
   threshold: 1,
 });
 
+/**
+ * Chooses a demo path that reaches the Worker. If only some prefixes do, such as `/api/*`, the path goes under
+ * one of them, so that the routing does not have to change.
+ */
+export function chooseDemoPath(scope: Scope): string {
+  const { assets, routes } = scope;
+  const patterns = [...(typeof assets?.workerFirst === "object" ? assets.workerFirst : []), ...routes];
+  const prefixes = patterns.flatMap((pattern) => /^[^/!]*(\/[\w./-]*)\*$/.exec(pattern)?.[1] ?? []);
+  const candidates = [DEMO_PATH, ...prefixes.map((prefix) => `${prefix.replace(/\/$/, "")}${DEMO_PATH}`)];
+  const routed = candidates.filter((path) => isRouted(scope, path));
+  return routed.find((path) => !isHiddenByFallback(assets, path)) ?? routed[0] ?? DEMO_PATH;
+}
+
+/** Returns the path of the demo rule in a list of rules, if it is still there. */
+export function findDemoPath(rules: unknown): string | undefined {
+  const paths = (Array.isArray(rules) ? rules : []).map((rule) =>
+    isTable(rule) && isTable(rule.match) && rule.limit === DEMO_LIMIT ? rule.match.path : undefined,
+  );
+  return paths.find((path): path is string => typeof path === "string" && path.endsWith(DEMO_PATH));
+}
+
+/** The rule for `--path`. The user is expected to adjust its limit before enforcing it. */
+export const buildPathRule = (path: string): RuleTable => ({
+  name: toRuleName(path),
+  match: { path },
+  limit: 100,
+  window: "1m",
+});
+
+export const toShadowRule = (rule: RuleTable): RuleTable => ({ ...rule, mode: "shadow" });
+
 /** Derives a rule name that is a valid header token: `/api/orders/:id` gives `api-orders`. */
 function toRuleName(path: string): string {
   const segments = path.split("/").filter((part) => /^[\w.-]+$/.test(part));
-  return segments.join("-").slice(0, 64) || "home";
+  return segments.join("-").slice(0, 64) || (path === "/" ? "home" : "all");
 }
 
 /** Whether a path is valid in a rule's `match.path`. */
-export const isRulePath = (path: string): boolean => parseRules([buildStarterRule(path)]).ok;
-
-/**
- * Chooses a path that the Worker handles, for the starter rule. The first argument holds the routes found in
- * the Worker's code.
- * @param assets the project's static assets, or `undefined` if the Worker's code serves them
- * @param folder the directory of the configuration file
- */
-export function chooseStarterPath(
-  { routed, compared }: Routes,
-  assets: Assets | undefined,
-  folder: string,
-): string {
-  const usable = routed.filter(isRulePath);
-  const [first = "/"] = usable;
-  if (assets === undefined || !matchesAsset("/", assets, folder)) return usable.includes("/") ? "/" : first;
-  const workerFirstPaths = Array.isArray(assets.workerFirst) ? assets.workerFirst : [];
-  const candidates = [...usable, ...compared, ...workerFirstPaths].filter(
-    (path) => path !== "/" && path.startsWith("/"),
-  );
-  return candidates.find(isRulePath) ?? DEFAULT_API_PATH;
-}
-
-export interface SampleRequests {
-  readonly path: string;
-  readonly times: number;
-}
-
-/**
- * Chooses a path and a number of requests that demonstrate a 429. Uses an existing rule, or the starter rule
- * if the project has no rules.
- * @param reachesWorker whether requests for a path reach the Worker's code, and therefore the limiter
- */
-export function chooseSampleRequests(
-  existingRules: unknown,
-  rule: StarterRule,
-  reachesWorker: (path: string) => boolean,
-): SampleRequests | undefined {
-  const rules: readonly unknown[] = Array.isArray(existingRules) ? existingRules : [rule];
-  for (const rawRule of rules) {
-    if (!isTable(rawRule)) continue;
-    const { match = {}, limit } = rawRule;
-    const path = isTable(match) ? [match.path ?? "/"].flat()[0] : undefined;
-    if (
-      typeof path === "string" &&
-      typeof limit === "number" &&
-      limit <= SAMPLE_LIMIT_MAX &&
-      reachesWorker(path)
-    )
-      return { path: toExamplePath(path), times: limit + 2 };
-  }
-  return undefined;
-}
-
-/** The highest limit that is worth demonstrating. More requests would be a load test. */
-const SAMPLE_LIMIT_MAX = 50;
-
-/** Returns a concrete path that matches a pattern: `/api/*` gives `/api/1`. */
-const toExamplePath = (path: string): string =>
-  path
-    .replace(/\{[^}]*\}\?/g, "")
-    .replace(/:\w+|\*/g, "1")
-    .replace(/[{}]/g, "");
+export const isRulePath = (path: string): boolean => parseRules([buildPathRule(path)]).ok;

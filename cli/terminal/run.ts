@@ -89,8 +89,8 @@ export async function runCli(main: () => unknown): Promise<void> {
 
 const FILE_ERRORS: Readonly<Record<string, string>> = {
   ENOENT: "there is no such file",
-  EACCES: "it may not be read (permissions)",
-  EPERM: "it may not be read (permissions)",
+  EACCES: "permission denied",
+  EPERM: "permission denied",
   EISDIR: "it is a directory",
 };
 

@@ -2,10 +2,11 @@
  * Finds the configuration file that `wrangler` reads. Wrangler searches the folder and all its parents for
  * one file name before it tries the next name.
  */
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
+import { findUp, isFile } from "./manifest.ts";
 
-const CONFIG_NAMES: readonly string[] = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
+export const CONFIG_NAMES: readonly string[] = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
 
 /**
  * A build tool writes this file to point to the configuration that it generated. Wrangler then deploys the
@@ -32,18 +33,6 @@ export function findGeneratedConfig(folder: string): string | undefined {
     return typeof configPath === "string" ? resolve(dirname(redirect), configPath) : undefined;
   } catch {
     // Wrangler itself reports an invalid redirect file before it deploys anything.
-    return undefined;
-  }
-}
-
-/** Returns the Wrangler version that the project has installed, or `undefined` if there is none. */
-export function readWranglerVersion(folder: string): string | undefined {
-  const manifest = findUp(folder, "node_modules/wrangler/package.json");
-  if (manifest === undefined) return undefined;
-  try {
-    const { version } = JSON.parse(readFileSync(manifest, "utf8")) as { version?: unknown };
-    return typeof version === "string" ? version : undefined;
-  } catch {
     return undefined;
   }
 }
@@ -75,13 +64,6 @@ export function findIgnoredConfigs(file: string): {
   };
 }
 
-function findUp(folder: string, name: string): string | undefined {
-  const dir = resolve(folder);
-  const file = join(dir, name);
-  if (isFile(file)) return file;
-  return dirname(dir) === dir ? undefined : findUp(dirname(dir), name);
-}
-
 function findFirst<T, R>(items: readonly T[], find: (item: T) => R | undefined): R | undefined {
   for (const item of items) {
     const found = find(item);
@@ -89,5 +71,3 @@ function findFirst<T, R>(items: readonly T[], find: (item: T) => R | undefined):
   }
   return undefined;
 }
-
-const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;

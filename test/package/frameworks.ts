@@ -103,12 +103,13 @@ async function limit(made: string, name: string, { byHand = [], build, checks }:
   for (const [file, from, to] of byHand) changed(join(made, file), from, to);
   if (build !== undefined) await typed(made, build);
   const said = await typed(made, "npx --no-install onecount init");
-  const [, start = "", loop = ""] = /run `(.+?)`, and in another terminal: (.+)/.exec(said) ?? [];
+  const [, start = "", loop = ""] = /run `(.+?)`, and in another terminal:\n(.+)/.exec(said) ?? [];
   const site = await serve(made, "sh", "-c", start);
   try {
     const seen = await typed(made, loop.replace(/http:\/\/localhost:\d+\//, new URL("/", site.url).href));
     const seconds = ((performance.now() - began) / 1_000).toFixed(1);
-    if (seen.trim() !== "200 200 200 200 200 429 429") throw new Error(`${loop}\n${seen}\n${site.printed()}`);
+    if (!/^(200|404)( \1){4} 429 429$/.test(seen.trim()))
+      throw new Error(`${loop}\n${seen}\n${site.printed()}`);
     console.log(`${name}: ${byHand.length} edits by hand, ${seconds} s to the first 429`);
   } finally {
     await site.stop();

@@ -28,9 +28,10 @@ const TSCONFIG = JSON.stringify({
 });
 const PAGE = { "public/index.html": "<h1>Shop</h1>\n" };
 
-/** As generators write them, the path that is limited then, and options that Wrangler needs. The README's test begins with an empty folder. */
+/** Projects as generators write them, the status with which each answers the demo path, and options that Wrangler needs. */
 const PROJECTS = {
-  plain: [{ ...HELLO, "tsconfig.json": TSCONFIG }, "/"],
+  empty: [{ "package.json": '{ "name": "hello" }' }, 200],
+  plain: [{ ...HELLO, "tsconfig.json": TSCONFIG }, 200],
   "hono-with-files": [
     {
       "wrangler.jsonc": configOf({
@@ -50,7 +51,7 @@ export default app;
       "tsconfig.json": TSCONFIG,
       ...PAGE,
     },
-    "/message",
+    404,
   ],
   "pages-of-vite": [
     {
@@ -72,11 +73,11 @@ export default app;
       "index.html": "<h1>Shop</h1>\n",
       ...PAGE,
     },
-    "/api/",
+    404,
     // Vite's plugin says where the files are.
     "--assets=public",
   ],
-  "files-alone": [{ "wrangler.jsonc": configOf({ assets: { directory: "./public" } }), ...PAGE }, "/"],
+  "files-alone": [{ "wrangler.jsonc": configOf({ assets: { directory: "./public" } }), ...PAGE }, 404],
   class: [
     {
       "wrangler.toml": 'name = "rpc"\nmain = "src/index.ts"\ncompatibility_date = "2024-09-23"\n',
@@ -94,24 +95,24 @@ export default class extends WorkerEntrypoint<Env> {
 `,
       "tsconfig.json": TSCONFIG,
     },
-    "/",
+    200,
   ],
 } as const;
 
 /** @param config the file that has the rule */
-async function expectLimit(config: string, path: string, ...options: string[]): Promise<void> {
+async function expectLimit(config: string, status: number, ...options: string[]): Promise<void> {
   // However slow the machine is, nothing is forgotten meanwhile.
   changed(config, "1m", "1h");
   const folder = dirname(config);
   const site = await dev(folder, bin("wrangler"), "dev", ...options);
   // It looks for changes all the time that it runs.
-  const statuses = await statusesOf(7, site.url + path).finally(site.stop);
-  expect(statuses).toEqual([200, 200, 200, 200, 200, 429, 429]);
+  const statuses = await statusesOf(7, `${site.url}/onecount-demo`).finally(site.stop);
+  expect(statuses).toEqual([status, status, status, status, status, 429, 429]);
 }
 
 describe.each(Object.entries(PROJECTS))(
   "after one command a new project, %s,",
-  (name, [files, path, ...options]) => {
+  (name, [files, status, ...options]) => {
     const folder = projectOf(`init/${name}`, files);
     beforeAll(async () => {
       const stderr = expect.stringMatching(/^(.*: npx wrangler types\n)?$/);
@@ -124,7 +125,7 @@ describe.each(Object.entries(PROJECTS))(
 
     it.runIf(isFull || name === "hono-with-files")("is limited", () => {
       const config = readdirSync(folder).find((file) => file.startsWith("wrangler.")) ?? "";
-      return expectLimit(join(folder, config), path, ...options);
+      return expectLimit(join(folder, config), status, ...options);
     });
 
     it.runIf(isFull)("is as good as before", async () => {
@@ -150,7 +151,7 @@ it.runIf(isFull)("a site whose main file a build writes is limited by a Worker i
   });
   expect(await onecount(folder, "init")).toMatchObject({ code: 0 });
   const limiter = join(folder, "limiter/wrangler.jsonc");
-  await expectLimit(limiter, "/", "-c", limiter, "-c", join(folder, "wrangler.jsonc"));
+  await expectLimit(limiter, 200, "-c", limiter, "-c", join(folder, "wrangler.jsonc"));
 });
 
 const SITE = "export default { fetch: (request: Request) => new Response(request.url) };\n";

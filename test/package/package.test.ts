@@ -71,7 +71,7 @@ describe("the command", () => {
 
   it.each([
     ["an unknown command", ["chek"], 'onecount: unknown command "chek" (see --help)\n'],
-    ["no command", [], "onecount: no command (see --help)\n"],
+    ["no command", [], "onecount: missing command (see --help)\n"],
     ["no file", ["check"], "onecount: cannot read wrangler.toml: there is no such file\n"],
     ["an unknown option", ["check", "--frobnicate"], expect.stringContaining("--frobnicate")],
   ])("refuses %s in one line", async (_what, args, stderr) => {

@@ -24,17 +24,17 @@ const WARNS = { warn_at: 0.8 };
 const WARN_URL = "https://example.com/warnings";
 
 it.each<[string, object, object, string?]>([
-  ["limits.by: no module names a plan", PLANS, {}],
-  ["key: customerOf does not take the rule's name", TOTAL, {}, "customerOf: (c) => c.user"],
-  ["key: customerOf does not take the rule's name", TOTAL, {}, "customerOf: async c => c.user"],
-  ["key: customerOf does not take the rule's name", TOTAL, {}, "customerOf(c) { return c.user; }"],
-  ["TRUSTED_PROXIES: 0.0.0.0/0 trusts everybody", {}, { TRUSTED_PROXIES: "10.0.0.0/8, 0.0.0.0/0" }],
-  ["TRUSTED_PROXIES: ::/0 trusts everybody", {}, { TRUSTED_PROXIES: ["10.0.0.0/8", "::/0"] }],
+  ["limits.by: no module selects a plan", PLANS, {}],
+  ["key: customerOf ignores the rule name", TOTAL, {}, "customerOf: (c) => c.user"],
+  ["key: customerOf ignores the rule name", TOTAL, {}, "customerOf: async c => c.user"],
+  ["key: customerOf ignores the rule name", TOTAL, {}, "customerOf(c) { return c.user; }"],
+  ["TRUSTED_PROXIES: 0.0.0.0/0 trusts every client", {}, { TRUSTED_PROXIES: "10.0.0.0/8, 0.0.0.0/0" }],
+  ["TRUSTED_PROXIES: ::/0 trusts every client", {}, { TRUSTED_PROXIES: ["10.0.0.0/8", "::/0"] }],
   ["TRUST_PROXY: the limiter does not read it", {}, { TRUST_PROXY: "10.0.0.0/8" }],
-  ["TRUSTED_PROXIES has a secret", {}, { TRUSTED_PROXIES: "header:x-proxy=0123456789abcdef" }],
-  ["there is no WARN_URL here", WARNS, {}],
-  ["without it nothing is sent to WARN_URL", WARNS, { WARN_URL }],
-  ["WARN_URL gets nothing", {}, { WARN_URL }],
+  ["TRUSTED_PROXIES contains a secret", {}, { TRUSTED_PROXIES: "header:x-proxy=0123456789abcdef" }],
+  ["WARN_URL is not set here", WARNS, {}],
+  ["Without it, nothing is sent to WARN_URL", WARNS, { WARN_URL }],
+  ["nothing is sent to WARN_URL, because", {}, { WARN_URL }],
   [
     'WARN_QUEUE: expected a queue binding instead of a variable, got "warnings"',
     WARNS,

@@ -31,7 +31,7 @@ it("a new project gets a verdict, a line for its rule, and no costs unless it as
   ]);
   expect(notes).toEqual([expect.stringMatching(/^note: KEY_SECRET /)]);
   for (const more of [["--verbose"], ["--busy", "0.1"]])
-    expect(check({}, ...more).stdout).toMatch(/ a million requests: .* rows written: \$/);
+    expect(check({}, ...more).stdout).toMatch(/ per million requests: .* rows written: \$/);
   expect(JSON.parse(check({}, "--json").stdout)).toMatchObject({ ok: true, add: [], cost: { rules: [{}] } });
 });
 
@@ -40,12 +40,12 @@ it.each([
     { limit: 20, window: "1m", threshold: 4, grace: 2 },
     "at most 20 in any 1m worldwide, plus 5 for each additional isolate that sees the client",
   ],
-  [{ count: { status: 401 } }, "at most 5 in any 1h worldwide, counting only answers with status 401"],
+  [{ count: { status: 401 } }, "at most 5 in any 1h worldwide, counting only responses with status 401"],
   [
     { action: { kind: "tag", header: "x-over" } },
-    "at most 5 in any 1h worldwide, and more with the header x-over",
+    "at most 5 in any 1h worldwide, and further requests get the header x-over",
   ],
-  [{ mode: "shadow" }, "denies nothing (shadow), at most 5 in any 1h worldwide"],
+  [{ mode: "shadow" }, "shadow mode (rejects nothing), at most 5 in any 1h worldwide"],
   [
     { limits: { by: "country", DE: 9 } },
     'no plan: at most 5 in any 1h worldwide; plan "DE": at most 9 in any 1h worldwide',
@@ -77,16 +77,20 @@ describe("classes and bindings", () => {
   });
 
   it.each<[string, object, string]>([
-    ["nothing declares KeyOwner", undeclared, "wrangler.jsonc: nothing declares the class KeyOwner\n"],
+    [
+      "nothing declares KeyOwner",
+      undeclared,
+      "wrangler.jsonc: the Durable Object class KeyOwner is not declared\n",
+    ],
     [
       "a binding needs RegionHub, and nothing declares it",
       { ...shop, durable_objects: { bindings } },
-      "nothing declares the class RegionHub\n",
+      "the Durable Object class RegionHub is not declared\n",
     ],
     [
       "exports and migrations are both there",
       { ...shop, migrations },
-      'refuses "migrations" beside "exports"',
+      'rejects a configuration that has both "migrations" and "exports"',
     ],
     [
       "a migration renames what none created",
@@ -94,12 +98,12 @@ describe("classes and bindings", () => {
         ...undeclared,
         migrations: [...migrations, { tag: "v2", renamed_classes: [{ from: "A", to: "B" }] }],
       },
-      "the migrations rename A, which none creates",
+      "the migrations rename A, which no migration creates",
     ],
     [
       "the class was deleted",
       { ...undeclared, migrations: [...migrations, { tag: "v2", deleted_classes: ["KeyOwner"] }] },
-      "nothing declares the class KeyOwner\n",
+      "the Durable Object class KeyOwner is not declared\n",
     ],
     [
       "there is neither a binding nor a way without",
@@ -109,7 +113,7 @@ describe("classes and bindings", () => {
     [
       "the storage is the older one",
       { ...shop, exports: { KeyOwner: { ...owner, storage: "legacy-kv" } } },
-      'KeyOwner needs SQLite storage; give it the storage "sqlite"',
+      'KeyOwner needs SQLite storage. Set its storage to "sqlite"',
     ],
   ])("are refused where %s", (_why, config, problem) => {
     const { status, stdout, stderr } = check({ "wrangler.jsonc": config });
@@ -121,7 +125,7 @@ describe("classes and bindings", () => {
   it("are declared as the installed Wrangler reads them", () => {
     const installed = (version: string) => ({ "node_modules/wrangler/package.json": { version } });
     expect(check({ "wrangler.jsonc": shop, ...installed("4.86.0") }).stderr).toContain(
-      'Wrangler 4.86.0 passes over "exports", so that nothing declares the class KeyOwner; install 4.107 or later',
+      'Wrangler 4.86.0 ignores "exports", so the class KeyOwner is not declared. Install Wrangler 4.107 or later',
     );
     expect(check({ "wrangler.jsonc": undeclared }).stderr).toContain(':\n\n"migrations": [');
     expect(check(installed("4.107.0")).stderr).toContain(':\n\n"exports": {');
@@ -133,7 +137,7 @@ describe("classes and bindings", () => {
   it("are refused where the main module does not export KeyOwner", () => {
     const code = 'import { withRateLimit } from "onecount";\nexport default withRateLimit({});\n';
     expect(check({ "wrangler.jsonc": shop, "src/index.ts": code }).stderr).toContain(
-      'src/index.ts does not export the class KeyOwner; write export { KeyOwner } from "onecount" there',
+      'src/index.ts does not export the class KeyOwner. Add: export { KeyOwner } from "onecount"',
     );
     for (const line of ['export { KeyOwner } from "onecount";', 'export * from "./limits";'])
       expect(check({ "src/index.ts": code + line }).status).toBe(0);
@@ -143,7 +147,7 @@ describe("classes and bindings", () => {
 it("a framework that names its own entry takes the project's src/server.ts for it", () => {
   const framework = { ...shop, main: "@tanstack/react-start/server-entry" };
   expect(check({ "wrangler.jsonc": framework }).stderr).toContain(
-    "src/server.ts does not export the class KeyOwner; ",
+    "src/server.ts does not export the class KeyOwner. ",
   );
   const code = `import { withRateLimit } from "onecount";
 export { KeyOwner } from "onecount";
@@ -210,10 +214,10 @@ describe("static files answer before the Worker", () => {
     for (const files of [{}, { "public/index.html": "" }]) {
       const said = warned({}, {}, files);
       expect(said).toMatch(
-        /^wrangler\.jsonc: 1 rule, but not all is limited, 1 warning\nhome: .*, but not where files answer first\n/,
+        /^wrangler\.jsonc: 1 rule, but some requests are not limited, 1 warning\nhome: .*, except where static assets are served first\n/,
       );
       expect(said).toMatch(
-        /match\.path: .*index\.html.* answers \/ before the Worker does, and is not limited; /,
+        /match\.path: .*index\.html.* is served at \/ before the Worker runs, so it is not limited\. /,
       );
     }
   });
@@ -221,8 +225,10 @@ describe("static files answer before the Worker", () => {
   it("whatever its method, its address without .html, or the pattern of the rule", () => {
     const files = { "public/login.html": "", "public/docs/index.html": "", "public/docs/a b.txt": "" };
     const login = { match: { path: "/login", methods: ["POST"] } };
-    expect(warned(login, {}, files)).toContain("public/login.html answers /login before the Worker does, ");
-    expect(warned({ match: { path: "/docs/*" } })).toContain("(and 1 other file some other path)");
+    expect(warned(login, {}, files)).toContain(
+      "public/login.html is served at /login before the Worker runs, ",
+    );
+    expect(warned({ match: { path: "/docs/*" } })).toContain("(and so is 1 other matching file)");
     for (const path of ["/api/*", "/log", "/_headers"])
       expect(warned({ match: { path } }, {}, { "public/_headers": "" })).toContain(", all right\n");
   });
@@ -234,7 +240,7 @@ describe("static files answer before the Worker", () => {
     const docs = { match: { path: "/docs/:page" } };
     expect(warned(docs, { run_worker_first: ["/docs/*"] })).toContain(", all right\n");
     expect(warned(docs, { run_worker_first: ["/*", "!/docs/*"] })).toContain(
-      ", but not all is limited, 1 warning\n",
+      ", but some requests are not limited, 1 warning\n",
     );
   });
 
@@ -242,7 +248,7 @@ describe("static files answer before the Worker", () => {
     const first = { run_worker_first: ["/api/*"], not_found_handling: "single-page-application" };
     const files = { "public/index.html": "" };
     const login = { match: { path: "/login", methods: ["POST"] } };
-    expect(warned(login, first, files)).toContain("match.path: /login never reaches the Worker: ");
+    expect(warned(login, first, files)).toContain("match.path: /login never reaches the Worker. ");
     expect(warned({ match: { path: "/api/:id" } }, first)).toContain(", all right\n");
   });
 
@@ -250,7 +256,7 @@ describe("static files answer before the Worker", () => {
     const said = warned({ match: { path: "/*" }, threshold: 1 }, {}, { "public/index.html": "" });
     expect(said).toContain(", all right\n");
     expect(said).toContain(
-      "\nnote: the files of ./public answer before the Worker does, and no rule limits them",
+      "\nnote: the static assets in ./public are served before the Worker runs, so no rule limits them",
     );
   });
 });
@@ -258,7 +264,7 @@ describe("static files answer before the Worker", () => {
 describe("what is deployed without limits is named", () => {
   it("previews, which inherit neither variables nor bindings", () => {
     const text =
-      "warning: previews limit nobody: they inherit neither variables nor bindings, and need their own ";
+      "warning: previews are not rate limited. They inherit neither variables nor bindings, and need their own ";
     const stage = { vars: { STAGE: "preview" } };
     expect(check({ "wrangler.jsonc": { ...shop, previews: stage } }).stdout).toContain(`${text}RULES\n`);
     expect(check({}, "--strict").status).toBe(1);
@@ -281,7 +287,7 @@ describe("what is deployed without limits is named", () => {
   it("files that are deployed without code", () => {
     const { main: ___, ...files } = { ...shop, assets: { directory: "public" } };
     expect(check({ "wrangler.jsonc": files }).stdout).toMatch(
-      /^wrangler\.jsonc: 1 rule, but not all is limited, 1 warning\n[\s\S]*: warning: nobody is limited: without "main" /,
+      /^wrangler\.jsonc: 1 rule, but some requests are not limited, 1 warning\n[\s\S]*: warning: nothing is rate limited\. Without "main", /,
     );
   });
 
@@ -294,7 +300,7 @@ describe("what is deployed without limits is named", () => {
 
   it("a file whose name ends in capitals, which Wrangler takes for empty", () => {
     const { stdout } = check({ "WRANGLER.JSONC": shop }, "WRANGLER.JSONC");
-    expect(stdout).toContain("\nWRANGLER.JSONC: warning: wrangler takes this file for empty, ");
+    expect(stdout).toContain("\nWRANGLER.JSONC: warning: Wrangler treats this file as empty, ");
   });
 
   it("a Worker on a Custom Domain that passes requests on, to itself", () => {
@@ -307,7 +313,7 @@ describe("what is deployed without limits is named", () => {
     const own = 'import { withRateLimit } from "onecount";\nexport { KeyOwner } from "onecount";\n';
     expect(check({ ...files, "src/index.ts": own }).stdout).not.toContain("Custom Domain");
     rmSync("src", { recursive: true });
-    expect(check({}).stdout).toContain("\nnote: on a Custom Domain this Worker is the origin: ");
+    expect(check({}).stdout).toContain("\nnote: on a Custom Domain this Worker is its own origin. ");
   });
 
   it("a cloudflare.config.ts, which only a program reads", () => {
@@ -316,11 +322,11 @@ describe("what is deployed without limits is named", () => {
       status: 1,
       stdout: "",
       stderr: expect.stringMatching(
-        /^onecount: cloudflare\.config\.ts is a program, .* rules\.json, and check that\n$/,
+        /^onecount: cloudflare\.config\.ts is a program, .* rules\.json, and check that file\n$/,
       ),
     });
     expect(check({ "wrangler.jsonc": shop }).stdout).toContain(
-      "\ncloudflare.config.ts: warning: it is a program, ",
+      "\ncloudflare.config.ts: warning: this configuration is a program, ",
     );
   });
 });
@@ -336,5 +342,5 @@ it.each([
     "--strict",
   );
   expect(status).toBe(0);
-  expect(stdout.includes('note: the rule "home" has threshold = 1 on all traffic: ')).toBe(isNoted);
+  expect(stdout.includes('note: the rule "home" has threshold = 1 on all traffic. ')).toBe(isNoted);
 });

@@ -37,7 +37,7 @@ describe("the check of a configuration", () => {
     expect(report.bindings).toEqual([
       {
         binding: "migrations",
-        message: "KeyOwner needs SQLite storage; list it under new_sqlite_classes",
+        message: "KeyOwner needs SQLite storage. List it under new_sqlite_classes",
         snippet: "",
       },
     ]);
@@ -105,7 +105,7 @@ describe("the check of a configuration", () => {
     expect(checkConfig({ ...good, env }, "bad")).toMatchObject({ problems: [{ env: "bad" }], bindings: [] });
     expect(checkConfig({ ...good, env }, "empty").problems).toMatchObject([{ rule: "RULES", env: "empty" }]);
     expect(() => checkConfig({ ...good, env }, "x")).toThrow(
-      'there is no environment "x" in the file: there are "bad", "staging", "empty"',
+      'there is no environment "x" in the file. It has "bad", "staging", "empty"',
     );
   });
 
@@ -114,9 +114,7 @@ describe("the check of a configuration", () => {
     const env = { staging: { vars, durable_objects: { bindings } } };
     const { ok, notes } = checkConfig({ ...rest, durable_objects: {}, env });
     expect(ok).toBe(true);
-    expect(notes).toContain(
-      "the top level has no RULES: a deploy that names no environment goes out without any",
-    );
+    expect(notes).toContain("the top level has no RULES, so a deploy without --env is not rate limited");
   });
 
   test.each([
@@ -128,9 +126,9 @@ describe("the check of a configuration", () => {
   ])("warns of %s = %j in the file, and of a short token", (name, value, isShort) => {
     const { notes } = checkConfig({ ...good, vars: { ...good.vars, [name]: value } });
     const short = isShort ? ["has fewer than 16 characters and can be guessed"] : [];
-    // Unless it stands in the file, the first note says that KEY_SECRET cannot be seen.
+    // Unless it is in the file as plain text, the first note says that KEY_SECRET cannot be seen.
     expect(notes.slice(name === "KEY_SECRET" ? 0 : 1)).toEqual(
-      ["stands in the file", ...short].map((note) => expect.stringMatching(`^${name} ${note}`)),
+      ["is in the file as plain text", ...short].map((note) => expect.stringMatching(`^${name} ${note}`)),
     );
   });
 
@@ -141,7 +139,7 @@ describe("the check of a configuration", () => {
     const named = [
       [
         "production",
-        'a deploy to the environment "production" limits nobody: it inherits neither variables nor bindings, and needs its own RULES, KEY_OWNER',
+        'the environment "production" is not rate limited. It inherits neither variables nor bindings, and needs its own RULES, KEY_OWNER',
       ],
       ["preview", expect.stringMatching(/and needs its own RULES$/)],
     ];

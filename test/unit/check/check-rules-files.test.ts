@@ -69,19 +69,23 @@ describe.each(Object.entries(FILES))("%s", (name, text) => {
   });
 
   test.each([
-    ["UTF-16 with its mark", utf16(`\u{feff}${text}`), ": it is in UTF-16; save it as UTF-8"],
-    ["UTF-16 without", utf16(text), ": it is in UTF-16; save it as UTF-8"],
-    ["UTF-16 of the other order", utf16(`\u{feff}${text}`).swap16(), ": it is in UTF-16; save it as UTF-8"],
+    ["UTF-16 with its mark", utf16(`\u{feff}${text}`), ": the file is encoded as UTF-16. Save it as UTF-8"],
+    ["UTF-16 without", utf16(text), ": the file is encoded as UTF-16. Save it as UTF-8"],
+    [
+      "UTF-16 of the other order",
+      utf16(`\u{feff}${text}`).swap16(),
+      ": the file is encoded as UTF-16. Save it as UTF-8",
+    ],
     [
       "UTF-32",
       Buffer.from(Uint32Array.from(text, (c) => c.charCodeAt(0)).buffer),
-      ": it is in UTF-32; save it as UTF-8",
+      ": the file is encoded as UTF-32. Save it as UTF-8",
     ],
-    ["Windows-1252", cp1252(text), /^, line \d+: a character is not in UTF-8, .* such as Windows-1252; save/],
+    ["Windows-1252", cp1252(text), /^, line \d+: a character is not valid UTF-8\. .* Windows-1252\. Save/],
     [
       "quotes of a word processor",
       text.replace('"login"', "“login”"),
-      /^, line \d+, column \d+: .*; the line has a U\+201C/,
+      /^, line \d+, column \d+: .*\. The line contains U\+201C/,
     ],
   ])("is refused with the cause in %s", (_how, content, message) => {
     expect(checked(name, content)).toEqual(
@@ -92,7 +96,9 @@ describe.each(Object.entries(FILES))("%s", (name, text) => {
   test("with lines that end in CR alone is read where they are lines", () => {
     const isToml = name.endsWith(".toml");
     const said = checked(name, text.replaceAll("\n", "\r"));
-    expect(said).toEqual(isToml ? expect.stringMatching(/^, line 1: it ends in CR alone, /) : right());
+    expect(said).toEqual(
+      isToml ? expect.stringMatching(/^, line 1: TOML does not allow a bare CR /) : right(),
+    );
   });
 });
 
@@ -100,9 +106,9 @@ describe("what would only count in part is refused", () => {
   test.each([
     [
       '{"rules":[{"name":"a","limit":20,"limit":200,"window":"1m"}]}',
-      ', line 1, column 34: "limit" is there twice',
+      ', line 1, column 34: "limit" is a duplicate key',
     ],
-    ['{"rules":[{"name":"a"}],\n"rules":[]}', ', line 2, column 1: "rules" is there twice'],
+    ['{"rules":[{"name":"a"}],\n"rules":[]}', ', line 2, column 1: "rules" is a duplicate key'],
     ['{"rules":[],"RULES":[]}', ": it has both rules and RULES"],
   ])("%s", (text, message) => {
     expect(checked("rules.json", text)).toEqual(expect.stringContaining(message));
@@ -118,7 +124,7 @@ describe("what would only count in part is refused", () => {
 
 describe("a file without end is refused", () => {
   test.each(["[", '{"a":'])("that is nested 10,000 deep in %s", (open) => {
-    const message = /^, line 1, column \d+: more than 100 lists and tables within each other$/;
+    const message = /^, line 1, column \d+: arrays and objects are nested more than 100 levels deep$/;
     expect(checked("rules.json", `{"rules":${open.repeat(10_000)}`)).toEqual(expect.stringMatching(message));
     const inText = `vars.RULES = '${open.repeat(10_000)}'`;
     expect(checked("wrangler.toml", inText)).toMatchObject({
@@ -145,7 +151,9 @@ describe("a file without end is refused", () => {
   });
 
   test("of more than 8 MB, unread", () => {
-    expect(checked("rules.json", " ".repeat(9 * 2 ** 20))).toMatch(/^: it has 9 MB, and at most 8 are read/);
+    expect(checked("rules.json", " ".repeat(9 * 2 ** 20))).toMatch(
+      /^: the file has 9 MB, and the maximum is 8 MB/,
+    );
   });
 });
 

@@ -124,7 +124,7 @@ describe("in JSON with comments", () => {
       /rules\.json, line 2, column 13: value expected$/,
     );
     expect(() => readSource(write("rules.json", ""))).toThrow(/line 1, column 1: value expected$/);
-    expect(() => readSource(write("rules.json", "5"))).toThrow(/: a table is expected, such as \{ "rules"/);
+    expect(() => readSource(write("rules.json", "5"))).toThrow(/: expected an object, such as \{ "rules"/);
   });
 });
 

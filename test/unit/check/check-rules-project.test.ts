@@ -112,7 +112,7 @@ describe("what the Worker reads is checked, or the check says that it cannot", (
   it("a Worker that has the classes and never asks", () => {
     const classes = 'export { KeyOwner, RegionHub } from "onecount";\nexport default site;\n';
     write({ "wrangler.json": configOf(vars), "src/index.ts": classes });
-    expect(check().stdout).toContain("\nsrc/index.ts: warning: nobody is limited: ");
+    expect(check().stdout).toContain("\nsrc/index.ts: warning: nothing is rate limited. ");
     for (const more of [
       'import { rateLimit } from "onecount/itty";\n',
       'import { rateLimiter } from "onecount/hono";\n',
@@ -127,14 +127,14 @@ describe("what the Worker reads is checked, or the check says that it cannot", (
     const env = { staging: { ...JSON.parse(configOf({ ...vars, ENFORCE: "Off" })), main: undefined } };
     write({ "wrangler.json": configOf({ ...vars, ENFORCE: false }, { env }), "src/index.ts": PLAIN });
     const { stdout } = check();
-    expect(stdout).toContain("\nnote: ENFORCE is off: everything is counted, and nobody is denied\n");
-    expect(stdout).toContain('\nnote: ENFORCE is off in the environment "staging": ');
+    expect(stdout).toContain("\nnote: ENFORCE is off, so requests are counted but never rejected\n");
+    expect(stdout).toContain('\nnote: ENFORCE is off in the environment "staging", ');
   });
 });
 
 describe("an environment without rules", () => {
   it("is named at its place in every check, also in one that fails", () => {
-    const named = /^wrangler\.jsonc:1:\d+: warning: a deploy to the environment "staging" limits nobody: /m;
+    const named = /^wrangler\.jsonc:1:\d+: warning: the environment "staging" is not rate limited\. /m;
     write({ "wrangler.jsonc": configOf({ RULES: rulesOf("a") }, { env: { staging: {} } }) });
     expect(check()).toMatchObject({ status: 0, stdout: expect.stringMatching(named) });
     expect(check({}, "--strict").status).toBe(1);
@@ -167,11 +167,11 @@ describe("of several configurations", () => {
   it("those that it does not read are named", () => {
     const jsonc = configOf({ RULES: rulesOf("jsonc") });
     write({ "wrangler.toml": toml("toml"), "wrangler.jsonc": jsonc });
-    const unread = "wrangler.toml: warning: nobody reads the rules here: wrangler reads wrangler.jsonc, ";
+    const unread = "wrangler.toml: warning: these rules are not deployed. Wrangler reads wrangler.jsonc, ";
     expect(check().stdout).toContain(`\n${unread}`);
     expect(check({}, "wrangler.toml").stdout).toContain(`\n${unread}`);
     write({ "wrangler.toml": 'name = "other"\n' });
-    const note = "note: wrangler reads wrangler.jsonc; wrangler.toml counts only where --config names it\n";
+    const note = "note: Wrangler reads wrangler.jsonc. It reads wrangler.toml only if --config names it\n";
     expect(check().stdout).toContain(note);
   });
 
@@ -184,6 +184,8 @@ describe("of several configurations", () => {
     write({ "wrangler.jsonc": configOf({ RULES: rulesOf("jsonc") }) });
     const { stdout } = check();
     expect(stdout).toContain("\njsonc: ");
-    expect(stdout).toContain("note: wrangler deploys dist/wrangler.json, which a build made of this; ");
+    expect(stdout).toContain(
+      "note: Wrangler deploys dist/wrangler.json, which a build generated from this file. ",
+    );
   });
 });

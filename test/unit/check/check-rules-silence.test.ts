@@ -21,44 +21,65 @@ const warnedOf = (fields: object): readonly string[] => {
 
 describe("a condition that no request fulfils is warned of, with what was probably meant", () => {
   test.each<[object, string]>([
-    [{ match: { methods: ["GET", "PSOT"] } }, 'match.methods: "PSOT" is no method .* mean "POST"\\?'],
+    [
+      { match: { methods: ["GET", "PSOT"] } },
+      'match.methods: "PSOT" is not a known HTTP method.* mean "POST"\\?',
+    ],
     [
       { match: { not: { methods: ["DELTE"] } } },
-      'match.not.methods: "DELTE" is no method .* mean "DELETE"\\?',
+      'match.not.methods: "DELTE" is not a known HTTP method.* mean "DELETE"\\?',
     ],
-    [{ match: { country: ["UK"] } }, 'match.country: "UK" is no country .* mean "GB"\\?'],
-    [{ match: { country: ["EU"] } }, 'match.country: "EU" is no country .* tells$'],
-    [{ limits: { by: "country", UK: 5 } }, 'limits.UK: "UK" is no country .* mean "GB"\\?'],
-    [{ limits: { by: "method", PSOT: 5 } }, 'limits.PSOT: "PSOT" is no method .* mean "POST"\\?'],
-    [{ match: { headers: { wild: "foo*" } } }, 'match.headers.wild: "foo\\*" is compared as it stands'],
-    [{ match: { headers: { "x-*": "a" } } }, 'match.headers."x-\\*": "x-\\*" is compared as it stands'],
-    [{ match: { query: { q: ["a", "b*"] } } }, 'match.query.q: "b\\*" is compared as it stands'],
-    [{ limits: { by: "header:x-plan", "pro*": 5 } }, 'limits."pro\\*": "pro\\*" is compared as it stands'],
-    [{ deny: ["header:user-agent=curl*"] }, 'deny: "header:user-agent=curl\\*" is compared as it stands'],
-    [{ match: { hosts: ["example.com."] } }, 'match.hosts: .*; write "example.com"'],
-    [{ match: { hosts: ["*.example.com."] } }, 'match.hosts: .*; write "\\*.example.com"'],
-    [{ match: { hosts: [".example.com"] } }, 'match.hosts: .*; write "example.com"'],
-    [{ match: { hosts: ["010.0.0.1"] } }, 'match.hosts: .*; write "8.0.0.1"'],
-    [{ match: { hosts: ["example..com"] } }, 'match.hosts: "example..com" is no host as requests have it$'],
-    [{ limits: { by: "host", "Example.com": 5 } }, 'limits."Example.com": .*; write "example.com"'],
-    [{ limits: { by: "host", "*.example.com": 5 } }, 'limits."\\*.example.com": .* as it stands'],
-    [{ limits: { by: "path", "/a/*": 5 } }, 'limits."/a/\\*": "/a/\\*" is compared as it stands'],
+    [{ match: { country: ["UK"] } }, 'match.country: "UK" is not an ISO 3166-1 country code.* mean "GB"\\?'],
+    [{ match: { country: ["EU"] } }, 'match.country: "EU" is not an ISO 3166-1 country code$'],
+    [
+      { limits: { by: "country", UK: 5 } },
+      'limits.UK: "UK" is not an ISO 3166-1 country code.* mean "GB"\\?',
+    ],
+    [
+      { limits: { by: "method", PSOT: 5 } },
+      'limits.PSOT: "PSOT" is not a known HTTP method.* mean "POST"\\?',
+    ],
+    [{ match: { headers: { wild: "foo*" } } }, 'match.headers.wild: "foo\\*" is matched literally'],
+    [{ match: { headers: { "x-*": "a" } } }, 'match.headers."x-\\*": "x-\\*" is matched literally'],
+    [{ match: { query: { q: ["a", "b*"] } } }, 'match.query.q: "b\\*" is matched literally'],
+    [{ limits: { by: "header:x-plan", "pro*": 5 } }, 'limits."pro\\*": "pro\\*" is matched literally'],
+    [{ deny: ["header:user-agent=curl*"] }, 'deny: "header:user-agent=curl\\*" is matched literally'],
+    [{ match: { hosts: ["example.com."] } }, 'match.hosts: .*. Use "example.com"'],
+    [{ match: { hosts: ["*.example.com."] } }, 'match.hosts: .*. Use "\\*.example.com"'],
+    [{ match: { hosts: [".example.com"] } }, 'match.hosts: .*. Use "example.com"'],
+    [{ match: { hosts: ["010.0.0.1"] } }, 'match.hosts: .*. Use "8.0.0.1"'],
+    [
+      { match: { hosts: ["example..com"] } },
+      'match.hosts: "example..com" is not a hostname that a request can have$',
+    ],
+    [{ limits: { by: "host", "Example.com": 5 } }, 'limits."Example.com": .*. Use "example.com"'],
+    [{ limits: { by: "host", "*.example.com": 5 } }, 'limits."\\*.example.com": .* is matched literally'],
+    [{ limits: { by: "path", "/a/*": 5 } }, 'limits."/a/\\*": "/a/\\*" is matched literally'],
     [{ limits: { by: "asn", AS13335: 5 } }, 'limits.AS13335: .* mean "13335"\\?'],
-    [{ limits: { by: "header:x-*", pro: 5 } }, 'limits.by: "header:x-\\*" is compared as it stands'],
-    [{ limits: { by: "header:x-plan", "pro ": 5 } }, 'limits."pro ": "pro " has blanks around it'],
-    [{ key: ["ip", "header:x-*"] }, 'key: "header:x-\\*" is compared as it stands'],
-    [{ cost: { by: "header:x-*", max: 5 } }, 'cost.by: "x-\\*" is compared as it stands'],
-    [{ match: { headers: { a: [" b"] } } }, 'match.headers.a: " b" has blanks around it'],
-    [{ allow: ["header:a=b "] }, 'allow: "b " has blanks around it'],
-    [{ allow: ["::/0"] }, 'allow: "::/0" allows every client'],
-    [{ match: { query: { "a*": "b" } } }, 'match.query."a\\*": "a\\*" is compared as it stands'],
-    [{ match: { query: { a: "b%20c" } } }, 'match.query.a: "b%20c" is compared with .* without escapes'],
-    [{ match: { path: "/user/{id}" } }, 'match.path: .* with "{id}"; write ":name"'],
-    [{ match: { path: ["/a", "/b/[...slug]"] } }, 'match.path: .* with "\\[...slug\\]"; write ":name"'],
-    [{ match: { path: "/user/<int:id>" } }, 'match.path: .* with "<int:id>"; write ":name"'],
-    [{ match: { path: "/login|/signup" } }, 'match.path: .* with "\\|"; write a list'],
-    [{ match: { path: "/login$" } }, 'match.path: .* with "\\$"; a path is covered as a whole'],
-    [{ match: { path: "/a", not: { path: "/*" } } }, "match.not: excepts all that the rule covers"],
+    [{ limits: { by: "header:x-*", pro: 5 } }, 'limits.by: "header:x-\\*" is matched literally'],
+    [
+      { limits: { by: "header:x-plan", "pro ": 5 } },
+      'limits."pro ": "pro " has leading or trailing whitespace',
+    ],
+    [{ key: ["ip", "header:x-*"] }, 'key: "header:x-\\*" is matched literally'],
+    [{ cost: { by: "header:x-*", max: 5 } }, 'cost.by: "x-\\*" is matched literally'],
+    [{ match: { headers: { a: [" b"] } } }, 'match.headers.a: " b" has leading or trailing whitespace'],
+    [{ allow: ["header:a=b "] }, 'allow: "b " has leading or trailing whitespace'],
+    [{ allow: ["::/0"] }, 'allow: "::/0" exempts every IP address'],
+    [{ match: { query: { "a*": "b" } } }, 'match.query."a\\*": "a\\*" is matched literally'],
+    [
+      { match: { query: { a: "b%20c" } } },
+      'match.query.a: "b%20c" is compared with percent-decoded parameters',
+    ],
+    [{ match: { path: "/user/{id}" } }, 'match.path: .* including "{id}". Use ":name"'],
+    [{ match: { path: ["/a", "/b/[...slug]"] } }, 'match.path: .* including "\\[...slug\\]". Use ":name"'],
+    [{ match: { path: "/user/<int:id>" } }, 'match.path: .* including "<int:id>". Use ":name"'],
+    [{ match: { path: "/login|/signup" } }, 'match.path: .* including "\\|". Use a list'],
+    [{ match: { path: "/login$" } }, 'match.path: .* including "\\$". Remove it'],
+    [
+      { match: { path: "/a", not: { path: "/*" } } },
+      "match.not: excludes every request that the rule matches",
+    ],
   ])("%j", (fields, warning) => {
     expect(warnedOf(fields)).toEqual([expect.stringMatching(new RegExp(`^${warning}`))]);
   });
@@ -158,7 +179,7 @@ test("the summary names all that a rule asks for, and whom it counts", () => {
   };
   const [line] = formatRules(check({ rules: [{ ...LOGIN, match, ...more }] })).split("\n");
   expect(line).toMatch(
-    /^login: GET on \/a, \/b at a\.example with header x-a = "1" or "2" with header x-b with header x-c like "a\*" with parameter q = "x" from DE or FR from network 13335, but not on \/a\/b from DE, by header:x-a and path, missing deny, 1 client allowed, 2 clients denied, 20 per 1m, /,
+    /^login: GET on \/a, \/b at a\.example with header x-a = "1" or "2" with header x-b with header x-c like "a\*" with parameter q = "x" from DE or FR from ASN 13335, except on \/a\/b from DE, by header:x-a and path, missing deny, 1 client allowed, 2 clients denied, 20 per 1m, /,
   );
 });
 

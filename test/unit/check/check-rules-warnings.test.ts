@@ -60,49 +60,57 @@ test.each([
   [
     { key: ["header:x"], match: { headers: { x: { like: "a*" } } } },
     "key-chosen login key",
-    "a client that changes header:x gets a new count",
+    "a client that changes header:x gets a new counter",
   ],
-  [{ limit: 0 }, "denies-all login limit", "denies every request that the rule covers"],
-  [{ threshold: 6 }, "threshold-high login threshold", "set threshold to 5 or less"],
-  [{ threshold: 20 }, "threshold-at-limit login threshold", "set threshold to 5, or to 1 for an exact count"],
-  [{ limit: 7 }, "threshold-high login threshold", "set threshold to 1"],
-  [{ limit: 3 }, "threshold-at-limit login threshold", "set threshold to 1"],
+  [{ limit: 0 }, "denies-all login limit", "rejects every matching request"],
+  [{ threshold: 6 }, "threshold-high login threshold", "Set threshold to 5 or less"],
+  [{ threshold: 20 }, "threshold-at-limit login threshold", "Set threshold to 5, or to 1 for an exact limit"],
+  [{ limit: 7 }, "threshold-high login threshold", "Set threshold to 1"],
+  [{ limit: 3 }, "threshold-at-limit login threshold", "Set threshold to 1"],
   [
     { limit: 100, limits: { by: "country", DE: 10, FR: 50 } },
     "threshold-high login threshold",
-    'the limit 10 of plan "DE": 4 isolates may let 12 through',
+    'the limit 10 of plan "DE", so 4 isolates may allow 12 requests',
   ],
-  [{ candidate: { limit: 20, window: "60s" } }, "candidate-same login candidate", "give it another"],
-  [{ limits: { by: "header:X-Plan", pro: 100 } }, "plan-by-header login limits.by", "header x-plan itself"],
-  [{ cost: { by: "header:x-cost", max: 5 } }, "cost-by-header login cost.by", "header x-cost itself"],
+  [{ candidate: { limit: 20, window: "60s" } }, "candidate-same login candidate", "Change one of them"],
+  [
+    { limits: { by: "header:X-Plan", pro: 100 } },
+    "plan-by-header login limits.by",
+    "header x-plan and choose",
+  ],
+  [{ cost: { by: "header:x-cost", max: 5 } }, "cost-by-header login cost.by", "header x-cost and pay"],
   [
     { key: ["header:x", "query:q"] },
     "key-chosen login key",
-    "that changes header:x, query:q gets a new count",
+    "that changes header:x, query:q gets a new counter",
   ],
   [{ key: ["header:x-forwarded-for"] }, "key-chosen login key", "set the variable TRUSTED_PROXIES"],
-  [{ key: ["ip", "cookie:sid"] }, "key-chosen login key", 'add a rule with key = ["ip"]'],
+  [{ key: ["ip", "cookie:sid"] }, "key-chosen login key", 'Add a rule with key = ["ip"]'],
   [{ key: ["header:x"], match: { headers: { x: ["a", "*"] } } }, "key-chosen login key", "changes header:x"],
   [
     { action: { kind: "tag" }, block_for: "10m" },
     "tag-block login block_for",
-    "nobody is blocked and block_for only prolongs the tag",
+    "no client is banned and block_for only prolongs the tag",
   ],
-  [{ block_for: ["1h", "1m"] }, "block-shrinks login block_for", "gets 1m, less than the time before"],
-  [{ warn_at: 0.1 }, "warns-late login warn_at", "admits 3 of 20 before it tells anybody"],
-  [{ over: "wait", action: { kind: "tag" } }, "without-effect login over", "lets every request in at once"],
-  [{ over: "wait", threshold: 2 }, "wait-overtaken login over", "go past those that wait"],
+  [
+    { block_for: ["1h", "1m"] },
+    "block-shrinks login block_for",
+    "banned for 1m, which is shorter than the previous ban",
+  ],
+  [{ warn_at: 0.1 }, "warns-late login warn_at", "allows 3 of 20 before it reports the client"],
+  [{ over: "wait", action: { kind: "tag" } }, "without-effect login over", "never delays a request"],
+  [{ over: "wait", threshold: 2 }, "wait-overtaken login over", "overtake queued requests"],
   [
     { over: "wait", threshold: 1, lease: 0 },
     "wait-too-short login over",
-    "no room for 1m, and requests wait 10s",
+    "no quota is available for 1m, but requests wait at most 10s",
   ],
   [
     { action: { kind: "tag" }, deny: ["192.0.2.1"] },
     "tag-deny login deny",
     "move the list to a rule that does",
   ],
-  [{ action: { kind: "tag" }, missing: "deny" }, "tag-missing login missing", "pass uncounted"],
+  [{ action: { kind: "tag" }, missing: "deny" }, "tag-missing login missing", "are not counted"],
 ])("%j: %s", (fields, kind, text) => {
   const found = warnings(fields);
   expect(found.map((one) => `${one.kind} ${one.rule} ${one.field}`)).toEqual([kind]);
@@ -129,7 +137,7 @@ describe("a rule that never acts", () => {
         rule: "login",
         field: "",
         at: [0],
-        text: 'the rule "r1" denies every request before this one would; lower this limit, or remove the rule',
+        text: 'the rule "r1" always rejects a request before this rule would. Lower this limit, or remove the rule',
       },
     ]);
     expect(kinds({ limit: 9, threshold: 2 }, { match: {}, limit: 10, threshold: 2 })).toEqual([]);
@@ -139,7 +147,7 @@ describe("a rule that never acts", () => {
     const limits = { by: "country", DE: 16, FR: 100 };
     const found = warnings({ limit: 16, limits }, { match: {}, limit: 17 });
     expect(found).toMatchObject([{ kind: "never-acts", field: "limits.FR", at: [0, "limits", "FR"] }]);
-    expect(found[0]?.text).toContain('denies every request of plan "FR" before');
+    expect(found[0]?.text).toContain('always rejects a request of plan "FR" before');
     const all = { limit: 100, limits: { by: "country", DE: 100 } };
     expect(kinds(all, { match: {}, limit: 16 })).toEqual(["never-acts login "]);
   });

@@ -37,16 +37,16 @@ describe("npm run check-rules", () => {
     expect(lines[2]).toBe("login: POST on /login, 20 per 1m, threshold 4, sliding-window");
     expect(lines[3]).toMatch(/^ {2}at most 20 in any 1m worldwide, plus 3 for each additional isolate/);
     expect(lines[4]).toBe(
-      "  a million requests: 190,000 wait for an owner, 390,832 owner calls, 270,000 hub calls, 430,832 rows written: $0.56",
+      "  per million requests: 190,000 round trips to an owner, 390,832 owner calls, 270,000 hub calls, 430,832 rows written: $0.56",
     );
     expect(lines[6]).toMatch(
       /^guarantee: at most L \+ \(k − 1\)\(T − 1 \+ N\) in any interval of one window /,
     );
     expect(lines.slice(9, 11)).toEqual([
-      "cost: of a million requests, 80 % from clients below the threshold, 20 % from clients that are claimed,",
-      "      seen by 3 isolates each and using 50 % of the limit in a window; 1 % blocked without asking",
+      "cost: assumes that 80 % of requests come from clients below the threshold, and 20 % from clients that are tracked globally.",
+      "      Each of those reaches 3 isolates and uses 50 % of its limit per window. 1 % of requests are rejected locally",
     ]);
-    expect(stdout).toMatch(/^note: KEY_SECRET is a secret and cannot be seen here; .*fixed key/m);
+    expect(stdout).toMatch(/^note: KEY_SECRET is a secret, so it cannot be checked here\. .*public default/m);
   });
 
   test("prints what else a rule says of buckets, costs, blocks and owners", () => {
@@ -69,7 +69,9 @@ describe("npm run check-rules", () => {
     expect(lines[4]).toMatch(/^ {2}grace = 2: .* each isolate may allow 3 \+ 2 before /);
     expect(lines[5]).toMatch(/^ {2}lease = auto: adds no overshoot; .* skip the round trip, /);
     // Of 10 requests of 20 at three isolates hardly one waits.
-    expect(lines[6]).toMatch(/^ {2}a million requests: 5,700 wait for an owner, 235,700 owner calls, /);
+    expect(lines[6]).toMatch(
+      /^ {2}per million requests: 5,700 round trips to an owner, 235,700 owner calls, /,
+    );
   });
 
   test.each([
@@ -99,7 +101,7 @@ describe("npm run check-rules", () => {
     const rules = ASKING + more + ASKING.replace("login", "other").replace("20", "30");
     const { stdout } = checkRules(rules, "--verbose");
     expect(stdout).toMatch(/^[^\n]+: 2 rules, 1 warning\n/);
-    expect(stdout.split("\n").filter((line) => /^ {0,2}\S/.test(line) && line.includes("per"))).toEqual([
+    expect(stdout.split("\n").filter((line) => /^ {0,2}\S/.test(line) && /\d per /.test(line))).toEqual([
       "  no plan: 20 per 1m, threshold 4, sliding-window",
       '  plan "DE": 40 per 1m, threshold 4, sliding-window',
       "  candidate: 10 per 1h, threshold 4, sliding-window",
@@ -128,7 +130,7 @@ bursts = 3
       `${file}:4:1: rule #1, limit: expected an integer from 0 to 1000000000, got -1\n`,
       `${file}:9:1: rule "c", window: expected a duration such as "1h" (from "1s" to "30d"), "day" or "month", got "1y"`,
       `${file}:10:1: rule "c", bursts: unknown field, expected one of name, match,`,
-      `${file}: nothing declares the class KeyOwner\n`,
+      `${file}: the Durable Object class KeyOwner is not declared\n`,
       `\nAdd this at the end of ${file}:\n\n[exports.KeyOwner]\ntype = "durable-object"\nstorage = "sqlite"\n`,
     ]) {
       expect(stderr).toContain(part);
@@ -181,17 +183,17 @@ bursts = 3
     ["a file that is missing", ["/nowhere/x.toml"], "cannot read /nowhere/x.toml: there is no such file"],
     ["a folder", ["folder"], "cannot read folder: it is a directory"],
     ["a file of another kind", ["package-lock.yaml"], "cannot read package-lock.yaml: there is no such file"],
-    ["a text that is no such file", ["README.md"], "README.md: a .toml, .json or .jsonc file is expected"],
+    ["a text that is no such file", ["README.md"], "README.md: expected a .toml, .json or .jsonc file"],
     [
       "an environment of a file of rules",
       ["rules.json", "--env", "x"],
-      "--env x: a file of rules has no environments",
+      "--env x: a rules file has no environments",
     ],
     ["a share over 1", ["--busy", "1.5"], '--busy "1.5": a number from 0 to 1 is allowed'],
     [
       "more blocked than busy",
       ["--busy", "0.1", "--blocked", "0.2"],
-      "--blocked 0.2: at most --busy is allowed, 0.1, for who is blocked was claimed",
+      "--blocked: expected at most the value of --busy (0.1), got 0.2",
     ],
   ])("answers %s with one line and exit 1", (_, args, message) => {
     const files = { "README.md": "", "folder/file": "", "rules.json": [] };
@@ -214,7 +216,8 @@ describe("warnings", () => {
   test("are printed at their place, and change the exit code with --strict alone", () => {
     const { status, stdout, stderr } = checkRules(warned);
     expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
-    const text = "the candidate has the rule's own limit and window; give it another, or remove it";
+    const text =
+      "the candidate has the same limit and window as the rule. Change one of them, or remove the candidate";
     expect(stdout).toContain(`\n${file}:17:1: warning: rule "login", candidate: ${text}\n`);
     const strict = checkRules(warned, "--strict");
     expect(strict.status).toBe(1);

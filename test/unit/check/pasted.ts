@@ -4,7 +4,7 @@ import { applyEdits, modify } from "jsonc-parser";
 /** @param said what the check printed */
 export function pasted(text: string, said: string): string {
   const [, where = "", removed = "", block = ""] =
-    /^Add this (at the end|after the first \{)[^\n]*?(?:, and take out the (".*") that it has)?:\n\n([\s\S]*)/m.exec(
+    /^Add this (at the end|after the first \{)[^\n]*?(?:, and remove the existing (".*"))?:\n\n([\s\S]*)/m.exec(
       said,
     ) ?? [];
   const fields = Array.from(removed.matchAll(/"([^"]+)"/g), ([, name = ""]) => name);

@@ -6,7 +6,6 @@ import { readSource } from "../../../cli/check/source.ts";
 import { readScopes } from "../../../cli/check/worker-config.ts";
 import { addRuleIds } from "../../../cli/ids/command.ts";
 import { planConfigChanges } from "../../../cli/init/config-plan.ts";
-import { buildStarterRule } from "../../../cli/init/starter-rule.ts";
 import { enterProject, type Files, Ran, write } from "../project.ts";
 import { check } from "./project.ts";
 
@@ -298,7 +297,7 @@ describe("onecount check", () => {
 
 describe("onecount init", () => {
   const findAdded = (config: object) =>
-    planConfigChanges({ ...shop, ...config }, buildStarterRule("/")).flatMap(({ at, value }) =>
+    planConfigChanges({ ...shop, ...config }, {}).flatMap(({ at, value }) =>
       at.at(-1) === "RULE_IDS" ? [[at.join("."), value]] : [],
     );
 

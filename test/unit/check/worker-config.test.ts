@@ -29,8 +29,8 @@ describe("declared classes", () => {
     expect(classesOf(undefined, steps)).toEqual({ C: "legacy-kv", D: "sqlite", E: "unknown" });
     expect(readClassDeclarations(undefined, steps).mistakes).toEqual([]);
     expect(readClassDeclarations(undefined, [...steps, ...steps.slice(1)]).mistakes).toEqual([
-      "delete B, which none creates",
-      "rename A, which none creates",
+      "delete B, which no migration creates",
+      "rename A, which no migration creates",
     ]);
   });
 });

@@ -1,14 +1,25 @@
 /** `onecount init` in projects as people have them. */
 import { spawnSync } from "node:child_process";
-import { chmodSync, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+} from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { beforeEach, describe, expect, it } from "vitest";
+import { parse } from "jsonc-parser";
+import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { writeChanges } from "../../../cli/init/files.ts";
 import { enterProject, write } from "../project.ts";
 import { init } from "./run.ts";
 
 const COMMAND = fileURLToPath(new URL("../../../cli/main.ts", import.meta.url));
+const FILES_MODULE = new URL("../../../cli/init/files.ts", import.meta.url).href;
 
 beforeEach(enterProject);
 
@@ -33,16 +44,13 @@ const CODE = `export default {
 	},
 } satisfies ExportedHandler<Env>;
 `;
+const SHOP = { name: "shop", main: "src/index.ts", compatibility_date: "2026-10-06" };
+const PROGRAM = 'import * as entrypoint from "./src/index.ts" with { type: "cf-worker" };\n';
+const readConfig = () => parse(read("wrangler.jsonc"));
+const readRules = () => readConfig().vars.RULES;
 const PLAIN = { "wrangler.jsonc": CONFIG, "src/index.ts": CODE };
 
 describe("a Worker", () => {
-  it("whose configuration is a program gets its limiter in the module that this names", async () => {
-    const program = 'import * as entrypoint from "./src/index.ts" with { type: "cf-worker" };\n';
-    write({ "cloudflare.config.ts": program, "src/index.ts": CODE });
-    await init();
-    expect(read("src/index.ts")).toContain("export default withRateLimit({");
-  });
-
   it("gets a class, a rule, a limiter and a secret, and nothing more the second time", async () => {
     write(PLAIN);
     const { status, stdout, stderr } = await init();
@@ -56,8 +64,8 @@ describe("a Worker", () => {
 	"vars": {
 		"RULES": [
 			{
-				"name": "home",
-				"match": { "path": "/" },
+				"name": "demo",
+				"match": { "path": "/onecount-demo" },
 				"limit": 5,
 				"window": "1m",
 				"threshold": 1
@@ -68,8 +76,8 @@ describe("a Worker", () => {
 	},
 }
 `);
-    expect(read("src/index.ts")).toBe(`import { withRateLimit } from 'onecount';
-export { KeyOwner } from 'onecount';
+    expect(read("src/index.ts")).toBe(`import { withRateLimit } from 'onecount/core';
+export { KeyOwner } from 'onecount/core';
 
 export default withRateLimit({
 	async fetch() {
@@ -81,11 +89,9 @@ export default withRateLimit({
     expect(secret).not.toBe("");
     expect(stdout).not.toContain(secret);
     expect(read(".gitignore")).toBe(".dev.vars*\n");
-    expect(stdout.trim().split("\n").slice(-3)).toEqual([
-      "The Worker has a limiter now, and its rules are in wrangler.jsonc.",
-      expect.stringMatching(/^To see a 429, run `npx wrangler dev`, .*seq 7.*'http:\/\/localhost:8787\/'/),
-      "Before you deploy, give it a secret of its own: npx wrangler secret put KEY_SECRET",
-    ]);
+    expect(stdout).toContain("first Durable Object. Such a Worker has no preview URLs");
+    expect(stdout).toMatch(/run `npx wrangler dev`, .*\n.*seq 7.* http:\/\/localhost:8787\/onecount-demo;/);
+    expect(stdout).toContain("npx wrangler secret put KEY_SECRET\n");
 
     const before = all();
     expect(await init()).toMatchObject({ status: 0, stdout: expect.stringMatching(/^Nothing to change/) });
@@ -116,10 +122,10 @@ export default withRateLimit({
   });
 
   it.runIf(process.platform === "linux").each([
-    ["n\n", "nothing is changed", false],
+    ["n\n", "Nothing was changed", false],
     // Ctrl-D
-    ["\u0004", "nothing is changed", false],
-    ["\n", "The Worker has a limiter now", true],
+    ["\u0004", "Nothing was changed", false],
+    ["\n", "Rate limiting is set up", true],
   ])("asks on a terminal, and takes %j for an answer", (answer, said, isWritten) => {
     write(PLAIN);
     const command = `${process.execPath} ${COMMAND} init`;
@@ -143,7 +149,7 @@ export default withRateLimit({
     });
     expect(read("src/index.ts")).toBe(code);
     expect(read("wrangler.jsonc")).toContain('"main": "src/worker.ts"');
-    expect(read("src/worker.ts")).toContain('import site from "./index";\n');
+    expect(read("src/worker.ts")).toContain('import handler from "./index";\n');
     expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
@@ -159,97 +165,105 @@ export default withRateLimit({}, { rules });
     expect(read("wrangler.jsonc")).not.toContain("RULES");
   });
 
-  it("is told what only a person can put right", async () => {
-    const old = '"migrations": [{ "tag": "v1", "new_classes": ["KeyOwner"] }],';
-    write({ ...PLAIN, "wrangler.jsonc": CONFIG.replace("// today", old) });
-    expect(await init()).toMatchObject({ stderr: expect.stringContaining("KeyOwner needs SQLite storage") });
-  });
-
   it("declares its class as an old Wrangler can read it", async () => {
     write({ ...PLAIN, "node_modules/wrangler/package.json": '{ "version": "4.86.0" }' });
     expect(await init()).toMatchObject({ status: 0, stderr: "" });
     expect(read("wrangler.jsonc")).toContain('{ "tag": "v1", "new_sqlite_classes": ["KeyOwner"] }');
   });
 
-  it("begins with a path that it answers", async () => {
-    const code = `import { Hono } from "hono";
-const app = new Hono().basePath("/api");
-app.get("/orders/:id", (c) => c.text(c.req.param("id")));
-export default app;
-`;
-    write({ ...PLAIN, "src/index.ts": code, "public/index.html": "<h1>Shop</h1>" });
-    write({ "wrangler.jsonc": CONFIG.replace("// today", '"assets": { "directory": "public" },') });
-    const { stdout } = await init();
-    expect(read("wrangler.jsonc")).toContain('"match": { "path": "/api/orders/:id" }');
-    expect(read("wrangler.jsonc")).toContain(
-      '{ "directory": "public", "run_worker_first": ["/api/orders/*"] }',
-    );
-    expect(stdout).toContain("'http://localhost:8787/api/orders/1'");
+  it.each([
+    ["4.33.0", '"name": "KEY_OWNER"'],
+    ["4.86.0", '"enable_ctx_exports"'],
+  ])(
+    "with an old compatibility date and Wrangler %s reaches its objects through %s",
+    async (version, setting) => {
+      const config = CONFIG.replace("2026-10-06", "2025-01-01");
+      write({ ...PLAIN, "wrangler.jsonc": config, "node_modules/wrangler/package.json": { version } });
+      expect(await init()).toMatchObject({ status: 0 });
+      expect(read("wrangler.jsonc").match(/"name": "KEY_OWNER"|"enable_ctx_exports"/g)).toEqual([setting]);
+    },
+  );
+
+  it("gets a rule for --path in shadow mode, and is told how to enforce it", async () => {
+    write(PLAIN);
+    await init();
+    const { stdout } = await init("--path", "/api/*");
+    expect(stdout).toContain('change its mode from "shadow" to "enforce"');
+    expect(readRules()).toEqual([
+      expect.objectContaining({ name: "demo" }),
+      { name: "api", match: { path: "/api/*" }, limit: 100, window: "1m", mode: "shadow" },
+    ]);
   });
 
-  it("keeps the paths that it answers beside pages that answer all unknown ones", async () => {
-    const assets = '"assets": { "not_found_handling": "single-page-application" },';
-    const code =
-      'import { app } from "./app";\napp.get("/api/orders", list);\napp.get("/api/users", list);\nexport default app;\n';
-    write({ "index.html": "hi", "src/index.ts": code, "wrangler.jsonc": CONFIG.replace("// today", assets) });
-    expect(await init()).toMatchObject({ status: 0, stderr: "" });
-    expect(read("wrangler.jsonc")).toContain('"match": { "path": "/api/orders" }');
-    // A first list would keep /api/users from the code.
-    expect(read("wrangler.jsonc")).not.toContain("run_worker_first");
-  });
-
-  it("is not told to answer where a file does, which its code may not have", async () => {
-    const rules =
-      '"vars": { "RULES": [{ "name": "a", "match": { "path": "/" }, "limit": 5, "window": "1m" }] },';
-    const assets = '"assets": { "directory": "public" },';
-    write({
-      ...PLAIN,
-      "wrangler.jsonc": CONFIG.replace("// today", assets + rules),
-      "public/index.html": "hi",
+  it("does not start to enforce its rules in an environment that had none", async () => {
+    const RULES = [{ name: "all", limit: 100, window: "1m" }];
+    write({ ...PLAIN, "wrangler.jsonc": { ...SHOP, vars: { RULES }, env: { live: {} } } });
+    await init();
+    expect(readConfig()).toMatchObject({
+      vars: { RULES },
+      env: { live: { vars: { RULES: [{ mode: "shadow" }] } } },
     });
-    const { stderr, stdout } = await init();
-    expect(stderr).toContain(
-      'the rule "a": public/index.html answers / before the Worker does, and is not limited',
-    );
-    expect(stdout).not.toContain("To see a 429");
-    expect(read("wrangler.jsonc")).not.toContain("run_worker_first");
-    write({ "src/index.ts": "export default { fetch: (request, env) => env.FILES.fetch(request) };" });
-    write({ "wrangler.jsonc": read("wrangler.jsonc").replace('"public"', '"public", "binding": "FILES"') });
-    expect(await init()).toMatchObject({ stderr: "", stdout: expect.stringContaining("To see a 429") });
-    expect(read("wrangler.jsonc")).toContain('"run_worker_first": ["/"]');
+    expect(readRules()).toEqual(RULES);
   });
-});
 
-describe("what nobody should change by itself", () => {
-  it("is left alone, with the lines to add", async () => {
-    const code = 'addEventListener("fetch", (event) => event.respondWith(new Response("hello")));\n';
-    write({ ...PLAIN, "src/index.ts": code });
-    const { status, stderr } = await init();
-    expect(status).toBe(1);
-    expect(stderr).toContain("src/index.ts is left as it is: it has no `export default`");
-    expect(stderr).toContain(
-      '\nimport { withRateLimit } from "onecount";\nexport { KeyOwner } from "onecount";\n',
+  it("that uses a preset's middleware gets that preset's class, and is not wrapped", async () => {
+    const app = 'import { rateLimiter } from "onecount/hono";\nexport default app.use(rateLimiter());\n';
+    write({ ...PLAIN, "src/index.ts": 'export { default } from "./app";\n', "src/app.ts": app });
+    await init();
+    expect(read("src/index.ts")).toBe(
+      'export { KeyOwner } from "onecount";\n\nexport { default } from "./app";\n',
     );
-    expect(read("src/index.ts")).toBe(code);
-    expect(read("wrangler.jsonc")).toContain("KeyOwner");
+  });
+
+  it("that imports only types of the package is wrapped", async () => {
+    write({ ...PLAIN, "src/index.ts": `import type { RateLimitEnv } from "onecount";\n${CODE}` });
+    await init();
+    expect(read("src/index.ts")).toContain("export default withRateLimit({");
   });
 
   it.each([
-    [
-      "migrations beside exports",
-      { exports: { A: { type: "durable-object" } }, migrations: [{ tag: "v1" }] },
-    ],
-    ["a Pages project", { pages_build_output_dir: "dist" }],
-    ["neither a main file nor assets", { main: undefined }],
-    ["src/none.ts is not there", { main: "src/none.ts" }],
-  ])("is refused in one line: %s", async (problem, more) => {
-    write({ ...PLAIN, "wrangler.json": { name: "shop", main: "src/index.ts", ...more } });
-    const before = all();
-    const { status, stdout, stderr } = await init();
-    expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
-    expect(stderr).toMatch(/^onecount: wrangler\.json: [^\n]+\n$/);
-    expect(stderr).toContain(problem);
-    expect(all()).toEqual(before);
+    ["uses the router's own members", "src/client.ts", 'import type app from "./index";\n'],
+    ["runs in a browser", "web/main.ts", 'import { VERSION } from "../src";\n'],
+  ])("is not edited if a file that imports it %s", async (_how, file, text) => {
+    const code = 'import { Hono } from "hono";\nexport const VERSION = 1;\nexport default new Hono();\n';
+    const config = { ...SHOP, env: { live: { main: "./src/index.ts" } } };
+    write({ "wrangler.jsonc": config, "src/index.ts": code, [file]: text });
+    await init();
+    expect(read("src/index.ts")).toBe(code);
+    expect(readConfig()).toMatchObject({ main: "src/worker.ts", env: { live: { main: "src/worker.ts" } } });
+  });
+
+  it("whose configuration is a program is wrapped once that declares the class", async () => {
+    write({ "cloudflare.config.ts": PROGRAM, "src/index.ts": CODE });
+    expect(await init()).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining("exports: { KeyOwner:"),
+    });
+    expect(read("src/index.ts")).toBe(CODE);
+    write({ "cloudflare.config.ts": `${PROGRAM}export default { worker: { exports: { KeyOwner: {} } } };` });
+    expect(await init()).toMatchObject({ status: 0 });
+    expect(read("src/index.ts")).toContain("export default withRateLimit({");
+  });
+});
+
+describe("a set of changes", () => {
+  it.runIf(process.getuid?.() === 0)("leaves no copy of a secret if the owner cannot be kept", () => {
+    // Another user must be able to enter the folder and its parents.
+    const folder = mkdtempSync("/tmp/onecount-test-");
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    process.chdir(folder);
+    write({ ".dev.vars": "TOKEN=abc\n" });
+    chownSync(".dev.vars", 1, 1);
+    chmodSync(".dev.vars", 0o666);
+    chmodSync(".", 0o777);
+    const script = `const { writeChanges } = await import(${JSON.stringify(FILES_MODULE)});
+      process.setuid(2);
+      writeChanges([{ file: ".dev.vars", before: "TOKEN=abc\\n", after: "" }]);`;
+    const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", script], {
+      encoding: "utf8",
+    });
+    expect(stderr).toContain("EPERM");
+    expect(all()).toEqual({ ".dev.vars": "TOKEN=abc\n" });
   });
 
   it("is all written or nothing", () => {
@@ -260,13 +274,35 @@ describe("what nobody should change by itself", () => {
       { file: "wrangler.jsonc", before: CONFIG, after: "{}" },
       { file: "src/index.ts", before: "what it was when it was read", after: "" },
     ];
-    expect(() => writeChanges(changes)).toThrow("it was changed meanwhile; nothing is changed");
+    expect(() => writeChanges(changes)).toThrow("another program has changed it. Nothing was changed.");
     expect(all()).toEqual(before);
     expect(existsSync("new")).toBe(false);
   });
 });
 
 describe("the secret", () => {
+  it("is neither written nor asked for if a Secrets Store provides it", async () => {
+    const secret = { binding: "KEY_SECRET", store_id: "store", secret_name: "key" };
+    write({ ...PLAIN, "wrangler.jsonc": { ...SHOP, secrets_store_secrets: [secret] } });
+    const { status, stdout } = await init();
+    expect(status).toBe(0);
+    expect(stdout).not.toContain("secret put");
+    expect(existsSync(".dev.vars")).toBe(false);
+  });
+
+  it("is not replaced if the application reads it", async () => {
+    write({ ...PLAIN, "src/index.ts": "export default { fetch: (_, env) => sign(env.KEY_SECRET) };" });
+    const { status, stdout } = await init();
+    expect(status).toBe(0);
+    expect(stdout).not.toContain("secret put");
+  });
+
+  it("is not written into a folder of static assets", async () => {
+    write({ ...PLAIN, "wrangler.jsonc": { ...SHOP, assets: { directory: "." } } });
+    expect(await init()).toMatchObject({ status: 0, stderr: expect.stringContaining("would publish it") });
+    expect(existsSync(".dev.vars")).toBe(false);
+  });
+
   const git = (...args: string[]) => spawnSync("git", args, { encoding: "utf8" });
 
   it("stands with the others of the project, and is not committed", async () => {
@@ -299,7 +335,7 @@ describe("a project without a Worker's code", () => {
     });
     expect(await init()).toMatchObject({ status: 0, stderr: "" });
     expect(read("wrangler.toml")).toContain(
-      'assets = { directory = "public", binding = "ASSETS", run_worker_first = ["/"] }\nmain = "worker.js"\n',
+      'assets = { directory = "public", binding = "ASSETS" }\nmain = "worker.js"\n',
     );
     expect(read("worker.js")).toContain("env.ASSETS.fetch(request)");
   });
@@ -322,8 +358,10 @@ describe("a project without a Worker's code", () => {
     write({ "tsconfig.json": "{}" });
     const { stdout } = await init();
     expect(read("wrangler.jsonc")).toContain('"main": "src/worker.ts"');
-    expect(read("src/worker.ts")).toContain('import site from "@astrojs/cloudflare/entrypoints/server";\n');
-    expect(stdout).toMatch(/`npm run dev`.*'http:\/\/localhost:4321\/'/);
+    expect(read("src/worker.ts")).toContain(
+      'import handler from "@astrojs/cloudflare/entrypoints/server";\n',
+    );
+    expect(stdout).toMatch(/`npm run dev`.*\n.*http:\/\/localhost:4321\//);
     expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
@@ -341,10 +379,10 @@ describe("a project without a Worker's code", () => {
     write({ "wrangler.json": JSON.stringify(config), "package.json": JSON.stringify(manifest) });
     write({ "src/router.tsx": "", "tsconfig.json": "{}" });
     const { stdout, stderr } = await init();
-    expect(stderr).toMatch(/^onecount: before you run tsc, .*: npx wrangler types\n$/);
-    expect(stdout).toMatch(/`npm run dev`.*'http:\/\/localhost:3000\/'/);
+    expect(stderr).toMatch(/^onecount: Before you run tsc, .*: npx wrangler types\n$/);
+    expect(stdout).toMatch(/`npm run dev`.*\n.*http:\/\/localhost:3000\//);
     expect(read("wrangler.json")).toContain('"main":"src/worker.ts"');
-    expect(read("src/worker.ts")).toContain('import site from "@tanstack/react-start/server-entry";\n');
+    expect(read("src/worker.ts")).toContain('import handler from "@tanstack/react-start/server-entry";\n');
     expect(await init()).toMatchObject({ stdout: expect.stringMatching(/^Nothing to change/) });
   });
 
@@ -354,9 +392,10 @@ describe("a project without a Worker's code", () => {
     const { stdout, stderr } = await init();
     expect(read("wrangler.toml")).toBe(config);
     expect(read("limiter/wrangler.toml")).toContain('service = "kit-staging"');
-    expect(read("limiter/index.js")).toContain("onecount/worker");
+    expect(read("limiter/index.js")).toContain("env.ORIGIN.fetch(request)");
     expect(stdout).toContain("npx wrangler dev -c limiter/wrangler.toml -c wrangler.toml");
-    expect(stderr).toContain("move the routes to limiter/wrangler.toml");
-    expect(stderr).toContain("set workers_dev to false in wrangler.toml");
+    expect(stdout).toContain("limit to limiter/wrangler.toml");
+    expect(stderr).toContain("_worker.js is generated");
+    expect(stdout).toContain("Set workers_dev to false in wrangler.toml");
   });
 });

@@ -7,7 +7,6 @@ import { describe, expect, it } from "vitest";
 import { applyConfigChange } from "../../../cli/init/config-change.ts";
 import { planConfigChanges } from "../../../cli/init/config-plan.ts";
 import { editConfig } from "../../../cli/init/edit-config.ts";
-import { buildStarterRule } from "../../../cli/init/starter-rule.ts";
 import { cases } from "../../length.ts";
 import { configs, handOf, writeJsonc, writeToml } from "./written.ts";
 
@@ -19,7 +18,6 @@ const LANGUAGES = {
   },
   toml: { write: writeToml, read: parseToml, mark: "#" },
 };
-const RULE = buildStarterRule("/");
 
 /** Whether a text has all characters of another one in their order, but for blanks. */
 function holds(text: string, other: string): boolean {
@@ -48,7 +46,7 @@ describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
     const property = fc.property(wholes, ([config, seed, lineEnd]) => {
       const text = write(config, handOf(seed)).replaceAll("\n", lineEnd);
       expect(read(text)).toEqual(config);
-      const changes = planConfigChanges(config, RULE);
+      const changes = planConfigChanges(config);
       const edited = editConfig(text, format, changes) ?? "";
       expect(read(edited)).toEqual(changes.reduce(applyConfigChange, config));
       // A list takes the place of `run_worker_first = false`, and nothing else goes.
@@ -61,7 +59,7 @@ describe.each(["json", "toml"] as const)("a configuration in %s", (format) => {
       ]);
       expect(notesIn(edited, mark)).toEqual(kept);
       if (/\n/.test(text)) expect(edited.replaceAll(lineEnd, "")).not.toMatch(/[\r\n]/);
-      expect(planConfigChanges(read(edited), RULE)).toEqual([]);
+      expect(planConfigChanges(read(edited))).toEqual([]);
     });
     fc.assert(property, { numRuns: cases(1_000) });
   });

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { editEntry } from "../../../cli/init/entry-edit.ts";
 
-const OURS = 'import { withRateLimit } from "onecount";\nexport { KeyOwner } from "onecount";\n';
+const OURS = 'import { withRateLimit } from "onecount/core";\nexport { KeyOwner } from "onecount/core";\n';
 
 /** What is written, what it becomes, and in which file. */
 const MODULES = {
@@ -16,7 +16,7 @@ const MODULES = {
   ],
   "a router, and code without semicolons": [
     "import { Hono } from 'hono' // the router\n\nexport const app = new Hono()\nexport default app\n",
-    "import { Hono } from 'hono' // the router\nimport { withRateLimit } from 'onecount'\nexport { KeyOwner } from 'onecount'\n\nexport const app = new Hono()\nexport default withRateLimit(app)\n",
+    "import { Hono } from 'hono' // the router\nimport { withRateLimit } from 'onecount/core'\nexport { KeyOwner } from 'onecount/core'\n\nexport const app = new Hono()\nexport default withRateLimit(app)\n",
   ],
   "a router with elements": [
     'import { page } from "./page";\nexport default page(<h1>Hello</h1>);\n',
@@ -29,11 +29,11 @@ const MODULES = {
   ],
   "a default by its name": [
     "const app = { fetch() {} };\nexport { app as default, other };\nconst other = 1;\n",
-    `${OURS}\nconst app = { fetch() {} };\nexport { other };\nexport default withRateLimit(app);\nconst other = 1;\n`,
+    `${OURS}\nconst app = { fetch() {} };\nexport { other };\nconst other = 1;\nexport default withRateLimit(app);\n`,
   ],
   "what another module exports": [
     'export { default, Room } from "./server";\n',
-    `${OURS}\nimport site from "./server";\nexport { Room } from "./server";\nexport default withRateLimit(site);\n`,
+    `${OURS}\nimport handler from "./server";\nexport { Room } from "./server";\nexport default withRateLimit(handler);\n`,
   ],
   "comments that have to stand first": [
     "// @ts-check\n/** The shop. */\nexport default {};\n",
@@ -44,73 +44,45 @@ const MODULES = {
     "/* Copyright */\n\n/** The shop. */\nexport default {};\n",
     `/* Copyright */\n\n${OURS}\n/** The shop. */\nexport default withRateLimit({});\n`,
   ],
-  "a class": [
-    'import { WorkerEntrypoint } from "cloudflare:workers";\n\nexport default class extends WorkerEntrypoint<Env> {\n  async fetch() {}\n}\n',
-    `import { WorkerEntrypoint } from "cloudflare:workers";\n${OURS}
-class Site extends WorkerEntrypoint<Env> {
-  async fetch(_request: Request) {}
-}
-
-const limited = withRateLimit<Env>((request, env, ctx) => new Site(ctx, env).fetch(request));
-
-export default class extends Site {
-  override async fetch(request: Request<unknown, IncomingRequestCfProperties>) {
-    return limited.fetch(request, this.env, this.ctx);
-  }
-}
-`,
+  "an anonymous class": [
+    "export default class extends Base {\n  fetch() {}\n}\n",
+    `${OURS}\nexport default withRateLimit(class extends Base {\n  fetch() {}\n});\n`,
   ],
-  "a class by its name": [
-    "class Shop extends Base {\n  fetch(request) {}\n}\nexport default Shop;\n",
-    `${OURS}
-class Shop extends Base {
-  fetch(request) {}
-}
-const limited = withRateLimit((request, env, ctx) => new Shop(ctx, env).fetch(request));
-
-export default class extends Shop {
-  async fetch(request) {
-    return limited.fetch(request, this.env, this.ctx);
-  }
-}
-`,
-    "index.js",
+  "a named class that the module uses": [
+    "export default class Api extends Base {\n  fetch() {}\n}\nexport type App = Api;\n",
+    `${OURS}\nclass Api extends Base {\n  fetch() {}\n}\n\nexport default withRateLimit(Api);\nexport type App = Api;\n`,
+  ],
+  "a class that is also exported by name": [
+    "export class Api extends Base {}\nexport default Api;\n",
+    `${OURS}\nexport class Api extends Base {}\nexport default withRateLimit(Api);\n`,
+  ],
+  "on the line of its last import": [
+    'import { app } from "./app"; export default {\n  fetch: app.fetch,\n};\n',
+    `import { app } from "./app";\n${OURS} export default withRateLimit({\n  fetch: app.fetch,\n});\n`,
   ],
 } as const;
 
+const edit = (file: string, text: string, needsWrapping: boolean, classes = ["KeyOwner"]) =>
+  editEntry(file, text, { classes, needsWrapping, from: "onecount/core" });
+
 describe("a main module", () => {
   it.each(Object.entries(MODULES))("exports %s", (_what, [written, wanted, file = "index.ts"]) => {
-    expect(editEntry(file, written, ["KeyOwner"], false)).toEqual({ text: wanted });
-    expect(editEntry(file, wanted, ["KeyOwner"], false)).toEqual({ text: wanted });
-  });
-
-  it("has a limiter already, and gets the class alone", () => {
-    const limited = 'import { rateLimiter } from "onecount/hono";\nexport default app;\n';
-    const wanted =
-      'import { rateLimiter } from "onecount/hono";\nexport { KeyOwner } from "onecount";\nexport default app;\n';
-    expect(editEntry("index.ts", limited, ["KeyOwner"], false)).toEqual({ text: wanted });
-  });
-
-  it("that imports nothing but types of the package has no limiter yet", () => {
-    const typed = 'import type { RateLimitEnv } from "onecount";\nexport default {};\n';
-    const text = expect.stringContaining("export default withRateLimit({});");
-    expect(editEntry("index.ts", typed, ["KeyOwner"], false)).toEqual({ text });
-  });
-
-  it("is the whole Worker of the package, and stays as it is", () => {
-    const text = 'export * from "onecount/worker";\nexport { default } from "onecount/worker";\n';
-    expect(editEntry("index.ts", text, ["KeyOwner", "RegionHub"], false)).toEqual({ text });
+    expect(edit(file, written, true)).toEqual({ text: wanted });
+    expect(edit(file, wanted, false)).toEqual({ text: wanted });
   });
 
   it.each([
-    ["no default", "export const fetch = 1;", "no `export default`"],
-    ["a function", "export default function () {}", "is a function"],
-    ["code that cannot be read", "export default {", "Unexpected token"],
-    ["a name that is needed", "const withRateLimit = 1;\nexport default {};", "a withRateLimit of its own"],
-    ["a class for calls alone", "export default class { add() {} }", "without a fetch function"],
-  ])("is left alone with %s", (_what, text, problem) => {
-    expect(editEntry("index.ts", text, ["KeyOwner"], false)).toEqual({
-      problem: expect.stringContaining(problem),
+    'export * from "onecount/worker";\nexport { default } from "onecount/worker";\n',
+    'import { createKeyOwner } from "onecount/core";\nexport const KeyOwner = createKeyOwner([]);\n',
+  ])("that exports the class is unchanged: %s", (text) => {
+    expect(edit("index.ts", text, false)).toEqual({ text });
+  });
+
+  it("gets no RegionHub whose plugins would have to be guessed", () => {
+    const text =
+      'import { createKeyOwner } from "onecount/core";\nexport class KeyOwner extends createKeyOwner([usage]) {}\n';
+    expect(edit("index.ts", text, false, ["KeyOwner", "RegionHub"])).toEqual({
+      problem: expect.stringContaining("createRegionHub"),
     });
   });
 });

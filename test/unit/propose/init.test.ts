@@ -24,7 +24,13 @@ function project(files: Readonly<Record<string, string>>) {
     text: () => readFileSync(file, "utf8"),
     checked() {
       const { ok, warnings, rules } = checkSource(readSource(file));
-      return { ok, warnings, rules: rules.map(({ name, limit }) => `${name} ${limit}`).join(", ") };
+      return {
+        ok,
+        warnings,
+        rules: rules
+          .map(({ name, limit, mode }) => `${name} ${limit}${mode === "shadow" ? " shadow" : ""}`)
+          .join(", "),
+      };
     },
   };
 }
@@ -36,7 +42,11 @@ it("writes the proposed rules with their reasons, and nothing the second time", 
     stderr: "",
     stdout: expect.stringContaining("100 lines read, 0 skipped"),
   });
-  expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 10, api 100, pages 30, files 500" });
+  expect(checked()).toEqual({
+    ok: true,
+    warnings: [],
+    rules: "demo 5, login 10 shadow, api 100 shadow, pages 30 shadow, files 500 shadow",
+  });
   const before = text();
   expect(await init()).toMatchObject({
     status: 0,
@@ -61,9 +71,9 @@ it("keeps the project's own rules, and gives files that answer before the Worker
   });
   expect(await init()).toMatchObject({
     status: 0,
-    stderr: expect.stringContaining("your own rules stay (login)"),
+    stdout: expect.stringContaining("are kept as they are: login"),
   });
-  expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 20, api 100, pages 30" });
+  expect(checked()).toEqual({ ok: true, warnings: [], rules: "login 20, api 100 shadow, pages 30 shadow" });
 });
 
 it("prints the rules that it cannot add, and refuses a path beside logs", async () => {
@@ -72,10 +82,10 @@ it("prints the rules that it cannot add, and refuses a path beside logs", async 
   });
   expect(await init()).toMatchObject({
     status: 1,
-    stderr: expect.stringMatching(/Add to it:.*name = "login"/s),
+    stderr: expect.stringMatching(/Add these rules yourself:.*name = "login"/s),
   });
   expect((await init("--client", "last")).stderr).toContain("the last quoted field is not an IP address");
-  expect((await init("--path", "/a")).stderr).toContain("leave one out");
+  expect((await init("--path", "/a")).stderr).toContain("cannot be combined");
 });
 
 it("prints rules as the option in code, where the code has the project's rules", async () => {
@@ -85,5 +95,5 @@ it("prints rules as the option in code, where the code has the project's rules",
 export default withRateLimit({ fetch: () => new Response() }, { rules: [{ name: "a", limit: 5, window: "1m" }] });
 `,
   });
-  expect((await init()).stderr).toContain('Add to it:\n\n"rules": [\n  { "name": "login"');
+  expect((await init()).stderr).toContain('Add these rules yourself:\n\n"rules": [\n  { "name": "login"');
 });

@@ -1,0 +1,112 @@
+/**
+ * Finds the other Workers of a project that take part in rate limiting: a proxy in front of the project's
+ * Worker, and a Worker that only has the Durable Objects.
+ */
+import { basename, dirname, join } from "node:path";
+import { quote } from "../../shared/quote.ts";
+import { isFile } from "../terminal/manifest.ts";
+import { findOwnConfig, listFolders } from "../terminal/project-files.ts";
+import { analyzeCode } from "./bundled.ts";
+import { readSource, type Source } from "./source.ts";
+import { UNLIMITED } from "./unlimited.ts";
+import type { Warning } from "./warnings.ts";
+import { readScopes, type Scope } from "./worker-config.ts";
+
+/** A file that cannot be read is not known to be related. Checking that file itself reports why. */
+export function tryReadSource(file: string): Source | undefined {
+  try {
+    return readSource(file);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reads the configurations in the parent folder and in the direct subfolders. Files of the same name come first. */
+const readNeighbors = (file: string): readonly Source[] =>
+  [...listFolders(dirname(file), 1).slice(1), join(dirname(file), "..")].flatMap((folder) => {
+    const sameName = join(folder, basename(file));
+    const other = isFile(sameName) ? sameName : findOwnConfig(folder);
+    return (other === undefined ? undefined : tryReadSource(other)) ?? [];
+  });
+
+/** Whether any deployment of `from` refers to any deployment of `to`. */
+const refersTo = (from: Source, to: Source, getName: (scope: Scope) => unknown): boolean =>
+  readScopes(from.config).some((scope) =>
+    readScopes(to.config).some(({ workerName }) => workerName !== undefined && workerName === getName(scope)),
+  );
+
+const getOrigin = ({ origin }: Scope): unknown => origin;
+const getObjectsWorker = ({ objects }: Scope): unknown =>
+  objects.find(({ name }) => name === "KEY_OWNER")?.scriptName;
+
+const hasRules = ({ config }: Source): boolean =>
+  readScopes(config).some(({ vars }) => vars.RULES !== undefined);
+
+/** Returns the configuration of the rate-limiting proxy in front of a Worker that has no limiter of its own. */
+export function findProxyConfig(site: Source): string | undefined {
+  const hasClass = readScopes(site.config).some(({ declared }) => declared.classes.has("KeyOwner"));
+  if (hasClass || analyzeCode(site).usesPackage === true) return undefined;
+  return readNeighbors(site.file).find(
+    (other) =>
+      refersTo(other, site, getOrigin) && (hasRules(other) || analyzeCode(other).usesPackage === true),
+  )?.file;
+}
+
+/** Returns the configuration of the Worker that has this Worker's Durable Objects, if it is part of the project. */
+export const findObjectsConfig = (site: Source): string | undefined =>
+  readScopes(site.config).some(getObjectsWorker)
+    ? readNeighbors(site.file).find((other) => refersTo(site, other, getObjectsWorker))?.file
+    : undefined;
+
+/** Returns the configuration that has a Worker's rules: its own, its proxy's, or that of the Worker whose objects it has. */
+export function findLimiterSource(source: Source): Source {
+  if (source.rulesIn !== undefined) return source;
+  const proxy = findProxyConfig(source);
+  if (proxy !== undefined) return readSource(proxy);
+  if (hasRules(source) || analyzeCode(source).uncalled === undefined) return source;
+  return readNeighbors(source.file).find((other) => refersTo(other, source, getObjectsWorker)) ?? source;
+}
+
+export interface RelatedFindings {
+  readonly warnings: readonly Warning[];
+  readonly notes: readonly string[];
+}
+
+/** The paths of the warnings are relative to the top level of the configuration. */
+export function checkRelatedWorkers(source: Source, scopes: readonly Scope[]): RelatedFindings {
+  const linked = scopes.filter((scope) => (getOrigin(scope) ?? getObjectsWorker(scope)) !== undefined);
+  const neighbors = linked.length === 0 ? [] : readNeighbors(source.file);
+  const warnings: Warning[] = [];
+  const notes: string[] = [];
+  for (const scope of linked) {
+    const warn = (text: string): number =>
+      warnings.push({ kind: UNLIMITED, rule: "RULES", field: "", text, at: scope.at });
+    for (const { file, config } of neighbors)
+      for (const other of readScopes(config)) {
+        const { workerName, isPreview, routes, hasWorkersDev, declared, vars } = other;
+        if (isPreview || workerName === undefined) continue;
+        if (workerName === getOrigin(scope)) {
+          if (routes.length > 0 && scope.routes.length === 0)
+            warn(
+              `${quote(workerName)} has routes (${routes.join(", ")}) and the limiter in front of it has none, so those requests are not limited. Add routes for the paths that you want to limit`,
+            );
+          else if (!scope.hasWorkersDev && scope.routes.length === 0)
+            warn(
+              `the limiter in front of ${quote(workerName)} has no routes and no workers.dev URL, so no request reaches it. Add routes`,
+            );
+          if (hasWorkersDev)
+            notes.push(
+              `clients can bypass the limiter at the workers.dev URL of ${quote(workerName)}. Set workers_dev to false in ${file}`,
+            );
+        }
+        if (workerName !== getObjectsWorker(scope)) continue;
+        if (!declared.classes.has("KeyOwner"))
+          warn(
+            `KEY_OWNER refers to the Worker ${quote(workerName)}, but ${file} does not declare the class KeyOwner`,
+          );
+        if (vars.JURISDICTION !== scope.vars.JURISDICTION)
+          warn(`JURISDICTION must have the same value in ${file}, which has the Durable Objects`);
+      }
+  }
+  return { warnings, notes };
+}

@@ -1,0 +1,157 @@
+/** Decides whether the limiter can go into a project's Worker, must run in front of it, or cannot be added. */
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { isTable } from "../../shared/rules/rule-schema.ts";
+import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
+import { VITE_PLUGIN } from "../check/assets.ts";
+import type { CodeAnalysis } from "../check/bundled.ts";
+import { findObjectRouter } from "../check/exposed-objects.ts";
+import type { Source } from "../check/source.ts";
+import { type Config, readScopes } from "../check/worker-config.ts";
+import { isFile, readManifest } from "../terminal/manifest.ts";
+import { listConfigsBelow } from "../terminal/project-files.ts";
+import { CTX_EXPORTS_WRANGLER, listWranglerCopies, MIN_WRANGLER } from "../terminal/wrangler-version.ts";
+import { listMainModules } from "./entries.ts";
+import { recognizeHandler } from "./handler.ts";
+import { queryGit } from "./key-secret.ts";
+import { formatWorkerList } from "./locate.ts";
+import { hasAstroEntry } from "./new-project.ts";
+import { PROXY_ADVICE, refuse } from "./refusal.ts";
+
+/** Refuses if a tool of the project would run the Worker on a runtime that is too old for the limiter. */
+export function requireWrangler(folder: string): void {
+  const old = listWranglerCopies(folder).find(({ isTooOld }) => isTooOld);
+  if (old === undefined) return;
+  const owner = old.package === "wrangler" ? "this project" : old.package;
+  refuse(
+    `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${owner} uses ${old.version}`,
+    `Upgrade it, and run init again:\n\n  npm install --save-dev ${old.package}@latest`,
+  );
+}
+
+const PAGES_COMMAND = /\bwrangler\s+pages\b|\bnext-on-pages\b/;
+
+/** Refuses Pages projects, which cannot define Durable Objects, and which a service binding cannot reach. */
+export function rejectPages(folder: string, config: Config = {}): void {
+  const deploysPages = Object.values(readManifest(folder).scripts).some((script) =>
+    PAGES_COMMAND.test(String(script)),
+  );
+  if (config.pages_build_output_dir === undefined && !(deploysPages && listMainModules(config).length === 0))
+    return;
+  const workers = listConfigsBelow(folder);
+  refuse(
+    "this is a Pages project, and Pages projects cannot define Durable Objects",
+    [
+      "Migrate it to Workers, and run init again:",
+      "https://developers.cloudflare.com/workers/static-assets/migration-guides/migrate-from-pages/",
+      "",
+      "Or put a Worker on a route in front of it, as docs/guides/proxy.md describes.",
+      ...(workers.length === 0 ? [] : ["", formatWorkerList(workers)]),
+    ].join("\n"),
+  );
+}
+
+/** Matches the usual output directories of builds, and installed packages. */
+const GENERATED_PATH = /(?:^|\/)(?:\.[\w-]+|dist|build|out|target|node_modules)\//;
+const SOURCE_EXTENSION = /\.(?:[cm]?[jt]s|[jt]sx)$/;
+
+/** Frameworks whose build supplies `main`, and ignores or overwrites the project's own. */
+const FRAMEWORK_PACKAGE =
+  /^(?:nuxt|nitro|nitropack|@sveltejs\/adapter-cloudflare.*|@opennextjs\/cloudflare|@solidjs\/start|@analogjs\/platform|@astrojs\/cloudflare)$/;
+
+/** Returns why the Worker's code must not be edited, as a clause, or `undefined` if it can be. */
+export function findProxyReason({ file, config }: Source): string | undefined {
+  const folder = dirname(file);
+  const mains = listMainModules(config).map(({ main }) => main);
+  if (mains.length === 0) return findReasonWithoutMain(file, config);
+  const foreign = mains.find((main) => /\.(?:py|rs|wasm)$/.test(main));
+  if (foreign !== undefined) return `${foreign} is not JavaScript`;
+  const generated = mains.find(
+    (main) =>
+      GENERATED_PATH.test(main) ||
+      (SOURCE_EXTENSION.test(main) && config.build !== undefined && !isFile(join(folder, main))) ||
+      (queryGit(folder, "check-ignore", "--quiet", "--", main) === true && !isInIgnoredFolder(file)),
+  );
+  if (generated !== undefined) return `${generated} is generated`;
+  // The Vite plugin bundles the Worker itself.
+  const skipsBundling =
+    readScopes(config).some(({ isBundled }) => !isBundled) && !(VITE_PLUGIN in readManifest(folder).packages);
+  const hasRequests = (): boolean =>
+    mains.every((main) => recognizeHandler(join(folder, main), folder) !== "no-fetch");
+  return skipsBundling && hasRequests() ? "with no_bundle the Worker cannot import packages" : undefined;
+}
+
+/** A whole project may be ignored by a repository around it. That says nothing about its main module. */
+const isInIgnoredFolder = (file: string): boolean =>
+  queryGit(dirname(file), "check-ignore", "--quiet", "--", "package.json") === true;
+
+function findReasonWithoutMain(file: string, config: Config): string | undefined {
+  if (hasAstroEntry(dirname(file))) return undefined;
+  const { packages } = readManifest(dirname(file));
+  const framework = Object.keys(packages).find((name) => FRAMEWORK_PACKAGE.test(name));
+  if (framework !== undefined) return `${framework} generates the main module`;
+  if (isTable(config.assets) && (config.assets.directory !== undefined || VITE_PLUGIN in packages))
+    return undefined;
+  return refuse(
+    `${file} has neither "main" nor static assets, so init cannot find the Worker's code`,
+    `If you name the main module on Wrangler's command line, set it as "main" instead, and run init again.\n\n${PROXY_ADVICE}`,
+  );
+}
+
+/** Refuses if Wrangler could not deploy one more class with this configuration. */
+export function requireDeclaredClasses({ file, config }: Source): void {
+  for (const { declared, objects } of readScopes(config)) {
+    if (declared.by.length > 1)
+      refuse(
+        `${file} has both "migrations" and "exports", which Wrangler rejects`,
+        'Declare all classes in "exports", remove "migrations", and run init again.',
+      );
+    const undeclared = objects.find(
+      ({ className, scriptName }) =>
+        scriptName === undefined && className !== "KeyOwner" && className !== "RegionHub",
+    );
+    if (declared.by.length === 0 && undeclared !== undefined)
+      refuse(
+        `${file} binds the class ${undeclared.className}, but has neither "migrations" nor "exports"`,
+        "A new declaration could conflict with the one that is deployed. Add the deployed migrations to the file,\nand run init again.",
+      );
+  }
+}
+
+/** Variables that the limiter reads only for an optional part, which `init` does not add. */
+const OPTIONAL_VARIABLE = /^(?:ORIGIN|ASSETS|ANALYTICS|ADMIN_TOKEN|VIEW_TOKEN|API_PREFIX|KEY_SECRET)$/;
+const LIMITER_VARIABLES = Object.keys(VARIABLE_TABLE).filter((name) => !OPTIONAL_VARIABLE.test(name));
+const WRITTEN_VARIABLES: readonly string[] = ["RULES", "RULE_IDS", "HEADERS", "KEY_OWNER"];
+
+/** Whether the Worker's code reads a variable of this name. */
+export const readsVariable = ({ modules = [] }: CodeAnalysis, name: string): boolean =>
+  modules.some((module) => new RegExp(`\\benv\\??\\.${name}\\b`).test(readFileSync(module, "utf8")));
+
+/** Refuses if a Worker that does not use Onecount yet has its own variable under a name that Onecount uses. */
+export function rejectNameClashes({ file, config }: Source, code: CodeAnalysis): void {
+  if (code.usesPackage === true) return;
+  const scopes = readScopes(config);
+  const isPrepared = scopes.some(({ vars }) => vars.RULES !== undefined);
+  const isSet = (name: string): boolean =>
+    scopes.some(({ vars, bindings }) => name in vars || bindings.some((binding) => binding.name === name));
+  const clash = LIMITER_VARIABLES.find(
+    (name) =>
+      (WRITTEN_VARIABLES.includes(name) || isSet(name)) &&
+      (readsVariable(code, name) || (!isPrepared && /^(?:DEBUG_HEADERS|SERVER_TIMING)$/.test(name))),
+  );
+  if (clash === undefined) return;
+  refuse(
+    `the Worker of ${file} has its own variable ${clash}, and Onecount reads a variable of that name`,
+    `Rename yours, and run init again.\n\n${PROXY_ADVICE}`,
+  );
+}
+
+/** Refuses to add the binding KEY_OWNER to a Worker that would let any client connect to it. */
+export function rejectExposedBinding(code: CodeAnalysis): void {
+  const router = findObjectRouter(code);
+  if (router === undefined) return;
+  refuse(
+    `the limiter would need the binding KEY_OWNER here, and ${router} lets any client connect to every bound Durable Object`,
+    `No binding is needed with Wrangler ${CTX_EXPORTS_WRANGLER} or later, without --separate-objects and without the flag\ndisable_ctx_exports.\n\n${PROXY_ADVICE}`,
+  );
+}

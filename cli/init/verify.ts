@@ -1,0 +1,126 @@
+/**
+ * Bundles a Worker with the project's own Wrangler, before and after the changes. It uses a copy of the
+ * configuration in a temporary folder, so it runs no build command and leaves no file in the project.
+ */
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join, resolve } from "node:path";
+import { stripVTControlCharacters } from "node:util";
+import { isTable } from "../../shared/rules/rule-schema.ts";
+import { readSource } from "../check/source.ts";
+import type { Config } from "../check/worker-config.ts";
+import { findInstalledPackage, findUp, isFile } from "../terminal/manifest.ts";
+import { listMainModules } from "./entries.ts";
+import { writeChanges } from "./files.ts";
+import type { InitPlan } from "./project.ts";
+import { PROXY_ADVICE, refuse } from "./refusal.ts";
+
+const TIMEOUT_MS = 120_000;
+
+/** Writes the changes, and undoes them if they break the build. Returns a sentence about the verification. */
+export function writeAndVerify({ folder, configs, changes }: InitPlan): string {
+  const installed = findInstalledPackage(folder, "wrangler");
+  const wrangler = installed && join(installed, "bin/wrangler.js");
+  if (wrangler === undefined || !isFile(wrangler) || configs.length === 0) {
+    writeChanges(changes);
+    return `The result was not verified, because ${configs.length === 0 ? "the configuration is a program" : "Wrangler is not installed"}.`;
+  }
+  if (findInstalledPackage(folder, "onecount") === undefined)
+    refuse(
+      `the package onecount is not installed in ${resolve(folder)}, so the Worker could not import it`,
+      "Add it to that project's dependencies, and run init again.",
+    );
+  const before = configs.filter(isFile).flatMap((file) => bundleWorker(wrangler, file));
+  const undo = writeChanges(changes);
+  let after: readonly string[];
+  try {
+    after = configs.flatMap((file) => bundleWorker(wrangler, file));
+  } catch (error) {
+    undo();
+    throw error;
+  }
+  if (after.length === 0) return "Verified: Wrangler bundles the Worker.";
+  // Some projects need their own build, for example for virtual modules. Only new errors are due to the changes.
+  const added = after.filter((error) => !before.some((old) => summarize(old) === summarize(error)));
+  if (added.length === 0)
+    return `The result was not verified, because Wrangler could not bundle this project before the changes either (${summarize(after[0] ?? "")}). Run your own build.`;
+  undo();
+  return refuse(
+    "the changes broke the build, so they were undone",
+    `${added.join("\n\n")}\n\n${PROXY_ADVICE}`,
+  );
+}
+
+/** The first line of an error has no line numbers, which the changes would shift. */
+const summarize = (error: string): string => error.split("\n", 1)[0] ?? "";
+
+/** Bundles each main module of a configuration. Returns Wrangler's errors. */
+function bundleWorker(wrangler: string, file: string): readonly string[] {
+  const { config } = readSource(file);
+  const scratch = mkdtempSync(join(tmpdir(), "onecount-verify-"));
+  try {
+    mkdirSync(join(scratch, "assets"));
+    // Wrangler resolves aliases that name packages from the configuration's folder.
+    const manifest = findUp(dirname(file), "node_modules/onecount/package.json");
+    if (manifest !== undefined)
+      symlinkSync(dirname(dirname(manifest)), join(scratch, "node_modules"), "junction");
+    writeFileSync(join(scratch, "wrangler.json"), JSON.stringify(relocate(config, resolve(dirname(file)))));
+    return listMainModules(config).flatMap(({ places: [at = []] }) =>
+      runDryDeploy(wrangler, scratch, at[0] === "env" ? ["--env", at[1] ?? ""] : []),
+    );
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
+
+/** Makes the paths of a configuration absolute, and removes the settings that build something other than the code. */
+function relocate(
+  { build: _build, containers: _containers, site: _site, ...config }: Config,
+  folder: string,
+): Config {
+  const toAbsolute = (path: unknown): unknown => (typeof path === "string" ? resolve(folder, path) : path);
+  const mapValues = (table: Config, map: (value: unknown) => unknown): Config =>
+    Object.fromEntries(Object.entries(table).map(([key, value]) => [key, map(value)]));
+  const { main, tsconfig, base_dir, alias, assets, env } = config;
+  return {
+    ...config,
+    main: toAbsolute(main),
+    tsconfig: toAbsolute(tsconfig),
+    base_dir: toAbsolute(base_dir),
+    ...(isTable(alias) && {
+      alias: mapValues(alias, (path) => (String(path).startsWith(".") ? toAbsolute(path) : path)),
+    }),
+    ...(isTable(assets) && { assets: { ...assets, directory: "assets" } }),
+    ...(isTable(env) && {
+      env: mapValues(env, (table) => (isTable(table) ? relocate(table, folder) : table)),
+    }),
+  };
+}
+
+function runDryDeploy(wrangler: string, cwd: string, flags: readonly string[]): readonly string[] {
+  const { CLOUDFLARE_ENV: _env, ...inherited } = process.env;
+  const args = [wrangler, "deploy", "--dry-run", "--config", "wrangler.json", "--outdir", "out", ...flags];
+  const { status, stderr, error } = spawnSync(process.execPath, args, {
+    cwd,
+    encoding: "utf8",
+    stdio: ["ignore", "ignore", "pipe"],
+    timeout: TIMEOUT_MS,
+    env: {
+      ...inherited,
+      WRANGLER_SEND_METRICS: "false",
+      WRANGLER_SEND_ERROR_REPORTS: "false",
+      // Printing the banner involves a check for updates.
+      WRANGLER_HIDE_BANNER: "true",
+      WRANGLER_LOG: "error",
+      WRANGLER_LOG_PATH: join(cwd, "wrangler.log"),
+    },
+  });
+  if (status === 0) return [];
+  const errors = stripVTControlCharacters(stderr ?? "")
+    .replace(/^.*Logs were written to.*$/m, "")
+    .split(/^\s*\S* ?\[ERROR\] /m)
+    .map((text) => text.trim())
+    .filter((text) => text !== "" && !/^Build failed with \d+ errors?:?$/.test(text));
+  return errors.length > 0 ? errors : [error?.message ?? `Wrangler exited with code ${status}`];
+}
