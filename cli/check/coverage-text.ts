@@ -10,7 +10,7 @@ export function formatCoverage({ match, key, missing, ipv6Prefix, allow, deny, m
   const exclusions = not === undefined ? [] : formatConditions(not);
   const parts = [
     paths.length === 0
-      ? "limit() calls only"
+      ? "only where code names it"
       : [`${methods?.join(", ") ?? "all methods"} on ${paths.join(", ")}`, ...formatConditions(others)].join(
           " ",
         ),

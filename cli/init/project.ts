@@ -8,6 +8,7 @@ import { checkSource } from "../check/check.ts";
 import { formatProblems, formatWarning, isGap } from "../check/format.ts";
 import { findObjectsConfig, findProxyConfig } from "../check/related-workers.ts";
 import { readSource, type Source } from "../check/source.ts";
+import { addSourceRules } from "../check/source-rules/read.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
 import { formatRulesSnippet } from "../propose/destination.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
@@ -74,7 +75,7 @@ export function planForConfig(file: string, options: InitOptions): InitPlan {
     refuse(`${file} has only rules`, "Name the Worker's Wrangler configuration with --config.");
   rejectPages(folder, source.config);
   requireWrangler(folder);
-  const code = analyzeCode(source);
+  const code = addSourceRules(source.file, analyzeCode(source));
   const proxyFile = findProxyConfig(source);
   if (options.proxy || proxyFile !== undefined) return planForProxy(source, proxyFile, undefined, options);
   const reason = findProxyReason(source);
@@ -191,7 +192,7 @@ function planForProxy(
     existing === undefined
       ? planProxy(site, detectWranglerFeatures(folder))
       : { source: readSource(existing), changes: [] };
-  const code = source.text === undefined ? { files: [] } : analyzeCode(source);
+  const code = source.text === undefined ? { files: [] } : addSourceRules(source.file, analyzeCode(source));
   const limiter = planLimiter(source, [], code, options, folder);
   const flag = formatConfigFlag(folder, source.file);
   const secret = planSecret(source, code, folder, flag, site);
@@ -282,6 +283,7 @@ function requireEditableRules(source: Source, code: CodeAnalysis, rules: readonl
   const file = rulesFile?.file ?? code.ownRules ?? (fixed && source.file);
   if (file === undefined || missing.length === 0) return;
   const isVariable = file === source.file;
+  const isByName = /\bcreateLimiter\b/.test(file === code.ownRules ? (readTextIfExists(file) ?? "") : "");
   const destination = {
     file,
     format: isVariable ? source.format : "json",
@@ -290,9 +292,12 @@ function requireEditableRules(source: Source, code: CodeAnalysis, rules: readonl
   } as const;
   refuse(
     `init cannot add to the rules in ${file}`,
-    `Add these rules yourself:\n\n${formatRulesSnippet(destination, missing)}`,
+    `Add these rules yourself:\n\n${isByName ? missing.map(formatRuleByName).join("\n") : formatRulesSnippet(destination, missing)}`,
   );
 }
+
+/** `createLimiter` takes its rules as an object. */
+const formatRuleByName = ({ name, ...rule }: RuleTable): string => `${JSON.stringify(name)}: ${JSON.stringify(rule)},`;
 
 function refuseEdit(source: Source, edits: readonly ConfigChange[]): never {
   const snippets = buildSnippets(

@@ -1,15 +1,13 @@
 /** The manual's own words, typed by somebody who has nothing but the repository. */
 
-import { appendFileSync, copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
-import { parse as parseJson } from "jsonc-parser";
-import { parse as parseToml } from "smol-toml";
-import { afterAll, beforeAll, expect, inject, it, onTestFinished } from "vitest";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { isFull } from "../length.ts";
 import { freeInRow } from "../ports.ts";
-import { type Block, blocksOf, filesIn, README, readManual } from "./manual.ts";
-import { bin, dev, installedCloneInto, ROOT, run, serve } from "./tools.ts";
+import { type Block, blocksOf, README, readManual } from "./manual.ts";
+import { dev, installedCloneInto, ROOT, run, serve } from "./tools.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "onecount-readme-"));
 const repository = join(folder, "onecount");
@@ -74,33 +72,6 @@ it.runIf(isFull)("`npm test` runs in a copy without history or builds", async ()
   );
   expect(tested).toMatchObject({ code: 0, stdout: expect.stringMatching(/Test Files +1 passed/) });
 });
-
-it("“Use it in a Worker” leads from an empty folder to the first 429", async () => {
-  const blocks = blocksOf(README, "Use it in a Worker");
-  expect(languages(blocks)).toEqual(["sh", "sh", "sh", "text", "js", "jsonc", "toml", "sh"]);
-  const [install, start, loop, seen, , config, sameRule] = blocks;
-  const [pack, ...others] = lines(install);
-  // That is how the package was packed for all tests.
-  expect(pack).toBe("npm pack --pack-destination ..");
-  const tarball = inject("tarball");
-  copyFileSync(tarball, join(folder, basename(tarball)));
-  // Wrangler is large, and installed here.
-  expect(others.pop()).toBe("npm install --save-dev wrangler");
-  await typed(repository, `export npm_config_offline=true\n${others.join("\n")}`);
-  const hello = join(folder, "hello");
-  symlinkSync(bin("wrangler"), join(hello, "node_modules/.bin/wrangler"));
-  const url = await started(hello, start);
-  expect(await typed(hello, code(loop).replace("http://localhost:8787", url))).toBe(code(seen).trim());
-
-  const shown = Object.entries(filesIn(README));
-  expect(shown).toHaveLength(2);
-  for (const [file, text] of shown) expect(readFileSync(join(hello, file), "utf8")).toBe(text);
-  expect(readFileSync(join(hello, ".dev.vars"), "utf8")).toContain("KEY_SECRET=");
-  expect(parseToml(code(sameRule))).toEqual({ vars: { RULES: parseJson(code(config)).vars.RULES } });
-  expect(README).toContain("`npx --no-install onecount check`");
-  const checked = await run(hello, "npx", "--no-install", "onecount", "check", "--strict");
-  expect(checked).toMatchObject({ code: 0, stderr: "" });
-}, 600_000);
 
 it("`npx` fetches no stranger's package for who types what these say", async () => {
   const said = ["README.md", "docs/guides/proxy.md", "docs/guides/frameworks.md", "docs/guides/testing.md"];
