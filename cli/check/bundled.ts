@@ -5,8 +5,8 @@
 import { readFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { isTable } from "../../shared/rules/rule-schema.ts";
-import { removeLiteralText } from "./package-imports.ts";
 import { isFile } from "../terminal/manifest.ts";
+import { removeLiteralText } from "./package-imports.ts";
 import { readSource, type Source } from "./source.ts";
 import type { SourceRules } from "./source-rules/read.ts";
 

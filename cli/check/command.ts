@@ -53,7 +53,7 @@ export function checkRules(args: string[], usage: string): number {
   const source = findLimiterSource(readSource(requested));
   const { file } = source;
   if (source.rulesIn !== undefined && env !== undefined)
-    fail(`--env $env: a rules file has no environments`);
+    fail(`--env ${env}: a rules file has no environments`);
   const code = source.rulesIn === undefined ? addSourceRules(file, analyzeCode(source)) : undefined;
   const unimportedRules = code?.files.length === 0 ? findAdjacentRulesFile(file) : undefined;
   const checked = checkSource(source, {

@@ -44,8 +44,7 @@ const hasRules = ({ config }: Source): boolean =>
 
 /** Returns the configuration of the rate-limiting proxy in front of a Worker that has no limiter of its own. */
 export function findProxyConfig(site: Source): string | undefined {
-  const hasClass = readScopes(site.config).some(({ declared }) => declared.classes.has("KeyOwner"));
-  if (hasClass || analyzeCode(site).usesPackage === true) return undefined;
+  if (analyzeCode(site).usesPackage === true) return undefined;
   return readNeighbors(site.file).find(
     (other) =>
       refersTo(other, site, getOrigin) && (hasRules(other) || analyzeCode(other).usesPackage === true),

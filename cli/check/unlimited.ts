@@ -10,13 +10,8 @@ import { readManifest } from "../terminal/manifest.ts";
 import { VITE_PLUGIN } from "./assets.ts";
 import { canReachOwner } from "./bindings.ts";
 import type { CodeAnalysis } from "./bundled.ts";
-
-
-import { describeUnreadableRules } from "./source-rules/findings.ts";
-
-
 import type { Source } from "./source.ts";
-
+import { describeUnreadableRules } from "./source-rules/findings.ts";
 
 import type { Warning } from "./warnings.ts";
 import type { Scope } from "./worker-config.ts";

@@ -77,6 +77,11 @@ export function planForConfig(file: string, options: InitOptions): InitPlan {
   requireWrangler(folder);
   const code = addSourceRules(source.file, analyzeCode(source));
   const proxyFile = findProxyConfig(source);
+  if (options.proxy && code.usesPackage === true)
+    refuse(
+      `the Worker of ${file} already imports Onecount, so it needs no proxy`,
+      "Run init again without --proxy.",
+    );
   if (options.proxy || proxyFile !== undefined) return planForProxy(source, proxyFile, undefined, options);
   const reason = findProxyReason(source);
   if (reason !== undefined) return planForProxy(source, undefined, reason, options);
@@ -297,7 +302,8 @@ function requireEditableRules(source: Source, code: CodeAnalysis, rules: readonl
 }
 
 /** `createLimiter` takes its rules as an object. */
-const formatRuleByName = ({ name, ...rule }: RuleTable): string => `${JSON.stringify(name)}: ${JSON.stringify(rule)},`;
+const formatRuleByName = ({ name, ...rule }: RuleTable): string =>
+  `${JSON.stringify(name)}: ${JSON.stringify(rule)},`;
 
 function refuseEdit(source: Source, edits: readonly ConfigChange[]): never {
   const snippets = buildSnippets(
