@@ -39,7 +39,7 @@ describe("a limiter", () => {
     [
       {},
       { header: "legacy" },
-      'options: found "header"; allowed is one of rules, headers, corsOrigins, onDenied, keyOf, costOf, costAfter, livePage, skip, customerOf, timeoutMs, plugins',
+      'options: expected one of rules, headers, corsOrigins, onDenied, keyOf, costOf, costAfter, livePage, skip, customerOf, timeoutMs, plugins, got "header"',
     ],
     [{ ENFORCE: "ture" }, {}, 'ENFORCE: expected one of true, false, got "ture"'],
     [{ KEY_DISPLAY: "all" }, {}, 'KEY_DISPLAY: expected one of hash, masked, plain, got "all"'],

@@ -202,7 +202,9 @@ describe("customerOf", () => {
     async (said) => {
       const logged = faults();
       expect(await passing(siteOf({ customerOf: () => said as Customer }))).toBe(3);
-      expect(logged()).toEqual([expect.stringContaining("not { key, limit }")]);
+      expect(logged()).toEqual([
+        expect.stringContaining("not REFUSE, undefined, or an object with only key"),
+      ]);
     },
   );
 
@@ -211,7 +213,7 @@ describe("customerOf", () => {
     const site = siteOf({ timeoutMs: 5, customerOf: () => new Promise(() => {}) });
     expect((await site.fetch("/", { method: "POST", body: "{}" })).status).toBe(200);
     expect(await passing(site)).toBe(2);
-    expect(logged()).toEqual(["took longer than timeoutMs, 5"]);
+    expect(logged()).toEqual(["took longer than timeoutMs (5 ms)"]);
   });
 });
 
@@ -228,7 +230,7 @@ it("without timeoutMs a slow keyOf and skip are waited for, as programs of 37006
 it("says which timeoutMs is allowed", async () => {
   const logged = faults();
   await siteOf({ timeoutMs: "1s" as never }).fetch();
-  expect(logged()).toEqual(['options, timeoutMs: found "1s"; allowed is a number from 1 to 60000']);
+  expect(logged()).toEqual(['options, timeoutMs: expected a number from 1 to 60000, got "1s"']);
 });
 
 it.each(["the limiter's copy", "Hono's context"])(

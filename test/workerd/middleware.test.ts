@@ -290,7 +290,7 @@ describe("rateLimit for itty-router", () => {
     for (let request = 0; request < 3; request += 1)
       expect((await router.fetch(new Request("https://site.example/"), env)).status).toBe(200);
     expect(errors.map((line) => JSON.stringify(line))).toEqual([
-      expect.stringContaining("pass (request, env, ctx) on"),
+      expect.stringContaining("Call the handler with (request, env, ctx)"),
     ]);
   });
 

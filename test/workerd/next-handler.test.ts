@@ -146,7 +146,7 @@ it("more limiters than are kept are said once in the log, and limit as well as t
     for (let limiter = 0; limiter < 20; limiter += 1)
       expect((await site.fetch(`/r${limiter}`)).status).toBe(round === 0 ? 200 : 429);
   expect(warned).toMatchObject([
-    { event: "misplaced-limiter", problem: expect.stringContaining("16 are kept") },
+    { event: "misplaced-limiter", problem: expect.stringContaining("16 are cached") },
   ]);
 });
 
@@ -181,7 +181,7 @@ describe("a request that two limiters count under one rule", () => {
     expect(warned).toMatchObject([
       {
         event: "misplaced-limiter",
-        problem: 'rule "test" counts a request twice: two limiters are on its way',
+        problem: 'rule "test" counts a request twice: the request passes through two limiters with this rule',
       },
     ]);
   });

@@ -76,7 +76,7 @@ export class CallbackRunner {
     name: string,
     cost: () => unknown,
   ): number | undefined | Promise<number | undefined> {
-    return this.invokeWithTimeout(args, name, "a whole number from 1 on", isCost, cost);
+    return this.invokeWithTimeout(args, name, "an integer of at least 1", isCost, cost);
   }
 
   /** Returns the response of `onDenied`, or `undefined` if it fails. */
@@ -105,7 +105,7 @@ export class CallbackRunner {
     const ms = getCallbackTimeout(this.#options);
     const done = returned.then((value) => ({ value }));
     return awaitCallback(done, args, ms).then((result) => {
-      if (result === undefined) this.report(name, `took longer than timeoutMs, ${ms}`);
+      if (result === undefined) this.report(name, `took longer than timeoutMs (${ms} ms)`);
       return result?.value;
     });
   }
@@ -168,7 +168,7 @@ export class CallbackRunner {
     call: (rule: Rule, body: SmallBody) => unknown,
   ): CallbackCost {
     const body = new ResponseBodyCapture();
-    const expected = "a whole number from 0 on, or undefined";
+    const expected = "an integer of at least 0, or undefined";
     const results = (isPerRule ? rules : rules.slice(0, 1)).map((rule) =>
       this.invoke("costAfter", expected, isCostAfter, () => call(rule, body.body)),
     );

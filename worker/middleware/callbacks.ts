@@ -128,7 +128,7 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
       const keyResult = this.#runner.invokeWithTimeout(
         args,
         "keyOf",
-        "a text, REFUSE or undefined",
+        "a string, REFUSE or undefined",
         isKey,
         invoke,
       );
@@ -150,7 +150,7 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
         normalizeThenable(customerOf(args.context, getConfiguredName(rule), args.env, args.ctx)),
         (customer) => customer ?? {},
       );
-    const expected = "{ key, limit } with a text or a number as key and no other field, REFUSE or undefined";
+    const expected = "REFUSE, undefined, or an object with only key (a string or a number) and limit";
     return andThen(
       this.#runner.invokeWithTimeout(args, "customerOf", expected, isCustomer, invoke),
       (customer): CallbackOverride => {
@@ -165,7 +165,7 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
         const { limit = null } = customer;
         if (isLimit(limit, rule)) return { key, limit };
         // The key still applies. Otherwise the customer would get a new counter for each IP address.
-        const allowed = `a plan's name or a whole number that ${quote(rule.name)} can count in its window`;
+        const allowed = `a plan's name or an integer that ${quote(rule.name)} can count in its window`;
         this.#runner.report("customerOf", `returned the limit ${quote(limit)}, not ${allowed}`);
         return { key };
       },

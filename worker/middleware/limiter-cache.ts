@@ -121,7 +121,7 @@ function getCachedLoader(env: Env, options: LoaderOptions, preset: readonly Plug
     limiters.delete(limiters.keys().next().value as string);
     warnMisplacedOnce(
       limiters,
-      `requests make limiters that say different things, and ${CACHED_LIMITERS_MAX} are kept: make each once, outside of the handler`,
+      `requests create limiters with different options, and only ${CACHED_LIMITERS_MAX} are cached. Create each limiter once, outside the handler`,
     );
   }
   return loader;

@@ -78,7 +78,7 @@ export interface MiddlewareParts<AppEnv, Context> {
   readonly loadAmbient?: () => Promise<Platform["ambient"]>;
 }
 
-const NO_CONTEXT = "no context: pass (request, env, ctx) on";
+const NO_CONTEXT = "the execution context is missing. Call the handler with (request, env, ctx)";
 
 export class Middleware<AppEnv, Context> {
   readonly #parts: MiddlewareParts<AppEnv, Context>;
@@ -189,7 +189,7 @@ export class Middleware<AppEnv, Context> {
     if (duplicateRule !== undefined)
       warnMisplacedOnce(
         config,
-        `rule ${quote(duplicateRule)} counts a request twice: two limiters are on its way`,
+        `rule ${quote(duplicateRule)} counts a request twice: the request passes through two limiters with this rule`,
       );
     if (rejection === undefined) return requestContext;
     return decision === undefined

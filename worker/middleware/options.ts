@@ -236,7 +236,7 @@ export const getCallbackTimeout = ({ timeoutMs }: { readonly timeoutMs?: unknown
 
 export function findOptionProblems(options: { readonly timeoutMs?: unknown }): readonly string[] {
   const { timeoutMs = TIMEOUT_MS } = options;
-  const timeoutProblem = `options, timeoutMs: found ${quote(timeoutMs)}; allowed is a number from 1 to ${TIMEOUT_MS_MAX}`;
+  const timeoutProblem = `options, timeoutMs: expected a number from 1 to ${TIMEOUT_MS_MAX}, got ${quote(timeoutMs)}`;
   return [
     ...findUnknownOptions(options),
     ...(timeoutMs === getCallbackTimeout(options) ? [] : [timeoutProblem]),
@@ -247,6 +247,4 @@ export function findOptionProblems(options: { readonly timeoutMs?: unknown }): r
 const findUnknownOptions = (options: object): readonly string[] =>
   Object.keys(options)
     .filter((name) => !Object.hasOwn(OPTION_NAMES, name))
-    .map(
-      (name) => `options: found ${quote(name)}; allowed is one of ${Object.keys(OPTION_NAMES).join(", ")}`,
-    );
+    .map((name) => `options: expected one of ${Object.keys(OPTION_NAMES).join(", ")}, got ${quote(name)}`);

@@ -57,8 +57,8 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/local-limits.ts",
-        "const cap = resolved === rule ?",
-        "const cap = resolved === rule || codeLimit !== undefined ?",
+        "const size = resolved === rule ?",
+        "const size = resolved === rule || codeLimit !== undefined ?",
       ),
     ],
     caughtBy: ["own-limit"],
