@@ -17,7 +17,7 @@ import {
   QUOTED,
   type Writable,
 } from "./line-format.ts";
-import { parseLoggedTime } from "./log-time.ts";
+import { createCommonTimeParser } from "./log-time.ts";
 import { copyString, Memo } from "./memo.ts";
 
 /**
@@ -54,19 +54,32 @@ interface AgentHeaders {
 
 export function createCommonLogFormat(position: ClientPosition | undefined): LineFormat {
   const requests = new Memo(parseQuotedRequest);
-  const times = new Memo((stamp) => ({ time: parseLoggedTime(stamp) }));
+  const parseTime = createCommonTimeParser();
   const agents = new Memo(parseRefererAndAgent);
   const hosts = new Memo((field) => ({ name: DOMAIN.exec(field)?.[1] }));
   const forwarded = new Memo((list) => ({ list }));
+  // A browser sends its requests in a row, so consecutive lines often start alike.
+  let lastHead = "";
+  let parsedHead = parseClientAndHost(lastHead, position);
   return {
     name: "common or combined log format (nginx, Apache)",
     read(line): ParseResult | undefined {
       const match = LINE.exec(line);
       if (match === null) return undefined;
-      const [, head = "", stamp = "", request = "", status, hostField, agent, rest = ""] = match;
-      const { time } = times.get(stamp);
+      // Destructuring by index avoids the iterator protocol.
+      const {
+        1: head = "",
+        2: stamp = "",
+        3: request = "",
+        4: status,
+        5: hostField,
+        6: agent,
+        7: rest = "",
+      } = match;
+      const time = parseTime(stamp);
       if (typeof time === "string") return time;
-      const parsedHead = parseClientAndHost(head, position);
+      if (head !== lastHead) parsedHead = parseClientAndHost(head, position);
+      lastHead = head;
       const list = rest === "" ? undefined : omitPlaceholder(FORWARDED.exec(rest)?.[1]);
       const forwardedFor = list === undefined ? undefined : forwarded.get(list);
       const origin = position === "last" ? parseLastQuotedClient(line) : parsedHead;

@@ -60,6 +60,33 @@ export function parseTime(text: string): LoggedTime | undefined {
   return undefined;
 }
 
+const COMMON_TIME = /^\d\d\/[A-Z][a-z]{2}\/\d{4}:(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d [+-]\d{4}$/;
+
+/**
+ * Returns a faster `parseLoggedTime` for timestamps such as `17/Dec/2025:09:03:01 +0000`. It parses the date
+ * and the zone only when they change.
+ */
+export function createCommonTimeParser(): (stamp: string) => LoggedTime | string {
+  let date = "";
+  let zone = "";
+  let midnight: LoggedTime | string = "";
+  return (stamp) => {
+    if (!COMMON_TIME.test(stamp)) return parseLoggedTime(stamp);
+    if (date === "" || !stamp.startsWith(date) || !stamp.endsWith(zone)) {
+      date = stamp.slice(0, 11);
+      zone = stamp.slice(21);
+      midnight = parseLoggedTime(`${date}:00:00:00 ${zone}`);
+    }
+    if (typeof midnight === "string") return midnight;
+    const seconds =
+      3_600 * readTwoDigits(stamp, 12) + 60 * readTwoDigits(stamp, 15) + readTwoDigits(stamp, 18);
+    return { at: epochMs(midnight.at + 1_000 * seconds), wholeSecond: true };
+  };
+}
+
+const readTwoDigits = (text: string, at: number): number =>
+  10 * (text.charCodeAt(at) - 48) + text.charCodeAt(at + 1) - 48;
+
 function to24Hours(hour: number, meridiem: string | undefined): number | undefined {
   if (meridiem === undefined) return hour < 24 ? hour : undefined;
   if (hour < 1 || hour > 12) return undefined;

@@ -26,6 +26,7 @@ export class LogProfile implements AvailableFields {
   country = false;
   #userAgent = false;
   readonly #headers = new Set<string>();
+  #lastHeaders: LogEntry["headers"];
   /** The POPs that occur in the log. */
   readonly pops = new Set<string>();
   readonly clients = new DistinctCounter();
@@ -53,8 +54,9 @@ export class LogProfile implements AvailableFields {
     if (pop !== undefined && this.pops.size < NAMES_MAX) this.pops.add(pop);
     if (request.changed === "malformed") this.malformed += 1;
     else if (request.changed !== undefined) this.unsendable += 1;
-    if (headers !== undefined && this.#headers.size < NAMES_MAX)
+    if (headers !== this.#lastHeaders && this.#headers.size < NAMES_MAX)
       for (const name in headers) this.#headers.add(name);
+    this.#lastHeaders = headers;
   }
 
   hasHeader(name: string): boolean {

@@ -35,11 +35,15 @@ export class EntryPacker {
     const { times, places: indexes } = getColumns(numbers, entries.length);
     const blockValues = new Map<unknown, number>();
     let next = 0;
+    // Most values are the same as in the previous entry, which saves the lookup.
+    const previous = new Array<unknown>(VALUES_PER_ENTRY).fill(undefined);
     const put = (value: unknown): void => {
-      indexes[next++] =
-        value === undefined
-          ? UNDEFINED_INDEX
-          : (this.#indexes.get(value) ?? this.#intern(value, blockValues));
+      const column = next % VALUES_PER_ENTRY;
+      if (value === undefined) indexes[next] = UNDEFINED_INDEX;
+      else if (value === previous[column]) indexes[next] = indexes[next - VALUES_PER_ENTRY] as number;
+      else indexes[next] = this.#indexes.get(value) ?? this.#intern(value, blockValues);
+      previous[column] = value;
+      next += 1;
     };
     entries.forEach((entry, index) => {
       times[index] = entry.at;

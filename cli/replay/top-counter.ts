@@ -13,7 +13,8 @@ export interface TopEntry {
 }
 
 export class TopCounter {
-  readonly #values = new Map<string, number>();
+  /** The values are boxed, so that an update needs only one lookup. */
+  readonly #values = new Map<string, { value: number }>();
   readonly #max: number;
   /** Whether entries were dropped. If so, the lower values may be undercounted. */
   isCut = false;
@@ -26,16 +27,16 @@ export class TopCounter {
   add(text: string, value = 1): boolean {
     const previous = this.#values.get(text);
     if (previous === undefined) this.#insert(text, value);
-    else this.#values.set(text, previous + value);
+    else previous.value += value;
     return previous === undefined;
   }
 
   /** Sets a value unless it is higher already. */
   raise(text: string, value: number): void {
     const previous = this.#values.get(text);
-    if (value <= (previous ?? 0)) return;
+    if (value <= (previous?.value ?? 0)) return;
     if (previous === undefined) this.#insert(text, value);
-    else this.#values.set(text, value);
+    else previous.value = value;
   }
 
   has(text: string): boolean {
@@ -43,7 +44,7 @@ export class TopCounter {
   }
 
   get(text: string): number {
-    return this.#values.get(text) ?? 0;
+    return this.#values.get(text)?.value ?? 0;
   }
 
   delete(text: string): void {
@@ -59,23 +60,25 @@ export class TopCounter {
     return this.isCut ? this.#max : this.size;
   }
 
-  [Symbol.iterator](): Iterator<readonly [text: string, value: number]> {
-    return this.#values.entries();
+  *[Symbol.iterator](): Iterator<readonly [text: string, value: number]> {
+    for (const [text, { value }] of this.#values) yield [text, value];
   }
 
   /** Returns the entries with the highest values. Ties are in insertion order. */
   top(count: number): readonly TopEntry[] {
-    const all = Array.from(this.#values, ([text, value]) => ({ text, value }));
+    const all = Array.from(this.#values, ([text, { value }]) => ({ text, value }));
     return all.sort((a, b) => b.value - a.value).slice(0, count);
   }
 
   #insert(text: string, value: number): void {
-    this.#values.set(copyString(text), value);
+    this.#values.set(copyString(text), { value });
     if (this.#values.size <= this.#max) return;
     this.isCut = true;
-    const median = Array.from(this.#values.values()).sort((a, b) => a - b)[this.#max >> 1] as number;
+    const median = Array.from(this.#values.values(), (entry) => entry.value).sort((a, b) => a - b)[
+      this.#max >> 1
+    ] as number;
     let toDrop = this.#max >> 1;
-    for (const [key, count] of this.#values) {
+    for (const [key, { value: count }] of this.#values) {
       if (count > median) continue;
       if (toDrop > 0) this.#values.delete(key);
       toDrop -= 1;

@@ -1,4 +1,4 @@
-/** `node loadtest/proposals/speed.ts LOG`: processor time and peak memory of a replay, beside those of the release before. */
+/** `node loadtest/proposals/speed.ts LOG`: the replay's CPU time and peak memory, compared with an earlier release and GoAccess. */
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,7 +11,8 @@ import { NO_HISTORY, RELEASE, releasedSource } from "../tools/released.ts";
 const HELP = `node loadtest/proposals/speed.ts LOG
 
 Replays a log, such as that of loadtest/tools/make-log.ts, with today's code and with that of ${RELEASE}, which proposes no
-rules. Both run at the same time, so that a busy machine slows both alike.
+rules. If GoAccess is installed, it reads the log too, in the combined format. All run at the same time, so that a busy
+machine slows them alike.
 `;
 
 const TELL_USAGE = `data:text/javascript,process.on("exit", () => console.error(JSON.stringify(process.resourceUsage())))`;
@@ -29,19 +30,32 @@ async function usageOf(
   return [(used.userCPUTime + used.systemCPUTime) / 1e6, used.maxRSS / 1_024];
 }
 
+/** Returns GoAccess's CPU seconds, or `undefined` if it is not installed or cannot read the log. */
+async function measureGoAccess(log: string, cwd: string): Promise<number | undefined> {
+  const script = 'goaccess "$0" --log-format=COMBINED --no-progress -o report.json >/dev/null && times';
+  const result = await promisify(execFile)("sh", ["-c", script, log], { cwd }).catch(() => undefined);
+  // `times` prints the user and system time of the shell, and then those of its children.
+  const times = [...(result?.stdout ?? "").matchAll(/(\d+)m([\d.]+)s/g)].slice(2);
+  return (
+    result && times.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0)
+  );
+}
+
 void runCli(async () => {
-  const [log = fail("which log? (see --help)")] = parseOptions({}, HELP, 1).positionals;
+  const [log = fail("no log file given (see --help)")] = parseOptions({}, HELP, 1).positionals;
   const sources = [releasedSource() ?? fail(NO_HISTORY), resolve(import.meta.dirname, "../..")];
   // Without a configuration both count each client by its address.
   const empty = mkdtempSync(join(tmpdir(), "onecount-speed-"));
   try {
+    const goAccess = measureGoAccess(resolve(log), empty);
     const used = await Promise.all(sources.map((source) => usageOf(source, resolve(log), empty)));
     const rows = used.map(([seconds, megabytes], at) => [
       at === 0 ? RELEASE : "today",
       seconds.toFixed(1),
       megabytes.toFixed(0),
     ]);
-    console.log(formatTable([["code", "processor seconds", "peak MB"], ...rows], 1));
+    rows.push(["GoAccess", (await goAccess)?.toFixed(1) ?? "not available", ""]);
+    console.log(formatTable([["code", "CPU seconds", "peak MB"], ...rows], 1));
   } finally {
     rmSync(empty, { recursive: true });
   }

@@ -1,7 +1,12 @@
 import { describe, expect, test } from "vitest";
 import type { LogEntry } from "../../../cli/logs/entry.ts";
 import { LineReader } from "../../../cli/logs/line-reader.ts";
-import { parseEpoch, parseTime } from "../../../cli/logs/log-time.ts";
+import {
+  createCommonTimeParser,
+  parseEpoch,
+  parseLoggedTime,
+  parseTime,
+} from "../../../cli/logs/log-time.ts";
 import { parseRequestLine, toSendableRequest } from "../../../cli/logs/request-line.ts";
 import { drawBelow, seededRandom } from "../../../loadtest/tools/random.ts";
 
@@ -170,4 +175,14 @@ test("times are read in every notation, and dates that do not exist are refused"
   }
   for (const value of [AT / 1e3, AT, AT * 1e3]) expect(parseEpoch(value)?.at).toBe(AT);
   expect(parseEpoch(12)).toBeUndefined();
+});
+
+test("the fast parser of common log timestamps agrees with the general one", () => {
+  const parse = createCommonTimeParser();
+  for (const date of ["17/Dec/2025", "29/Feb/2024", "29/Feb/2025", "17/Foo/2025"])
+    for (const zone of ["+0000", "-0830", "+0000", "UTC"])
+      for (const clock of ["00:00:00", "09:03:01", "23:59:59", "24:00:00", "10:60:00", "10:00:00.5"]) {
+        const stamp = `${date}:${clock} ${zone}`;
+        expect(parse(stamp), stamp).toEqual(parseLoggedTime(stamp));
+      }
 });
