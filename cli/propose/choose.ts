@@ -67,7 +67,7 @@ export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
     return buildChoice(evidence, byAddress, group, group, getWindows(group)[0] as Window, minLimit);
   });
   // A rule on failed page or API requests makes every such request reserve its cost, so it is proposed only
-  // if it stops a suspect.
+  // if it stops a suspect much sooner than the other rules do.
   const selected = baseRules.filter(({ group }) => {
     const { isLogin, counts } = GROUP_DEFINITIONS[group];
     // The rule for pages leaves static files out, so a site with pages also needs the rule for files.
@@ -91,14 +91,17 @@ export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
       ),
   );
   const candidates = [...baseRules, ...longWindowRules];
-  for (const pool of [baseRules, ...Array.from({ length: LONG_WINDOW_RULES_MAX }, () => longWindowRules)]) {
+  selected.push(
+    ...baseRules.filter((choice) => choice.stops.some((suspect) => stopsSooner(choice, selected, suspect))),
+  );
+  for (let added = 0; added < LONG_WINDOW_RULES_MAX; added++) {
     const stopped = new Set(selected.flatMap(({ stops }) => stops));
     const countNewlyStopped = ({ stops }: RuleChoice): number =>
       stops.filter((suspect) => !stopped.has(suspect)).length;
-    const useful = pool
+    const useful = longWindowRules
       .filter((choice) => countNewlyStopped(choice) > 0)
       .sort((a, b) => countNewlyStopped(b) - countNewlyStopped(a));
-    selected.push(...(pool === baseRules ? useful : useful.slice(0, 1)));
+    selected.push(...useful.slice(0, 1));
   }
   const inOrder = groups.flatMap((group) =>
     candidates.filter((choice) => choice.group === group && selected.includes(choice)),
@@ -115,6 +118,13 @@ export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
     ({ kind }) => kind === "never-acts",
   );
   return withKey.filter(({ name }) => !ineffective.some(({ rule }) => rule === name));
+}
+
+/** Whether a rule lets at most half as much of a suspect's peak through as each of the other rules. */
+function stopsSooner(choice: RuleChoice, others: readonly RuleChoice[], suspect: Suspect): boolean {
+  const getAllowedShare = ({ group, window, limit }: RuleChoice): number =>
+    limit / (suspect.peaks[group]?.[window] ?? 0);
+  return others.every((other) => getAllowedShare(other) >= Math.min(1, 2 * getAllowedShare(choice)));
 }
 
 function buildChoice(

@@ -45,8 +45,9 @@ const LOGIN_QUERY = new RegExp(
 const WIKI_LOGINS = ["UserLogin", "CreateAccount", "PasswordReset"].map((page) => `title=Special:${page}`);
 
 const WORDPRESS_FILE = /^((?:\/[\w-]{1,20})?)\/wp-(?:content|includes)\//;
+/** An application that is mounted below the root has its API further down, as in `/app/api`. */
 const API_PATH =
-  /^\/(_?api|v\d{1,2}|graphql|rest|t?rpc|wp-json|ajax|(?:web)?hooks?|socket\.io|sockjs|livewire)(?:\/|$)/;
+  /^\/((?:[\w-]{1,20}\/){1,2}api|_?api|v\d{1,2}|graphql|rest|t?rpc|wp-json|ajax|(?:web)?hooks?|socket\.io|sockjs|livewire)(?:\/|$)/;
 
 /**
  * Returns a string that determines both a request's endpoints and the proposed rules that match it, for use

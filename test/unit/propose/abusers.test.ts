@@ -38,6 +38,23 @@ describe("a browser's user agent, referer and static files do not excuse", () =>
   });
 });
 
+it("a scan that stays near the limit for pages gets a rule for missing pages", async () => {
+  const scan = send(600, (turn) => `GET /probe${turn}`, 404, 1);
+  expect((await enforce(await propose(VISITORS + scan), scan)).admitted).toBeLessThan(60);
+});
+
+it("requests to an API below the root do not count as forms", async () => {
+  const proposal = await propose(VISITORS + line("198.51.100.1", 5, "GET /app/api/folders"));
+  expect(
+    (
+      await enforce(
+        proposal,
+        send(50, () => "POST /app/api/upload"),
+      )
+    ).denied,
+  ).toBe(0);
+});
+
 it("a crawler's user agent does not excuse a flood", async () => {
   const agent = "Mozilla/5.0 (compatible; YandexBot/3.0)";
   const flood = times(700, (turn) => line(ABUSER, NOON + turn / 20, `GET /p/${turn}`, { agent }));
