@@ -27,14 +27,14 @@ export const tokenBucket: AlgorithmDefinition = {
   countOvershootingIsolates: (isolateCount) => isolateCount,
   describeBound: ({ limit, burst, localAllowance, window, targetOvershoot }) => {
     const limitText = `in any time τ at most ${burst} + ${limit}·τ/${window} worldwide`;
-    if (localAllowance === 0) return [`${limitText}, whatever number of isolates sees the client`];
+    if (localAllowance === 0) return [`${limitText}, regardless of how many isolates see the client`];
     const target =
       targetOvershoot === undefined
         ? ""
         : `${targetOvershoot}, for each window of ${window} that τ touches; at worst `;
     return [
-      `${limitText}, ${target}plus ${localAllowance} for each isolate and each window of ${window} that τ touches (and ${localAllowance} if an isolate had to forget the client)`,
-      `what isolates admitted without asking may leave the bucket at most ${limit} in debt`,
+      `${limitText}, ${target}plus ${localAllowance} for each isolate and each window of ${window} that τ touches (and ${localAllowance} if an isolate evicts the client from memory)`,
+      `requests that isolates allow locally may leave the bucket at most ${limit} in debt`,
     ];
   },
   createEstimate: (limits, _tagLo, _local, getLimit) => new BucketUsage(limits, getLimit),
