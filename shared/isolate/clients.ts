@@ -105,7 +105,10 @@ export class ClientStore {
   #generation = 0;
 
   constructor({ isolate, pop, seed, rules, hashers, table, recordsMax = HOT_KEYS_MAX }: ClientStoreOptions) {
-    assert(rules.length <= LINKS_MAX && recordsMax <= LINKS_MAX, "an entry can name any rule and any record");
+    assert(
+      rules.length <= LINKS_MAX && recordsMax <= LINKS_MAX,
+      "a table entry must be able to index every rule and record",
+    );
     this.#isolate = isolate;
     this.pop = pop;
     this.rules = rules;
@@ -331,7 +334,7 @@ export class ClientStore {
 
   #getRecord(index: number): Client {
     const client = this.#records[index];
-    assert(client !== undefined, "an entry names a record that is there");
+    assert(client !== undefined, "a table entry must refer to an existing record");
     return client;
   }
 

@@ -1,7 +1,7 @@
 /** A body that is never sent costs no bytes and holds no concurrency slot. */
 import { Hono } from "hono";
 import { AutoRouter, Router } from "itty-router";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { rateLimiter } from "../../presets/hono.ts";
 import { rateLimit } from "../../presets/itty.ts";
 import { withRateLimit } from "../../presets/plain.ts";
@@ -59,7 +59,8 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (_name, create) => {
   ])("releases the slot of %s %s although nobody reads the body", async (method, path) => {
     const site = freshSite(create(ONE_SLOT));
     expect((await site.fetch(path, { method })).status).not.toBe(429);
-    expect((await site.fetch()).status).toBe(200);
+    // On a busy machine the owner may reject a request before it learns of the release. A leaked slot would last ten minutes.
+    await vi.waitFor(async () => expect((await site.fetch()).status).toBe(200));
   });
 });
 
