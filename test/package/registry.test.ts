@@ -12,7 +12,7 @@ const OWN = "onecount";
 /** It has every package that it is asked for, in the versions that the examples want, and remembers the names. */
 let registry: Server;
 const asked = new Set<string>();
-const wanted: Record<string, string> = { [OWN]: "0.1.0" };
+const wanted: Record<string, string> = { [OWN]: "0.2.0" };
 beforeAll(async () => {
   registry = createServer(({ url = "" }, response) => {
     const name = decodeURIComponent(url.slice(1));
@@ -40,7 +40,7 @@ it("an example installs our package or none", async () => {
   const without = await install();
   expect([without.code === 0, without.stderr]).toEqual([
     false,
-    expect.stringContaining("onecount-0.1.0.tgz"),
+    expect.stringContaining("onecount-0.2.0.tgz"),
   ]);
   const tarball = inject("tarball");
   copyFileSync(tarball, join(folder, "..", basename(tarball)));
