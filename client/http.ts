@@ -50,7 +50,7 @@ export async function sendRequest(
     if (status < 200 || status > 299) return toHttpFailure(status, text);
     return text === "" ? { kind: "answer", json: undefined } : parseJson(text);
   } catch (error) {
-    if (timeout.signal.aborted) return createFailure("timeout", `no answer within ${request.timeoutMs} ms`);
+    if (timeout.signal.aborted) return createFailure("timeout", `no response within ${request.timeoutMs} ms`);
     return createFailure("unreachable", describeError(error));
   } finally {
     clearTimeout(timer);
@@ -98,7 +98,7 @@ function parseJson(text: string): { readonly kind: "answer"; readonly json: unkn
   try {
     return { kind: "answer", json: JSON.parse(text) };
   } catch {
-    return createFailure("server", `not JSON: ${text.slice(0, MAX_EXCERPT_LENGTH)}`);
+    return createFailure("server", `the response is not JSON: ${text.slice(0, MAX_EXCERPT_LENGTH)}`);
   }
 }
 

@@ -26,7 +26,7 @@ export {
 export interface ClientOptions {
   /** The base URL of the API, such as `https://limiter.example.com/_onecount`. */
   readonly url: string;
-  /** The Worker's ADMIN_TOKEN. */
+  /** The Worker's COUNT_TOKEN for a service that only counts, or else its VIEW_TOKEN or ADMIN_TOKEN. */
   readonly token: string;
   /**
    * How long to wait for the complete response, in milliseconds. Defaults to 500. Slower calls get extra
@@ -140,9 +140,10 @@ export class RateLimiterClient {
   /** Throws a TypeError if the URL or the timeout is invalid. */
   constructor({ url, token, timeoutMs = DEFAULT_TIMEOUT_MS, fetch }: ClientOptions) {
     const { protocol, origin, pathname } = new URL(url);
-    if (protocol !== "https:" && protocol !== "http:") throw new TypeError(`url: not http or https: ${url}`);
+    if (protocol !== "https:" && protocol !== "http:")
+      throw new TypeError(`url: expected an http or https URL, got ${url}`);
     if (!(timeoutMs > 0 && Number.isFinite(timeoutMs)))
-      throw new TypeError(`timeoutMs: not a time: ${timeoutMs}`);
+      throw new TypeError(`timeoutMs: expected a positive number, got ${timeoutMs}`);
     this.#base = origin + pathname.replace(/\/+$/, "");
     this.#token = token;
     this.#timeoutMs = timeoutMs;

@@ -61,7 +61,7 @@ export type Reason =
   | "unreachable"
   /**
    * The token is wrong, the Worker has no token, or the API is not at this URL. The API does not reveal
-   * which.
+   * which. With status 403 in the message, the token is valid but does not permit the call.
    */
   | "unauthorized"
   /** The request is invalid, or names an unknown rule. */

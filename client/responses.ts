@@ -20,12 +20,12 @@ export function parseOutcomes(body: unknown, requests: number): readonly Outcome
   const decisions: unknown = isObject(body) ? body.decisions : undefined;
   if (Array.isArray(decisions) && decisions.length === requests) return decisions.map(parseDecision);
   return Array<Outcome>(requests).fill(
-    createFailure("server", `the answer is not one of ${requests} decisions`),
+    createFailure("server", `the response does not have ${requests} decisions`),
   );
 }
 
 function parseDecision(decision: unknown): Outcome {
-  if (!isObject(decision)) return createFailure("server", "the answer holds no decision");
+  if (!isObject(decision)) return createFailure("server", "the response has no decision");
   if (isObject(decision.error)) return parseBatchError(decision.error);
   const { admitted, rule, how, limit, remaining, resetAt, retryAfterSeconds, quotas } = decision;
   const { receipt, ticket } = decision;
@@ -35,7 +35,7 @@ function parseDecision(decision: unknown): Outcome {
     typeof how !== "string" ||
     typeof limit !== "number"
   )
-    return createFailure("server", "the answer's decision is incomplete");
+    return createFailure("server", "the decision in the response is incomplete");
   const decided = {
     ...{ rule, how, limit, remaining: asNumber(remaining), resetAtMs: parseTime(resetAt) },
     ...(Array.isArray(quotas) && { quotas: quotas.flatMap(readQuotas) }),
@@ -50,13 +50,14 @@ export function parseTurn(body: unknown): Turn | Denied | Failed {
   if (outcome.kind !== "admitted") return outcome;
   const { receipt } = outcome;
   return receipt === undefined
-    ? createFailure("server", "the answer has no receipt")
+    ? createFailure("server", "the response has no receipt")
     : { ...outcome, receipt };
 }
 
 export function parseSettled(body: unknown): Settled {
   const found = isObject(body) ? body.found : undefined;
-  if (typeof found !== "boolean") return createFailure("server", "the answer does not say what came of it");
+  if (typeof found !== "boolean")
+    return createFailure("server", "the response has no result of the settlement");
   return { kind: "settled", isFound: found };
 }
 
@@ -71,7 +72,7 @@ function readQuotas(quota: unknown): readonly Quota[] {
 export function parseUsage(body: unknown): Usage {
   const { usage, differs } = isObject(body) ? body : {};
   if (!Array.isArray(usage) || !usage.every(isUsed))
-    return createFailure("server", "the answer does not say what was used");
+    return createFailure("server", "the response has no usage report");
   return { kind: "usage", usage, differs: Array.isArray(differs) ? differs.map(String) : null };
 }
 
@@ -82,8 +83,10 @@ const isUsed = (value: unknown): value is Used =>
 
 /** Converts the error of a batch item that could not be decided. */
 function parseBatchError({ code, message }: Json): Outcome {
+  const text = typeof message === "string" ? message : String(code);
+  if (code === "forbidden") return createFailure("unauthorized", text);
   const reason = code === "bad-request" || code === "unknown-rule" ? "bad-request" : "server";
-  return createFailure(reason, typeof message === "string" ? message : String(code));
+  return createFailure(reason, text);
 }
 
 const asNumber = (value: unknown): number | undefined => (typeof value === "number" ? value : undefined);

@@ -84,6 +84,16 @@ export interface Env<Secret extends string | SecretBinding = string> {
   readonly ADMIN_TOKEN?: Secret;
   /** A read-only token for the admin API. */
   readonly VIEW_TOKEN?: Secret;
+  /** A token for the HTTP API that can only count. */
+  readonly COUNT_TOKEN?: Secret;
+  /** The rules that COUNT_TOKEN may use, as a list or separated by commas. By default it may use all rules. */
+  readonly COUNT_TOKEN_RULES?: string | readonly string[];
+  /** The successor of ADMIN_TOKEN. Both are accepted during a rotation. */
+  readonly ADMIN_TOKEN_NEXT?: Secret;
+  /** The successor of VIEW_TOKEN. */
+  readonly VIEW_TOKEN_NEXT?: Secret;
+  /** The successor of COUNT_TOKEN. */
+  readonly COUNT_TOKEN_NEXT?: Secret;
   /** The path of the HTTP API; `/_onecount` by default. */
   readonly API_PREFIX?: string;
   /** `true` adds the `x-onecount` header. */

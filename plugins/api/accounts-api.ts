@@ -131,7 +131,7 @@ export class AccountsApi {
     const errors = failed.map(({ reason }): unknown => reason);
     const error = errors.find((reason) => !(reason instanceof BadRequest)) ?? errors[0];
     if (error instanceof BadRequest && failed.length < results.length)
-      throw new Unavailable(`it was done for some plans only: ${error.message}`);
+      throw new Unavailable(`the call took effect for only some plans: ${error.message}`);
     throw error;
   }
 
@@ -140,7 +140,7 @@ export class AccountsApi {
     const found = this.#keys.find(index, parseKey(key), false);
     if (found !== undefined) return found;
     const allowed = this.#keys.describeValidKeys(index);
-    throw new BadRequest(`found key ${quote(key)}; allowed under rule ${quote(rule.name)} is ${allowed}`);
+    throw new BadRequest(`key: the rule ${quote(rule.name)} expects ${allowed}, got ${quote(key)}`);
   }
 }
 
@@ -153,7 +153,7 @@ function assertOverrideFits({ name, window, calendar }: Rule, action: CommandAct
   const max = Math.floor(LIMIT_TIMES_WINDOW_MAX / window);
   if (!isLimitInRange(action.limit, window, calendar))
     throw new BadRequest(
-      `an override, "limit": found ${action.limit}; allowed under rule ${quote(name)} is at most ${max}, for its window is ${formatDuration(window)}`,
+      `limit: expected at most ${max} for the ${formatDuration(window)} window of the rule ${quote(name)}, got ${action.limit}`,
     );
 }
 

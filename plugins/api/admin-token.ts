@@ -1,4 +1,4 @@
-/** Verifies the tokens of the HTTP API. ADMIN_TOKEN allows everything, and VIEW_TOKEN is read-only. */
+/** Compares the bearer token of a request with the tokens of the HTTP API. */
 import { hex32 } from "../../shared/keys/hash.ts";
 
 /**
@@ -17,24 +17,31 @@ const getBearerToken = (request: Request): string | undefined =>
  */
 export const hasBearerToken = (request: Request): boolean => getBearerToken(request) !== undefined;
 
+export interface TokenMatch {
+  /** The position of the first token that matches. */
+  readonly index: number;
+  /** The token's id for logs, which is the start of its hash. */
+  readonly id: string;
+}
+
 /**
- * Checks the request's `Authorization: Bearer …` header against a configured token. On a match, returns the
- * token's id for logs, which is the start of its hash. Returns `undefined` if they differ or no token is
- * configured. Both tokens are hashed to equal length and compared in constant time.
+ * Checks the request's `Authorization: Bearer …` header against the configured tokens. All are hashed to equal length and
+ * compared in constant time.
  */
 export async function verifyToken(
   request: Request,
-  adminToken: string | undefined,
-): Promise<string | undefined> {
-  const expected = normalizeToken(adminToken);
-  const provided = getBearerToken(request);
-  // Compare even if no token is configured, so that the response takes equally long.
-  const [expectedHash, providedHash] = await Promise.all([
-    sha256(expected ?? ""),
-    sha256(provided?.trim() ?? ""),
+  ...tokens: readonly (string | undefined)[]
+): Promise<TokenMatch | undefined> {
+  const expected = tokens.map(normalizeToken);
+  // Tokens that are not set are compared too, so that the response takes equally long.
+  const [providedHash, ...hashes] = await Promise.all([
+    sha256(getBearerToken(request)?.trim() ?? ""),
+    ...expected.map((token) => sha256(token ?? "")),
   ]);
-  const isMatch = crypto.subtle.timingSafeEqual(expectedHash, providedHash);
-  return expected !== undefined && provided !== undefined && isMatch ? toTokenId(expectedHash) : undefined;
+  const index = hashes
+    .map((hash, at) => crypto.subtle.timingSafeEqual(hash, providedHash) && expected[at] !== undefined)
+    .indexOf(true);
+  return index < 0 ? undefined : { index, id: toTokenId(providedHash) };
 }
 
 const sha256 = (text: string): Promise<ArrayBuffer> =>

@@ -3,17 +3,17 @@ import type { Region } from "../../shared/places/region.ts";
 import type { ResolvedConfig } from "../../worker/config.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
 import type { LimiterApi } from "./limiter-api.ts";
+import type { TokenKind } from "./permissions.ts";
 
-/**
- * The context of an authenticated API call. `api` has the operations, and `mayChange` is false for
- * VIEW_TOKEN.
- */
+/** The context of an authenticated API call. */
 export interface ApiCall {
   readonly api: LimiterApi;
   readonly config: ResolvedConfig;
   /** The token's id, for the audit log. */
   readonly by: string;
-  readonly mayChange: boolean;
+  readonly token: TokenKind;
+  /** The path under which the API is served. */
+  readonly prefix: string;
   readonly pop: string;
   readonly region: Region;
   readonly env: Env;

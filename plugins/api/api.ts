@@ -6,22 +6,22 @@
 
 import type { IRequest } from "itty-router";
 import type { Env } from "../../platform/env.ts";
-import { UNAVAILABLE_RETRY } from "../../shared/isolate/request-decider.ts";
 import { getRegion } from "../../shared/places/region.ts";
 import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
-import { NOT_FOUND_MESSAGE } from "../../shared/status.ts";
+import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
 import { epochMs } from "../../shared/time.ts";
-import { BadRequest, MissingPlugin, Unavailable } from "../../worker/calls/limit-request.ts";
+import { Unavailable } from "../../worker/calls/limit-request.ts";
 import type { ResolvedConfig } from "../../worker/config.ts";
 import { getCurrentPop, readLocation } from "../../worker/location.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
 import { hasBearerToken, verifyToken } from "./admin-token.ts";
 import type { ApiCall } from "./api-call.ts";
-import { toUnavailable } from "./faults.ts";
 import { TokenGuessThrottle } from "./guesses.ts";
 import { LimiterApi } from "./limiter-api.ts";
-import { knownRoutes, READ_ONLY_POST_PATHS, router } from "./routes.ts";
+import type { TokenKind } from "./permissions.ts";
+import { buildNotFoundResponse, buildProblemResponse, toErrorResponse } from "./problems.ts";
+import { knownRoutes, router } from "./routes.ts";
 import { Tokens } from "./tokens.ts";
 
 /** The API's path prefix, unless API_PREFIX overrides it. */
@@ -72,40 +72,35 @@ export async function handleApiRequest(
   config: ResolvedConfig,
   background: WaitUntilContext,
 ): Promise<Response> {
-  if (!hasBearerToken(request)) return notFound();
+  if (!hasBearerToken(request)) return buildNotFoundResponse();
   const { tokens, guesses } = getAuthState(config);
-  const [adminToken, viewToken] = await Promise.all([
-    tokens.read(bindings, "ADMIN_TOKEN"),
-    tokens.read(bindings, "VIEW_TOKEN"),
-  ]);
-  const admin = await verifyToken(request, adminToken.value);
-  const by = admin ?? (await verifyToken(request, viewToken.value));
-  if (by === undefined) {
+  const configured = await Promise.all(API_TOKEN_NAMES.map((name) => tokens.read(bindings, name)));
+  const match = await verifyToken(request, ...configured.map(({ value }) => value));
+  if (match === undefined) {
     await guesses.count(request, url, background);
     // A 404 would tell a caller with the right token that it is wrong.
-    return adminToken.hasFailed || viewToken.hasFailed
+    return configured.some(({ hasFailed }) => hasFailed)
       ? toErrorResponse(
-          new Unavailable("the token could not be checked, so nothing was done; the log says why"),
+          new Unavailable("the token could not be checked, so nothing was done; see the Worker's log"),
         )
-      : notFound();
+      : buildNotFoundResponse();
   }
-  if (!config.ok) return buildProblemResponse(503, config.problems.join("; "));
+  if (!config.ok) return buildProblemResponse("bad-config", config.problems.join("; "));
   // An isolate that serves only API calls must also receive announcements of blocks.
   config.limiter.keepHubConnected(request, epochMs(Date.now()), background);
   const { continent, longitude } = readLocation(request);
   const region = getRegion(continent, longitude);
   const env = { ...bindings, ...config.objects };
   const api = new LimiterApi(config.limiter, env, background, region, request);
-  const path = url.pathname.slice(getApiPrefix(bindings).length);
-  const mayChange = admin !== undefined;
-  if (!mayChange && request.method !== "GET" && !READ_ONLY_POST_PATHS.test(path))
-    return buildProblemResponse(403, "found VIEW_TOKEN, which only looks; allowed is ADMIN_TOKEN");
+  const prefix = getApiPrefix(bindings);
+  const path = url.pathname.slice(prefix.length);
   try {
     const result: unknown = await router.fetch(toRouterRequest(request, path), {
       api,
       config,
-      by,
-      mayChange,
+      by: match.id,
+      token: API_TOKEN_NAMES[match.index]?.replace("_NEXT", "") as TokenKind,
+      prefix,
       pop: getCurrentPop(request),
       region,
       env,
@@ -129,39 +124,11 @@ const toJsonResponse = (result: unknown): Response =>
 const toRouterRequest = ({ method, url, body }: Request, path: string): IRequest =>
   ({ method, url: `https://api${path}${new URL(url).search}`, body }) as unknown as IRequest;
 
-function toErrorResponse(error: unknown): Response {
-  if (error instanceof MissingPlugin) return buildProblemResponse(501, error.message);
-  if (error instanceof BadRequest)
-    return buildProblemResponse(error.code === "unknown-rule" ? 404 : 400, error.message);
-  const { message, repeatable } = toUnavailable(error);
-  // Many HTTP libraries retry by themselves when they see Retry-After.
-  if (!repeatable) return buildProblemResponse(503, message, { repeatable });
-  const response = buildProblemResponse(503, message);
-  response.headers.set("Retry-After", String(Math.ceil(UNAVAILABLE_RETRY / 1_000)));
-  return response;
-}
-
-const TITLES: Readonly<Record<number, string>> = {
-  400: "Bad Request",
-  403: "Forbidden",
-  404: "Not Found",
-  501: "Not Implemented",
-  503: "Service Unavailable",
-};
-
-const buildProblemResponse = (status: number, detail: string, fields?: object): Response =>
-  withNoStore(
-    Response.json(
-      { type: "about:blank", title: TITLES[status], status, detail, ...fields },
-      { status, headers: { "Content-Type": "application/problem+json" } },
-    ),
-  );
-
-/** A caller without a valid token gets this response on every path. */
-const notFound = (): Response => buildProblemResponse(404, NOT_FOUND_MESSAGE);
-
 const unknownRoute = (method: string, path: string): Response =>
-  buildProblemResponse(404, `found ${method} ${quote(path)}; there is ${knownRoutes.join(", ")}`);
+  buildProblemResponse(
+    "unknown-route",
+    `unknown route ${method} ${quote(path)}; the routes are ${knownRoutes.join(", ")}`,
+  );
 
 function withNoStore(response: Response): Response {
   response.headers.set("Cache-Control", "no-store");

@@ -91,7 +91,7 @@ export class ClientSearch {
       return { rule, keys, usage: [...new Set(usage)] };
     });
     if (clients.every(({ keys }) => keys.length === 0))
-      throw new BadRequest(`found key ${quote(text)}, which no client of any rule can have`);
+      throw new BadRequest(`key: ${quote(text)} is not a valid key under any rule`);
     for (const [index, client] of clients.entries()) {
       // `limit` counts any text, also one that no request could have as its key.
       if (!isValid(index)) client.keys.push(this.#keys.find(index, text, true) as NamedKey);

@@ -5,5 +5,5 @@ import { Unavailable } from "../../worker/calls/limit-request.ts";
 export function toUnavailable(error: unknown): Unavailable {
   if (error instanceof Unavailable) return error;
   console.error(JSON.stringify({ event: "api-fault", error: String(error) }));
-  return new Unavailable("the call failed, and may have taken effect; the log says why", false);
+  return new Unavailable("the call failed, and may have taken effect; see the Worker's log", false);
 }

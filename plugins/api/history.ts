@@ -2,10 +2,10 @@
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import { REGIONS } from "../../shared/places/region.ts";
-import { quote } from "../../shared/quote.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
-import { BadRequest, throwIfPluginMissing } from "../../worker/calls/limit-request.ts";
+import { throwIfPluginMissing } from "../../worker/calls/limit-request.ts";
+import { parseHistoryQuery } from "./query-schemas.ts";
 
 /** A hub that does not reply within this time is omitted. */
 export const HISTORY_CALL_MAX: DurationMs = durationMs(3_000);
@@ -15,14 +15,10 @@ export const HISTORY_CALL_MAX: DurationMs = durationMs(3_000);
  * minute or hour.
  */
 export async function fetchHistory({ REGION_HUB }: Env, query: Readonly<Record<string, unknown>>) {
-  const { from = "0", at, rule } = query;
-  const time = Number(at ?? from);
-  if (!/^\d+$/.test(String(at ?? from)) || !Number.isSafeInteger(time))
-    throw new BadRequest(`the query: found ${quote(at ?? from)}; allowed is Unix time in milliseconds`);
+  const { from = 0, at, rule } = parseHistoryQuery(query);
   const replies = REGIONS.map(async (region) => {
     const hub = REGION_HUB.getByName(region, { locationHint: region });
-    const call: Promise<unknown> =
-      at === undefined ? hub.history(time, rule as string | undefined) : hub.moment(time);
+    const call: Promise<unknown> = at === undefined ? hub.history(from, rule) : hub.moment(at);
     return [region, await withTimeout(call, HISTORY_CALL_MAX).catch(throwIfPluginMissing)] as const;
   });
   // JSON leaves out a region that is `undefined`.

@@ -10,7 +10,7 @@ export async function readJsonBody({ body }: Pick<Request, "body">): Promise<unk
     return JSON.parse(await readText(body));
   } catch (error) {
     if (error instanceof BadRequest) throw error;
-    throw new BadRequest("the body: found what is no JSON; allowed is JSON in UTF-8");
+    throw new BadRequest("the body is not valid JSON in UTF-8");
   }
 }
 
@@ -23,9 +23,7 @@ async function readText(body: ReadableStream<Uint8Array> | null): Promise<string
   for await (const chunk of body ?? []) {
     bytes += chunk.byteLength;
     if (bytes > BODY_BYTES_MAX)
-      throw new BadRequest(
-        `the body: found more than ${BODY_BYTES_MAX} bytes, which is the most that is read`,
-      );
+      throw new BadRequest(`the body is larger than the maximum of ${BODY_BYTES_MAX} bytes`);
     text += decoder.decode(chunk, { stream: true });
   }
   return text + decoder.decode();

@@ -19,6 +19,7 @@ import { fetchAccuracy } from "./accuracy.ts";
 import { GUESS_RULE_VERSION } from "./guesses.ts";
 import type { LimiterApi } from "./limiter-api.ts";
 import { scrapeHub } from "./metrics.ts";
+import type { TokenKind } from "./permissions.ts";
 
 /** The stream sends a heartbeat if it has sent nothing for this long. */
 export const LIVE_HEARTBEAT_INTERVAL: DurationMs = durationMs(5_000);
@@ -47,7 +48,7 @@ export interface LiveContext {
   readonly env: Env;
   readonly api: LimiterApi;
   readonly background: WaitUntilContext;
-  readonly mayChange: boolean;
+  readonly token: TokenKind;
   readonly pop: string;
   /** The region whose hub supplies the announcements. */
   readonly region: Region;
@@ -102,7 +103,8 @@ class LiveStream {
   }
 
   async #run(): Promise<void> {
-    const { api, pop, mayChange } = this.#context;
+    const { api, pop, token } = this.#context;
+    const mayChange = token === "ADMIN_TOKEN";
     this.#send({ kind: "hello", now: Date.now(), pop, rules: api.rules.listSummaries(), mayChange });
     const endsAt = Date.now() + LIVE_DURATION_MAX;
     const hubs = REGIONS.map((region) => this.#followHub(region));
@@ -238,7 +240,7 @@ class LiveStream {
   #end(): void {
     const controller = this.#controller;
     this.#controller = undefined;
-    for (const socket of this.#sockets) socket.close(1000, "nobody looks any more");
+    for (const socket of this.#sockets) socket.close(1000, "the stream has ended");
     this.#sockets.clear();
     try {
       controller?.close();

@@ -1,12 +1,11 @@
 /**
  * The routes of the HTTP API. A handler returns either a Response or a value to send as JSON. It may throw
- * `BadRequest` or `Unavailable`, which `api.ts` turns into error responses.
+ * `BadRequest`, `Forbidden` or `Unavailable`, which `problems.ts` turns into error responses.
  */
 
 import type { IRequest, IttyRouterType } from "itty-router";
 import { IttyRouter } from "itty-router/IttyRouter";
 import type { BulkChangeResult } from "../../shared/protocol/dashboard-stream.ts";
-import { quote } from "../../shared/quote.ts";
 import {
   BadRequest,
   type ClientSelector,
@@ -17,25 +16,26 @@ import {
   parseForgetRequest,
   parseKey,
 } from "../../worker/calls/limit-request.ts";
-import type { LimitDecision } from "../../worker/calls/results.ts";
 import { hasPlugin } from "../../worker/plugin-list.ts";
 import { fetchAccuracy } from "./accuracy.ts";
 import type { ApiCall } from "./api-call.ts";
+import { authorizeCounting, authorizeRoute, authorizeSettlement } from "./authorize.ts";
 import { pickLoggedFields, runAudited, writeAuditLog } from "./change-log.ts";
+import { type HttpDecision, toHttpDecision } from "./decision.ts";
 import { describeDeployment } from "./details.ts";
-import { toUnavailable } from "./faults.ts";
 import { fetchHistory } from "./history.ts";
 import { readJsonBody } from "./json-body.ts";
 import { openLiveStream } from "./live.ts";
 import { buildMetricsResponse } from "./metrics.ts";
+import openApiText from "./openapi-text.json";
+import type { Permission } from "./permissions.ts";
+import { toCallError } from "./problems.ts";
+import { parseClaimsQuery, parseHashQuery, parseLiveQuery, parseUsageQuery } from "./query-schemas.ts";
 import { requirePlugin } from "./required-plugins.ts";
 import { changeRule, fetchActiveChanges } from "./rule-change.ts";
-import { toCsv } from "./usage.ts";
+import { toCsv } from "./usage-csv.ts";
 
 type ApiHandler = (request: IRequest, call: ApiCall) => unknown;
-
-/** Routes that change nothing. They use POST because they identify a client, and URLs end up in logs. */
-export const READ_ONLY_POST_PATHS: RegExp = /^\/v1\/(live|find|inspect|peek|usage)$/;
 
 export const router: IttyRouterType<IRequest, [ApiCall], unknown> = IttyRouter<
   IRequest,
@@ -44,17 +44,30 @@ export const router: IttyRouterType<IRequest, [ApiCall], unknown> = IttyRouter<
 >();
 /** All routes. They are listed in the 404 that an authenticated caller gets for an unknown path. */
 export const knownRoutes: string[] = [];
-const addRoute = (method: "get" | "post" | "put" | "delete", path: string, handler: ApiHandler): void => {
-  router[method](path, handler);
+/** Describe a new route in `scripts/openapi/operations.ts` as well. */
+function addRoute(
+  method: "get" | "post" | "put" | "delete",
+  path: string,
+  permission: Permission,
+  handler: ApiHandler,
+): void {
+  router[method](path, (request, call) => {
+    authorizeRoute(call, permission);
+    return handler(request, call);
+  });
   knownRoutes.push(`${method.toUpperCase()} ${path.replace("+", "")}`);
-};
+}
 
-addRoute("get", "/healthz", (_, { api, pop }) => ({
+addRoute("get", "/v1/openapi.json", "any", (_, { prefix }) => ({
+  ...JSON.parse(openApiText),
+  servers: [{ url: prefix || "/" }],
+}));
+addRoute("get", "/healthz", "any", (_, { api, pop }) => ({
   ok: true,
   pop,
   rules: api.rules.listSummaries().length,
 }));
-addRoute("get", "/metrics", async (_, call) => {
+addRoute("get", "/metrics", "view", async (_, call) => {
   requirePlugin(call, "metrics");
   const changes = fetchActiveChanges(call);
   return buildMetricsResponse(
@@ -65,59 +78,61 @@ addRoute("get", "/metrics", async (_, call) => {
     changes,
   );
 });
-addRoute("get", "/v1/live", ({ query }, call) => {
+addRoute("get", "/v1/live", "view", ({ query }, call) => {
   requirePlugin(call, "metrics");
   return openLiveStream(call, parseQuerySelector(query));
 });
-addRoute("get", "/v1/history", ({ query }, call) => {
+addRoute("get", "/v1/history", "view", ({ query }, call) => {
   requirePlugin(call, "metrics");
   return fetchHistory(call.env, query);
 });
-addRoute("get", "/v1/rules", async ({ query }, call) => ({
+addRoute("get", "/v1/rules", "view", async ({ query }, call) => ({
   rules: call.api.rules.listSummaries(),
   changes: await fetchActiveChanges(call),
   ...(query.details !== undefined && { details: await describeDeployment(call.env, call.config) }),
 }));
-addRoute("post", "/v1/rules/:rule", async (request, call) =>
+addRoute("post", "/v1/rules/:rule", "admin", async (request, call) =>
   changeRule(parsePathSelector(request).rule, await readJsonBody(request), call),
 );
-addRoute("get", "/v1/claims", async ({ query: { rule } }, { api }) => {
-  if (Array.isArray(rule))
-    throw new BadRequest(`the query, "rule": found ${quote(rule)}; allowed is the name of a rule, or none`);
-  return { claims: await api.listClaims(rule) };
-});
-addRoute("post", "/v1/limit", async (request, { api }) =>
-  decideOneOrBatch(await readJsonBody(request), (item) => api.requests.limit(item)),
-);
-addRoute("post", "/v1/peek", async (request, { api }) =>
-  decideOneOrBatch(await readJsonBody(request), (item) => api.requests.peek(item)),
-);
-
-addRoute("post", "/v1/acquire", async (request, { api }) => ({
-  decision: await api.requests.acquire(await readJsonBody(request)),
+addRoute("get", "/v1/claims", "view", async ({ query }, { api }) => ({
+  claims: await api.listClaims(parseClaimsQuery(query).rule),
 }));
-addRoute("post", "/v1/settle", async (request, { api }) => api.requests.settle(await readJsonBody(request)));
+for (const [name, permission] of [
+  ["limit", "count"],
+  ["peek", "any"],
+] as const)
+  addRoute("post", `/v1/${name}`, permission, async (request, call) =>
+    decideOneOrBatch(await readJsonBody(request), async (item) =>
+      toHttpDecision(await call.api.requests[name](authorizeCounting(call, item))),
+    ),
+  );
+addRoute("post", "/v1/acquire", "count", async (request, call) => ({
+  decision: toHttpDecision(
+    await call.api.requests.acquire(authorizeCounting(call, await readJsonBody(request))),
+  ),
+}));
+addRoute("post", "/v1/settle", "count", async (request, call) =>
+  call.api.requests.settle(authorizeSettlement(call, await readJsonBody(request))),
+);
 
 const handleUsage = async (input: Readonly<Record<string, unknown>>, { api }: ApiCall): Promise<unknown> => {
-  const { rule, key, format, ...query } = input;
-  if (typeof rule !== "string" || (key !== undefined && typeof key !== "string"))
-    throw new BadRequest('the query: found no "rule", or several; allowed is one, and one "key" or none');
-  const report = await api.getUsage(rule, key, query);
+  const { rule, key, format } = parseUsageQuery(input);
+  const report = await api.getUsage(rule, key, input);
   if (format !== "csv") return report;
-  return new Response(toCsv(report), {
+  return new Response(toCsv(report.usage), {
     headers: {
       "Content-Type": "text/csv; charset=utf-8",
       "Content-Disposition": 'attachment; filename="usage.csv"',
     },
   });
 };
-addRoute("get", "/v1/usage", ({ query }, call) => handleUsage(query, call));
+addRoute("get", "/v1/usage", "view", ({ query }, call) => handleUsage(query, call));
 // A key may be a secret, so it can be sent in the body instead of the URL.
-addRoute("post", "/v1/usage", async (request, call) =>
+addRoute("post", "/v1/usage", "view", async (request, call) =>
   handleUsage(asObject(await readJsonBody(request)), call),
 );
-addRoute("post", "/v1/record", async (request, { api }) => {
-  api.recordUsage(await readJsonBody(request));
+addRoute("post", "/v1/record", "count", async (request, call) => {
+  call.api.recordUsage(authorizeCounting(call, await readJsonBody(request)));
   return { recorded: true };
 });
 
@@ -158,15 +173,15 @@ const override: ClientAction = createChangeAction("override");
 
 // These routes identify the client in the body. A key may be a session ID or a token, and URLs end up in
 // logs.
-addRoute("post", "/v1/live", async (request, call) => {
+addRoute("post", "/v1/live", "view", async (request, call) => {
   requirePlugin(call, "metrics");
   return openLiveStream(call, parseClientSelector(await readJsonBody(request)));
 });
-addRoute("post", "/v1/find", async (request, { api }) => {
+addRoute("post", "/v1/find", "view", async (request, { api }) => {
   const { key } = ((await readJsonBody(request)) ?? {}) as { readonly key?: unknown };
   return { found: await api.clientSearch.find(parseKey(key)) };
 });
-addRoute("post", "/v1/forget", async (request, { api, by }) => {
+addRoute("post", "/v1/forget", "admin", async (request, { api, by }) => {
   const { key, who } = parseForgetRequest(await readJsonBody(request));
   // The log must not identify the person whose data is erased.
   const line = { event: "audit", at: new Date().toISOString(), by, who, what: "forget" };
@@ -183,20 +198,20 @@ addRoute("post", "/v1/forget", async (request, { api, by }) => {
   }
 });
 for (const [what, action] of Object.entries({ inspect, reset, unblock }))
-  addRoute("post", `/v1/${what}`, async (request, call) =>
+  addRoute("post", `/v1/${what}`, action === inspect ? "view" : "admin", async (request, call) =>
     action(parseClientSelector(await readJsonBody(request)), undefined, call),
   );
-addRoute("post", "/v1/block", async (request, call) => {
+addRoute("post", "/v1/block", "admin", async (request, call) => {
   const { client, order } = parseClientCommand(await readJsonBody(request));
   return block(client, order, call);
 });
-addRoute("post", "/v1/override", async (request, call) => {
+addRoute("post", "/v1/override", "admin", async (request, call) => {
   const { client, order } = parseClientCommand(await readJsonBody(request));
   const isRemoval = order.limit === null && order.seconds === undefined;
   return override(client, isRemoval ? null : order, call);
 });
 
-addRoute("post", "/v1/together", async (request, { api, by }): Promise<BulkChangeResult> => {
+addRoute("post", "/v1/together", "admin", async (request, { api, by }): Promise<BulkChangeResult> => {
   const { keys, common, ...change } = parseBulkChange(await readJsonBody(request));
   const { what, rule, seconds } = change;
   const results = await Promise.allSettled(
@@ -217,10 +232,15 @@ addRoute("post", "/v1/together", async (request, { api, by }): Promise<BulkChang
 
 // The same operations with the client in the path, for compatibility with the first release.
 const addClientRoute = (method: "get" | "put" | "delete", what: string, action: ClientAction): void =>
-  addRoute(method, `/v1/${what}/:rule/:key+`, async (request, call) => {
-    const params = method === "put" ? await readJsonBody(request) : null;
-    return action(parsePathSelector(request), params, call);
-  });
+  addRoute(
+    method,
+    `/v1/${what}/:rule/:key+`,
+    action === inspect ? "view" : "admin",
+    async (request, call) => {
+      const params = method === "put" ? await readJsonBody(request) : null;
+      return action(parsePathSelector(request), params, call);
+    },
+  );
 addClientRoute("get", "keys", inspect);
 addClientRoute("delete", "keys", reset);
 addClientRoute("put", "blocks", block);
@@ -235,7 +255,7 @@ function parsePathSelector({ params, query }: IRequest): ClientSelector {
       return decodeURIComponent(text ?? "");
     } catch {
       throw new BadRequest(
-        "the path: found an escape that is no UTF-8; allowed is a key as encodeURIComponent writes it",
+        "the path is not valid percent-encoded UTF-8; encode the rule and the key with encodeURIComponent",
       );
     }
   };
@@ -244,19 +264,14 @@ function parsePathSelector({ params, query }: IRequest): ClientSelector {
 
 type Query = IRequest["query"];
 
-function isByHash({ by }: Query): boolean {
-  if (by === undefined || by === "hash") return by === "hash";
-  throw new BadRequest(`the query, "by": found ${quote(by)}; allowed is "hash", or none`);
-}
+const isByHash = (query: Query): boolean => parseHashQuery(query).by === "hash";
 
 /** Reads the client that the dashboard has selected from the query, if there is one. */
 function parseQuerySelector(query: Query): ClientSelector | undefined {
-  const { rule, key } = query;
+  const { rule, key } = parseLiveQuery(query);
   if (rule === undefined && key === undefined) return undefined;
-  if (typeof rule === "string" && typeof key === "string") return { rule, key, byHash: isByHash(query) };
-  throw new BadRequest(
-    'the query: found "rule" or "key", alone or twice; allowed is one of each, or neither',
-  );
+  if (rule !== undefined && key !== undefined) return { rule, key, byHash: isByHash(query) };
+  throw new BadRequest('expected both "rule" and "key", or neither');
 }
 
 /**
@@ -265,17 +280,13 @@ function parseQuerySelector(query: Query): ClientSelector | undefined {
  */
 async function decideOneOrBatch(
   input: unknown,
-  decide: (request: unknown) => Promise<LimitDecision>,
+  decide: (request: unknown) => Promise<HttpDecision>,
 ): Promise<unknown> {
   const requests = parseBatch(input);
   if (requests === undefined) return { decision: await decide(input) };
+  // Failing the whole batch would hide that its other requests were counted.
   const decisions = requests.map((request) =>
-    decide(request).catch((error: unknown) => {
-      if (error instanceof BadRequest) return { error: { code: error.code, message: error.message } };
-      // Failing the whole batch would hide that its other requests were counted.
-      const { code, message, repeatable } = toUnavailable(error);
-      return { error: { code, message, ...(!repeatable && { repeatable }) } };
-    }),
+    decide(request).catch((error: unknown) => ({ error: toCallError(error) })),
   );
   return { decisions: await Promise.all(decisions) };
 }

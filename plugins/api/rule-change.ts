@@ -21,6 +21,7 @@ import { callWithTimeout } from "../../worker/calls/command.ts";
 import { BadRequest, parseRuleChange, Unavailable } from "../../worker/calls/limit-request.ts";
 import type { ApiCall } from "./api-call.ts";
 import { writeAuditLog } from "./change-log.ts";
+import { buildProblemResponse } from "./problems.ts";
 
 /** A change must be confirmed if it would immediately put at least this many clients at their limit. */
 export const CONFIRM_CLIENTS_MIN = 10;
@@ -58,8 +59,7 @@ export async function changeRule(name: string, input: unknown, call: ApiCall): P
   const rules = api.rules
     .listByName(name)
     .flatMap(({ rule }) => (!plan || rule.plan?.name === plan ? rule : []));
-  if (rules.length === 0)
-    throw new BadRequest(`a change, "plan": found ${quote(plan)}; the rule has no such plan`);
+  if (rules.length === 0) throw new BadRequest(`plan: the rule ${quote(name)} has no plan ${quote(plan)}`);
   for (const rule of rules) assertChangeFits(rule, change);
   const syncAllHubs = (changes?: readonly AttributedRuleChange[]) =>
     Promise.all(REGIONS.map((hubRegion) => syncChanges(env, hubRegion, changes)));
@@ -77,22 +77,15 @@ export async function changeRule(name: string, input: unknown, call: ApiCall): P
   if (confirm !== true && confirm !== lastId) {
     const other = replaced.find(({ who, by }) => !who || who !== change.who || by !== change.by);
     const clients = await countAffectedClients(change, env, rules, replaced);
-    const detail = [
+    const reasons = [
       other &&
-        `${other.who ?? other.by} has changed this rule until ${new Date(other.until).toISOString()}; `,
-      clients >= CONFIRM_CLIENTS_MIN ? `at least ${clients} clients would be denied at once; ` : "",
+        `${other.who ?? `The token ${other.by}`} has changed this rule until ${new Date(other.until).toISOString()}. `,
+      clients >= CONFIRM_CLIENTS_MIN ? `At least ${clients} clients would be rejected immediately. ` : "",
     ].join("");
-    if (detail !== "")
-      return Response.json(
-        {
-          status: 409,
-          detail: `${detail}to go on, add "confirm": ${lastId}`,
-          clients,
-          changes: replaced,
-          confirm: lastId,
-        },
-        { status: 409, headers: { "Content-Type": "application/problem+json" } },
-      );
+    // Released clients recognize this error by the word "confirm" in quotation marks.
+    const detail = `${reasons}To proceed, repeat the call with "confirm": ${lastId}`;
+    if (reasons !== "")
+      return buildProblemResponse("unconfirmed", detail, { clients, changes: replaced, confirm: lastId });
   }
 
   const times = stampNextChange(known, durationMs(1_000 * seconds), epochMs(Date.now()), Math.random());
@@ -102,7 +95,9 @@ export async function changeRule(name: string, input: unknown, call: ApiCall): P
   const unreachable = REGIONS.filter((_, index) => !stored[index]).join(", ");
   writeAuditLog({ ...change, what: "change", plan, seconds }, unreachable ? "unknown" : "done");
   if (unreachable)
-    throw new Unavailable(`the change may not hold in ${unreachable}, as no hub answered there; repeat it`);
+    throw new Unavailable(
+      `the change may not apply in ${unreachable}, where the hub did not reply; repeat the call`,
+    );
   return { changes: selectRelevant(stored).filter(isActive), replaced };
 }
 
@@ -111,11 +106,11 @@ type ChangedFields = Pick<AttributedRuleChange, "limit" | "blockForMs" | "mode">
 function assertChangeFits(rule: Rule, { limit, blockForMs }: ChangedFields): void {
   const { window, calendar, blockFor } = rule;
   if (limit && !isLimitInRange(Math.max(limit, withLimit(rule, limit).burst), window, calendar))
-    throw new BadRequest(
-      `a change, "limit": found ${limit}; that is too much to count in ${formatDuration(window)}`,
-    );
+    throw new BadRequest(`limit: ${limit} is too large for a window of ${formatDuration(window)}`);
   if (blockFor && blockForMs && blockForMs < blockFor)
-    throw new BadRequest(`a change, "block_for": allowed is ${formatDuration(blockFor)} or more`);
+    throw new BadRequest(
+      `block_for: expected at least the rule's own ${formatDuration(blockFor)}, got ${formatDuration(blockForMs)}`,
+    );
 }
 
 /** A rule that is not enforced has an infinite limit. */

@@ -2,12 +2,11 @@
 import { type Env, readSecret } from "../../platform/env.ts";
 import { describeShortToken } from "../../shared/keys/weak-secrets.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
+import type { ApiTokenName } from "../../shared/rules/variable-table.ts";
 import { writeLog } from "../../worker/log.ts";
 
 /** A rotated or deleted token works for this long. Without a cache, every wrong guess would be a call to the store. */
 const CACHE_MS = 10_000;
-
-type TokenName = "ADMIN_TOKEN" | "VIEW_TOKEN";
 
 export interface TokenResult {
   /** `undefined` if the token is not set, or could not be read. */
@@ -17,10 +16,10 @@ export interface TokenResult {
 
 export class Tokens {
   /** Holds results, not promises: a request must not await another request's promise. */
-  readonly #cache = new Map<TokenName, TokenResult & { readonly readAt: number }>();
+  readonly #cache = new Map<ApiTokenName, TokenResult & { readonly readAt: number }>();
 
   /** Never rejects. An expired token is not used while the store fails, because a deleted secret is a failure too. */
-  async read(env: Env, name: TokenName): Promise<TokenResult> {
+  async read(env: Env, name: ApiTokenName): Promise<TokenResult> {
     if (!isSecretBinding(env[name])) return { value: env[name], hasFailed: false };
     const readAt = Date.now();
     const cached = this.#cache.get(name);
@@ -29,7 +28,7 @@ export class Tokens {
       writeLog("error", () => ({ event: "bad-config", problems: [message] }));
       return undefined;
     });
-    const weakness = value === cached?.value ? undefined : describeShortToken(value, name);
+    const weakness = value === cached?.value ? undefined : describeShortToken(value, name as "ADMIN_TOKEN");
     if (weakness !== undefined) writeLog("warn", () => ({ event: "weak-secret", problems: [weakness] }));
     const result = { value, hasFailed: value === undefined, readAt };
     this.#cache.set(name, result);

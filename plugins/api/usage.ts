@@ -2,29 +2,21 @@
  * Builds usage reports from a rule's two collectors. The reports are used for billing, so they list the
  * periods on which the collectors disagree.
  */
-import * as v from "valibot";
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { quote } from "../../shared/quote.ts";
 import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
-import {
-  BadRequest,
-  dropUndefined,
-  throwIfPluginMissing,
-  Unavailable,
-} from "../../worker/calls/limit-request.ts";
+import { BadRequest, throwIfPluginMissing, Unavailable } from "../../worker/calls/limit-request.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../usage/logic/collectors.ts";
 import { OTHERS } from "../usage/logic/others.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/parts.ts";
-import { DATE_FORMAT, parseDate } from "./dates.ts";
+import { parsePeriodQuery } from "./query-schemas.ts";
 
 const CALL_MAX: DurationMs = durationMs(10_000);
 
 /** This is longer than the collectors' retention period. */
 const HOURS_MAX = 401 * 24;
-
-const PERIODS = ["hour", "day", "month"] as const;
 
 /** One client's usage in one period. */
 export interface ClientUsage {
@@ -39,7 +31,7 @@ export interface ClientUsage {
 
 export interface UsageReport {
   readonly rule: string;
-  readonly by: (typeof PERIODS)[number];
+  readonly by: "hour" | "day" | "month";
   readonly from: string;
   /** The end of the reported range, exclusive. */
   readonly to: string;
@@ -50,39 +42,20 @@ export interface UsageReport {
   readonly usage: readonly ClientUsage[];
 }
 
-const timeSchema = v.pipe(v.string(), v.transform(parseDate), v.number());
-
-const querySchema = v.object({
-  from: v.exactOptional(timeSchema),
-  to: v.exactOptional(timeSchema),
-  by: v.exactOptional(v.picklist(PERIODS), "day"),
-});
-
-const ALLOWED: Readonly<Record<string, string>> = {
-  from: DATE_FORMAT,
-  to: DATE_FORMAT,
-  by: PERIODS.join(", "),
-};
-
 /**
  * Parses `from`, `to` and `by` from a query. Defaults to the current month, by day. Times are rounded down to
  * whole hours.
  */
 export function parsePeriod(query: Readonly<Record<string, unknown>>): Period {
-  const parsed = v.safeParse(querySchema, dropUndefined(query));
-  if (!parsed.success) {
-    const field = String(parsed.issues[0]?.path?.[0]?.key);
-    throw new BadRequest(`the query, "${field}": found ${quote(query[field])}; allowed is ${ALLOWED[field]}`);
-  }
   const now = new Date();
   const {
     from = Date.UTC(now.getUTCFullYear(), now.getUTCMonth()),
     to = now.getTime() + HOUR_MS,
     by,
-  } = parsed.output;
+  } = parsePeriodQuery(query);
   if (query.to !== undefined && to < from)
     throw new BadRequest(
-      `the query, "to": found ${quote(query.to)}; allowed is a time after "from", which is ${new Date(from).toISOString()}`,
+      `to: expected a time after "from" (${new Date(from).toISOString()}), got ${quote(query.to)}`,
     );
   // Clamp the range: collectors keep no older hours, and future hours have no usage.
   const end = Math.min(toEpochHour(epochMs(now.getTime())) + 1, toEpochHour(epochMs(to)));
@@ -93,7 +66,7 @@ export function parsePeriod(query: Readonly<Record<string, unknown>>): Period {
 interface Period {
   readonly from: number;
   readonly to: number;
-  readonly by: (typeof PERIODS)[number];
+  readonly by: "hour" | "day" | "month";
 }
 
 /** @param key a client's key at the collectors; defaults to all clients */
@@ -116,9 +89,9 @@ export async function fetchUsageReport(
   ) as unknown as readonly (readonly UsageResultRow[])[];
   if (replies.includes(null))
     throw new BadRequest(
-      `the query: found more than ${USAGE_RESULT_ROWS_MAX} clients and periods; allowed is a shorter time, a longer "by", or one "key"`,
+      `the report has more than ${USAGE_RESULT_ROWS_MAX} rows; choose a shorter range, a longer period in "by", or one "key"`,
     );
-  if (rowsByCollector.length === 0) throw new Unavailable("neither collector could be reached");
+  if (rowsByCollector.length === 0) throw new Unavailable("neither usage collector could be reached");
   // With too many clients, each collector may have grouped different ones under OTHERS. Their rows cannot be
   // merged then, so use the collector with the higher total.
   const hasOverflow = rowsByCollector.some((rows) => rows.some(([client]) => client === OTHERS));
@@ -169,18 +142,3 @@ function mergeRows(rowsByCollector: readonly (readonly UsageResultRow[])[]) {
 }
 
 const formatHour = (hour: number): string => new Date(hour * HOUR_MS).toISOString().replace(".000", "");
-
-/**
- * Formats a report as CSV. A value that begins like a formula is escaped, so that spreadsheets treat it as
- * text.
- */
-export function toCsv({ usage }: UsageReport): string {
-  const formatCell = (value: string | number): string => {
-    const text = typeof value === "string" && /^[=+\-@\t\r]/.test(value) ? `'${value}` : String(value);
-    return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
-  };
-  const rows = usage.map(({ key, from, admitted, denied }) =>
-    [key, from, admitted, denied].map(formatCell).join(","),
-  );
-  return [...["key,from,admitted,denied"], ...rows, ""].join("\r\n");
-}

@@ -19,7 +19,8 @@ async function refuses(status: keyof typeof TITLES, call: string, sent: unknown,
   const kind = [answer.status, type, headers.get("Cache-Control")];
   expect(kind).toEqual([status, "application/problem+json", "no-store"]);
   const detail = expect.any(String);
-  expect(body).toEqual({ type: "about:blank", title: TITLES[status], status, detail });
+  const code = status === 400 ? "bad-request" : expect.stringMatching(/^unknown-(rule|route)$/);
+  expect(body).toEqual({ type: "about:blank", title: TITLES[status], status, code, detail });
   for (const part of says) expect(answer.detail).toContain(part);
 }
 
@@ -32,10 +33,10 @@ const A = { rule: "ip", key: "a" };
 // What a single field may be is asked of the service binding, in workerd: it reads the same requests.
 describe("POST /v1/limit and /v1/peek", () => {
   it.each<[unknown, ...string[]]>([
-    ["", "the body: found what is no JSON; allowed is JSON"],
-    ['{"rule":"ip","key":"a"', "the body: found what is no JSON"],
-    [new Uint8Array([0x22, 0xff, 0xfe, 0x22]), "the body: found what is no JSON; allowed is JSON in UTF-8"],
-    [`{"rule":"ip","key":"${"x".repeat(300_000)}"}`, "the body: found more than 262144 bytes"],
+    ["", "the body is not valid JSON"],
+    ['{"rule":"ip","key":"a"', "the body is not valid JSON"],
+    [new Uint8Array([0x22, 0xff, 0xfe, 0x22]), "the body is not valid JSON in UTF-8"],
+    [`{"rule":"ip","key":"${"x".repeat(300_000)}"}`, "larger than the maximum of 262144 bytes"],
     ["null", "expected an object, got null"],
     [nested(100_000), "expected an object, got a list of 1"],
     [`{"rule":${nested(100_000)},"key":"a"}`, "got a list of 1", NAME],
@@ -70,19 +71,24 @@ describe("calls", () => {
     [BLOCK, { seconds: 0 }, "got 0", SECONDS(2_592_000)],
     [BLOCK, { seconds: 2_592_001 }, "got 2592001", SECONDS(2_592_000)],
     [BLOCK, { seconds: 60, limit: 5 }, 'unexpected field "limit"'],
-    [BLOCK, "x".repeat(300_000), "more than 262144 bytes"],
+    [BLOCK, "x".repeat(300_000), "maximum of 262144 bytes"],
     [OVERRIDE, "null", "expected an object, got nothing"],
     [OVERRIDE, { limit: 5 }, "got nothing", SECONDS(7_776_000)],
     [OVERRIDE, { limit: null, seconds: 5 }, "got null", LIMIT],
     // More than an owner can count in whole numbers over so long a window.
-    [OVERRIDE, { limit: 1e9, seconds: 5 }, "1000000000", "is at most 868749"],
+    [OVERRIDE, { limit: 1e9, seconds: 5 }, "1000000000", "expected at most 868749"],
     [`GET /v1/keys/ip/${"x".repeat(1_025)}`, undefined, KEY],
-    ["GET /v1/keys/ip/%", undefined, "the path: found an escape that is no UTF-8", "encodeURIComponent"],
-    ["PUT /v1/blocks/%c3/a", { seconds: 5 }, "the path: found an escape that is no UTF-8"],
+    ["GET /v1/keys/ip/%", undefined, "the path is not valid percent-encoded UTF-8", "encodeURIComponent"],
+    ["PUT /v1/blocks/%c3/a", { seconds: 5 }, "the path is not valid percent-encoded UTF-8"],
     ["GET /v1/claims?rule=ip&rule=plans", undefined, "a list of 2", "the name of a rule"],
-    ["POST /v1/inspect", "", "no JSON"],
+    ["POST /v1/inspect", "", "not valid JSON"],
     ["POST /v1/reset", { rule: "ip" }, "got nothing", KEY],
-    ["POST /v1/reset", { rule: "ip", key: "203.0.113.0/24" }, 'found key "203.0.113.0/24"; allowed under'],
+    [
+      "POST /v1/reset",
+      { rule: "ip", key: "203.0.113.0/24" },
+      'key: the rule "ip" expects',
+      '"203.0.113.0/24"',
+    ],
     ["POST /v1/unblock", { ...A, by: "name" }, 'by: expected "hash", got "name"'],
     ["POST /v1/unblock", { ...A, by: "hash" }, "32 hex digits"],
     ["POST /v1/block", A, "got nothing", SECONDS(2_592_000)],
@@ -105,10 +111,10 @@ describe("calls", () => {
       "applies to one rule",
     ],
     ["POST /v1/forget", {}, "key"],
-    ["GET /v1/live?rule=ip", undefined, "alone or twice"],
+    ["GET /v1/live?rule=ip", undefined, "or neither"],
     ["GET /v1/live?rule=ip&key=abc&by=hash", undefined, "32 hex digits"],
     ["GET /v1/live?rule=ip&key=", undefined, "a string of 1 to"],
-    ["GET /v1/usage", undefined, '"rule"'],
+    ["GET /v1/usage", undefined, "rule: expected the name of a rule"],
     ["GET /v1/usage?rule=ip", undefined, "usage = true"],
   ])("%s refuses %o", (call, body, ...says) => refuses(400, call, body, ...says));
 
@@ -147,7 +153,7 @@ describe("a path or a method that there is not", () => {
       "OPTIONS /v1/limit",
     ]),
   )("%s is 404, and says what there is", async (call) => {
-    const found = `found ${call.replace(" ", ' "')}"`;
+    const found = `unknown route ${call.replace(" ", ' "')}"`;
     await refuses(404, call, undefined, found, "POST /v1/limit", "PUT /v1/blocks/:rule/:key");
   });
 

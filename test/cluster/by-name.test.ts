@@ -26,7 +26,8 @@ describe.concurrent("a key by name", () => {
     for (const pop of ["LHR", "CDG", "CHI", "TYO", "LHR", "CDG"])
       seen.push(await limit({ rule: "exact", key }, pop));
     const decision = { rule: "exact", limit: 5, resetAt: expect.any(Number) };
-    expect(seen).toEqual([
+    // openapi.test.ts checks the other fields.
+    expect(seen).toMatchObject([
       ...[4, 3, 2, 1, 0].map((remaining) => ({ ...decision, remaining, admitted: true, how: "owner" })),
       {
         ...{ ...decision, remaining: 0, admitted: false },

@@ -134,7 +134,7 @@ describe.concurrent("a change", () => {
     const refused = await until("all isolates to have reported", async () => {
       const answer = await change("crowd", { ...HOUR, limit: 2 });
       if (answer.status === 200) await made("crowd", { seconds: 0 });
-      return answer.detail.includes("at least 12 clients would be denied at once") && answer;
+      return answer.detail.includes("At least 12 clients would be rejected immediately") && answer;
     });
     expect(refused).toMatchObject({ status: 409, body: { clients: 12 } });
     await heard("/crowd", 3);
@@ -163,14 +163,14 @@ describe.concurrent("a change", () => {
 
   it.each([
     ["none", { limit: 1 }, 404, "the rules are api,"],
-    ["api", {}, 400, 'allowed is "limit", "block_for" or "mode"'],
-    ["api", { limit: 1, seconds: 0 }, 400, '"seconds": 0 alone'],
+    ["api", {}, 400, 'expected "limit", "block_for" or "mode"'],
+    ["api", { limit: 1, seconds: 0 }, 400, '"seconds": 0 without them'],
     ["api", { limit: 1, seconds: 1e9 }, 400, "to 2592000"],
     ["api", { limit: -1 }, 400, "from 0 to"],
     ["api", { mode: "watch" }, 400, '"shadow" or "off"'],
-    ["api", { limit: 1, plan: "pro" }, 400, "no such plan"],
-    ["plans", { block_for: "10s" }, 400, "1m or more"],
-    ["team", { limit: 1e9 }, 400, "too much to count"],
+    ["api", { limit: 1, plan: "pro" }, 400, "has no plan"],
+    ["plans", { block_for: "10s" }, 400, "at least the rule's own 1m"],
+    ["team", { limit: 1e9 }, 400, "too large for a window"],
   ])("of %s to %j is refused", async (name, body, status, words) => {
     const answer = await change(name, { ...HOUR, ...body });
     expect([answer.status, answer.detail]).toEqual([status, expect.stringContaining(words)]);

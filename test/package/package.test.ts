@@ -21,6 +21,7 @@ describe("the package", () => {
       "dist/LICENSES.txt",
       ...["cluster.json", "icon.svg", "index.html", "page.css"].map((file) => `dist/page/${file}`),
       "package.json",
+      "schema/openapi.json",
       "schema/rules.schema.json",
     ]);
     // The page's is read in browsers alone.

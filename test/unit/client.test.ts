@@ -125,8 +125,13 @@ describe("a failure is a value, and says why", () => {
     ["a wrong request", problem(400, "cost: found 0"), "bad-request", /cost: found 0/],
     ["a busy proxy", problem(429, "later"), "server", /^status 429/],
     ["a proxy that waited in vain", problem(408, "too slow"), "server", /^status 408/],
-    ["a page", (response) => response.end("<html>"), "server", /^not JSON: <html>$/],
-    ["half of a JSON text", (response) => response.end('{"decision":{"adm'), "server", /^not JSON/],
+    ["a page", (response) => response.end("<html>"), "server", /^the response is not JSON: <html>$/],
+    [
+      "half of a JSON text",
+      (response) => response.end('{"decision":{"adm'),
+      "server",
+      /^the response is not JSON/,
+    ],
     ["nothing", (response) => response.end(), "server", /no decision/],
     ["a decision without a word on it", json({ decision: { rule: "login" } }), "server", /incomplete/],
     [
@@ -187,7 +192,7 @@ describe("a failure is a value, and says why", () => {
     ];
     const waited = [20, 20, 20, 520, 520, 520];
     expect(await Promise.all(calls)).toEqual(
-      waited.map((ms) => ({ kind: "failed", reason: "timeout", message: `no answer within ${ms} ms` })),
+      waited.map((ms) => ({ kind: "failed", reason: "timeout", message: `no response within ${ms} ms` })),
     );
   });
 

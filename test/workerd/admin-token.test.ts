@@ -141,7 +141,7 @@ describe("with the token", () => {
     const request = new Request("https://example.com", { headers: right });
     const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(TOKEN)));
     const name = Array.from(hash.slice(0, 4), (byte) => byte.toString(16).padStart(2, "0")).join("");
-    expect(await verifyToken(request, TOKEN)).toBe(name);
+    expect(await verifyToken(request, TOKEN)).toEqual({ index: 0, id: name });
   });
 
   it("who counts by name hears of blocks as every other isolate does", async () => {

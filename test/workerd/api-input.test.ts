@@ -104,7 +104,7 @@ describe("a date", () => {
     const worker = await freshWorker({ RULES, ADMIN_TOKEN });
     const binding = await createBinding();
     for (const field of ["from", "to"]) {
-      const detail = expect.stringMatching(`"${field}": found ${JSON.stringify(date)}; .*YYYY-MM-DD`);
+      const detail = expect.stringMatching(`${field}: expected .*YYYY-MM-DD.*, got ${JSON.stringify(date)}`);
       const query = new URLSearchParams({ rule: "test", [field]: date });
       const response = await worker.fetch(`/_onecount/v1/usage?${query}`, { headers });
       expect([response.status, await response.json()]).toMatchObject([400, { detail }]);
@@ -132,7 +132,9 @@ describe("a date", () => {
   it("is refused as the end of a period that starts later", async () => {
     const binding = await createBinding();
     for (const from of [`${year}-12-02`, undefined])
-      await expect(binding.usage({ rule: "test", from, to: december })).rejects.toThrow('"to"');
+      await expect(binding.usage({ rule: "test", from, to: december })).rejects.toThrow(
+        "to: expected a time after",
+      );
   });
 
   it.each(["from=", "at=", "from=1e3", "at=0x10", "from=12.0", "from=2026-12-01"])(

@@ -184,7 +184,7 @@ it("more than there is memory for is refused in words, and not looked for", asyn
       await env.KEY_OWNER.getByName(`usage:${which}:large`).used(JSON.stringify([part]));
     }
   const period = { from: last - 4, to: last + 1 };
-  await expect(fetchUsageReport(env, "large", { ...period, by: "hour" })).rejects.toThrow("a shorter time");
+  await expect(fetchUsageReport(env, "large", { ...period, by: "hour" })).rejects.toThrow("a shorter range");
   const { usage } = await fetchUsageReport(env, "large", { from: last, to: last + 1, by: "hour" });
   expect(usage).toHaveLength(rows.length);
 });

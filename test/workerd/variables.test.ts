@@ -5,6 +5,7 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { type Env, VARIABLE_KINDS } from "../../platform/env.ts";
 import { deployedConfig } from "../../presets/deployed-config.ts";
 import { withRateLimit } from "../../presets/plain.ts";
+import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
 import { buildConfig, ConfigLoader } from "../../worker/config.ts";
 import worker from "../../worker/index.ts";
 import { createLoaderResolver } from "../../worker/middleware/limiter-cache.ts";
@@ -26,7 +27,7 @@ describe.each(Object.keys(VARIABLE_KINDS))("%s", (name) => {
   const stringify = vi.fn(() => "true");
   /** Each value, with the variables for which it is right. */
   const VALUES: readonly [what: string, value: unknown, worksFor: readonly string[]][] = [
-    ["a list", ["true"], []],
+    ["a list", ["true"], ["COUNT_TOKEN_RULES"]],
     ["a nested list", [["secret-text"]], []],
     ["a table", { "secret-text": [] }, []],
     ["an object without a prototype", Object.assign(Object.create(null), { value: [] }), []],
@@ -59,15 +60,7 @@ describe.each(Object.keys(VARIABLE_KINDS))("%s", (name) => {
 
   it("works with a service binding or reports it", async () => {
     // A service binding seems to have every method, so these variables report it when the call fails.
-    const checkedOnUse = [
-      "ORIGIN",
-      "ASSETS",
-      "WARN_QUEUE",
-      "WARN_URL",
-      "WARN_SECRET",
-      "ADMIN_TOKEN",
-      "VIEW_TOKEN",
-    ];
+    const checkedOnUse = ["ORIGIN", "ASSETS", "WARN_QUEUE", "WARN_URL", "WARN_SECRET", ...API_TOKEN_NAMES];
     const { problems } = await buildConfig(createEnv({ [name]: exports.RateLimiter }));
     expect(problems.some((problem) => problem.includes(name))).toBe(!checkedOnUse.includes(name));
   });

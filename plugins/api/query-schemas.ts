@@ -1,0 +1,65 @@
+/** The schemas that validate query strings. The OpenAPI document is generated from them: run `npm run openapi` after a change. */
+import * as v from "valibot";
+import { quote } from "../../shared/quote.ts";
+import { BadRequest, dropUndefined } from "../../worker/calls/limit-request.ts";
+import { DATE_FORMAT, parseDate } from "./dates.ts";
+
+export const USAGE_PERIODS = ["hour", "day", "month"] as const;
+
+// A parameter that is repeated arrives as a list, which `v.string()` refuses.
+const optionalText = v.exactOptional(v.string());
+const date = v.exactOptional(v.pipe(v.string(), v.transform(parseDate), v.number()));
+const unixMs = v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9]+$/), v.transform(Number), v.safeInteger()));
+
+export const claimsQuerySchema = v.object({ rule: optionalText });
+export const historyQuerySchema = v.object({ from: unixMs, at: unixMs, rule: optionalText });
+export const hashQuerySchema = v.object({ by: v.exactOptional(v.literal("hash")) });
+export const liveQuerySchema = v.object({ rule: optionalText, key: optionalText });
+export const usageQuerySchema = v.object({
+  rule: v.string(),
+  key: optionalText,
+  format: v.exactOptional(v.fallback(v.picklist(["json", "csv"]), "json")),
+});
+export const periodQuerySchema = v.object({
+  from: date,
+  to: date,
+  by: v.exactOptional(v.picklist(USAGE_PERIODS), "day"),
+});
+
+/** @param expected describes the valid values of each parameter */
+const createParser =
+  <S extends v.ObjectSchema<v.ObjectEntries, undefined>>(
+    schema: S,
+    expected: Record<keyof S["entries"], string>,
+  ) =>
+  (query: unknown): v.InferOutput<S> => {
+    const parsed = v.safeParse(schema, dropUndefined(query));
+    if (parsed.success) return parsed.output;
+    const [item] = parsed.issues[0].path ?? [];
+    if (item === undefined) throw new BadRequest(`expected an object, got ${quote(query)}`);
+    const name = String(item.key);
+    throw new BadRequest(`${name}: expected ${expected[name]}, got ${quote(item.value)}`);
+  };
+
+const rule = "the name of a rule";
+const key = "one key";
+const time = "Unix time in milliseconds";
+
+export const parseClaimsQuery = /* @__PURE__ */ createParser(claimsQuerySchema, { rule });
+export const parseHistoryQuery = /* @__PURE__ */ createParser(historyQuerySchema, {
+  from: time,
+  at: time,
+  rule,
+});
+export const parseHashQuery = /* @__PURE__ */ createParser(hashQuerySchema, { by: '"hash"' });
+export const parseLiveQuery = /* @__PURE__ */ createParser(liveQuerySchema, { rule, key });
+export const parseUsageQuery = /* @__PURE__ */ createParser(usageQuerySchema, {
+  rule,
+  key,
+  format: '"json" or "csv"',
+});
+export const parsePeriodQuery = /* @__PURE__ */ createParser(periodQuerySchema, {
+  from: DATE_FORMAT,
+  to: DATE_FORMAT,
+  by: '"hour", "day" or "month"',
+});

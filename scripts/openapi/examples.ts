@@ -1,0 +1,43 @@
+/** Values that several examples of the document share. A test validates every example against its schema. */
+
+export const NOW = 1_795_604_920_000;
+export const HASH = "9f2c41d07be35a68c1e04d7f83b6a529";
+export const RECEIPT = `5d1c0a7e42b9f386.${HASH}.0b7e5f21c9d4a683`;
+
+export const REQUEST = { rule: "mail", key: "user-42" };
+export const CLIENT = { rule: "login", key: "203.0.113.9" };
+
+const reset = NOW + 60_000;
+export const ALLOWED = {
+  ...{ success: true, rule: "mail", limit: 20, remaining: 19, reset, retryAfter: 0, source: "local" },
+  ...{ admitted: true, how: "credit", resetAt: reset },
+};
+export const REJECTED = {
+  ...{
+    success: false,
+    rule: "mail",
+    limit: 20,
+    remaining: 0,
+    reset,
+    retryAfter: 53,
+    reason: "limit",
+    source: "owner",
+  },
+  ...{ admitted: false, how: "owner", resetAt: reset, retryAfterSeconds: 53 },
+};
+
+export const ACCOUNT = {
+  ...{ rule: "login", key: HASH, count: 7, limit: 20, resetAt: reset, blockedUntil: null, override: null },
+  ...{ claimed: true, claimedBy: "LHR", sources: 2, window: 29_926_748, epoch: 1 },
+};
+
+export const RULE = {
+  ...{ name: "login", limit: 20, windowMs: 60_000, algorithm: "sliding-window", mode: "enforce" },
+  ...{ onFailure: "local", threshold: 4, guarantee: "...", version: "5d1c0a7e42b9f386" },
+};
+
+const until = NOW + 3_600_000;
+export const CHANGE = {
+  ...{ rule: "login", limit: 10, until, who: "Anna", by: "c4bbcb1f", id: NOW * 1_000 },
+  ...{ ruleVersion: RULE.version, keptUntil: until },
+};

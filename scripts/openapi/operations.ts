@@ -1,0 +1,341 @@
+/** The routes of the HTTP API, as the document describes them. A test compares them with the router in `plugins/api/routes.ts`. */
+import type { Permission } from "../../plugins/api/permissions.ts";
+import { ACCOUNT, ALLOWED, CHANGE, CLIENT, HASH, NOW, RECEIPT, REJECTED, REQUEST, RULE } from "./examples.ts";
+import type { JsonSchema, Schemas } from "./json-schema.ts";
+import { QUERIES, type REQUEST_SCHEMAS } from "./requests.ts";
+import type { RESPONSE_SCHEMAS } from "./responses.ts";
+
+export interface Content<Name extends string = string> {
+  /** The name of a schema, or a schema. */
+  readonly schema: Name | JsonSchema;
+  /** The default is `application/json`. */
+  readonly type?: string;
+  /** Examples by name. */
+  readonly examples?: Readonly<Record<string, unknown>>;
+}
+
+export interface Operation {
+  /** The method and the path. */
+  readonly route: `${"GET" | "POST" | "PUT" | "DELETE"} /${string}`;
+  /** Generators name their functions after it. */
+  readonly id: string;
+  readonly permission: Permission;
+  readonly summary: string;
+  readonly description?: string;
+  readonly query?: Schemas;
+  readonly body?: Content<keyof typeof REQUEST_SCHEMAS>;
+  readonly result: readonly Content<keyof typeof RESPONSE_SCHEMAS>[];
+  /** The error statuses other than those that follow from the fields above. */
+  readonly errors?: readonly (409 | 501)[];
+  readonly deprecated?: true;
+}
+
+const json = <const Name extends string>(schema: Name, example: unknown): Content<Name> => ({
+  schema,
+  examples: { example },
+});
+const text = (type: string, example: string): Content<never> => ({
+  type,
+  schema: { type: "string" },
+  examples: { example },
+});
+const showAccount = (fields: object = {}, found?: true) => [
+  json("ClientResult", { rule: "login", found, accounts: [{ ...ACCOUNT, ...fields, found }] }),
+];
+
+const COUNTING: readonly Operation[] = [
+  {
+    ...{ route: "POST /v1/limit", id: "limit", permission: "count", summary: "Count a request" },
+    description:
+      "Counts a request and decides whether to allow it. A rejection is also status 200, so read `success`. A batch can contain errors in place of decisions.",
+    body: {
+      schema: "LimitBody",
+      examples: {
+        single: REQUEST,
+        all: { all: [REQUEST, { rule: "team", key: "acme", cost: 5 }] },
+        batch: { requests: [REQUEST, { rule: "mial", key: "user-7" }] },
+      },
+    },
+    result: [
+      {
+        schema: "LimitResult",
+        examples: {
+          allowed: { decision: ALLOWED },
+          rejected: { decision: REJECTED },
+          batch: {
+            decisions: [
+              ALLOWED,
+              { error: { code: "unknown-rule", message: 'unknown rule "mial"; the rules are mail, team' } },
+            ],
+          },
+        },
+      },
+    ],
+  },
+  {
+    ...{
+      route: "POST /v1/peek",
+      id: "peek",
+      permission: "any",
+      summary: "Check a request without counting it",
+    },
+    description: "Returns the decision that `limit` would make now.",
+    body: json("PeekBody", REQUEST),
+    result: [json("LimitResult", { decision: REJECTED })],
+  },
+  {
+    ...{
+      route: "POST /v1/acquire",
+      id: "acquire",
+      permission: "count",
+      summary: "Wait for quota and reserve it",
+    },
+    description: "Waits in a global first-come, first-served queue, and reserves the cost until `settle`.",
+    body: json("AcquireRequest", { ...REQUEST, waitMs: 5_000 }),
+    result: [
+      json("DecisionResult", { decision: { ...ALLOWED, source: "owner", how: "owner", receipt: RECEIPT } }),
+    ],
+  },
+  {
+    ...{ route: "POST /v1/settle", id: "settle", permission: "count", summary: "Settle a reservation" },
+    description: "Reports the actual cost. A second call changes nothing.",
+    body: json("SettleRequest", { receipt: RECEIPT, cost: 3 }),
+    result: [json("SettleResult", { found: true })],
+  },
+  {
+    ...{ route: "POST /v1/record", id: "record", permission: "count", summary: "Record usage" },
+    description: "Adds usage that happened elsewhere. It does not count against the limit.",
+    body: json("RecordRequest", { ...REQUEST, amount: 250 }),
+    result: [json("RecordResult", { recorded: true })],
+    errors: [501],
+  },
+];
+
+const CLIENTS: readonly Operation[] = [
+  {
+    ...{ route: "POST /v1/inspect", id: "inspect", permission: "view", summary: "Inspect a client" },
+    description: "Returns the client's global counter, ban and override.",
+    body: json("ClientRequest", CLIENT),
+    result: showAccount(),
+  },
+  {
+    ...{ route: "POST /v1/find", id: "find", permission: "view", summary: "Find a client under all rules" },
+    body: json("FindRequest", { key: CLIENT.key }),
+    result: [
+      json("FindResult", {
+        found: [{ rule: "login", hash: HASH, key: `ip=${CLIENT.key}`, accounts: [ACCOUNT] }],
+      }),
+    ],
+  },
+  {
+    ...{ route: "GET /v1/claims", id: "listClaims", permission: "view", summary: "List claimed clients" },
+    description: "Lists the clients that have reached the threshold or are blocked.",
+    query: QUERIES.claims,
+    result: [
+      json("ClaimsResult", {
+        claims: [{ rule: "login", key: HASH, claimedUntil: NOW, blockedUntil: null }],
+      }),
+    ],
+    errors: [501],
+  },
+  {
+    ...{ route: "POST /v1/block", id: "block", permission: "admin", summary: "Ban a client" },
+    body: json("BlockRequest", { ...CLIENT, seconds: 3_600, who: "Anna" }),
+    result: showAccount({ blockedUntil: NOW + 3_600_000 }),
+  },
+  {
+    ...{ route: "POST /v1/unblock", id: "unblock", permission: "admin", summary: "Unblock a client" },
+    description: "Lifts any ban, and resets the counter.",
+    body: json("ClientRequest", CLIENT),
+    result: showAccount({ count: 0 }, true),
+  },
+  {
+    ...{ route: "POST /v1/reset", id: "reset", permission: "admin", summary: "Reset a client's counter" },
+    body: json("ClientRequest", CLIENT),
+    result: showAccount({ count: 0 }, true),
+  },
+  {
+    ...{
+      route: "POST /v1/override",
+      id: "override",
+      permission: "admin",
+      summary: "Give a client its own limit",
+    },
+    body: {
+      schema: "OverrideBody",
+      examples: { set: { ...CLIENT, limit: 100, seconds: 3_600 }, remove: { ...CLIENT, limit: null } },
+    },
+    result: showAccount({ limit: 100, override: { limit: 100, until: NOW + 3_600_000 } }),
+  },
+  {
+    ...{
+      route: "POST /v1/together",
+      id: "changeClients",
+      permission: "admin",
+      summary: "Ban or unblock several clients",
+    },
+    body: json("BulkRequest", {
+      what: "block",
+      rule: "login",
+      keys: [HASH],
+      common: { path: "POST /login" },
+      seconds: 3_600,
+    }),
+    result: [json("BulkResult", { reached: 1, failed: 0 })],
+  },
+  {
+    ...{ route: "POST /v1/forget", id: "forget", permission: "admin", summary: "Erase a person's data" },
+    body: json("ForgetRequest", { key: CLIENT.key }),
+    result: [
+      json("ForgetResult", {
+        found: { rules: ["login"], history: 2, usage: 0, accuracy: 0 },
+        complete: true,
+        unreached: [],
+      }),
+    ],
+    errors: [501],
+  },
+];
+
+const RULES: readonly Operation[] = [
+  {
+    ...{ route: "GET /v1/rules", id: "listRules", permission: "view", summary: "List the rules" },
+    query: QUERIES.rules,
+    result: [json("RulesResult", { rules: [RULE], changes: [] })],
+  },
+  {
+    ...{
+      route: "POST /v1/rules/{rule}",
+      id: "changeRule",
+      permission: "admin",
+      summary: "Change a rule temporarily",
+    },
+    description: "Applies to all clients, keeps their counters, and replaces the previous change.",
+    body: {
+      schema: "RuleChangeRequest",
+      examples: { change: { limit: 10, seconds: 3_600, who: "Anna" }, end: { seconds: 0, who: "Anna" } },
+    },
+    result: [json("RuleChangeResult", { changes: [CHANGE], replaced: [] })],
+    errors: [409],
+  },
+];
+
+const [from, to] = ["2026-12-01T00:00:00Z", "2026-12-23T17:00:00Z"];
+const usageResult = [
+  json("UsageResult", {
+    ...{ rule: "mail", by: "month", from, to, differs: [] },
+    usage: [{ key: "key=user-42", from, admitted: 48_210, denied: 12 }],
+  }),
+  text("text/csv", `key,from,admitted,denied\r\nkey=user-42,${from},48210,12\r\n`),
+];
+const liveResult = [text("text/event-stream", `data: {"kind":"beat","at":${NOW}}\n\n`)];
+
+const MONITORING: readonly Operation[] = [
+  {
+    ...{ route: "GET /v1/usage", id: "getUsage", permission: "view", summary: "Report usage" },
+    ...{ query: QUERIES.usage, result: usageResult, errors: [501] },
+  },
+  {
+    ...{
+      route: "POST /v1/usage",
+      id: "queryUsage",
+      permission: "view",
+      summary: "Report usage, with the key in the body",
+    },
+    body: json("UsageRequest", { ...REQUEST, by: "month" }),
+    ...{ result: usageResult, errors: [501] },
+  },
+  {
+    ...{
+      route: "GET /v1/history",
+      id: "getHistory",
+      permission: "view",
+      summary: "Report past requests and rejections",
+    },
+    query: QUERIES.history,
+    result: [
+      json("HistoryResult", {
+        regions: { weur: { minutes: [[NOW - 40_000, 1_200, 35]], hours: [], episodes: [] } },
+      }),
+    ],
+    errors: [501],
+  },
+  {
+    ...{ route: "GET /v1/live", id: "streamEvents", permission: "view", summary: "Stream events" },
+    description:
+      "Sends the dashboard's Server-Sent Events for up to 10 minutes. Each event is a JSON object with a `kind`.",
+    ...{ query: QUERIES.live, result: liveResult, errors: [501] },
+  },
+  {
+    ...{
+      route: "POST /v1/live",
+      id: "streamClient",
+      permission: "view",
+      summary: "Stream events, and follow one client",
+    },
+    body: json("ClientRequest", CLIENT),
+    ...{ result: liveResult, errors: [501] },
+  },
+  {
+    ...{ route: "GET /metrics", id: "getMetrics", permission: "view", summary: "Scrape metrics" },
+    result: [text("application/openmetrics-text", 'onecount_hub_up{region="weur"} 1\n# EOF\n')],
+    errors: [501],
+  },
+  {
+    ...{
+      route: "GET /healthz",
+      id: "getHealth",
+      permission: "any",
+      summary: "Check the token and the configuration",
+    },
+    result: [json("HealthResult", { ok: true, pop: "LHR", rules: 3 })],
+  },
+  {
+    ...{
+      route: "GET /v1/openapi.json",
+      id: "getOpenApi",
+      permission: "any",
+      summary: "Get the OpenAPI document",
+    },
+    result: [{ schema: { type: "object" } }],
+  },
+];
+
+/** Describes a route that has the client in its path. */
+function describePathRoute(
+  method: "GET" | "PUT" | "DELETE",
+  folder: string,
+  id: string,
+  body?: Operation["body"],
+): Operation {
+  const successor = id === "removeOverride" ? "override" : id;
+  return {
+    route: `${method} /v1/${folder}/{rule}/{key}`,
+    id: `${id}ByPath`,
+    permission: method === "GET" ? "view" : "admin",
+    summary: id === successor ? `The same as POST /v1/${id}` : "Remove an override",
+    description: `URLs end up in logs, so prefer \`POST /v1/${successor}\`.`,
+    query: QUERIES.hash,
+    ...(body && { body }),
+    result: [{ schema: "ClientResult" }],
+    deprecated: true,
+  };
+}
+
+const PATH_ROUTES: readonly Operation[] = [
+  describePathRoute("GET", "keys", "inspect"),
+  describePathRoute("DELETE", "keys", "reset"),
+  describePathRoute("PUT", "blocks", "block", json("BlockTerms", { seconds: 3_600 })),
+  describePathRoute("DELETE", "blocks", "unblock"),
+  describePathRoute("PUT", "overrides", "override", json("OverrideTerms", { limit: 100, seconds: 3_600 })),
+  describePathRoute("DELETE", "overrides", "removeOverride"),
+];
+
+/** The routes by tag. */
+export const OPERATIONS: Readonly<Record<string, readonly Operation[]>> = {
+  counting: COUNTING,
+  clients: CLIENTS,
+  rules: RULES,
+  monitoring: MONITORING,
+  legacy: PATH_ROUTES,
+};

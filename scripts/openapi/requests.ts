@@ -1,0 +1,165 @@
+/** The request bodies and query strings of the HTTP API: the Worker's own validators, with a description of each field. */
+import * as v from "valibot";
+import {
+  claimsQuerySchema,
+  hashQuerySchema,
+  historyQuerySchema,
+  liveQuerySchema,
+  periodQuerySchema,
+  usageQuerySchema,
+} from "../../plugins/api/query-schemas.ts";
+import { DURATION_PATTERN } from "../../shared/rules/rule-schema.ts";
+import {
+  acquireRequestSchema,
+  batchSchema,
+  blockSchema,
+  bulkChangeSchema,
+  clientSchema,
+  countedRequestSchema,
+  forgetRequestSchema,
+  keySchema,
+  limitRequestSchema,
+  multiRuleSchema,
+  overrideSchema,
+  ruleChangeSchema,
+  settlementSchema,
+  usageRecordSchema,
+} from "../../worker/calls/request-schemas.ts";
+import { describe, describeFields, type Schemas } from "./json-schema.ts";
+
+/** The validator of a list checks its length, and leaves the items to a second validator. This combines the two. */
+const withItems = ({ pipe: [, min, max] }: typeof batchSchema.entries.requests, item: v.GenericSchema) =>
+  v.pipe(v.array(item), min, max);
+
+const rule = "The name of a rule.";
+const key = "The client, such as an IP address or a user ID.";
+const who = "Your name, for the audit log.";
+const by = "Set it if `key` is the key's hash.";
+const cost = "How many requests this one counts as. The default is 1.";
+const plan = "The client's plan, for a rule with plans.";
+const counted = { rule, key, cost, plan };
+
+const LimitRequest = v.strictObject(
+  describeFields(countedRequestSchema, {
+    ...counted,
+    cost: `${cost} It cannot be 0. A negative cost is a refund, and needs ADMIN_TOKEN.`,
+    holdMs: "Reserves a positive cost for this many milliseconds, until `settle`.",
+    drain: "Uses up the remaining quota if the cost does not fit. Not with `holdMs`.",
+  }),
+);
+const RuleRequest = v.strictObject(describeFields(v.omit(limitRequestSchema, ["holdMs"]), counted));
+const MultiRuleRequest = v.strictObject({
+  all: describe(
+    withItems(multiRuleSchema.entries.all, RuleRequest),
+    "One entry for each rule. Either all rules allow the request, or none counts it.",
+  ),
+});
+const buildBatch = (item: v.GenericSchema) =>
+  v.strictObject({
+    requests: describe(withItems(batchSchema.entries.requests, item), "Each request is decided on its own."),
+  });
+const LimitBatchItem = v.union([LimitRequest, MultiRuleRequest]);
+const LimitBatch = buildBatch(LimitBatchItem);
+const PeekBatchItem = v.union([RuleRequest, MultiRuleRequest]);
+const PeekBatch = buildBatch(PeekBatchItem);
+
+const client = describeFields(clientSchema, { rule, key, by, who });
+const block = describeFields(blockSchema, { seconds: "How long the ban lasts." });
+const override = describeFields(overrideSchema, {
+  limit: "The client's own limit. 0 rejects every request.",
+  seconds: "How long the override lasts.",
+});
+const OverrideRequest = v.strictObject({ ...client, ...override });
+const OverrideRemoval = v.strictObject({ ...client, limit: describe(v.null(), "Removes the override.") });
+
+const ruleChange = describeFields(ruleChangeSchema, {
+  seconds: "How long the change lasts. 0 without `limit`, `block_for` and `mode` ends the current change.",
+  limit: "The new limit.",
+  block_for: 'A ban duration from "1s" to "30d". It cannot be shorter than the rule\'s own.',
+  mode: "`shadow` counts requests but rejects none. `off` does not count them either.",
+  plan: "Changes only this plan.",
+  who,
+  confirm: "The number from a 409 response, or `true` to proceed in any case.",
+});
+
+const usageQuery = {
+  ...describeFields(usageQuerySchema, {
+    rule: "The name of a rule with `usage = true`.",
+    key: "Reports only this client.",
+    format: "The format of the response. The default is `json`.",
+  }),
+  ...describeFields(periodQuerySchema, {
+    from: "The start, as ISO 8601, an HTTP date or Unix time in milliseconds. The default is the start of this month.",
+    to: "The end, which is not included. The default is now.",
+    by: "The length of a period, in UTC.",
+  }),
+};
+const person = "A key, or a bare value such as an IP address.";
+
+export const REQUEST_SCHEMAS = {
+  LimitBody: v.union([LimitRequest, MultiRuleRequest, LimitBatch]),
+  PeekBody: v.union([RuleRequest, MultiRuleRequest, PeekBatch]),
+  ...{ LimitRequest, RuleRequest, MultiRuleRequest, LimitBatch, LimitBatchItem, PeekBatch, PeekBatchItem },
+  AcquireRequest: v.strictObject(
+    describeFields(acquireRequestSchema, {
+      ...counted,
+      holdMs: "The reservation is charged in full after this many milliseconds. The default is 2 minutes.",
+      waitMs: "The longest wait, in milliseconds. The default is 0.",
+      ticket: "Keeps the position in the queue, and makes the call safe to repeat.",
+    }),
+  ),
+  SettleRequest: v.strictObject(
+    describeFields(settlementSchema, {
+      receipt: "The receipt of a decision.",
+      cost: "The actual cost. The default is the reserved cost.",
+    }),
+  ),
+  RecordRequest: v.strictObject(
+    describeFields(usageRecordSchema, { rule, key, amount: "The usage to add." }),
+  ),
+  UsageRequest: v.object(usageQuery),
+  ClientRequest: v.strictObject(client),
+  BlockRequest: v.strictObject({ ...client, ...block }),
+  OverrideBody: v.union([OverrideRequest, OverrideRemoval]),
+  ...{ OverrideRequest, OverrideRemoval },
+  BulkRequest: v.strictObject(
+    describeFields(bulkChangeSchema, {
+      ...{ rule, who },
+      what: "The action.",
+      keys: "The hashes of the clients' keys.",
+      common: "What the clients have in common, for the audit log.",
+      seconds: "How long the ban lasts. `block` requires it.",
+    }),
+  ),
+  RuleChangeRequest: v.strictObject({
+    ...ruleChange,
+    // The validator parses the duration with a function.
+    block_for: v.pipe(ruleChange.block_for as v.GenericSchema, v.metadata({ pattern: DURATION_PATTERN })),
+  }),
+  FindRequest: v.object(describeFields(keySchema, { key: person })),
+  ForgetRequest: v.strictObject(describeFields(forgetRequestSchema, { key: person, who })),
+  BlockTerms: v.strictObject(block),
+  OverrideTerms: v.strictObject(override),
+} satisfies Schemas;
+
+const hashQuery = describeFields(hashQuerySchema, { by });
+const oneRule = "Reports only this rule.";
+
+export const QUERIES = {
+  usage: usageQuery,
+  hash: hashQuery,
+  claims: describeFields(claimsQuerySchema, { rule: oneRule }),
+  history: describeFields(historyQuerySchema, {
+    from: "The start, as Unix time in milliseconds.",
+    at: "Returns the decisions of the minute or hour that began at this time instead.",
+    rule: oneRule,
+  }),
+  live: {
+    ...describeFields(liveQuerySchema, { rule: "With `key`, selects a client to follow.", key }),
+    ...hashQuery,
+  },
+  // The route only checks whether the parameter is present.
+  rules: { details: describe(v.exactOptional(v.string()), "Any value adds `details` to the response.") },
+} satisfies Record<string, Schemas>;
+
+export const PATH_PARAMETERS: Schemas = describeFields(v.pick(clientSchema, ["rule", "key"]), { rule, key });
