@@ -2,6 +2,7 @@
 /** `npx --no-install onecount COMMAND`: the CLI for projects that use the package. */
 import { readFileSync } from "node:fs";
 import { quote } from "../shared/quote.ts";
+import { isOperatorCommand } from "./operate/names.ts";
 import { fail, runCli } from "./terminal/run.ts";
 
 const HELP = `Usage: npx --no-install onecount COMMAND [options]
@@ -11,6 +12,16 @@ Commands:
   check [FILE]   Validate the rules and the Wrangler configuration
   ids [FILE]     Give existing rules stable ids, so that edits keep their counters, bans and overrides
   replay LOG...  Replay access logs against the rules, show which clients would be rejected, and propose rules
+
+Commands for a running Worker:
+  inspect        Show a client's counter, ban and override
+  list           List the clients that are counted globally, or the rules
+  block          Ban a client
+  unblock        Lift a client's ban
+  reset          Reset a client's counter
+  override       Give a client its own limit
+  change         Change a rule for a time, without a deploy
+  usage          Report what clients have used
 
 Options:
   --version      Show the version
@@ -41,6 +52,9 @@ if (command === "init") {
   await runCli(async () => {
     process.stdout.write(await replayLogs(rest, "npx --no-install onecount replay"));
   });
+} else if (isOperatorCommand(command)) {
+  const { OPERATOR_COMMANDS } = await import("./operate/commands.ts");
+  await runCli(() => OPERATOR_COMMANDS[command](rest, `npx --no-install onecount ${command}`));
 } else {
   await runCli(() => {
     if (command === "--help" || command === "-h") return process.stdout.write(HELP) && 0;

@@ -13,6 +13,8 @@ export const LONG_FILES = [
   "cluster/{bench-*,loadtest,replay,trace}",
   // What `unit` plays in virtual time, once more in real time.
   "cluster/{accuracy,scenarios}",
+  // Both wait for usage to reach the collectors.
+  "cluster/{openapi,operator-commands}",
   // Runs for 90 s in real time.
   "cluster/production-clock",
   // A sender with a timeout, in real time.

@@ -1,0 +1,30 @@
+/** Parses the arguments of the operator commands. An invalid one ends the command before anything is sent. */
+import { readFileSync } from "node:fs";
+import { quote } from "../../shared/quote.ts";
+import { durationMs, formatDuration, parseDuration } from "../../shared/time.ts";
+import { COUNT_MAX } from "../../worker/calls/request-schemas.ts";
+import { fail } from "../terminal/run.ts";
+import { parseIntegerOption } from "../terminal/values.ts";
+
+export const requireArgument = (value: string | undefined, name: string): string =>
+  value || fail(`missing ${name} (see --help)`);
+
+/** A key may be a secret, so `-` reads it from standard input. */
+export const readKey = (argument: string | undefined): string =>
+  requireArgument(argument === "-" ? readFileSync(0, "utf8").replace(/\r?\n$/, "") : argument, "KEY");
+
+export const parseLimit = (text: string): number => parseIntegerOption("--limit", text, 0, COUNT_MAX);
+
+/** Parses the option `--for`. Returns seconds. */
+export function parseSeconds(text: string | undefined, secondsMax: number): number {
+  const seconds = (parseDuration(requireArgument(text, "--for DURATION")) ?? 0) / 1_000;
+  if (Number.isInteger(seconds) && seconds >= 1 && seconds <= secondsMax) return seconds;
+  const max = formatDuration(durationMs(1_000 * secondsMax));
+  return fail(`--for: expected whole seconds from 1s to ${max}, such as 90s, 15m or 1h, got ${quote(text)}`);
+}
+
+/** Ends the command if one of these options is set beside the option `name`. */
+export function refuseOthers(name: string, others: Readonly<Record<string, unknown>>): void {
+  const other = Object.keys(others).find((option) => others[option] !== undefined);
+  if (other !== undefined) fail(`--${name} cannot be combined with --${other}`);
+}

@@ -1,0 +1,186 @@
+/** The commands for one client: `inspect`, `block`, `unblock`, `reset` and `override`. */
+import * as v from "valibot";
+import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/calls/request-schemas.ts";
+import { formatNumber } from "../terminal/columns.ts";
+import { fail, parseOptions } from "../terminal/run.ts";
+import { parseLimit, parseSeconds, readKey, refuseOthers, requireArgument } from "./arguments.ts";
+import {
+  COMMON_OPTIONS,
+  type CommonValues,
+  callAndPrint,
+  formatCommonHelp,
+  getOperatorName,
+  READ_TOKENS,
+  WHO_HELP,
+  WHO_OPTION,
+} from "./connection.ts";
+import { formatRows, formatTime, timeSchema } from "./format.ts";
+
+const accountSchema = v.object({
+  rule: v.string(),
+  plan: v.optional(v.string()),
+  key: v.string(),
+  count: v.number(),
+  limit: v.number(),
+  resetAt: timeSchema,
+  blockedUntil: v.nullable(timeSchema),
+  override: v.nullable(v.object({ limit: v.number(), until: timeSchema })),
+});
+const clientSchema = v.object({ found: v.optional(v.boolean()), accounts: v.array(accountSchema) });
+const searchSchema = v.object({
+  found: v.array(v.object({ rule: v.string(), accounts: v.array(accountSchema) })),
+});
+
+const formatAccounts = (accounts: readonly v.InferOutput<typeof accountSchema>[]): readonly string[] =>
+  formatRows(accounts, {
+    RULE: ({ rule }) => rule,
+    PLAN: ({ plan }) => plan,
+    KEY: ({ key }) => key,
+    USED: ({ count }) => count,
+    LIMIT: ({ limit }) => limit,
+    RESETS: ({ count, resetAt }) => (count > 0 ? formatTime(resetAt) : undefined),
+    STATUS: ({ blockedUntil }) =>
+      blockedUntil === null ? "not blocked" : `blocked until ${formatTime(blockedUntil)}`,
+    OVERRIDE: ({ override }) => (override === null ? undefined : `until ${formatTime(override.until)}`),
+  });
+
+const CLIENT_OPTIONS = { ...COMMON_OPTIONS, hash: { type: "boolean" } } as const;
+const CHANGE_OPTIONS = { ...CLIENT_OPTIONS, ...WHO_OPTION } as const;
+
+const KEY_HELP = `KEY is an IP address, a key that your code passes, or a key part such as header:x-api-key=k1. Pass - to read it
+from standard input.`;
+const HASH_HELP = "  --hash            KEY is the hash that the dashboard or `list` shows";
+
+const buildChangeHelp = (usage: string, text: string, ...options: readonly string[]): string =>
+  [
+    `Usage: ${usage}\n\n${text}\n\n${KEY_HELP}\n\nOptions:`,
+    ...options,
+    HASH_HELP,
+    WHO_HELP,
+    formatCommonHelp("ADMIN_TOKEN"),
+  ].join("\n");
+
+interface ParsedCommand {
+  readonly values: CommonValues & { readonly hash?: boolean | undefined; readonly who?: string | undefined };
+  readonly positionals: readonly string[];
+}
+
+const readClient = ({ values, positionals: [rule, key] }: ParsedCommand) => ({
+  rule: requireArgument(rule, "RULE"),
+  key: readKey(key),
+  ...(values.hash && { by: "hash" }),
+});
+
+/**
+ * @param done the message after a change
+ * @param nothing the message if there was nothing to undo
+ */
+function changeClient(
+  command: ParsedCommand,
+  route: string,
+  fields: object,
+  done: string,
+  nothing = done,
+): Promise<void> {
+  return callAndPrint(command.values, {
+    path: `/v1/${route}`,
+    body: { ...readClient(command), ...fields, who: getOperatorName(command.values.who) },
+    schema: clientSchema,
+    format: ({ found, accounts }) => [
+      found === false ? `${nothing} Check the rule and the key.` : done,
+      "",
+      ...formatAccounts(accounts),
+    ],
+  });
+}
+
+export function inspect(args: string[], usage: string): Promise<void> {
+  const help = `Usage: ${usage} [RULE] KEY
+
+Shows a client's global counter, ban and override. Without RULE, it searches all rules.
+
+${KEY_HELP}
+
+Options:
+${HASH_HELP}. It needs RULE
+${formatCommonHelp(READ_TOKENS)}`;
+  const command = parseOptions(CLIENT_OPTIONS, help, 2, args);
+  const { values, positionals } = command;
+  if (positionals.length === 2)
+    return callAndPrint(values, {
+      ...{ path: "/v1/inspect", body: readClient(command), schema: clientSchema },
+      format: ({ accounts }) => formatAccounts(accounts),
+    });
+  if (values.hash) fail("--hash needs RULE and KEY, because a client has a different hash under each rule");
+  return callAndPrint(values, {
+    ...{ path: "/v1/find", body: { key: readKey(positionals[0]) }, schema: searchSchema },
+    format({ found }) {
+      if (found.length === 0) return ["No rule can have this key."];
+      const accounts = found.flatMap((client) => client.accounts);
+      const missing = found.filter((client) => client.accounts.length === 0);
+      return [
+        ...(accounts.length > 0 ? formatAccounts(accounts) : []),
+        ...missing.map(({ rule }) => `${rule}: unknown, because the key's owner did not reply.`),
+      ];
+    },
+  });
+}
+
+export function block(args: string[], usage: string): Promise<void> {
+  const help = buildChangeHelp(
+    `${usage} RULE KEY --for DURATION`,
+    "Bans a client under one rule, regardless of its counter.",
+    "  --for DURATION    how long the ban lasts, such as 15m or 7d; at most 30d",
+  );
+  const command = parseOptions({ ...CHANGE_OPTIONS, for: { type: "string" } }, help, 2, args);
+  const seconds = parseSeconds(command.values.for, BLOCK_SECONDS_MAX);
+  return changeClient(command, "block", { seconds }, "The client is banned.");
+}
+
+export function unblock(args: string[], usage: string): Promise<void> {
+  const help = buildChangeHelp(`${usage} RULE KEY`, "Lifts any ban on a client, and resets its counter.");
+  const command = parseOptions(CHANGE_OPTIONS, help, 2, args);
+  return changeClient(command, "unblock", {}, "The client is unblocked.", "The client was not blocked.");
+}
+
+export function reset(args: string[], usage: string): Promise<void> {
+  const help = buildChangeHelp(`${usage} RULE KEY`, "Resets a client's counter.");
+  const command = parseOptions(CHANGE_OPTIONS, help, 2, args);
+  return changeClient(command, "reset", {}, "The counter is reset.", "The client had no counter.");
+}
+
+export function override(args: string[], usage: string): Promise<void> {
+  const help = buildChangeHelp(
+    `${usage} RULE KEY --limit N --for DURATION\n       ${usage} RULE KEY --end`,
+    "Gives a client its own limit for a time.",
+    "  --limit N         the client's limit; 0 rejects every request",
+    "  --for DURATION    how long the override lasts, such as 15m or 7d; at most 90d",
+    "  --end             remove the override",
+  );
+  const spec = {
+    ...CHANGE_OPTIONS,
+    limit: { type: "string" },
+    for: { type: "string" },
+    end: { type: "boolean" },
+  } as const;
+  const command = parseOptions(spec, help, 2, args);
+  const { values } = command;
+  if (values.end) {
+    refuseOthers("end", { limit: values.limit, for: values.for });
+    return changeClient(
+      command,
+      "override",
+      { limit: null },
+      "The override is removed.",
+      "The client had no override.",
+    );
+  }
+  const limit = parseLimit(requireArgument(values.limit, "--limit N or --end"));
+  const seconds = parseSeconds(values.for, OVERRIDE_SECONDS_MAX);
+  return changeClient(
+    command,
+    "override",
+    { limit, seconds },
+    `The client's limit is ${formatNumber(limit)}.`,
+  );
+}

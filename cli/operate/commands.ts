@@ -1,0 +1,16 @@
+/** The commands that operate a running Worker through its HTTP API. Call them only inside `runCli`. */
+import { block, inspect, override, reset, unblock } from "./clients.ts";
+import { list } from "./list.ts";
+import { change } from "./rules.ts";
+import { reportUsage } from "./usage.ts";
+
+export const OPERATOR_COMMANDS = {
+  inspect,
+  list,
+  block,
+  unblock,
+  reset,
+  override,
+  change,
+  usage: reportUsage,
+};

@@ -1,0 +1,30 @@
+/** Formats the tables of the operator commands. */
+import * as v from "valibot";
+import { escapeUnsafe } from "../../shared/quote.ts";
+import { formatNumber, formatTable } from "../terminal/columns.ts";
+
+/** Unix time in milliseconds, within the range of `Date`. */
+export const timeSchema = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
+
+/** Formats a time as ISO 8601 in UTC, to the second. */
+export const formatTime = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, "");
+
+type Cell = string | number | undefined;
+
+/** Returns the lines of a table. Columns of numbers are right-aligned, and columns without any value are left out. */
+export function formatRows<Item>(
+  items: readonly Item[],
+  columns: Readonly<Record<string, (item: Item) => Cell>>,
+): string[] {
+  const shown = Object.entries(columns)
+    .map(([title, read]) => ({ title, cells: items.map(read) }))
+    .filter(({ cells }) => cells.some((cell) => cell !== undefined));
+  // Cells are escaped before they are measured. A line break in one would otherwise start a row of its own.
+  const formatCell = (cell: Cell): string =>
+    typeof cell === "number" ? formatNumber(cell) : escapeUnsafe(cell ?? "-");
+  const rows = items.map((_, row) => shown.map(({ cells }) => formatCell(cells[row])));
+  const leftAligned = shown.flatMap(({ cells }, column) =>
+    cells.some((cell) => typeof cell === "number") ? [] : column,
+  );
+  return formatTable([shown.map(({ title }) => title), ...rows], 0, leftAligned).split("\n");
+}

@@ -1,0 +1,80 @@
+/** The command `usage`. */
+import * as v from "valibot";
+import { toCsv } from "../../plugins/api/usage-csv.ts";
+import { escapeUnsafe } from "../../shared/quote.ts";
+import { formatNumber } from "../terminal/columns.ts";
+import { parseOptions } from "../terminal/run.ts";
+import { readKey, refuseOthers, requireArgument } from "./arguments.ts";
+import { COMMON_OPTIONS, callAndPrint, formatCommonHelp, READ_TOKENS } from "./connection.ts";
+import { formatRows } from "./format.ts";
+
+const buildHelp = (
+  usage: string,
+): string => `Usage: ${usage} RULE [KEY] [--from DATE] [--to DATE] [--by PERIOD]
+
+Reports what clients have used under a rule with usage = true. Usage appears after about 20 seconds.
+
+KEY limits the report to one client. Pass - to read it from standard input.
+
+Options:
+  --from DATE       the start, such as 2026-12-01 or 2026-12-01T10:00:00Z (default: the start of this month)
+  --to DATE         the end, which is not included (default: now)
+  --by PERIOD       hour, day or month, in UTC (default: day)
+  --csv             print CSV, for spreadsheets
+${formatCommonHelp(READ_TOKENS)}`;
+
+const reportSchema = v.object({
+  from: v.string(),
+  to: v.string(),
+  differs: v.nullable(v.array(v.string())),
+  usage: v.array(v.object({ key: v.string(), from: v.string(), admitted: v.number(), denied: v.number() })),
+});
+type Report = v.InferOutput<typeof reportSchema>;
+
+function formatReport({ from, to, differs, usage }: Report): readonly string[] {
+  const sum = (field: "admitted" | "denied"): string =>
+    formatNumber(usage.reduce((total, row) => total + row[field], 0));
+  const table = formatRows(usage, {
+    KEY: ({ key }) => key,
+    PERIOD: (row) => row.from,
+    ALLOWED: ({ admitted }) => admitted,
+    REJECTED: ({ denied }) => denied,
+  });
+  return [
+    ...(usage.length > 0 ? [...table, ""] : []),
+    `From ${from} to ${to}: ${sum("admitted")} allowed, ${sum("denied")} rejected.`,
+    ...(differs === null
+      ? ["Warning: only one of the two collectors replied, so the figures are not cross-checked."]
+      : []),
+    ...(differs?.length
+      ? [`Warning: the two collectors disagree on these periods: ${differs.join(", ")}.`]
+      : []),
+  ];
+}
+
+export function reportUsage(args: string[], usage: string): Promise<void> {
+  const text = { type: "string" } as const;
+  const spec = { ...COMMON_OPTIONS, from: text, to: text, by: text, csv: { type: "boolean" } } as const;
+  const { values, positionals } = parseOptions(spec, buildHelp(usage), 2, args);
+  const [rule, key] = positionals;
+  const { from, to, by, csv } = values;
+  if (csv) refuseOthers("csv", { json: values.json });
+  return callAndPrint(values, {
+    path: "/v1/usage",
+    body: {
+      rule: requireArgument(rule, "RULE"),
+      key: key === undefined ? undefined : readKey(key),
+      from,
+      to,
+      by,
+    },
+    schema: reportSchema,
+    format: csv ? formatCsv : formatReport,
+  });
+}
+
+/** Keys are escaped first, so that every line break in the CSV ends a row. */
+const formatCsv = ({ usage }: Report): readonly string[] =>
+  toCsv(usage.map((row) => ({ ...row, key: escapeUnsafe(row.key) })))
+    .trimEnd()
+    .split("\r\n");
