@@ -24,6 +24,7 @@ import type {
   RuleSummary,
   SettlementResult,
 } from "../worker/calls/results.ts";
+import { combineLimiters, loadWorkerConfigs } from "../worker/worker-rules.ts";
 import { deployedConfig } from "./deployed-config.ts";
 
 /**
@@ -140,15 +141,14 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
   }
 
   async #createApi(): Promise<LimiterApi> {
-    const config = await deployedConfig.for(this.env);
+    const others = await loadWorkerConfigs(this.env);
+    // A Worker with rules in code may have no variable RULES.
+    const [first] = deployedConfig.hasRules(this.env) ? [] : others;
+    const config = first ?? (await deployedConfig.for(this.env));
     if (!config.ok) throw new BadRequest(`the limiter is not configured: ${config.problems.join("; ")}`);
     const background = config.getBackgroundContext(this.ctx);
     config.limiter.keepHubConnected(undefined, epochMs(Date.now()), background);
-    return new LimiterApi(
-      config.limiter,
-      { ...this.env, ...config.objects },
-      background,
-      config.limiter.region,
-    );
+    const rules = combineLimiters([config, ...others], background);
+    return new LimiterApi(rules, { ...this.env, ...config.objects }, background, config.limiter.region);
   }
 }

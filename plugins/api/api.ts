@@ -15,6 +15,7 @@ import { Unavailable } from "../../worker/calls/limit-request.ts";
 import type { ResolvedConfig } from "../../worker/config.ts";
 import { getCurrentPop, readLocation } from "../../worker/location.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
+import { loadWorkerRules } from "../../worker/worker-rules.ts";
 import { hasBearerToken, verifyToken } from "./admin-token.ts";
 import type { ApiCall } from "./api-call.ts";
 import { TokenGuessThrottle } from "./guesses.ts";
@@ -91,10 +92,11 @@ export async function handleApiRequest(
   const { continent, longitude } = readLocation(request);
   const region = getRegion(continent, longitude);
   const env = { ...bindings, ...config.objects };
-  const api = new LimiterApi(config.limiter, env, background, region, request);
   const prefix = getApiPrefix(bindings);
   const path = url.pathname.slice(prefix.length);
   try {
+    const rules = await loadWorkerRules(config, background, request);
+    const api = new LimiterApi(rules, env, background, region, request);
     const result: unknown = await router.fetch(toRouterRequest(request, path), {
       api,
       config,

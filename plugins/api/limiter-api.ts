@@ -14,7 +14,7 @@ import { NamedKeys } from "../../worker/calls/named-keys.ts";
 import { RequestsApi } from "../../worker/calls/requests-api.ts";
 import type { Claim } from "../../worker/calls/results.ts";
 import { RuleLookup } from "../../worker/calls/rule-names.ts";
-import type { ClientConnection, Limiter } from "../../worker/limiter.ts";
+import type { ClientConnection, RuleHost } from "../../worker/limiter.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
 import { AccountsApi } from "./accounts-api.ts";
 import { ClientSearch } from "./client-search.ts";
@@ -27,16 +27,17 @@ export class LimiterApi {
   readonly accounts: AccountsApi;
   readonly clientSearch: ClientSearch;
   readonly hubs: HubsApi;
-  readonly #limiter: Limiter;
+  readonly #limiter: RuleHost;
   readonly #keys: NamedKeys;
   readonly #env: Env;
 
   /**
+   * @param limiter a limiter, or all limiters of the Worker
    * @param background the `waitUntil` context of the current call
    * @param region the region whose hub is queried
    */
   constructor(
-    limiter: Limiter,
+    limiter: RuleHost,
     env: Env,
     background: WaitUntilContext,
     region: Region,
@@ -72,7 +73,7 @@ export class LimiterApi {
     query: Readonly<Record<string, unknown>>,
   ): Promise<UsageReport> {
     const { index } = this.rules.getUsageRule(rule);
-    this.#keys.requireUsage();
+    this.#keys.requireUsage(index);
     const client = key === undefined ? undefined : this.#keys.getUsageKey(index, parseKey(key));
     return fetchUsageReport(this.#env, rule, parsePeriod(query), client);
   }

@@ -1,9 +1,9 @@
 /** The middlewares of `createLimiter`, and what the HTTP API and the service binding see of its rules. */
 import { describe, expect, it } from "vitest";
 import { until } from "./client.ts";
-import { type CallResult, createIp, createKey, startIsolates } from "./create-limiter.ts";
+import { ADMIN_TOKEN, type CallResult, createIp, createKey, startIsolates } from "./create-limiter.ts";
 
-const { log, send, sendMany, call } = await startIsolates();
+const { log, send, sendMany, post, call } = await startIsolates();
 
 const fromNewIp = (headers = {}) => ({ "CF-Connecting-IP": createIp(), ...headers });
 const FIVE_OF_SIX = [200, 200, 200, 200, 200, 429];
@@ -126,6 +126,56 @@ it("finishRateLimit charges an itty-router route by its response", async () => {
   const headers = fromNewIp();
   expect(await sendMany(4, "/itty/failures?status=200", headers)).toEqual([200, 200, 200, 200]);
   expect(await sendMany(3, "/itty/failures?status=401", headers)).toEqual([401, 401, 429]);
+});
+
+describe("all rules of the Worker", () => {
+  const auth = { Authorization: `Bearer ${ADMIN_TOKEN}` };
+
+  it("are listed by the HTTP API, with the ids that the check compares", async () => {
+    type Named = { rules: { name: string; stableId?: boolean }[] };
+    const { rules, details } = (await (await send("/_onecount/v1/rules?details", auth)).json()) as Named & {
+      details: { limiters: Named[] };
+    };
+    const expected = expect.arrayContaining(["login", "from-vars", "older"]);
+    const identities = details.limiters.flatMap((limiter) => limiter.rules);
+    expect(rules.map(({ name }) => name)).toEqual(expected);
+    expect(rules.filter(({ name }) => name === "from-vars")).toHaveLength(1);
+    expect(identities.map(({ name }) => name)).toEqual(expected);
+    expect(identities.find(({ name }) => name === "login")).toMatchObject({ stableId: true });
+  });
+
+  it.each([
+    ["login", "/hono/login", 5],
+    ["older", "/older", 2],
+  ])("let support unblock a client under %s", async (rule, path, limit) => {
+    const headers = fromNewIp();
+    expect((await sendMany(limit + 1, path, headers)).at(-1)).toBe(429);
+    const unblocked = await post(
+      "/_onecount/v1/unblock",
+      { rule, key: headers["CF-Connecting-IP"] },
+      "NRT",
+      auth,
+    );
+    expect(unblocked).toMatchObject({ found: true });
+    await until("the client to be allowed", async () => (await sendMany(1, path, headers))[0] === 200);
+  });
+
+  it("can be called through the service binding", async () => {
+    const key = createKey();
+    await call("limit", "login", key, { cost: 2 });
+    expect(await post("/binding", { method: "limit", args: [{ rule: "login", key }] })).toMatchObject({
+      admitted: true,
+      remaining: 2,
+    });
+  });
+
+  it("cannot be counted together if they belong to different limiters", async () => {
+    const all = ["login", "older"].map((rule) => ({ rule, key: "k" }));
+    expect(await post("/_onecount/v1/limit", { all }, "LHR", auth)).toMatchObject({
+      status: 400,
+      detail: expect.stringContaining("expected rules of one limiter"),
+    });
+  });
 });
 
 it("logs no problem", () => {
