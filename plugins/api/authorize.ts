@@ -59,5 +59,6 @@ function listCountedRules({
   // A variable of the wrong type has been removed from `env`, and would look as if it were not set.
   if (config.unusable.includes("COUNT_TOKEN_RULES")) return [];
   // The name of a rule has no comma, blank, quotation mark or bracket, so this also reads a list in JSON.
-  return typeof names === "string" ? (names.match(/[^\s,"[\]]+/g) ?? []) : names;
+  if (typeof names === "string") return names.match(/[^\s,"[\]]+/g) ?? [];
+  return names === undefined || Array.isArray(names) ? names : [];
 }

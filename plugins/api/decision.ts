@@ -1,25 +1,17 @@
 /** A decision of the HTTP API has the fields of `createLimiter`'s result, beside those that the service binding returns. */
-import type { LimitDecision, RuleQuota } from "../../worker/calls/results.ts";
+import type { LimitDecision } from "../../worker/calls/results.ts";
+import type { RuleLookup } from "../../worker/calls/rule-names.ts";
+import { fromLimitDecision } from "../../worker/create-limiter/results.ts";
+import type { HttpDecision } from "./decision-types.ts";
 
-export interface HttpQuota extends RuleQuota {
-  readonly reset: number;
+/** `remaining` and `quotas` stay absent where the decision lacks them. Released programs read that as "unknown" and "one rule". */
+export function toHttpDecision({ quotas, ...decision }: LimitDecision, rules: RuleLookup): HttpDecision {
+  const convert = (from: LimitDecision) => fromLimitDecision(from, rules.listByName(from.rule)[0].rule);
+  const { success, reset, retryAfter, source } = convert(decision);
+  return {
+    ...{ success, ...decision, reset, retryAfter, source },
+    ...(quotas && {
+      quotas: quotas.map((quota) => ({ ...quota, reset: convert({ ...decision, ...quota }).reset })),
+    }),
+  };
 }
-
-export interface HttpDecision extends LimitDecision {
-  readonly success: boolean;
-  readonly reset: number;
-  readonly retryAfter: number;
-  readonly source: "local" | "owner" | "fallback";
-  readonly quotas?: readonly HttpQuota[];
-}
-
-const SOURCES = { credit: "local", blocked: "local", owner: "owner", degraded: "fallback" } as const;
-
-export const toHttpDecision = ({ quotas, ...decision }: LimitDecision): HttpDecision => ({
-  success: decision.admitted,
-  ...decision,
-  reset: decision.resetAt ?? Date.now(),
-  retryAfter: decision.retryAfterSeconds ?? 0,
-  source: SOURCES[decision.how],
-  ...(quotas && { quotas: quotas.map((quota) => ({ ...quota, reset: quota.resetAt })) }),
-});

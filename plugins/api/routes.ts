@@ -21,7 +21,8 @@ import { fetchAccuracy } from "./accuracy.ts";
 import type { ApiCall } from "./api-call.ts";
 import { authorizeCounting, authorizeRoute, authorizeSettlement } from "./authorize.ts";
 import { pickLoggedFields, runAudited, writeAuditLog } from "./change-log.ts";
-import { type HttpDecision, toHttpDecision } from "./decision.ts";
+import { toHttpDecision } from "./decision.ts";
+import type { HttpDecision } from "./decision-types.ts";
 import { describeDeployment } from "./details.ts";
 import { fetchHistory } from "./history.ts";
 import { readJsonBody } from "./json-body.ts";
@@ -103,12 +104,13 @@ for (const [name, permission] of [
 ] as const)
   addRoute("post", `/v1/${name}`, permission, async (request, call) =>
     decideOneOrBatch(await readJsonBody(request), async (item) =>
-      toHttpDecision(await call.api.requests[name](authorizeCounting(call, item))),
+      toHttpDecision(await call.api.requests[name](authorizeCounting(call, item)), call.api.rules),
     ),
   );
 addRoute("post", "/v1/acquire", "count", async (request, call) => ({
   decision: toHttpDecision(
     await call.api.requests.acquire(authorizeCounting(call, await readJsonBody(request))),
+    call.api.rules,
   ),
 }));
 addRoute("post", "/v1/settle", "count", async (request, call) =>

@@ -28,7 +28,7 @@ export class Tokens {
       writeLog("error", () => ({ event: "bad-config", problems: [message] }));
       return undefined;
     });
-    const weakness = value === cached?.value ? undefined : describeShortToken(value, name as "ADMIN_TOKEN");
+    const weakness = value === cached?.value ? undefined : describeShortToken(value, name);
     if (weakness !== undefined) writeLog("warn", () => ({ event: "weak-secret", problems: [weakness] }));
     const result = { value, hasFailed: value === undefined, readAt };
     this.#cache.set(name, result);

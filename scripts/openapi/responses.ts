@@ -3,7 +3,7 @@
  * `defineObject` compares their fields with the Worker's types, and the tests compare them with real responses.
  */
 import * as v from "valibot";
-import type { HttpDecision, HttpQuota } from "../../plugins/api/decision.ts";
+import type { HttpDecision, HttpQuota } from "../../plugins/api/decision-types.ts";
 import { ERROR_STATUSES } from "../../plugins/api/error-codes.ts";
 import type { Calendar } from "../../shared/calendar.ts";
 import type {
@@ -43,14 +43,17 @@ const remainingText = "The remaining quota, in units of cost.";
 
 const Quota = defineObject<HttpQuota>({
   ...{ rule, limit, remaining: describe(integer, remainingText), reset },
-  resetAt: describe(long, "The same as `reset`."),
+  resetAt: describe(long, "Like `reset`."),
 });
 
 const Decision = defineObject<HttpDecision>({
   success: describe(flag, "Whether the request is allowed."),
   rule: describe(text, "The name of the rule. With several rules, the one that rejected the request."),
   limit,
-  remaining: optional(integer, `${remainingText} Absent if the rule did not count, as in shadow mode.`),
+  remaining: optional(
+    integer,
+    `${remainingText} Absent if it is unknown: in shadow mode, and below the threshold of a long window.`,
+  ),
   reset,
   retryAfter: describe(
     integer,
@@ -72,7 +75,10 @@ const Decision = defineObject<HttpDecision>({
     v.picklist(["credit", "owner", "blocked", "degraded"]),
     "Like `source`. `credit` and `blocked` are local, and `degraded` is the fallback.",
   ),
-  resetAt: optional(long, "The same as `reset`, but absent if `remaining` is."),
+  resetAt: optional(
+    long,
+    "Like `reset`, but absent if `remaining` is, and not the end of the period for an unused calendar quota.",
+  ),
   retryAfterSeconds: optional(integer, "The same as `retryAfter`, but absent instead of 0."),
 });
 

@@ -95,6 +95,8 @@ it("a decision has the fields of createLimiter's result, beside the released one
   await call("block", { rule: "mail", key: "mallory", seconds: 600 });
   expect(await decide({ key: "mallory" })).toMatchObject({ success: false, reason: "blocked" });
   expect(await decide({ rule: "monthly" })).toMatchObject({ success: true, source: "local", how: "credit" });
+  const { reset } = await decide({ rule: "monthly", key: "unused" }, "peek");
+  expect(new Date(reset).toISOString()).toMatch(/-01T00:00:00.000Z$/);
   expect(await decide({ rule: "shadow" })).toMatchObject({ success: true, reset: expect.any(Number) });
 
   const { decision } = await call("limit", { all: ["mail", "team"].map((rule) => ({ rule, key: "cat" })) });
