@@ -28,5 +28,5 @@ export const LONG_FILES = [
   // Compiles and runs a program for each release.
   "package/released-programs",
   // Further examples and recipes.
-  "package/{nightly-job,testing}",
+  "package/{guides,nightly-job,testing}",
 ].map((names) => `test/${names}.test.ts`);

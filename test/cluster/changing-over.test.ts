@@ -32,18 +32,18 @@ const [express, hono, upstash] = ["express-rate-limit", "hono-rate-limiter", "Up
   string,
   string,
 ];
-const EXPRESS_ROWS = tableOf(express, "before", "now");
+const EXPRESS_ROWS = tableOf(express, "Before", "With Onecount");
 const HONO_TABLE = [
   ...EXPRESS_ROWS.map(([before = "", now = ""]) => [inHono(before), now]),
-  ...tableOf(hono, "before", "now"),
+  ...tableOf(hono, "Before", "With Onecount"),
 ];
 const HONO_ROWS = Object.keys(HONO).map((option) => {
   const row = HONO_TABLE.find(([before]) => before === option);
   if (row === undefined) throw new Error(`the page does not say what becomes of ${option}`);
   return row;
 });
-const CALLS = tableOf(upstash, "before", "now");
-const LIMITS = tableOf(upstash, "before", "the rule has");
+const CALLS = tableOf(upstash, "Upstash", "In a Worker", "With the client");
+const LIMITS = tableOf(upstash, "Algorithm", "Rule");
 
 /** What every site answers: what it is asked for. */
 const ANSWER = `(url) => {
@@ -54,26 +54,30 @@ const ANSWER = `(url) => {
 
 /** A site with a limiter for each row. It is asked for one by the header \`x-row\`. */
 const rowsOf = (rows: readonly (readonly string[])[], base: string, limited: string): string => `
+  import { createLimiter } from "onecount";
   export { KeyOwner } from "onecount";
   const answer = ${ANSWER};
   ${limited}
   const sites = [${rows.map(([, now = ""], at) => {
-    const [rule, option] = /^(?:headers|keyOf|onDenied|costAfter):/.test(now) ? ["", now] : [now, ""];
-    return `limited({ ${base}, rules: [{ name: "row-${at}", limit: 2, window: "1h", ${rule} }], ${option} })`;
+    const headers = now.startsWith("headers:") ? now : base;
+    const option = /^(?:onDenied|costAfter):/.test(now) ? now : "";
+    const rule = now === headers || now === option ? "" : now;
+    const limiter = `createLimiter({ ${headers}, rules: { "row-${at}": { limit: 2, window: "1h", ${rule} } } })`;
+    return `limited(${limiter}, "row-${at}", { ${option} })`;
   })}];
   export default {
     fetch: (request, env, ctx) => sites[Number(request.headers.get("x-row"))].fetch(request, env, ctx),
   };`;
 
 const EXPRESS_NOW = `
-  import { withRateLimit } from "onecount";
-  const limited = (options) => withRateLimit((request) => new Response(...answer(request.url)), options);`;
+  const limited = (limiter, name, options) =>
+    limiter.protect((request) => new Response(...answer(request.url)), name, options);`;
 const HONO_NOW = `
   import { Hono } from "hono";
-  import { rateLimiter } from "onecount/hono";
-  const limited = (options) => {
+  import { rateLimit } from "onecount/hono";
+  const limited = (limiter, name, options) => {
     const app = new Hono();
-    app.use(rateLimiter(options));
+    app.use(rateLimit(limiter, name, options));
     app.all("*", (c) => new Response(...answer(c.req.url)));
     return app;
   };`;
@@ -111,7 +115,15 @@ const RULES = LIMITS.map(([, rule], at) => `{ name: "row-${at}", match: false, $
 const [expressNow = ""] = programsIn(express);
 const [honoNow = ""] = programsIn(hono);
 const [upstashNow = "", upstashClient = ""] = programsIn(upstash);
-const [upstashRules = ""] = programsIn(upstash, "json");
+/** Makes the call that the query parameter `call` selects, and returns its result. */
+const WORKER_CALLS = `
+  import { createLimiter } from "onecount";
+  export { KeyOwner } from "onecount";
+  const limiter = createLimiter({ rules: { user: { limit: 3, window: "1h" } } });
+  const calls = [${CALLS.map(([, call]) => `(rule, id) => ${call}`)}];
+  export default {
+    fetch: async ({ url }) => Response.json(await calls[new URL(url).searchParams.get("call")]("user", "ann")),
+  };`;
 
 async function listening(app: Listening): Promise<string> {
   const server = await new Promise<Server>((resolve) => {
@@ -136,7 +148,7 @@ const before = {
 const bare = EXPRESS_BEFORE.replace(/^app\.use\(rateLimit.*\n/m, "");
 const { rules } = await load<{ rules: object[] }>("rules", `export const rules = [${RULES}];`);
 const whole = 'export * from "onecount/worker"; export { default } from "onecount/worker";';
-const user = JSON.parse(upstashRules) as object[];
+const user = [{ name: "user", match: false, limit: 3, window: "1h" }];
 const site = (code: string, variables: object = {}): Site => ({
   ...{ code, classes: ["KeyOwner"], variables: { KEY_SECRET: "0123456789abcdef", ...variables } },
 });
@@ -150,7 +162,8 @@ const urls = await startWorkers(
     "express-rows": site(rowsOf(EXPRESS_ROWS, 'headers: "legacy"', EXPRESS_NOW)),
     hono: site(honoNow),
     "hono-rows": site(rowsOf(HONO_ROWS, 'headers: "draft-6"', HONO_NOW)),
-    upstash: site(upstashNow, { RULES: user }),
+    upstash: site(upstashNow),
+    "upstash-calls": site(WORKER_CALLS),
     api: site(whole, { RULES: [...user, ...rules], ADMIN_TOKEN: TOKEN }),
   },
   {
@@ -242,7 +255,7 @@ describe("Upstash", () => {
 
   /** The client as the page makes it. */
   async function clientOf(): Promise<RateLimiterClient> {
-    const code = `export const make = (RateLimiterClient, token) => { ${upstashClient}; return limiter; };`;
+    const code = `export const make = (RateLimiterClient, token) => ${/new RateLimiterClient.*/.exec(upstashClient)}`;
     const { make } = await load<{ make: (type: unknown, token: string) => RateLimiterClient }>(
       "client",
       code.replace("https://example.com", urls.api ?? "").replace("token }", "token, timeoutMs: 10_000 }"),
@@ -250,10 +263,22 @@ describe("Upstash", () => {
     return make(RateLimiterClient, TOKEN);
   }
 
+  it("each call in a Worker has the same effect as Upstash's", async () => {
+    const call = async (index: number) => (await fetch(`${urls["upstash-calls"]}/?call=${index}`)).json();
+    const [limit, limitTwo, refund, peek, reset, reserve] = [0, 1, 2, 3, 4, 5];
+    expect(await call(limit)).toMatchObject({ success: true, limit: 3, remaining: 2 });
+    expect(await call(peek)).toMatchObject({ remaining: 2 });
+    expect(await call(limitTwo)).toMatchObject({ success: true, remaining: 0 });
+    expect(await call(limitTwo)).toMatchObject({ success: false, remaining: 0 });
+    expect(await call(refund)).toMatchObject({ remaining: 1 });
+    expect(await call(reset)).toMatchObject({ remaining: 3 });
+    expect(await call(reserve)).toMatchObject({ success: true, remaining: 2 });
+  });
+
   it("each call does from elsewhere what theirs does", async () => {
     const limiter = await clientOf();
     type Call = (limiter: RateLimiterClient, rule: string, id: string) => Promise<Outcome>;
-    const code = CALLS.map(([before, now]) => `${JSON.stringify(before)}: (limiter, rule, id) => ${now}`);
+    const code = CALLS.map(([before, , now]) => `${JSON.stringify(before)}: (client, rule, id) => ${now}`);
     const { calls } = await load<{ calls: Readonly<Record<string, Call>> }>(
       "calls",
       `export const calls = { ${code} };`,

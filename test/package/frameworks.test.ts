@@ -4,7 +4,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, statSync } from "node:fs
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { isFull } from "../length.ts";
-import { blocksOf, filesIn, README, readManual } from "./manual.ts";
+import { blocksOf, filesIn, QUICK_START, readManual } from "./manual.ts";
 import { bin, dev, onecount, projectOf, ROOT, statusesOf } from "./tools.ts";
 
 const PAGE = readManual("docs/guides/frameworks.md");
@@ -44,20 +44,16 @@ it.each(Object.entries(LIMITED))(
 
 // Without Wrangler, cluster/beside has Workers that count at another one's objects.
 it.runIf(isFull)("two Workers count together as it says there", async () => {
-  const [binding] = blocksOf(PAGE, "Several Workers, one count");
-  const main = filesIn(README)["src/index.js"] ?? "";
-  const config = (name: string, more: string): string => `{
-    "name": "${name}", "main": "src/index.js", "compatibility_date": "2026-01-01", ${more},
-    "vars": { "RULES": [{ "name": "site", "limit": 5, "window": "1h", "threshold": 1 }] }
-  }`;
-  const declared = '"exports": { "KeyOwner": { "type": "durable-object", "storage": "sqlite" } }';
+  const [binding] = blocksOf(PAGE, "Share counters between Workers");
+  const { "src/index.ts": source = "", "wrangler.toml": config = "" } = filesIn(QUICK_START);
+  const main = source.replace("1m", "1h");
   const shop = projectOf("frameworks/shop", {
-    "src/index.js": main,
-    "wrangler.jsonc": config("shop", declared),
+    "src/index.ts": main,
+    "wrangler.toml": config.replace("hello", "shop"),
   });
   const blog = projectOf("frameworks/blog", {
-    "src/index.js": main.replace(/^export \{.*\n/m, ""),
-    "wrangler.jsonc": config("blog", binding?.code ?? ""),
+    "src/index.ts": main.replace(/^export \{.*\n/m, ""),
+    "wrangler.toml": config.replace("hello", "blog").replace(/^\[exports.*/ms, binding?.code ?? ""),
   });
   // Where they find each other: other tests have a shop, too.
   const registry = `WRANGLER_REGISTRY_PATH=${join(shop, "registry")}`;

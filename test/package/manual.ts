@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 
 export const README = readManual("README.md");
+export const QUICK_START = readManual("docs/quick-start.md");
 
 export function readManual(file: string): string {
   return readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");

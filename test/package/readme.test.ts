@@ -1,13 +1,22 @@
 /** The manual's own words, typed by somebody who has nothing but the repository. */
 
-import { appendFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import {
+  appendFileSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { basename, join } from "node:path";
+import { afterAll, beforeAll, expect, inject, it, onTestFinished } from "vitest";
 import { isFull } from "../length.ts";
 import { freeInRow } from "../ports.ts";
-import { type Block, blocksOf, README, readManual } from "./manual.ts";
-import { dev, installedCloneInto, ROOT, run, serve } from "./tools.ts";
+import { type Block, blocksOf, filesIn, QUICK_START, README, readManual } from "./manual.ts";
+import { bin, dev, installedCloneInto, ROOT, run, serve } from "./tools.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "onecount-readme-"));
 const repository = join(folder, "onecount");
@@ -43,12 +52,14 @@ async function started(cwd: string, block: Block | undefined, ...more: string[])
   return site.url;
 }
 
-it("“Try it” starts a cluster in which the loop sees what is promised", async () => {
-  const blocks = blocksOf(README, "Try it");
+it("the README's demo starts a cluster that responds as shown", async () => {
+  const blocks = blocksOf(README, "Run the demo");
   expect(languages(blocks)).toEqual(["sh", "sh", "text"]);
   const [start, loop, seen] = blocks;
   expect(code(start)).toBe("npm ci && npm start\n");
-  expect(README).toContain("`npm ci && npm test` runs the tests");
+  const [opening] = README.split("\n## ");
+  expect(opening).toContain("`npm ci && npm start`");
+  expect(opening).toContain("`npm ci && npm test`");
 
   const port = await freeInRow(5);
   const cluster = await serve(repository, "npm", "start", "--", "--port", `${port}`);
@@ -73,9 +84,34 @@ it.runIf(isFull)("`npm test` runs in a copy without history or builds", async ()
   expect(tested).toMatchObject({ code: 0, stdout: expect.stringMatching(/Test Files +1 passed/) });
 });
 
+it("the quick start leads from an empty folder to the first 429", async () => {
+  const [pack, ...others] = lines(blocksOf(QUICK_START, "1. Install")[0]);
+  // That is how the package was packed for all tests.
+  expect(pack).toBe("npm pack --pack-destination ..");
+  const tarball = inject("tarball");
+  copyFileSync(tarball, join(folder, basename(tarball)));
+  // Wrangler is large, and installed here.
+  expect(others.pop()).toBe("npm install --save-dev wrangler");
+  await typed(repository, `export npm_config_offline=true\n${others.join("\n")}`);
+  const hello = join(folder, "hello");
+  symlinkSync(bin("wrangler"), join(hello, "node_modules/.bin/wrangler"));
+
+  const shown = Object.entries(filesIn(QUICK_START));
+  expect(shown).toHaveLength(2);
+  mkdirSync(join(hello, "src"));
+  for (const [file, text] of shown) writeFileSync(join(hello, file), text);
+  const [start, loop, seen] = blocksOf(QUICK_START, "4. Run it");
+  const url = await started(hello, start);
+  expect(await typed(hello, code(loop).replace("http://localhost:8787", url))).toBe(code(seen).trim());
+
+  const [check] = lines(blocksOf(QUICK_START, "5. Deploy")[0]);
+  expect(check).toBe("npx --no-install onecount check");
+  await typed(hello, `${check} --strict`);
+}, 600_000);
+
 it("`npx` fetches no stranger's package for who types what these say", async () => {
-  const said = ["README.md", "docs/guides/proxy.md", "docs/guides/frameworks.md", "docs/guides/testing.md"];
-  const found = await run(ROOT, "grep", "-nE", "npx (--no |-y |--yes )?onecount", ...said, "cli/main.ts");
+  const said = ["README.md", "docs"];
+  const found = await run(ROOT, "grep", "-rnE", "npx (--no |-y |--yes )?onecount", ...said, "cli/main.ts");
   expect(found).toMatchObject({ code: 1, stdout: "", stderr: "" });
 });
 

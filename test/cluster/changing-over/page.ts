@@ -11,7 +11,7 @@ export function sectionFrom(name: string): string {
 }
 
 /** The programs of a section, in their order. */
-export const programsIn = (page: string, language = "js"): readonly string[] =>
+export const programsIn = (page: string, language = "ts"): readonly string[] =>
   Array.from(page.matchAll(/^```(\w+)\n(.*?)^```$/gms)).flatMap(([, written, code = ""]) =>
     written === language ? [code] : [],
   );
