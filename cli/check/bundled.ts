@@ -8,7 +8,7 @@ import { isTable } from "../../shared/rules/rule-schema.ts";
 import { isFile } from "../terminal/manifest.ts";
 import { removeLiteralText } from "./package-imports.ts";
 import { readSource, type Source } from "./source.ts";
-import type { SourceRules } from "./source-rules/read.ts";
+import type { SourceRules } from "./source-rules/types.ts";
 
 export interface BundledRules {
   readonly source: Source;

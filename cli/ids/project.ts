@@ -8,6 +8,7 @@ import { formatVariableProblem } from "../../shared/rules/variables.ts";
 import type { EpochMs } from "../../shared/time.ts";
 import { analyzeCode } from "../check/bundled.ts";
 import type { Source } from "../check/source.ts";
+import { addSourceRules } from "../check/source-rules/read.ts";
 import { type Config, readScopes, type Scope } from "../check/worker-config.ts";
 import { fail } from "../terminal/run.ts";
 import { findRuleOptions } from "./rule-options.ts";
@@ -20,6 +21,8 @@ export interface Project {
   /** False if the environment has no rules. */
   readonly hasRules: boolean;
   readonly ids: RuleIds | undefined;
+  /** The ids of the rules of `createLimiter`, which are stable also without RULE_IDS. `undefined` if the code does not call it. */
+  readonly limiterIds: RuleIds | undefined;
   readonly problems: readonly string[];
   /** How many places in the code pass the option `rules`. */
   readonly optionCount: number;
@@ -49,8 +52,21 @@ export function readProject(source: Source, scope: Scope, now: EpochMs): Project
   ];
   const { ids, problems: idProblems } = parseRuleIds(scope.vars.RULE_IDS, now);
   const versions = createVersionResolver();
-  const parsed = lists.map((list) => parseRules(list, versions, ids));
-  const inCode = options.find(({ isFile }) => !isFile);
+  const { sourceRules } = addSourceRules(source.file, code);
+  const limiterIds = sourceRules.callsCreateLimiter ? (ids ?? new RuleIds()) : undefined;
+  const limiterLists = sourceRules.lists
+    .filter(({ isCreateLimiter }) => isCreateLimiter)
+    .map((list) => list.source.config.rules);
+  const parsed = [
+    ...limiterLists.map((list) => ({ list, result: parseRules(list, undefined, limiterIds) })),
+    ...lists.map((list) => ({ list, result: parseRules(list, versions, ids) })),
+  ];
+  // The versions of other rules in code depend on how the code runs, so those count as unreadable.
+  const inCodeOptions = options.filter(({ isFile }) => !isFile);
+  const isFullyRead =
+    sourceRules.unreadable.length === 0 &&
+    Math.max(inCodeOptions.length, sourceRules.lists.length) === limiterLists.length;
+  const inCode = isFullyRead ? undefined : inCodeOptions[0];
   const inFunction = options.find(({ isFile, isInFunction }) => isFile && isInFunction);
   const isVisible = code.files.length > 0 || (code.usesPackage === true && code.uncalled === undefined);
   const rulesWithoutIds = lists.flatMap((list) => identifyCounters(list, parseRules(list, versions).rules));
@@ -58,12 +74,13 @@ export function readProject(source: Source, scope: Scope, now: EpochMs): Project
   const hasDuplicates = JSON.stringify(rulesWithoutIds) !== JSON.stringify(parsedSeparately);
   return {
     scope,
-    rules: parsed.flatMap(({ rules }, index) => identifyCounters(lists[index], rules)),
+    rules: parsed.flatMap(({ list, result }) => identifyCounters(list, result.rules)),
     rulesWithoutIds,
     hasRules: lists.length > 0 || options.length > 0,
     ids,
+    limiterIds,
     problems: [
-      ...parsed.flatMap((result) => (result.ok ? [] : result.problems.map(formatProblem))),
+      ...parsed.flatMap(({ result }) => (result.ok ? [] : result.problems.map(formatProblem))),
       ...idProblems.map(formatVariableProblem),
     ],
     optionCount: options.length,

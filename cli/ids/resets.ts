@@ -171,7 +171,7 @@ export class ResetFinder {
    */
   #compareUnreadable(stored: StoredRule): ResetFinding | undefined {
     const { name, version, shape, stableId } = stored;
-    const { ids } = this.#project;
+    const { limiterIds, ids = stableId ? limiterIds : undefined } = this.#project;
     if (ids === undefined) return stableId ? buildResetFinding(name, this.#explainNoIds(stored)) : undefined;
     const configured = ids.entries.get(name);
     const entry = shape === undefined || configured?.shape === hashShape(shape) ? configured : undefined;

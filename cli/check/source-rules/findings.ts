@@ -6,7 +6,7 @@ import type { CodeAnalysis } from "../bundled.ts";
 import type { Position } from "../positions.ts";
 import type { Warning } from "../warnings.ts";
 import type { Scope } from "../worker-config.ts";
-import type { SourceRuleList, SourceRules } from "./read.ts";
+import type { SourceRuleList, SourceRules } from "./types.ts";
 
 /** Returns the text and the position of a warning for each value that is not a constant. */
 export const describeUnreadableRules = ({

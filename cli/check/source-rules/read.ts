@@ -10,27 +10,7 @@ import type { Position } from "../positions.ts";
 import type { Source } from "../source.ts";
 import { attempt, ConstantReader, NotConstant } from "./literals.ts";
 import { getChild, getChildren, getName, listNodes, type NodePath } from "./syntax.ts";
-
-/** The rules of one limiter. `source.config.rules` has them as `parseRules` reads them. */
-export interface SourceRuleList {
-  readonly source: Source;
-  /** True for `createLimiter`, whose rules have stable ids and apply in addition to the variable RULES. */
-  readonly isCreateLimiter: boolean;
-}
-
-/** A value that is known only at run time. */
-export interface UnreadableRules extends Partial<Position> {
-  readonly file: string;
-  /** The rule that needs the value. `undefined` if all rules of a limiter depend on it, or if the name is not known. */
-  readonly rule?: string | undefined;
-}
-
-export interface SourceRules {
-  readonly lists: readonly SourceRuleList[];
-  readonly unreadable: readonly UnreadableRules[];
-  /** False if every limiter has its own `rules` option, and therefore ignores the variable RULES. */
-  readonly readsVariable: boolean;
-}
+import type { SourceRuleList, SourceRules, UnreadableRules } from "./types.ts";
 
 /** The package's functions that take the option `rules`, with the index of their options argument. */
 const OPTIONS_INDEX: ReadonlyMap<string, number> = new Map([
@@ -49,10 +29,13 @@ const READS_VARIABLE = /\bRateLimiter\b|["']onecount\/worker["']|\bexport\s*\*\s
  * Adds `sourceRules` to the analysis of a Worker's code.
  * @param file the Worker's configuration
  */
-export function addSourceRules(file: string, code: CodeAnalysis): CodeAnalysis {
+export function addSourceRules(
+  file: string,
+  code: CodeAnalysis,
+): CodeAnalysis & { readonly sourceRules: SourceRules } {
   const finder = new RuleFinder(dirname(file), code);
   for (const module of code.usesPackage === true ? (code.modules ?? []) : []) finder.readModule(module);
-  const { lists, unreadable, readsVariable, hasCalls, inlinedFiles } = finder;
+  const { lists, unreadable, readsVariable, hasCalls, callsCreateLimiter, inlinedFiles } = finder;
   // The code seems to have the option `rules`, but passes it in a way that was not recognized.
   const isMissed = code.ownRules !== undefined && !hasCalls;
   return {
@@ -63,6 +46,7 @@ export function addSourceRules(file: string, code: CodeAnalysis): CodeAnalysis {
       lists,
       unreadable: isMissed ? [{ file: code.ownRules }] : unreadable,
       readsVariable: readsVariable || !hasCalls,
+      callsCreateLimiter,
     },
   };
 }
@@ -74,6 +58,7 @@ class RuleFinder {
   readonly inlinedFiles = new Set<string>();
   readsVariable = false;
   hasCalls = false;
+  callsCreateLimiter = false;
   readonly #folder: string;
   readonly #code: CodeAnalysis;
   readonly #reader: ConstantReader;
@@ -134,6 +119,7 @@ class RuleFinder {
     )
       return;
     this.hasCalls = true;
+    this.callsCreateLimiter ||= isCreateLimiter;
     const result = isOpaque || isAbsent ? option : attempt(() => this.#readRules(option, isCreateLimiter));
     if (result instanceof NotConstant) this.#addUnreadable(result);
   }
