@@ -11,12 +11,15 @@
  * const login = { limit: 5, window: "15m" } satisfies RuleDefinition;
  * ```
  */
-export type RuleDefinition<Plans = Record<string, unknown>> = (WindowRule | TokenBucketRule | ConcurrencyRule) & RulePlans<Plans>;
+export type RuleDefinition<Plans = Record<string, unknown>> = (ConcurrencyRule | TokenBucketRule | WindowRule) & RulePlans<Plans>;
 
 /** Rules by name. In a parameter, the compiler infers `Rules` as the plans of each rule, by the rule's name. */
 export type RuleDefinitions<Rules = Record<string, Record<string, unknown>>> = {
   readonly [Name in keyof Rules]: RuleDefinition<Rules[Name]>;
-};
+} & NotAList;
+
+/** Rejects a list, whose rules would have no names. */
+export type NotAList = { readonly [Symbol.iterator]?: "Pass the rules as an object, by name" };
 
 /** The names of the plans in a rule's `Plans`. It is `never` for a rule without plans. */
 export type PlanName<Plans> = `${Exclude<keyof Plans, keyof PlanOptions | symbol>}`;
@@ -416,10 +419,6 @@ export interface RateRuleFields extends CommonRuleFields {
    * ```
    */
   readonly candidate?: CandidateDefinition | undefined;
-  /**
-   * Requires `algorithm: "concurrent"`.
-   */
-  readonly hold_max?: undefined;
 }
 
 /** The fields of every rule. */

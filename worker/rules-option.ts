@@ -298,7 +298,37 @@ export interface RuleOption {
    * { limits: { by: "header:x-plan", free: 100, pro: 1000 } }
    * ```
    */
-  readonly limits?: Readonly<Record<string, string | number | Readonly<Record<string, number | undefined>> | undefined>> | undefined;
+  readonly limits?: {
+    /**
+     * The part of the request that names the plan, or `"code"` if your code names it.
+     *
+     * Code passes `plan` in a call, or returns the plan from a middleware's callback. Cookies and query
+     * parameters are not allowed, because clients could choose their own limit. Warning: clients can also
+     * forge a header, unless a trusted proxy overwrites it.
+     *
+     * Expects `"code"`, `"header:NAME"`, `"country"`, `"asn"`, `"host"`, `"path"` or `"method"`.
+     *
+     * Default: required; `"code"` in `createLimiter`.
+     * @example
+     * ```ts
+     * { limits: { by: "country", DE: 100 } }
+     * ```
+     */
+    readonly by?: string | number | Readonly<Record<string, number | undefined>> | undefined;
+    /**
+     * Limits for the plans whose names match a case-insensitive pattern.
+     *
+     * An exact plan name takes precedence. Otherwise the first matching pattern applies.
+     *
+     * Expects an object that maps patterns such as `"acme-*"` to limits.
+     * @example
+     * ```ts
+     * { limits: { by: "header:x-tenant", like: { "acme-*": 500 } } }
+     * ```
+     */
+    readonly like?: string | number | Readonly<Record<string, number | undefined>> | undefined;
+    readonly [name: string]: string | number | Readonly<Record<string, number | undefined>> | undefined;
+  } | undefined;
   /**
    * The period that the limit applies to: a duration, or a calendar `"day"` or `"month"`.
    *

@@ -1,7 +1,8 @@
 /**
  * Generates worker/rule-types.ts, the exact type of a rule of `createLimiter`.
  *
- * Two constraints shape the output:
+ * These constraints shape the output:
+ * - `WindowRule` is the last member of its union, because the compiler explains a missing field with the last one.
  * - Every object and every string format has a name, because the compiler prints these names in its errors.
  * - A field is declared with a real type only once. If several members of a union declare it, editors show no
  *   hover text for it. The same happens to a generic interface in an intersection, so `RulePlans` is an alias.
@@ -136,12 +137,15 @@ export function buildDefinitionTypes(): string {
  * const login = { limit: 5, window: "15m" } satisfies RuleDefinition;
  * \`\`\`
  */
-export type RuleDefinition<Plans = Record<string, unknown>> = (WindowRule | TokenBucketRule | ConcurrencyRule) & RulePlans<Plans>;
+export type RuleDefinition<Plans = Record<string, unknown>> = (ConcurrencyRule | TokenBucketRule | WindowRule) & RulePlans<Plans>;
 
 /** Rules by name. In a parameter, the compiler infers \`Rules\` as the plans of each rule, by the rule's name. */
 export type RuleDefinitions<Rules = Record<string, Record<string, unknown>>> = {
   readonly [Name in keyof Rules]: RuleDefinition<Rules[Name]>;
-};
+} & NotAList;
+
+/** Rejects a list, whose rules would have no names. */
+export type NotAList = { readonly [Symbol.iterator]?: "Pass the rules as an object, by name" };
 
 /** The names of the plans in a rule's \`Plans\`. It is \`never\` for a rule without plans. */
 export type PlanName<Plans> = \`\${Exclude<keyof Plans, keyof PlanOptions | symbol>}\`;
@@ -177,7 +181,7 @@ ${formatField("algorithm", true, '"concurrent"')}${formatField("hold_max", true)
 
 /** The fields of every rule that has a window. */
 export interface RateRuleFields extends CommonRuleFields {
-${formatFields(fields.filter((name) => UNSUPPORTED_FIELDS.includes(name)))}${formatExcluded(["hold_max"], 'Requires `algorithm: "concurrent"`.')}}
+${formatFields(fields.filter((name) => UNSUPPORTED_FIELDS.includes(name)))}}
 
 /** The fields of every rule. */
 export interface CommonRuleFields {

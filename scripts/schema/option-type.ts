@@ -79,7 +79,16 @@ function formatValue(schema: Schema, indent: string): readonly string[] {
   }
   if (additionalProperties) {
     const types = formatAlternatives([...Object.values(properties), additionalProperties], indent);
-    return [`Readonly<Record<string, ${types.join(" | ")} | undefined>>`];
+    const value = `${types.join(" | ")} | undefined`;
+    // The named fields are declared for their hover text. They accept the same values as any other name.
+    const members = Object.entries(properties).flatMap(([name, property]) => {
+      const doc = findFieldDoc(property);
+      return doc === undefined
+        ? []
+        : `${formatHoverText(doc, `${indent}  `)}${indent}  readonly ${name}?: ${value};\n`;
+    });
+    if (members.length === 0) return [`Readonly<Record<string, ${value}>>`];
+    return [`{\n${members.join("")}${indent}  readonly [name: string]: ${value};\n${indent}}`];
   }
   if (type !== undefined) return [type === "integer" ? "number" : type];
   const values = schema.enum ?? ("const" in schema ? [schema.const] : []);

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { expect } from "vitest";
-import { bin, ROOT, run } from "./tools.ts";
+import { bin, projectOf, ROOT, run } from "./tools.ts";
 
 /** By the packages that bring them: today's, and the release before it, which takes far longer. */
 export type Compiler = "typescript" | "typescript-api";
@@ -72,4 +72,18 @@ export function compileWith(
   const now = ask(compiler, dirname(folder), ["-p", project, ...options]);
   printed.set(name, now);
   return now;
+}
+
+/** Creates a Worker's project with strict compiler options. `code` is its src/index.ts. */
+export function createStrictProject(name: string, code: string, compilerOptions: object = {}): string {
+  return projectOf(name, {
+    "src/index.ts": code,
+    "tsconfig.json": JSON.stringify({
+      compilerOptions: {
+        ...{ strict: true, noEmit: true, skipLibCheck: true, target: "es2023", lib: ["es2023"] },
+        ...{ module: "esnext", moduleResolution: "bundler", types: ["@cloudflare/workers-types"] },
+        ...compilerOptions,
+      },
+    }),
+  });
 }

@@ -15,8 +15,8 @@ import {
 } from "../../loadtest/tools/released.ts";
 import { runWorkers } from "../cluster/workers.ts";
 import { isFull } from "../length.ts";
-import { type Compiler, compileWith } from "./compile.ts";
-import { projectOf, ROOT } from "./tools.ts";
+import { type Compiler, compileWith, createStrictProject } from "./compile.ts";
+import { ROOT } from "./tools.ts";
 
 if (releasedSource() === undefined) console.warn(NO_HISTORY);
 
@@ -38,18 +38,8 @@ const listExchanges = (rule: string): readonly (readonly [Record<string, string>
   [{ "x-user": "b" }, "200 ok"],
 ];
 
-function createProject(name: string, code: string, compilerOptions: object = {}): string {
-  return projectOf(`programs/${name}`, {
-    "src/index.ts": code,
-    "tsconfig.json": JSON.stringify({
-      compilerOptions: {
-        ...{ strict: true, noEmit: true, skipLibCheck: true, target: "es2023", lib: ["es2023"] },
-        ...{ module: "esnext", moduleResolution: "bundler", types: ["@cloudflare/workers-types"] },
-        ...compilerOptions,
-      },
-    }),
-  });
-}
+const createProject = (name: string, code: string, compilerOptions?: object): string =>
+  createStrictProject(`programs/${name}`, code, compilerOptions);
 
 /** Maps the package's entries to the source files of a release. */
 async function readEntries(source: string): Promise<Record<string, string>> {
