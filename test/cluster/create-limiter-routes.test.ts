@@ -97,14 +97,14 @@ describe("functions per rule", () => {
       429,
       429,
     ]);
-    expect(await call("peek", "tokens", key)).toMatchObject({ remaining: 91_000 });
+    await until("the reported cost", async () => (await call("peek", "tokens", key)).remaining === 91_000);
   });
 
   it("charge one rule by the response, and the other by the request", async () => {
     const key = createKey();
     expect(await sendMany(2, "/hono/metered", { "x-user": key })).toEqual([200, 200]);
     await until("the final cost", async () => (await call("peek", "metered", key)).remaining === 400);
-    expect(await call("peek", "login", key)).toMatchObject({ remaining: 3 });
+    await until("the other cost", async () => (await call("peek", "login", key)).remaining === 3);
   });
 
   it("skip single rules, including their deny lists and missing keys", async () => {

@@ -11,6 +11,9 @@ const repeat = (count: number, method: string, ...args: unknown[]): Promise<Call
 const countAllowed = (results: readonly CallResult[]): number =>
   results.filter(({ success }) => success).length;
 
+/** An isolate reports its usage in the background. */
+const POLL = { timeout: 20_000 };
+
 const getMonthEnd = (time: number): number =>
   Date.UTC(new Date(time).getUTCFullYear(), new Date(time).getUTCMonth() + 1, 1);
 
@@ -65,25 +68,29 @@ describe("limit", () => {
 
   it("keeps a key's counter when its plan or limit changes", async () => {
     const key = createKey();
-    expect(await call("limit", "api", key, { cost: 60 })).toMatchObject({
+    expect(await call("limit", "plans", key, { cost: 60 })).toMatchObject({
       success: true,
       limit: 100,
       remaining: 40,
     });
-    expect(await call("limit", "api", key, { cost: 60, plan: "other" })).toMatchObject({
+    expect(await call("limit", "plans", key, { cost: 60, plan: "other" })).toMatchObject({
       success: false,
       limit: 100,
     });
-    expect(await call("limit", "api", key, { cost: 60, plan: "pro" })).toMatchObject({
+    expect(await call("limit", "plans", key, { cost: 60, plan: "pro" })).toMatchObject({
       success: true,
       limit: 1_000,
     });
-    expect(await call("peek", "api", key, { plan: "pro" })).toMatchObject({ remaining: 880 });
-    expect(await call("peek", "api", key, { plan: "pro", limit: 500 })).toMatchObject({
-      limit: 500,
-      remaining: 380,
-    });
-    expect(await call("limit", "api", key, { plan: null, limit: 0 })).toMatchObject({
+    await expect
+      .poll(() => call("peek", "plans", key, { plan: "pro" }), POLL)
+      .toMatchObject({ remaining: 880 });
+    await expect
+      .poll(() => call("peek", "plans", key, { plan: "pro", limit: 500 }), POLL)
+      .toMatchObject({
+        limit: 500,
+        remaining: 380,
+      });
+    expect(await call("limit", "plans", key, { plan: null, limit: 0 })).toMatchObject({
       reason: "denied",
       remaining: 0,
     });
@@ -188,7 +195,9 @@ describe("a window that comes with the call", () => {
     const key = createKey();
     const { receipt } = await call("reserve", "metered", key, { cost: 100, window: "2h" });
     expect(await callAt("NRT", "settle", receipt, 7)).toBe(true);
-    expect(await call("peek", "metered", key, { window: "2h" })).toMatchObject({ remaining: 993 });
+    await expect
+      .poll(() => call("peek", "metered", key, { window: "2h" }), POLL)
+      .toMatchObject({ remaining: 993 });
   });
 
   it("is refused beyond 16 different windows", async () => {
@@ -225,7 +234,7 @@ describe("limitAll", () => {
       success: false,
       rule: "login",
     });
-    expect(await call("peek", "metered", key)).toMatchObject({ remaining: 1_000 });
+    await expect.poll(() => call("peek", "metered", key), POLL).toMatchObject({ remaining: 1_000 });
   });
 });
 
@@ -290,7 +299,7 @@ describe("reserve", () => {
     const key = createKey();
     const reservation = await (await send(`/reserve?user=${key}${query}`)).json();
     expect(reservation).toMatchObject({ success: true, remaining: 600, settled: true, again: false });
-    expect(await call("peek", "metered", key)).toMatchObject({ remaining });
+    await expect.poll(() => call("peek", "metered", key), POLL).toMatchObject({ remaining });
   });
 
   it("holds a slot of a concurrency limit", async () => {
@@ -328,6 +337,23 @@ describe("without env and ctx", () => {
   it("works in queue and scheduled handlers", async () => {
     const results = await (await send(`/events?user=${createKey()}`)).json();
     expect(results).toEqual([true, true, true, true, true, false, false]);
+  });
+
+  it("does not hold up a queue's batches until the hub connection closes", async () => {
+    const key = createKey();
+    const results = [];
+    for (let batch = 0; batch < 6; batch += 1)
+      results.push(await (await send(`/batch?user=${key}`, {}, {}, "consumer")).json());
+    expect(results).toEqual([...Array(5).fill([true]), [false]]);
+  });
+
+  it("hears of a ban in a queue consumer that has no other traffic", async () => {
+    const runBatch = async (key: string) =>
+      (await send(`/batch?user=${key}&rule=roomy`, {}, {}, "consumer")).json();
+    const key = createKey();
+    await call("block", "roomy", key, "1h");
+    // The local allowance covers all of these calls, so only the hub can cause a rejection.
+    await until("a rejection", async () => String(await runBatch(key)) === "false");
   });
 
   it("works in a Durable Object, where Hono has no execution context either", async () => {

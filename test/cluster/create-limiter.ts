@@ -16,7 +16,7 @@ const LOCATIONS = {
   NRT: { colo: "NRT", continent: "AS", longitude: "140.4" },
 };
 export const POPS = Object.keys(LOCATIONS) as (keyof typeof LOCATIONS)[];
-export type Isolate = (typeof POPS)[number] | "room";
+export type Isolate = (typeof POPS)[number] | "room" | "consumer";
 
 export type CallResult = LimitResult & { receipt?: string; error?: string; message?: string };
 
@@ -48,6 +48,7 @@ export async function startIsolates() {
   const urls = await startWorkers(
     {
       ...Object.fromEntries(POPS.map((pop) => [pop, createSite(LOCATIONS[pop], code)])),
+      consumer: createSite(LOCATIONS.LHR, code),
       room: createSite(LOCATIONS.LHR, `export { default, KeyOwner, Room as RegionHub } from ${FIXTURE};`),
     },
     { args: ["--experimental"], onOutput: (line) => log.push(line) },

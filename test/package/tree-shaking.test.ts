@@ -47,3 +47,14 @@ it.each([
   const folders = new Set(sources.flatMap((source) => /^plugins\/(\w+)\//.exec(source)?.[1] ?? []));
   expect([...folders].sort()).toEqual(expected);
 });
+
+it.each([
+  ["onecount", "withRateLimit, messageLimiter, rateLimitOf, RateLimiter, KeyOwner", false],
+  ["onecount/core", "withRateLimit, messageLimiter, KeyOwner", false],
+  ["onecount/hono", "rateLimiter", false],
+  ["onecount/itty", "rateLimit", false],
+  ["onecount/core", "createLimiter", true],
+])("a Worker with these exports of %s, %s, contains createLimiter: %s", async (entry, names, expected) => {
+  const { sources } = await bundleWorker(`export { ${names} } from "${entry}";`);
+  expect(sources.some((source) => source.startsWith("worker/create-limiter/"))).toBe(expected);
+});

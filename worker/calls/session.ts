@@ -9,6 +9,7 @@ import { type CallBudget, canCall, createBudget, shareBudget } from "../owners/c
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { MessageOrder, type PendingMessage } from "./message-order.ts";
 import { NamedKeys } from "./named-keys.ts";
+import { shortenInQueueConsumer } from "./queue-consumer.ts";
 import { RuleLookup } from "./rule-names.ts";
 
 export interface Session {
@@ -40,7 +41,7 @@ export function openSession(
 ): Session {
   const { limiter, objects } = config;
   // Without the platform's `waitUntil`, an open connection keeps its context alive by itself.
-  const background = config.getBackgroundContext({ waitUntil: () => {} });
+  const background = shortenInQueueConsumer(config.getBackgroundContext({ waitUntil: () => {} }));
   if (message !== undefined) {
     shareBudget(background, message.budget);
     message.background = background;

@@ -17,6 +17,7 @@ import { formatProblem, type ParsedRules } from "../../shared/rules/rule.ts";
 import { createProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { formatVariableProblem } from "../../shared/rules/variables.ts";
+import { BadRequest, Unavailable } from "../calls/limit-request.ts";
 import {
   type ConnectionMessage,
   findReconnectProblem,
@@ -134,30 +135,33 @@ export class Engine {
     }
   }
 
-  /** Returns the session for a call, and the name of its first rule in that session. */
-  async open({
-    rules,
-    window,
-    request,
-    message,
-  }: CallTarget): Promise<{ session: CallSession; name: string }> {
+  /**
+   * Runs an operation in a session. Once the limiter is built, the operation starts synchronously, which `calls/queue-consumer.ts`
+   * relies on to find the caller's handler.
+   * @param operate also receives the name that the target's first rule has in this session
+   */
+  async run<Result>(
+    { rules, window, request, message }: CallTarget,
+    operate: (session: CallSession, name: string) => Promise<Result>,
+  ): Promise<Result> {
     const env = (this.bindings ?? (platform ?? { ambient: await loadAmbient() }).ambient?.env ?? {}) as Env;
     const base = this.getLoader(env);
     const { loader, name } =
       window === undefined ? { loader: base, name: rules[0] } : this.#derive(base, rules[0], window);
-    const config = await loader.for(env);
+    const pending = loader.for(env);
+    const config = pending instanceof Promise ? await pending : pending;
     if (!config.ok)
       throw new LimiterError(
         "invalid-config",
         `The limiter is not configured: ${config.problems.join("; ")}`,
       );
-    return {
-      session: {
-        ...openSession(config, env, request, message, [name, ...rules.slice(1)]),
-        proxies: config.proxies,
-      },
-      name,
-    };
+    const session = openSession(config, env, request, message, [name, ...rules.slice(1)]);
+    try {
+      return await operate({ ...session, proxies: config.proxies }, name);
+    } catch (error) {
+      if (error instanceof BadRequest) throw new LimiterError("invalid-argument", error.message);
+      throw error instanceof Unavailable ? new LimiterError("unavailable", error.message) : error;
+    }
   }
 
   /** Returns a copy of a rule with another window. The base loader keeps it, because that also outlives a limiter from a handler. */

@@ -1,12 +1,13 @@
 /** The methods of a limiter that name a rule and a key. They validate their arguments, and call the operations in `calls/`. */
 import { sleep } from "../../platform/timer.ts";
+import type { Client } from "../../shared/isolate/client.ts";
 import { parseTag } from "../../shared/keys/key.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";
 import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
-import { after, durationMs, epochMs } from "../../shared/time.ts";
-import { BadRequest, Unavailable } from "../calls/limit-request.ts";
+import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
+import { Unavailable } from "../calls/limit-request.ts";
 import type { NamedKey } from "../calls/named-key.ts";
 import type { ResolvedRequest } from "../calls/named-keys.ts";
 import { Operations } from "../calls/operations.ts";
@@ -37,7 +38,7 @@ const LIMIT_FIELDS = [...PEEK_FIELDS, ...CONNECTION_FIELDS];
 const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
 
 /** `block` waits this long for the ban's announcement, so that this isolate's next call does not use its local allowance. */
-const ANNOUNCEMENT_WAIT_MS = 1_000;
+const ANNOUNCEMENT_WAIT_MS = 3_000;
 const ANNOUNCEMENT_POLL_MS = 10;
 
 type UncheckedKeys = Readonly<Record<string, Key | KeyOptions | undefined>>;
@@ -56,17 +57,17 @@ export interface Methods {
 
 export function createMethods(engine: Engine): Methods {
   /** Runs an operation in a session. The result has the name that the caller used, also under a derived rule. */
-  const run = async <Result extends LimitResult>(
+  const run = <Result extends LimitResult>(
     target: CallTarget,
     operate: (session: CallSession, name: string) => Promise<Result>,
-  ): Promise<Result> => {
-    const { session, name } = await engine.open(target);
-    const result = await operate(session, name).catch(rethrow);
-    const [rule] = target.rules;
-    return name === rule
-      ? result
-      : { ...result, rule, quotas: result.quotas.map((quota) => ({ ...quota, rule })) };
-  };
+  ): Promise<Result> =>
+    engine.run(target, async (session, name) => {
+      const result = await operate(session, name);
+      const [rule] = target.rules;
+      return name === rule
+        ? result
+        : { ...result, rule, quotas: result.quotas.map((quota) => ({ ...quota, rule })) };
+    });
 
   const count = (
     target: CallTarget,
@@ -83,8 +84,7 @@ export function createMethods(engine: Engine): Methods {
 
   const settleIn = async (target: CallTarget, receipt: string, cost: unknown): Promise<boolean> => {
     const finalCost = cost === undefined ? undefined : Math.min(parseCost(cost, 0), LIMIT_MAX);
-    const { session } = await engine.open(target);
-    return getOperations(session).settle(receipt, finalCost).catch(rethrow);
+    return engine.run(target, (session) => getOperations(session).settle(receipt, finalCost));
   };
 
   return {
@@ -195,11 +195,6 @@ function toTarget(
 
 const getOperations = ({ env, rules, keys }: CallSession): Operations => new Operations(env, rules, keys);
 
-function rethrow(error: unknown): never {
-  if (error instanceof BadRequest) throw new LimiterError("invalid-argument", error.message);
-  throw error instanceof Unavailable ? new LimiterError("unavailable", error.message) : error;
-}
-
 async function countRequests(
   session: CallSession,
   requests: readonly ResolvedRequest[],
@@ -253,7 +248,10 @@ async function peekRequest(session: CallSession, request: ResolvedRequest): Prom
 async function refundRequest(session: CallSession, request: ResolvedRequest): Promise<LimitResult> {
   const { index, rule, key, limit = "rule" } = request;
   const decision = await getOperations(session).refund(request);
-  if (decision.how === "owner") return fromLimitDecision(decision, rule);
+  if (decision.how === "owner") {
+    forgetRejection(session, session.keys.find(index, key, true) as NamedKey);
+    return fromLimitDecision(decision, rule);
+  }
   // A local refund reports the quota under the rule's limit, not under the call's.
   const resolved = (session.limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(
     key,
@@ -274,18 +272,30 @@ async function command(
     session.rules.listCounters(name).map(async ({ index, rule }) => {
       const named = session.keys.find(index, keyText, true, "unknown") as NamedKey;
       const account = await getOperations(session).send(rule, named, action);
-      if (action.kind === "block") await waitForBan(session, named);
+      if (action.kind === "block") await waitForBan(session, named, action.until);
+      else if (action.kind === "reset") forgetRejection(session, named);
       return fromAccount(account, rule);
     }),
   );
   return results[0] as LimitResult;
 }
 
-async function waitForBan({ limiter: { clients } }: CallSession, { hash }: NamedKey): Promise<void> {
+function findRecord({ limiter: { clients } }: CallSession, { hash }: NamedKey): Client | undefined {
   const { hi, lo } = parseTag(hash);
-  for (let waited = 0; waited < ANNOUNCEMENT_WAIT_MS; waited += ANNOUNCEMENT_POLL_MS) {
-    const slot = clients.table.lookup(hi, lo);
-    if (slot >= 0 && clients.getRecordAt(slot)?.lease.blocks.isBanned(epochMs(Date.now()))) return;
+  const slot = clients.table.lookup(hi, lo);
+  return slot < 0 ? undefined : clients.getRecordAt(slot);
+}
+
+/** Makes this isolate's next call ask the owner, even if the owner's announcement is late. */
+function forgetRejection(session: CallSession, key: NamedKey): void {
+  findRecord(session, key)?.lease.blocks.invalidate(epochMs(Date.now()));
+}
+
+async function waitForBan(session: CallSession, key: NamedKey, until: EpochMs): Promise<void> {
+  const giveUpAt = Math.min(until, Date.now() + ANNOUNCEMENT_WAIT_MS);
+  for (let now = epochMs(Date.now()); now < giveUpAt; now = epochMs(Date.now())) {
+    if (findRecord(session, key)?.lease.blocks.isBanned(now)) return;
+    session.limiter.keepHubConnected(undefined, now, session.background);
     await sleep(ANNOUNCEMENT_POLL_MS);
   }
 }

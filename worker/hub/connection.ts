@@ -171,7 +171,8 @@ export class HubConnection {
     socket.accept();
     this.#connected.add(session);
     session.socket = socket;
-    const closeAt = after(until, WATCH_OVERLAP);
+    const maxMs = session.background.getSessionMaxMs?.();
+    const closeAt = maxMs === undefined ? after(until, WATCH_OVERLAP) : epochMs(Date.now() + maxMs);
     const outcome = (await withTimeout(ended, between(epochMs(Date.now()), closeAt))) ?? "expired";
     this.#connected.delete(session);
     this.#outbox.onDisconnect(session);

@@ -116,7 +116,9 @@ export class Outbox {
       this.#startSession(this.#hub ?? region, after(now, FLUSH_SESSION_MAX), now, ctx);
   }
 
-  #startSession(hub: Region, endsAt: EpochMs, now: EpochMs, ctx: WaitUntilContext): FlushSession {
+  #startSession(hub: Region, latestEnd: EpochMs, now: EpochMs, ctx: WaitUntilContext): FlushSession {
+    const maxMs = ctx.getSessionMaxMs?.();
+    const endsAt = maxMs === undefined ? latestEnd : epochMs(now + maxMs);
     const session: FlushSession = { hub, endsAt, background: ctx, socket: undefined, aliveAt: now };
     this.#session = session;
     this.#scheduler.begin(now, endsAt);

@@ -72,7 +72,8 @@ export function createMessageLimiter(
     decideMessage(connection, reconnectAfterCalls, async (message) => {
       if (problem !== undefined) throw new Error(`messageLimiter: ${problem}`);
       const { request, ...call } = input;
-      const config = await getLoader(bindings as Env).for(bindings as Env);
+      const pending = getLoader(bindings as Env).for(bindings as Env);
+      const config = pending instanceof Promise ? await pending : pending;
       if (!config.ok) throw new Error(`the limiter is not configured: ${config.problems.join("; ")}`);
       const { env, rules, keys } = openSession(config, bindings as Env, request, message, [call.rule]);
       return new RequestsApi(env, rules, keys).limit(call);

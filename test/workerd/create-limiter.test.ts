@@ -1,0 +1,196 @@
+/** What `createLimiter` and its middlewares check at startup, and limiters that are created in handlers. */
+import { createExecutionContext } from "cloudflare:test";
+import { env } from "cloudflare:workers";
+import { Hono } from "hono";
+import { AutoRouter } from "itty-router";
+import { describe, expect, it, vi } from "vitest";
+import { createLimiter, type DecisionEvent, type Limiter, LimiterError } from "../../presets/core.ts";
+import { rateLimit } from "../../presets/core-hono.ts";
+import { rateLimit as ittyRateLimit } from "../../presets/core-itty.ts";
+import { fetchOf, freshSite } from "./fresh-site.ts";
+
+const rule = { limit: 2, window: "30d", deadline: "10s" } as const;
+const handler = (): Response => new Response("ok");
+
+/** Every test has its own counters, because Durable Objects outlive it. */
+const createEnv = (variables: object = {}) => ({
+  ...env,
+  RULES: undefined,
+  KEY_SECRET: crypto.randomUUID(),
+  ...variables,
+});
+
+async function countAllowed(
+  count: number,
+  call: () => Promise<{ success: boolean } | Response>,
+): Promise<number> {
+  let allowed = 0;
+  for (let index = 0; index < count; index += 1) {
+    const result = await call();
+    allowed += Number(result instanceof Response ? result.ok : result.success);
+  }
+  return allowed;
+}
+
+describe("at startup", () => {
+  it.each([
+    [{ rules: { api: { limit: 5, window: "1 hr" } } }, /"api", window/],
+    [{ rules: { api: { limit: 5 } } }, /"api", window/],
+    [{ rules: { api: { ...rule, mode: "enforced" } } }, /"api", mode/],
+    [{ rules: { api: { ...rule, key: ["user"] } } }, /"api", key/],
+    [{ rules: { api: { ...rule, algorithm: "sliding" } } }, /"api", algorithm/],
+    [{ rules: { api: { ...rule, treshold: 1 } } }, /treshold/],
+    [{ rules: { api: { ...rule, usage: true } } }, /needs the usage plug-in/],
+    [{ rules: { a: { limit: -1, window: "1m" }, b: {} } }, /"a", limit[\s\S]*"b", window/],
+    [{ rules: { "two words": rule } }, /name/],
+    [{ rules: { api: undefined } }, /#1/],
+    [{ rules: [{ name: "api", ...rule }] }, /rules: expected an object/],
+    [{ login: rule }, /expected one of rules, .*got "login"/],
+    [{ headers: "draft-99" }, /headers: expected one of/],
+    [{ corsOrigins: "example.com" }, /example\.com/],
+    [{ plugins: [{}] }, /plugins\[0\]/],
+    [{ reconnectAfterCalls: 0 }, /reconnectAfterCalls/],
+    [null, /expected an object/],
+  ])("createLimiter(%j) throws", (options, message) => {
+    const create = () => createLimiter(options as never);
+    expect(create).toThrow(message);
+    expect(create).toThrow(expect.objectContaining({ name: "LimiterError", code: "invalid-config" }));
+  });
+
+  it.each([
+    [[], /none of the rules login, api has "match"/],
+    [[{ key: () => "k" }], /none of the rules/],
+    [[5], /expected the name of a rule/],
+    [["login", { keyOf: () => "k" }], /got "keyOf"/],
+    [["login", { key: "ip" }], /key: expected a function/],
+    [["login", { rules: { api: {} } }], /expected one of the middleware's rules \(login\), got "api"/],
+    [["login", { rules: { login: { costs: () => 1 } } }], /got "costs"/],
+    [["login", { timeoutMs: 0 }], /timeoutMs/],
+  ])("a middleware with the arguments %j throws", (args, message) => {
+    const limiter = createLimiter({ rules: { login: rule, api: rule } });
+    for (const create of [rateLimit, ittyRateLimit])
+      expect(() => Reflect.apply(create, undefined, [limiter, ...args])).toThrow(message);
+    expect(() => Reflect.apply(limiter.protect, undefined, [handler, ...args])).toThrow(message);
+  });
+
+  it("a middleware without a limiter throws", () => {
+    for (const create of [rateLimit, ittyRateLimit])
+      expect(() => Reflect.apply(create, undefined, ["login"])).toThrow(
+        /expected a limiter from createLimiter/,
+      );
+  });
+});
+
+describe("the variable RULES", () => {
+  const RULES = [{ name: "site", ...rule, threshold: 1 }];
+
+  it("is all that createLimiter() needs", async () => {
+    const site = freshSite(fetchOf(createLimiter().protect(handler)), { RULES });
+    expect(await countAllowed(3, () => site.fetch())).toBe(2);
+  });
+
+  it("yields to a rule in code with the same name", async () => {
+    const error = vi.spyOn(console, "error").mockImplementation(() => {});
+    const limiter = createLimiter({ rules: { site: { ...rule, limit: 4 } }, env: createEnv({ RULES }) });
+    expect(await countAllowed(6, () => limiter.limit("site", "k"))).toBe(4);
+    expect(String(error.mock.calls)).toContain("both in code and in RULES");
+    error.mockRestore();
+  });
+
+  it("is reported as missing if there are no rules in code either", async () => {
+    const error = vi.spyOn(console, "error").mockImplementation(() => {});
+    const rejected = await createLimiter({ env: createEnv() })
+      .limit("site", "k")
+      .catch((reason: unknown) => reason);
+    expect(rejected).toBeInstanceOf(LimiterError);
+    expect(rejected).toMatchObject({ code: "invalid-config", message: expect.stringContaining("RULES") });
+    error.mockRestore();
+  });
+
+  it("cannot be checked at startup, so a middleware logs an unknown name", async () => {
+    const error = vi.spyOn(console, "error").mockImplementation(() => {});
+    await freshSite(fetchOf(createLimiter().protect(handler, "sight")), { RULES }).fetch();
+    expect(String(error.mock.calls)).toContain("names the unknown rule");
+    error.mockRestore();
+  });
+});
+
+it("counters survive an edit of the rule, and the variable RULE_IDS", async () => {
+  const bindings = createEnv();
+  expect(
+    await countAllowed(3, () => createLimiter({ rules: { api: rule }, env: bindings }).limit("api", "k")),
+  ).toBe(2);
+  const edited = createLimiter({
+    rules: { api: { ...rule, limit: 5, limits: { pro: 9 }, match: { path: "/v2/*" } } },
+    env: { ...bindings, RULE_IDS: {} },
+  });
+  expect(await countAllowed(5, () => edited.limit("api", "k"))).toBe(3);
+});
+
+it("a limiter that is created for each call keeps its local counters, also under a derived rule", async () => {
+  const bindings = createEnv();
+  const create = () => createLimiter({ rules: { api: { ...rule, limit: 12 } }, env: bindings });
+  expect(await countAllowed(14, () => create().limit("api", "k"))).toBe(12);
+  expect(await countAllowed(14, () => create().limit("api", "k", { window: "29d" }))).toBe(12);
+});
+
+it("a limiter's only rule needs no match, in every framework", async () => {
+  const create = (): Limiter => createLimiter({ rules: { site: rule } });
+  const router = AutoRouter({ ...ittyRateLimit(create()) }).all("*", handler);
+  for (const app of [
+    create().protect(handler),
+    new Hono().use(rateLimit(create())).all("*", handler),
+    router,
+  ]) {
+    const site = freshSite(fetchOf(app), { RULES: undefined });
+    expect(await countAllowed(3, () => site.fetch())).toBe(2);
+  }
+});
+
+it("costAfter works in a middleware that is created after the limiter's first call", async () => {
+  const bindings = createEnv();
+  const limiter = createLimiter({ rules: { api: { ...rule, limit: 10 } }, env: bindings });
+  await limiter.limit("api", "k");
+  const { fetch } = limiter.protect(handler, "api", { key: () => "k", costAfter: () => 9 });
+  const send = async () =>
+    fetch(new Request("https://site.example") as never, bindings as never, createExecutionContext());
+  expect(await countAllowed(2, send)).toBe(1);
+});
+
+it("observers see calls, and other handlers pass through protect", async () => {
+  const events: DecisionEvent[] = [];
+  const plugins = [{ name: "test", onDecision: (event: DecisionEvent) => events.push(event) }];
+  const limiter = createLimiter({ rules: { api: rule }, plugins, env: createEnv() });
+  const worker = limiter.protect({
+    fetch: handler,
+    scheduled: async () => void (await limiter.limit("api", "k", { cost: 2 })),
+  });
+  await worker.scheduled();
+  await vi.waitFor(() => expect(events).toMatchObject([{ allowed: true, rule: "api", cost: 2 }]));
+});
+
+describe("with an unreachable owner", () => {
+  const fail = (): never => {
+    throw new Error("unreachable");
+  };
+  const createBroken = (on_failure: "local" | "closed") =>
+    createLimiter({
+      rules: { api: { ...rule, deadline: "50ms", on_failure } },
+      env: createEnv({ KEY_OWNER: { getByName: fail, get: fail, idFromName: (name: string) => name } }),
+    });
+
+  it("limit follows on_failure, and the other methods throw", async () => {
+    const local = createBroken("local");
+    expect(await local.limit("api", "k")).toMatchObject({ success: true, source: "fallback" });
+    expect(await local.limit("api", "k", { cost: 0 })).toMatchObject({ success: true, source: "fallback" });
+    for (const call of [local.peek, local.reset, local.reserve])
+      await expect(call("api", "k")).rejects.toMatchObject({ name: "LimiterError", code: "unavailable" });
+    const closed = createBroken("closed");
+    for (const cost of [1, 0])
+      expect(await closed.limit("api", "k", { cost })).toMatchObject({
+        success: false,
+        reason: "unavailable",
+        retryAfter: 1,
+      });
+  });
+});
