@@ -19,6 +19,7 @@ import { formatProblem, type ParsedRules, parseRules, type Rule } from "../share
 import { type ParsedRuleIds, parseRuleIds, RuleIds } from "../shared/rules/rule-ids.ts";
 import { createVersionResolver } from "../shared/rules/rule-versions.ts";
 import { isSecretBinding } from "../shared/rules/variable-kinds.ts";
+import { API_TOKEN_NAMES } from "../shared/rules/variable-table.ts";
 import { findVariableProblems, formatVariableProblem } from "../shared/rules/variables.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { ALLOW_ANY_ORIGIN, type CorsPolicy, findCorsProblems, parseCorsOrigins } from "./cors.ts";
@@ -349,14 +350,14 @@ export class ConfigLoader {
     return built;
   }
 
-  #logWarnings({ KEY_SECRET, ADMIN_TOKEN, VIEW_TOKEN }: Env, allRules: readonly Rule[]): void {
+  #logWarnings(env: Env, allRules: readonly Rule[]): void {
     // Other rate limiters treat a limit of 0 as unlimited, and the author may have meant that.
     const rules = allRules.flatMap(({ limit, name }) => (limit === 0 ? name : []));
     if (rules.length > 0) writeLog("warn", () => ({ event: "denies-all", rules }));
     const tokens = this.#settings.hasApi
-      ? [describeShortToken(ADMIN_TOKEN, "ADMIN_TOKEN"), describeShortToken(VIEW_TOKEN, "VIEW_TOKEN")]
+      ? API_TOKEN_NAMES.map((name) => describeShortToken(env[name], name))
       : [];
-    const problems = [KEY_SECRET ? undefined : NO_KEY_SECRET, ...tokens].filter(
+    const problems = [env.KEY_SECRET ? undefined : NO_KEY_SECRET, ...tokens].filter(
       (problem) => problem !== undefined,
     );
     if (problems.length > 0) writeLog("warn", () => ({ event: "weak-secret", problems }));

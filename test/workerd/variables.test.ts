@@ -74,6 +74,8 @@ describe("a middleware", () => {
       ASSETS: { get },
       API_PREFIX: { v: 1 },
       ADMIN_TOKEN: { get },
+      COUNT_TOKEN: [],
+      COUNT_TOKEN_RULES: {},
     };
     const bindings = createEnv({ ...host, RULES: env.KEY_OWNER, HEADERS: { "x-a": "b" } });
     const config = await createLoaderResolver({ rules: RULES, headers: "legacy" })(bindings).for(bindings);

@@ -16,6 +16,7 @@ import { withCostFromCode } from "../../shared/rules/response-cost.ts";
 import { formatProblem, type ParsedRules } from "../../shared/rules/rule.ts";
 import { createProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import { API_VARIABLES } from "../../shared/rules/variable-table.ts";
 import { formatVariableProblem } from "../../shared/rules/variables.ts";
 import { BadRequest, Unavailable } from "../calls/limit-request.ts";
 import {
@@ -204,7 +205,7 @@ export class Engine {
 export const EVERY_RULE = " ";
 
 /** A derived rule serves no requests, so the Worker may use these names for its own purposes. */
-const UNREAD_VARIABLES = ["ORIGIN", "ASSETS", "ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"];
+const UNREAD_VARIABLES = ["ORIGIN", "ASSETS", ...API_VARIABLES];
 
 function findRuleProblems(definitions: Definitions): readonly string[] {
   const parsed = parseCodeRules(toRawRules(definitions));

@@ -9,6 +9,7 @@
 import type { Env } from "../../platform/env.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { isSecretBinding } from "../../shared/rules/variable-kinds.ts";
+import { API_VARIABLES } from "../../shared/rules/variable-table.ts";
 import { ENUM_VARIABLES } from "../../shared/rules/variables.ts";
 import { ConfigLoader } from "../config.ts";
 import type { Plugin } from "../plugin.ts";
@@ -81,7 +82,7 @@ function createLoader(options: LoaderOptions, preset: readonly Plugin[], table?:
     {
       ...options,
       hasApi,
-      unread: ["ORIGIN", "ASSETS", ...(hasApi ? [] : ["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"])],
+      unread: ["ORIGIN", "ASSETS", ...(hasApi ? [] : API_VARIABLES)],
       // `createLimiter` has validated its own options.
       problems: typeof options.code?.complete === "function" ? [] : findOptionProblems(options),
       ...(table !== undefined && { table }),

@@ -4,12 +4,12 @@ import { type EntrypointClass, isClass, limitEntrypoint } from "./entrypoint.ts"
 import { attachLimiterResult } from "./limiter-result.ts";
 import type { Middleware, MiddlewareResult } from "./middleware.ts";
 
-type Fetch<Env> = ExportedHandlerFetchHandler<Env>;
-type IncomingRequest = Parameters<Fetch<unknown>>[0];
+type AppFetch<Env> = ExportedHandlerFetchHandler<Env>;
+type IncomingRequest = Parameters<AppFetch<unknown>>[0];
 
 export function limitHandler<Env>(wrapped: object, middleware: Middleware<Env, Request>): object {
   const limit = (
-    appFetch: Fetch<Env>,
+    appFetch: AppFetch<Env>,
     request: Request,
     env: Env,
     ctx: ExecutionContext,
@@ -20,7 +20,7 @@ export function limitHandler<Env>(wrapped: object, middleware: Middleware<Env, R
       : runAfterDecision(appFetch, result, request, env, ctx);
   };
   if (isClass(wrapped)) return limitEntrypoint(wrapped as EntrypointClass<Env>, limit);
-  const handler = wrapped as ExportedHandler<Env> | Fetch<Env>;
+  const handler = wrapped as ExportedHandler<Env> | AppFetch<Env>;
   const others = typeof handler === "function" ? { ...handler } : bindMembers(handler);
   const appFetch =
     typeof handler === "function" ? handler : (handler.fetch?.bind(handler) ?? throwMissingFetch);
@@ -31,7 +31,7 @@ export function limitHandler<Env>(wrapped: object, middleware: Middleware<Env, R
 }
 
 function runHandler<Env>(
-  appFetch: Fetch<Env>,
+  appFetch: AppFetch<Env>,
   requestContext: RequestContext,
   env: Env,
   ctx: ExecutionContext,
@@ -44,7 +44,7 @@ function runHandler<Env>(
 }
 
 async function runAfterDecision<Env>(
-  appFetch: Fetch<Env>,
+  appFetch: AppFetch<Env>,
   pending: MiddlewareResult | Promise<MiddlewareResult>,
   request: Request,
   env: Env,
