@@ -27,8 +27,8 @@ export const LONG_FILES = [
   "browser/{attack,chat,cluster,replay,rule-change,switches}",
   // Deploys of every edit, and of the latest release.
   "package/{rule-edits,rule-ids}",
-  // Compiles and runs a program for each release.
-  "package/released-programs",
+  // Compiles and runs a program for each release, and the mistakes that the types catch.
+  "package/{released-programs,limiter-types}",
   // Further examples and recipes.
   "package/{guides,nightly-job,testing}",
 ].map((names) => `test/${names}.test.ts`);

@@ -9,10 +9,10 @@ type MaybePromise<T> = T | PromiseLike<T>;
  * listed plan, because other plans get the rule's own limit. A literal that is not listed is most likely a typo.
  */
 export type CheckedPlan<Plan, Listed extends string> = string extends Plan
-  ? unknown
+  ? Plan
   : [Extract<Plan, Listed>] extends [never]
     ? Listed | null | undefined
-    : unknown;
+    : Plan;
 
 /** The second argument of a middleware's functions. */
 export interface CallbackInfo<Name extends string = string, Env = unknown> {

@@ -152,12 +152,19 @@ type KeysByRule<Plans extends RulePlanNames, Given> = {
 } & {
   readonly [Name in keyof Given]: Name extends keyof Plans
     ? Given[Name] extends { readonly plan?: infer Plan }
-      ? Given[Name] & { readonly plan?: CheckedPlan<Plan, Plans[Name]> } & {
-          readonly [Field in Exclude<keyof Given[Name], keyof KeyOptions>]: never;
+      ? Given[Name] & {
+          readonly plan?: [Plan] extends [CheckedPlan<Plan, Plans[Name]>] ? unknown : UnknownName<Plan>;
+        } & {
+          readonly [Field in Exclude<keyof Given[Name], keyof KeyOptions>]: UnknownName<Field>;
         }
       : Given[Name]
-    : never;
+    : UnknownName<Name>;
 };
+
+/** No value has this type. The compiler prints it with the misspelled name. */
+interface UnknownName<Name> {
+  readonly unknownName: Name;
+}
 
 /**
  * A rate limiter. Its methods work in every handler and in Durable Objects, and need neither `env` nor `this`. They reject with a
@@ -175,7 +182,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   limit<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
     rule: Name,
     key: Key,
-    options?: LimitOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+    options?: LimitOptions<CheckedPlan<Plan, Plans[Name]>>,
   ): Promise<LimitResult<Name>>;
 
   /**
@@ -199,7 +206,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   peek<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
     rule: Name,
     key: Key,
-    options?: PeekOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+    options?: PeekOptions<CheckedPlan<Plan, Plans[Name]>>,
   ): Promise<LimitResult<Name>>;
 
   /**
@@ -223,7 +230,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   refund<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
     rule: Name,
     key: Key,
-    options?: PeekOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+    options?: PeekOptions<CheckedPlan<Plan, Plans[Name]>>,
   ): Promise<LimitResult<Name>>;
 
   /**
@@ -250,7 +257,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   reserve<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
     rule: Name,
     key: Key,
-    options?: ReserveOptions<Plan & CheckedPlan<Plan, Plans[Name]>>,
+    options?: ReserveOptions<CheckedPlan<Plan, Plans[Name]>>,
   ): Promise<LimitReservation<Name>>;
 
   /**
@@ -279,7 +286,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   >(
     handler: Handler & AppHandlerInput<Env>,
     rules: Name | readonly Name[],
-    options?: MiddlewareOptions<Name, Request, Env, Plan & CheckedPlan<Plan, Plans[Name]>>,
+    options?: MiddlewareOptions<Name, Request, Env, CheckedPlan<Plan, Plans[Name]>>,
   ): WrappedHandler<Handler, Env>;
   /**
    * Puts the limiter in front of a Worker. It applies the rules that have `match`, and those of the variable RULES. If the limiter
@@ -290,11 +297,6 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    */
   protect<Env = Cloudflare.Env, Handler = unknown, const Plan extends AnyPlan = Plans[keyof Plans]>(
     handler: Handler & AppHandlerInput<Env>,
-    options?: MiddlewareOptions<
-      keyof Plans & string,
-      Request,
-      Env,
-      Plan & CheckedPlan<Plan, Plans[keyof Plans]>
-    >,
+    options?: MiddlewareOptions<keyof Plans & string, Request, Env, CheckedPlan<Plan, Plans[keyof Plans]>>,
   ): WrappedHandler<Handler, Env>;
 }

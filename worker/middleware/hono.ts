@@ -54,7 +54,7 @@ export function rateLimit<
 >(
   limiter: OnecountLimiter<Plans>,
   rules: Name | readonly Name[],
-  options?: MiddlewareOptions<Name, Context<E>, E["Bindings"], Plan & CheckedPlan<Plan, Plans[Name]>>,
+  options?: MiddlewareOptions<Name, Context<E>, E["Bindings"], CheckedPlan<Plan, Plans[Name]>>,
 ): MiddlewareHandler<E>;
 /**
  * Applies a limiter to a Hono app: the rules that have `match`, and those of the variable RULES. If the limiter has a single rule in
@@ -73,7 +73,7 @@ export function rateLimit<
     keyof Plans & string,
     Context<E>,
     E["Bindings"],
-    Plan & CheckedPlan<Plan, Plans[keyof Plans]>
+    CheckedPlan<Plan, Plans[keyof Plans]>
   >,
 ): MiddlewareHandler<E>;
 export function rateLimit(limiter: unknown, ...args: unknown[]): MiddlewareHandler {

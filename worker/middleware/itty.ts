@@ -35,7 +35,7 @@ export function rateLimit<
 >(
   limiter: OnecountLimiter<Plans>,
   rules: Name | readonly Name[],
-  options?: MiddlewareOptions<Name, IRequest, Env, Plan & CheckedPlan<Plan, Plans[Name]>>,
+  options?: MiddlewareOptions<Name, IRequest, Env, CheckedPlan<Plan, Plans[Name]>>,
 ): IttyMiddleware;
 /**
  * Applies a limiter to a whole router: the rules that have `match`, and those of the variable RULES. If the limiter has a single rule
@@ -50,12 +50,7 @@ export function rateLimit<
   const Plan extends string | null | undefined = Plans[keyof Plans],
 >(
   limiter: OnecountLimiter<Plans>,
-  options?: MiddlewareOptions<
-    keyof Plans & string,
-    IRequest,
-    Env,
-    Plan & CheckedPlan<Plan, Plans[keyof Plans]>
-  >,
+  options?: MiddlewareOptions<keyof Plans & string, IRequest, Env, CheckedPlan<Plan, Plans[keyof Plans]>>,
 ): IttyMiddleware;
 /**
  * Rate limiting for the itty-router 5 routers that have stages, `AutoRouter` and `Router`:
