@@ -73,21 +73,28 @@ export class PeakTracker {
    */
   #compact(now: number): void {
     this.#measure();
-    const merged: number[] = [];
-    for (let index = 0; index < this.#pairs.length; index += 2) {
-      const second = this.#pairs[index] as number;
-      const length = WINDOW_SECONDS.find((seconds) => now - second < seconds);
-      if (length === undefined) continue;
-      const bucketSeconds = Math.ceil(length / BUCKETS_PER_WINDOW);
-      // The previous bucket may be a longer one, whose requests must not move into a shorter window.
-      const previous = merged.at(-2) ?? Number.NaN;
-      const isSameBucket =
-        now - previous < length &&
-        Math.floor(previous / bucketSeconds) === Math.floor(second / bucketSeconds);
-      const carried = isSameBucket ? (merged.splice(-2)[1] as number) : 0;
-      merged.push(second, carried + (this.#pairs[index + 1] as number));
-    }
-    this.#pairs = merged;
-    this.#unmeasuredFrom = merged.length;
+    this.#pairs.length = mergeOldPairs(this.#pairs, now);
+    this.#unmeasuredFrom = this.#pairs.length;
   }
+}
+
+/** Merges the pairs in place, and returns the length of the result. */
+function mergeOldPairs(pairs: number[], now: number): number {
+  let end = 0;
+  let previous = Number.NEGATIVE_INFINITY;
+  for (let index = 0; index < pairs.length; index += 2) {
+    const second = pairs[index] as number;
+    const count = pairs[index + 1] as number;
+    const length = WINDOW_SECONDS.find((seconds) => now - second < seconds);
+    if (length === undefined) continue;
+    const bucketSeconds = Math.ceil(length / BUCKETS_PER_WINDOW);
+    // The previous bucket may be a longer one, whose requests must not move into a shorter window.
+    const isSameBucket =
+      now - previous < length && Math.floor(previous / bucketSeconds) === Math.floor(second / bucketSeconds);
+    if (!isSameBucket) end += 2;
+    pairs[end - 1] = count + (isSameBucket ? (pairs[end - 1] as number) : 0);
+    pairs[end - 2] = second;
+    previous = second;
+  }
+  return end;
 }

@@ -36,7 +36,7 @@ function facts({ run, late, compared, ...report }: Report): string {
     `${formatNumber(report.admitted)} admitted`,
     `${formatNumber(report.denied)} denied`,
     ...(report.undecided > 0
-      ? [`${formatNumber(report.undecided)} refused by the server before any Worker`]
+      ? [`${formatNumber(report.undecided)} refused by the server before a Worker ran`]
       : []),
     ...failed,
   ];
@@ -126,22 +126,24 @@ function clientsTable({ clients }: Report): string {
 
 function notes({ decisions, keptPace, compared }: Report): string {
   const lines = [
-    "waited: share that waited for an owner. claims: (client, window) pairs that got one.",
-    "excess, missing: admitted beyond, or short of, an exact count of the same requests in the order sent.",
-    "peak of bound: most admitted for one client in one window, and the guarantee's L + (k−1)(T−1+N), N being the grace.",
+    "waited: the share of requests that needed a round trip to an owner. claims: the (client, window) pairs that had one.",
+    "excess, missing: requests allowed beyond, or short of, an exact counter that sees them in the order sent.",
+    "peak of bound: the most requests allowed for one client in one window, and the guaranteed maximum, L + (k−1)(T−1+N).",
   ];
   if (decisions.some((row) => row.addedP50Ms !== undefined))
-    lines.push("added: against the median answer that needed no owner (credit, unlimited).");
+    lines.push(
+      "added: the latency above the median of the requests that were decided locally (credit, unlimited).",
+    );
   if (compared !== undefined)
     lines.push(
-      "calls to owners, the Asks in them, rows written, announcements to hubs, frames from hubs, connections to hubs:",
-      "for each 1,000 requests. $: what objects would cost for a million requests, by the prices of",
-      `${PRICES.asOf.durableObjects}, monthly allowances left out.`,
+      "Per 1,000 requests: calls to owners, the lease requests in them (asks), rows written, announcements to hubs, frames",
+      "from hubs, and connections to hubs (watches). $: the Durable Object cost of a million requests, at the prices of",
+      `${PRICES.asOf.durableObjects}, without the monthly allowances.`,
     );
   if (!keptPace)
     lines.push(
-      "This machine was too slow for this speed: what it added to the requests' times exceeds 1 % of the shortest",
-      "window, so excess and missing are blurred at the windows' edges. Choose a lower --speed.",
+      "This machine was too slow for this speed. It delayed requests by more than 1 % of the shortest window, so excess",
+      "and missing are imprecise. Choose a lower --speed.",
     );
   return lines.join("\n");
 }

@@ -16,31 +16,28 @@ import { LIST_MAX, SLICE_DEFAULT_MS } from "./bounds.ts";
 
 const USAGE = "npm run replay --";
 
-const DOES = `Sends the requests of an access log to a cluster of POPs over HTTP, at the log's own pace, and reports what the limiter did
-with them, measured against an exact count. With --virtual the same code runs in a simulated network and simulated time
-instead: the whole log in seconds, and the report says besides what owners and hubs had to do, what that costs, and what
-simpler ways of counting make of the same requests.`;
+const DOES = `Sends the requests of an access log to a cluster of POPs over HTTP, at the log's own rate, and compares the limiter's
+decisions with an exact counter. With --virtual, the same code runs in a simulated network and in simulated time, so a whole
+log takes seconds. The report then also shows the work of owners and hubs, its cost, and the results of simpler designs.`;
 
 const MORE = `
-Over HTTP --for is 1m unless given, from the log's first request on; rules are the repository's.
+Over HTTP, --for defaults to 1m from the log's first request. The default rules are those of this repository.
 
-  --speed N      N times faster. Windows, blocks, distances, explicit deadlines and pauses are all divided by N, so
-                 that the outcome keeps its meaning; no window may fall below 1 s. Deadlines of "auto" keep
-                 their range: they measure the machine (default: 1)
-  --spread N     POPs that each client uses, drawn by the seed (default: 1)
-  --seed N       for the draws: POPs, and where in its second each request lies (default: 1)
-  --pops LIST    POPs of the cluster that is started (default: LHR,CDG,CHI,TYO)
-  --cluster URL  use this running cluster instead of starting one. Its rules must be those of --rules, its
-                 POPs are its own, and --speed must be 1. Clients it has counted before count on
+  --speed N      Run N times faster (default: 1). Windows, bans, network delays, explicit deadlines and pauses are
+                 divided by N. No window may fall below 1 s. Deadlines of "auto" keep their range.
+  --spread N     The number of POPs that each client uses, chosen at random (default: 1).
+  --seed N       The seed for choosing POPs, and each request's position within its second (default: 1).
+  --pops LIST    The POPs of the cluster to start (default: LHR,CDG,CHI,TYO).
+  --cluster URL  Use a running cluster, with its own POPs and its existing counters. It must have the rules of
+                 --rules, and --speed must be 1.
 
-  --virtual          in virtual time, at the log's own times. --pops may be a number: so many of the built-in cities
-  --thresholds LIST  with --virtual: instead of a report one table, with a run for each of these thresholds, such
-                     as 1,2,4 or auto. They take the place of every rule's own; above a rule's limit it is the limit,
-                     and auto keeps to the rule's excess_max or else to 0.05
-  --spreads LIST     with --thresholds: and with each of them for each of these spreads
+  --virtual          Run in simulated time. --pops may then be a number, which selects that many built-in cities.
+  --thresholds LIST  With --virtual, print one table that compares these thresholds, such as 1,2,4 or auto. They
+                     replace each rule's threshold, up to its limit. auto uses the rule's excess_max, or 0.05.
+  --spreads LIST     With --thresholds, run each threshold with each of these spreads.
 
-Counting is compared in the order and at the times of sending. Requests wait for an owner when their POP has
-no credit for the client; "added" times are measured against the median answer that needed none.
+The exact counter sees the requests in the order and at the times that they were sent. A request waits for an owner if
+its POP has no lease for the client. "added" is the latency above the median of the requests that did not wait.
 `;
 
 const SPREAD_MAX = 1_000;

@@ -69,7 +69,7 @@ function notes({ clipped }: Sweep): string[] {
       ({ rule, limit, below }) =>
         `Thresholds above the limit of rule ${rule} (${below.map(formatNumber).join(", ")}) were run as its limit, ${formatNumber(limit)}.`,
     ),
-    "Wrong decisions: admitted beyond (+) and short of (−) an exact count of the same requests in the order sent.",
-    `Bill: what objects cost, by the prices of ${PRICES.asOf.durableObjects}, monthly allowances left out.`,
+    "Wrong decisions: requests allowed beyond (+) and short of (−) an exact counter that sees them in the order sent.",
+    `Bill: the Durable Object cost at the prices of ${PRICES.asOf.durableObjects}, without the monthly allowances.`,
   ];
 }

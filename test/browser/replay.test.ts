@@ -128,7 +128,7 @@ describeInBrowser("the page of a replay, unfolded", () => {
   beforeAll(async () => {
     opened = await openPage(url);
     await opened.page.getByText("203.0.113.80", { exact: true }).click();
-    await opened.page.getByText("python-requests/2.32.3").waitFor();
+    await opened.page.locator("details").getByText("python-requests/2.32.3").waitFor();
   });
   afterAll(closePages);
 
