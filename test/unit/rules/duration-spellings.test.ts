@@ -6,6 +6,7 @@ import { buildRulesFileSchema } from "../../../scripts/schema/rules-schema.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { RuleIds } from "../../../shared/rules/rule-ids.ts";
 import { UNIT_MS } from "../../../shared/time.ts";
+import { parseRuleChange } from "../../../worker/calls/limit-request.ts";
 import type { Duration, RuleDefinition } from "../../../worker/rule-types.ts";
 
 const matchesSchema = new Ajv({ strict: false }).compile(buildRulesFileSchema());
@@ -29,6 +30,7 @@ test.each<Duration>(["6 s", "6sec", "6 seconds", "6000 ms", "0.1 minutes", "0.1 
       parseRules(createRules("6s"), undefined, new RuleIds()),
     );
     expect(matchesSchema({ rules })).toBe(true);
+    expect(parseRuleChange({ block_for: spelling, seconds: 60 }).block_for).toBe(6_000);
     expect(parseForOption(spelling)).toBe(6_000);
   },
 );
