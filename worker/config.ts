@@ -68,7 +68,11 @@ export type ResolvedConfig = {
       /** The invalid rules that were skipped. The other rules still apply. */
       readonly skippedRules: readonly string[];
     }
-  | { readonly ok: false }
+  | {
+      readonly ok: false;
+      /** The rules, if the only obstacle is a Secrets Store that could not be read. That may pass. */
+      readonly suspendedRules?: readonly Rule[];
+    }
 );
 
 export type WorkingConfig = Extract<ResolvedConfig, { readonly ok: true }>;
@@ -164,8 +168,9 @@ export async function buildConfig(
   const skippedRules = parsed.ok ? [] : parsed.skippedRules;
   // It is unknown which requests an invalid rule was meant to match, so failing closed rejects all requests.
   const failsClosed = skippedRules.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
-  if (!keySecrets.ok || objects.KEY_OWNER === undefined || rules.length === 0 || failsClosed)
-    return { ok: false, ...common };
+  if (objects.KEY_OWNER === undefined || rules.length === 0 || failsClosed) return { ok: false, ...common };
+  if (!keySecrets.ok)
+    return { ok: false, ...common, ...(!invalidNames.includes("KEY_SECRET") && { suspendedRules: rules }) };
   const limiter = new Limiter(env, rules, secrets, { ...plugins, bindings }, settings.table);
   return { ok: true, limiter, skippedRules, ...common };
 }

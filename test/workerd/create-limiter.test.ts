@@ -194,3 +194,33 @@ describe("with an unreachable owner", () => {
       });
   });
 });
+
+describe("while the Secrets Store cannot be read", () => {
+  const KEY_SECRET = { get: () => Promise.reject(new Error("the store is down")) };
+  const rules = { open: rule, closed: { ...rule, on_failure: "closed" } } as const;
+
+  it("limit fails open unless a rule fails closed, and the other methods throw", async () => {
+    const limiter = createLimiter({ rules, env: createEnv({ KEY_SECRET }) });
+    expect(await limiter.limit("open", "k")).toMatchObject({ success: true, source: "fallback", limit: 2 });
+    expect(await limiter.limit("open", "k", { window: 10 })).toMatchObject({ success: true, rule: "open" });
+    expect(await limiter.limitAll({ open: "k", closed: "k" })).toMatchObject({
+      success: false,
+      rule: "closed",
+      reason: "unavailable",
+    });
+    await expect(limiter.peek("open", "k")).rejects.toMatchObject({ code: "unavailable" });
+  });
+
+  it("limit rejects with FAIL_CLOSED_ON_BAD_CONFIG", async () => {
+    const limiter = createLimiter({
+      rules,
+      env: createEnv({ KEY_SECRET, FAIL_CLOSED_ON_BAD_CONFIG: "true" }),
+    });
+    expect(await limiter.limit("open", "k")).toMatchObject({ success: false, reason: "unavailable" });
+  });
+
+  it("a secret of the wrong type still throws", async () => {
+    const limiter = createLimiter({ rules, env: createEnv({ KEY_SECRET: ["a"] }) });
+    await expect(limiter.limit("open", "k")).rejects.toMatchObject({ code: "invalid-config" });
+  });
+});

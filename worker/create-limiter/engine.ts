@@ -2,7 +2,7 @@
  * The state behind a limiter object: its validated rules, and the loader of its configuration. Its methods and all of its middlewares
  * use this one loader, so they share their counters, leases and hub connection.
  */
-import type { Env } from "../../platform/env.ts";
+import { type Env, isEnabled } from "../../platform/env.ts";
 import { HEADER_STYLES } from "../../shared/headers.ts";
 import { quote } from "../../shared/quote.ts";
 import {
@@ -13,7 +13,7 @@ import {
 } from "../../shared/rules/code-rules.ts";
 import { assignDisplayNames } from "../../shared/rules/display-names.ts";
 import { withCostFromCode } from "../../shared/rules/response-cost.ts";
-import { formatProblem, type ParsedRules } from "../../shared/rules/rule.ts";
+import { formatProblem, type ParsedRules, type Rule } from "../../shared/rules/rule.ts";
 import { createProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { API_VARIABLES } from "../../shared/rules/variable-table.ts";
@@ -140,10 +140,12 @@ export class Engine {
    * Runs an operation in a session. Once the limiter is built, the operation starts synchronously, which `calls/queue-consumer.ts`
    * relies on to find the caller's handler.
    * @param operate also receives the name that the target's first rule has in this session
+   * @param fallBack returns the result while the Secrets Store cannot be read. Without it, the call throws.
    */
   async run<Result>(
     { rules, window, request, message }: CallTarget,
     operate: (session: CallSession, name: string) => Promise<Result>,
+    fallBack?: (rules: readonly [Rule, ...Rule[]], failsClosed: boolean) => Result,
   ): Promise<Result> {
     const env = (this.bindings ?? (platform ?? { ambient: await loadAmbient() }).ambient?.env ?? {}) as Env;
     const base = this.getLoader(env);
@@ -151,12 +153,18 @@ export class Engine {
       window === undefined ? { loader: base, name: rules[0] } : this.#derive(base, rules[0], window);
     const pending = loader.for(env);
     const config = pending instanceof Promise ? await pending : pending;
-    if (!config.ok)
-      throw new LimiterError(
-        "invalid-config",
-        `The limiter is not configured: ${config.problems.join("; ")}`,
+    const names = [name, ...rules.slice(1)];
+    if (!config.ok) {
+      const { suspendedRules, problems } = config;
+      const [first, ...others] = names.flatMap(
+        (wanted) => suspendedRules?.find((rule) => rule.name === wanted) ?? [],
       );
-    const session = openSession(config, env, request, message, [name, ...rules.slice(1)]);
+      if (first !== undefined && fallBack !== undefined)
+        return fallBack([first, ...others], isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false));
+      const code = suspendedRules === undefined ? "invalid-config" : "unavailable";
+      throw new LimiterError(code, `The limiter is not configured: ${problems.join("; ")}`);
+    }
+    const session = openSession(config, env, request, message, names);
     try {
       return await operate({ ...session, proxies: config.proxies }, name);
     } catch (error) {

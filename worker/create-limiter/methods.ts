@@ -5,6 +5,7 @@ import { parseTag } from "../../shared/keys/key.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";
 import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { Unavailable } from "../calls/limit-request.ts";
@@ -17,7 +18,7 @@ import { type CallSession, checkOptions, parseCost, parseLength, resolveRequest 
 import type { CallTarget, Engine } from "./engine.ts";
 import { createArgumentError, LimiterError } from "./error.ts";
 import type { LimitReservation, LimitResult } from "./result-types.ts";
-import { estimateLocalQuota, fromAccount, fromDecision, fromLimitDecision } from "./results.ts";
+import { estimateLocalQuota, fromAccount, fromDecision, fromFailure, fromLimitDecision } from "./results.ts";
 import type {
   BlockOptions,
   ConnectionOptions,
@@ -57,17 +58,16 @@ export interface Methods {
 
 export function createMethods(engine: Engine): Methods {
   /** Runs an operation in a session. The result has the name that the caller used, also under a derived rule. */
-  const run = <Result extends LimitResult>(
+  const run = async <Result extends LimitResult>(
     target: CallTarget,
     operate: (session: CallSession, name: string) => Promise<Result>,
-  ): Promise<Result> =>
-    engine.run(target, async (session, name) => {
-      const result = await operate(session, name);
-      const [rule] = target.rules;
-      return name === rule
-        ? result
-        : { ...result, rule, quotas: result.quotas.map((quota) => ({ ...quota, rule })) };
-    });
+    fallBack?: (rules: readonly [Rule, ...Rule[]], failsClosed: boolean) => Result,
+  ): Promise<Result> => {
+    const result = await engine.run(target, operate, fallBack);
+    if (target.window === undefined) return result;
+    const [rule] = target.rules;
+    return { ...result, rule, quotas: result.quotas.map((quota) => ({ ...quota, rule })) };
+  };
 
   const count = (
     target: CallTarget,
@@ -75,7 +75,11 @@ export function createMethods(engine: Engine): Methods {
     resolve: (session: CallSession, name: string) => readonly ResolvedRequest[],
   ): Promise<LimitResult> => {
     const decide = (message?: ConnectionMessage): Promise<LimitResult> =>
-      run({ ...target, message }, async (session, name) => countRequests(session, resolve(session, name)));
+      run(
+        { ...target, message },
+        async (session, name) => countRequests(session, resolve(session, name)),
+        fromFailure,
+      );
     if (connection === undefined) return decide();
     if (Object(connection) !== connection)
       throw createArgumentError("connection", "a WebSocket or another object", connection);
@@ -228,16 +232,7 @@ async function countRequests(
 const peekFree = (session: CallSession, request: ResolvedRequest): Promise<LimitResult> =>
   peekRequest(session, request).catch((error: unknown) => {
     if (!(error instanceof Unavailable)) throw error;
-    const { name, limit, onFailure } = request.rule;
-    const rejection = onFailure === "closed" && {
-      admitted: false,
-      reason: "unavailable" as const,
-      retryAfterSeconds: 1,
-    };
-    return fromLimitDecision(
-      { admitted: true, how: "degraded", rule: name, limit, ...rejection },
-      request.rule,
-    );
+    return fromFailure([request.rule], false);
   });
 
 async function peekRequest(session: CallSession, request: ResolvedRequest): Promise<LimitResult> {

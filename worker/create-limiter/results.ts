@@ -7,7 +7,7 @@ import { estimateQuota } from "../../shared/isolate/quota-estimate.ts";
 import type { KeyHasher, KeyMessage } from "../../shared/keys/key.ts";
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
-import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
+import { getCapacity, isEnforced, type Rule } from "../../shared/rules/rule.ts";
 import { epochMs, secondsUntil } from "../../shared/time.ts";
 import { getOwnerReason, getResetAt, toLimitDecision } from "../calls/limit-decision.ts";
 import type { LimitDecision } from "../calls/results.ts";
@@ -87,6 +87,17 @@ export function fromDecision(decision: Decision, quotas: readonly Quota[]): Limi
 export function fromLimitDecision(decision: LimitDecision, rule: Rule): LimitResult {
   const { admitted, limit, remaining = admitted ? limit : 0, resetAt = 0 } = decision;
   return buildResult(decision, toLimitQuota(rule, limit, remaining, resetAt));
+}
+
+/** Decides a request that could not be counted at all. It is allowed, unless one of its rules fails closed. */
+export function fromFailure(rules: readonly [Rule, ...Rule[]], failsClosed: boolean): LimitResult {
+  const closed = rules.find((rule) => isEnforced(rule) && (failsClosed || rule.onFailure === "closed"));
+  const rule = closed ?? rules[0];
+  const rejection = closed && { admitted: false, reason: "unavailable" as const, retryAfterSeconds: 1 };
+  return fromLimitDecision(
+    { admitted: true, how: "degraded", rule: rule.name, limit: rule.limit, ...rejection },
+    rule,
+  );
 }
 
 /** Describes a key's state after a command. */
