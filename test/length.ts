@@ -29,6 +29,10 @@ export const LONG_FILES = [
   "package/{rule-edits,rule-ids}",
   // Compiles and runs a program for each release, and the mistakes that the types catch.
   "package/{released-programs,limiter-types}",
+  // Compiles and runs a program for each release.
+  "package/released-programs",
+  // Compiles and starts every code sample of the documentation.
+  "package/samples",
   // Further examples and recipes.
   "package/{guides,nightly-job,testing}",
 ].map((names) => `test/${names}.test.ts`);

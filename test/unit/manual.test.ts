@@ -1,7 +1,8 @@
 /** What holds the manual together: links that lead somewhere, each fact once, and nothing but today's product. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { findDeadLinks, listPages } from "../../scripts/markdown.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
 const filesIn = (folder: string, ending: string): string[] =>
@@ -15,38 +16,12 @@ const PAGES = [...MANUAL, "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", ...f
 
 const withoutBlocks = (text: string): string => text.replace(/^```.*?^```$/gms, "");
 
-/** What GitHub makes of a page's headings, to be linked to. */
-function anchorsOf(text: string): ReadonlySet<string> {
-  const seen = new Map<string, number>();
-  const headings = withoutBlocks(text).matchAll(/^#+ (.+)$/gm);
-  const anchors = Array.from(headings, ([, heading = ""]) => {
-    const plain = heading.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, "");
-    const anchor = plain.replace(/\s/g, "-");
-    const times = seen.get(anchor) ?? 0;
-    seen.set(anchor, times + 1);
-    return times === 0 ? anchor : `${anchor}-${times}`;
-  });
-  return new Set(anchors);
-}
-
-/** Why a link of a page leads nowhere; `undefined` for one that is good. */
-function faultOf(page: string, target: string): string | undefined {
-  const [path = "", anchor] = target.split("#");
-  const file = path === "" ? page : join(dirname(page), path);
-  if (relative(ROOT, join(ROOT, file)).startsWith("..")) return `${target} leaves the repository`;
-  if (!existsSync(join(ROOT, file))) return `${target}: no such file`;
-  if (anchor !== undefined && !anchorsOf(read(file)).has(anchor)) return `${target}: no such heading`;
-  return undefined;
-}
+it.each(listPages(ROOT))("%s has no dead link", (page) => {
+  expect(findDeadLinks(ROOT, page)).toEqual([]);
+});
 
 describe.each(PAGES)("%s", (page) => {
   const text = withoutBlocks(read(page));
-
-  it("has no dead link", () => {
-    const targets = Array.from(text.matchAll(/\]\(([^)\s]+)\)/g), ([, target = ""]) => target);
-    const own = targets.filter((target) => !/^https?:/.test(target));
-    expect(own.flatMap((target) => faultOf(page, target) ?? [])).toEqual([]);
-  });
 
   it("names files, folders and commands that exist", () => {
     const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };

@@ -1,31 +1,88 @@
-/** The rules that the manual shows are copied as they stand: a client must not get round them by a choice of its own. */
-import { readdirSync, readFileSync } from "node:fs";
+/** Readers copy the documentation's rules and configuration as they are, so each block has to be valid and safe. */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { parse } from "smol-toml";
+import { Ajv } from "ajv";
+import { type ParseError, parse as parseJsonc } from "jsonc-parser";
+import { parse as parseToml } from "smol-toml";
 import { expect, it } from "vitest";
 import { findRuleWarnings } from "../../../cli/check/warnings.ts";
+import { findCodeBlocks, listPages } from "../../../scripts/markdown.ts";
 import { groupRuleVariants } from "../../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
-const DOCS = readdirSync(join(ROOT, "docs"), { recursive: true, encoding: "utf8" });
-const PAGES = ["README.md", ...DOCS.filter((file) => file.endsWith(".md")).map((file) => `docs/${file}`)];
+const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
 
-/** What the check says of each block of rules, by itself. */
-const said = PAGES.flatMap((page) => {
-  const text = readFileSync(join(ROOT, page), "utf8");
-  const blocks = Array.from(text.matchAll(/^```toml\n(.*?)^```$/gms), ([, code = ""]) => code);
-  return blocks
-    .filter((code) => code.includes("[[vars.RULES]]"))
-    .map((code) => {
-      const parsed = parseRules((parse(code) as { vars: { RULES: unknown } }).vars.RULES);
-      if (!parsed.ok) throw new Error(`${page}: ${JSON.stringify(parsed.problems)}`);
-      const rules = groupRuleVariants(parsed.rules);
-      return [rules.map(({ name }) => name).join(), ...findRuleWarnings(rules).map(({ kind }) => kind)];
-    });
+const BLOCKS = listPages(ROOT).flatMap((page) =>
+  findCodeBlocks(read(page)).map((block) => ({ ...block, place: `${page}:${block.line}` })),
+);
+
+const PARSERS: Readonly<Record<string, (code: string) => unknown>> = {
+  toml: parseToml,
+  json: JSON.parse,
+  jsonc(code) {
+    const errors: ParseError[] = [];
+    const value = parseJsonc(code, errors, { allowTrailingComma: true });
+    if (errors.length > 0) throw new Error(`invalid JSON at offset ${errors[0]?.offset}`);
+    return value;
+  },
+};
+
+/** Parses the TOML and JSON blocks. */
+const parseBlocks = () =>
+  BLOCKS.flatMap(({ language, code, place }) => {
+    try {
+      const value = PARSERS[language]?.(code);
+      return value === undefined ? [] : [{ language, place, value }];
+    } catch (error) {
+      throw new Error(`${place}: ${error}`);
+    }
+  });
+
+/** Finds the rules in a Wrangler configuration, a rules file or a bare list. Responses can list rules too, without a window. */
+function findRules(value: unknown): unknown[] {
+  if (typeof value !== "object" || value === null) return [];
+  if (Array.isArray(value)) return value.some((rule) => rule?.name && rule.window) ? [value] : [];
+  return Object.entries(value).flatMap(([key, inner]) =>
+    key === "RULES" || (key === "rules" && "$schema" in value) ? [inner] : findRules(inner),
+  );
+}
+
+it("every code block names a language that the tests know, so that none escapes its check", () => {
+  // test/package/samples.test.ts compiles the first two.
+  const known = ["ts", "js", ...Object.keys(PARSERS), "sh", "text", "http", "sql", "yaml", "diff"];
+  // `npm run api-clients` runs the clients on this page.
+  const isApiClient = (place: string, language: string): boolean =>
+    place.startsWith("docs/reference/http-api.md:") && ["python", "go"].includes(language);
+  const unknown = BLOCKS.filter(
+    ({ place, language }) => !known.includes(language) && !isApiClient(place, language),
+  );
+  expect(unknown.map(({ place, language }) => `${place}: "${language}"`)).toEqual([]);
 });
 
-it("a block of rules has no warning but that which its page explains", () => {
-  expect(said.length).toBeGreaterThan(6);
-  expect(said.filter(([, ...kinds]) => kinds.length > 0)).toEqual([["api,api-address", "plan-by-header"]]);
+it("every block of rules is valid, and has no warning except the one that its page explains", () => {
+  const results = parseBlocks().flatMap(({ place, value }) =>
+    findRules(value).map((raw) => {
+      const parsed = parseRules(raw);
+      if (!parsed.ok) throw new Error(`${place}: ${JSON.stringify(parsed.problems)}`);
+      const rules = groupRuleVariants(parsed.rules);
+      return [rules.map(({ name }) => name).join(), ...findRuleWarnings(rules).map(({ kind }) => kind)];
+    }),
+  );
+  expect(results.length).toBeGreaterThan(6);
+  expect(results.filter(([, ...kinds]) => kinds.length > 0)).toEqual([["api,api-address", "plan-by-header"]]);
+});
+
+it("every block of Wrangler configuration matches Wrangler's schema", () => {
+  const schema = JSON.parse(read("node_modules/wrangler/config-schema.json"));
+  // The schema's root lets unknown fields pass, and this definition does not.
+  const { definitions } = schema;
+  const ajv = new Ajv({ strict: false, validateFormats: false, code: { optimize: false } });
+  const validate = ajv.compile({ definitions, $ref: "#/definitions/RawConfig" });
+  const configurations = parseBlocks().filter(({ language }) => language !== "json");
+  expect(configurations.length).toBeGreaterThan(10);
+  const problems = configurations.flatMap(({ place, value }) =>
+    validate(value) ? [] : [`${place}: ${ajv.errorsText(validate.errors)}`],
+  );
+  expect(problems).toEqual([]);
 });

@@ -1,0 +1,161 @@
+/**
+ * Compiles every code sample of the documentation against the packed package, and runs the complete ones in workerd.
+ * guides.test.ts also checks that the guides' Workers behave as their pages describe.
+ */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, inject, it } from "vitest";
+import { runWorkers, type Site, type Workers } from "../cluster/workers.ts";
+import { tsc } from "./compile.ts";
+import { findHoverExamples, HOVER_FILES } from "./hover-examples.ts";
+import { readManual } from "./manual.ts";
+import { explainNotRunnable, findAllSamples, findSamples, PROJECT_FILES, type Sample } from "./samples.ts";
+import { projectOf } from "./tools.ts";
+
+const SAMPLES = findAllSamples();
+const QUOTED = SAMPLES.filter(({ source }) => source !== undefined);
+const COMPILED = SAMPLES.filter(({ source }) => source === undefined);
+const HOVER_EXAMPLES = findHoverExamples(join(inject("projects"), "node_modules/onecount"));
+const RUNNABLE = SAMPLES.filter((sample) => explainNotRunnable(sample) === undefined);
+
+/** Each of these has one mistake. They show that the compiler reads the samples, the package's types and `strict`. */
+const MISTAKES = findSamples(
+  "mistakes.md",
+  [
+    '```ts\nimport { createLimiter } from "onecount";\ncreateLimiter({ rules: { a: { limit: "5", window: "1m" } } });\n```',
+    "```js\nexport const double = (value) => value * 2;\n```",
+    "<!-- sample\ndeclare const id: string | undefined;\n-->\n```ts\nid.trim();\n```",
+  ].join("\n\n"),
+);
+
+/** For the samples that read their rules from the Wrangler configuration. */
+const WRANGLER_RULE = { name: "configured", match: { path: "/configured" }, limit: 100, window: "1m" };
+
+let project: string;
+beforeAll(() => {
+  const modules = [...COMPILED, ...HOVER_EXAMPLES, ...MISTAKES].map(({ file, code }) => [file, code]);
+  project = projectOf("samples", { ...PROJECT_FILES, ...HOVER_FILES, ...Object.fromEntries(modules) });
+});
+
+describe("under `strict`", () => {
+  let errors: string[];
+  beforeAll(() => {
+    errors = tsc(project, "--pretty", "false")
+      .split(/\n(?=\S)/)
+      .filter((error) => error !== "");
+  });
+  const isAbout = (error: string, { file }: Sample): boolean => error.startsWith(`${file}(`);
+
+  it.each(COMPILED.map((sample) => [sample.place, sample] as const))("%s compiles", (_place, sample) => {
+    expect(errors.filter((error) => isAbout(error, sample))).toEqual([]);
+  });
+
+  it("the examples that editors show on hover compile", () => {
+    expect(HOVER_EXAMPLES.length).toBeGreaterThan(100);
+    const failures = HOVER_EXAMPLES.flatMap((sample) =>
+      errors.filter((error) => isAbout(error, sample)).map((error) => `${sample.shown}\n${error}`),
+    );
+    expect(failures, "hover-examples.ts declares the names that an example may use").toEqual([]);
+  });
+
+  it("the compiler finds each deliberate mistake, and no error outside the samples", () => {
+    expect(COMPILED.length).toBeGreaterThan(30);
+    expect(MISTAKES.map((sample) => errors.some((error) => isAbout(error, sample)))).toEqual([
+      true,
+      true,
+      true,
+    ]);
+    const all = [...COMPILED, ...HOVER_EXAMPLES, ...MISTAKES];
+    expect(errors.filter((error) => !all.some((sample) => isAbout(error, sample)))).toEqual([]);
+  });
+});
+
+it("a sample that quotes a file has that file's lines, in the same order", () => {
+  const splitLines = (code: string): string[] => code.split("\n").map((line) => line.trim());
+  const differences = QUOTED.flatMap(({ place, shown, source = "" }) => {
+    const original = splitLines(readManual(source));
+    let next = 0;
+    return splitLines(shown)
+      .filter((line) => line !== "" && !line.startsWith("//"))
+      .filter((line) => {
+        const found = original.indexOf(line, next);
+        if (found !== -1) next = found + 1;
+        return found === -1;
+      })
+      .map((line) => `${place}: ${source} does not have: ${line}`);
+  });
+  expect(differences).toEqual([]);
+});
+
+describe("in workerd", () => {
+  /** The only server that the samples can reach. It stands in for their origins and third-party APIs. */
+  const outside = createServer((_request, response) => response.end("{}"));
+  const output: string[] = [];
+  let workers: Workers;
+
+  const nameWorker = ({ place }: Sample): string => place.toLowerCase().replace(/\W+/g, "-");
+
+  /** A module without a `fetch` handler is still loaded, which validates its rules and options. */
+  function createWorker({ file, code }: Sample): Site {
+    const path = JSON.stringify(join(project, file));
+    const isWorker = /^export (default|\{ default)/m.test(code);
+    return {
+      code: `
+        import * as sample from ${path};
+        import * as onecount from ${JSON.stringify(join(project, "main.ts"))};
+        ${isWorker ? `export * from ${path};` : ""}
+        const { default: handler, KeyOwner = onecount.KeyOwner } = { ...sample };
+        export { KeyOwner };
+        export default typeof handler === "function" || handler?.fetch ? handler : onecount.default;
+      `,
+      variables: { KEY_SECRET: "0123456789abcdef".repeat(4), RULES: [WRANGLER_RULE] },
+      compatibilityDate: "2026-01-01",
+      classes: ["KeyOwner"],
+      isBound: false,
+    };
+  }
+
+  beforeAll(async () => {
+    await once(outside.listen(0, "127.0.0.1"), "listening");
+    workers = await runWorkers(
+      Object.fromEntries(RUNNABLE.map((sample) => [nameWorker(sample), createWorker(sample)])),
+      {
+        outside: `127.0.0.1:${(outside.address() as AddressInfo).port}`,
+        onOutput: (line) => output.push(line),
+      },
+    );
+  }, 300_000);
+  afterAll(async () => {
+    await workers?.stop();
+    outside.close();
+  });
+
+  for (const sample of SAMPLES) {
+    const reason = explainNotRunnable(sample);
+    if (reason !== undefined) {
+      it.skip(`${sample.place} cannot run by itself: ${reason}`, () => undefined);
+      continue;
+    }
+    it(`${sample.place} starts, and none of its routes fails`, async () => {
+      const routes = Array.from(
+        sample.code.matchAll(/\.(get|post|put|delete)\(\s*"(\/[^"]*)"/g),
+        ([, method = "", path = ""]) => [method.toUpperCase(), path.replace(/\*|:\w+/g, "x")] as const,
+      );
+      for (const [method, path] of [["GET", "/"], ...routes]) {
+        const response = await fetch(`${workers.urls[nameWorker(sample)]}${path}`, {
+          method,
+          headers: { "CF-Connecting-IP": "192.0.2.1", "Content-Type": "application/json" },
+          body: method === "GET" ? null : "{}",
+        });
+        const described = `${method} ${path}: ${await response.text()}\n${output.slice(-10).join("\n")}`;
+        expect(response.status, described).toBeLessThan(500);
+      }
+    });
+  }
+
+  it("no sample logs a configuration error", () => {
+    expect(output.filter((line) => /bad-config|Uncaught/.test(line))).toEqual([]);
+  });
+});
