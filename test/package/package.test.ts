@@ -3,7 +3,8 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, inject, it } from "vitest";
-import { onecount, run } from "./tools.ts";
+import { findDeadLinks, listPages } from "../../scripts/markdown.ts";
+import { onecount, projectOf, ROOT, run } from "./tools.ts";
 
 const installed = (): string => join(inject("projects"), "node_modules/onecount");
 const files = (): string[] =>
@@ -12,24 +13,53 @@ const files = (): string[] =>
     .map((entry) => join(entry.parentPath, entry.name).slice(installed().length + 1));
 
 describe("the package", () => {
-  it("holds what is built and what is to be read, and no TypeScript but declarations", () => {
-    const others = files().filter((file) => !/^dist\/.*\.(js|js\.map|d\.ts)$/.test(file));
+  it("holds what is built and what is to be read, and no TypeScript but declarations and examples", () => {
+    const others = files().filter((file) => !/^dist\/.*\.(js|js\.map|d\.ts)$|^(docs|examples)\//.test(file));
     expect(others.toSorted()).toEqual([
       "CHANGELOG.md",
+      "CONTRIBUTING.md",
       "LICENSE",
       "README.md",
+      "SECURITY.md",
       "dist/LICENSES.txt",
       ...["cluster.json", "icon.svg", "index.html", "page.css"].map((file) => `dist/page/${file}`),
+      "loadtest/README.md",
+      "loadtest/proposals/labels.txt",
       "package.json",
       "schema/openapi.json",
       "schema/rules.schema.json",
+      "test/README.md",
+      "test/api-clients/reach_limit.go",
+      "test/api-clients/reach_limit.py",
     ]);
     // The page's is read in browsers alone.
-    const scripts = files().filter((file) => file.endsWith(".js") && !file.startsWith("dist/page/"));
+    const scripts = files().filter((file) => /^dist\/(?!page\/).*\.js$/.test(file));
     for (const script of scripts) expect(files()).toContain(`${script}.map`);
     const hasText = (name: string) =>
       "sourcesContent" in JSON.parse(readFileSync(join(installed(), name), "utf8"));
     expect(["dist/hono.js.map", "dist/cli.js.map"].map(hasText)).toEqual([true, false]);
+  });
+
+  it("has every page of the documentation, and no dead link", () => {
+    const pages = listPages(installed());
+    expect(pages).toEqual(listPages(ROOT));
+    expect(pages.flatMap((page) => findDeadLinks(installed(), page))).toEqual([]);
+  });
+
+  it("leaves out the secrets and packages of an example that has been run", async () => {
+    const local = [".dev.vars", ".env", ".wrangler/state/db", "node_modules/a/index.js", "package-lock.json"];
+    const { name, version, files } = JSON.parse(readFileSync(join(installed(), "package.json"), "utf8"));
+    const folder = projectOf("packed-example", {
+      "package.json": JSON.stringify({ name, version, files }),
+      ...Object.fromEntries(["README.md", ...local].map((file) => [`examples/plain/${file}`, "text"])),
+    });
+    const [packed] = JSON.parse((await run(folder, "npm", "pack", "--dry-run", "--json")).stdout);
+    expect(packed.files).toMatchObject([{ path: "examples/plain/README.md" }, { path: "package.json" }]);
+  });
+
+  it("has the version that the changelog describes first", () => {
+    const read = (file: string): string => readFileSync(join(installed(), file), "utf8");
+    expect(/^## (\d\S+)/m.exec(read("CHANGELOG.md"))?.[1]).toBe(JSON.parse(read("package.json")).version);
   });
 
   it("brings no other package with it, and passes on the licences of what is bundled", () => {
@@ -43,7 +73,7 @@ describe("the package", () => {
 
   it("imports nothing but itself, the platform's module, and for the command what Node has", () => {
     const imported = files()
-      .filter((file) => file.endsWith(".js"))
+      .filter((file) => file.startsWith("dist/") && file.endsWith(".js"))
       .flatMap((file) =>
         Array.from(
           readFileSync(join(installed(), file), "utf8").matchAll(/^(?:import|export) .*?"([^"]+)";$/gm),
