@@ -1,0 +1,85 @@
+/** Tests the built site in dist/: its links, its files for language models, and its pages in Chromium. */
+import assert from "node:assert/strict";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, it } from "node:test";
+import type { Browser, Page } from "playwright-core";
+import { findChromium, NO_CHROMIUM, startChromium } from "../loadtest/tools/chromium.ts";
+import { findDeadLinks, listPages } from "../scripts/markdown.ts";
+
+const DIST = join(import.meta.dirname, "dist");
+const BASE = process.env.DOCS_BASE ?? "/";
+const read = (file: string): string => readFileSync(join(DIST, file), "utf8");
+const HTML_FILES = readdirSync(DIST, { recursive: true, encoding: "utf8" }).filter(
+  (file) => file.endsWith(".html") && file !== "404.html",
+);
+const PAGE_COUNT = listPages(join(import.meta.dirname, "..")).length;
+
+it("every link, anchor and image exists", () => {
+  assert.ok(HTML_FILES.length >= PAGE_COUNT);
+  const dead = HTML_FILES.flatMap((file) =>
+    Array.from(read(file).matchAll(/<\w+ [^>]*?\b(?:href|src)="([^"]+)"/g), ([, target = ""]) => target)
+      .filter((target) => !/^[a-z]+:/.test(target))
+      .filter((target) => {
+        const { pathname, hash } = new URL(target, `http://site${BASE}${file}`);
+        const linked = pathname.replace(/\/$/, "/index.html").slice(BASE.length);
+        if (!existsSync(join(DIST, linked))) return true;
+        return hash !== "" && !read(linked).includes(`id="${decodeURIComponent(hash.slice(1))}"`);
+      })
+      .map((target) => `${file}: ${target}`),
+  );
+  assert.deepEqual(dead, []);
+});
+
+it("llms.txt lists every page, and its links and those of llms-full.txt work", () => {
+  assert.equal(new Set(read("llms.txt").match(/(?<=^- \[.*\]\()[^)]+/gm)).size, PAGE_COUNT);
+  assert.deepEqual([...findDeadLinks(DIST, "llms.txt"), ...findDeadLinks(DIST, "llms-full.txt")], []);
+});
+
+const chromium = findChromium(process.env);
+
+describe("in Chromium", { skip: chromium === undefined && `SKIPPED: ${NO_CHROMIUM}` }, () => {
+  let browser: Browser;
+  before(async () => {
+    browser = await startChromium(chromium ?? "");
+  });
+  after(() => browser?.close());
+
+  /** Opens a tab that gets all of its requests from dist/. */
+  async function openTab(width: number, javaScriptEnabled: boolean): Promise<Page> {
+    const page = await browser.newPage({ viewport: { width, height: 800 }, javaScriptEnabled });
+    page.setDefaultTimeout(120_000);
+    await page.route("**", (route) => {
+      const { host, pathname } = new URL(route.request().url());
+      const path = join(DIST, pathname.replace(/\/$/, "/index.html").slice(BASE.length));
+      return host === "localhost" && existsSync(path) ? route.fulfill({ path }) : route.abort();
+    });
+    return page;
+  }
+
+  for (const width of [1280, 390])
+    it(`the search leads to a page at a width of ${width} pixels`, async () => {
+      const page = await openTab(width, true);
+      const problems: string[] = [];
+      page.on("pageerror", (error) => problems.push(error.message));
+      page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
+      await page.goto(`http://localhost${BASE}`);
+      await page.waitForFunction('document.querySelector("#app").__vue_app__ !== undefined');
+      await page.getByRole("button", { name: "Search" }).click();
+      await page.getByRole("searchbox").fill("brute force");
+      await page.locator('.results a[href*="guides/login"]').first().click();
+      await page.getByRole("heading", { level: 1, name: /login/i }).waitFor();
+      await page.close();
+      assert.deepEqual(problems, []);
+    });
+
+  it("no page is wider than a phone's screen", async () => {
+    const page = await openTab(390, false);
+    const tooWide: string[] = [];
+    for (const file of HTML_FILES) {
+      await page.goto(`http://localhost${BASE}${file}`);
+      if (await page.evaluate("document.documentElement.scrollWidth > 390")) tooWide.push(file);
+    }
+    assert.deepEqual(tooWide, []);
+  });
+});
