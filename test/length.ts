@@ -29,8 +29,6 @@ export const LONG_FILES = [
   "package/{rule-edits,rule-ids}",
   // Compiles and runs a program for each release, and the mistakes that the types catch.
   "package/{released-programs,limiter-types}",
-  // Compiles and runs a program for each release.
-  "package/released-programs",
   // Compiles and starts every code sample of the documentation.
   "package/samples",
   // Further examples and recipes.
