@@ -1,5 +1,6 @@
-"""Steers the requests of Schemathesis past the first 404, and keeps them short."""
+"""Steers the requests of Schemathesis past the first 404, keeps them short, and records them."""
 
+import json
 import zlib
 
 import schemathesis
@@ -33,3 +34,11 @@ def adjust(value):
 def before_call(ctx, case, kwargs):
     for part in (case.body, case.query, case.path_parameters):
         adjust(part)
+
+
+@schemathesis.hook
+def after_call(ctx, case, response):
+    request = response.request
+    call = {"route": case.operation.label, "status": response.status_code, "request": f"{request.path_url} {request.body!r}"}
+    with open("calls.jsonl", "a") as file:
+        print(json.dumps(call), file=file)

@@ -1,6 +1,7 @@
 /** `npm run api-clients`: tests the HTTP API from Python and Go, against a local cluster that this script starts. */
 import assert from "node:assert/strict";
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fail, getErrorMessage, parseOptions, runCli } from "../../cli/terminal/run.ts";
@@ -117,10 +118,32 @@ const PARTS: Readonly<Record<string, Part>> = {
           PYTHONHASHSEED: "0",
         });
         console.log(report.slice(report.search(/^=+ SUMMARY/m)).trim());
+        checkCalls(readFileSync(join(folder, "calls.jsonl"), "utf8"));
       };
     },
   },
 };
+
+/** A run that got only errors would have compared no result with the document. */
+function checkCalls(log: string): void {
+  const calls = log
+    .trim()
+    .split("\n")
+    .map((line): { route: string; status: number; request: string } => JSON.parse(line));
+  const succeeded = calls.filter(({ status }) => status === 200);
+  const routes = new Set(succeeded.map(({ route }) => route));
+  assert.deepEqual(
+    [...new Set(calls.map(({ route }) => route))].filter((route) => !routes.has(route)),
+    [],
+    "a route never responded with 200",
+  );
+  const digest = createHash("sha256")
+    .update(JSON.stringify(calls.map(({ request }) => request)))
+    .digest("hex");
+  console.log(
+    `${calls.length} requests, ${succeeded.length} with status 200; their digest is ${digest.slice(0, 12)} in every run`,
+  );
+}
 
 /** Each part gets a new cluster, so that it starts with empty counters. */
 async function withCluster(test: (api: Variables) => Promise<void>): Promise<void> {
