@@ -15,6 +15,8 @@ export const LONG_FILES = [
   "cluster/{accuracy,scenarios}",
   // Both wait for usage to reach the collectors.
   "cluster/{openapi,operator-commands}",
+  // Builds the latest release.
+  "cluster/released-api",
   // Each `peek`, `reset` and queue batch takes up to a second.
   "cluster/create-limiter",
   // Runs for 90 s in real time.

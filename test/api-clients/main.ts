@@ -151,7 +151,8 @@ async function withCluster(test: (api: Variables) => Promise<void>): Promise<voi
   const cluster = await startCluster({
     ...{ rules: RULES, pops: ["LHR"], distance: 0, vars: { COUNT_TOKEN, COUNT_TOKEN_RULES: "mail" } },
     // The API turns an unexpected error into a 503, and logs it.
-    onOutput: (line) => void (/"event":"([a-z]+-fault|plugin-failed)"|Uncaught/.test(line) && faults.push(line)),
+    onOutput: (line) =>
+      void (/"event":"([a-z]+-fault|plugin-failed)"|Uncaught/.test(line) && faults.push(line)),
   });
   try {
     const tokens = { ONECOUNT_TOKEN: COUNT_TOKEN, ADMIN_TOKEN: LOCAL_TOKEN };
