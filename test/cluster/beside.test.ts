@@ -111,7 +111,7 @@ describe("a request", () => {
     ["to another version of that Worker, from the new one", "new"],
     ...(before === undefined ? [] : older),
   ])("that comes back %s ends in 508", async (_how, name) => {
-    expect(await answerOf(name)).toEqual([508, expect.stringContaining("came back")]);
+    expect(await answerOf(name)).toEqual([508, expect.stringContaining("loop detected")]);
   });
 });
 

@@ -24,7 +24,7 @@ export interface LimitQuota<Name extends string = string> {
  * rejected the request, or else the rule with the least remaining quota.
  */
 export interface LimitResult<Name extends string = string> extends LimitQuota<Name> {
-  /** True if the request is allowed. After `reset`, `refund` and `block`: true if the key's next request would be allowed. */
+  /** True if the request is allowed. After `reset` and `block`: true if the key's next request would be allowed. After `refund`: true. */
   readonly success: boolean;
   /** The number of seconds until a retry may succeed. It is 0 if the request is allowed, or if waiting does not help. */
   readonly retryAfter: number;

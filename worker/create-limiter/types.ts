@@ -237,7 +237,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    * Bans a key for a duration or a number of seconds, up to 30 days. A longer ban stays in place unless you pass `replace`.
    *
    * @example
-   * if (response.status === 429) await limiter.block("provider", "openai", Number(response.headers.get("Retry-After")));
+   * await limiter.block("api", user.id, "1h");
    */
   block<Name extends keyof Plans & string>(
     rule: Name,
