@@ -19,7 +19,7 @@ import { API_HEADERS, PAGE_HEADERS, PREFLIGHT_HEADERS } from "./page-headers.ts"
  */
 const hasDashboard = (env: Env): env is Env & Required<Pick<Env, "ASSETS">> =>
   env.ASSETS !== undefined &&
-  [env.ADMIN_TOKEN, env.VIEW_TOKEN].some(
+  [env.ADMIN_TOKEN, env.ADMIN_TOKEN_NEXT, env.VIEW_TOKEN, env.VIEW_TOKEN_NEXT].some(
     (token) => normalizeToken(token) !== undefined || isSecretBinding(token),
   ) &&
   getApiPrefix(env) !== "";
