@@ -56,9 +56,9 @@ const CITIES = [
 ] as const;
 
 const STEPS = [
-  ["Counted locally", "Quiet clients wait for nothing."],
-  ["Claimed", "One owner counts for all locations."],
-  ["One count, one block", "Ten are admitted, and no more."],
+  ["Counted locally", "No network call, no added latency."],
+  ["Counted centrally", "One counter for all locations."],
+  ["Rejected everywhere", "The limit of 10 holds worldwide."],
 ] as const;
 
 function buildMap(): { readonly land: string; readonly places: readonly MapMarker[] } {
