@@ -1,0 +1,183 @@
+/** `onecount init` with a real Wrangler: verification, Durable Objects in their own Worker, and removal. */
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { parse } from "jsonc-parser";
+import { describe, expect, inject, it } from "vitest";
+import { isFull } from "../length.ts";
+import { takeSnapshot } from "../unit/init/snapshot.ts";
+import { tsc } from "./compile.ts";
+import { blocksOf, readManual } from "./manual.ts";
+import { bin, changed, dev, onecount, projectOf, ROOT, run, statusesOf } from "./tools.ts";
+
+const SHOP = { name: "shop", main: "index.js", compatibility_date: "2026-01-01" };
+const HELLO = 'export default { fetch: () => new Response("hello") };\n';
+const LIMITED = [200, 200, 200, 200, 200, 429, 429];
+
+const createProject = (name: string, settings: object = {}, files: Record<string, string> = {}): string =>
+  projectOf(`adoption/${name}`, {
+    "wrangler.jsonc": JSON.stringify({ ...SHOP, ...settings }, undefined, 2),
+    "index.js": HELLO,
+    ...files,
+  });
+
+/** Runs `init`, and makes the windows so long that the machine's speed does not matter. */
+async function adopt(folder: string, ...args: string[]): Promise<void> {
+  expect(await onecount(folder, "init", "--no-verify", ...args)).toMatchObject({ code: 0 });
+  changed(join(folder, "wrangler.jsonc"), '"1m"', '"1h"');
+}
+
+async function withDev<T>(folder: string, flags: string[], use: (url: string) => Promise<T>): Promise<T> {
+  const site = await dev(
+    folder,
+    "env",
+    `WRANGLER_REGISTRY_PATH=${join(folder, "registry")}`,
+    bin("wrangler"),
+    "dev",
+    ...flags,
+  );
+  return use(site.url).finally(site.stop);
+}
+
+it("the packed manifest has no script that runs on installation, and the repository's keeps `prepare`", async () => {
+  const read = (folder: string) => JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+  const packed = read(join(inject("projects"), "node_modules/onecount"));
+  expect(Object.keys(packed.scripts).filter((name) => /install|prepare/.test(name))).toEqual([]);
+  expect(read(ROOT).scripts.prepare).toBe("node scripts/prepare.js");
+  expect(await onecount(inject("projects"), "--version")).toEqual({
+    code: 0,
+    stdout: `${packed.version}\n`,
+    stderr: "",
+  });
+});
+
+describe("verification", () => {
+  it("undoes changes that break the build, byte for byte", async () => {
+    const settings = { alias: { "onecount/core": "./empty.js" }, build: { command: "touch built" } };
+    const folder = createProject("broken", settings, {
+      "empty.js": "export {};",
+      ".dev.vars": "\ufeffA=1\r\n",
+    });
+    const before = takeSnapshot(folder);
+    const stderr = expect.stringMatching(/broke the build.*No matching export/s);
+    expect(await onecount(folder, "init")).toMatchObject({ code: 1, stderr });
+    expect(takeSnapshot(folder)).toEqual(before);
+  });
+
+  it.runIf(isFull)("keeps the changes, and says so, if the project needs its own build", async () => {
+    const folder = createProject("virtual", {}, { "index.js": `import "virtual:routes";\n${HELLO}` });
+    const stdout = expect.stringMatching(/not verified.*virtual:routes/);
+    expect(await onecount(folder, "init")).toMatchObject({ code: 0, stdout });
+  });
+
+  it.runIf(isFull)(
+    "bundles a project whose assets are not built yet, and leaves no files of its own",
+    async () => {
+      const folder = createProject("unbuilt", { assets: { directory: "dist" } });
+      expect(await onecount(folder, "init")).toMatchObject({
+        code: 0,
+        stdout: expect.stringContaining("Verified:"),
+      });
+      expect(existsSync(join(folder, ".wrangler"))).toBe(false);
+    },
+  );
+});
+
+it.runIf(isFull)("a rule on a real path changes no response until it is enforced", async () => {
+  const folder = createProject("shadow");
+  await adopt(folder, "--path", "/v1/*");
+  const config = join(folder, "wrangler.jsonc");
+  changed(config, '"limit": 100', '"limit": 5, "threshold": 1');
+  await withDev(folder, [], async (url) => {
+    expect(await statusesOf(7, `${url}/v1/a`)).toEqual(Array(7).fill(200));
+    const response = await fetch(`${url}/v1/a`);
+    expect([...response.headers.keys()].filter((name) => /rate|retry|onecount/.test(name))).toEqual([]);
+    expect(await response.text()).toBe("hello");
+  });
+  changed(config, '"shadow"', '"enforce"');
+  expect((await withDev(folder, [], (url) => statusesOf(7, `${url}/v1/a`))).at(-1)).toBe(429);
+});
+
+it.runIf(isFull)(
+  "a class that is also exported by name is limited, and keeps its other handlers",
+  async () => {
+    const code = `import { WorkerEntrypoint } from "cloudflare:workers";
+let ticks = 0;
+export class Api extends WorkerEntrypoint {
+  fetch() { return new Response(String(ticks)); }
+  scheduled() { ticks += 1; }
+}
+export default Api;
+`;
+    const folder = createProject("class", {}, { "index.js": code });
+    await adopt(folder);
+    await withDev(folder, [], async (url) => {
+      expect(await statusesOf(1, `${url}/cdn-cgi/handler/scheduled`)).toEqual([200]);
+      expect(await (await fetch(url)).text()).toBe("1");
+      expect(await statusesOf(7, `${url}/onecount-demo`)).toEqual(LIMITED);
+    });
+  },
+);
+
+it.runIf(isFull)("code that calls the handler with a plain Request still compiles", async () => {
+  const compilerOptions = {
+    ...{ strict: true, noEmit: true, skipLibCheck: true, module: "esnext", moduleResolution: "bundler" },
+    ...{ lib: ["esnext"], types: ["@cloudflare/workers-types"] },
+  };
+  const folder = createProject(
+    "typed",
+    { main: "main.ts" },
+    {
+      "main.ts":
+        "export default { fetch: async (request: Request, _env: unknown, _ctx: ExecutionContext) => new Response(request.url) };\n",
+      "use.ts":
+        'import worker from "./main";\nexport const call = (request: Request, ctx: ExecutionContext) => worker.fetch(request, {}, ctx);\n',
+      "tsconfig.json": JSON.stringify({ compilerOptions }),
+    },
+  );
+  await adopt(folder);
+  expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
+});
+
+it.runIf(isFull)(
+  "with --separate-objects the Worker is smaller, and the other Worker keeps the counters",
+  async () => {
+    const [separate, single] = [createProject("separate"), createProject("single")];
+    await adopt(separate, "--separate-objects");
+    await adopt(single);
+    const flags = ["-c", "wrangler.jsonc", "-c", "limiter-objects/wrangler.jsonc"];
+    expect(await withDev(separate, flags, (url) => statusesOf(7, `${url}/onecount-demo`))).toEqual(LIMITED);
+    // A new isolate has no local counters, so only the Durable Object can reject this request.
+    expect(await withDev(separate, flags, (url) => statusesOf(1, `${url}/onecount-demo`))).toEqual([429]);
+    const measure = async (folder: string): Promise<number> => {
+      expect(await run(folder, bin("wrangler"), "deploy", "--dry-run", "--outdir", "out")).toMatchObject({
+        code: 0,
+      });
+      return statSync(join(folder, "out/index.js")).size;
+    };
+    expect(await measure(separate)).toBeLessThan(0.9 * (await measure(single)));
+  },
+);
+
+it.runIf(isFull).each([
+  ["exports", {}],
+  ["migrations", { migrations: [] }],
+])("the removal guide leads back to an unlimited Worker, with `%s`", async (field, settings) => {
+  const page = readManual("docs/guides/removing.md");
+  const folder = createProject(`removed-${field}`, settings);
+  await adopt(folder);
+  const requestDemo = () => withDev(folder, [], (url) => statusesOf(7, `${url}/onecount-demo`));
+  expect(await requestDemo()).toEqual(LIMITED);
+
+  const file = join(folder, "wrangler.jsonc");
+  const { vars: _vars, ...config } = parse(readFileSync(file, "utf8"));
+  const [code] = blocksOf(page, "1. Remove the code");
+  const [withExports, migration] = blocksOf(page, "3. Delete the class");
+  const deletion =
+    field === "exports"
+      ? parse(`{${withExports?.code}}`)
+      : { migrations: [...config.migrations, parse(migration?.code ?? "")] };
+  writeFileSync(join(folder, "index.js"), code?.code ?? "");
+  writeFileSync(file, JSON.stringify({ ...config, ...deletion }));
+  expect(await run(folder, bin("wrangler"), "deploy", "--dry-run")).toMatchObject({ code: 0, stderr: "" });
+  expect(await requestDemo()).toEqual(Array(7).fill(200));
+});
