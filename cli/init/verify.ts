@@ -41,8 +41,9 @@ export function writeAndVerify({ folder, configs, changes }: InitPlan): string {
     throw error;
   }
   if (after.length === 0) return "Verified: Wrangler bundles the Worker.";
-  // Some projects need their own build, for example for virtual modules. Only new errors are due to the changes.
-  const added = after.filter((error) => !before.some((old) => summarize(old) === summarize(error)));
+  // Some projects need their own build, for example for virtual modules. Their errors say nothing about the
+  // changes, unless they name this package.
+  const added = after.filter((error) => before.length === 0 || /["/]onecount["/]/.test(summarize(error)));
   if (added.length === 0)
     return `The result was not verified, because Wrangler could not bundle this project before the changes either (${summarize(after[0] ?? "")}). Run your own build.`;
   undo();
@@ -52,7 +53,7 @@ export function writeAndVerify({ folder, configs, changes }: InitPlan): string {
   );
 }
 
-/** The first line of an error has no line numbers, which the changes would shift. */
+/** The rest of an error is a code excerpt. */
 const summarize = (error: string): string => error.split("\n", 1)[0] ?? "";
 
 /** Bundles each main module of a configuration. Returns Wrangler's errors. */
