@@ -33,6 +33,8 @@ export const LONG_FILES = [
   "package/{released-programs,limiter-types}",
   // Compiles and starts every code sample of the documentation.
   "package/samples",
+  // Downloads pnpm, Yarn and Bun.
+  "package/package-managers",
   // Further examples and recipes.
   "package/{guides,nightly-job,testing}",
 ].map((names) => `test/${names}.test.ts`);

@@ -41,7 +41,8 @@ export interface NewProject {
   readonly entry: FileChange;
 }
 
-const PROJECT_FILE = /\.(?:[cm]?[jt]sx?|html|py|rs|go|vue|svelte|astro)$/;
+/** Hidden files, such as Yarn's .pnp.cjs, belong to tools. */
+const PROJECT_FILE = /^[^.].*\.(?:[cm]?[jt]sx?|html|py|rs|go|vue|svelte|astro)$/;
 
 /** Plans a Worker in the current folder. Refuses if the folder holds a project that is not a Worker yet. */
 export function scaffoldProject(use: PackageUse, features: WranglerFeatures): NewProject {
