@@ -12,7 +12,7 @@ const TOOLS = ["pnpm@12.30.1", "@yarnpkg/cli-dist@4.19.0", "bun@1.5.0"];
 const TIMEOUT_MS = 900_000;
 
 const folder = mkdtempSync(join(tmpdir(), "onecount-managers-"));
-const repository = join(folder, "repository");
+const repository = join(folder, "onecount.git");
 const gitUrl = `git+file://${repository}`;
 /** The folders with the tools' binaries. Empty if they could not be installed. */
 let binaries: readonly string[] = [];
