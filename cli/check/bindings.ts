@@ -3,7 +3,7 @@
  * bindings to them.
  */
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
-import { EXPORTS_WRANGLER, isAtLeast, MIN_WRANGLER } from "../terminal/wrangler-version.ts";
+import { EXPORTS_WRANGLER, isAtLeast } from "../terminal/wrangler-version.ts";
 import type { Addition } from "./additions.ts";
 import type { CodeAnalysis } from "./bundled.ts";
 import type { ObjectBinding, Scope } from "./worker-config.ts";
@@ -60,9 +60,6 @@ export function findBindingProblems(
   if (isOldWrangler && needed.size > 0 && scope.declared.by.join() === "exports")
     return [buildOldWranglerProblem(scope, wrangler)];
   return [
-    ...(wrangler === undefined || isAtLeast(wrangler, MIN_WRANGLER)
-      ? []
-      : [buildUnsupportedWranglerProblem(wrangler)]),
     ...findMigrationProblems(scope),
     ...own.flatMap(({ binding, name, wanted }) => findClassProblems(binding, name, wanted)),
     ...findDeclarationProblems(scope, [...needed], needsMigrations),
@@ -143,13 +140,6 @@ function nextTag(tags: readonly unknown[]): string {
   while (tags.includes(`v${number}`)) number += 1;
   return `v${number}`;
 }
-
-const buildUnsupportedWranglerProblem = (wrangler: string): BindingProblem => ({
-  binding: "KEY_OWNER",
-  message: `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${wrangler} is installed. Its runtime cannot reach the Durable Objects`,
-  at: [],
-  additions: [],
-});
 
 const buildOldWranglerProblem = ({ exportsAt }: Scope, wrangler: string): BindingProblem => ({
   binding: "exports",

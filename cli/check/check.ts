@@ -30,6 +30,7 @@ import {
   findAssetsOnlyWarnings,
   findCodeWarnings,
   findCustomDomainWarnings,
+  findOldWranglerWarnings,
   findUnlimitedWarnings,
   findUnrunnableWarnings,
 } from "./unlimited.ts";
@@ -203,6 +204,7 @@ export function checkSource(source: Source, options: CheckOptions = {}): CheckRe
         ...findUnusedVariableWarnings(code.sourceRules, scopes?.checked ?? []),
         ...plugins.findProjectWarnings(scopes?.checked ?? []),
         ...findUnrunnableWarnings(source, scopes?.checked ?? [], code),
+        ...(scopes === undefined ? [] : findOldWranglerWarnings(options.wrangler)),
         ...related.warnings,
         ...findExposedObjectWarnings(scopes?.checked ?? [], code),
         ...findProxyWarnings(scopes?.checked ?? []),

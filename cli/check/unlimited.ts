@@ -7,6 +7,7 @@ import { dirname } from "node:path";
 import { quote } from "../../shared/quote.ts";
 import { recognizeHandler } from "../init/handler.ts";
 import { readManifest } from "../terminal/manifest.ts";
+import { isAtLeast, MIN_WRANGLER } from "../terminal/wrangler-version.ts";
 import { VITE_PLUGIN } from "./assets.ts";
 import { canReachOwner } from "./bindings.ts";
 import type { CodeAnalysis } from "./bundled.ts";
@@ -72,11 +73,18 @@ export const findAssetsOnlyWarnings = (scopes: readonly Scope[]): readonly Warni
       at: assets?.at ?? [],
     }));
 
+/** A deployed Worker runs on Cloudflare's runtime, so only local development and tests are affected. */
+export function findOldWranglerWarnings(wrangler: string | undefined): readonly Warning[] {
+  if (wrangler === undefined || isAtLeast(wrangler, MIN_WRANGLER)) return [];
+  const text = `Onecount needs Wrangler ${MIN_WRANGLER} or later, and ${wrangler} is installed. Its local runtime may be unable to reach the Durable Objects`;
+  return [{ kind: UNLIMITED, rule: "RULES", field: "", text, at: [] }];
+}
+
 /** Warns about projects in which the limiter cannot start, or never receives a request. */
 export function findUnrunnableWarnings(
   { file, config }: Source,
   scopes: readonly Scope[],
-  { usesPackage, modules = [] }: CodeAnalysis,
+  { usesPackage, forwards, modules = [] }: CodeAnalysis,
 ): readonly Warning[] {
   const warn = (field: string, text: string): readonly Warning[] => [
     { kind: UNLIMITED, rule: "RULES", field: "", text, at: [field] },
@@ -88,7 +96,18 @@ export function findUnrunnableWarnings(
       "pages_build_output_dir",
       "nothing is rate limited, because a Pages project cannot define Durable Objects",
     );
-  if (usesPackage !== true || main === undefined) return [];
+  if (main === undefined) return [];
+  // A Worker that has the class itself gets an error for not exporting it.
+  const hasOtherObjects = scopes.some(({ objects }) =>
+    objects.some(({ name, scriptName }) => name === "KEY_OWNER" && scriptName !== undefined),
+  );
+  if (usesPackage !== true)
+    return hasOtherObjects && forwards !== true
+      ? warn(
+          "main",
+          "no module of this Worker imports Onecount, so nothing is rate limited unless a dependency applies the rules",
+        )
+      : [];
   if (scopes.some(({ isBundled }) => !isBundled) && !(VITE_PLUGIN in readManifest(folder).packages))
     return warn(
       "no_bundle",

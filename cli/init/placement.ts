@@ -118,9 +118,10 @@ export function requireDeclaredClasses({ file, config }: Source): void {
   }
 }
 
-/** Variables that the limiter reads only for an optional part, which `init` does not add. */
-const OPTIONAL_VARIABLE = /^(?:ORIGIN|ASSETS|ANALYTICS|ADMIN_TOKEN|VIEW_TOKEN|API_PREFIX|KEY_SECRET)$/;
-const LIMITER_VARIABLES = Object.keys(VARIABLE_TABLE).filter((name) => !OPTIONAL_VARIABLE.test(name));
+/** Variables that only an optional part of the limiter reads, or that mean the same to an application. */
+const HARMLESS_VARIABLE =
+  /^(?:ORIGIN|ASSETS|ANALYTICS|ADMIN_TOKEN|VIEW_TOKEN|API_PREFIX|KEY_SECRET|CORS_ORIGINS|TRUSTED_PROXIES)$/;
+const LIMITER_VARIABLES = Object.keys(VARIABLE_TABLE).filter((name) => !HARMLESS_VARIABLE.test(name));
 const WRITTEN_VARIABLES: readonly string[] = ["RULES", "RULE_IDS", "HEADERS", "KEY_OWNER"];
 
 /** Whether the Worker's code reads a variable of this name. */

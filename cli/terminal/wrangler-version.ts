@@ -1,7 +1,7 @@
 /** The versions of Wrangler that Onecount needs, and the versions that a project has. */
 import { findInstalledPackage, readManifest } from "./manifest.ts";
 
-/** The first version whose runtime has `getByName`, which the limiter uses to reach its Durable Objects. */
+/** The oldest version on which the limiter is known to run. It needs `getByName`, which older runtimes lack. */
 export const MIN_WRANGLER = "4.33";
 
 /** The first version that supports `exports`. On Node 20, only older versions run. */

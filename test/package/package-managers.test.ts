@@ -69,7 +69,10 @@ const MANAGERS = {
   yarn: {
     cli: "yarn onecount",
     fromTarball: (file: string) => `yarn add onecount@file:${file}`,
-    fromGit: `echo 'approvedGitRepositories: ["**"]' > .yarnrc.yml; yarn add onecount@${gitUrl}`,
+    // Yarn rejects file: URLs, so git maps a made-up URL to the folder.
+    fromGit: `echo 'approvedGitRepositories: ["**"]' > .yarnrc.yml
+      export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://${folder}/.insteadOf GIT_CONFIG_VALUE_0=https://git.invalid/team/
+      yarn add onecount@git+https://git.invalid/team/onecount.git`,
   },
   bun: {
     cli: "bun run onecount",

@@ -114,10 +114,10 @@ describe("check warns about", () => {
     expectGap("routeAgentRequest lets any client connect");
   });
 
-  it("a Wrangler that is too old, as an error", async () => {
+  it("a Wrangler that is too old", async () => {
     await adopt({ migrations: [] });
     write({ "node_modules/wrangler/package.json": { version: "4.20.0" } });
-    expect(check()).toMatchObject({ status: 1, stderr: expect.stringContaining("needs Wrangler 4.33") });
+    expectGap("needs Wrangler 4.33");
   });
 });
 
@@ -222,6 +222,12 @@ describe("--separate-objects", () => {
     expect(check({}, "limiter-objects/wrangler.json", "--strict")).toMatchObject({ status: 0 });
     const again = await init();
     expect(again.stdout).toMatch(/^Nothing to change.*-c limiter-objects\/wrangler\.json`/s);
+  });
+
+  it("is not all right once the handler is unwrapped", async () => {
+    await adopt({}, {}, "--separate-objects");
+    write({ "index.js": HELLO });
+    expectGap("no module of this Worker imports Onecount");
   });
 
   it("is checked together with the site", async () => {
