@@ -3,6 +3,7 @@ import { describeShortToken } from "../../shared/keys/weak-secrets.ts";
 import { quote } from "../../shared/quote.ts";
 import { parseTrustedProxies } from "../../shared/request/proxies.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { API_TOKEN_NAMES, type ApiTokenName } from "../../shared/rules/variable-table.ts";
 import { parseBoolean } from "../../shared/rules/variables.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { coversAllPaths } from "./assets.ts";
@@ -21,8 +22,7 @@ export const getDeployNotes = (
     : [formatKeySecretNote(checked.some(({ vars }) => vars.KEY_SECRET !== undefined))]),
   ...new Set(
     checked.flatMap(({ vars }) => [
-      ...getTokenNotes(vars.ADMIN_TOKEN, "ADMIN_TOKEN"),
-      ...getTokenNotes(vars.VIEW_TOKEN, "VIEW_TOKEN"),
+      ...API_TOKEN_NAMES.flatMap((name) => getTokenNotes(vars[name], name)),
       ...(vars.WARN_SECRET === undefined ? [] : [WARN_SECRET_NOTE]),
       ...(parseTrustedProxies(vars.TRUSTED_PROXIES).proxies?.secrets.length ? [PROXY_SECRET_NOTE] : []),
     ]),
@@ -78,7 +78,7 @@ const formatKeySecretNote = (isInFile: boolean): string =>
     : "KEY_SECRET is a secret, so it cannot be checked here. Make sure that it is set. Without it, client keys are hashed with a public default (wrangler secret put KEY_SECRET)";
 
 /** Checks only a token in `vars`. A secret is not visible here, so the Worker checks it at run time. */
-function getTokenNotes(token: unknown, name: "ADMIN_TOKEN" | "VIEW_TOKEN"): readonly string[] {
+function getTokenNotes(token: unknown, name: ApiTokenName): readonly string[] {
   if (token === undefined) return [];
   const inFile = `${name} is in the file as plain text. Make it a secret (wrangler secret put ${name})`;
   return [inFile, describeShortToken(token, name)].filter((note) => note !== undefined);

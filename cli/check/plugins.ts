@@ -26,6 +26,8 @@ const INCLUDED_IN: Readonly<
 const VARIABLES: Readonly<Record<string, PluginName>> = {
   ADMIN_TOKEN: "api",
   VIEW_TOKEN: "api",
+  COUNT_TOKEN: "api",
+  COUNT_TOKEN_RULES: "api",
   API_PREFIX: "api",
   ANALYTICS: "metrics",
   DENIED_DETAILS: "metrics",

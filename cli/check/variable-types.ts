@@ -10,7 +10,7 @@ import {
   SERVICE,
   type VariableKind,
 } from "../../shared/rules/variable-kinds.ts";
-import { VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
+import { API_VARIABLES, VARIABLE_TABLE } from "../../shared/rules/variable-table.ts";
 import type { CodeAnalysis } from "./bundled.ts";
 import { SECRETS_STORE } from "./other-bindings.ts";
 import type { Scope } from "./worker-config.ts";
@@ -50,7 +50,7 @@ export function findTypeProblems(
 /** A host Worker may use a name for its own purposes, unless the part of the package that reads it is in use. */
 function isRead(name: string, { forwards, hasApi }: CodeAnalysis): boolean {
   if (name === "ORIGIN" || name === "ASSETS") return forwards === true;
-  return hasApi !== false || !["ADMIN_TOKEN", "VIEW_TOKEN", "API_PREFIX"].includes(name);
+  return hasApi !== false || !API_VARIABLES.includes(name);
 }
 
 export const isInSecretsStore = ({ bindings }: Scope, variable: string): boolean =>
