@@ -118,6 +118,29 @@ export default Api;
   },
 );
 
+it.runIf(isFull)(
+  'the types are found with the old moduleResolution "node", which ignores `exports`',
+  async () => {
+    const compilerOptions = {
+      ...{ strict: true, noEmit: true, skipLibCheck: true, module: "es2022", lib: ["es2022"] },
+      ...{ moduleResolution: "node", ignoreDeprecations: "6.0", types: ["@cloudflare/workers-types"] },
+    };
+    const folder = createProject(
+      "old-resolution",
+      { main: "main.ts" },
+      {
+        "main.ts": HELLO,
+        "others.ts":
+          'export { withRateLimit } from "onecount";\nexport { rateLimit } from "onecount/core/itty";\n',
+        "tsconfig.json": JSON.stringify({ compilerOptions }),
+      },
+    );
+    await adopt(folder);
+    const compiler = join(ROOT, "node_modules/typescript-api/bin/tsc");
+    expect(await run(folder, process.execPath, compiler)).toMatchObject({ code: 0, stdout: "" });
+  },
+);
+
 it.runIf(isFull)("code that calls the handler with a plain Request still compiles", async () => {
   const compilerOptions = {
     ...{ strict: true, noEmit: true, skipLibCheck: true, module: "esnext", moduleResolution: "bundler" },
