@@ -31,7 +31,11 @@ export function writeAndVerify({ folder, configs, changes }: InitPlan): string {
       `the package onecount is not installed in ${resolve(folder)}, so the Worker could not import it`,
       "Add it to that project's dependencies, and run init again.",
     );
-  const before = configs.filter(isFile).flatMap((file) => bundleWorker(wrangler, file));
+  const bundledBefore = (file: string): boolean =>
+    isFile(file) &&
+    listMainModules(readSource(file).config).length > 0 &&
+    bundleWorker(wrangler, file).length === 0;
+  const hasBaseline = configs.some(bundledBefore);
   const undo = writeChanges(changes);
   let after: readonly string[];
   try {
@@ -41,11 +45,11 @@ export function writeAndVerify({ folder, configs, changes }: InitPlan): string {
     throw error;
   }
   if (after.length === 0) return "Verified: Wrangler bundles the Worker.";
-  // Some projects need their own build, for example for virtual modules. Their errors say nothing about the
-  // changes, unless they name this package.
-  const added = after.filter((error) => before.length === 0 || /["/]onecount["/]/.test(summarize(error)));
+  // Some projects need their own build, for example for virtual modules. Unless the Worker bundled before,
+  // errors say nothing about the changes, except those that name this package.
+  const added = after.filter((error) => hasBaseline || /["/]onecount["/]/.test(summarize(error)));
   if (added.length === 0)
-    return `The result was not verified, because Wrangler could not bundle this project before the changes either (${summarize(after[0] ?? "")}). Run your own build.`;
+    return `The result was not verified, because Wrangler cannot bundle this project by itself (${summarize(after[0] ?? "")}). Run your own build.`;
   undo();
   return refuse(
     "the changes broke the build, so they were undone",

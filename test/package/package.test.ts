@@ -106,6 +106,10 @@ describe("the command", () => {
     ["no file", ["check"], "onecount: cannot read wrangler.toml: there is no such file\n"],
     ["an unknown option", ["check", "--frobnicate"], expect.stringContaining("--frobnicate")],
   ])("refuses %s in one line", async (_what, args, stderr) => {
-    expect(await onecount(inject("projects"), ...args)).toMatchObject({ code: 1, stdout: "", stderr });
+    expect(await onecount(projectOf("no-worker", { "notes.txt": "" }), ...args)).toMatchObject({
+      code: 1,
+      stdout: "",
+      stderr,
+    });
   });
 });
