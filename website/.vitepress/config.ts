@@ -5,6 +5,7 @@ import { defineConfig } from "vitepress";
 import { slugify } from "../../scripts/markdown.ts";
 import { writeLlmsFiles } from "../llms.ts";
 import { readSections, writePages } from "../pages.ts";
+import { labelTableCells } from "../tables.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const SOURCE = join(ROOT, "website/.pages");
@@ -30,6 +31,7 @@ export default defineConfig({
     // The pages are written for GitHub: its anchors apply, and braces are ordinary text.
     anchor: { slugify },
     attrs: { disable: true },
+    config: labelTableCells,
   },
   themeConfig: {
     logo: "/icon.svg",
@@ -48,7 +50,10 @@ export default defineConfig({
       })),
     })),
     outline: [2, 3],
-    search: { provider: "local", options: { detailedView: true } },
+    search: {
+      provider: "local",
+      options: { detailedView: true, miniSearch: { searchOptions: { combineWith: "AND" } } },
+    },
   },
   buildEnd({ outDir }) {
     // llms.txt links to the Markdown of each page.
