@@ -24,6 +24,7 @@ describe("the package", () => {
       "dist/LICENSES.txt",
       ...["cluster.json", "icon.svg", "index.html", "page.css"].map((file) => `dist/page/${file}`),
       "loadtest/README.md",
+      "loadtest/proposals/halves-labels.txt",
       "loadtest/proposals/labels.txt",
       "package.json",
       "schema/openapi.json",
