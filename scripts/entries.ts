@@ -14,6 +14,7 @@ export const ENTRIES = {
   core: "presets/core.ts",
   "core-hono": "presets/core-hono.ts",
   "core-itty": "presets/core-itty.ts",
+  adapters: "presets/adapters.ts",
   metrics: "plugins/metrics/index.ts",
   accuracy: "plugins/accuracy/index.ts",
   usage: "plugins/usage/index.ts",

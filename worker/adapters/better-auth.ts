@@ -1,0 +1,33 @@
+/** Gives a rule the shape of Better Auth's rate limit storage. */
+import type { OnecountLimiter, RulePlanNames } from "../create-limiter/types.ts";
+
+/** The value for `rateLimit.customStorage` in Better Auth 1.7. */
+export interface BetterAuthStorage {
+  /** Counts a request. Better Auth passes the limit as `max`, and the window in seconds. */
+  consume(
+    key: string,
+    rule: { readonly window: number; readonly max: number },
+  ): Promise<{ allowed: boolean; retryAfter: number | null }>;
+}
+
+/**
+ * Returns a storage that enforces Better Auth's rate limits worldwide. Better Auth's own settings decide each path's limit and window.
+ * The rule supplies all other fields, such as `on_failure`. It must be defined in code.
+ *
+ * @example
+ * const limiter = createLimiter({ rules: { auth: { limit: 100, window: "10s" } } });
+ * const auth = betterAuth({ rateLimit: { enabled: true, customStorage: createBetterAuthStorage(limiter, "auth") } });
+ */
+export function createBetterAuthStorage<Plans extends RulePlanNames>(
+  limiter: OnecountLimiter<Plans>,
+  rule: NoInfer<keyof Plans & string>,
+): BetterAuthStorage {
+  return {
+    async consume(key, { window, max }) {
+      // Better Auth's own storages accept any number, but a limit is an integer.
+      if (max === Number.POSITIVE_INFINITY) return { allowed: true, retryAfter: null };
+      const { success, retryAfter } = await limiter.limit(rule, key, { limit: Math.ceil(max), window });
+      return { allowed: success, retryAfter: retryAfter > 0 ? retryAfter : null };
+    },
+  };
+}

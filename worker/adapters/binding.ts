@@ -1,0 +1,53 @@
+/** Gives a rule the shape of Cloudflare's rate limiting binding. */
+import { createArgumentError } from "../create-limiter/error.ts";
+import type { OnecountLimiter, RulePlanNames } from "../create-limiter/types.ts";
+
+/** The argument of a binding's `limit`. */
+export interface RateLimitBindingOptions {
+  /** Identifies the client. */
+  readonly key: string;
+  /**
+   * The amount to add to the counter, 1 by default. As with Cloudflare's binding, the call is allowed while any quota remains, even if
+   * `delta` is larger.
+   */
+  readonly delta?: number | undefined;
+}
+
+/** An object that can replace Cloudflare's `RateLimit` binding. */
+export interface RateLimitBinding {
+  /**
+   * Counts a request and decides whether to allow it.
+   *
+   * @example
+   * const { success } = await binding.limit({ key: user.id });
+   */
+  limit(options: RateLimitBindingOptions): Promise<{ success: boolean }>;
+}
+
+/**
+ * Returns a replacement for Cloudflare's rate limiting binding that counts worldwide, under one of the limiter's rules. Pass it to any
+ * code that expects a `RateLimit`.
+ *
+ * @example
+ * const limiter = createLimiter({ rules: { api: { limit: 100, window: "1m" } } });
+ * const binding = createRateLimitBinding(limiter, "api");
+ * const { success } = await binding.limit({ key: user.id });
+ */
+export function createRateLimitBinding<Plans extends RulePlanNames>(
+  limiter: OnecountLimiter<Plans>,
+  rule: NoInfer<keyof Plans & string>,
+): RateLimitBinding {
+  return {
+    async limit({ key = "", delta = 1 }) {
+      if (!(Number.isFinite(delta) && delta >= 1))
+        throw createArgumentError("delta", "a number of at least 1", delta);
+      let cost = Math.trunc(delta);
+      for (;;) {
+        const { success, remaining } = await limiter.limit(rule, key, { cost });
+        if (success || remaining === 0 || remaining >= cost) return { success };
+        // A limiter rejects a cost that does not fit, but the binding allows it. So the call takes all remaining quota instead.
+        cost = remaining;
+      }
+    },
+  };
+}
