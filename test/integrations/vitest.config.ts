@@ -1,0 +1,16 @@
+/** `npm run integrations`. These tests need a package registry, so `npm test` does not run them. */
+import { fileURLToPath } from "node:url";
+import { defineConfig } from "vitest/config";
+
+export default defineConfig({
+  root: fileURLToPath(new URL("../..", import.meta.url)),
+  test: {
+    include: ["test/integrations/*.test.ts"],
+    globalSetup: ["test/integrations/setup.ts"],
+    setupFiles: ["test/connections.ts"],
+    experimental: { viteModuleRunner: false, nodeLoader: false },
+    env: { X_LOCAL_EXPLORER: "false", X_LOCAL_OBSERVABILITY: "false" },
+    silent: "passed-only",
+    testTimeout: 180_000,
+  },
+});
