@@ -15,7 +15,7 @@ import { filesIn } from "./files.ts";
 
 const EXAMPLE = join(ROOT, "examples/chat");
 /** The classes by their bindings. */
-const CLASSES = { PERSON: "ChatPerson", KEY_OWNER: "KeyOwner", REGION_HUB: "RegionHub" };
+const CLASSES = { PERSON: "ChatPerson", KEY_OWNER: "KeyOwner" };
 
 export interface ChatOptions {
   /** Port of the first POP; the others follow. 0, the default: any free ports. */
@@ -73,13 +73,14 @@ export async function startChat(options: ChatOptions = {}): Promise<Chat> {
   }
 }
 
-const entryOf = (name: "core" | "pop"): string => join(ROOT, "loadtest/chat/workerd", `${name}.ts`);
+const entryOf = (name: "core" | "pop" | "onecount"): string =>
+  join(ROOT, "loadtest/chat/workerd", `${name}.ts`);
 
 /** The example, and the package that it imports: its source, so that nothing has to be packed. */
 const ALIASES = {
   example: join(EXAMPLE, "src/index.ts"),
   "onecount/itty": join(ROOT, ENTRIES.itty),
-  onecount: join(ROOT, ENTRIES.index),
+  onecount: entryOf("onecount"),
 };
 
 function configFor(

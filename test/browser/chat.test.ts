@@ -185,7 +185,8 @@ describeInBrowser("the chat", () => {
       Array.from({ length: count }, (_, index) => ["fay", `${window}: ${index}`] as const),
     );
     await Promise.all(windows.map((page, index) => send(page, shares[index] ?? [])));
-    for (const page of windows) await page.getByText(/^That was quick! You may go on in \d+ s\./).waitFor();
+    for (const page of windows)
+      await page.getByText(/^You are sending too fast\. Your message will be sent in \d+ s\./).waitFor();
     expect(await shown(fay.page, 10)).toHaveLength(10);
     expect([...eve.wrongs, ...fay.wrongs]).toEqual([]);
   });

@@ -15,6 +15,8 @@ const outside = createServer(async (request, response) => {
   const { pathname, searchParams } = new URL(request.url ?? "", "http://site");
   const usage = { input_tokens: 50_000, output_tokens: 10_000 };
   const success = sent === "secret=of-turnstile&response=solved";
+  if (searchParams.has("hold")) await new Promise((release) => outside.emit("held", release));
+  if (searchParams.has("retry")) response.setHeader("Retry-After", `${searchParams.get("retry")}`);
   response.statusCode = Number(searchParams.get("status") ?? 200);
   response.end(JSON.stringify(pathname.endsWith("siteverify") ? { success } : { usage, sent }));
 }).listen(0, "127.0.0.1");
@@ -25,18 +27,39 @@ const FOLDER = join(ROOT, "examples/recipes/src");
 /** Only Cloudflare can set `request.cf`. Here a header does. */
 const codeOf = (file: string): string => `
   import recipe from ${JSON.stringify(join(FOLDER, file))};
-  export { KeyOwner, RegionHub } from "onecount";
+  export { KeyOwner } from "onecount";
   export default {
-    fetch: (request, env, ctx) => recipe.fetch(new Request(request, { cf: JSON.parse(request.headers.get("x-cf") ?? "{}") }), env, ctx),
+    async fetch(request, env, ctx) {
+      const located = new Request(request, { cf: JSON.parse(request.headers.get("x-cf") ?? "{}") });
+      if (!request.headers.has("x-await-background")) return recipe.fetch(located, env, ctx);
+      const tasks = [];
+      const response = await recipe.fetch(located, env, { waitUntil: (task) => tasks.push(task) });
+      await Promise.all(tasks);
+      return response;
+    },
   };`;
 const variables = {
   ...{ KEY_SECRET: "of keys", TEST_SECRET: "of tests", PASS_SECRET: "of passes" },
+  HEADERS: "draft-10",
   ...{ TURNSTILE_SITE_KEY: "site-key", TURNSTILE_SECRET: "of-turnstile" },
 };
+/** A title, a function that returns a value of `Retry-After`, and the pause in seconds that it must cause. */
+const PAUSES: [string, () => string, number][] = [
+  ["a date", () => new Date(Date.now() + 3_600_000).toUTCString(), 3_600],
+  ["an invalid value", () => "soon", 60],
+  ["a huge value", () => "9".repeat(30), 86_400],
+];
 const logged: string[] = [];
 const urls = await startWorkers(
   Object.fromEntries(
-    readdirSync(FOLDER).map((file) => [file.replace(".ts", ""), { code: codeOf(file), variables }]),
+    [
+      ...readdirSync(FOLDER).map((file) => [file.replace(".ts", ""), file]),
+      // A pause affects all callers, so each of these tests needs its own Worker.
+      ...PAUSES.map((_, index) => [`provider${index}`, "provider.ts"]),
+    ].map(([name, file = ""]) => [
+      name,
+      { code: codeOf(file), variables, classes: ["KeyOwner"], isBound: false },
+    ]),
   ),
   {
     outside: `127.0.0.1:${(outside.address() as AddressInfo).port}`,
@@ -155,3 +178,73 @@ it("a crowd leaves the reserve to the checkout", async () => {
   expect(await crowd(100, 1, "reserve/checkout", "POST")).toBe(10);
   expect(await crowd(101, 3, "reserve/checkout", "POST")).toBe(10);
 });
+
+it("a user is limited within a team within an organization, and a rejection counts under no rule", async () => {
+  const as = (user: string, team?: string, organization = "acme"): Sent => ({
+    headers: { "x-user": user, "x-organization": organization, ...(team && { "x-team": team }) },
+  });
+  const exhaust = async (sent: Sent) => [await passing(25, "teams/", sent), (await ask("teams/", sent)).body];
+  expect(await exhaust(as("ann", "red"))).toEqual([20, "The user limit is exceeded."]);
+  expect(await exhaust(as("bob", "red"))).toEqual([20, "The user limit is exceeded."]);
+  expect(await exhaust(as("cho", "red"))).toEqual([10, "The team limit is exceeded."]);
+  expect(await exhaust(as("dan"))).toEqual([20, "The user limit is exceeded."]);
+  expect(await exhaust(as("eve", "blue"))).toEqual([10, "The organization limit is exceeded."]);
+  expect(await exhaust(as("eve", "green", "other"))).toEqual([10, "The user limit is exceeded."]);
+});
+
+it("a successful login resets its account's counter, but not that of the IP address", async () => {
+  const logIn = async (account: string, ...statuses: number[]): Promise<number[]> => {
+    const headers = { "x-account": account, "x-await-background": "1" };
+    const seen: number[] = [];
+    for (const status of statuses)
+      seen.push((await ask(`reset/login?status=${status}`, { method: "POST", headers })).status);
+    return seen;
+  };
+  const fourFailures = [401, 401, 401, 401];
+  expect(await logIn("ann", ...fourFailures, 200)).toEqual([...fourFailures, 200]);
+  expect(await logIn("Ann", ...fourFailures, 401, 200)).toEqual([...fourFailures, 401, 429]);
+  const page = await ask("reset/login", { headers: { "x-account": "ann", "x-await-background": "1" } });
+  expect([page.status, ...(await logIn("ann", 200))]).toEqual([404, 429]);
+  for (let victim = 0; victim < 39; victim += 1) expect(await logIn(`victim-${victim}`, 401)).toEqual([401]);
+  expect(await logIn("attacker", 200)).toEqual([200]);
+  expect(await logIn("victim-39", 401)).toEqual([429]);
+});
+
+it("an IP address gets five distinct accounts, and can keep using them", async () => {
+  const use = async (account: string, from = 1): Promise<number> =>
+    (await ask("accounts/", { from, headers: { "x-account": account } })).status;
+  expect(await Promise.all([use("a"), use("a"), use("A")])).toEqual([200, 200, 200]);
+  expect(await Promise.all([use("a"), use("b"), use("c"), use("d")])).toEqual([200, 200, 200, 200]);
+  expect(await use("e")).toBe(200);
+  expect(await Promise.all([use("f"), use("f"), use("g"), use("a")])).toEqual([429, 429, 429, 200]);
+  expect(await Promise.all([use("f"), use("f", 2)])).toEqual([429, 200]);
+});
+
+it("a provider's Retry-After of 1 s does not cut short one of 30 s", async () => {
+  const held = once(outside, "held");
+  const slowCall = ask("provider/?status=429&retry=1&hold");
+  const [release] = await held;
+  const start = Date.now();
+  expect((await ask("provider/?status=429&retry=30")).status).toBe(429);
+  release();
+  expect((await slowCall).status).toBe(429);
+  await expectPause("provider", 30, start);
+});
+
+it.each(PAUSES.map((pause, index) => [...pause, `provider${index}`] as const))(
+  "a provider's Retry-After with %s pauses all calls",
+  async (_title, getValue, seconds, name) => {
+    const start = Date.now();
+    expect((await ask(`${name}/?status=429&retry=${encodeURIComponent(getValue())}`)).status).toBe(429);
+    await expectPause(name, seconds, start);
+  },
+);
+
+/** Expects a pause of `seconds` that began after `start`. Dates and `Retry-After` are rounded to whole seconds. */
+async function expectPause(name: string, seconds: number, start: number): Promise<void> {
+  const { status, headers } = await ask(`${name}/`);
+  const elapsed = (Date.now() - start) / 1_000;
+  expect(status).toBe(503);
+  expect(Number(headers.get("Retry-After"))).toBeGreaterThanOrEqual(seconds - elapsed - 1);
+  expect(Number(headers.get("Retry-After"))).toBeLessThanOrEqual(seconds + 1);
+}

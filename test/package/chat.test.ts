@@ -124,12 +124,12 @@ it("says what is wrong with a request, and lets nobody speak for others", async 
     (await post(path, message, headers)).json();
   expect(await errorOf("/ann/to/cho", { Cookie })).toEqual({
     status: 401,
-    error: "Enter again, with your password.",
+    error: "Please log in again.",
   });
   const elsewhere = { Cookie, Origin: "https://example.com" };
   expect(await errorOf("/cho/to/cho", elsewhere)).toEqual({
     status: 403,
-    error: "This is another site's page.",
+    error: "Cross-origin requests are not allowed.",
   });
   const wrongs = [
     { text: "" },

@@ -13,7 +13,7 @@ const STRANGERS = 30;
 let site: Dev;
 beforeAll(async () => {
   const folder = exampleOf("login", "login-dev");
-  changed(join(folder, "wrangler.toml"), "limit = 100\n", `limit = ${STRANGERS}\n`);
+  changed(join(folder, "src/index.ts"), "limit: 100,", `limit: ${STRANGERS},`);
   site = await inWorkerd(folder);
 });
 afterAll(() => site?.stop());

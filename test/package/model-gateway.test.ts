@@ -94,7 +94,7 @@ it("charges what a question reserved if the provider breaks off, and tells the c
 
 it("lets a client in again when its tokens are paid", async () => {
   const folder = exampleOf("model-gateway", "gateway-short");
-  changed(join(folder, "wrangler.toml"), '"1m"', '"4s"');
+  changed(join(folder, "src/index.ts"), '"1m"', '"4s"');
   const variables = { PROVIDER_URL: providerUrl(), PROVIDER_KEY: "the-gateway", CLIENT_KEYS: "ann" };
   const { url, stop } = await inWorkerd(folder, variables, { outside: new URL(providerUrl()).host });
   onTestFinished(stop);
@@ -123,7 +123,7 @@ it("does what its README says, and stops who invents keys, however many", async 
   // Nobody is known for a header that the gateway writes itself.
   const forged = await fetch(`${url}/v1/chat/completions`, {
     method: "POST",
-    headers: { Authorization: "Bearer key-99", "CF-Connecting-IP": "203.0.113.6", "X-Tokens-Max": "1" },
+    headers: { Authorization: "Bearer key-99", "CF-Connecting-IP": "203.0.113.6", "X-Max-Cost": "1" },
     body: "{}",
   });
   expect(forged.status).toBe(429);

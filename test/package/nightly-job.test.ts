@@ -22,12 +22,22 @@ function jobOf(copy: string): string {
   return folder;
 }
 
+/** Replaces the example's limiter with the calls of the service binding that its README describes. */
+const REMOTE_LIMITER = `
+  import { env as bindings } from "cloudflare:workers";
+  const limiter = {
+    async reserve(rule, key) {
+      const { receipt } = await bindings.LIMITER.acquire({ rule, key, waitMs: 300_000 });
+      return { success: receipt !== undefined, settle: () => bindings.LIMITER.settle({ receipt }) };
+    },
+  };`;
+
 /** Another Worker that takes its turns at the first one, as the README says. */
 function otherOf(name: string, provider: string): string {
   const folder = jobOf(name);
-  changed(join(folder, "src/index.ts"), "exports.RateLimiter", "env.LIMITER");
+  changed(join(folder, "src/index.ts"), "const limiter = createLimiter();", REMOTE_LIMITER);
   const file = join(folder, "wrangler.toml");
-  const [head = ""] = readFileSync(file, "utf8").split("[[durable_objects.bindings]]");
+  const [head = ""] = readFileSync(file, "utf8").split("[exports.KeyOwner]");
   const own = head.replace(/^name = .*/, `name = "${name}"`).replaceAll('"orders"', `"${name}"`);
   const [binding] = blocksOf(readManual("examples/nightly-job/README.md"), "Other Workers");
   writeFileSync(file, `${own}${binding?.code}\n[vars]\nPROVIDER_URL = "${provider}"\n`);
@@ -56,10 +66,10 @@ it("three Workers at once get all their orders through, and the provider never r
   }
   const seen = () => ({
     provider: printed()
-      .match(/\d+ calls taken, \d+ refused/g)
+      .match(/\d+ calls accepted, \d+ rejected/g)
       ?.at(-1),
     failures: printed().match(/order \d+: .*/g),
   });
-  const expected = { provider: `${3 * ORDERS} calls taken, 0 refused`, failures: null };
+  const expected = { provider: `${3 * ORDERS} calls accepted, 0 rejected`, failures: null };
   await expect.poll(seen, { timeout: 60_000 }).toEqual(expected);
 });

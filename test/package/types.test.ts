@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { isFull } from "../length.ts";
 import { compileWith, generateTypes, tsc } from "./compile.ts";
 import { recipeIn } from "./recipe.ts";
-import { exampleOf, projectOf, ROOT, run } from "./tools.ts";
+import { changed, exampleOf, projectOf, ROOT, run } from "./tools.ts";
 
 const NODE = { "package.json": '{ "type": "module" }' };
 const STRICT = ["--noEmit", "--strict", "--skipLibCheck", "false", "--target", "es2022", "--lib", "es2022"];
@@ -30,9 +30,26 @@ describe("the client", () => {
   });
 });
 
+const BOUND_CLASSES = `
+[exports.RegionHub]
+type = "durable-object"
+storage = "sqlite"
+
+[[durable_objects.bindings]]
+name = "KEY_OWNER"
+class_name = "KeyOwner"
+
+[[durable_objects.bindings]]
+name = "REGION_HUB"
+class_name = "RegionHub"
+`;
+
 describe("a Worker's project", () => {
   it("compiles with the types that `wrangler types` makes, and with an Env and handlers of its own", async () => {
     const folder = exampleOf("plain", "generated-types");
+    // RateLimitEnv describes the setup with two classes and two bindings.
+    changed(join(folder, "src/index.ts"), "{ KeyOwner }", "{ KeyOwner, RegionHub }");
+    changed(join(folder, "wrangler.toml"), "[vars]\n", `${BOUND_CLASSES}\n[vars]\n`);
     await generateTypes(folder);
     const options = ["--ignoreConfig", ...STRICT, ...BUNDLED];
     const typed = projectOf("generated-types/more", {
@@ -192,8 +209,9 @@ describe("the recipe of docs/guides/testing.md", () => {
 });
 
 it.runIf(isFull)("the examples compile with the release before of the compiler, too", () => {
-  const names = readdirSync(join(ROOT, "examples")).filter((name) =>
-    existsSync(join(ROOT, "examples", name, "tsconfig.json")),
+  const names = readdirSync(join(ROOT, "examples")).filter(
+    // `npm run integrations` installs the packages of that example, and compiles it.
+    (name) => name !== "integrations" && existsSync(join(ROOT, "examples", name, "tsconfig.json")),
   );
   const folders = names.map((name) => exampleOf(name, `${name}-whole`));
   expect(folders.length).toBeGreaterThan(0);

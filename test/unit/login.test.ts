@@ -1,9 +1,9 @@
 /** Where the log-in example takes a guess to come from. */
 import { expect, it } from "vitest";
-import { networkOf } from "../../examples/login/src/network.ts";
+import { getNetwork } from "../../examples/login/src/network.ts";
 
 const from = (address: string | undefined, asn?: number) =>
-  networkOf({
+  getNetwork({
     headers: new Headers(address === undefined ? {} : { "CF-Connecting-IP": address }),
     cf: { asn },
   });

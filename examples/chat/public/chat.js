@@ -1,4 +1,4 @@
-/** The page: one window of a person, who is named behind the # of its address. */
+/** The chat page. The URL's fragment is the user's name. */
 import { isNew, Outbox } from "./once.js";
 
 /** @typedef {{ id: number, at: number, sender: string, addressee: string, text: string }} Message */
@@ -9,11 +9,11 @@ const [enter, list, write] = [find("enter"), find("messages"), find("write")];
 /** @param {string} name */
 const field = (name) => /** @type {HTMLInputElement} */ (document.getElementsByName(name)[0]);
 /** @param {string} text */
-const say = (text) => find("notice").replaceChildren(text);
+const showNotice = (text) => find("notice").replaceChildren(text);
 /** @param {number} ms */
 const wait = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-/** @param {Response} answer */
-const read = (answer) => answer.json().catch(() => ({ error: "Something is wrong with the chat." }));
+/** @param {Response} reply */
+const read = (reply) => reply.json().catch(() => ({ error: "Something went wrong." }));
 
 const me = /^#([a-z0-9-]{1,20})$/.exec(location.hash)?.[1] ?? "";
 
@@ -24,16 +24,16 @@ function show(isIn) {
   field(isIn ? "to" : me === "" ? "name" : "password").focus();
 }
 
-// Messages come in.
+// Receiving messages
 
-/** The last one that this window has. */
+/** The id of the last message that this tab has received. */
 let last = 0;
 
 function listen() {
   const url = new URL(`/${me}/inbox?after=${last}`, location.href);
   const socket = new WebSocket(url.href.replace(/^http/, "ws"));
   let isAlive = true;
-  // A phone that changes networks is not told that its connection is dead.
+  // Pings detect a dead connection, for example after a phone has switched networks.
   const pulse = setInterval(() => {
     if (!isAlive) return end();
     isAlive = false;
@@ -46,7 +46,7 @@ function listen() {
     setTimeout(listen, 500 + 1_000 * Math.random());
   };
   socket.onclose = ({ code }) => {
-    // The server knows another password, or none.
+    // Code 4401 means that the user is not logged in.
     if (code !== 4401) return end();
     clearInterval(pulse);
     show(false);
@@ -77,7 +77,7 @@ function add({ sender, addressee, text, at }) {
   if (field("to").value === "") field("to").value = sender === me ? addressee : sender;
 }
 
-// Messages go out.
+// Sending messages
 
 const ownId = crypto.randomUUID();
 /** @type {Outbox<{ to: string, text: string }>} */
@@ -87,9 +87,9 @@ let isSending = false;
 let line;
 
 /**
- * Sends over the window's connection, which is opened if there is none. `undefined` if no answer comes.
+ * Sends a frame, and opens the connection first if necessary. Resolves to `undefined` if no reply arrives.
  * @param {object} frame
- * @returns {Promise<{ status: number, error?: string, retryAfterSeconds?: number } | undefined>}
+ * @returns {Promise<{ status: number, error?: string, retryAfter?: number } | undefined>}
  */
 function ask(frame) {
   const url = new URL(`/${me}/outbox`, location.href).href.replace(/^http/, "ws");
@@ -99,13 +99,13 @@ function ask(frame) {
   if (socket.readyState === WebSocket.OPEN) go();
   else socket.onopen = go;
   return new Promise((resolve) => {
-    /** @param {{ status: number, isLast: boolean }} [answer] */
-    const end = (answer) => {
+    /** @param {{ status: number, isLast: boolean }} [reply] */
+    const end = (reply) => {
       clearTimeout(timer);
       socket.onclose = socket.onmessage = null;
-      // A late answer would be taken for that of the next message.
-      if (answer?.isLast !== false) socket.close();
-      resolve(answer);
+      // A late reply would be mistaken for the reply to the next message.
+      if (reply?.isLast !== false) socket.close();
+      resolve(reply);
     };
     const timer = setTimeout(() => end(), 10_000);
     socket.onclose = () => end();
@@ -118,22 +118,22 @@ async function send() {
   isSending = true;
   for (let next = outbox.next; next !== undefined; next = outbox.next) {
     const { number, message } = next;
-    const answer = await ask({ addressee: message.to, window: ownId, number, text: message.text });
-    if (answer?.status === 200) {
+    const reply = await ask({ addressee: message.to, window: ownId, number, text: message.text });
+    if (reply?.status === 200) {
       outbox.acknowledge(number);
-      say("");
-    } else if (answer?.status === 429) {
-      const seconds = answer.retryAfterSeconds ?? 1;
-      say(`That was quick! You may go on in ${seconds} s. What you have written goes out by itself then.`);
+      showNotice("");
+    } else if (reply?.status === 429) {
+      const seconds = reply.retryAfter ?? 1;
+      showNotice(`You are sending too fast. Your message will be sent in ${seconds} s.`);
       await wait(1_000 * seconds);
-    } else if (answer === undefined || answer.status >= 500) {
-      say("The chat does not answer. What you have written goes out when it does.");
+    } else if (reply === undefined || reply.status >= 500) {
+      showNotice("The server is not responding. Your message will be sent when it is back.");
       await wait(1_000);
     } else {
       outbox.acknowledge(number);
-      say(`“${message.text}” was not sent: ${answer.error}`);
-      if (answer.status === 401) show(false);
-      // What comes next would take these words away.
+      showNotice(`“${message.text}” was not sent: ${reply.error}`);
+      if (reply.status === 401) show(false);
+      // Leave time to read the error before the next message replaces it.
       if (outbox.next !== undefined) await wait(5_000);
     }
   }
@@ -152,7 +152,7 @@ addEventListener("beforeunload", (event) => {
   if (outbox.next !== undefined) event.preventDefault();
 });
 
-// People come and go.
+// Logging in and out
 
 enter.addEventListener("submit", async (event) => {
   event.preventDefault();
@@ -160,15 +160,15 @@ enter.addEventListener("submit", async (event) => {
     name: field("name").value,
     password: field("password").value,
   });
-  const answer = await fetch("/enter", { method: "POST", body }).catch(() => undefined);
-  if (answer === undefined) return say("The chat does not answer. Try again.");
-  if (answer.status === 429) {
-    const minutes = Math.ceil(Number(answer.headers.get("Retry-After")) / 60);
+  const reply = await fetch("/enter", { method: "POST", body }).catch(() => undefined);
+  if (reply === undefined) return showNotice("The server is not responding. Try again.");
+  if (reply.status === 429) {
+    const minutes = Math.ceil(Number(reply.headers.get("Retry-After")) / 60);
     const when = minutes < 100 ? `${minutes} min` : `${Math.ceil(minutes / 60)} h`;
-    return say(`There were too many wrong passwords or new names. Try again in ${when}.`);
+    return showNotice(`There were too many wrong passwords or new names. Try again in ${when}.`);
   }
-  const { name, error } = await read(answer);
-  if (!answer.ok) return say(error);
+  const { name, error } = await read(reply);
+  if (!reply.ok) return showNotice(error);
   history.replaceState(null, "", `#${name}`);
   location.reload();
 });
@@ -179,7 +179,7 @@ find("leave").addEventListener("click", async (event) => {
 });
 addEventListener("hashchange", () => location.reload());
 
-// It scrolls, with the keyboard, too.
+// Make the list scrollable with the keyboard.
 list.tabIndex = 0;
 if (me === "") show(false);
 else {

@@ -1,9 +1,8 @@
 /**
- * Each message once and in order, over a network that loses, repeats and delays.
+ * Delivers each message exactly once and in order, over a network that loses, duplicates and delays messages.
  *
- * A sender numbers its messages 1, 2, 3 … It sends one, again and again until that is acknowledged, and only then the
- * next. So whoever receives has to remember one number for each sender: what is not above it has come before, however
- * late or often it comes.
+ * The sender numbers its messages 1, 2, 3 and so on. It resends a message until that is acknowledged, and only then sends the next.
+ * The receiver therefore stores one number for each sender. Any message that does not have a higher number is a duplicate.
  */
 
 /**
@@ -20,13 +19,13 @@ export class Outbox {
     this.#waiting.push(message);
   }
 
-  /** What is to be sent now, and again until it is acknowledged; `undefined` if nothing is. */
+  /** The message to send until it is acknowledged, or `undefined` if the outbox is empty. */
   get next() {
     const [message] = this.#waiting;
     return message === undefined ? undefined : { number: this.#sent + 1, message };
   }
 
-  /** An acknowledgement that comes again is none of the next message. @param {number} number */
+  /** Ignores a duplicate acknowledgement of an earlier message. @param {number} number */
   acknowledge(number) {
     if (number !== this.next?.number) return;
     this.#sent = number;
@@ -35,8 +34,8 @@ export class Outbox {
 }
 
 /**
- * The receiver's side. What is not new is acknowledged as well: its acknowledgement was lost.
+ * The receiver's side. A duplicate must be acknowledged too, because the first acknowledgement may have been lost.
  * @param {number} number
- * @param {number} [last] the highest number that came from this sender; left out for the first
+ * @param {number} [last] the highest number received from this sender, if any
  */
 export const isNew = (number, last = 0) => number > last;

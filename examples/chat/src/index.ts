@@ -1,85 +1,87 @@
 import { AutoRouter, error, type IRequest, StatusError } from "itty-router";
-import { messageLimiter } from "onecount";
+import { createLimiter } from "onecount";
 import { rateLimit } from "onecount/itty";
 import type { Person } from "./person.js";
-import { keyIn, keyOf, proofOf } from "./proof.js";
+import { deriveKey, hashKey, readKey } from "./proof.js";
 
-export { KeyOwner, RegionHub } from "onecount";
+export { KeyOwner } from "onecount";
 export { Person } from "./person.js";
 
 interface Env {
   readonly PERSON: DurableObjectNamespace<Person>;
 }
 
+// The rules are in wrangler.toml.
+const limiter = createLimiter();
+
 const BODY_MAX = 10_000;
 const TEXT_MAX = 2_000;
-/** To the platform a connection is one request, which may make only so many calls. After these messages the page connects anew. */
+/** A WebSocket connection is one request to Cloudflare, with a limited number of calls. The page reconnects after this many messages. */
 const MESSAGES_MAX = 100;
-const AGAIN = "Enter again, with your password.";
+const LOG_IN_AGAIN = "Please log in again.";
 
-/** Other alphabets have letters that look like these, and somebody could pass for somebody else. */
+/** Names are ASCII only, because similar letters from other alphabets would allow impersonation. */
 const isName = (name: unknown): name is string => typeof name === "string" && /^[a-z0-9-]{1,20}$/.test(name);
 
-async function read(request: IRequest): Promise<Record<string, unknown>> {
-  // What does not say its length could fill the Worker's memory.
+async function readFields(request: IRequest): Promise<Record<string, unknown>> {
+  // A body without Content-Length could exhaust the Worker's memory.
   if (!(Number(request.headers.get("Content-Length") ?? Number.NaN) <= BODY_MAX))
-    throw new StatusError(413, "That is too long.");
-  return fieldsIn(await request.text());
+    throw new StatusError(413, "The body is too long.");
+  return parseFields(await request.text());
 }
 
-function fieldsIn(body: unknown): Record<string, unknown> {
-  if (typeof body !== "string" || body.length > BODY_MAX) throw new StatusError(413, "That is too long.");
+function parseFields(body: unknown): Record<string, unknown> {
+  if (typeof body !== "string" || body.length > BODY_MAX) throw new StatusError(413, "The body is too long.");
   try {
     return Object(JSON.parse(body));
   } catch {
-    throw new StatusError(400, "The body is no JSON.");
+    throw new StatusError(400, "The body is not valid JSON.");
   }
 }
 
-const proofIn = (request: IRequest): Promise<string> => proofOf(keyIn(request) ?? "");
+const readProof = (request: IRequest): Promise<string> => hashKey(readKey(request) ?? "");
 
-/** Pages of other sites may not speak for who is here. */
-function ownPagesOnly({ headers, url }: IRequest): Response | undefined {
+/** Prevents other sites from sending requests with the user's cookie. */
+function rejectOtherOrigins({ headers, url }: IRequest): Response | undefined {
   const origin = headers.get("Origin");
   return origin === null || origin === new URL(url).origin
     ? undefined
-    : error(403, "This is another site's page.");
+    : error(403, "Cross-origin requests are not allowed.");
 }
 
 /**
- * A call to an object that has just been restarted is repeated: nothing here does more when it is done twice. One that is
- * overloaded is left alone.
+ * Retries a call once, in case the Durable Object has just restarted. All calls here are idempotent.
+ * An overloaded object is not called again.
  */
-const persist = <T>(call: () => Promise<T>): Promise<T> =>
+const retryOnce = <T>(call: () => Promise<T>): Promise<T> =>
   call().catch((reason) => (reason.overloaded ? Promise.reject(reason) : call()));
 
-/** Whoever speaks is counted as who he is taken for: by the same key, read in the same way. */
-const limit = rateLimit({
-  keyOf: (request, rule) => (rule === "sending" ? keyIn(request) : undefined),
+/** The limiter reads the key exactly as authentication does, so a message always counts against its real sender. */
+const limit = rateLimit(limiter, {
+  key: (request, { rule }) => (rule === "sending" ? readKey(request) : undefined),
 });
-const limitMessage = messageLimiter();
 const router = AutoRouter<IRequest, [Env]>({
-  before: [ownPagesOnly, ...limit.before],
+  before: [rejectOtherOrigins, ...limit.before],
   finally: limit.finally,
 });
 
 router.post("/enter", async (request, env) => {
-  const { name: typed, password } = await read(request);
+  const { name: typed, password } = await readFields(request);
   const name = String(typed).trim().toLowerCase();
   if (!isName(name)) return error(400, "A name has up to 20 letters from a to z, digits and hyphens.");
   if (typeof password !== "string" || password.length < 8)
     return error(400, "A password has 8 characters or more.");
-  const key = await keyOf(name, password);
-  const entered = await env.PERSON.getByName(name).enter(await proofOf(key));
+  const key = await deriveKey(name, password);
+  const entered = await env.PERSON.getByName(name).enter(await hashKey(key));
   if (entered === undefined) return error(403, `${name} is taken, and has another password.`);
   const secure = request.url.startsWith("https:") ? "; Secure" : "";
   const cookie = `key=${key}; Path=/${name}; HttpOnly; SameSite=Strict${secure}`;
-  // The rule `names` counts those that are taken.
+  // The rule `names` counts the responses with status 201.
   const status = entered === "new" ? 201 : 200;
   return Response.json({ name }, { status, headers: { "Set-Cookie": cookie } });
 });
 
-/** Whoever has this browser next has to know the password. */
+/** Logs out by deleting the cookie. */
 router.post("/:name/leave", ({ params: { name } }) => {
   if (!isName(name)) return error(404, `Nobody is called ${name}.`);
   const cookie = `key=; Path=/${name}; Max-Age=0; HttpOnly; SameSite=Strict`;
@@ -90,18 +92,18 @@ router.get("/:name/inbox", async (request, env) => {
   const { name } = request.params;
   if (!isName(name) || request.headers.get("Upgrade") !== "websocket")
     return error(400, "A WebSocket is expected.");
-  const headers = { Upgrade: "websocket", Proof: await proofIn(request) };
+  const headers = { Upgrade: "websocket", Proof: await readProof(request) };
   return env.PERSON.getByName(name).fetch(`http://person/?after=${Number(request.query.after) || 0}`, {
     headers,
   });
 });
 
-const speaksAs = async (name: string, request: IRequest, env: Env): Promise<boolean> => {
-  const proof = await proofIn(request);
-  return isName(name) && persist(() => env.PERSON.getByName(name).knows(proof));
+const isLoggedInAs = async (name: string, request: IRequest, env: Env): Promise<boolean> => {
+  const proof = await readProof(request);
+  return isName(name) && retryOnce(() => env.PERSON.getByName(name).knows(proof));
 };
 
-/** Wherever this runs, it finds the addressee. It answers when both have the message stored. */
+/** Delivers a message, and resolves once the sender and the recipient have both stored it. */
 async function deliver(
   sender: string,
   fields: Record<string, unknown>,
@@ -116,55 +118,51 @@ async function deliver(
     window.length > 36 ||
     !(Number.isSafeInteger(number) && Number(number) > 0)
   )
-    throw new StatusError(400, "A message has its window and its number there.");
+    throw new StatusError(400, "A message needs a window id and a sequence number.");
   const message = { sender, addressee, text, window, number: Number(number) };
-  const outcome = await persist(() => env.PERSON.getByName(addressee).take(message));
+  const outcome = await retryOnce(() => env.PERSON.getByName(addressee).receive(message));
   if (outcome === "nobody") throw new StatusError(404, `Nobody is called ${addressee}.`);
-  if (outcome === "full") throw new StatusError(409, `Too many messages wait for ${addressee} already.`);
-  // His other windows show it, too.
-  await persist(() => env.PERSON.getByName(sender).take(message));
+  if (outcome === "full") throw new StatusError(409, `The inbox of ${addressee} is full.`);
+  // Show the message in the sender's other tabs, too.
+  await retryOnce(() => env.PERSON.getByName(sender).receive(message));
   return { stored: message.number };
 }
 
-/** A window sends over one connection, which ends at its POP. Each message is answered with a status, as a request would be. */
+/** A tab sends its messages over this WebSocket. Each message gets a reply with an HTTP status code. */
 router.get("/:name/outbox", async (request, env) => {
   const { name } = request.params;
   if (request.headers.get("Upgrade") !== "websocket") return error(400, "A WebSocket is expected.");
-  const key = (await speaksAs(name, request, env)) ? keyIn(request) : undefined;
+  const key = (await isLoggedInAs(name, request, env)) ? readKey(request) : undefined;
   const { 0: client, 1: server } = new WebSocketPair();
   server.accept();
-  const answerTo = async (data: unknown): Promise<object> => {
-    if (key === undefined) throw new StatusError(401, AGAIN);
-    // By the same rule and key as his requests, so both share one count.
-    const { admitted, retryAfterSeconds } = await limitMessage(server, env, {
-      rule: "sending",
-      key,
-      request,
-    });
-    if (!admitted) return { status: 429, retryAfterSeconds };
-    return { status: 200, ...(await deliver(name, fieldsIn(data), env)) };
+  const handleMessage = async (data: unknown): Promise<object> => {
+    if (key === undefined) throw new StatusError(401, LOG_IN_AGAIN);
+    // The POST route uses the same rule and key, so both share one counter.
+    const { success, retryAfter } = await limiter.limit("sending", key, { request, connection: server });
+    if (!success) return { status: 429, retryAfter };
+    return { status: 200, ...(await deliver(name, parseFields(data), env)) };
   };
   let messages = 0;
   server.addEventListener("message", async ({ data }) => {
     messages += 1;
     if (messages > MESSAGES_MAX) return;
     const isLast = messages === MESSAGES_MAX;
-    const answer = await answerTo(data).catch((reason) =>
+    const reply = await handleMessage(data).catch((reason) =>
       reason instanceof StatusError ? { status: reason.status, error: reason.message } : { status: 500 },
     );
     if (server.readyState !== WebSocket.OPEN) return;
-    server.send(JSON.stringify({ ...answer, isLast }));
-    if (isLast) server.close(1000, "connect anew");
+    server.send(JSON.stringify({ ...reply, isLast }));
+    if (isLast) server.close(1000, "reconnect");
   });
   server.addEventListener("close", () => server.close());
   return new Response(null, { status: 101, webSocket: client });
 });
 
-/** For programs that send one message. */
+/** Sends a single message, for clients without a WebSocket. */
 router.post("/:name/to/:addressee", async (request, env) => {
   const { name, addressee } = request.params;
-  const fields = await read(request);
-  if (!(await speaksAs(name, request, env))) return error(401, AGAIN);
+  const fields = await readFields(request);
+  if (!(await isLoggedInAs(name, request, env))) return error(401, LOG_IN_AGAIN);
   return deliver(name, { ...fields, addressee }, env);
 });
 

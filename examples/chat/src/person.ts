@@ -5,26 +5,26 @@ export interface Message {
   readonly sender: string;
   readonly addressee: string;
   readonly text: string;
-  /** The sender's window, which numbers what it sends. */
+  /** The id of the sender's browser tab. Each tab numbers its own messages. */
   readonly window: string;
   readonly number: number;
 }
 
-/** So many messages stay to be read again. */
+/** The number of messages that are kept after they have been read. */
 const HISTORY = 100;
-/** So many wait for somebody who is away, and so many of them from one sender. */
+/** The most unread messages in total, and from one sender. */
 const WAITING_MAX = 1_000;
 const WAITING_OF_ONE_MAX = 200;
-/** A window that repeats a message does so within this time, and before its person has opened so many others. */
+/** A tab's last message number is kept for this long, and for this many tabs of each sender. */
 const WINDOW_DAYS = 30;
 const WINDOWS_MAX = 100;
 
-/** One person: the messages from and to him, and his open windows. The object stands near where he first came. */
+/** Stores one user's messages, and holds the WebSockets of the user's open tabs. */
 export class Person extends DurableObject {
   readonly #sql = this.ctx.storage.sql;
   readonly #kv = this.ctx.storage.kv;
 
-  /** Whoever comes first sets the proof. `undefined` for who has another one. */
+  /** The first login registers the proof. Returns `undefined` if a later login has a different one. */
   enter(proof: string): "new" | "known" | undefined {
     if (this.#kv.get("proof") === undefined) {
       this.#sql.exec(`
@@ -40,15 +40,15 @@ export class Person extends DurableObject {
     return this.#kv.get("proof") === proof;
   }
 
-  /** Stores a message, unless it has come before, and hands it to all windows. Only then it may be acknowledged. */
-  take({ sender, addressee, text, window, number }: Message): "stored" | "nobody" | "full" {
+  /** Stores a message unless it is a duplicate, and sends it to all open tabs. The caller may then acknowledge it. */
+  receive({ sender, addressee, text, window, number }: Message): "stored" | "nobody" | "full" {
     if (this.#kv.get("proof") === undefined) return "nobody";
     const id = `${sender} ${window}`;
     const [known] = this.#sql.exec<{ last: number }>("SELECT last FROM windows WHERE id = ?", id);
     if (!isNew(number, known?.last)) return "stored";
     if (!this.#hasRoomFor(sender)) return "full";
     const at = Date.now();
-    // Without an `await` between them all of these are written, or none.
+    // These writes are atomic, because there is no `await` between them.
     if (known === undefined) this.#forgetWindows(sender, at);
     if (sender === this.ctx.id.name) this.#kv.put(`knows ${addressee}`, true);
     this.#sql.exec("INSERT OR REPLACE INTO windows VALUES (?, ?, ?)", id, number, at);
@@ -61,13 +61,13 @@ export class Person extends DurableObject {
       try {
         socket.send(frame);
       } catch {
-        // It is closed. Its window asks for what it has missed.
+        // The socket is closed. Its tab fetches the missed messages when it reconnects.
       }
     }
     return "stored";
   }
 
-  /** Strangers can fill what waits for somebody, under as many names as they take. To whom he has written himself, he has room. */
+  /** Strangers can fill an inbox by using many names. Senders that this user has written to are therefore exempt from the total. */
   #hasRoomFor(sender: string): boolean {
     const waiting = this.#sql
       .exec<{ all: number; own: number }>(
@@ -80,10 +80,10 @@ export class Person extends DurableObject {
     return waiting.own < WAITING_OF_ONE_MAX && (isKnown || waiting.all < WAITING_MAX);
   }
 
-  /** Senders choose what their windows are called. */
+  /** Senders choose their tab ids, so the table has to be bounded. */
   #forgetWindows(sender: string, now: number): void {
     this.#sql.exec("DELETE FROM windows WHERE at < ?", now - WINDOW_DAYS * 86_400_000);
-    // No name has a blank, or anything between that and `!`.
+    // This range holds exactly one sender's ids, because names contain no spaces and `!` follows the space in ASCII.
     const own =
       "SELECT id FROM windows WHERE id > ? || ' ' AND id < ? || '!' ORDER BY at DESC LIMIT -1 OFFSET ?";
     this.#sql.exec(`DELETE FROM windows WHERE id IN (${own})`, sender, sender, WINDOWS_MAX - 1);
@@ -93,16 +93,16 @@ export class Person extends DurableObject {
     return this.#sql.exec<{ id: number }>("SELECT ifnull(max(id), 0) AS id FROM messages").one().id;
   }
 
-  /** The last message that one of his windows has shown. */
+  /** The id of the last message that one of the user's tabs has shown. */
   get #seen(): number {
     return this.#kv.get<number>("seen") ?? 0;
   }
 
-  /** Opens a window. It gets what it has not got yet, and from then on what comes. */
+  /** Connects a tab, which receives the messages that it has missed, and then all new ones. */
   override fetch(request: Request): Response {
     const { 0: client, 1: server } = new WebSocketPair();
     if (this.knows(request.headers.get("Proof") ?? "")) {
-      // The object may sleep while windows are open: the platform keeps them, and answers their pings.
+      // The object can hibernate while tabs are connected. Cloudflare keeps the sockets open, and responds to pings.
       this.ctx.acceptWebSocket(server);
       this.ctx.setWebSocketAutoResponse(new WebSocketRequestResponsePair("ping", "pong"));
       const after = Number(new URL(request.url).searchParams.get("after"));
@@ -115,10 +115,10 @@ export class Person extends DurableObject {
     return new Response(null, { status: 101, webSocket: client });
   }
 
-  /** A window says which message it has shown last. */
+  /** A tab reports the id of the last message that it has shown. */
   override webSocketMessage(_socket: WebSocket, text: string | ArrayBuffer): void {
     const seen = Number(text);
-    // What is yet to come has not been seen: it would wait for nobody, and without end.
+    // Ignore ids in the future. Otherwise new messages would count as read, and the inbox could grow without limit.
     if (!(seen > this.#seen && seen <= this.#newest)) return;
     this.#kv.put("seen", seen);
     this.#sql.exec(

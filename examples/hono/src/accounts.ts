@@ -8,6 +8,6 @@ const ACCOUNTS = new Map<string, Account>([
   ["Bearer bob-secret", { id: "bob", plan: "free" }],
 ]);
 
-/** Stands for your own sessions or database. */
-export const accountOf = async (request: Request): Promise<Account | undefined> =>
+/** Replace this with a lookup in your own sessions or database. */
+export const findAccount = async (request: Request): Promise<Account | undefined> =>
   ACCOUNTS.get(request.headers.get("Authorization") ?? "");

@@ -1,20 +1,29 @@
 import { Hono } from "hono";
-import type { RateLimitEnv } from "onecount";
-import { rateLimiter } from "onecount/hono";
-import { type Account, accountOf } from "./accounts.js";
+import { createLimiter } from "onecount";
+import { rateLimit } from "onecount/hono";
+import { type Account, findAccount } from "./accounts.js";
 
-export { KeyOwner, RegionHub } from "onecount";
+export { KeyOwner } from "onecount";
 
-const app = new Hono<{ Bindings: RateLimitEnv; Variables: { account: Account | undefined } }>();
-// The log-in comes first, or the limiter takes everybody for a stranger.
+const limiter = createLimiter({
+  rules: { site: { limit: 5, limits: { paying: 50 }, window: "1m" } },
+  // Send the quota headers with every response. By default, only clients near their limit get them.
+  headers: "draft-10",
+});
+
+const app = new Hono<{ Variables: { account: Account | undefined } }>();
+
+// Authenticate first. Otherwise the limiter treats every client as anonymous.
 app.use(async (c, next) => {
-  c.set("account", await accountOf(c.req.raw));
+  c.set("account", await findAccount(c.req.raw));
   await next();
 });
 app.use(
-  rateLimiter({
-    customerOf: (c) => ({ key: c.get("account")?.id, limit: c.get("account")?.plan }),
-    onDenied: ({ status }) => Response.json({ error: "slow down" }, { status }),
+  rateLimit(limiter, "site", {
+    // Clients without an account are counted by IP address.
+    key: (c) => c.get("account")?.id,
+    plan: (c) => c.get("account")?.plan,
+    onDenied: (c) => c.json({ error: "slow down" }, 429),
   }),
 );
 app.get("/hello/:name", (c) => c.text(`hello ${c.req.param("name")}\n`));

@@ -1,54 +1,73 @@
-import { type Denied, type SmallBody, withRateLimit } from "onecount";
-import { accountOf, isRight } from "./accounts.js";
-import { networkOf } from "./network.js";
-import { deniedPage, formPage, welcomePage } from "./pages.js";
+import { createLimiter, type SmallBody } from "onecount";
+import { normalizeAccount, verifyPassword } from "./accounts.js";
+import { getNetwork } from "./network.js";
+import { renderForm, renderRejection, renderWelcome } from "./pages.js";
 
-export { KeyOwner, RegionHub } from "onecount";
+export { KeyOwner } from "onecount";
+
+const failedLogins = { match: { path: "/login", methods: ["POST"] }, count: { status: 401 } } as const;
+
+const limiter = createLimiter({
+  rules: {
+    // One account from one IP address.
+    guesses: { ...failedLogins, limit: 5, window: "15m" },
+    // All accounts from one IP address, because each new name gets a new counter under the first rule.
+    address: { ...failedLogins, limit: 50, window: "15m" },
+    // One account from all IP addresses. This rule only tags requests. Otherwise attackers could lock the user out.
+    account: { ...failedLogins, limit: 100, window: "1h", action: { kind: "tag", header: "x-guessed" } },
+  },
+});
 
 interface Login {
   readonly account: string;
   readonly password: string;
 }
 
-/** Longer forms are no log-ins, and the limiter reads none of more than 64 KiB. */
-const FORM_MAX = 4_096;
+/** This must stay below 64 KiB, because the limiter does not read longer bodies. */
+const MAX_FORM_LENGTH = 4_096;
 
 /**
- * The site and the limiter both read a form by this, so that nobody is counted as somebody else. `undefined` for one that could be read in
- * two ways: no password is looked at then.
+ * The handler and the limiter both use this function, so an attempt always counts against the account that is checked.
+ * It returns `undefined` for an ambiguous form, and the handler then checks no password.
  */
-function read(body: string | undefined): Login | undefined {
-  if (body === undefined || body.length > FORM_MAX) return undefined;
+function parseLogin(body: string | undefined): Login | undefined {
+  if (body === undefined || body.length > MAX_FORM_LENGTH) return undefined;
   const form = new URLSearchParams(body);
   const [accounts, passwords] = [form.getAll("account"), form.getAll("password")];
   if (accounts.length !== 1 || passwords.length !== 1) return undefined;
-  return { account: accountOf(accounts[0] ?? ""), password: passwords[0] ?? "" };
+  return { account: normalizeAccount(accounts[0] ?? ""), password: passwords[0] ?? "" };
 }
 
-async function site(request: Request): Promise<Response> {
+async function handleRequest(request: Request): Promise<Response> {
   const { pathname } = new URL(request.url);
-  if (pathname !== "/login") return new Response("There is only /login here.\n", { status: 404 });
-  if (request.method !== "POST") return formPage();
-  // Another site's page could make its visitors guess, until they are kept out of their own accounts.
+  if (pathname !== "/login") return new Response("Not found. Go to /login.\n", { status: 404 });
+  if (request.method !== "POST") return renderForm();
+  // Another site could make its visitors send wrong passwords until they are locked out.
   if (request.headers.get("Sec-Fetch-Site") === "cross-site")
-    return new Response("Log in on this site's own page.\n", { status: 403 });
-  // A form that does not say its length could fill the Worker's memory.
-  const isShort = Number(request.headers.get("Content-Length") ?? Number.NaN) <= FORM_MAX;
-  const login = isShort ? read(await request.text()) : undefined;
-  if (login === undefined) return new Response("This form cannot be read.\n", { status: 400 });
+    return new Response("Cross-site logins are not allowed.\n", { status: 403 });
+  // A body without Content-Length could exhaust the Worker's memory.
+  const isShort = Number(request.headers.get("Content-Length") ?? Number.NaN) <= MAX_FORM_LENGTH;
+  const login = isShort ? parseLogin(await request.text()) : undefined;
+  if (login === undefined) return new Response("Invalid form.\n", { status: 400 });
   const { account, password } = login;
-  if (!(await isRight(account, password))) return formPage(account);
-  // Here your session begins.
-  return welcomePage(account, request.headers.has("x-guessed"));
+  if (!(await verifyPassword(account, password))) return renderForm(account);
+  // Create your session here.
+  return renderWelcome(account, request.headers.has("x-guessed"));
 }
 
-/** What a log-in is counted by. `undefined` leaves it to the rule: its address. */
-async function keyOf(request: Request, rule: string, body: SmallBody): Promise<string | undefined> {
-  const { account = "" } = read(await body.text()) ?? {};
-  if (rule === "address" || account === "") return undefined;
-  return rule === "account" ? account : `${account} from ${networkOf(request)}`;
-}
+const readAccount = async (body: SmallBody): Promise<string | undefined> =>
+  parseLogin(await body.text())?.account;
 
-const onDenied = ({ retryAfterSeconds }: Denied): Response => deniedPage(retryAfterSeconds);
-
-export default withRateLimit(site, { keyOf, onDenied });
+// A request without a key is counted by its IP address.
+export default limiter.protect(handleRequest, {
+  rules: {
+    guesses: {
+      async key(request, { body }) {
+        const account = await readAccount(body);
+        return account && `${account} from ${getNetwork(request)}`;
+      },
+    },
+    account: { key: (_request, { body }) => readAccount(body) },
+  },
+  onDenied: (_request, { retryAfter }) => renderRejection(retryAfter),
+});

@@ -1,8 +1,8 @@
 /**
- * Where a request comes from. An IPv6 connection has 2^64 addresses, so its network counts: the first four groups. Where the zone hides
- * addresses it is the provider's: if all came from one place, anybody could keep an account's owner out.
+ * Returns the client's IPv4 address, or its IPv6 /64 network, because one IPv6 client can use all addresses of that network.
+ * If the zone removes IP addresses from requests, it returns the client's ISP. A single shared value would let anyone lock a user out.
  */
-export function networkOf(request: { readonly headers: Headers; readonly cf?: unknown }): string {
+export function getNetwork(request: { readonly headers: Headers; readonly cf?: unknown }): string {
   const { asn } = (request.cf ?? {}) as { readonly asn?: number };
   const address = request.headers.get("CF-Connecting-IP") ?? `as${asn}`;
   if (!address.includes(":")) return address;

@@ -1,8 +1,8 @@
 const ESCAPES: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
-const escaped = (text: string): string => text.replace(/[&<>"]/g, (character) => ESCAPES[character] ?? "");
+const escapeHtml = (text: string): string => text.replace(/[&<>"]/g, (character) => ESCAPES[character] ?? "");
 
 /** @param body HTML */
-const page = (status: number, title: string, body: string): Response =>
+const renderPage = (status: number, title: string, body: string): Response =>
   new Response(
     `<!doctype html>
 <html lang="en">
@@ -20,35 +20,37 @@ ${body}
     { status, headers: { "Content-Type": "text/html; charset=utf-8", "Cache-Control": "no-store" } },
   );
 
-/** @param account of a log-in that was wrong */
-export const formPage = (account?: string): Response =>
-  page(
+/** @param account the account of a failed login */
+export const renderForm = (account?: string): Response =>
+  renderPage(
     account === undefined ? 200 : 401,
     "Log in",
-    `${account === undefined ? "" : '<p role="alert">That is not the right name and password.</p>'}
+    `${account === undefined ? "" : '<p role="alert">Wrong name or password.</p>'}
 <form method="post" action="/login">
-  <label>Name <input name="account" value="${escaped(account ?? "")}" autocomplete="username" required></label>
+  <label>Name <input name="account" value="${escapeHtml(account ?? "")}" autocomplete="username" required></label>
   <label>Password <input name="password" type="password" autocomplete="current-password" required></label>
   <button>Log in</button>
 </form>`,
   );
 
-/** @param isGuessed whether many others have tried this account */
-export const welcomePage = (account: string, isGuessed: boolean): Response =>
-  page(
+/** @param isUnderAttack whether the account has had many failed logins */
+export const renderWelcome = (account: string, isUnderAttack: boolean): Response =>
+  renderPage(
     200,
-    `Welcome, ${escaped(account)}`,
-    isGuessed ? "<p>Somebody is guessing your password. Is it a long one?</p>" : "",
+    `Welcome, ${escapeHtml(account)}`,
+    isUnderAttack ? "<p>Somebody is guessing your password. Make sure that it is a strong one.</p>" : "",
   );
 
-const inWords = new Intl.RelativeTimeFormat("en");
+const relativeTime = new Intl.RelativeTimeFormat("en");
 
-export function deniedPage(seconds = 1): Response {
+export function renderRejection(seconds: number): Response {
   const when =
-    seconds < 60 ? inWords.format(seconds, "second") : inWords.format(Math.ceil(seconds / 60), "minute");
-  return page(
+    seconds < 60
+      ? relativeTime.format(seconds, "second")
+      : relativeTime.format(Math.ceil(seconds / 60), "minute");
+  return renderPage(
     429,
-    "A short break",
-    `<p>There were too many wrong passwords. Nothing is lost: <a href="/login">try again</a> ${when}.</p>`,
+    "Too many attempts",
+    `<p>There were too many wrong passwords. Please <a href="/login">try again</a> ${when}.</p>`,
   );
 }

@@ -1,68 +1,84 @@
-import { type RateLimitEnv, withRateLimit } from "onecount";
-import { questionIn, refused } from "./question.js";
-import { wholeOnly } from "./whole.js";
+import { createLimiter } from "onecount";
+import { createError, parseChatRequest } from "./chat-request.js";
+import { requireUsage } from "./require-usage.js";
 
-export { KeyOwner, RegionHub } from "onecount";
+export { KeyOwner } from "onecount";
 
-interface Env extends RateLimitEnv {
+interface Env {
   readonly PROVIDER_URL: string;
-  /** The secret that the provider knows you by. */
+  /** Your API key for the provider. */
   readonly PROVIDER_KEY?: string;
-  /** The secrets that you know your clients by, with spaces between them. */
+  /** Your clients' API keys, separated by spaces. */
   readonly CLIENT_KEYS?: string;
 }
 
-const PATH = "/v1/chat/completions";
-/** Says what the question of a known client may cost. What clients write there themselves is taken off. */
-const TOKENS_MAX = "x-tokens-max";
-
-const keyIn = ({ headers }: Request): string =>
-  /^Bearer +(\S+)$/i.exec(headers.get("Authorization") ?? "")?.[1] ?? "";
-
-const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
-
-/** Takes as long for a key that is nearly right as for any other. */
-function isKnown(key: string, { CLIENT_KEYS = "" }: Env): boolean {
-  const said = bytesOf(key);
-  const known = CLIENT_KEYS.split(/\s+/).filter((one) => one !== "");
-  return known.map(bytesOf).some((one) => {
-    return one.byteLength === said.byteLength && crypto.subtle.timingSafeEqual(one, said);
-  });
-}
-
-const limited = withRateLimit(ask, {
-  keyOf: (request, rule) => (rule === "tokens" ? keyIn(request) : undefined),
-  // Held until the answer has said what it cost. Nobody says it to who hangs up before: he pays all of this.
-  costOf: ({ headers }) => Number(headers.get(TOKENS_MAX) ?? 1),
+const limiter = createLimiter({
+  rules: {
+    tokens: {
+      limit: 10_000,
+      window: "1m",
+      cost: { by: "response-json:usage.total_tokens", max: 100_000 },
+      count: { status: "2xx" },
+    },
+    "unknown-keys": { limit: 20, window: "1m" },
+  },
+  // Send the quota headers with every response, so that clients can pace themselves.
+  headers: "draft-10",
 });
 
-/** Only what the limiter admits comes here. */
-async function ask(request: Request, env: Env): Promise<Response> {
-  if (!request.headers.has(TOKENS_MAX)) return refused(401, "This key is not known.");
-  const answer = await fetch(env.PROVIDER_URL + PATH, {
+const PATH = "/v1/chat/completions";
+/** Passes a request's largest possible cost to the limiter. The gateway overwrites any value from the client. */
+const MAX_COST_HEADER = "x-max-cost";
+
+const getApiKey = ({ headers }: Request): string =>
+  /^Bearer +(\S+)$/i.exec(headers.get("Authorization") ?? "")?.[1] ?? "";
+
+const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+/** Compares in constant time, so that the response time does not reveal how much of a key is right. */
+function isKnownKey(key: string, { CLIENT_KEYS = "" }: Env): boolean {
+  const given = encode(key);
+  const knownKeys = CLIENT_KEYS.split(/\s+/).filter((known) => known !== "");
+  return knownKeys
+    .map(encode)
+    .some((known) => known.byteLength === given.byteLength && crypto.subtle.timingSafeEqual(known, given));
+}
+
+async function rejectUnknownKey(request: Request): Promise<Response> {
+  const { success, retryAfter } = await limiter.limit("unknown-keys", request);
+  if (success) return createError(401, "Unknown API key.");
+  return createError(429, "Too many requests with an unknown API key.", { "Retry-After": `${retryAfter}` });
+}
+
+async function callProvider(request: Request, env: Env): Promise<Response> {
+  const response = await fetch(env.PROVIDER_URL + PATH, {
     method: "POST",
     headers: { "Content-Type": "application/json", Authorization: `Bearer ${env.PROVIDER_KEY}` },
     body: await request.text(),
   });
-  // The provider's own words would tell of your account there.
-  if (answer.status === 401) return refused(502, "The provider does not know the gateway.");
-  const type = answer.headers.get("Content-Type") ?? "application/json";
-  const body = answer.ok && answer.body !== null ? wholeOnly(answer.body) : answer.body;
-  return new Response(body, { status: answer.status, headers: { "Content-Type": type } });
+  // The provider's error message could reveal details of your account.
+  if (response.status === 401) return createError(502, "The provider rejected the gateway's API key.");
+  const type = response.headers.get("Content-Type") ?? "application/json";
+  const body = response.ok && response.body !== null ? requireUsage(response.body) : response.body;
+  return new Response(body, { status: response.status, headers: { "Content-Type": type } });
 }
+
+const provider = limiter.protect(callProvider, "tokens", {
+  key: getApiKey,
+  // This much is reserved until the response reports its usage. A client that disconnects earlier is charged all of it.
+  cost: ({ headers }) => Number(headers.get(MAX_COST_HEADER)),
+});
 
 export default {
   async fetch(request, env, ctx) {
     if (request.method !== "POST" || new URL(request.url).pathname !== PATH)
-      return refused(404, `There is only POST ${PATH} here.`);
+      return createError(404, `Not found. The gateway serves only POST ${PATH}.`);
+    if (!isKnownKey(getApiKey(request), env)) return rejectUnknownKey(request);
+    const chat = await parseChatRequest(request);
+    if (chat instanceof Response) return chat;
     const headers = new Headers(request.headers);
-    headers.delete(TOKENS_MAX);
+    headers.set(MAX_COST_HEADER, `${chat.maxCost}`);
     const { signal } = request;
-    if (!isKnown(keyIn(request), env))
-      return limited.fetch(new Request(request, { headers, signal }), env, ctx);
-    const question = await questionIn(request);
-    if (question instanceof Response) return question;
-    headers.set(TOKENS_MAX, `${question.tokensMax}`);
-    return limited.fetch(new Request(request, { headers, signal, body: question.text }), env, ctx);
+    return provider.fetch(new Request(request, { headers, signal, body: chat.body }), env, ctx);
   },
 } satisfies ExportedHandler<Env>;

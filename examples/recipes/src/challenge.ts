@@ -1,25 +1,33 @@
 /**
- * A browser over the limit gets a Turnstile challenge. A visitor who solves it has a pass for an hour, with a quota of its own, so people
- * behind one address do not keep each other out. Programs, and visitors who use up their pass, get 429.
+ * Shows a Turnstile challenge to a browser that is over the limit. A visitor who solves it gets a pass with a separate quota for one hour,
+ * so people who share an IP address do not lock each other out. Other clients, and visitors who use up their pass, get status 429.
  */
 import { Hono } from "hono";
 import { getSignedCookie, setSignedCookie } from "hono/cookie";
 import { html } from "hono/html";
-import { rateLimiter } from "onecount/hono";
+import { createLimiter } from "onecount";
+import { rateLimit } from "onecount/hono";
 
 export { KeyOwner } from "onecount";
 
 interface Env {
   readonly TURNSTILE_SITE_KEY: string;
   readonly TURNSTILE_SECRET: string;
-  /** Signs the passes: 32 random bytes. */
+  /** Signs the passes. Use 32 random bytes. */
   readonly PASS_SECRET: string;
 }
 
 const PASS_SECONDS = 3_600;
-const challenge = { path: "/challenge", methods: ["POST"] };
+const challenge = { path: "/challenge", methods: ["POST"] } as const;
 
-async function challengePage(request: Request, env: Env): Promise<Response> {
+const limiter = createLimiter({
+  rules: {
+    pages: { match: { not: challenge }, limit: 20, window: "1m" },
+    challenges: { match: challenge, limit: 30, window: "1h" },
+  },
+});
+
+async function renderChallenge(request: Request, env: Env): Promise<Response> {
   const page = await html`<!doctype html>
     <html lang="en"><title>One moment</title>
     <script src="https://challenges.cloudflare.com/turnstile/v0/api.js" async></script>
@@ -27,31 +35,26 @@ async function challengePage(request: Request, env: Env): Promise<Response> {
       <p>Many requests have come from your network. Please show that you are a person.</p>
       <input type="hidden" name="to" value="${request.url}">
       <div class="cf-turnstile" data-sitekey="${env.TURNSTILE_SITE_KEY}"></div>
-      <button>Go on</button>
+      <button>Continue</button>
     </form></html>`;
   return new Response(String(page), { status: 403, headers: { "Content-Type": "text/html; charset=utf-8" } });
 }
 
-const app = new Hono<{ Bindings: Env }>();
-/** The pass of each request that has a valid one. */
-const passes = new WeakMap<Request, string>();
+const app = new Hono<{ Bindings: Env; Variables: { pass: string | undefined } }>();
 
 app.use(async (c, next) => {
   const pass = await getSignedCookie(c, c.env.PASS_SECRET, "pass");
-  // A pass begins with its end, as a client can keep a cookie for ever.
-  if (pass && Number.parseInt(pass, 10) > Date.now()) passes.set(c.req.raw, pass);
+  // A pass starts with its expiry time, because a client can keep a cookie forever.
+  if (pass && Number.parseInt(pass, 10) > Date.now()) c.set("pass", pass);
   await next();
 });
 app.use(
-  rateLimiter<Env>({
-    rules: [
-      { name: "pages", match: { not: challenge }, limit: 20, window: "1m" },
-      { name: "challenges", match: challenge, limit: 30, window: "1h" },
-    ],
-    customerOf: (c, rule) => (rule === "pages" ? { key: passes.get(c.req.raw) } : undefined),
-    onDenied({ rule, response }, request, env) {
-      const isPage = request.method === "GET" && request.headers.get("Accept")?.includes("text/html");
-      return rule === "pages" && isPage && !passes.has(request) ? challengePage(request, env) : response;
+  rateLimit(limiter, {
+    rules: { pages: { key: (c) => c.get("pass") } },
+    onDenied(c, { rule }) {
+      const isPage = c.req.method === "GET" && c.req.header("Accept")?.includes("text/html");
+      if (rule === "pages" && isPage && !c.get("pass")) return renderChallenge(c.req.raw, c.env);
+      return c.text("Too many requests", 429);
     },
   }),
 );
@@ -67,7 +70,7 @@ app.post("/challenge", async (c) => {
     body,
   });
   if (!(await verdict.json<{ success: boolean }>()).success)
-    return c.text("That did not work. Please go back.", 403);
+    return c.text("Verification failed. Please go back and try again.", 403);
   const pass = `${Date.now() + 1_000 * PASS_SECONDS}-${crypto.randomUUID()}`;
   await setSignedCookie(c, "pass", pass, c.env.PASS_SECRET, {
     maxAge: PASS_SECONDS,
@@ -75,7 +78,7 @@ app.post("/challenge", async (c) => {
     secure: true,
     sameSite: "Lax",
   });
-  // The form must not send people to another site.
+  // Prevent redirects to other sites.
   const to = URL.parse(`${form.get("to")}`);
   return c.redirect(to?.origin === new URL(c.req.url).origin ? to.href : "/", 303);
 });

@@ -1,17 +1,20 @@
-/** Crawlers that Cloudflare has verified get ten times as much. Anybody can write a crawler's `User-Agent`, so that is not read. */
-import { withRateLimit } from "onecount";
+/** Gives crawlers that Cloudflare has verified ten times the limit. It ignores `User-Agent`, because anyone can forge that header. */
+import { createLimiter } from "onecount";
 
 export { KeyOwner } from "onecount";
 
-/** Which of the two fields a zone has depends on its plan. With neither, crawlers are visitors like any other. */
-function isVerified(request: Request): boolean {
+const limiter = createLimiter({
+  rules: { pages: { limit: 30, limits: { crawler: 300 }, window: "1m" } },
+});
+
+/** Your Cloudflare plan determines which of these fields exist. Without either, crawlers get the normal limit. */
+function isVerifiedCrawler(request: Request): boolean {
   const cf = request.cf as
     | { verifiedBotCategory?: string; botManagement?: { verifiedBot?: boolean } }
     | undefined;
   return Boolean(cf?.verifiedBotCategory) || cf?.botManagement?.verifiedBot === true;
 }
 
-export default withRateLimit((request) => fetch(request), {
-  rules: [{ name: "pages", limit: 30, limits: { by: "code", crawler: 300 }, window: "1m" }],
-  customerOf: (request) => (isVerified(request) ? { limit: "crawler" } : undefined),
+export default limiter.protect((request) => fetch(request), {
+  plan: (request) => (isVerifiedCrawler(request) ? "crawler" : undefined),
 });

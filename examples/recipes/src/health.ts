@@ -1,16 +1,19 @@
 /**
- * Health checks count apart, so a monitor is not denied for what others at its address ask for. They have a limit, too, or `/health` would
- * be a free way to load the site. It is never closed, so a fault of the limiter does not look like one of the site.
+ * Gives health checks their own counter, so that other traffic from a monitor's IP address cannot use up its quota. They still have a
+ * limit, because `/health` could otherwise be used to overload the origin. The rule fails open, so that a failure of the limiter does not
+ * look like an outage of the site.
  */
-import { withRateLimit } from "onecount";
+import { createLimiter } from "onecount";
 
 export { KeyOwner } from "onecount";
 
-const health = { path: "/health", methods: ["GET", "HEAD"] };
+const health = { path: "/health", methods: ["GET", "HEAD"] } as const;
 
-export default withRateLimit((request) => fetch(request), {
-  rules: [
-    { name: "site", match: { not: health }, limit: 20, window: "1m" },
-    { name: "health", match: health, limit: 120, window: "1m", on_failure: "open" },
-  ],
+const limiter = createLimiter({
+  rules: {
+    site: { match: { not: health }, limit: 20, window: "1m" },
+    health: { match: health, limit: 120, window: "1m", on_failure: "open" },
+  },
 });
+
+export default limiter.protect((request) => fetch(request));

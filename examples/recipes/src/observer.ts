@@ -1,13 +1,18 @@
-/** Sends every decision to your own telemetry, here a dataset of Analytics Engine. An observer cannot change a decision or fail a request. */
-import { type Observer, withRateLimit } from "onecount/core";
+/** Sends every decision to your own telemetry, here an Analytics Engine dataset. An observer cannot change a decision or fail a request. */
+import { createLimiter, type Observer } from "onecount/core";
 
 export { KeyOwner } from "onecount/core";
 
-interface Env {
-  DECISIONS: AnalyticsEngineDataset;
+// `wrangler types` generates this declaration for you.
+declare global {
+  namespace Cloudflare {
+    interface Env {
+      DECISIONS: AnalyticsEngineDataset;
+    }
+  }
 }
 
-const telemetry: Observer<Env> = {
+const telemetry: Observer<Cloudflare.Env> = {
   name: "telemetry",
   onDecision({ allowed, rule, keyHash, cost, pop }, env) {
     const outcome = allowed ? "allowed" : "rejected";
@@ -15,7 +20,9 @@ const telemetry: Observer<Env> = {
   },
 };
 
-export default withRateLimit((request) => fetch(request), {
-  rules: [{ name: "site", limit: 20, window: "1m" }],
+const limiter = createLimiter({
+  rules: { site: { limit: 20, window: "1m" } },
   plugins: [telemetry],
 });
+
+export default limiter.protect((request) => fetch(request));

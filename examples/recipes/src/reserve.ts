@@ -1,19 +1,21 @@
 /**
- * A backend takes 100 requests a minute from everybody together, and 20 of them are kept for the checkout. A request that one rule denies
- * counts under no other, so a crowd cannot use up the reserve by trying.
+ * Protects a backend that can handle 100 requests per minute in total, and keeps 20 of them for the checkout. A rejected request counts
+ * under no rule, so rejected traffic cannot use up the checkout's share.
  */
-import { withRateLimit } from "onecount";
+import { createLimiter } from "onecount";
 
 export { KeyOwner } from "onecount";
 
-const checkout = { path: "/checkout", methods: ["POST"] };
-const everybody = { key: ["all"], window: "1m", threshold: 1 };
+const checkout = { path: "/checkout", methods: ["POST"] } as const;
+const shared = { key: ["all"], window: "1m", threshold: 1 } as const;
 
-export default withRateLimit((request) => fetch(request), {
-  rules: [
-    // No single client can take the reserve.
-    { name: "client", limit: 10, window: "1m" },
-    { name: "browsing", match: { not: checkout }, limit: 80, ...everybody },
-    { name: "backend", limit: 100, ...everybody },
-  ],
+const limiter = createLimiter({
+  rules: {
+    // This rule stops a single client from taking the checkout's share.
+    client: { limit: 10, window: "1m" },
+    browsing: { ...shared, match: { not: checkout }, limit: 80 },
+    backend: { ...shared, limit: 100 },
+  },
 });
+
+export default limiter.protect((request) => fetch(request), ["client", "browsing", "backend"]);

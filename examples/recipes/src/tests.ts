@@ -1,24 +1,27 @@
 /**
- * End-to-end tests pass uncounted if they send the secret TEST_SECRET in `x-test-secret`. A rule's `allow` would do the same, but then the
- * secret stands in the configuration, and each new one begins the rule's counts anew.
+ * Exempts end-to-end tests that send the secret TEST_SECRET in the header `x-test-secret`. A rule's `allow` list could do the same, but
+ * the secret would then be in your source code.
  */
-import { env } from "cloudflare:workers";
-import { withRateLimit } from "onecount";
+import { createLimiter } from "onecount";
 
 export { KeyOwner } from "onecount";
 
-const hashOf = (text: string): Promise<ArrayBuffer> =>
-  crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
-
-async function isTest(request: Request): Promise<boolean> {
-  const { TEST_SECRET } = env as { TEST_SECRET?: string };
-  const sent = request.headers.get("x-test-secret");
-  if (!TEST_SECRET || !sent) return false;
-  // Hashes have one length, so the time of the comparison tells nothing.
-  return crypto.subtle.timingSafeEqual(await hashOf(sent), await hashOf(TEST_SECRET));
+interface Env {
+  readonly TEST_SECRET?: string;
 }
 
-export default withRateLimit((request) => fetch(request), {
-  rules: [{ name: "site", limit: 20, window: "1m" }],
-  skip: isTest,
+const limiter = createLimiter({ rules: { site: { limit: 20, window: "1m" } } });
+
+const hash = (text: string): Promise<ArrayBuffer> =>
+  crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
+
+async function isTest(request: Request, { TEST_SECRET }: Env): Promise<boolean> {
+  const sent = request.headers.get("x-test-secret");
+  if (!TEST_SECRET || !sent) return false;
+  // Hashes have equal lengths, so the comparison takes constant time.
+  return crypto.subtle.timingSafeEqual(await hash(sent), await hash(TEST_SECRET));
+}
+
+export default limiter.protect((request: Request, _env: Env) => fetch(request), {
+  skip: (request, { env }) => isTest(request, env),
 });

@@ -3,7 +3,7 @@ import { WorkerEntrypoint } from "cloudflare:workers";
 import { Person } from "example";
 import { refusalOf } from "../../cluster/orders.ts";
 
-export { KeyOwner, RegionHub } from "../../../presets/library.ts";
+export { KeyOwner } from "../../../presets/library.ts";
 
 export class ChatPerson extends Person {
   /** Drops the object's memory and its sockets, as a crash would. */

@@ -1,0 +1,31 @@
+/** Lets each IP address use at most five different accounts per day, each any number of times. Route only /login to this Worker. */
+import { createLimiter } from "onecount";
+
+export { KeyOwner } from "onecount";
+
+const limiter = createLimiter({
+  rules: {
+    accounts: { limit: 5, window: "1d" },
+    // This rule acts as a set. A key that has no quota left has been seen.
+    seen: { limit: 1, window: "1d" },
+  },
+});
+
+async function mayUseAccount(request: Request, account: string): Promise<boolean> {
+  const pair = `${request.headers.get("CF-Connecting-IP")} ${account}`;
+  if ((await limiter.peek("seen", pair)).remaining === 0) return true;
+  if (!(await limiter.limit("accounts", request)).success) return false;
+  // If a parallel request has added the same account, count it only once.
+  if (!(await limiter.limit("seen", pair)).success) await limiter.refund("accounts", request);
+  return true;
+}
+
+/** Replace this with the code that your login uses to read and normalize the account's name. */
+const getAccount = ({ headers }: Request): string => (headers.get("x-account") ?? "").trim().toLowerCase();
+
+export default {
+  async fetch(request: Request): Promise<Response> {
+    if (await mayUseAccount(request, getAccount(request))) return fetch(request);
+    return new Response("Too many accounts from this IP address", { status: 429 });
+  },
+};

@@ -1,0 +1,39 @@
+/** Limits a user, the user's team and the user's organization together. */
+import { createLimiter } from "onecount";
+
+export { KeyOwner } from "onecount";
+
+const limiter = createLimiter({
+  rules: {
+    user: { limit: 20, window: "1h" },
+    team: { limit: 50, window: "1h" },
+    organization: { limit: 80, window: "1h" },
+  },
+});
+
+interface User {
+  readonly id: string;
+  readonly teamId: string | undefined;
+  readonly organizationId: string;
+}
+
+/** Replace this with your own authentication. It trusts the client's headers. */
+const authenticate = ({ headers }: Request): User => ({
+  id: headers.get("x-user") ?? "",
+  teamId: headers.get("x-team") ?? undefined,
+  organizationId: headers.get("x-organization") ?? "",
+});
+
+export default {
+  async fetch(request: Request): Promise<Response> {
+    const user = authenticate(request);
+    const { success, rule, retryAfter } = await limiter.limitAll({
+      user: user.id,
+      team: user.teamId,
+      organization: user.organizationId,
+    });
+    if (success) return fetch(request);
+    const headers = { "Retry-After": `${retryAfter}` };
+    return new Response(`The ${rule} limit is exceeded.`, { status: 429, headers });
+  },
+};
