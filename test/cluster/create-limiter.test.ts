@@ -113,6 +113,22 @@ describe("limit", () => {
     ).toMatchObject({ remaining: 1 });
   });
 
+  it("combines a client's network with an account", async () => {
+    const account = createKey();
+    const attempt = async (ip: string, name: string) => {
+      const args = ["login", ["$request", name]];
+      return (await post<CallResult>("/call", { method: "limit", args }, "LHR", { "CF-Connecting-IP": ip }))
+        .remaining;
+    };
+    expect(await attempt("2001:db8:1::1", account)).toBe(4);
+    expect(await attempt("2001:db8:1::2", account)).toBe(3);
+    expect(await attempt("2001:db8:2::1", account)).toBe(4);
+    expect(await attempt("2001:db8:1::1", createKey())).toBe(4);
+    expect(await call("limitAll", { login: ["ip=2001:db8:1::/64", account] })).toMatchObject({
+      remaining: 2,
+    });
+  });
+
   it("accepts every key that a client can cause", async () => {
     for (const key of ["", 0, "x".repeat(100_000), "\ud800", "__proto__"])
       expect(countAllowed(await repeat(6, "limit", "login", key))).toBe(5);

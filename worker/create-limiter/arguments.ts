@@ -60,8 +60,14 @@ export const normalizeWindow = (window: unknown): string =>
   CALENDAR_UNITS.find((unit) => unit === window) ??
   formatDuration(parseLength("window", window, WINDOW_MIN, WINDOW_MAX));
 
-/** Returns the key as text. A request gets the key by which a middleware would count it. */
-function resolveKey({ limiter, proxies }: CallSession, { index }: IndexedRule, key: unknown): string {
+/** Returns the key as text. A list becomes JSON, so that no part can imitate two. */
+const resolveKey = (session: CallSession, rule: IndexedRule, key: unknown): string =>
+  Array.isArray(key)
+    ? JSON.stringify(key.map((part) => resolveKeyPart(session, rule, part)))
+    : resolveKeyPart(session, rule, key);
+
+/** A request gets the key by which a middleware would count it. */
+function resolveKeyPart({ limiter, proxies }: CallSession, { index }: IndexedRule, key: unknown): string {
   if (typeof key === "string") return key === "" ? EMPTY_KEY : key;
   if (Number.isFinite(key)) return String(key);
   if (!(key instanceof Request)) throw createArgumentError("key", "a string, a number or a Request", key);

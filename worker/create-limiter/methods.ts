@@ -113,7 +113,11 @@ export function createMethods(engine: Engine): Methods {
       const [first, ...others] = parts;
       if (first === undefined)
         throw createArgumentError("keys", "an object with a key for at least one rule", keys);
-      const target = toTarget(first.rule, parts.find(({ key }) => key instanceof Request)?.key, options);
+      const target = toTarget(
+        first.rule,
+        parts.flatMap(({ key }) => key),
+        options,
+      );
       return count(
         { ...target, rules: [first.rule, ...others.map(({ rule }) => rule)] },
         options.connection,
@@ -194,7 +198,11 @@ function toTarget(
 ): CallTarget {
   if (request !== undefined && !(request instanceof Request))
     throw createArgumentError("request", "a Request", request);
-  return { rules: [rule], window, request: key instanceof Request ? key : request };
+  return {
+    rules: [rule],
+    window,
+    request: request ?? (Array.isArray(key) ? key : [key]).find((part) => part instanceof Request),
+  };
 }
 
 const getOperations = ({ env, rules, keys }: CallSession): Operations => new Operations(env, rules, keys);

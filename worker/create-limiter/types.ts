@@ -86,15 +86,15 @@ export type RuleName<L> = L extends OnecountLimiter<infer Plans> ? keyof Plans &
 
 /**
  * Identifies a client, such as a user id or an IP address. A `Request` is counted by the rule's `key`, which is the client's IP
- * address by default.
+ * address by default. A list combines several parts, as in `[request, email]`.
  */
-export type Key = string | number | Request;
+export type Key = string | number | Request | readonly (string | number | Request)[];
 
 type AnyPlan = string | null | undefined;
 
 /** How much a call counts, and against which limit. */
 export interface CountOptions<Plan = AnyPlan> {
-  /** How many requests this one counts as: a whole number, 1 by default. A cost of 0 counts nothing. A negative cost throws. */
+  /** How many requests this one counts as: a whole number, 1 by default. A cost of 0 works like `peek`. A negative cost throws. */
   readonly cost?: number | undefined;
   /** The name of one of the rule's `limits`. Any other plan gets the rule's own limit. */
   readonly plan?: Plan;
