@@ -27,7 +27,7 @@ export async function run(
   const child = spawn(file, args, {
     cwd,
     env,
-    timeout: COMMAND_TIMEOUT_MS,
+    signal: AbortSignal.timeout(COMMAND_TIMEOUT_MS),
     stdio: ["ignore", "pipe", "pipe"],
   });
   const output = { stdout: "", stderr: "" };
