@@ -47,7 +47,7 @@ const COUNTING: readonly Operation[] = [
   {
     ...{ route: "POST /v1/limit", id: "limit", permission: "count", summary: "Count a request" },
     description:
-      "Counts a request and decides whether to allow it. A rejection is also status 200, so read `success`. A batch can contain errors in place of decisions.",
+      "The decision says whether to allow it. A rejection is also status 200, so read `success`. A batch can contain errors in place of decisions.",
     body: {
       schema: "LimitBody",
       examples: {
