@@ -61,7 +61,7 @@ export function changed(file: string, from: string, to: string): void {
 }
 
 /** Of a checkout, what is no part of the repository and large. */
-const LOCAL = ["node_modules", ".git", ".wrangler", "dist"];
+const LOCAL = ["node_modules", ".git", ".wrangler", "dist", "website/node_modules", "website/dist"];
 
 /** A copy of the repository, as somebody has it who has just cloned it. */
 export function cloneInto(folder: string): void {
