@@ -12,6 +12,7 @@ const CONTEXT = `
   export { createLimiter, getLimitResult, LimiterError, withRateLimit } from "onecount";
   export type { Observer, PerRuleOptions, RuleDefinition, RuleName, RulesOption } from "onecount";
   export { accuracy, accuracyObjects } from "onecount/accuracy";
+  export { createBetterAuthStorage, createRateLimitBinding } from "onecount/adapters";
   export { api, apiObjects } from "onecount/api";
   export { createKeyOwner } from "onecount/core";
   export { dashboard, dashboardObjects } from "onecount/dashboard";
@@ -24,6 +25,8 @@ const CONTEXT = `
   });
   export declare const user: { id: string; plan: "free" | "pro"; isAdmin: boolean };
   export const app = new Hono<{ Variables: { user: typeof user; team: { quota: number } } }>();
+  export declare const binding: RateLimit;
+  export declare const betterAuth: (options: { rateLimit: { enabled: boolean; customStorage: object } }) => object;
   export declare const handler: ExportedHandler;
   export declare const login: () => Response;
   export declare const chat: (c: Context) => Response;

@@ -11,12 +11,19 @@ import { runWorkers, type Site, type Workers } from "../cluster/workers.ts";
 import { tsc } from "./compile.ts";
 import { findHoverExamples, HOVER_FILES } from "./hover-examples.ts";
 import { readManual } from "./manual.ts";
-import { explainNotRunnable, findAllSamples, findSamples, PROJECT_FILES, type Sample } from "./samples.ts";
+import {
+  explainNotRunnable,
+  findAllSamples,
+  findSamples,
+  needsOwnProject,
+  PROJECT_FILES,
+  type Sample,
+} from "./samples.ts";
 import { projectOf } from "./tools.ts";
 
 const SAMPLES = findAllSamples();
 const QUOTED = SAMPLES.filter(({ source }) => source !== undefined);
-const COMPILED = SAMPLES.filter(({ source }) => source === undefined);
+const COMPILED = SAMPLES.filter((sample) => !needsOwnProject(sample));
 const HOVER_EXAMPLES = findHoverExamples(join(inject("projects"), "node_modules/onecount"));
 const RUNNABLE = SAMPLES.filter((sample) => explainNotRunnable(sample) === undefined);
 

@@ -52,9 +52,14 @@ export function findSamples(page: string, text: string): Sample[] {
 export const findAllSamples = (): Sample[] =>
   listPages(ROOT).flatMap((page) => findSamples(page, readManual(page)));
 
+/** Whether the sample quotes a file because it imports something that only that file's project has. */
+export const needsOwnProject = ({ code, source }: Sample): boolean =>
+  source !== undefined && / from "(?!(onecount|hono|itty-router|cloudflare:\w+)["/])/.test(code);
+
 /** Returns why a sample cannot run on its own in workerd, or `undefined` if it can. */
-export function explainNotRunnable({ code, source }: Sample): string | undefined {
-  if (source !== undefined) return `it quotes ${source}`;
+export function explainNotRunnable(sample: Sample): string | undefined {
+  const { code, source } = sample;
+  if (needsOwnProject(sample)) return `it needs the project of ${source}`;
   if (/^(export )?declare (const|let|function|class)\b/m.test(code)) return "it declares values without code";
   if (/ from "(vitest|cloudflare:test|node:)/.test(code)) return "it runs in Vitest or Node";
   if (/@ts-(ignore|expect-error).*\nimport /.test(code))
