@@ -11,7 +11,7 @@ Commands:
   init [LOG...]  Add rate limiting to the Worker in this folder
   check [FILE]   Validate the rules and the Wrangler configuration
   ids [FILE]     Give existing rules stable ids, so that edits keep their counters, bans and overrides
-  replay LOG...  Replay access logs against the rules, show which clients would be rejected, and propose rules
+  replay LOG...  Replay access logs, report which clients the rules would reject, and propose rules
 
 Commands for a running Worker:
   inspect        Show a client's counter, ban and override

@@ -141,25 +141,33 @@ it.runIf(isFull)(
   },
 );
 
-it.runIf(isFull)("code that calls the handler with a plain Request still compiles", async () => {
-  const compilerOptions = {
-    ...{ strict: true, noEmit: true, skipLibCheck: true, module: "esnext", moduleResolution: "bundler" },
-    ...{ lib: ["esnext"], types: ["@cloudflare/workers-types"] },
-  };
-  const folder = createProject(
-    "typed",
-    { main: "main.ts" },
-    {
-      "main.ts":
-        "export default { fetch: async (request: Request, _env: unknown, _ctx: ExecutionContext) => new Response(request.url) };\n",
-      "use.ts":
-        'import worker from "./main";\nexport const call = (request: Request, ctx: ExecutionContext) => worker.fetch(request, {}, ctx);\n',
-      "tsconfig.json": JSON.stringify({ compilerOptions }),
-    },
-  );
-  await adopt(folder);
-  expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
-});
+it.runIf(isFull)(
+  "a loosely typed handler, and a test that calls it with a plain Request, still compile",
+  async () => {
+    const compilerOptions = {
+      ...{ strict: true, noEmit: true, skipLibCheck: true, module: "esnext", moduleResolution: "bundler" },
+      ...{ lib: ["esnext"], types: ["@cloudflare/workers-types"] },
+    };
+    const folder = createProject(
+      "typed",
+      { main: "main.ts" },
+      {
+        "main.ts": `export default {
+  fetch: async (request: Request, _env: unknown, _ctx: ExecutionContext) => new Response(request.url),
+  async scheduled(_event: ScheduledEvent) {},
+};
+`,
+        "package.json": '{ "devDependencies": { "@cloudflare/vitest-plugin": "*" } }',
+        "use.test.ts":
+          'import worker from "./main";\nexport const call = (request: Request, ctx: ExecutionContext) => worker.fetch(request, {}, ctx);\n',
+        "tsconfig.json": JSON.stringify({ compilerOptions }),
+      },
+    );
+    await adopt(folder);
+    expect(readFileSync(join(folder, "main.ts"), "utf8")).toContain("withRateLimit(");
+    expect(tsc(folder, "-p", "tsconfig.json")).toBe("");
+  },
+);
 
 it.runIf(isFull)(
   "with --separate-objects the Worker is smaller, and the other Worker keeps the counters",
