@@ -15,6 +15,9 @@ type LimitedHandler<Env, Message, TestRequest> = AppHandler<Env, Message> & {
   fetch: Fetch<Env>;
 } & WithTestRequest<TestRequest>;
 
+/** A handler whose other members do not have the platform's exact types, such as `scheduled(event: ScheduledEvent)`. */
+type LooseHandler<Env> = { fetch: Fetch<Env> };
+
 /** `NoInfer`, also for TypeScript before 5.4. Without it, an expected result type leaves inline handlers untyped. */
 type NotInferred<T> = [T][T extends unknown ? 0 : never];
 
@@ -43,6 +46,7 @@ type Preserved<Handler> = unknown extends Handler
 export type AppHandlerInput<Env> =
   | (AppHandler<Env, unknown> & { prototype?: undefined })
   | (AppHandler<Env, never> & { prototype?: undefined })
+  | (LooseHandler<Env> & { prototype?: undefined })
   | Fetch<Env>
   | (new (
       ctx: never,
@@ -72,7 +76,10 @@ export type WrappedHandler<Handler, Env> = [NotInferred<Handler>] extends [
  */
 export function withRateLimit<Env = unknown, Message = unknown, TestRequest = unknown, Handler = unknown>(
   handler: Handler &
-    ((AppHandler<Env, Message> & { request?: TestRequest; prototype?: undefined }) | Fetch<Env>),
+    (
+      | ((AppHandler<Env, Message> | LooseHandler<Env>) & { request?: TestRequest; prototype?: undefined })
+      | Fetch<Env>
+    ),
   options?: PerRuleOptions<Env, Request>,
 ): Preserved<NotInferred<Handler>> & LimitedHandler<Env, Message, TestRequest>;
 /**
