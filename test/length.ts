@@ -30,11 +30,11 @@ export const LONG_FILES = [
   // Deploys of every edit, and of the latest release.
   "package/{rule-edits,rule-ids}",
   // Compiles and runs a program for each release, and the mistakes that the types catch.
-  "package/{released-programs,limiter-types}",
+  "package/{released-programs,released-examples,limiter-types}",
   // Compiles and starts every code sample of the documentation.
   "package/samples",
   // Downloads pnpm, Yarn and Bun.
   "package/package-managers",
   // Further examples and recipes.
-  "package/{guides,nightly-job,testing}",
+  "package/{binding,guides,jobs,nightly-job,testing}",
 ].map((names) => `test/${names}.test.ts`);
