@@ -218,6 +218,10 @@ it("an IP address gets five distinct accounts, and can keep using them", async (
   expect(await use("e")).toBe(200);
   expect(await Promise.all([use("f"), use("f"), use("g"), use("a")])).toEqual([429, 429, 429, 200]);
   expect(await Promise.all([use("f"), use("f", 2)])).toEqual([429, 200]);
+  for (let host = 1; host <= 6; host += 1) {
+    const headers = { "x-account": "a", "CF-Connecting-IP": `2001:db8::${host}` };
+    expect((await ask("accounts/", { headers })).status).toBe(200);
+  }
 });
 
 it("a provider's Retry-After of 1 s does not cut short one of 30 s", async () => {

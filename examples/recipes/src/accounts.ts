@@ -12,7 +12,7 @@ const limiter = createLimiter({
 });
 
 async function mayUseAccount(request: Request, account: string): Promise<boolean> {
-  const pair = `${request.headers.get("CF-Connecting-IP")} ${account}`;
+  const pair = [request, account] as const;
   if ((await limiter.peek("seen", pair)).remaining === 0) return true;
   if (!(await limiter.limit("accounts", request)).success) return false;
   // If a parallel request has added the same account, count it only once.
