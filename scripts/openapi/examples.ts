@@ -1,4 +1,5 @@
 /** Values that several examples of the document share. A test validates every example against its schema. */
+import { DEFAULT_ALGORITHM } from "../../shared/algorithms/table.ts";
 
 export const NOW = 1_795_604_920_000;
 export const HASH = "9f2c41d07be35a68c1e04d7f83b6a529";
@@ -32,7 +33,7 @@ export const ACCOUNT = {
 };
 
 export const RULE = {
-  ...{ name: "login", limit: 20, windowMs: 60_000, algorithm: "sliding-window", mode: "enforce" },
+  ...{ name: "login", limit: 20, windowMs: 60_000, algorithm: DEFAULT_ALGORITHM, mode: "enforce" },
   ...{ onFailure: "local", threshold: 4, guarantee: "...", version: "5d1c0a7e42b9f386" },
 };
 

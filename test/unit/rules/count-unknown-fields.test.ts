@@ -37,7 +37,7 @@ test.each([
   ],
 ])("an invalid status is removed from a list: %j", (count, remaining) => {
   const { rules } = parseRules([{ ...LOGIN, count: remaining }]);
-  expect(parseRules([{ ...LOGIN, count }])).toMatchObject({ ok: false, rules, leftOut: [] });
+  expect(parseRules([{ ...LOGIN, count }])).toMatchObject({ ok: false, rules, skippedRules: [] });
 });
 
 test.each([
@@ -49,11 +49,15 @@ test.each([
   { status: 99, headers: { "x-login": "failed" }, bogus: 1 },
   { status: 200, headers: { "x-login": true } },
 ])("the rule is skipped if it would otherwise charge more responses than intended: %j", (count) => {
-  expect(parseRules([{ ...LOGIN, count }])).toMatchObject({ ok: false, rules: [], leftOut: ["login"] });
+  expect(parseRules([{ ...LOGIN, count }])).toMatchObject({ ok: false, rules: [], skippedRules: ["login"] });
 });
 
 test("a concurrency limit stays in force, because it does not use count", () => {
   const rule = { name: "exports", limit: 3, algorithm: "concurrent", hold_max: "1m" };
   const { rules } = parseRules([rule]);
-  expect(parseRules([{ ...rule, count: { status: 200 } }])).toMatchObject({ ok: false, rules, leftOut: [] });
+  expect(parseRules([{ ...rule, count: { status: 200 } }])).toMatchObject({
+    ok: false,
+    rules,
+    skippedRules: [],
+  });
 });
