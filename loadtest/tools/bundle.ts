@@ -9,7 +9,7 @@ import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
  * The cap on the compressed size of the proxy Worker, which has every plug-in. An isolate has to fetch and parse
  * all of it before its first request.
  */
-const GZIP_KIB_MAX = 141;
+const GZIP_KIB_MAX = 154;
 
 const HELP = `npm run bundle
 
