@@ -2,13 +2,22 @@
  * Chooses the rules to propose. Each request group gets a rule with the window that suits normal use. Rules
  * with longer windows are added only if they stop further suspects.
  */
+
+import {
+  countClients,
+  type DerivedLimit,
+  deriveLimit,
+  type PeakBucket,
+  POPULATION_MIN,
+  raiseForSmallPopulation,
+  roundLimit,
+} from "../../shared/proposals/distribution.ts";
 import { groupRuleVariants } from "../../shared/rules/check/rule-groups.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
 import { findRuleWarnings } from "../check/warnings.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
 import { formatCount } from "../terminal/columns.ts";
 import type { ClientClassifier, LegitimateClient, Suspect } from "./classifier.ts";
-import { countClients, type DerivedLimit, deriveLimit, type PeakBucket, roundLimit } from "./distribution.ts";
 import { GROUP_DEFINITIONS, type RequestGroup } from "./groups.ts";
 import { WINDOWS, type Window } from "./peak-rates.ts";
 import type { SiteProfile } from "./site-profile.ts";
@@ -36,8 +45,6 @@ export interface RuleChoice extends DerivedLimit {
   readonly doubts: readonly string[];
 }
 
-/** Fewer legitimate clients are a poor predictor of future clients. */
-const LEGITIMATE_CLIENTS_MIN = 20;
 /** Each additional rule causes occasional calls to the owner for the busy clients that it matches. */
 const LONG_WINDOW_RULES_MAX = 3;
 /** The fraction of a window that the log must span. A one-day log may lack some of the night. */
@@ -60,8 +67,7 @@ const getWindows = (group: RequestGroup): readonly Window[] =>
 export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
   const { matches, byAddress, byKey } = evidence;
   const keyRule = byKey && buildChoice(evidence, byKey, "api", "api-key", "1m", 0);
-  // If the response status identifies failed logins, limit only those, so that successful logins are free.
-  const groups = [...matches.keys()].filter((group) => group !== "login" || !matches.has("wrong-login"));
+  const groups = [...matches.keys()].filter((group) => group !== "login-with-status");
   const baseRules = groups.map((group) => {
     const minLimit = group === "api" && keyRule ? roundLimit(keyRule.limit, ADDRESS_STEPS_ABOVE_KEY) : 0;
     return buildChoice(evidence, byAddress, group, group, getWindows(group)[0] as Window, minLimit);
@@ -141,7 +147,11 @@ function buildChoice(
     const min = ownMinLimits[within] ?? minLimits[window] ?? 0;
     return deriveLimit(census.legitimate.getBuckets(of, within), census.legitimate.size, { min, headroom });
   };
-  const derived = derive(group, window);
+  // A busy person sends more requests than others, but does not fail more often.
+  const derived =
+    counts === undefined
+      ? raiseForSmallPopulation(derive(group, window), census.legitimate.size, minLimits[window] ?? 0)
+      : derive(group, window);
   // The limit must also cover the reservations of requests in flight.
   const inFlight = counts === undefined ? 0 : derive(counts.of, counts.takes).limit;
   const limit = Math.max(minLimit, derived.limit, inFlight);
@@ -153,7 +163,7 @@ function buildChoice(
     : countClients(census.legitimate.getBuckets(counts?.of ?? group, window));
   const few = clients === 0 ? "no legitimate client" : `only ${formatCount(clients, "legitimate client")}`;
   const doubts = [
-    clients < LEGITIMATE_CLIENTS_MIN && (isSiteWide ? `the log has ${few}` : `${few} sent such requests`),
+    clients < POPULATION_MIN && (isSiteWide ? `the log has ${few}` : `${few} sent such requests`),
     outliers.length > 0 && `the rule rejects ${formatCount(countClients(outliers), "outlier")}`,
   ].filter((doubt) => doubt !== false);
   return {

@@ -3,10 +3,11 @@
  * legitimate clients, only the distribution of peak rates in each request group is kept. If there are too many
  * clients to track, the less active half is classified early, based on its requests so far.
  */
+
+import { type PeakBucket, PeakDistribution } from "../../shared/proposals/distribution.ts";
 import { isCloudflare } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
 import { ClientActivity } from "./client-activity.ts";
-import { type PeakBucket, PeakDistribution } from "./distribution.ts";
 import type { RequestClassification, RequestGroup } from "./groups.ts";
 import { type Peaks, WINDOW_NAMES, type Window } from "./peak-rates.ts";
 import type { SiteEndpoint, SiteProfile } from "./site-profile.ts";

@@ -1,5 +1,5 @@
 /** Formats a proposal for the terminal and for the replay's page. */
-import { formatRate } from "../../shared/proposals/limit.ts";
+import { formatRate } from "../../shared/proposals/format.ts";
 import { formatCount, formatNumber } from "../terminal/columns.ts";
 import type { CrawlerSummary, Proposal, ProposedRule, SuspectSummary } from "./proposal.ts";
 import type { SuspicionReason } from "./suspicion.ts";

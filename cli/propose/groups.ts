@@ -1,6 +1,8 @@
 /**
  * The groups of requests that each get a rule. Requests are assigned to groups by the limiter's own matcher.
  */
+
+import { type LimitPolicy, USUAL_HEADROOM } from "../../shared/proposals/distribution.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
@@ -8,7 +10,6 @@ import { ASSET_EXTENSIONS } from "../logs/asset-extension.ts";
 import { getEntryPath, type LogEntry } from "../logs/entry.ts";
 import { toRequestAttributes } from "../replay/attributes.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
-import type { LimitPolicy } from "./distribution.ts";
 import { type Endpoint, findEndpoints, getEndpointId, isProbePath } from "./endpoints.ts";
 import type { Window } from "./peak-rates.ts";
 import { AUTH_FAILURE_STATUSES, memoizeByRequest, type SiteProfile, WRITE_METHODS } from "./site-profile.ts";
@@ -29,27 +30,33 @@ export interface GroupDefinition extends Omit<LimitPolicy, "min"> {
    */
   readonly counts?: {
     readonly status: readonly number[];
-    readonly of: "login" | "api" | "pages";
+    readonly of: "login-with-status" | "api" | "pages";
     readonly takes: Window;
   };
 }
 
-/** The busiest people on real sites reach about ten times the peak of an ordinary busy visitor. */
-const USUAL = { headroom: 10 } as const;
-/** People vary less in how often they mistype a password. */
+const USUAL = { headroom: USUAL_HEADROOM } as const;
+/**
+ * These rules count successful logins too. On a site where many clients log in, a whole office may do so from one
+ * IP address in the morning.
+ */
 const LOGIN = {
-  headroom: 3,
+  headroom: 40,
   minLimits: { "10m": 10, "1h": 20, "1d": 50 },
   isLogin: true,
 } as const;
+/** People vary less in how often they mistype a password. */
+const LOGIN_WITH_STATUS = { ...LOGIN, headroom: 3 } as const;
 const FAILURES = { ...USUAL, minLimits: { "10m": 30, "1h": 100, "1d": 300 } } as const;
 
 const DEFINITIONS = {
   login: { what: "login attempts", ...LOGIN },
+  // This group gets no rule. It measures how many requests of `wrong-login` are in flight.
+  "login-with-status": { what: "login attempts whose status shows a failure", ...LOGIN_WITH_STATUS },
   "wrong-login": {
     what: "failed logins",
-    ...LOGIN,
-    counts: { status: AUTH_FAILURE_STATUSES, of: "login", takes: "1s" },
+    ...LOGIN_WITH_STATUS,
+    counts: { status: AUTH_FAILURE_STATUSES, of: "login-with-status", takes: "1s" },
   },
   "login-query": { what: "login attempts named in the query string", ...LOGIN },
   "login-joomla": { what: "login attempts at Joomla's admin area", ...LOGIN },
@@ -98,11 +105,16 @@ export function buildGroupMatches(profile: SiteProfile): ReadonlyMap<RequestGrou
   const only = (paths: readonly string[]): RuleTable => ({ path: toOneOrList(paths) });
   const except = (paths: readonly string[]): RuleTable => (paths.length === 0 ? {} : { not: only(paths) });
   const methods = ["POST"];
-  const login = { ...only(logins), methods };
+  // Where the response status identifies failed logins, only those are limited, so that successful logins are free.
+  const matchLogins = (hasStatus: boolean): RuleTable | false => {
+    const paths = logins.filter((path) => showsFailedLogins(profile, path) === hasStatus);
+    return paths.length > 0 && { ...only(paths), methods };
+  };
   const pages = except([...apis, ...FILE_PATTERNS]);
   const matchByGroup: Readonly<Record<RequestGroup, RuleTable | false>> = {
-    login: logins.length > 0 && login,
-    "wrong-login": showsFailedLogins(profile) && login,
+    login: matchLogins(false),
+    "login-with-status": matchLogins(true),
+    "wrong-login": matchLogins(true),
     "login-query": queries.length > 0 && { methods, query: buildQueryCondition(queries) },
     // After the login, the admin area posts to the same path, with the component in `option`.
     "login-joomla": joomla.length > 0 && { ...only(joomla), methods, not: { query: { option: "*" } } },
@@ -118,11 +130,8 @@ export function buildGroupMatches(profile: SiteProfile): ReadonlyMap<RequestGrou
   );
 }
 
-/** Whether the response status identifies a failed login at every login path. */
-function showsFailedLogins({ endpoints }: SiteProfile): boolean {
-  const logins = endpoints.filter(({ kind }) => kind === "login");
-  return logins.length > 0 && logins.every(({ showsFailures }) => showsFailures === true);
-}
+const showsFailedLogins = ({ endpoints }: SiteProfile, path: string): boolean =>
+  endpoints.some(({ pattern, showsFailures }) => pattern === path && showsFailures === true);
 
 interface MatchedGroup {
   readonly group: RequestGroup;

@@ -1,14 +1,19 @@
 /** The rules proposed for a log, with their reasons. This is part of the replay's result. */
-import type { ProposalStats } from "../../shared/proposals/limit.ts";
+
+import type { LimitBasis } from "../../shared/proposals/distribution.ts";
 import type { RuleTable } from "../replay/rule-table.ts";
-import type { LimitBasis } from "./distribution.ts";
 import type { SuspicionReason } from "./suspicion.ts";
 
-export interface ProposedRule extends ProposalStats {
+export interface ProposedRule {
   readonly name: string;
   /** A description of what the rule counts. */
   readonly what: string;
   readonly limit: number;
+  readonly windowMs: number;
+  /** The highest peak of a legitimate client within the limit. */
+  readonly honest: number;
+  /** The peak of each suspect that the limit rejects. */
+  readonly suspects: readonly number[];
   /** The clients that the limit is derived from. Absent if too few clients need more than the lowest limit. */
   readonly basis?: LimitBasis;
   /** The busiest legitimate client within the limit. `honest` is its peak. */

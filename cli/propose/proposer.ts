@@ -5,6 +5,7 @@
  *    2. in time order: ClientClassifier (distributions of peak rates, suspects) ──▶ chooseRules ──▶ Proposal
  */
 
+import { countClients, roundLimit } from "../../shared/proposals/distribution.ts";
 import { toClientKey } from "../logs/address.ts";
 import type { LogEntry } from "../logs/entry.ts";
 import type { LogSummary } from "../logs/summary.ts";
@@ -13,7 +14,6 @@ import { formatNumber } from "../terminal/columns.ts";
 import { buildRuleConfig, chooseRules, type Evidence, type RuleChoice } from "./choose.ts";
 import { ClientClassifier } from "./classifier.ts";
 import { formatRulesSnippet, type RulesDestination } from "./destination.ts";
-import { countClients, roundLimit } from "./distribution.ts";
 import { buildGroupMatches, createRequestClassifier, GROUP_DEFINITIONS, hashString } from "./groups.ts";
 import { WINDOWS } from "./peak-rates.ts";
 import type { CrawlerSummary, Proposal, ProposedRule } from "./proposal.ts";

@@ -9,7 +9,7 @@
  * Behaving like a browser or claiming to be a crawler raises the amount of evidence that is needed. It never
  * exempts a client.
  */
-import { formatRate } from "../../shared/proposals/limit.ts";
+import { formatRate } from "../../shared/proposals/format.ts";
 import { formatLogText } from "../logs/display.ts";
 import { formatCount, formatNumber } from "../terminal/columns.ts";
 import { type ClientActivity, DISTINCT_PATHS_MAX } from "./client-activity.ts";

@@ -11,14 +11,16 @@ import { isTuning, MADE_UP_DAYS } from "./terms.ts";
 
 const HELP = `npm run proposals -- [LOG...] [--tuning | --halves]
 
-Proposes rules for every second day of labelled logs, enforces them on the other days, and counts who is denied. Labels are
-model-labelled. "Told apart" are the others that sent over three times what any honest client did (terms.ts).
+Proposes rules from every second day of labelled logs, enforces them on the other days, and counts the rejected clients.
+Rules in shadow mode are enforced too. Clients are model-labelled. A clear abuser sent over three times as much as any
+legitimate client (terms.ts).
 
-LOG       the real logs that labels.txt names, besides three made-up sites
---tuning  use the tuning days only, half of them against the other half: for work on the proposals
+LOG       real logs that labels.txt lists, in addition to three generated sites
+--tuning  use only the tuning days, half of them against the other half, while you work on the proposals
 --halves  instead, propose rules from the first half of each log in halves-labels.txt, and enforce them on the second half
 
-Exit code: 1 if an honest client is denied, or fewer than nine in ten of those that can be told apart.
+The exit code is 1 if a legitimate client is rejected, or if fewer than nine in ten clear abusers are. With --halves, it is
+1 if a person is rejected, or if fewer than nine in ten requests of attacks are.
 `;
 
 const fraction = ({ denied, passed }: Outcome): string =>
@@ -38,7 +40,9 @@ void runCli(async () => {
   if (values.halves) return (await scoreHalves(positionals)) ? 0 : 1;
   const days = Array.from({ length: MADE_UP_DAYS }, (_, day) => day);
   const logs = [...positionals.map((path) => realLog(path)), ...SITES.map((site) => madeUpLog(site, days))];
-  const rows = [["log", "rules", "shadow", "honest denied", "told apart, denied", "all others", "unclear"]];
+  const rows = [
+    ["log", "rules", "shadow", "legitimate rejected", "clear abusers rejected", "all abusers", "unclear"],
+  ];
   const misses: string[] = [];
   let isMet = true;
   for (const { name, lines } of logs) {
@@ -57,9 +61,9 @@ void runCli(async () => {
       `${shadows.length}`,
       ...[honest, toldApart, others, unclear].map(fraction),
     ]);
-    if (honest.denied.length > 0) misses.push(`${name}: honest, but denied: ${listed(honest.denied)}`);
+    if (honest.denied.length > 0) misses.push(`${name}: legitimate, but rejected: ${listed(honest.denied)}`);
     if (toldApart.passed.length > 0)
-      misses.push(`${name}: told apart, but never denied: ${listed(toldApart.passed)}`);
+      misses.push(`${name}: clearly abusive, but never rejected: ${listed(toldApart.passed)}`);
     isMet &&= honest.denied.length === 0 && toldApart.denied.length >= 9 * toldApart.passed.length;
   }
   console.log([formatTable(rows, 1), "", ...misses].join("\n").trimEnd());

@@ -1,4 +1,4 @@
-/** The report as plain text: that of the published replay, and what was measured besides, fit to be pasted. */
+/** Formats the report as plain text: the published replay's sections, followed by the measurements. */
 import { PRICES } from "../../cli/check/prices.ts";
 import { formatReport as formatSections } from "../../cli/replay/text.ts";
 import {
@@ -25,7 +25,7 @@ export const formatReport = (report: Report): string =>
 
 function facts({ run, late, compared, ...report }: Report): string {
   const where = run.cluster === undefined ? "" : ` at ${run.cluster}`;
-  const pace = compared === undefined ? `speed ${run.speed}` : "in virtual time";
+  const pace = compared === undefined ? `speed ${run.speed}` : "in simulated time";
   const failed = Object.entries(report.failures).map(
     ([cause, times]) => `${formatNumber(times)} failed (${cause})`,
   );
@@ -33,10 +33,10 @@ function facts({ run, late, compared, ...report }: Report): string {
     ([status, times]) => `${status} × ${formatNumber(times)}`,
   );
   const answers = [
-    `${formatNumber(report.admitted)} admitted`,
-    `${formatNumber(report.denied)} denied`,
+    `${formatNumber(report.admitted)} allowed`,
+    `${formatNumber(report.denied)} rejected`,
     ...(report.undecided > 0
-      ? [`${formatNumber(report.undecided)} refused by the server before a Worker ran`]
+      ? [`${formatNumber(report.undecided)} rejected by the server before a Worker ran`]
       : []),
     ...failed,
   ];
@@ -44,7 +44,7 @@ function facts({ run, late, compared, ...report }: Report): string {
   return [
     `cluster  ${run.pops.join(" ")}${where}, ${pace}, spread ${run.spread}, seed ${run.seed}`,
     ...(compared === undefined ? [`sent     ${sent}`] : []),
-    `answers  ${answers.join(", ")} (${statuses.join(", ")})`,
+    `results  ${answers.join(", ")} (${statuses.join(", ")})`,
   ].join("\n");
 }
 
@@ -61,8 +61,18 @@ function rulesTable({ rules, run }: Report): string {
     orNone(rule.falseDenials, formatNumber),
     `${formatNumber(rule.admittedPerWindowMax)} of ${formatNumber(rule.bound)}`,
   ]);
-  const head = ["rule", "quota", "requests", "admitted", "denied", "waited", "claims", "excess", "missing"];
-  return formatTable([[...head, "peak of bound"], ...rows], 2);
+  const head = [
+    "rule",
+    "limit",
+    "requests",
+    "allowed",
+    "rejected",
+    "waited",
+    "claims",
+    "overshoot",
+    "undershoot",
+  ];
+  return formatTable([[...head, "peak of maximum"], ...rows], 2);
 }
 
 const orNone = (value: number | undefined, words: (value: number) => string): string =>
@@ -100,17 +110,17 @@ function comparedTable({ compared = [], requests, rules }: Report): string {
     ];
   });
   const head = [
-    "counting",
-    "excess",
-    "missing",
-    "peak of bound",
+    "design",
+    "overshoot",
+    "undershoot",
+    "peak of maximum",
     "calls",
-    "asks",
+    "leases",
     "rows",
-    "announced",
+    "announcements",
     "frames",
   ];
-  return formatTable([[...head, "watches", "$ per million"], ...rows], 1);
+  return formatTable([[...head, "connections", "$ per million"], ...rows], 1);
 }
 
 /** The most that was admitted for one client in one window, and the most that can be. */
@@ -121,14 +131,14 @@ function clientsTable({ clients }: Report): string {
   const rows = clients.map(({ client, requests, admitted, denied, pops }) => [
     ...[client, formatNumber(requests), formatNumber(admitted), formatNumber(denied), pops.join(" ")],
   ]);
-  return formatTable([["client", "requests", "admitted", "denied", "POPs"], ...rows], 1, [4]);
+  return formatTable([["client", "requests", "allowed", "rejected", "POPs"], ...rows], 1, [4]);
 }
 
 function notes({ decisions, keptPace, compared }: Report): string {
   const lines = [
     "waited: the share of requests that needed a round trip to an owner. claims: the (client, window) pairs that had one.",
-    "excess, missing: requests allowed beyond, or short of, an exact counter that sees them in the order sent.",
-    "peak of bound: the most requests allowed for one client in one window, and the guaranteed maximum, L + (k−1)(T−1+N).",
+    "overshoot, undershoot: requests allowed beyond, or short of, an exact counter that sees them in the order sent.",
+    "peak of maximum: the most requests allowed for one client in one window, and the guaranteed maximum, L + (k−1)(T−1+N).",
   ];
   if (decisions.some((row) => row.addedP50Ms !== undefined))
     lines.push(
@@ -136,14 +146,14 @@ function notes({ decisions, keptPace, compared }: Report): string {
     );
   if (compared !== undefined)
     lines.push(
-      "Per 1,000 requests: calls to owners, the lease requests in them (asks), rows written, announcements to hubs, frames",
-      "from hubs, and connections to hubs (watches). $: the Durable Object cost of a million requests, at the prices of",
+      "Per 1,000 requests: calls to owners, the lease requests in them, rows written, announcements to hubs, frames",
+      "from hubs, and connections to hubs. $: the Durable Object cost of a million requests, at the prices of",
       `${PRICES.asOf.durableObjects}, without the monthly allowances.`,
     );
   if (!keptPace)
     lines.push(
-      "This machine was too slow for this speed. It delayed requests by more than 1 % of the shortest window, so excess",
-      "and missing are imprecise. Choose a lower --speed.",
+      "This machine was too slow for this speed. It delayed requests by more than 1 % of the shortest window, so overshoot",
+      "and undershoot are imprecise. Choose a lower --speed.",
     );
   return lines.join("\n");
 }

@@ -68,25 +68,13 @@ const CONTRADICTIONS: readonly (readonly [given: readonly string[], lacks: strin
   [
     ["cluster", "pops"],
     "virtual",
-    "--pops names the POPs of a cluster that is started here: leave out --cluster or --pops",
+    "--pops cannot be used with --cluster, because a running cluster has its own POPs",
   ],
-  [
-    ["virtual", "cluster"],
-    "",
-    "--virtual simulates its POPs and needs no cluster: leave out --virtual or --cluster",
-  ],
-  [["virtual", "speed"], "", "--virtual does not wait for time to pass: leave out --virtual or --speed"],
-  [
-    ["thresholds"],
-    "virtual",
-    "--thresholds compares many runs, which only virtual time makes short: add --virtual",
-  ],
-  [
-    ["spreads"],
-    "thresholds",
-    "--spreads belongs to the table of --thresholds: add that, or use --spread for one run",
-  ],
-  [["spreads", "spread"], "", "--spread is one of --spreads: leave out one of the two"],
+  [["virtual", "cluster"], "", "--cluster cannot be used with --virtual, which simulates the POPs"],
+  [["virtual", "speed"], "", "--speed cannot be used with --virtual, which runs in simulated time"],
+  [["thresholds"], "virtual", "--thresholds requires --virtual"],
+  [["spreads"], "thresholds", "--spreads requires --thresholds. For a single run, use --spread"],
+  [["spreads", "spread"], "", "--spread cannot be used with --spreads"],
 ];
 
 /** Reads the command line; ends the command with one line when it is wrong. */
@@ -110,9 +98,7 @@ export function readOptions(args?: string[]): ReplayOptions {
   const speed = values.speed === undefined ? 1 : parseNumberOption("--speed", values.speed, 1, 1_000);
   const cluster = values.cluster === undefined ? undefined : clusterUrl(values.cluster);
   if (cluster !== undefined && speed !== 1)
-    fail(
-      "--speed needs a cluster of its own, whose windows and distances it can divide: leave out --cluster",
-    );
+    fail("--speed cannot be used with --cluster, because a running cluster's windows cannot be shortened");
   const spread =
     values.spread === undefined ? 1 : parseIntegerOption("--spread", values.spread, 1, SPREAD_MAX);
   return {
@@ -140,12 +126,12 @@ function listOf<Word extends string>(
   const values = text.split(",").map((part) => (part === word ? word : parseDigits(part)));
   const isGood = values.every((value) => value === word || (Number(value) >= 1 && Number(value) <= most));
   if (values.length <= LIST_MAX && isGood) return values as readonly (number | Word)[];
-  const allowed = `up to ${LIST_MAX} whole numbers from 1 to ${most}${word === undefined ? "" : `, or ${word},`}`;
-  return fail(`${option} ${quote(text)}: ${allowed} with commas between them are allowed`);
+  const allowed = `up to ${LIST_MAX} whole numbers from 1 to ${most}${word === undefined ? "" : ` or "${word}"`}`;
+  return fail(`${option}: expected a comma-separated list of ${allowed}, got ${quote(text)}`);
 }
 
 function clusterUrl(text: string): string {
   const url = URL.parse(text);
   if (url?.protocol === "http:") return url.origin;
-  return fail(`--cluster ${quote(text)}: a URL such as http://127.0.0.1:8787 is allowed`);
+  return fail(`--cluster: expected a URL such as http://127.0.0.1:8787, got ${quote(text)}`);
 }

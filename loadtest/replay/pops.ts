@@ -28,9 +28,7 @@ export async function openPops(wish: ReplayOptions, rules: ReplayRules, signal: 
 /** Ends the command when a client cannot use so many POPs. */
 export function checkSpread(spread: number, names: readonly string[]): void {
   if (spread <= names.length) return;
-  fail(
-    `--spread ${spread}: a client can use at most the ${names.length} POPs that there are (${names.join(" ")})`,
-  );
+  fail(`--spread ${spread}: the cluster has only ${names.length} POPs (${names.join(" ")})`);
 }
 
 async function startOwn(wish: ReplayOptions, rules: ReplayRules, signal: AbortSignal): Promise<Pops> {
@@ -63,14 +61,14 @@ async function running(url: string): Promise<Pops> {
   let state: unknown;
   try {
     const response = await fetch(`${url}/api/state`, { signal: AbortSignal.timeout(5_000) });
-    if (!response.ok) throw new Error(`/api/state answered ${response.status}`);
+    if (!response.ok) throw new Error(`/api/state responded with ${response.status}`);
     state = await response.json();
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    fail(`there is no cluster at ${url}: ${getErrorMessage(cause)}`);
+    fail(`no cluster found at ${url}: ${getErrorMessage(cause)}`);
   }
   const pops = popsIn(state);
-  if (pops.length === 0) fail(`there is no cluster at ${url}: /api/state names no POPs`);
+  if (pops.length === 0) fail(`no cluster found at ${url}: /api/state lists no POPs`);
   return { names: pops.map(({ name }) => name), urls: pops.map(({ url: at }) => at), close: async () => {} };
 }
 

@@ -58,7 +58,7 @@ export function listed(entries: Iterable<LogEntry>): readonly LogEntry[] {
   const all: LogEntry[] = [];
   for (const entry of entries)
     if (all.push(entry) > REQUESTS_MAX)
-      fail(`the slice holds more than ${REQUESTS_MAX} requests: choose a shorter --for`);
+      fail(`the selected period has more than ${REQUESTS_MAX} requests. Choose a shorter --for`);
   return all;
 }
 
@@ -130,7 +130,7 @@ const overHttp =
 /** A comparison with rules that the cluster does not have, or without any decision, would mislead. */
 function checkAnswers(sent: readonly Sent[], rules: readonly Rule[], from: string, pops: Pops): void {
   if (!sent.some(({ answer }) => "status" in answer && answer.decision !== undefined)) {
-    const [cause = "no answer has the x-onecount header (DEBUG_HEADERS)"] = sent.flatMap(({ answer }) =>
+    const [cause = "no response has the x-onecount header (DEBUG_HEADERS)"] = sent.flatMap(({ answer }) =>
       "failure" in answer ? [answer.failure] : [],
     );
     fail(`no request was decided by the cluster at ${pops.urls.join(" ")}: ${cause}`);
@@ -139,7 +139,7 @@ function checkAnswers(sent: readonly Sent[], rules: readonly Rule[], from: strin
     for (const [name, limit] of ("limits" in answer && answer.limits) || [])
       if (!rules.some((rule) => rule.name === name && rule.limit === limit))
         fail(
-          `the cluster decides by other rules than ${from}: "${name}" with limit ${limit} (name its file with --rules)`,
+          `the cluster's rules differ from ${from}: it has "${name}" with limit ${limit}. Pass its rules file with --rules`,
         );
 }
 

@@ -43,13 +43,13 @@ export function scaledRules(
   const onCalendar = written.find(({ calendar }) => calendar !== undefined);
   if (onCalendar !== undefined)
     fail(
-      `--speed ${speed} cannot shorten the ${formatWindow(onCalendar)} of rule ${onCalendar.name}: --virtual plays it as it is`,
+      `--speed ${speed} cannot shorten the ${formatWindow(onCalendar)} of rule ${onCalendar.name}. Use --virtual instead`,
     );
   const shortest = written.reduce((least, rule) => (rule.window < least.window ? rule : least));
   if (shortest.window / speed < WINDOW_MIN) {
     fail(
-      `--speed ${speed} would cut the window of rule ${shortest.name}, ${formatDuration(shortest.window)}, to ` +
-        `${Math.round(shortest.window / speed)}ms; the least is ${formatDuration(WINDOW_MIN)}, so at most ` +
+      `--speed ${speed} would shorten the window of rule ${shortest.name} from ${formatDuration(shortest.window)} to ` +
+        `${Math.round(shortest.window / speed)}ms. The minimum is ${formatDuration(WINDOW_MIN)}, so use at most ` +
         `--speed ${shortest.window / WINDOW_MIN}`,
     );
   }

@@ -101,7 +101,9 @@ function exchange({ entry }: Planned, popUrl: string, agent: Agent): Promise<Ans
         resolve(readAnswer(response));
       },
     );
-    outgoing.on("timeout", () => outgoing.destroy(new Error(`no answer within ${ANSWER_MS_MAX / 1_000} s`)));
+    outgoing.on("timeout", () =>
+      outgoing.destroy(new Error(`no response within ${ANSWER_MS_MAX / 1_000} s`)),
+    );
     outgoing.on("error", reject);
     outgoing.end();
   });

@@ -9,10 +9,10 @@ const HEAD = [
   "threshold",
   "spread",
   "wrong decisions",
-  "peak of bound",
+  "peak of maximum",
   "waited",
   "owner calls per 1,000",
-  "bill per million",
+  "cost per million",
 ];
 
 /** The table with a line above and notes below. */
@@ -20,8 +20,8 @@ export function formatSweep(sweep: Sweep): string {
   const { log, slice, run, requests } = sweep;
   const rows = sweep.rows.map((row) => cells(row, requests, several(sweep)));
   const parts = [
-    `${log.path} from ${slice.from} on, ${formatCount(requests, "request")} of ${formatCount(sweep.clientCount, "client")} ` +
-      `over ${run.pops.join(" ")} in virtual time, rules of ${run.rules}, seed ${run.seed}`,
+    `${log.path} starting at ${slice.from}, ${formatCount(requests, "request")} of ${formatCount(sweep.clientCount, "client")} ` +
+      `over ${run.pops.join(" ")} in simulated time, rules from ${run.rules}, seed ${run.seed}`,
     markdown([HEAD, ...rows]),
     notes(sweep).join("\n"),
   ];
@@ -70,6 +70,6 @@ function notes({ clipped }: Sweep): string[] {
         `Thresholds above the limit of rule ${rule} (${below.map(formatNumber).join(", ")}) were run as its limit, ${formatNumber(limit)}.`,
     ),
     "Wrong decisions: requests allowed beyond (+) and short of (−) an exact counter that sees them in the order sent.",
-    `Bill: the Durable Object cost at the prices of ${PRICES.asOf.durableObjects}, without the monthly allowances.`,
+    `Cost: the Durable Object cost at the prices of ${PRICES.asOf.durableObjects}, without the monthly allowances.`,
   ];
 }

@@ -265,7 +265,7 @@ describeInBrowser("the page of a deployed Worker, in use", () => {
       /^It would have denied about 800 clients .* between 344 and 1,576: 8 of the 250 /,
     );
     expect(await page.textContent("#what-proposal")).toMatch(
-      /^Proposed: \d+ a minute \(busiest honest client: /,
+      /^Proposed: \d+ a minute\. .*based on only 250 sampled clients/,
     );
     expect(await page.textContent("#what-trial")).toMatch(/^candidate = \{ limit = \d+, window = "1m" \}$/);
     await page.locator("#what-limit").focus();

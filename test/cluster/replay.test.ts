@@ -131,7 +131,7 @@ describe("a replay", { concurrent: false }, () => {
       });
       const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
       expect(owners.map(({ key, window }) => ({ key, window })).sort(byKey)).toEqual(expected.sort(byKey));
-      const others = "decides by other rules than wrangler.toml";
+      const others = "rules differ from wrangler.toml";
       await expect(report(log, "--cluster", cluster.url)).rejects.toThrow(others);
     } finally {
       await cluster.stop();

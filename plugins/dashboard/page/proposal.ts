@@ -1,26 +1,48 @@
 /**
- * Proposes a limit for a rule from live traffic, with the same calculation and wording as the replay. Pure.
+ * Proposes a limit for a rule from live traffic. As in the replay, the limit follows from the distribution of
+ * clients, and one client never sets it. Pure.
  *
  * Hubs know less than a log does: only the peak demand of a sample of clients, without paths, responses or
- * user agents. The request rate is therefore the only reason to suspect a client here, and the limit is
- * always proposed as a trial.
+ * user agents. No client is therefore called a suspect here, and the limit is always proposed as a trial.
  */
-import { formatProposalStats, formatRate, proposeLimit } from "../../../shared/proposals/limit.ts";
+import {
+  type DerivedLimit,
+  deriveLimit,
+  raiseForSmallPopulation,
+  roundLimit,
+  USUAL_HEADROOM,
+} from "../../../shared/proposals/distribution.ts";
+import { formatRate } from "../../../shared/proposals/format.ts";
 import type { DemandSummary, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
 import { getForecast } from "./demand.ts";
 import { formatCount } from "./format.ts";
 import type { LimitedOverview } from "./limited-overview.ts";
 
-/** A client is suspected of being automated if it sent this many times as much as any slower client. */
-const OUTLIER_FACTOR = 10;
-/** If more than this fraction of the clients are outliers, they are treated as a second kind of customer. */
-const SUSPECTS_FRACTION_MAX = 0.2;
-/**
- * A person can send this many requests manually, so such a client is never suspected, however little the
- * others send.
- */
-const HUMAN_DEMAND = 30;
+/** The lowest limits of the replay's rules, by rule name. */
+const MIN_LIMITS: ReadonlyMap<string, number> = new Map(
+  Object.entries({ forms: 30, "not-found": 30, pages: 30, api: 100, files: 500 }),
+);
+const DEFAULT_MIN_LIMIT = 10;
+/** A sliding window counts a request for slightly longer than its length. */
+const OUTLIER_HEADROOM = 1.1;
+
+function proposeLimit(name: string, { peaks, clients }: DemandSummary): DerivedLimit {
+  // The smallest peaks may be missing. They count as the smallest known one, so that the limit is not too low.
+  const getPeak = (rank: number): number => peaks[Math.min(rank, peaks.length - 1)] ?? 0;
+  const buckets = Array.from({ length: clients }, (_, rank) => ({ peak: getPeak(rank), clients: 1 }));
+  // A rule may have any window and any cost, so the median client gives the scale.
+  const median = clients > 1 ? getPeak(Math.floor(clients / 2)) : 0;
+  const min = Math.max(MIN_LIMITS.get(name) ?? DEFAULT_MIN_LIMIT, median);
+  return raiseForSmallPopulation(
+    deriveLimit(buckets, clients, { min, headroom: USUAL_HEADROOM }),
+    clients,
+    min,
+  );
+}
+
+const formatClients = (count: number, kind: string): string =>
+  `${formatCount(count)} ${kind} ${count === 1 ? "client" : "clients"}`;
 
 /** Returns the demand per window of each of the rule's limited clients that is probably a customer. */
 export const getCustomerDemands = (
@@ -40,31 +62,33 @@ export const getCustomerDemands = (
  */
 export function buildProposal(
   rule: LiveRule,
-  { peaks, clients, share: sampleRate }: DemandSummary,
+  demand: DemandSummary,
   customers: readonly number[],
 ): { readonly words: string; readonly line: string } {
-  if (rule.plan !== undefined || clients + customers.length === 0) return { words: "", line: "" };
+  const { peaks, clients, share: sampleRate } = demand;
+  if (rule.plan !== undefined || clients === 0) return { words: "", line: "" };
   const { name, windowMs, mode, calendar } = rule;
-  const outlierCount =
-    1 +
-    peaks.findLastIndex(
-      (peak, index) =>
-        index + 1 <= SUSPECTS_FRACTION_MAX * clients &&
-        peak > HUMAN_DEMAND &&
-        peak >= OUTLIER_FACTOR * (peaks[index + 1] ?? peak),
+  const { limit, basis } = proposeLimit(name, demand);
+  const describeOutliers = (demands: readonly number[], kind: string): string | false => {
+    const over = demands.filter((peak) => peak > limit);
+    const max = Math.max(...over);
+    return (
+      over.length > 0 &&
+      `It would reject ${formatClients(over.length, kind)}, at up to ${formatRate(Math.round(max), windowMs)}. ` +
+        `A limit of ${formatCount(roundLimit(OUTLIER_HEADROOM * max))} would allow that rate.`
     );
-  const legitimatePeak = Math.max(peaks[outlierCount] ?? 0, ...customers);
-  const limit = proposeLimit(name, legitimatePeak);
-  const suspects = peaks.slice(0, outlierCount).filter((peak) => peak > limit);
-  const sample = `${formatCount(clients)} ${clients === 1 ? "client" : "clients"}, one in ${formatCount(1 / sampleRate)}`;
+  };
   const isUnchanged = limit === rule.limit;
   const sentences = [
-    `Proposed: ${formatRate(limit, windowMs)}${isUnchanged ? ", as now" : ""} (${formatProposalStats({ windowMs, honest: legitimatePeak, suspects })}).`,
-    suspects.length > 0 &&
-      `Their pace is ${OUTLIER_FACTOR} times that of the rest, as an office's behind one address can be.`,
-    `Hubs know the demand of only ${sample}, and cannot tell whether others need more. A replay of a log can.`,
+    `Proposed: ${formatRate(limit, windowMs)}${isUnchanged ? ", the current limit" : ""}.`,
+    basis !== undefined &&
+      basis.clients <= peaks.length &&
+      `${formatCount(basis.clients)} of ${formatClients(clients, "sampled")} sent ${formatRate(basis.peak, windowMs)} or more.`,
+    describeOutliers(peaks, "sampled"),
+    describeOutliers(customers, "regular"),
+    `This is based on only ${formatClients(clients, "sampled")} (1 in ${formatCount(1 / sampleRate)}). Replay an access log to include all clients.`,
     !isUnchanged &&
-      (mode === "shadow" ? 'Try it with mode = "shadow":' : "Try it beside the limit in force:"),
+      (mode === "shadow" ? 'Try it with mode = "shadow":' : "Try it alongside the current limit:"),
   ];
   const window = calendar?.unit ?? formatDuration(durationMs(windowMs));
   // Shadow mode would switch off a rule that is being enforced.

@@ -189,7 +189,7 @@ bursts = 3
       ["rules.json", "--env", "x"],
       "--env x: a rules file has no environments",
     ],
-    ["a share over 1", ["--busy", "1.5"], '--busy "1.5": a number from 0 to 1 is allowed'],
+    ["a share over 1", ["--busy", "1.5"], '--busy: expected a number from 0 to 1, got "1.5"'],
     [
       "more blocked than busy",
       ["--busy", "0.1", "--blocked", "0.2"],

@@ -91,7 +91,34 @@ describe("a client that looks legitimate and is far busier than the others", () 
   });
 
   it("does not set the limit even if it is the only client", async () => {
-    expect(getLimits(await propose(busy))).toEqual({ pages: 30, files: 500 });
+    expect(getLimits(await propose(busy))).toEqual({ pages: 80, files: 1_500 });
+  });
+});
+
+it("the lowest limits rise step by step as a log has fewer than 20 clients", async () => {
+  const limits = [];
+  for (const clients of [20, 19, 17, 15, 13, 2]) {
+    const log = times(clients, (person) => line(`198.51.100.${person + 1}`, person, "GET /"));
+    limits.push(getLimits(await propose(log)).pages);
+  }
+  expect(limits).toEqual([30, 40, 50, 60, 80, 80]);
+});
+
+describe("on a site where all clients log in", () => {
+  const logIn = (status: number): string =>
+    times(24, (person) => line(`198.51.100.${person + 1}`, 3_000 * person, "POST /login", { status }));
+
+  it("an office that the log does not contain can log in together", async () => {
+    const office = send(30, () => "POST /login", 302, 15);
+    expect((await enforce(await propose(VISITORS + logIn(302)), office)).denied).toBe(0);
+  });
+
+  it("an attack on another endpoint does not make successful logins count", async () => {
+    const { rules } = await propose(VISITORS + logIn(302) + logIn(401) + send(120, () => "POST /xmlrpc.php"));
+    expect(rules.slice(0, 2).map(({ rule }) => rule)).toMatchObject([
+      { name: "login", match: { path: "/xmlrpc.php" }, limit: 10 },
+      { name: "wrong-login", match: { path: "/login" }, limit: 10 },
+    ]);
   });
 });
 

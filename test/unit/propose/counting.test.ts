@@ -101,19 +101,28 @@ it("the dashboard and the replay find the same clients in the same requests", as
   }
   const later = epochMs(START + 3_600_000);
   auditor.advance(later);
-  const figures = "busiest honest client: 41 a minute; 3 that are no people: 900 to 4,000";
   const [pages] = proposer.buildProposal(DEFAULT_DESTINATION, { files: [] }).rules;
-  expect(pages).toMatchObject({ honest: 41, suspects: [4_000, 2_000, 900] });
-  const page = buildProposal(RULE, auditor.getDemand(later) as DemandSummary, []);
-  expect(page.words).toContain(`Proposed: 100 a minute (${figures}).`);
-  expect(page.line).toBe('candidate = { limit = 100, window = "1m" }');
+  expect(pages).toMatchObject({ limit: 300, honest: 41, suspects: [4_000, 2_000, 900] });
+  const page = buildProposal({ ...RULE, limit: 5_000 }, auditor.getDemand(later) as DemandSummary, []);
+  expect(page.words).toContain("It would reject 3 sampled clients, at up to 4,000 a minute.");
+  expect(page.line).toBe('candidate = { limit = 300, window = "1m" }');
 });
 
-it("the page leaves room for a limited customer, and calls nobody a program among a few clients", () => {
+it("one client does not set the dashboard's limit, and is reported with the limit that would allow it", () => {
   const few = { share: 0.01, clients: 2, peaks: [400, 3] };
-  expect(buildProposal(RULE, few, []).words).toMatch(
-    /^Proposed: 800 a minute .* only 2 clients, one in 100,/,
-  );
-  expect(buildProposal({ ...RULE, mode: "shadow" }, few, [700]).line).toBe("limit = 1500");
+  expect(buildProposal({ ...RULE, mode: "shadow" }, few, [700])).toEqual({
+    words:
+      "Proposed: 80 a minute. " +
+      "It would reject 1 sampled client, at up to 400 a minute. A limit of 500 would allow that rate. " +
+      "It would reject 1 regular client, at up to 700 a minute. A limit of 800 would allow that rate. " +
+      "This is based on only 2 sampled clients (1 in 100). Replay an access log to include all clients. " +
+      'Try it with mode = "shadow":',
+    line: "limit = 80",
+  });
   expect(buildProposal(RULE, { ...few, clients: 0, peaks: [] }, [])).toEqual({ words: "", line: "" });
+});
+
+it("the dashboard's limit fits clients of any size, even if their smallest peaks are missing", () => {
+  const demand = { share: 0.01, clients: 2_000, peaks: new Array(512).fill(50_000) };
+  expect(buildProposal({ ...RULE, mode: "shadow" }, demand, []).line).toBe("limit = 500000");
 });

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { deriveLimit, PeakDistribution, roundLimit } from "../../../cli/propose/distribution.ts";
+import { deriveLimit, PeakDistribution, roundLimit } from "../../../shared/proposals/distribution.ts";
 import { cases } from "../../length.ts";
 
 /** A peak of 0 stands for a client that sent no request of this group. */

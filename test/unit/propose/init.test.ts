@@ -45,7 +45,7 @@ it("writes the proposed rules with their reasons, and nothing the second time", 
   expect(checked()).toEqual({
     ok: true,
     warnings: [],
-    rules: "demo 5, login 10 shadow, api 100 shadow, pages 30 shadow, files 500 shadow",
+    rules: "demo 5, login 40 shadow, api 100 shadow, pages 30 shadow, files 500 shadow",
   });
   const before = text();
   expect(await init()).toMatchObject({

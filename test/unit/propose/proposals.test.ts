@@ -15,6 +15,7 @@ import { score } from "../../../loadtest/proposals/score.ts";
 import { isFull } from "../../length.ts";
 import { scratch } from "../project.ts";
 import { BROWSER, line, times } from "./lines.ts";
+import { VISITORS } from "./propose.ts";
 
 const { folder, file } = scratch();
 const NONE = file("none.toml", '[[rules]]\nname = "all"\nlimit = 100000\nwindow = "1m"\n');
@@ -37,15 +38,11 @@ const SAID = {
 };
 
 it.each(SITES.filter((site) => isFull || site !== "dashboard"))(
-  "rules for one day of the %s reject nine in ten abusers on the next, and no legitimate client except outliers",
+  "rules for one day of the %s reject nine in ten abusers on the next, and no legitimate client",
   async (site) => {
     const [learnt = [], tried = []] = [0, 1].map((day) => madeUpLog(site, [day]).lines);
     const { proposal, honest, toldApart } = await score(learnt, tried, [...learnt, ...tried]);
-    // The dashboard's office logs in more often than a single client may, and the proposal says so.
-    const clients = new Map(learnt.map(({ client, who }) => [client, who]));
-    const outliers = proposal.rules.flatMap((rule) => rule.outliers.map(({ client }) => clients.get(client)));
-    expect(honest.denied).toEqual(site === "dashboard" ? ["office"] : []);
-    expect(outliers).toEqual(expect.arrayContaining([...honest.denied]));
+    expect(honest.denied).toEqual([]);
     expect(toldApart.denied.length).toBeGreaterThan(Math.max(2, 9 * toldApart.passed.length - 1));
     for (const said of SAID[site]) expect(formatProposal(proposal)).toMatch(said);
     const { ok, warnings, rules } = checkSource(readSource(file("rules.json", `{ ${proposal.text} }`)));
@@ -115,8 +112,10 @@ describe("the replay", () => {
   });
 
   it("counts the addresses of one IPv6 network as one client", async () => {
-    const log = times(40, (at) => line(`2001:db8::${at + 1}`, at, "GET /"));
-    expect((await proposalOf(log)).rules[0]?.outliers).toMatchObject([{ peak: 40, client: "2001:db8::/64" }]);
+    const log = VISITORS + times(40, (at) => line(`2001:db8::${at + 1}`, at, "GET /"));
+    expect((await proposalOf(log)).rules.flatMap(({ outliers }) => outliers)).toMatchObject([
+      { peak: 40, client: "2001:db8::/64" },
+    ]);
   });
 
   it("puts no path into a rule that the site did not serve, or that is not plain, and shows agents as text", async () => {

@@ -214,7 +214,7 @@ describe("the command line", () => {
 
   test.each([
     [["--only", "decide,nonsense"], '--only "decide,nonsense": some of decide, memory are allowed'],
-    [["--rounds", "6"], '--rounds "6": a whole number from 7 to 1000 is allowed'],
+    [["--rounds", "6"], '--rounds: expected a whole number from 7 to 1000, got "6"'],
     [["--cases", "near,fast"], '--cases "near,fast": some of quiet, near, blocked,'],
     [["--beside", "../x"], '--beside "../x": the hash of a commit of this repository, or "none", is allowed'],
   ])("refuses %j", (args, message) => {

@@ -23,34 +23,37 @@ const refusalOf = (...args: string[]): Promise<string> =>
 describe("npm run replay refuses", () => {
   it.each([
     ["", "no log file given. Usage: npm run replay -- LOG (see --help)"],
-    ["LOG --speed 0.5", '--speed "0.5": a number from 1 to 1000 is allowed'],
-    ["LOG --spread 0", '--spread "0": a whole number from 1 to 1000 is allowed'],
-    ["LOG --seed x", '--seed "x": a whole number from 0 to 4294967295 is allowed'],
-    ["LOG --cluster 8787", '--cluster "8787": a URL such as http://127.0.0.1:8787 is allowed'],
-    ["LOG --cluster http://cluster.invalid --pops LHR", "leave out --cluster or --pops"],
-    ["LOG --cluster http://cluster.invalid --speed 2", "--speed needs a cluster of its own"],
-    ["LOG --virtual --speed 2", "leave out --virtual or --speed"],
-    ["LOG --virtual --cluster http://cluster.invalid", "leave out --virtual or --cluster"],
-    ["LOG --thresholds 1,2", "add --virtual"],
-    ["LOG --virtual --spreads 1,2", "--spreads belongs to the table of --thresholds"],
-    ["LOG --virtual --thresholds 1 --spreads 1,2 --spread 2", "--spread is one of --spreads"],
-    ["LOG --virtual --thresholds 1,,2", '"1,,2": up to 32 whole numbers from 1 to 1000000000, or auto,'],
-    ["LOG --virtual --thresholds 1 --spreads 0,1", '"0,1": up to 32 whole numbers from 1 to 1000 with'],
-    ["LOG --virtual --thresholds 1 --spreads 1,5", "--spread 5: a client can use at most the 4 POPs"],
-    ["LOG --spread 3 --pops LHR,TYO", "at most the 2 POPs that there are (LHR TYO)"],
+    ["LOG --speed 0.5", '--speed: expected a number from 1 to 1000, got "0.5"'],
+    ["LOG --spread 0", '--spread: expected a whole number from 1 to 1000, got "0"'],
+    ["LOG --seed x", '--seed: expected a whole number from 0 to 4294967295, got "x"'],
+    ["LOG --cluster 8787", '--cluster: expected a URL such as http://127.0.0.1:8787, got "8787"'],
+    ["LOG --cluster http://cluster.invalid --pops LHR", "--pops cannot be used with --cluster"],
+    ["LOG --cluster http://cluster.invalid --speed 2", "--speed cannot be used with --cluster"],
+    ["LOG --virtual --speed 2", "--speed cannot be used with --virtual"],
+    ["LOG --virtual --cluster http://cluster.invalid", "--cluster cannot be used with --virtual"],
+    ["LOG --thresholds 1,2", "--thresholds requires --virtual"],
+    ["LOG --virtual --spreads 1,2", "--spreads requires --thresholds"],
+    ["LOG --virtual --thresholds 1 --spreads 1,2 --spread 2", "--spread cannot be used with --spreads"],
+    ["LOG --virtual --thresholds 1,,2", 'up to 32 whole numbers from 1 to 1000000000 or "auto", got "1,,2"'],
+    ["LOG --virtual --thresholds 1 --spreads 0,1", 'up to 32 whole numbers from 1 to 1000, got "0,1"'],
+    ["LOG --virtual --thresholds 1 --spreads 1,5", "--spread 5: the cluster has only 4 POPs"],
+    ["LOG --spread 3 --pops LHR,TYO", "only 2 POPs (LHR TYO)"],
     ["LOG --virtual --pops LHR,LON", "POPs LHR and LON are one city, London"],
-    ["LOG --rules QUICK --speed 8", "rule quick, 5s, to 625ms; the least is 1s, so at most --speed 5"],
+    [
+      "LOG --rules QUICK --speed 8",
+      "rule quick from 5s to 625ms. The minimum is 1s, so use at most --speed 5",
+    ],
   ])("%s", async (words, line) => {
     const args = words.split(" ").flatMap((word) => ({ "": [], LOG: [LOG], QUICK: [QUICK] })[word] ?? [word]);
     expect(await refusalOf(...args)).toContain(line);
   });
 
   it.each<[string, RequestListener]>([
-    ["/api/state names no POPs", (_, response) => response.end("{}")],
+    ["/api/state lists no POPs", (_, response) => response.end("{}")],
     ["other side closed", (request) => request.socket.destroy()],
   ])("a server that is no cluster: %s", async (why, listener) => {
     const url = await serve(listener);
-    expect(await refusalOf(LOG, "--cluster", url)).toBe(`there is no cluster at ${url}: ${why}`);
+    expect(await refusalOf(LOG, "--cluster", url)).toBe(`no cluster found at ${url}: ${why}`);
   });
 });
 

@@ -61,14 +61,16 @@ describe("a replay in virtual time", () => {
   test("prints the published report, and with it its tables", async () => {
     const text = await printed(...FIVE);
     expect(text).toMatch(/^all \(3 per 1h\) would reject 2 of 5 requests, from 1 client\n/);
-    expect(text).toContain("cluster  LHR, in virtual time, spread 1, seed 1\nanswers  3 admitted, 2 denied");
+    expect(text).toContain(
+      "cluster  LHR, in simulated time, spread 1, seed 1\nresults  3 allowed, 2 rejected",
+    );
     expect(text).not.toContain("sent     ");
     // Frames: what was there at the connection, and the two announcements.
     expect(text).toContain(`
-counting            excess  missing  peak of bound    calls     asks   rows  announced  frames  watches  $ per million
-onecount                 0        0         3 of 3    600.0    600.0  600.0    3,600.0   600.0    200.0          $2.02
-forward everything       0        0         3 of 3  1,000.0  1,000.0  600.0        0.0     0.0      0.0          $1.20
-per-POP only             0        0         3 of 3      0.0      0.0    0.0        0.0     0.0      0.0          $0.00
+design              overshoot  undershoot  peak of maximum    calls   leases   rows  announcements  frames  connections  $ per million
+onecount                    0           0           3 of 3    600.0    600.0  600.0        3,600.0   600.0        200.0          $2.02
+forward everything          0           0           3 of 3  1,000.0  1,000.0  600.0            0.0     0.0          0.0          $1.20
+per-POP only                0           0           3 of 3      0.0      0.0    0.0            0.0     0.0          0.0          $0.00
 `);
   });
 
@@ -150,7 +152,7 @@ per-POP only             0        0         3 of 3      0.0      0.0    0.0     
 describe("a table of thresholds and spreads", () => {
   test("has a row for each pair, then the two comparisons, and says which thresholds were clipped", async () => {
     const text = await printed(BUSY, { limit: 5, threshold: 3 }, "--thresholds 1,9 --spreads 1,4");
-    expect(text).toContain("200 requests of 1 client over LHR CDG CHI TYO in virtual time");
+    expect(text).toContain("200 requests of 1 client over LHR CDG CHI TYO in simulated time");
     const rows = text.matchAll(/^\| (.+?) +\| (\w+) +\|.* of (\d+) /gm);
     expect(Array.from(rows, ([, threshold, spread, bound]) => `${threshold} at ${spread}: ${bound}`)).toEqual(
       [

@@ -14,6 +14,11 @@
 
 /** The share of the clients that may be abusers without having been recognized. */
 const MISJUDGED_SHARE = 0.05;
+/** The busiest people on real sites reach about ten times the peak of an ordinary busy visitor. */
+export const USUAL_HEADROOM = 10;
+/** Fewer clients are a poor predictor of future clients. */
+export const POPULATION_MIN = 20;
+const SMALL_POPULATION_STEPS_MAX = 4;
 const EXAMPLES_PER_PEAK = 5;
 const ROUND_LIMITS = [10, 15, 20, 30, 40, 50, 60, 80];
 
@@ -25,6 +30,21 @@ export function roundLimit(needed: number, furtherSteps = 0): number {
   let step = 0;
   while (getLimitAtStep(step) < needed) step += 1;
   return getLimitAtStep(step + furtherSteps);
+}
+
+/**
+ * Raises a limit that rests on too few clients, who cannot show how busy the next one will be. The lowest limit
+ * rises by one step for every two missing clients, to about three times its value. Only the number of clients
+ * matters here, so no client's traffic sets the result.
+ */
+export function raiseForSmallPopulation(
+  derived: DerivedLimit,
+  population: number,
+  min: number,
+): DerivedLimit {
+  const steps = Math.ceil(Math.max(0, POPULATION_MIN - population) / 2);
+  const limit = roundLimit(min, Math.min(steps, SMALL_POPULATION_STEPS_MAX));
+  return limit > derived.limit ? { limit } : derived;
 }
 
 export interface LimitPolicy {
@@ -47,10 +67,13 @@ export interface DerivedLimit {
   readonly basis?: LimitBasis;
 }
 
-export interface PeakBucket<Client> {
+export interface PeakCount {
   readonly peak: number;
   /** The number of clients with this peak. */
   clients: number;
+}
+
+export interface PeakBucket<Client> extends PeakCount {
   readonly examples: Client[];
 }
 
@@ -74,7 +97,7 @@ export class PeakDistribution<Client> {
   }
 }
 
-export const countClients = (buckets: readonly PeakBucket<unknown>[]): number =>
+export const countClients = (buckets: readonly PeakCount[]): number =>
   buckets.reduce((sum, { clients }) => sum + clients, 0);
 
 /**
@@ -82,7 +105,7 @@ export const countClients = (buckets: readonly PeakBucket<unknown>[]): number =>
  * @param population the number of clients in all request groups together
  */
 export function deriveLimit(
-  buckets: readonly PeakBucket<unknown>[],
+  buckets: readonly PeakCount[],
   population: number,
   { min, headroom }: LimitPolicy,
 ): DerivedLimit {
