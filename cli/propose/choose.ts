@@ -143,9 +143,14 @@ function buildChoice(
 ): RuleChoice {
   const { counts, minLimits, isLogin } = GROUP_DEFINITIONS[group];
   const derive = (of: RequestGroup, within: Window): DerivedLimit => {
-    const { headroom, minLimits: ownMinLimits } = GROUP_DEFINITIONS[of];
+    const { headroom, officePeak = 0, minLimits: ownMinLimits } = GROUP_DEFINITIONS[of];
     const min = ownMinLimits[within] ?? minLimits[window] ?? 0;
-    return deriveLimit(census.legitimate.getBuckets(of, within), census.legitimate.size, { min, headroom });
+    const buckets = census.legitimate.getBuckets(of, within);
+    const { size } = census.legitimate;
+    const byPeaks = deriveLimit(buckets, size, { min, headroom });
+    const users = [{ peak: 1, clients: countClients(buckets) }];
+    const byUsers = deriveLimit(users, size, { min, headroom: officePeak });
+    return byUsers.limit > byPeaks.limit ? byUsers : byPeaks;
   };
   // A busy person sends more requests than others, but does not fail more often.
   const derived =

@@ -23,6 +23,8 @@ export interface GroupDefinition extends Omit<LimitPolicy, "min"> {
    */
   readonly minLimits: Readonly<Partial<Record<Window, number>>>;
   readonly isLogin?: true;
+  /** What an office sends. The limit climbs up to this as more of the site's clients send any such request. */
+  readonly officePeak?: number;
   /**
    * Set for a rule that counts only some responses. `status` lists those, `of` is the group of all matching
    * requests, and `takes` is how long a response may take. A request reserves its cost until its response
@@ -36,17 +38,14 @@ export interface GroupDefinition extends Omit<LimitPolicy, "min"> {
 }
 
 const USUAL = { headroom: USUAL_HEADROOM } as const;
-/**
- * These rules count successful logins too. On a site where many clients log in, a whole office may do so from one
- * IP address in the morning.
- */
-const LOGIN = {
-  headroom: 40,
+/** People vary less in how often they mistype a password. */
+const LOGIN_WITH_STATUS = {
+  headroom: 3,
   minLimits: { "10m": 10, "1h": 20, "1d": 50 },
   isLogin: true,
 } as const;
-/** People vary less in how often they mistype a password. */
-const LOGIN_WITH_STATUS = { ...LOGIN, headroom: 3 } as const;
+/** These rules count successful logins too, and a whole office may log in from one IP address in the morning. */
+const LOGIN = { ...LOGIN_WITH_STATUS, officePeak: 40 } as const;
 const FAILURES = { ...USUAL, minLimits: { "10m": 30, "1h": 100, "1d": 300 } } as const;
 
 const DEFINITIONS = {

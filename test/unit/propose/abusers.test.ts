@@ -113,6 +113,10 @@ describe("on a site where all clients log in", () => {
     expect((await enforce(await propose(VISITORS + logIn(302)), office)).denied).toBe(0);
   });
 
+  it("a few attempts from each of many clients raise the limit no further than an office needs", async () => {
+    expect(getLimits(await propose(VISITORS + logIn(200).repeat(4))).login).toBe(40);
+  });
+
   it("an attack on another endpoint does not make successful logins count", async () => {
     const { rules } = await propose(VISITORS + logIn(302) + logIn(401) + send(120, () => "POST /xmlrpc.php"));
     expect(rules.slice(0, 2).map(({ rule }) => rule)).toMatchObject([
