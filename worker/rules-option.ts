@@ -22,8 +22,8 @@ export interface RuleOption {
    */
   readonly name?: string;
   /**
-   * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only where
-   * it is called by name.
+   * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only when
+   * your code or an API call names it.
    *
    * Expects an object with any of path, methods, hosts, headers, query, country, asn and not, or false.
    *
@@ -269,7 +269,7 @@ export interface RuleOption {
   readonly ipv6_prefix?: number | undefined;
   /**
    * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
-   * window. 0 rejects every request.
+   * window. A limit of 0 rejects every request.
    *
    * A request with a `cost` counts as that many requests. Long windows have a lower maximum: 625499948 for
    * 1h, and 868749 for 30d. That also applies to `burst`, `limits` and `candidate`, but not to calendar
@@ -355,15 +355,15 @@ export interface RuleOption {
    */
   readonly time_zone?: string | undefined;
   /**
-   * The usage at which an isolate starts to coordinate with the key's Durable Object. Below it, requests are
-   * decided locally, with no added latency. 1 makes the limit exact.
+   * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. Below
+   * it, requests are decided locally, with no added latency. A threshold of 1 makes the limit exact.
    *
    * `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how many
    * isolates see the rule's busiest clients.
    *
    * Expects `"auto"` or an integer from 1 to the limit.
    *
-   * Default: 4, or the limit or burst if that is lower; 1 in `createLimiter` for a limit of 10 or less.
+   * Default: 4, but at most the limit or burst. In `createLimiter`, 1 if the limit is 10 or less..
    * @example
    * ```ts
    * { threshold: 4 }
@@ -371,8 +371,8 @@ export interface RuleOption {
    */
   readonly threshold?: string | number | undefined;
   /**
-   * The overshoot that an automatic threshold accepts, as a fraction of the limit. Requires `threshold` to be
-   * `"auto"`.
+   * How far a client may exceed the limit under an automatic threshold, as a fraction of the limit. Requires
+   * `threshold` to be `"auto"`.
    *
    * For k isolates, threshold plus grace is 1 + excess_max × limit / (k − 1), rounded down. A token bucket
    * divides by k. Isolates start with k = 4.
@@ -387,8 +387,8 @@ export interface RuleOption {
    */
   readonly excess_max?: number | undefined;
   /**
-   * The fraction of the remaining quota that an isolate may get in advance, which saves round trips for busy
-   * clients. 0 turns leases off.
+   * The size of a lease: the fraction of the remaining quota that an isolate may get in advance. Leases save
+   * round trips for busy clients. A value of 0 turns them off.
    *
    * `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two minutes.
    * Leases do not add to the overshoot.
@@ -403,8 +403,8 @@ export interface RuleOption {
    */
   readonly lease?: string | number | undefined;
   /**
-   * The additional usage that an isolate may allow after it reaches the threshold, while it waits for the
-   * first reply of the key's Durable Object.
+   * How many requests (or units of cost) an isolate may allow while its first call to the key's Durable
+   * Object is in flight.
    *
    * It adds to the maximum overshoot, as the threshold does. `"auto"` is half the threshold. With an
    * automatic threshold, it is half of what `excess_max` allows.
@@ -419,7 +419,7 @@ export interface RuleOption {
    */
   readonly grace?: string | number | undefined;
   /**
-   * How usage expires.
+   * The algorithm that decides how long a request counts against the limit.
    *
    * `"sliding-window"` counts each request for one window. `"fixed-window"` resets the counter at the end of
    * each window. `"token-bucket"` refills continuously. `"concurrent"` counts a request until its response
@@ -474,7 +474,7 @@ export interface RuleOption {
    */
   readonly cost?: number | {
     /**
-     * The request header, response header or JSON field of the response that holds the cost.
+     * Where the cost is read from: a request header, a response header, or a field of a JSON response.
      *
      * A request whose header is not a positive integer is treated like a request without the header. A
      * response without a valid cost is charged `max`. In a stream, the last event with the field counts. A
@@ -605,8 +605,8 @@ export interface RuleOption {
    */
   readonly wait_max?: string | undefined;
   /**
-   * The number of Durable Objects that the rule's keys share. Set it so that a flood of new keys cannot
-   * create an object for each.
+   * The number of Durable Objects that the rule's keys share. Set it to prevent a flood of new keys from
+   * creating one Durable Object per key.
    *
    * Expects a power of two from 1 to 4096.
    *
@@ -618,8 +618,8 @@ export interface RuleOption {
    */
   readonly owners?: number | undefined;
   /**
-   * What happens while the key's Durable Object is unreachable: each isolate enforces the limit locally,
-   * fails open, or fails closed with 503.
+   * What happens while the key's Durable Object is unreachable. With `"local"`, each isolate enforces the
+   * limit on its own. `"open"` allows every request, and `"closed"` responds with 503.
    *
    * Expects `"local"`, `"open"` or `"closed"`.
    *
@@ -644,7 +644,8 @@ export interface RuleOption {
    */
   readonly deadline?: string | undefined;
   /**
-   * Whether windows start at a different offset for each key, or at the same clock time for all keys.
+   * When fixed windows start: at a different offset for each key (`"key"`), or at the same clock time for all
+   * keys (`"clock"`).
    *
    * Expects `"key"` or `"clock"`.
    *
@@ -671,7 +672,8 @@ export interface RuleOption {
    */
   readonly strict?: boolean | number | undefined;
   /**
-   * Whether to detect clients that are spread over so many isolates that they reach the threshold in none.
+   * Whether to detect a client that sends a few requests to each of many isolates, and so stays below the
+   * threshold in all of them.
    *
    * Isolates then report a random sample of the requests that they allow locally.
    *
@@ -785,7 +787,7 @@ export interface RuleOption {
      */
     readonly kind: string;
     /**
-     * The status code of the rejection. Applies to `"deny"`.
+     * The status code of the rejection, if `kind` is `"deny"`.
      *
      * Expects a status code from 400 to 599.
      *
@@ -797,7 +799,7 @@ export interface RuleOption {
      */
     readonly status?: number | undefined;
     /**
-     * The response body of the rejection. Applies to `"deny"`.
+     * The response body of the rejection, if `kind` is `"deny"`.
      *
      * Expects a string of up to 4096 characters.
      *
@@ -821,7 +823,7 @@ export interface RuleOption {
      */
     readonly content_type?: string | undefined;
     /**
-     * The request header that is set to the rule's name. Applies to `"tag"`.
+     * The request header that is added if `kind` is `"tag"`. Its value is the rule's name.
      *
      * If a client sends this header itself, it is removed.
      *

@@ -82,7 +82,7 @@ const ERRORS: Readonly<Record<number, readonly [string, string, Readonly<Record<
   ],
   404: [
     "Not Found",
-    "With a `code`, the rule or the route does not exist. Without one, the token is wrong or missing.",
+    "If the body has a `code`, the rule or the route does not exist. If it has none, the token is wrong or missing.",
     {
       rule: { code: "unknown-rule", detail: 'unknown rule "mial"; the rules are mail, team' },
       token: { detail: NOT_FOUND_MESSAGE },
@@ -90,7 +90,7 @@ const ERRORS: Readonly<Record<number, readonly [string, string, Readonly<Record<
   ],
   409: [
     "Conflict",
-    "Another operator's change applies, or 10 or more clients would be rejected immediately.",
+    "A temporary rule change needs confirmation, because it would replace another operator's change or immediately reject 10 or more clients.",
     {
       example: {
         code: "unconfirmed",

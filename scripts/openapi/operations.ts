@@ -47,7 +47,7 @@ const COUNTING: readonly Operation[] = [
   {
     ...{ route: "POST /v1/limit", id: "limit", permission: "count", summary: "Count a request" },
     description:
-      "The decision says whether to allow it. A rejection is also status 200, so read `success`. A batch can contain errors in place of decisions.",
+      "The decision says whether to allow the request. A rejection is also status 200, so read `success`. A batch can contain errors in place of decisions.",
     body: {
       schema: "LimitBody",
       examples: {
@@ -104,7 +104,8 @@ const COUNTING: readonly Operation[] = [
   },
   {
     ...{ route: "POST /v1/record", id: "record", permission: "count", summary: "Record usage" },
-    description: "Adds usage that happened elsewhere. It does not count against the limit.",
+    description:
+      "Adds an amount to the client's usage report, such as the cost of a reservation. The amount does not count against the limit.",
     body: json("RecordRequest", { ...REQUEST, amount: 250 }),
     result: [json("RecordResult", { recorded: true })],
     errors: [501],
@@ -129,7 +130,8 @@ const CLIENTS: readonly Operation[] = [
   },
   {
     ...{ route: "GET /v1/claims", id: "listClaims", permission: "view", summary: "List claimed clients" },
-    description: "Lists the clients that have reached the threshold or are blocked.",
+    description:
+      "Lists the clients that are claimed, over their limit or banned. A client is usually claimed once it has used a quarter of its limit.",
     query: QUERIES.claims,
     result: [
       json("ClaimsResult", {
@@ -314,7 +316,7 @@ function describePathRoute(
     id: `${id}ByPath`,
     permission: method === "GET" ? "view" : "admin",
     summary: id === successor ? `The same as POST /v1/${id}` : "Remove an override",
-    description: `URLs end up in logs, so prefer \`POST /v1/${successor}\`.`,
+    description: `This route puts the key in the URL, and URLs end up in logs. Prefer \`POST /v1/${successor}\`.`,
     query: QUERIES.hash,
     ...(body && { body }),
     result: [{ schema: "ClientResult" }],

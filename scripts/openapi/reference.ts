@@ -100,8 +100,8 @@ function buildReference(document: OpenApiDocument): string {
     operation.summary,
     listTokens(operation),
   ]);
-  const errors = Object.values(responses).flatMap(({ description = "", content }) => [
-    description,
+  const errors = Object.entries(responses).flatMap(([name, { description = "", content }]) => [
+    `**${name.replace(/\B[A-Z]/g, " $&")}.** ${description}`,
     ...formatContent("Body", content),
   ]);
   return [
@@ -112,7 +112,7 @@ function buildReference(document: OpenApiDocument): string {
     ],
     ...["## Error responses", ...errors],
     "## Schemas",
-    "A field with `?` is optional. Times are Unix time in milliseconds, unless stated otherwise.",
+    "A field with `?` is optional. Times are Unix time in milliseconds, unless stated otherwise. [Terms](#terms) explains words such as *owner*, *account* and *claimed*.",
     ...Object.entries(schemas).flatMap(formatSchema),
   ].join("\n\n");
 }

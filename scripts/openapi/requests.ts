@@ -31,10 +31,11 @@ import { describe, describeFields, type Schemas } from "./json-schema.ts";
 const withItems = ({ pipe: [, min, max] }: typeof batchSchema.entries.requests, item: v.GenericSchema) =>
   v.pipe(v.array(item), min, max);
 
-const rule = "The name of a rule.";
+const rule =
+  "The name of a rule. A configured name has at most 64 characters, although this field accepts longer text.";
 const key = "The client, such as an IP address or a user ID.";
 const who = "Your name, for the audit log.";
-const by = "Set it if `key` is the key's hash.";
+const by = "Set it to `hash` if `key` holds the hash of a key instead of the key itself.";
 const cost = "How many requests this one counts as. The default is 1.";
 const plan = "The client's plan, for a rule with plans.";
 const counted = { rule, key, cost, plan };
@@ -43,8 +44,10 @@ const LimitRequest = v.strictObject(
   describeFields(countedRequestSchema, {
     ...counted,
     cost: `${cost} It cannot be 0. A negative cost is a refund, and needs ADMIN_TOKEN.`,
-    holdMs: "Reserves a positive cost for this many milliseconds, until `settle`.",
-    drain: "Uses up the remaining quota if the cost does not fit. Not with `holdMs`.",
+    holdMs:
+      "Reserves the cost until you call `settle`, for at most this many milliseconds. The cost must be positive.",
+    drain:
+      "If true, a request whose cost does not fit is rejected but still uses up the remaining quota. It cannot be combined with `holdMs`.",
   }),
 );
 const RuleRequest = v.strictObject(describeFields(v.omit(limitRequestSchema, ["holdMs"]), counted));
@@ -73,9 +76,10 @@ const OverrideRequest = v.strictObject({ ...client, ...override });
 const OverrideRemoval = v.strictObject({ ...client, limit: describe(v.null(), "Removes the override.") });
 
 const ruleChange = describeFields(ruleChangeSchema, {
-  seconds: "How long the change lasts. 0 without `limit`, `block_for` and `mode` ends the current change.",
+  seconds:
+    "How long the change lasts. To end the current change, pass 0 and omit `limit`, `block_for` and `mode`.",
   limit: "The new limit.",
-  block_for: 'A ban duration from "1s" to "30d". It cannot be shorter than the rule\'s own.',
+  block_for: 'A ban duration from "1s" to "30d". It cannot be shorter than the rule\'s own `block_for`.',
   mode: "`shadow` counts requests but rejects none. `off` does not count them either.",
   plan: "Changes only this plan.",
   who,
@@ -94,7 +98,7 @@ const usageQuery = {
     by: "The length of a period, in UTC.",
   }),
 };
-const person = "A key, or a bare value such as an IP address.";
+const person = "A key such as `ip=203.0.113.9`, or only its value, such as `203.0.113.9`.";
 
 export const REQUEST_SCHEMAS = {
   LimitBody: v.union([LimitRequest, MultiRuleRequest, LimitBatch]),
@@ -103,9 +107,11 @@ export const REQUEST_SCHEMAS = {
   AcquireRequest: v.strictObject(
     describeFields(acquireRequestSchema, {
       ...counted,
-      holdMs: "The reservation is charged in full after this many milliseconds. The default is 2 minutes.",
+      holdMs:
+        "If it is not settled, the reservation is charged in full after this many milliseconds. The default is 2 minutes.",
       waitMs: "The longest wait, in milliseconds. The default is 0.",
-      ticket: "Keeps the position in the queue, and makes the call safe to repeat.",
+      ticket:
+        "The ticket of an earlier decision, which keeps your position in the queue. You can also pass your own, of 16 random lowercase hex digits, to make the call safe to repeat.",
     }),
   ),
   SettleRequest: v.strictObject(
@@ -151,7 +157,7 @@ export const QUERIES = {
   claims: describeFields(claimsQuerySchema, { rule: oneRule }),
   history: describeFields(historyQuerySchema, {
     from: "The start, as Unix time in milliseconds.",
-    at: "Returns the decisions of the minute or hour that began at this time instead.",
+    at: "The start of one minute or hour, as Unix time in milliseconds. The response then has the decisions of that period instead of the history.",
     rule: oneRule,
   }),
   live: {

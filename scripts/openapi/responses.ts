@@ -37,13 +37,13 @@ const limit = describe(integer, "The limit that applies to the client.");
 const reset = describe(long, "When the quota resets.");
 const blockedUntil = describe(
   v.nullable(long),
-  "When the client is allowed again. Null if it is not blocked.",
+  "When the client is allowed again. Null if it is neither banned nor over its limit.",
 );
 const remainingText = "The remaining quota, in units of cost.";
 
 const Quota = defineObject<HttpQuota>({
   ...{ rule, limit, remaining: describe(integer, remainingText), reset },
-  resetAt: describe(long, "Like `reset`."),
+  resetAt: describe(long, "An older form of `reset`. Use `reset`."),
 });
 
 const Decision = defineObject<HttpDecision>({
@@ -52,20 +52,20 @@ const Decision = defineObject<HttpDecision>({
   limit,
   remaining: optional(
     integer,
-    `${remainingText} Absent if it is unknown: in shadow mode, and below the threshold of a long window.`,
+    `${remainingText} Absent in shadow mode. Also absent in a window over two minutes, until the isolate has contacted the owner.`,
   ),
   reset,
   retryAfter: describe(
     integer,
-    "Seconds until a retry may succeed. 0 on success, and if a retry cannot help.",
+    "Seconds until a retry may succeed. It is 0 if the request is allowed, or if a retry cannot help.",
   ),
   reason: optional(
     v.picklist(["limit", "blocked", "denied", "too-large", "unavailable"]),
-    "Why the request is rejected: over the limit, banned, on the `deny` list, a cost that can never fit, or failing closed.",
+    "Why the request is rejected. `limit`: the quota is used up. `blocked`: the client is banned. `denied`: the client is on the `deny` list, or its limit is 0. `too-large`: the cost can never fit the limit. `unavailable`: the owner is unreachable, and the rule fails closed.",
   ),
   source: describe(
     v.picklist(["local", "owner", "fallback"]),
-    "What decided: the isolate, the key's Durable Object, or the rule's `on_failure`.",
+    "What made the decision: the isolate (`local`), the key's Durable Object (`owner`), or the rule's `on_failure` setting (`fallback`).",
   ),
   quotas: optional(v.array(Quota), "The quota under each rule. Only for a request with `all`."),
   receipt: optional(text, "Set if the cost was reserved. Pass it to `settle`."),
@@ -73,11 +73,11 @@ const Decision = defineObject<HttpDecision>({
   admitted: describe(flag, "The same as `success`."),
   how: describe(
     v.picklist(["credit", "owner", "blocked", "degraded"]),
-    "Like `source`. `credit` and `blocked` are local, and `degraded` is the fallback.",
+    "A more detailed form of `source`. The isolate allowed the request (`credit`) or rejected it (`blocked`), the owner decided (`owner`), or `on_failure` decided (`degraded`).",
   ),
   resetAt: optional(
     long,
-    "Like `reset`, but absent if `remaining` is, and not the end of the period for an unused calendar quota.",
+    "An older form of `reset`. Use `reset`. This field is absent whenever `remaining` is absent. For a day or month in which the client has used nothing, it is not the end of that period.",
   ),
   retryAfterSeconds: optional(integer, "The same as `retryAfter`, but absent instead of 0."),
 });
@@ -107,24 +107,36 @@ const Account = defineObject<Omit<AccountState, "none" | "remaining" | "retryAt"
   blockedUntil,
   override: describe(v.nullable(Override), "The client's own limit."),
   found: optional(flag, "Whether there was anything to reset, unblock or remove."),
-  everywhereBy: optional(long, "When all isolates allow the client again."),
-  claimed: describe(flag, "Whether the owner counts the key."),
+  everywhereBy: optional(
+    long,
+    "After `reset` or `unblock`, the time from which all isolates allow the client again.",
+  ),
+  claimed: describe(
+    flag,
+    "Whether the owner is tracking the key. That is true if the client is claimed or has an override, and as soon as any isolate has reported its requests.",
+  ),
   claimedBy: describe(text, "The POP that contacted the owner first."),
-  lent: optional(integer, "The quota leased to isolates, in addition to `count`."),
-  sources: describe(integer, "The number of isolates that the owner tracks."),
+  lent: optional(integer, "The quota that isolates hold as leases. It is not included in `count`."),
+  sources: describe(integer, "The number of isolates for which the owner has a lease record."),
   busy: optional(flag, "Whether the owner is under high load."),
   window: describe(long, "The number of the current window."),
-  epoch: describe(long, "Increases each time the owner loads the account. 0 without an account."),
+  epoch: describe(
+    long,
+    "A number that increases each time the owner loads its record of the key. It is 0 if the owner has no record.",
+  ),
   reserved: optional(integer, "Always 0."),
 });
-const accounts = list(Account, "One account, or one for each plan that has its own counter.");
+const accounts = list(
+  Account,
+  "The owner's records of the key. There is one, unless the rule's plans have separate counters: then there is one for each plan.",
+);
 
 const CalendarWindow = defineObject<Calendar>({
   unit: describe(text, "`day` or `month`."),
   timeZone: describe(text, "An IANA time zone."),
 });
 
-const setting = "As in the rule.";
+const setting = "The value of this setting in the rule.";
 const Rule = defineObject<RuleSummary>({
   name: rule,
   plan,
@@ -134,7 +146,10 @@ const Rule = defineObject<RuleSummary>({
   algorithm: describe(text, setting),
   mode: describe(text, setting),
   onFailure: describe(text, setting),
-  threshold: describe(integer, "The threshold. For an automatic one, its highest value."),
+  threshold: describe(
+    integer,
+    "The rule's threshold. If the threshold is automatic, this is its highest value.",
+  ),
   excessMax: optional(v.number(), setting),
   lease: optional(v.union([text, v.number()]), setting),
   grace: optional(v.number(), setting),
@@ -153,10 +168,13 @@ const RuleChange = defineObject<AttributedRuleChange>({
   mode: optional(text, "`shadow` or `off`."),
   until: describe(long, "When the change ends."),
   who: optional(text, "The name that the operator gave."),
-  by: describe(text, "The start of the token's SHA-256 hash."),
+  by: describe(text, "The start of the SHA-256 hash of the token that made the change."),
   id: describe(long, "A later change has a higher id."),
   ruleVersion: describe(text, "The `variantId` or `version` of the rule."),
-  keptUntil: describe(long, "When hubs delete the change."),
+  keptUntil: describe(
+    long,
+    "When hubs delete their record of the change. That is later than `until` if the change replaced a longer one.",
+  ),
 });
 
 const Deployment = defineObject<DeploymentDetails>({
@@ -178,12 +196,12 @@ const ClaimedClient = defineObject<Claim>({
 const Match = defineObject<FoundClient>({
   rule,
   hash,
-  key: optional(text, "The key as the rule reads it."),
-  accounts: list(Account, "Empty if the owner is unreachable."),
+  key: optional(text, "The key in the form that this rule uses, such as `ip=203.0.113.9`."),
+  accounts: list(Account, "The owner's records of the key. Empty if the owner is unreachable."),
 });
 
 const ErasedData = v.object({
-  rules: list(text, "The rules under which the client had an account."),
+  rules: list(text, "The rules under which an owner had a record of the client."),
   history: describe(integer, "The number of entries in the history."),
   usage: describe(integer, "The number of days with usage."),
   accuracy: describe(integer, "The number of accuracy samples."),
@@ -204,30 +222,36 @@ const DenialPeriod = defineObject<DenialPeriodView>({
   name: rule,
   rule: describe(text, "The `version` of the rule."),
   ...{ key, hash },
-  others: list(v.array(text), "The same client under other rules, as pairs of version and hash."),
+  others: list(
+    v.array(text),
+    "The same client under other rules. Each entry is a pair: the `version` of a rule, and the hash of the client's key under it.",
+  ),
   limit: optional(integer, "The client's limit, if it differs from the rule's."),
-  since: describe(long, "The first rejection."),
-  last: describe(long, "The last rejection."),
+  since: describe(long, "The time of the first rejection."),
+  last: describe(long, "The time of the last rejection."),
   denied: describe(long, "The number of rejected requests."),
-  perSecond: describe(v.number(), "The current rate of rejections."),
-  pops: describe(v.record(text, long), "The rejections by POP."),
+  perSecond: describe(v.number(), "The current number of rejections per second."),
+  pops: describe(v.record(text, long), "The number of rejections at each POP."),
   about: describe(
     v.nullable(v.record(text, text)),
-    "`path`, `country` and `agent` of one request, with DENIED_DETAILS.",
+    "The `path`, `country` and `agent` of one rejected request, if the variable DENIED_DETAILS is on.",
   ),
   letInAt: optional(long, "When an operator unblocked the client."),
 });
 const spans = (unit: string) =>
-  list(v.array(long), `The start, the requests and the rejections of each ${unit}.`);
+  list(
+    v.array(long),
+    `One entry for each ${unit}: its start time, the number of requests, and the number of rejections.`,
+  );
 const RegionHistory = defineObject<HistoryView>({
   minutes: spans("minute"),
   hours: spans("hour"),
-  episodes: list(DenialPeriod, "The periods in which a client was rejected."),
+  episodes: list(DenialPeriod, "One entry for each period during which a client was being rejected."),
   rule: optional(text, "The requested rule."),
 });
 const RegionDecisions = list(
   v.array(v.unknown()),
-  "With `at`: rows of POP, rule version, the number of decisions for each `how`, and the rejections.",
+  "Returned if the call has the parameter `at`. Each row holds a POP, the `version` of a rule, the number of decisions for each value of `how`, and the number of rejections.",
 );
 
 const problem = {
@@ -253,23 +277,35 @@ export const RESPONSE_SCHEMAS = {
     to: describe(text, "The end of the report, which is not included."),
     differs: describe(
       v.nullable(v.array(text)),
-      "The periods on which the two collectors disagree. Null if one is unreachable.",
+      "The periods on which the collectors disagree. The collectors are two Durable Objects that record the same usage. Null if one of them is unreachable.",
     ),
     usage: list(ClientUsage, "One entry for each client and period."),
   }),
   ClientUsage,
-  ClientResult: v.object({ rule, found: optional(flag, "True if it is true for any account."), accounts }),
+  ClientResult: v.object({
+    rule,
+    found: optional(
+      flag,
+      "Whether there was anything to reset, unblock or remove in at least one of `accounts`.",
+    ),
+    accounts,
+  }),
   ...{ Account, Override },
   BulkResult: defineObject<BulkChangeResult>({
     reached: describe(integer, "The number of clients that were changed."),
     failed: describe(integer, "The number of clients whose owner did not reply."),
   }),
-  FindResult: v.object({ found: list(Match, "One entry for each rule that can have the key.") }),
+  FindResult: v.object({
+    found: list(Match, "One entry for each rule under which the value is a valid key."),
+  }),
   Match,
   ForgetResult: v.object({
     found: ErasedData,
     complete: describe(flag, "False if some rules may still have data of the client."),
-    unreached: list(UnreachedRule, "The rules whose keys could not be derived from the value."),
+    unreached: list(
+      UnreachedRule,
+      "The rules under which data may remain, because the `key` that you passed is not a complete key for them.",
+    ),
   }),
   ...{ ErasedData, UnreachedRule },
   ClaimsResult: v.object({ claims: list(ClaimedClient, "At most 1,000 clients, newest first.") }),

@@ -194,8 +194,8 @@ export const matchNot = field(
 const MATCH_FIELDS = { ...CONDITION_FIELDS, not: matchNot };
 
 /**
- * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only where it
- * is called by name.
+ * The conditions that a request must meet for the rule to apply. With `false`, the rule applies only when your
+ * code or an API call names it.
  * @default all requests; `false` in `createLimiter`
  * @example match = { path = "/login", methods = ["POST"] }
  */
@@ -236,7 +236,7 @@ export const ipv6_prefix = field(
 
 /**
  * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
- * window. 0 rejects every request.
+ * window. A limit of 0 rejects every request.
  * @remarks A request with a `cost` counts as that many requests. Long windows have a lower maximum:
  * {@maxLimit 1h} for 1h, and {@maxLimit 30d} for 30d. That also applies to `burst`, `limits` and `candidate`,
  * but not to calendar windows.
@@ -310,12 +310,12 @@ export const time_zone = field(
 );
 
 /**
- * The usage at which an isolate starts to coordinate with the key's Durable Object. Below it, requests are
- * decided locally, with no added latency. 1 makes the limit exact.
+ * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. Below it,
+ * requests are decided locally, with no added latency. A threshold of 1 makes the limit exact.
  * @remarks `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how
  * many isolates see the rule's busiest clients.
- * @default {@link THRESHOLD_DEFAULT}, or the limit or burst if that is lower; 1 in `createLimiter` for a
- * limit of 10 or less
+ * @default {@link THRESHOLD_DEFAULT}, but at most the limit or burst. In `createLimiter`, 1 if the limit is
+ * 10 or less.
  * @example threshold = 4
  */
 export const threshold = field(
@@ -324,8 +324,8 @@ export const threshold = field(
 );
 
 /**
- * The overshoot that an automatic threshold accepts, as a fraction of the limit. Requires `threshold` to be
- * `"auto"`.
+ * How far a client may exceed the limit under an automatic threshold, as a fraction of the limit. Requires
+ * `threshold` to be `"auto"`.
  * @remarks For k isolates, threshold plus grace is 1 + excess_max × limit / (k − 1), rounded down. A token
  * bucket divides by k. Isolates start with k = 4.
  * @default {@link EXCESS_DEFAULT}
@@ -336,8 +336,8 @@ export const threshold = field(
 export const excess_max = field(v.optional(fractionSchema), EXPECTED_FRACTION);
 
 /**
- * The fraction of the remaining quota that an isolate may get in advance, which saves round trips for busy
- * clients. 0 turns leases off.
+ * The size of a lease: the fraction of the remaining quota that an isolate may get in advance. Leases save
+ * round trips for busy clients. A value of 0 turns them off.
  * @remarks `"auto"` leases up to a quarter of the limit, or a sixteenth if the window is longer than two
  * minutes. Leases do not add to the overshoot.
  * @default `"auto"`; 0 for a token bucket
@@ -349,8 +349,8 @@ export const lease = field(
 );
 
 /**
- * The additional usage that an isolate may allow after it reaches the threshold, while it waits for the first
- * reply of the key's Durable Object.
+ * How many requests (or units of cost) an isolate may allow while its first call to the key's Durable Object
+ * is in flight.
  * @remarks It adds to the maximum overshoot, as the threshold does. `"auto"` is half the threshold. With an
  * automatic threshold, it is half of what `excess_max` allows.
  * @default `"auto"`
@@ -362,7 +362,7 @@ export const grace = field(
 );
 
 /**
- * How usage expires.
+ * The algorithm that decides how long a request counts against the limit.
  * @remarks `"sliding-window"` counts each request for one window. `"fixed-window"` resets the counter at the
  * end of each window. `"token-bucket"` refills continuously. `"concurrent"` counts a request until its
  * response ends.
@@ -390,7 +390,7 @@ export const hold_max = field(
 export const burst = field(v.optional(integer(1, LIMIT_MAX)), `an integer from 1 to ${LIMIT_MAX}`);
 
 /**
- * The request header, response header or JSON field of the response that holds the cost.
+ * Where the cost is read from: a request header, a response header, or a field of a JSON response.
  * @remarks A request whose header is not a positive integer is treated like a request without the header. A
  * response without a valid cost is charged `max`. In a stream, the last event with the field counts. A
  * response without a body is charged `hold`, or nothing under `response-header:content-length`.
@@ -514,8 +514,8 @@ export const wait_max = field(
 );
 
 /**
- * The number of Durable Objects that the rule's keys share. Set it so that a flood of new keys cannot create
- * an object for each.
+ * The number of Durable Objects that the rule's keys share. Set it to prevent a flood of new keys from
+ * creating one Durable Object per key.
  * @default one per key
  * @example owners = 64
  */
@@ -525,8 +525,8 @@ export const owners = field(
 );
 
 /**
- * What happens while the key's Durable Object is unreachable: each isolate enforces the limit locally, fails
- * open, or fails closed with 503.
+ * What happens while the key's Durable Object is unreachable. With `"local"`, each isolate enforces the limit
+ * on its own. `"open"` allows every request, and `"closed"` responds with 503.
  * @example on_failure = "closed"
  */
 export const on_failure = choiceField(["local", "open", "closed"], "local");
@@ -542,7 +542,8 @@ export const deadline = field(
 );
 
 /**
- * Whether windows start at a different offset for each key, or at the same clock time for all keys.
+ * When fixed windows start: at a different offset for each key (`"key"`), or at the same clock time for all
+ * keys (`"clock"`).
  * @example align = "clock"
  */
 export const align = choiceField(["key", "clock"], "key");
@@ -559,7 +560,8 @@ export const strict = field(
 );
 
 /**
- * Whether to detect clients that are spread over so many isolates that they reach the threshold in none.
+ * Whether to detect a client that sends a few requests to each of many isolates, and so stays below the
+ * threshold in all of them.
  * @remarks Isolates then report a random sample of the requests that they allow locally.
  * @example spread = "auto"
  */
@@ -625,13 +627,13 @@ const ACTIONS = ["deny", "tag"] as const;
 export const actionKind = field(v.picklist(ACTIONS), formatChoices(ACTIONS));
 
 /**
- * The status code of the rejection. Applies to `"deny"`.
+ * The status code of the rejection, if `kind` is `"deny"`.
  * @example action = { kind = "deny", status = 503 }
  */
 export const actionStatus = field(v.optional(integer(400, 599), 429), "a status code from 400 to 599");
 
 /**
- * The response body of the rejection. Applies to `"deny"`.
+ * The response body of the rejection, if `kind` is `"deny"`.
  * @default problem details as JSON
  * @example action = { kind = "deny", body = "Slow down." }
  */
@@ -651,7 +653,7 @@ export const actionContentType = field(
 );
 
 /**
- * The request header that is set to the rule's name. Applies to `"tag"`.
+ * The request header that is added if `kind` is `"tag"`. Its value is the rule's name.
  * @remarks If a client sends this header itself, it is removed.
  * @example action = { kind = "tag", header = "x-suspect" }
  */
