@@ -201,7 +201,9 @@ function planForProxy(
   const limiter = planLimiter(source, [], code, options, folder);
   const flag = formatConfigFlag(folder, source.file);
   const secret = planSecret(source, code, folder, flag, site);
-  const build = "build" in readManifest(folder).scripts ? "npm run build && " : "";
+  const { main } = site.config;
+  const isBuilt = typeof main === "string" && existsSync(join(folder, main));
+  const build = !isBuilt && "build" in readManifest(folder).scripts ? "npm run build && " : "";
   const dev = buildWranglerDev(flag + formatConfigFlag(folder, site.file));
   return {
     ...limiter,

@@ -227,7 +227,7 @@ describe("when every isolate, hub and owner has ended", () => {
     const env = { ...process.env, ONECOUNT_TOKEN: LOCAL_TOKEN };
     await expect(promisify(execFile)(process.execPath, args, { env })).rejects.toMatchObject({
       code: 1,
-      stdout: expect.stringMatching(/lowered: 3 in 1d\n {4}changed by Ana until 20\S+Z: limit = 1\n/),
+      stdout: expect.stringMatching(/lowered: 3 per 1d\n {4}changed by Ana until 20\S+Z: limit = 1\n/),
     });
   });
 
