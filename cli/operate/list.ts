@@ -25,7 +25,7 @@ const claimSchema = v.object({
 });
 
 function formatClaims(claims: readonly v.InferOutput<typeof claimSchema>[]): readonly string[] {
-  if (claims.length === 0) return ["No client has reached a threshold."];
+  if (claims.length === 0) return ["No client is claimed, over its limit or banned."];
   const table = formatRows(claims, {
     RULE: ({ rule }) => rule,
     PLAN: ({ plan }) => plan,

@@ -139,7 +139,7 @@ describe("calls", () => {
     const { body } = await callApi(cluster, "GET", "/v1/keys/ip/a");
     expect(body).toMatchObject({ accounts: [{ epoch: 0, count: 0, blockedUntil: null, override: null }] });
     expect(audits(lines)).toEqual([]);
-    expect(lines.filter((line) => line.includes("fault"))).toEqual([]);
+    expect(lines.filter((line) => /\bfault/.test(line))).toEqual([]);
   });
 });
 

@@ -111,7 +111,9 @@ describe("a request", () => {
     ["to another version of that Worker, from the new one", "new"],
     ...(before === undefined ? [] : older),
   ])("that comes back %s ends in 508", async (_how, name) => {
-    expect(await answerOf(name)).toEqual([508, expect.stringContaining("loop detected")]);
+    // In "upgraded" it is the earlier release that detects the loop, in its own words.
+    const text = name === "upgraded" ? "came back" : "loop detected";
+    expect(await answerOf(name)).toEqual([508, expect.stringContaining(text)]);
   });
 });
 
