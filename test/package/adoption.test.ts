@@ -205,8 +205,8 @@ it.runIf(isFull).each([
   const [withExports, migration] = blocksOf(page, "3. Delete the class");
   const deletion =
     field === "exports"
-      ? parse(`{${withExports?.code}}`)
-      : { migrations: [...config.migrations, parse(migration?.code ?? "")] };
+      ? parse(withExports?.code ?? "")
+      : { migrations: [...config.migrations, ...parse(migration?.code ?? "").migrations] };
   writeFileSync(join(folder, "index.js"), code?.code ?? "");
   writeFileSync(file, JSON.stringify({ ...config, ...deletion }));
   expect(await run(folder, bin("wrangler"), "deploy", "--dry-run")).toMatchObject({ code: 0, stderr: "" });

@@ -359,7 +359,7 @@ describe("a new project", { timeout: 120_000 }, () => {
     for (const path of ["high", "high", "high", "low", "low", "low"])
       statuses.push((await send(`${worker?.url}/${path}`, GUESSING)).status);
     expect(statuses).toEqual([200, 200, 200, 200, 200, 429]);
-    await vi.waitFor(() => expect(worker?.printed()).toContain("a different rule of another limiter"));
+    await vi.waitFor(() => expect(worker?.printed()).toContain("a different rule in another limiter"));
     expect(await project.run("ids", "--url")).toMatchObject({
       code: 1,
       stderr: expect.stringContaining("two different rules"),
