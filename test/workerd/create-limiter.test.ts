@@ -224,3 +224,10 @@ describe("while the Secrets Store cannot be read", () => {
     await expect(limiter.limit("open", "k")).rejects.toMatchObject({ code: "invalid-config" });
   });
 });
+
+it("a reservation that has given up waiting does not hold up a smaller one", async () => {
+  const limiter = createLimiter({ rules: { tokens: { ...rule, limit: 100 } }, env: createEnv() });
+  await (await limiter.reserve("tokens", "user", { cost: 60 })).settle();
+  expect((await limiter.reserve("tokens", "user", { cost: 41, wait: 0.05 })).success).toBe(false);
+  expect((await limiter.reserve("tokens", "user", { cost: 40 })).success).toBe(true);
+});

@@ -124,6 +124,15 @@ export class Operations {
     }
   }
 
+  /**
+   * Gives up a position in the queue. Otherwise the owner would keep it for the caller's next poll, and reject later callers whose
+   * cost fits. If this call fails, the position stops blocking others after a second.
+   */
+  async leaveQueue(request: ResolvedRequest, ticket: string): Promise<void> {
+    const action = { kind: "settle", ticket, cost: 0 } as const;
+    await this.send(request.rule, this.#resolveKey(request), action).catch(() => undefined);
+  }
+
   /** Settles a reservation. Returns false if it was already settled or has expired. */
   async settle(receipt: string, cost: number | undefined): Promise<boolean> {
     const [version = "", hash = "", ticket = ""] = receipt.split(".");

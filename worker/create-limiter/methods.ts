@@ -167,8 +167,10 @@ export function createMethods(engine: Engine): Methods {
       const target = toTarget(rule, key, options);
       return run(target, async (session, name): Promise<LimitReservation> => {
         const request = resolveRequest(session, name, key, options);
-        const decision = await getOperations(session).acquire(request, { waitMs, holdMs });
-        const { receipt } = decision;
+        const operations = getOperations(session);
+        const decision = await operations.acquire(request, { waitMs, holdMs });
+        const { receipt, ticket } = decision;
+        if (ticket !== undefined) await operations.leaveQueue(request, ticket);
         // Another request may settle the reservation, so that needs a session of its own.
         const settle = async (cost?: number): Promise<boolean> =>
           receipt !== undefined && settleIn(target, receipt, cost);
