@@ -31,8 +31,7 @@ import { describe, describeFields, type Schemas } from "./json-schema.ts";
 const withItems = ({ pipe: [, min, max] }: typeof batchSchema.entries.requests, item: v.GenericSchema) =>
   v.pipe(v.array(item), min, max);
 
-const rule =
-  "The name of a rule. A configured name has at most 64 characters, although this field accepts longer text.";
+const rule = "The name of a rule.";
 const key = "The client, such as an IP address or a user ID.";
 const who = "Your name, for the audit log.";
 const by = "Set it to `hash` if `key` holds the hash of a key instead of the key itself.";

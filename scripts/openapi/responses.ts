@@ -75,10 +75,7 @@ const Decision = defineObject<HttpDecision>({
     v.picklist(["credit", "owner", "blocked", "degraded"]),
     "A more detailed form of `source`. The isolate allowed the request (`credit`) or rejected it (`blocked`), the owner decided (`owner`), or `on_failure` decided (`degraded`).",
   ),
-  resetAt: optional(
-    long,
-    "An older form of `reset`. Use `reset`. This field is absent whenever `remaining` is absent. For a day or month in which the client has used nothing, it is not the end of that period.",
-  ),
+  resetAt: optional(long, "An older form of `reset`, which can be absent. Use `reset`."),
   retryAfterSeconds: optional(integer, "The same as `retryAfter`, but absent instead of 0."),
 });
 
@@ -111,20 +108,17 @@ const Account = defineObject<Omit<AccountState, "none" | "remaining" | "retryAt"
     long,
     "After `reset` or `unblock`, the time from which all isolates allow the client again.",
   ),
-  claimed: describe(
-    flag,
-    "Whether the owner is tracking the key. That is true if the client is claimed or has an override, and as soon as any isolate has reported its requests.",
-  ),
+  claimed: describe(flag, "True if any isolate has reported the client, or if the client has an override."),
   claimedBy: describe(text, "The POP that contacted the owner first."),
   lent: optional(integer, "The quota that isolates hold as leases. It is not included in `count`."),
-  sources: describe(integer, "The number of isolates for which the owner has a lease record."),
+  sources: describe(integer, "How many isolates have recently reported the client."),
   busy: optional(flag, "Whether the owner is under high load."),
   window: describe(long, "The number of the current window."),
   epoch: describe(
     long,
     "A number that increases each time the owner loads its record of the key. It is 0 if the owner has no record.",
   ),
-  reserved: optional(integer, "Always 0."),
+  reserved: optional(integer, "Always 0. Only older releases use this field."),
 });
 const accounts = list(
   Account,
@@ -136,29 +130,29 @@ const CalendarWindow = defineObject<Calendar>({
   timeZone: describe(text, "An IANA time zone."),
 });
 
-const setting = "The value of this setting in the rule.";
+const setting = (field: string): string => `The rule's \`${field}\`.`;
 const Rule = defineObject<RuleSummary>({
   name: rule,
   plan,
-  limit: describe(integer, setting),
+  limit: describe(integer, setting("limit")),
   windowMs: describe(long, "The length of the window, in milliseconds."),
   calendar: optional(CalendarWindow, "Set for a calendar window."),
-  algorithm: describe(text, setting),
-  mode: describe(text, setting),
-  onFailure: describe(text, setting),
+  algorithm: describe(text, setting("algorithm")),
+  mode: describe(text, setting("mode")),
+  onFailure: describe(text, setting("on_failure")),
   threshold: describe(
     integer,
     "The rule's threshold. If the threshold is automatic, this is its highest value.",
   ),
-  excessMax: optional(v.number(), setting),
-  lease: optional(v.union([text, v.number()]), setting),
-  grace: optional(v.number(), setting),
-  strict: optional(v.number(), setting),
-  spread: optional(text, setting),
-  usage: optional(flag, setting),
+  excessMax: optional(v.number(), setting("excess_max")),
+  lease: optional(v.union([text, v.number()]), setting("lease")),
+  grace: optional(v.number(), setting("grace")),
+  strict: optional(v.number(), "Present if the rule sets `strict`. Ignore the number."),
+  spread: optional(text, setting("spread")),
+  usage: optional(flag, setting("usage")),
   guarantee: describe(text, "A description of the maximum overshoot."),
   version: describe(text, "The id of the rule's counters."),
-  variantId: optional(text, "The id of a plan that shares the rule's counters."),
+  variantId: optional(text, "The plan's own id, if the rule's plans share one `version`."),
 });
 
 const RuleChange = defineObject<AttributedRuleChange>({
@@ -204,7 +198,7 @@ const ErasedData = v.object({
   rules: list(text, "The rules under which an owner had a record of the client."),
   history: describe(integer, "The number of entries in the history."),
   usage: describe(integer, "The number of days with usage."),
-  accuracy: describe(integer, "The number of accuracy samples."),
+  accuracy: describe(integer, "The number of records that were kept to measure the limiter's accuracy."),
 });
 const UnreachedRule = v.object({
   rule,
