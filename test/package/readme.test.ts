@@ -84,7 +84,7 @@ it.runIf(isFull)("`npm test` runs in a copy without history or builds", async ()
   expect(tested).toMatchObject({ code: 0, stdout: expect.stringMatching(/Test Files +1 passed/) });
 });
 
-it("the quick start leads from an empty folder to the first 429", async () => {
+it("the quick start leads from an empty folder to the first 429, and to checked types", async () => {
   const [pack, ...others] = lines(blocksOf(QUICK_START, "1. Install")[0]);
   // That is how the package was packed for all tests.
   expect(pack).toBe("npm pack --pack-destination ..");
@@ -107,6 +107,15 @@ it("the quick start leads from an empty folder to the first 429", async () => {
   const [check] = lines(blocksOf(QUICK_START, "5. Deploy")[0]);
   expect(check).toBe("npx --no-install onecount check");
   await typed(hello, `${check} --strict`);
+
+  const [setup, tsconfig] = blocksOf(QUICK_START, "Check the types");
+  const [install, generate = ""] = lines(setup);
+  expect(install).toBe("npm install --save-dev typescript");
+  await typed(hello, generate);
+  writeFileSync(join(hello, "tsconfig.json"), code(tsconfig));
+  await typed(hello, bin("tsc"));
+  appendFileSync(join(hello, "src/index.ts"), 'await limiter.limit("helo", "ann");\n');
+  expect((await run(hello, bin("tsc"))).stdout).toContain('"helo"');
 }, 600_000);
 
 it("`npx` fetches no stranger's package for who types what these say", async () => {
