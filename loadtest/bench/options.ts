@@ -6,18 +6,20 @@ import { quote } from "../../shared/quote.ts";
 import { RELEASE, releasedSource } from "../tools/released.ts";
 import type { Context } from "./part.ts";
 import { FRAMES } from "./sites.ts";
+import { STARTUP_CASES } from "./startup-workers.ts";
 import { SCENARIOS } from "./throughput-scenarios.ts";
 
 /** Fewer rounds make no median worth its name. */
 export const ROUNDS_MIN = 7;
 const CASES = [...SCENARIOS.map(({ name }) => name), ...Object.keys(FRAMES)];
+const STARTUP_WORKERS = Object.keys(STARTUP_CASES);
 const ROUNDS_DEFAULT = 15;
 const ROUNDS_MAX = 1_000;
 
 const helpOf = (parts: readonly string[]): string => `npm run bench [-- options]
 
 Measures the limiter against others of its kind on this machine, and against its own goals: what a decision takes,
-how that grows with requests and rules, what a key takes in memory, how long the Worker's code takes to start, what
+how that grows with requests and rules, what a key takes in memory, what a new isolate costs in workerd, what
 an owner has to bear, how much later answers come at four POPs, and what the Worker takes in workerd, beside one
 without a limiter, and the middleware beside its peers. Variants run interleaved, and a ratio counts only where it
 exceeds what a variant shows against itself. A profile tells which functions of the Worker take how much. The live
@@ -27,7 +29,9 @@ page is measured in Chromium, under a made-up stream.
 --rounds N    rounds of each comparison, at least ${ROUNDS_MIN} (default: ${ROUNDS_DEFAULT}); latency takes half as many
 --cases LIST  the Workers of throughput (default: all) and of profile (default: quiet): some of
               ${CASES.join(", ")}
---beside ID   the commit that startup and throughput measure as well, or "none" (default: the release before)
+--starts LIST the Workers of startup (default: all): some of
+              ${STARTUP_WORKERS.join(", ")}
+--beside ID   the commit that throughput measures as well, or "none" (default: the release before)
 --json        one JSON document on stdout
 --help        this text
 
@@ -50,6 +54,7 @@ export function readOptions(parts: readonly string[], args?: string[]): BenchOpt
       only: { type: "string" },
       rounds: { type: "string" },
       cases: { type: "string" },
+      starts: { type: "string" },
       beside: { type: "string" },
       json: { type: "boolean" },
     },
@@ -62,6 +67,7 @@ export function readOptions(parts: readonly string[], args?: string[]): BenchOpt
     only: someOf("--only", only, parts),
     rounds: parseIntegerOption("--rounds", rounds, ROUNDS_MIN, ROUNDS_MAX),
     cases: values.cases === undefined ? undefined : someOf("--cases", values.cases, CASES),
+    starts: values.starts === undefined ? undefined : someOf("--starts", values.starts, STARTUP_WORKERS),
     beside: values.beside === "none" ? undefined : besideOf(values.beside),
     json,
   };

@@ -10,6 +10,8 @@ export interface Context {
   readonly progress: Progress;
   /** The Workers that `throughput` and `profile` take; undefined for their own choice. */
   readonly cases?: readonly string[] | undefined;
+  /** The Workers that `startup` measures, or `undefined` for all. */
+  readonly starts?: readonly string[] | undefined;
   /** Another commit, and the folder with its source; undefined where none is wanted, or there is no history. */
   readonly beside?: { readonly name: string; readonly source: string } | undefined;
 }

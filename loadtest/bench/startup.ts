@@ -1,92 +1,95 @@
-/**
- * What an isolate spends on the Worker's code before its first request: it is compiled, and its modules run. Measured in Node, which
- * has the same V8, in a process of its own each time: nothing is compiled there yet, and Node's own garbage is gone. The Worker is
- * bundled as `wrangler.toml` has it.
- */
-import { execFile } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
-import { join } from "node:path";
-import { promisify } from "node:util";
-import { gzipSync } from "node:zlib";
-import { formatMs } from "../../cli/terminal/columns.ts";
-import { bundle } from "../cluster/bundle.ts";
+/** What a new isolate costs in workerd: loading the Worker's code, and handling the first request. */
+import { LATEST_RELEASE } from "../tools/released.ts";
+import { GZIP_KIB_TARGETS } from "../tools/size-limits.ts";
 import { median, summary } from "./interleave.ts";
-import { atMost, type Context, fixed, type Goal, type Outcome, outcome, range, tabulate } from "./part.ts";
+import { atMost, type Context, type Goal, type Outcome, outcome, range, tabulate } from "./part.ts";
 import { scoped } from "./scope.ts";
-import { SOURCE } from "./servers.ts";
+import { measureStartup, type StartupSample } from "./startup-process.ts";
+import { buildWorkers, STARTUP_CASES, type StartupCase } from "./startup-workers.ts";
 
-/** Of a second that the platform allows. */
-const START_MAX = 10;
-/** Starts of each Worker in a round: one is short beside what a machine's load changes. */
-const STARTS = 3;
-/** What the platform brings along. */
-const PLATFORM = "export class DurableObject {} export class WorkerEntrypoint {} export const env = {};";
-const FLAGS = ["--experimental-vm-modules", "--expose-gc", "--no-warnings", "--input-type=module"];
+/** Every run has these Workers, because the others are compared with them. */
+const BASELINES: readonly StartupCase[] = ["empty", "upstash"];
 
-/** Reads its module from a file, and says what processor time it takes to compile and to run it. */
-const SCRIPT = `
-  import { readFileSync } from "node:fs";
-  import { SourceTextModule } from "node:vm";
-  const since = (before) => {
-    const { user, system } = process.cpuUsage(before);
-    return (user + system) / 1_000;
-  };
-  const start = async (text) => {
-    const before = process.cpuUsage();
-    const module = new SourceTextModule(text);
-    const compiling = since(before);
-    await module.link(() => {});
-    await module.evaluate();
-    return { compiling, running: since(before) - compiling };
-  };
-  await start("export const first = true;");
-  const text = readFileSync(process.argv[1], "utf8");
-  gc();
-  process.stdout.write(JSON.stringify(await start(text)));
-`;
+const format = (value: number): string => value.toFixed(1);
 
-export const bench = ({ rounds, progress, beside }: Context): Promise<Outcome> =>
+export const bench = ({ rounds, progress, starts }: Context): Promise<Outcome> =>
   scoped(async (scope) => {
-    const folder = await scope.folder();
-    const alias = { "cloudflare:workers": join(folder, "platform.js") };
-    await writeFile(alias["cloudflare:workers"], PLATFORM);
-    const workers = [{ name: "today", source: SOURCE }, ...(beside ? [beside] : [])].map((worker, at) => ({
-      ...{ ...worker, file: join(folder, `${at}.js`), took: [] as { compiling: number; running: number }[] },
-    }));
-    const entries = workers.map(({ source }, at) => [at, join(source, "worker/index.ts")]);
-    await bundle(Object.fromEntries(entries), folder, { alias, minify: true, keepNames: false });
-    for (let start = 1; start <= STARTS * rounds; start++) {
-      for (const { file, took } of workers)
-        took.push(
-          JSON.parse(
-            (await promisify(execFile)(process.execPath, [...FLAGS, "-e", SCRIPT, file], scope)).stdout,
-          ),
-        );
-      progress(start / (STARTS * rounds));
-    }
-    const all = workers.map(({ name, file, took }) => {
-      const { median: ms, spread } = summary(took.map(({ compiling, running }) => compiling + running));
-      const compilingMs = median(took.map(({ compiling }) => compiling));
-      return { name, ms, spread, compilingMs, gzipKib: gzipSync(readFileSync(file)).length / 1_024 };
-    });
-    const table = tabulate(all, {
-      "": ({ name }) => name,
-      ms: (one) => formatMs(one.ms),
-      starts: ({ spread }) => range(spread, formatMs),
-      "of which compiling": ({ compilingMs }) => formatMs(compilingMs),
-      "KiB compressed": ({ gzipKib }) => fixed(gzipKib),
-    });
-    const [today, before] = all as [(typeof all)[number], (typeof all)[number]?];
-    const ratio = (text: string, of: "ms" | "gzipKib"): readonly Goal[] =>
-      before ? [atMost(`${text} than that of ${before.name}, as a ratio`, today[of] / before[of], 1)] : [];
-    return outcome(
-      ["A start of the Worker's code in an isolate, without its first request", table],
-      { ...today, before },
-      [
-        atMost(`a start of the Worker's code takes at most ${START_MAX} ms`, today.ms, START_MAX),
-        ...ratio("the start is no slower", "ms"),
-        ...ratio("the bundle is no larger", "gzipKib"),
-      ],
+    const names = (Object.keys(STARTUP_CASES) as StartupCase[]).filter(
+      (name) => BASELINES.includes(name) || (starts?.includes(name) ?? true),
     );
+    const setup = await buildWorkers(scope, names);
+    const workers = setup.workers.map((worker) => ({ ...worker, samples: [] as StartupSample[] }));
+    for (let round = 1; round <= rounds; round++) {
+      for (const worker of workers) worker.samples.push(await measureStartup(setup, worker));
+      progress(round / rounds);
+    }
+    const emptySamples = workers.find(({ name }) => name === "empty")?.samples ?? [];
+    const figures = workers.map(({ name, gzipKib, samples }) => {
+      const subtractEmpty = (read: (sample: StartupSample) => number): number[] =>
+        samples.map((sample) => read(sample) - median(emptySamples.map(read)));
+      const total = summary(subtractEmpty(({ loadMs, firstRequestMs }) => loadMs + firstRequestMs));
+      return {
+        name,
+        gzipKib,
+        loadMs: median(subtractEmpty(({ loadMs }) => loadMs)),
+        firstRequestMs: median(subtractEmpty(({ firstRequestMs }) => firstRequestMs)),
+        totalMs: total.median,
+        spread: total.spread,
+        memoryMb: median(subtractEmpty(({ memoryMb }) => memoryMb)),
+      };
+    });
+    const table = tabulate(figures, {
+      "": ({ name }) => STARTUP_CASES[name],
+      "KiB gzipped": ({ gzipKib }) => format(gzipKib),
+      load: ({ loadMs }) => format(loadMs),
+      "first request": ({ firstRequestMs }) => format(firstRequestMs),
+      both: ({ totalMs }) => format(totalMs),
+      rounds: ({ spread }) => range(spread, format),
+      MB: ({ memoryMb }) => format(memoryMb),
+    });
+    /** @param base the Worker whose figure divides that of `name` */
+    const createGoal = (
+      text: string,
+      figure: "totalMs" | "firstRequestMs" | "gzipKib",
+      most: number,
+      name: StartupCase,
+      base?: StartupCase,
+    ): readonly Goal[] => {
+      const read = (wanted: StartupCase) => figures.find((row) => row.name === wanted)?.[figure];
+      const [value, divisor] = [read(name), base === undefined ? 1 : read(base)];
+      return value === undefined || divisor === undefined ? [] : [atMost(text, value / divisor, most)];
+    };
+    const { init, separate } = GZIP_KIB_TARGETS;
+    const heading = `A new isolate in workerd: ms of CPU time and MB of memory beyond an empty Worker, medians of ${rounds} rounds`;
+    return outcome([heading, table], { workers: figures }, [
+      ...createGoal("load and first request cost at most twice Upstash's", "totalMs", 2, "init", "upstash"),
+      ...createGoal(
+        "the first request costs at most Upstash's, with 2 rules",
+        "firstRequestMs",
+        1,
+        "init",
+        "upstash",
+      ),
+      ...createGoal(
+        "the first request costs at most Upstash's, with 35 rules",
+        "firstRequestMs",
+        1,
+        "init-35",
+        "upstash",
+      ),
+      ...createGoal(`the bundle has at most ${init} KiB`, "gzipKib", init, "init"),
+      ...createGoal(
+        `the bundle has at most ${separate} KiB with separate objects`,
+        "gzipKib",
+        separate,
+        "separate",
+      ),
+      ...createGoal(
+        `the full preset starts no slower than in ${LATEST_RELEASE}`,
+        "totalMs",
+        1,
+        "preset",
+        "preset-released",
+      ),
+    ]);
   });

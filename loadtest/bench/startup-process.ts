@@ -1,0 +1,91 @@
+/** Measures cold starts: one workerd process loads many copies of a Worker, and each copy gets its first request. */
+import { copyFile, mkdir, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { configOf, NO_INTERNET, socket, storage, variables, worker } from "../cluster/config.ts";
+import { HOST } from "../cluster/ports.ts";
+import { startWorkerd } from "../cluster/workerd-process.ts";
+import { cpuNanoseconds } from "./cpu.ts";
+import { HttpClient } from "./http-client.ts";
+import { scoped } from "./scope.ts";
+import { FIRST_PATH, type StartupSetup, type StartupWorker } from "./startup-workers.ts";
+
+/** The isolates in one process. */
+const COPIES = 20;
+/** The first requests of these copies are not measured, because they also warm up the process and the shared hub. */
+const WARM_UP_COPIES = 4;
+/** A process that has used no CPU for this long has finished its background work. */
+const IDLE_MS = 40;
+
+/** The cost of one isolate. It includes a share of the process, which is the same for every Worker. */
+export interface StartupSample {
+  readonly loadMs: number;
+  /** Includes the request's background work, such as connecting to the hub. */
+  readonly firstRequestMs: number;
+  readonly memoryMb: number;
+}
+
+const declareOwner = (uniqueKey: string): string =>
+  `durableObjectNamespaces = [(className = "KeyOwner", uniqueKey = "${uniqueKey}", enableSql = true)],
+   durableObjectStorage = (localDisk = "storage"),`;
+
+const SHARED_OWNER =
+  '(name = "KEY_OWNER", durableObjectNamespace = (className = "KeyOwner", serviceName = "objects"))';
+
+/** Returns the CPU time of a process in ms, once the process is idle. */
+async function readIdleCpuMs(pid: number): Promise<number> {
+  for (let before = cpuNanoseconds(pid); ; ) {
+    await sleep(IDLE_MS);
+    const now = cpuNanoseconds(pid);
+    if (now === before) return now / 1e6;
+    before = now;
+  }
+}
+
+const readMemoryMb = async (pid: number): Promise<number> =>
+  Number(/RssAnon:\s*(\d+)/.exec(await readFile(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_024;
+
+/** Throws if the Worker logs anything, because it may then have skipped work that is to be measured. */
+export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Promise<StartupSample> =>
+  scoped(async (scope) => {
+    const folder = await scope.folder();
+    const [configFile, stored] = [join(folder, "config.capnp"), join(folder, "storage")];
+    await mkdir(stored);
+    await copyFile(measured.file, join(folder, "index.js"));
+    await copyFile(setup.objectsFile, join(folder, "objects.js"));
+    const names = Array.from({ length: COPIES }, (_, index) => `copy-${index}`);
+    const bindings = [...variables(measured.vars), ...(measured.objects === "shared" ? [SHARED_OWNER] : [])];
+    const services = [
+      worker("objects", "objects.js", setup, [], declareOwner("objects")),
+      ...names.map((name) =>
+        worker(name, "index.js", setup, bindings, measured.objects === "own" ? declareOwner(name) : ""),
+      ),
+      storage(stored),
+      NO_INTERNET,
+    ];
+    const sockets = names.map((name) => socket(name, `${HOST}:0`, name));
+    await writeFile(configFile, configOf(services, sockets));
+    const logs: string[] = [];
+    const onOutput = (line: string): void => void logs.push(line);
+    const { pid, ports } = scope.keep(
+      await startWorkerd({ configFile, folder, sockets: names, onOutput, signal: scope.signal }),
+    );
+    const sendFirstRequests = async (copies: readonly string[]): Promise<number> => {
+      for (const name of copies) {
+        const { status } = await scope
+          .keep(new HttpClient(`http://${HOST}:${ports.get(name)}`))
+          .get(FIRST_PATH);
+        if (status !== 200) throw new Error(`${measured.name} responded with ${status}: ${logs.join("\n")}`);
+      }
+      return readIdleCpuMs(pid);
+    };
+    const loaded = await readIdleCpuMs(pid);
+    const warm = await sendFirstRequests(names.slice(0, WARM_UP_COPIES));
+    const done = await sendFirstRequests(names.slice(WARM_UP_COPIES));
+    if (logs.length > 0) throw new Error(`${measured.name} logged: ${logs.join("\n")}`);
+    return {
+      loadMs: loaded / COPIES,
+      firstRequestMs: (done - warm) / (COPIES - WARM_UP_COPIES),
+      memoryMb: (await readMemoryMb(pid)) / COPIES,
+    };
+  });

@@ -1,0 +1,134 @@
+/** The Workers of the cold start benchmark. Each responds with "hello", behind another limiter. */
+import type { Compatibility } from "../cluster/config.ts";
+import { LATEST_RELEASE, releasedSource } from "../tools/released.ts";
+import {
+  bundleProject,
+  initProject,
+  installPackage,
+  readConfig,
+  type Upload,
+  writeProject,
+} from "../tools/user-project.ts";
+import type { Scope } from "./scope.ts";
+
+/** The label of each Worker, by the name that `--starts` takes. */
+export const STARTUP_CASES = {
+  empty: "no limiter",
+  upstash: "Upstash, constructed but not called",
+  "hono-rate-limiter": "hono-rate-limiter, with Hono",
+  init: "init, 2 rules",
+  "init-35": "init, 35 rules",
+  "init-hub": "init, 2 rules, and the hub starts too",
+  separate: "init --separate-objects, 2 rules",
+  preset: "full preset, 2 rules",
+  "preset-released": `full preset of ${LATEST_RELEASE}, 2 rules`,
+} as const;
+
+export type StartupCase = keyof typeof STARTUP_CASES;
+
+export interface StartupWorker extends Upload {
+  readonly name: StartupCase;
+  readonly vars: Readonly<Record<string, unknown>>;
+  /**
+   * Where its Durable Objects run. In production a new isolate usually finds its region's hub running
+   * elsewhere, which is "shared". With "own", each copy of the Worker also starts a hub.
+   */
+  readonly objects?: "shared" | "own";
+}
+
+export interface StartupSetup extends Compatibility {
+  readonly workers: readonly StartupWorker[];
+  /** The bundle of the Worker that has the shared Durable Objects. */
+  readonly objectsFile: string;
+}
+
+/** The path of the first request. It matches the rule "api", and is decided locally. */
+export const FIRST_PATH = "/api/orders";
+
+const API_RULE = { name: "api", match: { path: "/api/*" }, limit: 100, window: "1m" };
+
+/** Rules of the kinds that a larger site has. */
+const createRule = (index: number): object => ({
+  name: `rule-${index}`,
+  match: { path: `/v${index % 3}/resource-${index}/:id`, ...(index % 2 === 0 && { methods: ["POST"] }) },
+  key: index % 4 === 0 ? ["header:x-api-key"] : ["ip"],
+  limit: 50 * (index + 1),
+  window: ["10s", "1m", "1h"][index % 3],
+  ...(index % 5 === 0 && { algorithm: "token-bucket" }),
+  ...(index % 7 === 0 && { on_failure: "closed" }),
+});
+
+const EMPTY = 'export default { fetch: () => new Response("hello\\n") };';
+
+/** Like Upstash's example for Workers, it constructs the client in the handler. It leaves out the call to Redis. */
+const UPSTASH = `import { Ratelimit } from "@upstash/ratelimit";
+import { Redis } from "@upstash/redis/cloudflare";
+const ephemeralCache = new Map();
+export default {
+  fetch(request, env) {
+    const limiter = Ratelimit.slidingWindow(100, "60 s");
+    globalThis.ratelimit = new Ratelimit({ redis: Redis.fromEnv(env), limiter, ephemeralCache });
+    return new Response("hello\\n");
+  },
+};`;
+const UPSTASH_VARS = { UPSTASH_REDIS_REST_URL: "https://redis.invalid", UPSTASH_REDIS_REST_TOKEN: "unused" };
+
+/** Its store sets a timer, which a Worker may do only within a request. */
+const HONO_RATE_LIMITER = `import { Hono } from "hono";
+import { rateLimiter } from "hono-rate-limiter";
+const keyGenerator = (c) => c.req.header("CF-Connecting-IP") ?? "";
+let limiter;
+export default new Hono()
+  .use((c, next) => (limiter ??= rateLimiter({ windowMs: 60_000, limit: 100, keyGenerator }))(c, next))
+  .get("*", (c) => c.text("hello\\n"));`;
+
+const PRESET = `import { withRateLimit } from "onecount";
+export { KeyOwner } from "onecount";
+export default withRateLimit({ fetch: () => new Response("hello\\n") });`;
+
+/** Bundles the named Workers. Without git history, the Worker of the earlier release is left out. */
+export async function buildWorkers(scope: Scope, names: readonly StartupCase[]): Promise<StartupSetup> {
+  const folder = await scope.folder();
+  await installPackage(folder);
+  const project = await initProject(folder, "init");
+  const separate = await initProject(folder, "separate", "--separate-objects");
+  const { compatibility_date: date, compatibility_flags: flags = [], vars } = await readConfig(project);
+  const withRules = (count: number): StartupWorker["vars"] => {
+    const rules = [...(vars?.RULES ?? []), API_RULE];
+    const more = Array.from({ length: count - rules.length }, (_, index) => createRule(index));
+    return {
+      ...vars,
+      RULES: [...rules, ...more],
+      KEY_SECRET: "the secret of a benchmark, of a usual length",
+    };
+  };
+  const bundleCode = async (name: string, code: string, parent = folder): Promise<Upload> =>
+    bundleProject(await writeProject(parent, name, code, date));
+  const init = await bundleProject(project);
+  const limited = { vars: withRules(2), objects: "shared" } as const;
+  const builders: Record<StartupCase, () => Promise<Omit<StartupWorker, "name"> | undefined>> = {
+    empty: async () => ({ ...(await bundleCode("empty", EMPTY)), vars: {} }),
+    upstash: async () => ({ ...(await bundleCode("upstash", UPSTASH)), vars: UPSTASH_VARS }),
+    "hono-rate-limiter": async () => ({ ...(await bundleCode("hono", HONO_RATE_LIMITER)), vars: {} }),
+    init: async () => ({ ...init, ...limited }),
+    "init-35": async () => ({ ...init, ...limited, vars: withRules(35) }),
+    "init-hub": async () => ({ ...init, ...limited, objects: "own" }),
+    separate: async () => ({ ...(await bundleProject(separate)), ...limited }),
+    preset: async () => ({ ...(await bundleCode("preset", PRESET)), ...limited }),
+    async "preset-released"() {
+      const source = releasedSource(LATEST_RELEASE);
+      if (source === undefined) return undefined;
+      const installation = await scope.folder();
+      await installPackage(installation, source);
+      return { ...(await bundleCode("preset", PRESET, installation)), ...limited };
+    },
+  };
+  const workers: StartupWorker[] = [];
+  for (const name of names) {
+    scope.signal.throwIfAborted();
+    const worker = await builders[name]();
+    if (worker !== undefined) workers.push({ name, ...worker });
+  }
+  const objects = await bundleCode("objects", `export { KeyOwner } from "onecount";\n${EMPTY}`);
+  return { workers, objectsFile: objects.file, compatibilityDate: date, compatibilityFlags: flags };
+}
