@@ -8,10 +8,11 @@
  * - Stored data is neither read nor deleted. The alarm keeps firing once a day, so that the data expires when
  *   the plug-in is back. A request to erase a client fails while such data exists.
  */
-import * as v from "valibot";
+
 import { decode } from "../shared/protocol/codec.ts";
 import { count } from "../shared/protocol/fields.ts";
 import { SCHEMA } from "../shared/protocol/schema.ts";
+import * as v from "../shared/validator/index.ts";
 import type { ObjectPluginName } from "./plugin.ts";
 
 export const describeMissingPlugin = (name: ObjectPluginName): string =>

@@ -1,6 +1,7 @@
 /** The schemas that validate query strings. The OpenAPI document is generated from them: run `npm run openapi` after a change. */
-import * as v from "valibot";
+
 import { quote } from "../../shared/quote.ts";
+import * as v from "../../shared/validator/index.ts";
 import { BadRequest, dropUndefined } from "../../worker/calls/limit-request.ts";
 import { DATE_FORMAT, parseDate } from "./dates.ts";
 
@@ -28,17 +29,17 @@ export const periodQuerySchema = v.object({
 
 /** @param expected describes the valid values of each parameter */
 const createParser =
-  <S extends v.ObjectSchema<v.ObjectEntries, undefined>>(
+  <S extends v.Schema & { readonly entries: v.ObjectEntries }>(
     schema: S,
     expected: Record<keyof S["entries"], string>,
   ) =>
   (query: unknown): v.InferOutput<S> => {
     const parsed = v.safeParse(schema, dropUndefined(query));
     if (parsed.success) return parsed.output;
-    const [item] = parsed.issues[0].path ?? [];
-    if (item === undefined) throw new BadRequest(`expected an object, got ${quote(query)}`);
-    const name = String(item.key);
-    throw new BadRequest(`${name}: expected ${expected[name]}, got ${quote(item.value)}`);
+    const [{ path, found }] = parsed.issues;
+    if (path.length === 0) throw new BadRequest(`expected an object, got ${quote(query)}`);
+    const name = String(path[0]);
+    throw new BadRequest(`${name}: expected ${expected[name]}, got ${quote(found)}`);
   };
 
 const rule = "the name of a rule";

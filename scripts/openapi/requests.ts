@@ -25,11 +25,11 @@ import {
   settlementSchema,
   usageRecordSchema,
 } from "../../worker/calls/request-schemas.ts";
-import { describe, describeFields, type Schemas } from "./json-schema.ts";
+import { describe, describeFields, type Schemas, toValibot } from "./json-schema.ts";
 
 /** The validator of a list checks its length, and leaves the items to a second validator. This combines the two. */
-const withItems = ({ pipe: [, min, max] }: typeof batchSchema.entries.requests, item: v.GenericSchema) =>
-  v.pipe(v.array(item), min, max);
+const withItems = (list: typeof batchSchema.entries.requests, item: v.GenericSchema) =>
+  toValibot({ ...list, pipe: [v.array(item), ...list.pipe.slice(1)] } as typeof list);
 
 const rule = "The name of a rule.";
 const key = "The client, such as an IP address or a user ID.";
@@ -49,7 +49,8 @@ const LimitRequest = v.strictObject(
       "If true, a request whose cost does not fit is rejected but still uses up the remaining quota. It cannot be combined with `holdMs`.",
   }),
 );
-const RuleRequest = v.strictObject(describeFields(v.omit(limitRequestSchema, ["holdMs"]), counted));
+const { holdMs: _, ...ruleFields } = limitRequestSchema.entries;
+const RuleRequest = v.strictObject(describeFields({ entries: ruleFields }, counted));
 const MultiRuleRequest = v.strictObject({
   all: describe(
     withItems(multiRuleSchema.entries.all, RuleRequest),
@@ -167,4 +168,7 @@ export const QUERIES = {
   rules: { details: describe(v.exactOptional(v.string()), "Any value adds `details` to the response.") },
 } satisfies Record<string, Schemas>;
 
-export const PATH_PARAMETERS: Schemas = describeFields(v.pick(clientSchema, ["rule", "key"]), { rule, key });
+export const PATH_PARAMETERS: Schemas = describeFields(
+  { entries: { rule: clientSchema.entries.rule, key: clientSchema.entries.key } },
+  { rule, key },
+);

@@ -1,6 +1,5 @@
 /** Generates the field table in docs/reference/rules.md from the definitions of the fields. */
 import { parse } from "smol-toml";
-import * as v from "valibot";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { FIELDS, type FieldDoc } from "./fields.ts";
 
@@ -27,7 +26,7 @@ function formatFieldRow(doc: FieldDoc): string {
 function formatDefault({ definition, defaultText }: FieldDoc): string {
   if (defaultText !== undefined) return defaultText;
   if (definition.type !== "optional") return "required";
-  const value: unknown = v.getDefault(definition);
+  const value: unknown = definition.default;
   if (value === undefined || (value instanceof Object && Object.keys(value).length === 0)) return "";
   return typeof value === "number" ? `${value}` : `\`${formatToml(value)}\``;
 }

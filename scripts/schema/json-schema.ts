@@ -1,9 +1,10 @@
 /**
- * Translates the validators of rule fields to JSON Schema. It throws on a valibot schema or action that it does
+ * Translates the validators of rule fields to JSON Schema. It throws on a schema or action that it does
  * not know, so that no constraint is lost unnoticed.
  */
-import * as v from "valibot";
+
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import type * as v from "../../shared/validator/index.ts";
 import { FIELDS, type FieldDoc } from "./fields.ts";
 
 /** A JSON Schema. Only the keywords that the generators read have a type. */
@@ -31,7 +32,7 @@ export const findFieldDoc = (schema: Schema): FieldDoc | undefined => schema[DOC
 export const flattenAlternatives = (schema: Schema): readonly Schema[] =>
   schema.anyOf?.flatMap(flattenAlternatives) ?? [schema];
 
-/** A valibot schema or action. Which of the properties it has depends on its `type`. */
+/** A schema or action. Which of the properties it has depends on its `type`. */
 interface Step {
   readonly kind: "schema" | "validation" | "transformation" | "metadata";
   readonly type: string;
@@ -47,7 +48,7 @@ interface Step {
 
 const DOCS = new Map<unknown, FieldDoc>(FIELDS.map((doc) => [doc.definition, doc]));
 
-export const toJsonSchema = (schema: v.GenericSchema): Schema => convert(schema as unknown as Step);
+export const toJsonSchema = (schema: v.Schema): Schema => convert(schema as unknown as Step);
 
 /** @param parent the field that `schema` is a part of */
 function convert(schema: Step, parent?: FieldDoc): Schema {
@@ -73,7 +74,7 @@ function convert(schema: Step, parent?: FieldDoc): Schema {
 
 const flattenPipe = (step: Step): readonly Step[] => step.pipe?.flatMap(flattenPipe) ?? [step];
 
-/** Converts the valibot schemas inside the keywords given to `jsonSchema`. */
+/** Converts the validators inside the keywords given to `jsonSchema`. */
 function convertNested(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(convertNested);
   if (!isTable(value)) return value;
@@ -90,7 +91,7 @@ function describe(doc: FieldDoc | undefined): Schema {
   if (doc === undefined) return {};
   const { meaning, remarks, definition } = doc;
   const expected = `Expects ${definition.expected}.`;
-  const defaultValue: unknown = v.getDefault(definition);
+  const defaultValue: unknown = definition.default;
   return {
     [DOC]: doc,
     description: [meaning, remarks, expected].filter((text) => text !== undefined).join(" "),
@@ -130,7 +131,7 @@ function convertType(schema: Step, field: FieldDoc | undefined): Schema {
       };
     }
     default:
-      throw new Error(`convertType cannot translate the valibot schema "${schema.type}" yet`);
+      throw new Error(`convertType cannot translate the schema "${schema.type}" yet`);
   }
 }
 
@@ -166,11 +167,10 @@ function convertValidation({ type, requirement }: Step, earlier: Schema): Schema
         throw new Error(`${requirement}: a JSON Schema has only one pattern for each value, without flags`);
       return { pattern: source };
     }
-    // These are translated only by a `jsonSchema` step beside them.
+    // Only a `jsonSchema` step beside it translates a check.
     case "check":
-    case "starts_with":
       return {};
     default:
-      throw new Error(`convertValidation cannot translate the valibot action "${type}" yet`);
+      throw new Error(`convertValidation cannot translate the action "${type}" yet`);
   }
 }

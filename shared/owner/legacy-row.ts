@@ -4,12 +4,12 @@
  * usage entries that expire at the same rate.
  */
 
-import * as v from "valibot";
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { count, time } from "../protocol/fields.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import type { Spending } from "../spending.ts";
 import { after, durationMs, type EpochMs, earlier, epochMs, NEVER, windowEnd, windowStart } from "../time.ts";
+import * as v from "../validator/index.ts";
 
 /**
  * A legacy counter is split into at most this many usage entries. More would not be worth their space in the

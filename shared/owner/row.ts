@@ -7,7 +7,7 @@
  * The row's expiry time follows the row in the envelope. Older code needs it after a rollback: that code may
  * be unable to read the row, and must neither delete it too early nor keep it forever.
  */
-import * as v from "valibot";
+
 import { changeTermsSchema } from "../protocol/change-fields.ts";
 import { decode, decodeEnvelope, encode, encodeEnvelope } from "../protocol/codec.ts";
 import { overrideSchema } from "../protocol/commands.ts";
@@ -16,6 +16,7 @@ import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
+import * as v from "../validator/index.ts";
 import { Account } from "./account.ts";
 import { getAccountExpiry } from "./lease-requests.ts";
 import { type LeaseRecord, SOURCES_HARD_MAX } from "./leases.ts";
@@ -166,7 +167,7 @@ const decodeQueueSlot = ([ticket, cost, requestedAt, holdMs, heldAt, isNotified]
   presentUntil: NEVER,
 });
 
-function encodeUsageLog(slots: readonly Spending[]): v.InferInput<typeof usageLogSchema> {
+function encodeUsageLog(slots: readonly Spending[]): v.InferOutput<typeof usageLogSchema> {
   return {
     afterMs: slots.map(({ at }, index) => at - (slots[index - 1]?.at ?? 0)),
     costs: slots.map(({ cost }) => cost),

@@ -4,8 +4,8 @@
  * or a malformed frame, a reader returns an error instead of guessing. `schema.ts` lists the schema numbers.
  */
 import { Packr } from "msgpackr/pack";
-import * as v from "valibot";
 import { assert } from "../assert.ts";
+import * as v from "../validator/index.ts";
 import { SCHEMA, SCHEMA_MIN } from "./schema.ts";
 
 /**
@@ -69,7 +69,7 @@ export function decodeEnvelope(bytes: unknown): Envelope | undefined {
  * @param oldest the oldest schema number to accept
  * @param newest the newest schema number to accept
  */
-export function decode<S extends v.GenericSchema>(
+export function decode<S extends v.Schema>(
   shape: S,
   bytes: unknown,
   oldest: number = SCHEMA_MIN,

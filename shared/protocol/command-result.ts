@@ -1,7 +1,7 @@
 /**
  * The status of an account, as commands return it. The interface is written out instead of inferred from its
  * schema, because the package's API returns it and the package's type declarations must not depend on
- * valibot.
+ * the validator.
  */
 import type { EpochMs } from "../time.ts";
 

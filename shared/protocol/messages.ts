@@ -17,8 +17,8 @@
  * reads it.
  */
 
-import * as v from "valibot";
 import { type DurationMs, durationMs } from "../time.ts";
+import * as v from "../validator/index.ts";
 import { changeSchema, changeTermsSchema } from "./change-fields.ts";
 import { count, flag, hex, isCount, isPositive, length, list, positive } from "./fields.ts";
 import { limitValueSchema } from "./limit.ts";
@@ -56,14 +56,11 @@ export interface RecentUsage {
  */
 const recent = v.pipe(
   v.custom<readonly unknown[]>(Array.isArray),
-  v.rawTransform(({ dataset: { value: numbers }, addIssue, NEVER }): readonly RecentUsage[] => {
+  v.transformOrReject((numbers, issues): readonly RecentUsage[] => {
     const spent: RecentUsage[] = [];
     for (let index = 0; index < numbers.length; index += 2) {
       const [agoMs, cost] = [numbers[index], numbers[index + 1]];
-      if (!isCount(agoMs) || !isPositive(cost)) {
-        addIssue();
-        return NEVER;
-      }
+      if (!isCount(agoMs) || !isPositive(cost)) return v.reject(issues);
       spent.push({ agoMs: durationMs(agoMs), cost });
     }
     return spent;
@@ -179,7 +176,7 @@ const limitStatusFields = {
   changeId: v.optional(positive),
 };
 /** Whether the client is over its limit or banned. Replies and announcements share these fields. */
-export type LimitStatus = Readonly<v.InferOutput<v.ObjectSchema<typeof limitStatusFields, undefined>>>;
+export type LimitStatus = Readonly<v.InferOutput<v.ObjectSchema<typeof limitStatusFields>>>;
 
 /** The normal reply. It carries rejections too: see `retryMs`. */
 const grantReplySchema = v.object({

@@ -20,10 +20,11 @@
  * Each field is a statement of its own, because bundlers drop the comments before statements. They keep the
  * comments inside an object literal unless they minify.
  */
-import * as v from "valibot";
+
 import { CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORITHM } from "../algorithms/table.ts";
 import { isTimeZone } from "../calendar.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
+import * as v from "../validator/index.ts";
 import { choiceField, type FieldPath, field, formatChoices, jsonSchema, listFields } from "./field.ts";
 import { RULE_PATH_MAX } from "./path-pattern.ts";
 import {

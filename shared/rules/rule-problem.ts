@@ -3,7 +3,6 @@
  * that are expected.
  */
 
-import * as v from "valibot";
 import {
   ALGORITHMS,
   CALENDAR_ALGORITHM,
@@ -13,6 +12,7 @@ import {
 } from "../algorithms/table.ts";
 import { quote } from "../quote.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
+import * as v from "../validator/index.ts";
 import { getCapacity } from "./capacity.ts";
 import type { FieldTable } from "./field.ts";
 import { formatMismatch, UNKNOWN_FIELD } from "./mismatch.ts";
@@ -126,7 +126,7 @@ export function findUnknownFields(raw: Record<string, unknown>, label: string): 
 }
 
 /** The parsed value; `undefined` if it is missing or invalid. */
-function tryParse<S extends v.GenericSchema>(schema: S, raw: unknown): v.InferOutput<S> | undefined {
+function tryParse<S extends v.Schema>(schema: S, raw: unknown): v.InferOutput<S> | undefined {
   const parsed = v.safeParse(schema, raw);
   return parsed.success ? parsed.output : undefined;
 }

@@ -1,8 +1,9 @@
 /** The ranges and the value validators that the fields in rule-fields.ts are built from. */
-import * as v from "valibot";
+
 import { CALENDAR_UNITS } from "../calendar.ts";
 import { parseKeyPart } from "../request/key-parts.ts";
 import { type DurationMs, durationMs, parseDuration, UNIT_MS } from "../time.ts";
+import * as v from "../validator/index.ts";
 import { jsonSchema } from "./field.ts";
 import { parseIpRange } from "./ip-ranges.ts";
 import { findPatternError } from "./path-pattern.ts";
@@ -105,7 +106,7 @@ export const integer = (min: number, max: number) =>
 export const positiveSchema = v.pipe(v.number(), v.safeInteger(), v.minValue(1));
 export const fractionSchema = v.pipe(v.number(), v.gtValue(0), v.maxValue(1));
 
-export const autoOr = <const S extends v.GenericSchema>(schema: S) => v.union([v.literal("auto"), schema]);
+export const autoOr = <const S extends v.Schema>(schema: S) => v.union([v.literal("auto"), schema]);
 
 /** The syntax of a duration in the JSON Schema. */
 export const DURATION_PATTERN = `^\\d{1,9}(\\.\\d{1,6})? ?(${[...UNIT_MS.keys()].join("|")})$`;
@@ -121,7 +122,7 @@ export const durationSchema = (min: DurationMs, max: DurationMs) =>
   );
 
 /** A list of 1 to `max` unique items. */
-export const uniqueList = <const S extends v.GenericSchema>(item: S, max: number) =>
+export const uniqueList = <Item>(item: v.Schema<Item>, max: number) =>
   v.pipe(
     v.array(item),
     v.minLength(1),
@@ -131,7 +132,7 @@ export const uniqueList = <const S extends v.GenericSchema>(item: S, max: number
   );
 
 /** One item or a list of unique items. The result is always a list. */
-export const oneOrList = <const S extends v.GenericSchema>(item: S) =>
+export const oneOrList = <Item>(item: v.Schema<Item>) =>
   v.union([
     v.pipe(
       item,
@@ -186,23 +187,23 @@ export const valueConditionSchema = v.union([
   ),
 ]);
 
-/** Checked first, because valibot's object() would also accept a list or a date. */
+/** Checked first, because `v.object` would also accept a list or a date. */
 export const anyTableSchema = v.custom<Record<string, unknown>>(isTable);
 
 /** A table with the given fields. */
 export const table = <const F extends v.ObjectEntries>(fields: F) => v.pipe(anyTableSchema, v.object(fields));
 
 /**
- * A table with user-defined field names. valibot's `record` is not used, because it silently drops
+ * A table with user-defined field names. `v.record` is not used, because it silently drops
  * `constructor` and `__proto__`. A rule that lost its condition in that way would cover every request.
  */
-export const record = <N extends v.GenericSchema<unknown, string>, V extends v.GenericSchema>(
+export const record = <N extends v.Schema<string>, V extends v.Schema>(
   name: N,
   getValueSchema: (name: string) => V,
 ) =>
   v.pipe(
     anyTableSchema,
-    v.rawTransform(({ dataset: { value: raw }, addIssue, NEVER }) => {
+    v.transformOrReject((raw, issues) => {
       const entries: [string, v.InferOutput<V>][] = [];
       for (const [key, value] of Object.entries(raw)) {
         const parsedName = v.safeParse(name, key);
@@ -210,12 +211,9 @@ export const record = <N extends v.GenericSchema<unknown, string>, V extends v.G
         // Reject two spellings that normalise to the same name, because one value would be lost.
         const isValidName = parsedName.success && !entries.some(([other]) => other === parsedName.output);
         if (isValidName && parsed.success) entries.push([parsedName.output, parsed.output]);
-        else
-          addIssue({
-            path: [{ type: "object", origin: isValidName ? "value" : "key", input: raw, key, value }],
-          });
+        else v.reject(issues, key, isValidName || value === undefined ? value : key);
       }
-      return entries.length === Object.keys(raw).length ? Object.fromEntries(entries) : NEVER;
+      return Object.fromEntries(entries);
     }),
     jsonSchema({ type: "object", propertyNames: name, additionalProperties: getValueSchema("") }),
   );
@@ -256,7 +254,7 @@ export const costPartSchema = v.union([
   headerPart,
   v.pipe(
     v.string(),
-    v.startsWith(RESPONSE_PREFIX),
+    v.check((raw) => raw.startsWith(RESPONSE_PREFIX)),
     v.transform((raw) => raw.slice(RESPONSE_PREFIX.length)),
     headerPart,
     v.transform((part) => `${RESPONSE_PREFIX}${part}`),
@@ -306,11 +304,11 @@ export const patternPlansSchema = record(
  * if that is a table.
  */
 export const plansSchema = (fields: {
-  readonly by: v.GenericSchema<unknown, string>;
-  readonly like: { readonly wrapped: v.GenericSchema<unknown, number | Plans> };
+  readonly by: v.Schema<string>;
+  readonly like: { readonly wrapped: v.Schema<number | Plans> };
 }) =>
   v.pipe(
-    record(v.string(), (name): v.GenericSchema<unknown, string | number | Plans> => {
+    record(v.string(), (name): v.Schema<string | number | Plans> => {
       if (name === PLAN_SELECTOR_FIELD) return fields.by;
       return name === PLAN_PATTERNS_FIELD ? fields.like.wrapped : limitSchema;
     }),

@@ -12,7 +12,6 @@
  * is part of its owners' names, so a different version would reset the counters.
  */
 
-import * as v from "valibot";
 import {
   ALGORITHMS,
   DEFAULT_ALGORITHM,
@@ -23,6 +22,7 @@ import {
 import { withLimit } from "../protocol/limit.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
+import * as v from "../validator/index.ts";
 import { findCalendarProblems, resolveCalendarWindow } from "./calendar-window.ts";
 import { rewriteConcurrentRule } from "./concurrency.ts";
 import { assignDisplayNames } from "./display-names.ts";
@@ -247,18 +247,11 @@ function parseRule(
   }
   // Report one problem for each path. A limit of -1.5 is invalid in two ways, but one message is enough.
   const problemsByPath = new Map<string, RuleProblem>();
-  for (const issue of parsed.issues) {
-    const path = getIssuePath(issue);
-    const at = rewritten.toOriginalPath(
-      path.map(({ key }) => key).filter((key) => typeof key === "string" || typeof key === "number"),
-    );
+  for (const { path, found } of parsed.issues) {
+    const at = rewritten.toOriginalPath(path);
     const pathKey = JSON.stringify(at);
     const field = formatFieldPath(at);
-    const last = path.at(-1);
-    // If a table's key is invalid, display the key. A missing field also has the origin "key", but it has no
-    // value.
-    const isName = last?.origin === "key" && last.value !== undefined;
-    const value = describeFound(field, isName ? last.key : last?.value);
+    const value = describeFound(field, found);
     if (!problemsByPath.has(pathKey))
       problemsByPath.set(pathKey, createProblem(label, field, value, describeExpected(field), at));
   }
@@ -269,15 +262,6 @@ const relocateProblem = (problem: RuleProblem, mapPath: (at: ProblemPath) => Pro
   const at = mapPath(problem.at);
   return { ...problem, at, field: formatFieldPath(at) };
 };
-
-/**
- * Returns the path to the invalid value. Where a list or a single item is allowed, the path leads to the item
- * in the list.
- */
-function getIssuePath({ path, issues }: v.BaseIssue<unknown>): readonly v.IssuePathItem[] {
-  const nested = issues?.find((issue) => issue.path !== undefined);
-  return [...(path ?? []), ...(nested === undefined ? [] : getIssuePath(nested))];
-}
 
 /** The suffix of a candidate's name. */
 const CANDIDATE_SUFFIX = ".candidate";

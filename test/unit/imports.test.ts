@@ -78,7 +78,7 @@ describe("a plug-in", () => {
 
   it("has only pure, synchronous code in logic/", () => {
     const logic = /^plugins\/\w+\/logic\//;
-    const isImpure = (target: string): boolean => !logic.test(target) && !/^(shared\/|valibot$)/.test(target);
+    const isImpure = (target: string): boolean => !logic.test(target) && !target.startsWith("shared/");
     expect(findImports(logic, isImpure)).toEqual([]);
     const readCode = (file: string): string => read(file).replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, "");
     expect(FILES.filter((file) => logic.test(file) && /\basync\b/.test(readCode(file)))).toEqual([]);

@@ -2,11 +2,12 @@
  * Validates the input of API calls. The error for an invalid call names the field, the value found and the
  * allowed values.
  */
-import * as v from "valibot";
+
 import { BULK_CHANGE_MAX, type CommonAttributes } from "../../shared/protocol/bulk-change.ts";
 import { quote } from "../../shared/quote.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import type { DurationMs } from "../../shared/time.ts";
+import * as v from "../../shared/validator/index.ts";
 import {
   acquireRequestSchema,
   BATCH_REQUESTS_MAX,
@@ -304,7 +305,7 @@ export function parseRuleChange(input: unknown): RuleChangeRequest {
  * @param expected replaces texts of `EXPECTED`
  * @param path the position of `input` in the call, such as `all[0]`
  */
-function parseInput<S extends v.GenericSchema>(
+function parseInput<S extends v.Schema & { readonly entries: object }>(
   schema: S,
   input: unknown,
   expected?: Expectations,
@@ -312,12 +313,13 @@ function parseInput<S extends v.GenericSchema>(
 ): v.InferOutput<S> {
   const parsed = v.safeParse(schema, dropUndefined(input));
   if (parsed.success && !Array.isArray(input)) return parsed.output;
-  const [issue] = parsed.issues ?? [];
-  const { key: field, value } = issue?.path?.[0] ?? {};
+  const field = parsed.success ? undefined : parsed.issues[0].path[0];
   const prefix = path === undefined ? "" : `${path}: `;
   if (typeof field !== "string" || Array.isArray(input))
     throw new BadRequest(`${prefix}expected an object, got ${quote(input)}`);
-  if (issue?.expected === "never") throw new BadRequest(`${prefix}unexpected field ${quote(field)}`);
+  if (!Object.hasOwn(schema.entries, field))
+    throw new BadRequest(`${prefix}unexpected field ${quote(field)}`);
+  const value = (input as Record<string, unknown>)[field];
   const name = path === undefined ? field : `${path}.${field}`;
   throw new BadRequest(`${name}: expected ${expected?.[field] ?? EXPECTED[field]}, got ${quote(value)}`);
 }

@@ -2,7 +2,6 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
-import * as v from "valibot";
 import { expect, test } from "vitest";
 import { buildDefinitionTypes } from "../../../scripts/schema/definition-type.ts";
 import { FIELDS, parseFieldComment } from "../../../scripts/schema/fields.ts";
@@ -11,6 +10,7 @@ import { buildOptionTypes } from "../../../scripts/schema/option-type.ts";
 import { formatChoices } from "../../../shared/rules/field.ts";
 import { parseRules } from "../../../shared/rules/rule.ts";
 import { RuleIds } from "../../../shared/rules/rule-ids.ts";
+import * as v from "../../../shared/validator/index.ts";
 import { LOGIN } from "./rule-with.ts";
 
 const resolvePath = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
@@ -74,8 +74,8 @@ test.each([
 });
 
 test.each([
-  [v.date(), 'schema "date"'],
-  [v.pipe(v.string(), v.email()), 'action "email"'],
+  [v.tuple([]), 'schema "tuple"'],
+  [v.pipe(v.number(), v.finite()), 'action "finite"'],
   [v.pipe(v.string(), v.regex(/a/i)), "without flags"],
   [v.pipe(v.string(), v.regex(/a/), v.regex(/b/)), "only one pattern"],
 ])("a validator that cannot be translated to JSON Schema is an error (%#)", (schema, message) => {
