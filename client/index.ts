@@ -43,7 +43,7 @@ export interface LimitRequest {
   /** Identifies the client to count, for example by IP address or user ID. */
   readonly key: string;
   /**
-   * How many requests this one counts as. Defaults to 1. With a negative cost, `limit` refunds that much of
+   * How many requests this one counts as. Defaults to 1. A fraction is rounded up. With a negative cost, `limit` refunds that much of
    * the earlier usage.
    */
   readonly cost?: number | undefined;

@@ -1,8 +1,9 @@
 /**
- * Calendar windows: days and months, from midnight to midnight in a time zone. Their lengths vary, because
- * months differ and because clock changes make some days longer or shorter.
+ * Calendar windows: hours, days, weeks, months and years in a time zone. Their lengths vary, because months
+ * differ and because clock changes make some days longer or shorter.
  *
- * Converting a time to a time zone takes a few µs, so each zone caches its latest windows.
+ * Boundaries are computed in *local time*: the date and time that clocks in the zone show, written as if it
+ * were UTC. Converting between local time and Unix time takes a few µs, so the latest windows are cached.
  */
 import {
   after,
@@ -10,18 +11,28 @@ import {
   type DurationMs,
   durationMs,
   type EpochMs,
+  earlier,
   epochMs,
   formatDuration,
+  NEVER,
   type WindowAlignment,
 } from "./time.ts";
 
-export const CALENDAR_UNITS = ["day", "month"] as const;
+export const CALENDAR_UNITS = ["hour", "day", "week", "month", "year"] as const;
 export type CalendarUnit = (typeof CALENDAR_UNITS)[number];
 
 export interface Calendar {
   readonly unit: CalendarUnit;
   /** An IANA name. */
   readonly timeZone: string;
+}
+
+/** The calendar of one client. */
+export interface ClientCalendar extends Calendar {
+  /** A local time at which one of the client's windows starts. `anchor.ts` parses it. */
+  readonly anchor?: number | undefined;
+  /** When the last window of the client's previous anchor ended. No window reaches across this time. */
+  readonly since?: EpochMs | undefined;
 }
 
 export interface CalendarWindow {
@@ -34,125 +45,147 @@ export interface CalendarWindow {
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 
-/** Clocks change by at most three hours (in Antarctica/Casey). */
-export const MAX_WINDOW_LENGTH: Readonly<Record<CalendarUnit, DurationMs>> = {
-  day: durationMs(DAY + 3 * HOUR),
-  month: durationMs(31 * DAY + 3 * HOUR),
-};
+/** Clocks change by at most three hours (in Antarctica/Casey). A change by half an hour lengthens an hour. */
+export const MAX_WINDOW_LENGTH = {
+  hour: 1.5 * HOUR,
+  day: DAY + 3 * HOUR,
+  week: 7 * DAY + 3 * HOUR,
+  month: 31 * DAY + 3 * HOUR,
+  year: 366 * DAY + 3 * HOUR,
+} as Readonly<Record<CalendarUnit, DurationMs>>;
 /** Only rule validation reads this. The pure annotation lets the bundler drop it from the Worker. */
-export const MIN_WINDOW_LENGTH: Readonly<Record<CalendarUnit, DurationMs>> = /* @__PURE__ */ (() => ({
-  day: durationMs(DAY - 3 * HOUR),
-  month: durationMs(28 * DAY - 3 * HOUR),
-}))();
+export const MIN_WINDOW_LENGTH = /* @__PURE__ */ (() => ({
+  hour: HOUR / 2,
+  day: DAY - 3 * HOUR,
+  week: 7 * DAY - 3 * HOUR,
+  month: 28 * DAY - 3 * HOUR,
+  year: 365 * DAY - 3 * HOUR,
+}))() as Readonly<Record<CalendarUnit, DurationMs>>;
 
-/**
- * Window indexes start in 2000 (days) and 1980 (months). If they started in 1970, index × length could exceed
- * the Unix time for a long window, and its alignment would need a negative offset.
- */
-const INDEX_ORIGIN: Readonly<Record<CalendarUnit, number>> = {
-  day: Date.UTC(2000, 0, 1) / DAY,
-  month: (1980 - 1970) * 12,
+/** The average length of each unit, rounded for months and years. */
+const UNIT_LENGTH: Readonly<Record<CalendarUnit, number>> = {
+  hour: HOUR,
+  day: DAY,
+  week: 7 * DAY,
+  month: 30.44 * DAY,
+  year: 365.25 * DAY,
 };
 
-/** The largest possible offset from UTC. */
-const OFFSET_MAX = 16 * HOUR;
 /**
- * The number of cached windows per zone and unit. Nearly all usage falls in the current or the previous
- * window.
+ * Window indexes start in 2000, and for months and years in 1980. If they started in 1970, index × length could
+ * exceed the Unix time for a long window, and its alignment would need a negative offset.
  */
+const INDEX_ORIGIN = Date.UTC(2000, 0, 1);
+const MONTH_ORIGIN_YEAR = 1980;
+
+/** Midnight on Monday, 1 January. Without an anchor, a window of each unit starts at this local time. */
+const DEFAULT_ANCHOR = Date.UTC(2001, 0, 1);
+
+/** The number of cached windows per calendar. Nearly all usage falls in the current or the previous window. */
 const CACHED_WINDOWS = 4;
+/** The number of anchors per zone for which windows are cached. The cache is emptied when it is full. */
+const CACHED_ANCHORS = 1_024;
 
 interface Zone {
-  readonly clock: Intl.DateTimeFormat;
-  /** Most recently found first. */
-  readonly days: CalendarWindow[];
-  readonly months: CalendarWindow[];
+  /** `undefined` for UTC. Most rules use UTC, and creating a formatter takes as long as parsing all rules. */
+  readonly clock: Intl.DateTimeFormat | undefined;
+  /** By anchor and unit, most recently found first. */
+  readonly windows: Map<number | undefined, Partial<Record<CalendarUnit, CalendarWindow[]>>>;
 }
 
 const zones = new Map<string, Zone>();
 
 /** Throws for an unknown time zone. */
-function openZone(timeZone: string): Zone {
-  const clock = new Intl.DateTimeFormat("en-u-ca-gregory-nu-latn", {
-    ...{ timeZone, year: "numeric", month: "numeric", day: "numeric" },
-  });
-  const zone: Zone = { clock, days: [], months: [] };
-  zones.set(timeZone, zone);
+function getZone(timeZone: string): Zone {
+  let zone = zones.get(timeZone);
+  if (zone === undefined) {
+    const clock =
+      timeZone === "UTC"
+        ? undefined
+        : new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
+    zone = { clock, windows: new Map() };
+    zones.set(timeZone, zone);
+  }
   return zone;
 }
 
 /** Returns true if the platform knows the time zone. */
 export function isTimeZone(name: string): boolean {
-  // Most rules use UTC, and opening a zone takes as long as parsing all rules.
-  if (name === "UTC") return true;
   try {
-    return zones.has(name) || openZone(name) !== undefined;
+    return getZone(name) !== undefined;
   } catch {
     return false;
   }
 }
 
-/** The window that contains `at`. Throws for an unknown time zone. */
-export function getCalendarWindow({ unit, timeZone }: Calendar, at: EpochMs): CalendarWindow {
-  const zone = zones.get(timeZone) ?? openZone(timeZone);
-  const cached = unit === "day" ? zone.days : zone.months;
-  for (let i = 0; i < cached.length; i++) {
-    const window = cached[i] as CalendarWindow;
-    if (at >= window.start && at < window.end) return window;
-  }
-  return cacheWindow(findWindow(zone.clock, unit, at), cached);
-}
-
-/** The window with this index. */
-export function getCalendarWindowByIndex({ unit, timeZone }: Calendar, index: number): CalendarWindow {
-  const { clock, days, months } = zones.get(timeZone) ?? openZone(timeZone);
-  const cached = unit === "day" ? days : months;
-  const found = cached.find((window) => window.index === index);
-  if (found !== undefined) return found;
-  return cacheWindow(
-    { start: findWindowStart(clock, unit, index), end: findWindowStart(clock, unit, index + 1), index },
-    cached,
-  );
-}
-
-function cacheWindow(window: CalendarWindow, cached: CalendarWindow[]): CalendarWindow {
-  cached.unshift(window);
-  if (cached.length > CACHED_WINDOWS) cached.pop();
-  return window;
-}
-
-function findWindow(clock: Intl.DateTimeFormat, unit: CalendarUnit, at: EpochMs): CalendarWindow {
-  let index = getWindowIndex(clock, unit, at);
-  let [start, end] = [findWindowStart(clock, unit, index), findWindowStart(clock, unit, index + 1)];
-  // If clocks are set back across midnight, the same date occurs twice.
-  for (; start > at; index -= 1) [start, end] = [findWindowStart(clock, unit, index - 1), start];
-  for (; end <= at; index += 1) [start, end] = [end, findWindowStart(clock, unit, index + 2)];
-  return { start, end, index };
-}
-
-/** The index of the day or month that clocks in the zone show at this time. */
-function getWindowIndex(clock: Intl.DateTimeFormat, unit: CalendarUnit, at: number): number {
-  const date = { year: 0, month: 0, day: 0 };
-  for (const { type, value } of clock.formatToParts(at))
-    if (type === "year" || type === "month" || type === "day") date[type] = Number(value);
-  const { year, month, day } = date;
-  const since1970 = unit === "month" ? (year - 1970) * 12 + month - 1 : Date.UTC(year, month - 1, day) / DAY;
-  return since1970 - INDEX_ORIGIN[unit];
+/** Returns how far clocks in the zone are ahead of UTC at a Unix time, in ms. */
+export function getUtcOffset(timeZone: string, at: number): number {
+  const [, sign, hours = 0, minutes = 0, seconds = 0] =
+    /([+-])(\d\d):(\d\d):?(\d\d)?$/.exec(getZone(timeZone).clock?.format(at) ?? "") ?? [];
+  return (sign === "-" ? -1_000 : 1_000) * (Number(hours) * 3_600 + Number(minutes) * 60 + Number(seconds));
 }
 
 /**
- * The first second at which clocks show this day or month, or a later one. A clock change can skip midnight.
+ * Converts a local time to Unix time. A time that occurs twice means its first occurrence. A time that a clock
+ * change skips moves forward by the length of the gap.
  */
-function findWindowStart(clock: Intl.DateTimeFormat, unit: CalendarUnit, index: number): EpochMs {
-  const since1970 = index + INDEX_ORIGIN[unit];
-  const inUtc = unit === "month" ? Date.UTC(1970, since1970, 1) : since1970 * DAY;
-  let [low, high] = [(inUtc - OFFSET_MAX) / 1_000, (inUtc + OFFSET_MAX) / 1_000];
-  while (high - low > 1) {
-    const middle = Math.floor((low + high) / 2);
-    if (getWindowIndex(clock, unit, middle * 1_000) >= index) high = middle;
-    else low = middle;
+function toUnixTime(timeZone: string, local: number): EpochMs {
+  const usingOldOffset = local - getUtcOffset(timeZone, local - DAY);
+  const offset = getUtcOffset(timeZone, usingOldOffset);
+  return epochMs(getUtcOffset(timeZone, local - offset) === offset ? local - offset : usingOldOffset);
+}
+
+const modulo = (value: number, divisor: number): number => ((value % divisor) + divisor) % divisor;
+
+function findWindowStart(
+  { unit, timeZone, anchor = DEFAULT_ANCHOR }: ClientCalendar,
+  index: number,
+): EpochMs {
+  const length = UNIT_LENGTH[unit];
+  if (unit === "month" || unit === "year") {
+    // biome-ignore lint/plugin: with an argument, `Date` reads no clock
+    const date = new Date(anchor);
+    const month = unit === "month" ? index : 12 * index + date.getUTCMonth();
+    const lastDay = Date.UTC(MONTH_ORIGIN_YEAR, month + 1, 0);
+    const day = Math.min(Date.UTC(MONTH_ORIGIN_YEAR, month, date.getUTCDate()), lastDay);
+    return toUnixTime(timeZone, day + (anchor % DAY));
   }
-  return epochMs(high * 1_000);
+  const base = INDEX_ORIGIN + index * length;
+  // One window starts in every hour of UTC, so an hour that clocks repeat is two windows.
+  return unit === "hour"
+    ? epochMs(base + modulo(anchor - getUtcOffset(timeZone, base), HOUR))
+    : toUnixTime(timeZone, base + modulo(anchor - INDEX_ORIGIN, length));
+}
+
+/** The window with this index. */
+export const getCalendarWindowByIndex = (calendar: ClientCalendar, index: number): CalendarWindow => ({
+  start: findWindowStart(calendar, index),
+  end: findWindowStart(calendar, index + 1),
+  index,
+});
+
+/** The window that contains `at`. Throws for an unknown time zone. */
+export function getCalendarWindow(calendar: ClientCalendar, at: EpochMs): CalendarWindow {
+  const window = findWindow(calendar, at);
+  const { since = NEVER } = calendar;
+  if (since <= window.start) return window;
+  return at < since ? { ...window, end: earlier(window.end, since) } : { ...window, start: since };
+}
+
+function findWindow(calendar: ClientCalendar, at: EpochMs): CalendarWindow {
+  const { unit, anchor } = calendar;
+  const { windows } = getZone(calendar.timeZone);
+  const byUnit = windows.get(anchor) ?? {};
+  const cached = byUnit[unit] ?? [];
+  for (const window of cached) if (at >= window.start && at < window.end) return window;
+  const origin = unit === "month" || unit === "year" ? Date.UTC(MONTH_ORIGIN_YEAR) : INDEX_ORIGIN;
+  let window = getCalendarWindowByIndex(calendar, Math.floor((at - origin) / UNIT_LENGTH[unit]));
+  while (window.start > at) window = getCalendarWindowByIndex(calendar, window.index - 1);
+  while (window.end <= at) window = getCalendarWindowByIndex(calendar, window.index + 1);
+  if (windows.size >= CACHED_ANCHORS) windows.clear();
+  byUnit[unit] = [window, ...cached].slice(0, CACHED_WINDOWS);
+  windows.set(anchor, byUnit);
+  return window;
 }
 
 /**
@@ -165,13 +198,13 @@ export function alignToWindow({ start, end, index }: CalendarWindow): WindowAlig
 }
 
 /** Returns the alignment of the calendar window that contains `at`. */
-export const getCalendarAlignment = (calendar: Calendar, at: EpochMs): WindowAlignment =>
+export const getCalendarAlignment = (calendar: ClientCalendar, at: EpochMs): WindowAlignment =>
   alignToWindow(getCalendarWindow(calendar, at));
 
 /** A rule's window in the form that is sent to owners. `grid` is its length and offset. */
 export interface PolicyWindow {
   readonly grid: WindowAlignment;
-  readonly calendar?: Calendar | undefined;
+  readonly calendar?: ClientCalendar | undefined;
 }
 
 /** Returns an alignment that is correct for the window that contains `at`. */
@@ -186,7 +219,7 @@ export const getMaxWindowLength = ({ grid, calendar }: PolicyWindow): DurationMs
 export interface RuleWindow {
   /** For calendar windows, the longest possible length. */
   readonly window: DurationMs;
-  readonly calendar?: Calendar | undefined;
+  readonly calendar?: ClientCalendar | undefined;
 }
 
 /** Formats the window as in a rule: `1m` or `month`. */
@@ -204,7 +237,7 @@ const MESSAGE_DELAY_MAX = 1_000;
  * Corrects a time that was received as a duration and is therefore late by the message's delay. If a calendar
  * window ended just before `at`, returns the end of that window.
  */
-export function snapToWindowEnd(calendar: Calendar | undefined, at: EpochMs): EpochMs {
+export function snapToWindowEnd(calendar: ClientCalendar | undefined, at: EpochMs): EpochMs {
   if (calendar === undefined) return at;
   const { end } = getCalendarWindow(calendar, epochMs(at - MESSAGE_DELAY_MAX));
   return end < at ? end : at;

@@ -86,7 +86,7 @@ export interface PlanOptions {
   readonly like?: Readonly<Record<string, number>> | undefined;
 }
 
-/** A rule that counts in a sliding window, a fixed window, or a calendar day or month. */
+/** A rule that counts in a sliding window, a fixed window, or a calendar window. */
 export interface WindowRule extends RateRuleFields {
   /**
    * The algorithm that decides how long a request counts against the limit.
@@ -133,7 +133,7 @@ export interface TokenBucketRule extends RateRuleFields {
    *
    * An empty bucket must refill within 90d, so the maximum is limit × 90d ÷ window.
    *
-   * Expects an integer from 1 to 1000000000.
+   * Expects an integer from 1 to 10000000000000.
    *
    * Default: the limit.
    * @example
@@ -235,18 +235,21 @@ export interface ConcurrencyRule extends CommonRuleFields {
 /** The fields of every rule that has a window. */
 export interface RateRuleFields extends CommonRuleFields {
   /**
-   * The period that the limit applies to: a duration, or a calendar `"day"` or `"month"`.
+   * The period that the limit applies to: a duration, or a calendar `"hour"`, `"day"`, `"week"`, `"month"` or
+   * `"year"`.
    *
-   * A calendar window resets at midnight in `time_zone`, and requires the fixed-window algorithm, which it
-   * uses by default. `"1 day"` is a duration of 24 hours.
+   * A calendar window follows the clock in `time_zone`, and a week starts on Monday. A request can move the
+   * start with an `anchor`. A calendar window requires the fixed-window algorithm, which it uses by default.
+   * `"1 day"` is a duration of 24 hours.
    *
-   * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
+   * Expects a duration such as `"1h"` (from `"1s"` to `"366d"`), or `"hour"`, `"day"`, `"week"`, `"month"` or
+   * `"year"`.
    * @example
    * ```ts
    * { window: "1m" }
    * ```
    */
-  readonly window: Duration | "day" | "month";
+  readonly window: Duration | "hour" | "day" | "week" | "month" | "year";
   /**
    * The number of requests (or units of cost) at which an isolate contacts the key's Durable Object. Below
    * it, requests are decided locally, with no added latency. A threshold of 1 makes the limit exact.
@@ -256,7 +259,8 @@ export interface RateRuleFields extends CommonRuleFields {
    *
    * Expects `"auto"` or an integer from 1 to the limit.
    *
-   * Default: 4, but at most the limit or burst. In `createLimiter`, 1 if the limit is 10 or less..
+   * Default: 4, but at most the limit or burst. In `createLimiter`, 1 if the limit is 10 or less, or if the
+   * window is a calendar day, week, month or year..
    * @example
    * ```ts
    * { threshold: 4 }
@@ -484,11 +488,11 @@ export interface CommonRuleFields {
    * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
    * window. A limit of 0 rejects every request.
    *
-   * A request with a `cost` counts as that many requests. Long windows have a lower maximum: 625499948 for
-   * 1h, and 868749 for 30d. That also applies to `burst`, `limits` and `candidate`, but not to calendar
-   * windows.
+   * A request with a `cost` counts as that many requests. A token bucket has a lower maximum, which depends
+   * on its window: 625499948 for 1h, and 868749 for 30d. That maximum also applies to `burst`, `limits` and
+   * `candidate`.
    *
-   * Expects an integer from 0 to 1000000000.
+   * Expects an integer from 0 to 10000000000000.
    * @example
    * ```ts
    * { limit: 20 }
@@ -496,7 +500,7 @@ export interface CommonRuleFields {
    */
   readonly limit: number;
   /**
-   * The IANA time zone in which a calendar day or month starts. Requires a calendar window.
+   * The IANA time zone in which calendar windows start. Requires a calendar window.
    *
    * Expects a time zone such as `"Europe/Berlin"`.
    *
@@ -637,9 +641,10 @@ export interface CostDefinition {
   /**
    * Where the cost is read from: a request header, a response header, or a field of a JSON response.
    *
-   * A request whose header is not a positive integer is treated like a request without the header. A response
-   * without a valid cost is charged `max`. In a stream, the last event with the field counts. A response
-   * without a body is charged `hold`, or nothing under `response-header:content-length`.
+   * A fraction is rounded up. A request whose header is not a positive number is treated like a request
+   * without the header. A response without a valid cost is charged `max`. In a stream, the last event with
+   * the field counts. A response without a body is charged `hold`, or nothing under
+   * `response-header:content-length`.
    *
    * Expects `"header:NAME"`, `"response-header:NAME"` or `"response-json:PATH"`, such as
    * `"response-json:usage.total_tokens"`.
@@ -705,7 +710,7 @@ export interface CandidateDefinition {
   /**
    * The limit to try out.
    *
-   * Expects an integer from 1 to 1000000000.
+   * Expects an integer from 1 to 10000000000000.
    * @example
    * ```ts
    * { candidate: { limit: 10, window: "1m" } }
@@ -715,13 +720,14 @@ export interface CandidateDefinition {
   /**
    * The window to try out.
    *
-   * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
+   * Expects a duration such as `"1h"` (from `"1s"` to `"366d"`), or `"hour"`, `"day"`, `"week"`, `"month"` or
+   * `"year"`.
    * @example
    * ```ts
    * { candidate: { limit: 10, window: "1m" } }
    * ```
    */
-  readonly window: Duration | "day" | "month";
+  readonly window: Duration | "hour" | "day" | "week" | "month" | "year";
 }
 
 /** The value of a rule's `match.not`. */

@@ -271,11 +271,11 @@ export interface RuleOption {
    * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
    * window. A limit of 0 rejects every request.
    *
-   * A request with a `cost` counts as that many requests. Long windows have a lower maximum: 625499948 for
-   * 1h, and 868749 for 30d. That also applies to `burst`, `limits` and `candidate`, but not to calendar
-   * windows.
+   * A request with a `cost` counts as that many requests. A token bucket has a lower maximum, which depends
+   * on its window: 625499948 for 1h, and 868749 for 30d. That maximum also applies to `burst`, `limits` and
+   * `candidate`.
    *
-   * Expects an integer from 0 to 1000000000.
+   * Expects an integer from 0 to 10000000000000.
    * @example
    * ```ts
    * { limit: 20 }
@@ -330,12 +330,15 @@ export interface RuleOption {
     readonly [name: string]: string | number | Readonly<Record<string, number | undefined>> | undefined;
   } | undefined;
   /**
-   * The period that the limit applies to: a duration, or a calendar `"day"` or `"month"`.
+   * The period that the limit applies to: a duration, or a calendar `"hour"`, `"day"`, `"week"`, `"month"` or
+   * `"year"`.
    *
-   * A calendar window resets at midnight in `time_zone`, and requires the fixed-window algorithm, which it
-   * uses by default. `"1 day"` is a duration of 24 hours.
+   * A calendar window follows the clock in `time_zone`, and a week starts on Monday. A request can move the
+   * start with an `anchor`. A calendar window requires the fixed-window algorithm, which it uses by default.
+   * `"1 day"` is a duration of 24 hours.
    *
-   * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
+   * Expects a duration such as `"1h"` (from `"1s"` to `"366d"`), or `"hour"`, `"day"`, `"week"`, `"month"` or
+   * `"year"`.
    * @example
    * ```ts
    * { window: "1m" }
@@ -343,7 +346,7 @@ export interface RuleOption {
    */
   readonly window?: string;
   /**
-   * The IANA time zone in which a calendar day or month starts. Requires a calendar window.
+   * The IANA time zone in which calendar windows start. Requires a calendar window.
    *
    * Expects a time zone such as `"Europe/Berlin"`.
    *
@@ -363,7 +366,8 @@ export interface RuleOption {
    *
    * Expects `"auto"` or an integer from 1 to the limit.
    *
-   * Default: 4, but at most the limit or burst. In `createLimiter`, 1 if the limit is 10 or less..
+   * Default: 4, but at most the limit or burst. In `createLimiter`, 1 if the limit is 10 or less, or if the
+   * window is a calendar day, week, month or year..
    * @example
    * ```ts
    * { threshold: 4 }
@@ -451,7 +455,7 @@ export interface RuleOption {
    *
    * An empty bucket must refill within 90d, so the maximum is limit × 90d ÷ window.
    *
-   * Expects an integer from 1 to 1000000000.
+   * Expects an integer from 1 to 10000000000000.
    *
    * Default: the limit.
    * @example
@@ -476,9 +480,10 @@ export interface RuleOption {
     /**
      * Where the cost is read from: a request header, a response header, or a field of a JSON response.
      *
-     * A request whose header is not a positive integer is treated like a request without the header. A
-     * response without a valid cost is charged `max`. In a stream, the last event with the field counts. A
-     * response without a body is charged `hold`, or nothing under `response-header:content-length`.
+     * A fraction is rounded up. A request whose header is not a positive number is treated like a request
+     * without the header. A response without a valid cost is charged `max`. In a stream, the last event with
+     * the field counts. A response without a body is charged `hold`, or nothing under
+     * `response-header:content-length`.
      *
      * Expects `"header:NAME"`, `"response-header:NAME"` or `"response-json:PATH"`, such as
      * `"response-json:usage.total_tokens"`.
@@ -746,7 +751,7 @@ export interface RuleOption {
     /**
      * The limit to try out.
      *
-     * Expects an integer from 1 to 1000000000.
+     * Expects an integer from 1 to 10000000000000.
      * @example
      * ```ts
      * { candidate: { limit: 10, window: "1m" } }
@@ -756,7 +761,8 @@ export interface RuleOption {
     /**
      * The window to try out.
      *
-     * Expects a duration such as `"1h"` (from `"1s"` to `"30d"`), `"day"` or `"month"`.
+     * Expects a duration such as `"1h"` (from `"1s"` to `"366d"`), or `"hour"`, `"day"`, `"week"`, `"month"`
+     * or `"year"`.
      * @example
      * ```ts
      * { candidate: { limit: 10, window: "1m" } }

@@ -1,6 +1,6 @@
 /** What a trial is made of, drawn from its seed: rules, places, clients, and which faults it may suffer. */
 
-import { CALENDAR_UNITS, MAX_WINDOW_LENGTH } from "../../shared/calendar.ts";
+import { MAX_WINDOW_LENGTH } from "../../shared/calendar.ts";
 import type { Algorithm } from "../../shared/protocol/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { getAutoThresholdAndGrace } from "../../shared/rules/threshold.ts";
@@ -126,7 +126,7 @@ function onCalendar(plan: Plan, random: Random): Plan {
   const isFixed = plan.rules.some(({ algorithm }) => algorithm === "fixed-window");
   if (!isFixed || random() >= 1 / 4) return plan;
   const { timeZone, at } = pick(random, MIDNIGHTS);
-  const unit = pick(random, CALENDAR_UNITS);
+  const unit = pick(random, ["day", "month"] as const);
   const rules = plan.rules.map(
     (rule): Rule =>
       rule.algorithm === "fixed-window"

@@ -6,9 +6,8 @@ import type { Env } from "../../platform/env.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";
-import { isLimitInRange } from "../../shared/rules/capacity.ts";
+import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { LIMIT_TIMES_WINDOW_MAX } from "../../shared/rules/rule-schema.ts";
 import { after, durationMs, epochMs, formatDuration } from "../../shared/time.ts";
 import { sendCommand } from "../../worker/calls/command.ts";
 import {
@@ -148,10 +147,11 @@ export class AccountsApi {
  * Rejects an override before anything is sent. Otherwise one plan's owner could refuse it while another
  * applies it.
  */
-function assertOverrideFits({ name, window, calendar }: Rule, action: CommandAction): void {
+function assertOverrideFits(rule: Rule, action: CommandAction): void {
   if (action.kind !== "override" || action.limit === null) return;
-  const max = Math.floor(LIMIT_TIMES_WINDOW_MAX / window);
-  if (!isLimitInRange(action.limit, window, calendar))
+  const { name, window } = rule;
+  const max = getMaxReplacementLimit(rule);
+  if (action.limit > max)
     throw new BadRequest(
       `limit: expected at most ${max} for the ${formatDuration(window)} window of the rule ${quote(name)}, got ${action.limit}`,
     );

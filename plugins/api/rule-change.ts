@@ -11,9 +11,8 @@ import type { Env } from "../../platform/env.ts";
 import { REGIONS, type Region } from "../../shared/places/region.ts";
 import { keepNewestChanges, stampNextChange } from "../../shared/protocol/change.ts";
 import type { AttributedRuleChange } from "../../shared/protocol/dashboard-stream.ts";
-import { withLimit } from "../../shared/protocol/limit.ts";
 import { quote } from "../../shared/quote.ts";
-import { isLimitInRange } from "../../shared/rules/capacity.ts";
+import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getVariantId } from "../../shared/rules/variant-id.ts";
 import { durationMs, epochMs, formatDuration } from "../../shared/time.ts";
@@ -104,8 +103,8 @@ export async function changeRule(name: string, input: unknown, call: ApiCall): P
 type ChangedFields = Pick<AttributedRuleChange, "limit" | "blockForMs" | "mode">;
 
 function assertChangeFits(rule: Rule, { limit, blockForMs }: ChangedFields): void {
-  const { window, calendar, blockFor } = rule;
-  if (limit && !isLimitInRange(Math.max(limit, withLimit(rule, limit).burst), window, calendar))
+  const { window, blockFor } = rule;
+  if (limit && limit > getMaxReplacementLimit(rule))
     throw new BadRequest(`limit: ${limit} is too large for a window of ${formatDuration(window)}`);
   if (blockFor && blockForMs && blockForMs < blockFor)
     throw new BadRequest(

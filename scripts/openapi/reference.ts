@@ -33,7 +33,7 @@ function formatType(schema: JsonSchema): string {
     return `list of ${formatType(items)}${formatRange(schema.minItems, schema.maxItems)}`;
   if (values) return `map of ${formatType(values)}`;
   if (type === "string") return `string${formatRange(schema.minLength, schema.maxLength, " characters")}`;
-  return `${type ?? "any"}${formatRange(schema.minimum, schema.maximum)}`;
+  return `${type ?? "any"}${formatRange(schema.minimum ?? schema.exclusiveMinimum, schema.maximum)}`;
 }
 
 const formatField = (

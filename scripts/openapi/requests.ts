@@ -35,7 +35,7 @@ const rule = "The name of a rule.";
 const key = "The client, such as an IP address or a user ID.";
 const who = "Your name, for the audit log.";
 const by = "Set it to `hash` if `key` holds the hash of a key instead of the key itself.";
-const cost = "How many requests this one counts as. The default is 1.";
+const cost = "How many requests this one counts as. The default is 1. A fraction is rounded up.";
 const plan = "The client's plan, for a rule with plans.";
 const counted = { rule, key, cost, plan };
 

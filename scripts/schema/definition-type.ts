@@ -167,7 +167,7 @@ export type PlanLimits<Plans> = PlanOptions & {
 export interface PlanOptions {
 ${writer.formatMember("by", getProperty(limits, "by"), false, "PlanSelector")}${writer.formatMember("like", getProperty(limits, "like"), false, "Readonly<Record<string, number>>")}}
 
-/** A rule that counts in a sliding window, a fixed window, or a calendar day or month. */
+/** A rule that counts in a sliding window, a fixed window, or a calendar window. */
 export interface WindowRule extends RateRuleFields {
 ${formatField("algorithm", false, findAlgorithms(false))}${formatExcluded(["burst"], 'Requires `algorithm: "token-bucket"`.')}}
 

@@ -28,7 +28,7 @@ export const ALGORITHMS: Readonly<Record<Algorithm, AlgorithmDefinition>> = {
 
 export const DEFAULT_ALGORITHM = "sliding-window";
 
-/** The algorithm of a rule whose window is a day or a month of the calendar. */
+/** The algorithm of a rule with a calendar window. */
 export const CALENDAR_ALGORITHM = "fixed-window";
 
 /** Validation assumes this algorithm if a rule names an invalid one. It has the lowest automatic threshold. */

@@ -175,6 +175,8 @@ export class ClientTable {
   add(slot: number, cost: number, now: EpochMs, force = false): boolean {
     const words = this.#words;
     const precision = this.#precisions[this.getRuleIndex(slot)] as HistoryPrecision;
+    // Timestamps have 32 bits, so they wrap around within a window of 50 days or more.
+    if (precision.window > LONG_AGO - CLOCK_STEP_BACK_MAX && !force) return false;
     const shift = this.sinceMs(slot, now) >>> precision.bits;
     const newest = slot + SPENT;
     // Within the same time unit, or after the clock stepped back, the timestamp stays unchanged.

@@ -8,7 +8,7 @@ import { assert } from "../assert.ts";
 import { type KeyHasher, parseTag } from "../keys/key.ts";
 import type { RuleChange } from "../protocol/change.ts";
 import type { Announcement } from "../protocol/messages.ts";
-import { isLimitInRange } from "../rules/capacity.ts";
+import { getMaxLimit } from "../rules/capacity.ts";
 import type { KeyAndCost } from "../rules/request-key.ts";
 import type { Rule } from "../rules/rule.ts";
 import { after, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
@@ -188,19 +188,18 @@ export class ClientStore {
 
   #checkCost({ limits, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
     const floor = this.table.floor(slot, now);
-    const { window, calendar } = limits.rule;
+    const { rule } = limits;
     if (client !== undefined) {
       const { lease } = client;
       // Only the owner knows whether the client has a higher limit by now. No limit can cover a cost that is
       // not countable.
-      const isPossible = isLimitInRange(cost, window, calendar);
       const mayBeHigher = limits.mayBeHigher || lease.blocks.allowanceSuspendedUntil > now;
-      const mayFit = cost <= limits.capacity || (isPossible && mayBeHigher);
+      const mayFit = cost <= limits.capacity || (mayBeHigher && cost <= getMaxLimit(rule, rule.window));
       const verdict = mayFit ? lease.check(cost, floor, now) : "denied";
       return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
     }
     if (cost > limits.capacity)
-      return limits.mayBeHigher && isLimitInRange(cost, window, calendar) ? "needs-owner" : "denied";
+      return limits.mayBeHigher && cost <= getMaxLimit(rule, rule.window) ? "needs-owner" : "denied";
     return used + cost + floor <= limits.localAllowance ? "fits" : "needs-owner";
   }
 

@@ -10,6 +10,7 @@ import { ALGORITHMS } from "../algorithms/table.ts";
 import { getCalendarWindow } from "../calendar.ts";
 import type { Algorithm, RulePolicy } from "../protocol/policy.ts";
 import { DEBT_FACTOR_MAX } from "../rules/response-cost.ts";
+import { LIMIT_TIMES_WINDOW_MAX } from "../rules/rule-schema.ts";
 import { insertSpending, mergeSmallestPair, type Spending } from "../spending.ts";
 import {
   after,
@@ -146,7 +147,9 @@ const tokenBucket: CountingAlgorithm = {
   add(slots, spending, policy) {
     // In a full log, the first entry summarizes all earlier usage and has consumed the refill up to its time.
     const at = slots.length < USAGE_ENTRIES_MAX ? spending.at : later(spending.at, (slots[0] as Spending).at);
-    insertSpending(slots, { ...spending, at, cost: spending.cost * policy.grid.lengthMs });
+    // No bucket holds more than this, debt included. A larger entry could not be stored.
+    const cost = Math.min(spending.cost * policy.grid.lengthMs, 2 * LIMIT_TIMES_WINDOW_MAX);
+    insertSpending(slots, { ...spending, at, cost });
     tokenBucket.shrink(slots, USAGE_ENTRIES_MAX, policy);
   },
   shrink(slots, maxEntries, policy) {

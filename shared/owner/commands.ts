@@ -13,7 +13,7 @@ import type {
   CommandReply,
 } from "../protocol/commands.ts";
 import type { Announcement } from "../protocol/messages.ts";
-import { getCapacity, isLimitInRange } from "../rules/capacity.ts";
+import { getCapacity, getMaxLimit } from "../rules/capacity.ts";
 import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, epochMs, later, NEVER, windowAt } from "../time.ts";
 import type { Account } from "./account.ts";
@@ -165,8 +165,7 @@ function validateAction(
   // A command that arrives this late would cancel commands that were issued after it.
   if (action.until <= now) return "until-passed";
   if (action.until > after(now, action.kind === "block" ? BLOCK_MAX : OVERRIDE_MAX)) return "until-too-far";
-  const isTooLarge =
-    action.kind === "override" && !isLimitInRange(action.limit, policy.grid.lengthMs, policy.calendar);
+  const isTooLarge = action.kind === "override" && action.limit > getMaxLimit(policy, policy.grid.lengthMs);
   return isTooLarge ? "limit-too-large" : undefined;
 }
 

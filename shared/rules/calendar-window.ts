@@ -1,6 +1,6 @@
 /**
  * Rules with calendar windows (`window = "month"`). Such a rule is rewritten to a fixed-window rule that is
- * aligned to the clock. Its window length is that of the longest possible day or month.
+ * aligned to the clock. Its window length is that of the longest possible calendar window.
  */
 import { CALENDAR_ALGORITHM, findAlgorithm, isConcurrencyLimit } from "../algorithms/table.ts";
 import { CALENDAR_UNITS, type Calendar, type CalendarUnit, MAX_WINDOW_LENGTH } from "../calendar.ts";
@@ -25,7 +25,9 @@ export function findCalendarProblems(raw: RawFields, label: string): readonly Ru
   const usesCalendar = isOnCalendar || (isTable(candidate) && isCalendarUnit(candidate.window));
   const problems: RuleProblem[] = [];
   if (timeZone !== undefined && !usesCalendar)
-    problems.push(report("time_zone", 'no value. This field requires the window "day" or "month"'));
+    problems.push(
+      report("time_zone", 'no value. This field requires a calendar window, such as "day" or "month"'),
+    );
   if (!isOnCalendar) return problems;
   const reason = `The window "${window}" resets for all clients when the ${window} ends`;
   if (findAlgorithm(algorithm)?.hasFixedWindows === false)

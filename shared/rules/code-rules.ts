@@ -4,12 +4,13 @@
  *
  * - The property's name is the rule's name.
  * - A rule without `match` counts only the calls and middlewares that name it.
- * - A limit of 10 or less is exact.
+ * - A limit of 10 or less is exact, and so is a quota per calendar day, week, month or year.
  * - A rule for GET also covers HEAD, because routers run the GET handler for it.
  * - The caller chooses the plan, unless `limits.by` names another source.
  * - Counters have stable ids, with or without the variable RULE_IDS.
  */
 import { isConcurrencyLimit } from "../algorithms/table.ts";
+import { CALENDAR_UNITS } from "../calendar.ts";
 import { type ParsedRules, parseRules } from "./rule.ts";
 import { RuleIds } from "./rule-ids.ts";
 import { isTable, PLAN_PATTERNS_FIELD, PLAN_SELECTOR_FIELD } from "./rule-schema.ts";
@@ -50,9 +51,16 @@ function applyDefaults(name: string, rule: RawRule): RawRule {
     ...(isTable(limits) && {
       limits: { [PLAN_SELECTOR_FIELD]: "code", ...omitUndefined(limits) },
     }),
-    ...(hasDefaultAccuracy(rule) && hasSmallLimit(rule) && { threshold: 1 }),
+    ...(hasDefaultAccuracy(rule) && (hasSmallLimit(rule) || isLongQuota(rule)) && { threshold: 1 }),
   };
 }
+
+/**
+ * Such a window outlasts most isolates. With a local allowance, a client whose few requests always reach new isolates would never
+ * be counted.
+ */
+const isLongQuota = ({ window }: RawRule): boolean =>
+  window !== "hour" && CALENDAR_UNITS.some((unit) => unit === window);
 
 /** The threshold applies to all plans of a rule, so one small plan makes the whole rule exact. */
 function hasSmallLimit({ limit, burst, limits }: RawRule): boolean {

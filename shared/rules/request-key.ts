@@ -15,6 +15,7 @@ import {
   unescapeKeyValue,
 } from "../request/key-text.ts";
 import { isPreflight } from "../request/preflight.ts";
+import { parseCostText, roundCost } from "./cost.ts";
 import type { Rule } from "./rule.ts";
 
 /** The key and cost of a request, by rule index. */
@@ -140,11 +141,9 @@ export class KeyExtractor {
   getCost(attributes: RequestAttributes): number {
     const { cost, costBy } = this.#rule;
     if (costBy === undefined) return cost;
-    const value = attributes.header(costBy.header);
-    // A value that is not a positive integer costs the default, so that a client cannot pay less by sending
+    // A value that is not a positive number costs the default, so that a client cannot pay less by sending
     // an invalid header.
-    if (value === undefined || !/^\d+$/.test(value)) return cost;
-    return Math.min(costBy.max, Math.max(cost, Number(value)));
+    return Math.min(costBy.max, parseCostText(attributes.header(costBy.header)) || cost);
   }
 
   /**
@@ -360,6 +359,7 @@ export class ParsedRequest implements CountedRequest {
   getCost(ruleIndex: number): number {
     const extractor = this.#extractors[ruleIndex] as KeyExtractor;
     const factor = typeof this.#cost === "number" ? this.#cost : this.#cost(ruleIndex);
-    return (extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes)) * factor;
+    const cost = extractor.cost ?? extractor.getCost(this.#attributes as RequestAttributes);
+    return factor === 1 ? cost : roundCost(cost * Math.ceil(factor));
   }
 }

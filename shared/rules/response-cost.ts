@@ -5,6 +5,8 @@
 
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { type DurationMs, durationMs } from "../time.ts";
+import { parseCostText } from "./cost.ts";
+import { LIMIT_MAX } from "./rule-schema.ts";
 import type { ResponseCondition, ResponseCost, Rule } from "./rule-types.ts";
 
 export type { ResponseCondition, ResponseCost } from "./rule-types.ts";
@@ -76,7 +78,7 @@ export interface ResponseCharging {
 export const withCostFromCode = (rule: Rule): Rule =>
   dependsOnResponse(rule) || ALGORITHMS[rule.algorithm].refillsEvenly
     ? rule
-    : { ...rule, costAfter: { code: true, max: DEBT_FACTOR_MAX * rule.limit } };
+    : { ...rule, costAfter: { code: true, max: LIMIT_MAX } };
 
 /** Called if a response should state a cost, but the value is missing, invalid or above `max`. */
 type InvalidCostHandler = (value: string | undefined) => void;
@@ -159,9 +161,10 @@ function parseCost(
   value: string | undefined,
   onInvalidCost: InvalidCostHandler,
 ): number {
-  const cost = value !== undefined && /^\d+$/.test(value) ? Number(value) : Number.POSITIVE_INFINITY;
-  if (cost > max) onInvalidCost(value);
-  return Math.min(cost, max);
+  const cost = parseCostText(value);
+  if (cost <= max) return cost;
+  onInvalidCost(value);
+  return max;
 }
 
 const getStatusClass = ({ status }: ResponseAttributes): number => Math.floor(status / 100);

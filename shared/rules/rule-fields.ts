@@ -22,7 +22,7 @@
  */
 
 import { CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORITHM } from "../algorithms/table.ts";
-import { isTimeZone } from "../calendar.ts";
+import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
 import * as v from "../validator/index.ts";
 import { choiceField, type FieldPath, field, formatChoices, jsonSchema, listFields } from "./field.ts";
@@ -41,6 +41,7 @@ import {
   DEADLINE_MIN,
   durationSchema,
   fractionSchema,
+  HOLD_MAX,
   headerNameSchema,
   hostSchema,
   IPV6_PREFIX_DEFAULT,
@@ -88,7 +89,7 @@ const describeValueTable = (noun: string): string =>
 
 const EXPECTED_FRACTION = "a number above 0 and up to 1";
 
-const CALENDAR_WINDOW = `${describeDuration(WINDOW_MIN, WINDOW_MAX, "1h")}, "day" or "month"`;
+const CALENDAR_WINDOW = `${describeDuration(WINDOW_MIN, WINDOW_MAX, "1h")}, or ${formatChoices(CALENDAR_UNITS)}`;
 
 /**
  * The rule's name in response headers, metrics and the HTTP API.
@@ -238,9 +239,9 @@ export const ipv6_prefix = field(
 /**
  * The number of requests allowed per window, worldwide. For a token bucket, the number of tokens added per
  * window. A limit of 0 rejects every request.
- * @remarks A request with a `cost` counts as that many requests. Long windows have a lower maximum:
- * {@maxLimit 1h} for 1h, and {@maxLimit 30d} for 30d. That also applies to `burst`, `limits` and `candidate`,
- * but not to calendar windows.
+ * @remarks A request with a `cost` counts as that many requests. A token bucket has a lower maximum, which depends
+ * on its window: {@maxLimit 1h} for 1h, and {@maxLimit 30d} for 30d. That maximum also applies to `burst`,
+ * `limits` and `candidate`.
  * @example limit = 20
  */
 export const limit = field(limitSchema, `an integer from 0 to ${LIMIT_MAX}`, {
@@ -288,15 +289,16 @@ export const limits = field(
 );
 
 /**
- * The period that the limit applies to: a duration, or a calendar `"day"` or `"month"`.
- * @remarks A calendar window resets at midnight in `time_zone`, and requires the fixed-window algorithm,
- * which it uses by default. `"1 day"` is a duration of 24 hours.
+ * The period that the limit applies to: a duration, or a calendar `"hour"`, `"day"`, `"week"`, `"month"` or `"year"`.
+ * @remarks A calendar window follows the clock in `time_zone`, and a week starts on Monday. A request can move
+ * the start with an `anchor`. A calendar window requires the fixed-window algorithm, which it uses by default.
+ * `"1 day"` is a duration of 24 hours.
  * @example window = "1m"
  */
 export const window = field(windowSchema, CALENDAR_WINDOW, { onInvalid: "skip-rule" });
 
 /**
- * The IANA time zone in which a calendar day or month starts. Requires a calendar window.
+ * The IANA time zone in which calendar windows start. Requires a calendar window.
  * @example
  * window = "month"
  * time_zone = "Europe/Berlin"
@@ -316,7 +318,7 @@ export const time_zone = field(
  * @remarks `"auto"` picks the highest threshold that keeps the overshoot within `excess_max`, based on how
  * many isolates see the rule's busiest clients.
  * @default {@link THRESHOLD_DEFAULT}, but at most the limit or burst. In `createLimiter`, 1 if the limit is
- * 10 or less.
+ * 10 or less, or if the window is a calendar day, week, month or year.
  * @example threshold = 4
  */
 export const threshold = field(
@@ -377,8 +379,8 @@ export const algorithm = choiceField(CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORIT
  * @example hold_max = "2m"
  */
 export const hold_max = field(
-  v.optional(durationSchema(WINDOW_MIN, WINDOW_MAX)),
-  describeDuration(WINDOW_MIN, WINDOW_MAX, "30s"),
+  v.optional(durationSchema(WINDOW_MIN, HOLD_MAX)),
+  describeDuration(WINDOW_MIN, HOLD_MAX, "30s"),
 );
 
 /**
@@ -392,8 +394,8 @@ export const burst = field(v.optional(integer(1, LIMIT_MAX)), `an integer from 1
 
 /**
  * Where the cost is read from: a request header, a response header, or a field of a JSON response.
- * @remarks A request whose header is not a positive integer is treated like a request without the header. A
- * response without a valid cost is charged `max`. In a stream, the last event with the field counts. A
+ * @remarks A fraction is rounded up. A request whose header is not a positive number is treated like a request
+ * without the header. A response without a valid cost is charged `max`. In a stream, the last event with the field counts. A
  * response without a body is charged `hold`, or nothing under `response-header:content-length`.
  * @example cost = { by = "header:x-cost", max = 10 }
  */

@@ -178,10 +178,14 @@ export function findFieldConflicts(raw: Record<string, unknown>, label: string):
       return [at, planLimit, window] as const;
     }),
   ]) {
-    if (typeof size !== "number" || windowMs === undefined || size * windowMs <= LIMIT_TIMES_WINDOW_MAX)
-      continue;
+    if (typeof size !== "number" || windowMs === undefined || !definition?.refillsEvenly) continue;
     const max = Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs);
-    report(at, size, `an integer from 1 to ${max} with a window of ${formatDuration(windowMs)}`);
+    if (size > max)
+      report(
+        at,
+        size,
+        `an integer from 1 to ${max} for a token bucket with a window of ${formatDuration(windowMs)}`,
+      );
   }
   // `over = "wait"` excludes these fields. A queued request is charged when it is let through, not by its
   // response, and waiting is not a violation that could start a ban.

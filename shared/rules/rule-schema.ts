@@ -21,13 +21,15 @@ export const RULES_MAX = 64;
 export const RULE_NAME_MAX = 64;
 /** A shorter window would end before an announcement has reached all isolates. */
 export const WINDOW_MIN: DurationMs = durationMs(1_000);
-/** With a longer window, a client's objects and rows would be kept for months. */
-export const WINDOW_MAX: DurationMs = durationMs(30 * 86_400_000);
-/** Isolates use 32-bit counters, and an entry may hold twice the limit. */
-export const LIMIT_MAX = 1_000_000_000;
+/** A leap year. A client's row is kept for up to three windows. */
+export const WINDOW_MAX: DurationMs = durationMs(366 * 86_400_000);
+/** The upper limit of `hold_max`. An evicted isolate blocks a concurrency slot for this long. */
+export const HOLD_MAX: DurationMs = durationMs(30 * 86_400_000);
+/** Counters are exact below 2^53, which is 900 times this. A client's debt can reach 100 times its limit. */
+export const LIMIT_MAX = 10_000_000_000_000;
 /**
- * Owners compute `2 × limit × window` and `(limit + burst) × window` (in ms) with integers, which are exact
- * below 2^53. The rest is headroom.
+ * For a token bucket, owners compute `2 × limit × window` and `(limit + burst) × window` (in ms) with integers,
+ * which are exact below 2^53. The rest is headroom.
  */
 export const LIMIT_TIMES_WINDOW_MAX = 2 ** 51;
 /** The longest time that an empty token bucket may take to refill. Its row is stored that long. */

@@ -40,7 +40,7 @@ export interface ResponseCondition {
 
 /**
  * Where the cost of a request comes from: a response header, a field of the JSON body (known only when the
- * body ends), or the application's code. Any value other than an integer from 0 to `max` costs `max`.
+ * body ends), or the application's code. A fraction is rounded up. Any value other than a number from 0 to `max` costs `max`.
  */
 export type ResponseCost = { readonly max: number } & (
   | { readonly header: string }
@@ -88,7 +88,7 @@ export interface Rule {
   /** The cost allowed per window, worldwide. A limit of 0 rejects every request. */
   readonly limit: number;
   readonly window: DurationMs;
-  /** Set only for calendar windows. `window` is then the length of the longest possible day or month. */
+  /** Set only for calendar windows. `window` is then the longest possible length of one. */
   readonly calendar?: Calendar;
   /**
    * The cost, from 1 to `limit`, that a client must spend at one isolate within a window before that isolate

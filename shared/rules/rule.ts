@@ -24,6 +24,7 @@ import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
 import * as v from "../validator/index.ts";
 import { findCalendarProblems, resolveCalendarWindow } from "./calendar-window.ts";
+import { getMaxLimit } from "./capacity.ts";
 import { rewriteConcurrentRule } from "./concurrency.ts";
 import { assignDisplayNames } from "./display-names.ts";
 import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";
@@ -45,8 +46,6 @@ import {
   EXCESS_DEFAULT,
   IPV6_PREFIX_DEFAULT,
   isTable,
-  LIMIT_MAX,
-  LIMIT_TIMES_WINDOW_MAX,
   RESPONSE_JSON_PREFIX,
   RULES_MAX,
   VARIANTS_MAX,
@@ -304,7 +303,7 @@ function buildSharedVariants(config: RuleConfig): readonly Rule[] {
     if (rule.limit === 0) return { ...rule, algorithm };
     if (config.burst === undefined || config.limit === 0) return rule;
     const scaled = withLimit({ limit: config.limit, burst: config.burst }, rule.limit).burst;
-    const burst = Math.min(scaled, LIMIT_MAX, Math.floor(LIMIT_TIMES_WINDOW_MAX / rule.window));
+    const burst = Math.min(scaled, getMaxLimit(rule, rule.window));
     return { ...buildRule({ ...variant, burst }, variantFields), version: rule.version };
   });
 }

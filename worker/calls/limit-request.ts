@@ -47,7 +47,7 @@ export interface LimitRequest {
    */
   readonly key: string;
   /**
-   * How many requests this one counts as. Defaults to 1. With a negative cost, `limit` refunds that much of
+   * How many requests this one counts as. Defaults to 1. A fraction is rounded up. With a negative cost, `limit` refunds that much of
    * the earlier usage.
    */
   readonly cost?: number | undefined;
@@ -143,7 +143,7 @@ const EXPECTED: Expectations = {
   keys: `a list of 1 to ${BULK_CHANGE_MAX} hashes`,
   common: "an object of strings",
   who: `your name, in 1 to ${WHO_MAX} characters`,
-  cost: describeRange(1, COUNT_MAX),
+  cost: `a number above 0 and up to ${COUNT_MAX}`,
   plan: "the name of a plan",
   holdMs: describeRange(1, HOLD_MS_MAX),
   drain: "true or false",
@@ -244,7 +244,7 @@ export const parseUsageRecord = (input: unknown): UsageRecord => parseInput(usag
 
 /** Parses `{ receipt, cost }`. */
 export const parseSettlement = (input: unknown): Settlement =>
-  parseInput(settlementSchema, input, { cost: describeRange(0, COUNT_MAX) });
+  parseInput(settlementSchema, input, { cost: `a number from 0 to ${COUNT_MAX}` });
 
 /**
  * Returns the unvalidated items of a batch, `{ requests: […] }`, or `undefined` if the input is not a batch.

@@ -6,6 +6,7 @@
 import type { Env } from "../../platform/env.ts";
 import { createUncountedDecision } from "../../shared/isolate/decision.ts";
 import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import { roundCost } from "../../shared/rules/cost.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, epochMs, secondsUntil } from "../../shared/time.ts";
 import { acquireSlot, newTicket } from "./acquire.ts";
@@ -144,7 +145,7 @@ export class Operations {
       kind: "settle",
       ticket,
       sentAt: epochMs(Date.now()),
-      ...(cost !== undefined && { cost: rule.cost * cost }),
+      ...(cost !== undefined && { cost: roundCost(rule.cost * cost) }),
     } as const;
     const { turn } = await this.send(rule, parseKeyHash(hash), action);
     return turn?.state === "settled";

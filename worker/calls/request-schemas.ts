@@ -3,7 +3,7 @@
  */
 
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema } from "../../shared/rules/rule-schema.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import * as v from "../../shared/validator/index.ts";
 
 /** The maximum key length. A key must fit in a URL path of the HTTP API. */
@@ -17,7 +17,7 @@ export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
 /** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
 export const HOLD_MS_MAX = 3_600_000;
 export const WAIT_MS_MAX = 900_000;
-export const COUNT_MAX = 1_000_000_000;
+export const COUNT_MAX: number = LIMIT_MAX;
 /** The maximum length of an operator's name. */
 export const WHO_MAX = 64;
 
@@ -25,16 +25,20 @@ const integerUpTo = (max: number, min = 1) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(max));
 const stringUpTo = (max: number) => v.pipe(v.string(), v.minLength(1), v.maxLength(max));
 
+/** Costs may be fractions, which are rounded up later. */
+const positiveCost = v.pipe(v.number(), v.gtValue(0), v.maxValue(COUNT_MAX));
+const costFrom = (min: number) => v.pipe(v.number(), v.minValue(min), v.maxValue(COUNT_MAX));
+
 export const limitRequestSchema = v.strictObject({
   rule: stringUpTo(128),
   key: stringUpTo(KEY_TEXT_MAX),
-  cost: v.exactOptional(integerUpTo(COUNT_MAX)),
+  cost: v.exactOptional(positiveCost),
   plan: v.exactOptional(stringUpTo(256)),
   holdMs: v.exactOptional(integerUpTo(HOLD_MS_MAX)),
 });
 
 const nonZeroCost = v.pipe(
-  integerUpTo(COUNT_MAX, -COUNT_MAX),
+  costFrom(-COUNT_MAX),
   v.check((cost) => cost !== 0),
 );
 export const countedRequestSchema = v.strictObject({
@@ -67,7 +71,7 @@ export const KEY_HASH_PATTERN: RegExp = /^[0-9a-f]{32}$/;
 const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;
 export const settlementSchema = v.strictObject({
   receipt: v.pipe(v.string(), v.regex(RECEIPT)),
-  cost: v.exactOptional(v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(COUNT_MAX))),
+  cost: v.exactOptional(costFrom(0)),
 });
 
 /** The fields that identify one client, by its key or by its displayed hash. */

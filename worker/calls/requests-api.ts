@@ -4,6 +4,7 @@
  */
 
 import type { Env } from "../../platform/env.ts";
+import { roundCost } from "../../shared/rules/cost.ts";
 import { toLimitDecision, toRuleQuota } from "./limit-decision.ts";
 import {
   type LimitRequest,
@@ -72,7 +73,7 @@ export class RequestsApi {
   /** Settles a reservation. A second call changes nothing. */
   async settle(input: unknown): Promise<SettlementResult> {
     const { receipt, cost } = parseSettlement(input);
-    return { found: await this.#operations.settle(receipt, cost) };
+    return { found: await this.#operations.settle(receipt, cost && Math.ceil(cost)) };
   }
 
   /** Returns what `limit` would return. Calls the key's owner, and charges nothing. */
@@ -90,7 +91,9 @@ export class RequestsApi {
 
   #resolveRequest(request: LimitRequest): ResolvedRequest {
     const { index, rule } = this.#rules.resolve(request);
-    return { index, rule, key: request.key, cost: rule.cost * (request.cost ?? 1) };
+    const { key, cost = 1 } = request;
+    // A refund is rounded like the cost that it gives back.
+    return { index, rule, key, cost: Math.sign(cost) * roundCost(rule.cost * Math.ceil(Math.abs(cost))) };
   }
 
   /** Resolves the rule of each request, and sorts the requests by rule index. */

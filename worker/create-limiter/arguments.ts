@@ -4,13 +4,14 @@ import { quote } from "../../shared/quote.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { readCaller } from "../../shared/request/caller.ts";
 import type { TrustedProxies } from "../../shared/request/proxies.ts";
+import { roundCost } from "../../shared/rules/cost.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { isTable, LIMIT_MAX, WINDOW_MAX, WINDOW_MIN } from "../../shared/rules/rule-schema.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../../shared/time.ts";
 import type { ResolvedRequest } from "../calls/named-keys.ts";
 import { findPlanRule, type IndexedRule } from "../calls/rule-names.ts";
 import type { Session } from "../calls/session.ts";
-import { isCountableLimit } from "../middleware/callback-runner.ts";
+import { describeCountableLimits, isCountableLimit } from "../middleware/callback-runner.ts";
 import { parseTarget, WorkerRequestAttributes } from "../request-attributes.ts";
 import { createArgumentError, LimiterError } from "./error.ts";
 import type { CountOptions } from "./types.ts";
@@ -36,10 +37,12 @@ export function checkOptions(
       throw new LimiterError(code, `${subject}: expected one of ${names.join(", ")}, got ${quote(name)}`);
 }
 
+/** Rounds a fraction up. */
 export function parseCost(cost: unknown, min: 0 | 1): number {
-  if (Number.isSafeInteger(cost) && (cost as number) >= min) return cost as number;
+  if (typeof cost === "number" && cost >= 0 && cost <= LIMIT_MAX && Math.ceil(cost) >= min)
+    return Math.ceil(cost);
   const hint = typeof cost === "number" && cost < 0 ? " (use refund to give cost back)" : "";
-  throw createArgumentError("cost", `an integer of at least ${min}${hint}`, cost);
+  throw createArgumentError("cost", `a number from ${min} to ${LIMIT_MAX}${hint}`, cost);
 }
 
 /** Parses a duration, or a number of seconds. */
@@ -90,18 +93,13 @@ export function resolveRequest(
   const keyText = resolveKey(session, base, key);
   if (typeof (plan ?? "") !== "string") throw createArgumentError("plan", "a string", plan);
   if (limit != null && !isCountableLimit(limit, base.rule))
-    throw createArgumentError(
-      "limit",
-      `an integer from 0 to ${LIMIT_MAX} that ${quote(name)} can count in its window`,
-      limit,
-    );
+    throw createArgumentError("limit", describeCountableLimits(base.rule), limit);
   const { index, rule } =
     limit != null || variants.length === 1
       ? base
       : plan == null
         ? session.rules.resolve({ rule: name, key: keyText })
         : findPlanRule(variants, plan);
-  // No limit is this high, so a larger cost is rejected just the same. The cap keeps it countable.
-  const totalCost = Math.min(rule.cost * parseCost(cost, 0), LIMIT_MAX + 1);
+  const totalCost = roundCost(rule.cost * parseCost(cost, 0));
   return { index, rule, key: keyText, cost: totalCost, limit: limit ?? "rule" };
 }

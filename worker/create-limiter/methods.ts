@@ -6,7 +6,7 @@ import type { CommandAction } from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";
 import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable } from "../../shared/rules/rule-schema.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { Unavailable } from "../calls/limit-request.ts";
 import type { NamedKey } from "../calls/named-key.ts";
@@ -87,7 +87,7 @@ export function createMethods(engine: Engine): Methods {
   };
 
   const settleIn = async (target: CallTarget, receipt: string, cost: unknown): Promise<boolean> => {
-    const finalCost = cost === undefined ? undefined : Math.min(parseCost(cost, 0), LIMIT_MAX);
+    const finalCost = cost === undefined ? undefined : parseCost(cost, 0);
     return engine.run(target, (session) => getOperations(session).settle(receipt, finalCost));
   };
 

@@ -12,7 +12,6 @@ import {
   type CallbackArgs,
   CallbackRunner,
   createCallbackArgs,
-  isCountableLimit,
   normalizeThenable,
   settleAll,
 } from "../middleware/callback-runner.ts";
@@ -218,8 +217,9 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
     const results = settleAll([
       invoke("key", "a string, a number, REFUSE or undefined", isKey),
       invoke("plan", "a string or undefined", (value) => typeof value === "string"),
-      invoke("limit", "a whole number that the rule can count in its window", (value) =>
-        isCountableLimit(value, rule),
+      andThen(
+        invoke("limit", "a number or undefined", (value) => typeof value === "number"),
+        (limit) => (typeof limit === "number" ? this.#runner.checkLimit("limit", limit, rule) : limit),
       ),
       cost && this.#runner.invokeCost(args, "cost", () => cost(args.context, info)),
     ]);

@@ -94,7 +94,7 @@ type AnyPlan = string | null | undefined;
 
 /** How much a call counts, and against which limit. */
 export interface CountOptions<Plan = AnyPlan> {
-  /** How many requests this one counts as: a whole number, 1 by default. A cost of 0 works like `peek`. A negative cost throws. */
+  /** How many requests this one counts as, 1 by default. A fraction is rounded up. A cost of 0 works like `peek`. A negative cost throws. */
   readonly cost?: number | undefined;
   /** The name of one of the rule's `limits`. Any other plan gets the rule's own limit. */
   readonly plan?: Plan;

@@ -3,10 +3,10 @@
  * is a log line.
  */
 import { withTimeout } from "../../platform/timer.ts";
+import { isCount } from "../../shared/protocol/fields.ts";
 import { quote } from "../../shared/quote.ts";
-import { isLimitInRange } from "../../shared/rules/capacity.ts";
+import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import type { CallbackCost } from "../settle.ts";
 import { peekRequestBody, ResponseBodyCapture, type SmallBody } from "../small-body.ts";
 import { getCallbackTimeout } from "./options.ts";
@@ -76,7 +76,20 @@ export class CallbackRunner {
     name: string,
     cost: () => unknown,
   ): number | undefined | Promise<number | undefined> {
-    return this.invokeWithTimeout(args, name, "an integer of at least 1", isCost, cost);
+    return this.invokeWithTimeout(args, name, "a number above 0", isCost, cost);
+  }
+
+  /**
+   * Returns a limit from a callback if the rule can count it. Otherwise this logs an error. A number that is too high then becomes the
+   * highest limit of the rule, because the rule's own limit would reject a customer who has paid for more.
+   */
+  checkLimit(callback: string, limit: unknown, rule: Rule): number | undefined {
+    if (isCountableLimit(limit, rule)) return limit;
+    const max = getMaxReplacementLimit(rule);
+    const isTooHigh = typeof limit === "number" && limit > max;
+    const problem = `returned the limit ${quote(limit)}, not ${describeCountableLimits(rule)}`;
+    this.report(callback, isTooHigh ? `${problem}. The limit ${max} applies instead` : problem);
+    return isTooHigh ? max : undefined;
   }
 
   /** Returns the response of `onDenied`, or `undefined` if it fails. */
@@ -168,7 +181,7 @@ export class CallbackRunner {
     call: (rule: Rule, body: SmallBody) => unknown,
   ): CallbackCost {
     const body = new ResponseBodyCapture();
-    const expected = "an integer of at least 0, or undefined";
+    const expected = "a number of at least 0, or undefined";
     const results = (isPerRule ? rules : rules.slice(0, 1)).map((rule) =>
       this.invoke("costAfter", expected, isCostAfter, () => call(rule, body.body)),
     );
@@ -205,13 +218,17 @@ async function awaitCallback<T extends object>(
 }
 
 /** True for a limit that the rule can count in its window. */
-export const isCountableLimit = (limit: unknown, { window, calendar }: Rule): limit is number =>
-  limit === 0 || (isCost(limit) && limit <= LIMIT_MAX && isLimitInRange(limit, window, calendar));
+export const isCountableLimit = (limit: unknown, rule: Rule): limit is number =>
+  isCount(limit) && limit <= getMaxReplacementLimit(rule);
+
+/** Describes the limits that `isCountableLimit` accepts, for error messages. */
+export const describeCountableLimits = (rule: Rule): string =>
+  `an integer from 0 to ${getMaxReplacementLimit(rule)} for the rule ${quote(rule.name)}`;
 
 const isBoolean = (value: unknown): value is boolean => typeof value === "boolean";
 
-const isCost = (value: unknown): value is number =>
-  typeof value === "number" && Number.isSafeInteger(value) && value >= 1;
+/** A fraction is rounded up later. A cost that is too large to count is valid, so that its request is rejected. */
+const isCost = (value: unknown): value is number => typeof value === "number" && value > 0;
 
 const isCostAfter = (value: unknown): value is number | undefined =>
-  value === undefined || value === 0 || isCost(value);
+  value === undefined || value === 0 || (isCost(value) && Number.isFinite(value));

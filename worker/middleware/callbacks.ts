@@ -1,5 +1,4 @@
 /** The callbacks among the options of `withRateLimit`, `rateLimiter` and itty-router's `rateLimit`. */
-import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { CountingOverrides, Limiter } from "../limiter.ts";
 import type { RequestContext } from "../request-context.ts";
@@ -11,7 +10,6 @@ import {
   type CallbackArgs,
   CallbackRunner,
   createCallbackArgs,
-  isCountableLimit,
   normalizeThenable,
   settleAll,
 } from "./callback-runner.ts";
@@ -163,11 +161,9 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
         // A candidate rule tests its own limit, so the customer's limit does not apply.
         if (customer === undefined || rule.isCandidate) return { key };
         const { limit = null } = customer;
-        if (isLimit(limit, rule)) return { key, limit };
-        // The key still applies. Otherwise the customer would get a new counter for each IP address.
-        const allowed = `a plan's name or an integer that ${quote(rule.name)} can count in its window`;
-        this.#runner.report("customerOf", `returned the limit ${quote(limit)}, not ${allowed}`);
-        return { key };
+        if (limit === null || typeof limit === "string") return { key, limit };
+        // The key applies even if the limit is invalid. Otherwise the customer would get a new counter for each IP address.
+        return { key, limit: this.#runner.checkLimit("customerOf", limit, rule) };
       },
     );
   }
@@ -202,9 +198,6 @@ function isCustomer(value: unknown): value is Customer | typeof REFUSE {
   const { key, limit: _, ...others } = value as Customer;
   return Object.keys(others).length === 0 && (typeof (key ?? "") === "string" || Number.isFinite(key));
 }
-
-const isLimit = (limit: unknown, rule: Rule): boolean =>
-  typeof (limit ?? "") === "string" || isCountableLimit(limit, rule);
 
 /** True if `customerOf` now returns a key or a different limit for a request that was anonymous before. */
 const hasNewIdentity = (current: Customer | typeof REFUSE, previous: Customer | undefined): boolean =>

@@ -103,9 +103,9 @@ const anyMistake: fc.Arbitrary<Mistake> = fc.oneof(
       ...[
         { limit: -1 },
         { limit: 1.5 },
-        { limit: 1e9 + 1 },
+        { limit: 1e13 + 1 },
         { window: "1y" },
-        { window: "week" },
+        { window: "quarter" },
         { window: "" },
         { key: [] },
       ],
@@ -132,7 +132,7 @@ const anyMistake: fc.Arbitrary<Mistake> = fc.oneof(
     .map((fields) => ({ isSeen: true, make: (rule: Table) => ({ ...rule, ...fields }) })),
   fc
     .constantFrom<Table>(
-      ...[{ threshold: 5_001 }, { window: "0s" }, { window: "31d" }, { match: { path: "/(a+)+" } }],
+      ...[{ threshold: 5_001 }, { window: "0s" }, { window: "367d" }, { match: { path: "/(a+)+" } }],
       ...[
         { deny: ["192.0.2.300"] },
         { cost: { by: "header:x-cost", hold: 2, max: 3 } },
@@ -143,7 +143,11 @@ const anyMistake: fc.Arbitrary<Mistake> = fc.oneof(
         { window: "month", algorithm: "sliding-window" },
         { window: "month", time_zone: "Europe/Atlantis" },
       ],
-      ...[{ cost: 5_001 }, { limit: 1e9, window: "30d" }, { name: "rule-0.candidate", limit: -1.5 }],
+      ...[
+        { cost: 5_001 },
+        { algorithm: "token-bucket", limit: 1e9, window: "30d" },
+        { name: "rule-0.candidate", limit: -1.5 },
+      ],
     )
     .map((fields) => ({ isSeen: fields.limit === -1.5, make: (rule: Table) => ({ ...rule, ...fields }) })),
 );

@@ -37,9 +37,9 @@ describe("a rule by the month", () => {
     expect(versions[0]).toBe(versions[4]);
   });
 
-  it("may have a limit that is too large for other windows as long", () => {
+  it("may have a limit that is too large for a token bucket as long", () => {
     expect(problemsOf({ limit: 1_000_000_000 })).toEqual([]);
-    expect(problemsOf({ limit: 1_000_000_000, window: "30d" })).toHaveLength(1);
+    expect(problemsOf({ algorithm: "token-bucket", limit: 1_000_000_000, window: "30d" })).toHaveLength(1);
   });
 
   it("has plans, and a candidate by the day, the month or any length", () => {
@@ -66,7 +66,7 @@ describe("it is refused with the reason", () => {
     ],
     [
       { window: "30d", time_zone: "Europe/Berlin" },
-      'time_zone: expected no value, got "Europe/Berlin". This field requires the window "day" or "month"',
+      'time_zone: expected no value, got "Europe/Berlin". This field requires a calendar window, such as "day" or "month"',
     ],
     [
       { time_zone: "Europe/Atlantis" },
@@ -77,8 +77,8 @@ describe("it is refused with the reason", () => {
     expect(problemsOf(said)).toEqual([`rule "api", ${text}`]);
   });
 
-  it.each(["week", "Month"])("window = %j", (window) => {
-    expect(problemsOf({ window })).toEqual([expect.stringContaining(', "day" or "month", got ')]);
+  it.each(["quarter", "Month"])("window = %j", (window) => {
+    expect(problemsOf({ window })).toEqual([expect.stringContaining(', "month" or "year", got ')]);
   });
 
   it("as the time that a call may take", () => {

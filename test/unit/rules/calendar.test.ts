@@ -67,7 +67,7 @@ describe("any day or month", () => {
     fc.assert(
       fc.property(
         fc.constantFrom("UTC", ...ZONES),
-        fc.constantFrom(...CALENDAR_UNITS),
+        fc.constantFrom<CalendarUnit>("day", "month"),
         moments,
         (timeZone, unit, at) => {
           vi.stubEnv("TZ", timeZone);

@@ -58,7 +58,7 @@ test("a doc comment is split into its parts, with constants inserted", () => {
   ].join("\n");
   expect(parseFieldComment("a", comment)).toEqual({
     meaning: "The first line, and the second.",
-    remarks: "Up to 30d, or 868749.",
+    remarks: "Up to 366d, or 868749.",
     defaultText: "4",
     example: "a = 1\nb = 2",
   });

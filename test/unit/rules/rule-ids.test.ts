@@ -88,9 +88,9 @@ it("plans merge at the time in the entry", () => {
 });
 
 it("a plan's burst follows its limit, within what an owner can count", () => {
-  const limits = { by: "code", pro: 200, tiny: 1, huge: 500_000_000 };
+  const limits = { by: "code", pro: 200, tiny: 1, huge: 500_000_000_000 };
   const bucket = { ...API, window: "1s", algorithm: "token-bucket", limit: 10, burst: 100, limits };
-  expect(parse({}, bucket).map(({ burst }) => burst)).toEqual([100, 2_000, 10, 1_000_000_000]);
+  expect(parse({}, bucket).map(({ burst }) => burst)).toEqual([100, 2_000, 10, Math.floor(2 ** 51 / 1_000)]);
   expect(parse(undefined, bucket).map(({ burst }) => burst)).toEqual([100, 100, 100, 100]);
 });
 

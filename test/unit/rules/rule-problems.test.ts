@@ -22,18 +22,18 @@ describe("a problem names the rule, the field, what was found and what is allowe
     [{ limit: "20" }, 'login|limit|"20"'],
     [{ limit: Number.NaN }, "login|limit|NaN"],
     [{ limit: undefined }, "login|limit|nothing"],
-    [{ limit: 1_000_000_001 }, "login|limit|1000000001"],
-    [{ limit: 625_499_949, window: "1h" }, "login|limit|625499949"],
+    [{ limit: 10 ** 13 + 1 }, "login|limit|10000000000001"],
+    [{ algorithm: "token-bucket", limit: 625_499_949, window: "1h" }, "login|limit|625499949"],
     [{ threshold: 0 }, "login|threshold|0"],
     [{ threshold: 21 }, "login|threshold|21"],
     [{ window: "999ms" }, 'login|window|"999ms"'],
-    [{ window: "31d" }, 'login|window|"31d"'],
+    [{ window: "367d" }, 'login|window|"367d"'],
     [{ window: 60 }, "login|window|60"],
     [{ lease: 0.1, algorithm: "token-bucket" }, "login|lease|0.1"],
     [{ grace: 18 }, "login|grace|18"],
     [{ grace: 12, threshold: 10 }, "login|grace|12"],
     [{ algorithm: "token-bucket", limit: 1, window: "1h", burst: 2_161, threshold: 1 }, "login|burst|2161"],
-    [{ algorithm: "token-bucket", burst: 1_000_000_001 }, "login|burst|1000000001"],
+    [{ algorithm: "token-bucket", burst: 10 ** 13 + 1 }, "login|burst|10000000000001"],
     [{ algorithm: "token-bucket", burst: 625_499_949, window: "1h" }, "login|burst|625499949"],
     [{ burst: 10 ** 9, window: "30d" }, "login|burst|1000000000"],
     [{ hold_max: "1m" }, 'login|hold_max|"1m"'],
@@ -78,8 +78,14 @@ describe("a problem names the rule, the field, what was found and what is allowe
     [{ limits: { by: "header:x" } }, "login|limits|an object"],
     [{ limits: { free: 5 } }, "login|limits|an object"],
     [{ limits: { by: "header:x", like: { a: 5 } } }, "login|limits.like|an object"],
-    [{ window: "30d", limits: { by: "header:x", like: { "p*": 868_750 } } }, 'login|limits.like."p*"|868750'],
-    [{ window: "30d", limits: { by: "header:x", pro: 868_750 } }, "login|limits.pro|868750"],
+    [
+      { algorithm: "token-bucket", window: "30d", limits: { by: "header:x", like: { "p*": 868_750 } } },
+      'login|limits.like."p*"|868750',
+    ],
+    [
+      { algorithm: "token-bucket", window: "30d", limits: { by: "header:x", pro: 868_750 } },
+      "login|limits.pro|868750",
+    ],
     [{ limits: { by: "cookie:x", free: 5 } }, 'login|limits.by|"cookie:x"'],
     [{ limits: { by: "header:x", free: -1 } }, "login|limits.free|-1"],
     [
@@ -91,7 +97,10 @@ describe("a problem names the rule, the field, what was found and what is allowe
     [{ deny: ["cookie:x=1"] }, 'login|deny|"cookie:x=1"'],
     [{ deny: Array(ACCESS_LIST_MAX + 1).fill("192.0.2.7") }, `login|deny|a list of ${ACCESS_LIST_MAX + 1}`],
     [{ candidate: { limit: 5 } }, "login|candidate.window|nothing"],
-    [{ candidate: { limit: 868_750, window: "30d" } }, "login|candidate.limit|868750"],
+    [
+      { algorithm: "token-bucket", candidate: { limit: 868_750, window: "30d" } },
+      "login|candidate.limit|868750",
+    ],
     [{ candidate: { limit: 5, window: "1m", mode: "shadow" } }, "login|candidate.mode|an unknown field"],
     [{ action: { kind: "drop" } }, 'login|action.kind|"drop"'],
     [{ action: { kind: "deny", status: 200 } }, "login|action.status|200"],
@@ -120,10 +129,10 @@ describe("a problem names the rule, the field, what was found and what is allowe
   });
 
   test.each<[fields: object, ...sentences: readonly string[]]>([
-    [{ limit: -1 }, "limit: expected an integer from 0 to 1000000000, got -1"],
+    [{ limit: -1 }, "limit: expected an integer from 0 to 10000000000000, got -1"],
     [
       { window: "1 hr" },
-      'window: expected a duration such as "1h" (from "1s" to "30d"), "day" or "month", got "1 hr"',
+      'window: expected a duration such as "1h" (from "1s" to "366d"), or "hour", "day", "week", "month" or "year", got "1 hr"',
     ],
     [
       { match: { host: "a" } },
@@ -146,8 +155,8 @@ describe("a problem names the rule, the field, what was found and what is allowe
       "owners: expected a power of two from 1 to 4096, got 48",
     ],
     [
-      { limit: 10 ** 9, window: "30d" },
-      "limit: expected an integer from 1 to 868749 with a window of 30d, got 1000000000",
+      { algorithm: "token-bucket", limit: 10 ** 9, window: "30d" },
+      "limit: expected an integer from 1 to 868749 for a token bucket with a window of 30d, got 1000000000",
     ],
     [{ threshold: "auto", excess_max: 1.01 }, "excess_max: expected a number above 0 and up to 1, got 1.01"],
     [{ excess_max: 0.1 }, 'excess_max: expected no value, got 0.1. This field requires the threshold "auto"'],
@@ -197,7 +206,10 @@ describe("a problem says where it stands", () => {
     [{ match: { headers: { "x y": "1" } } }, [1, "match", "headers", "x y"]],
     [{ match: { not: { bogus: 1 } } }, [1, "match", "not", "bogus"]],
     [{ limits: { by: "header:x", "a.b": -1 } }, [1, "limits", "a.b"]],
-    [{ limits: { by: "header:x", "a\nb": 10 ** 9 }, window: "30d" }, [1, "limits", "a\nb"]],
+    [
+      { algorithm: "token-bucket", limits: { by: "header:x", "a\nb": 10 ** 9 }, window: "30d" },
+      [1, "limits", "a\nb"],
+    ],
     [{ cost: { by: "header:x", max: 21 } }, [1, "cost", "max"]],
   ])("%j", (fields, place) => {
     expect(placesOf([LOGIN, { ...LOGIN, name: "b", ...fields }])).toEqual([place]);
@@ -270,16 +282,18 @@ test("any rule that is accepted keeps every bound", () => {
   const rule = fc.record({
     name: fc.constantFrom("a", "b"),
     limit: fc.oneof(fc.nat(10), fc.maxSafeNat(), fc.double()),
-    window: fc.constantFrom("1s", "1m", "30d", "31d", "0.5s"),
+    window: fc.constantFrom("1s", "1m", "366d", "367d", "0.5s"),
+    algorithm: fc.constantFrom("sliding-window", "token-bucket"),
     threshold: fc.option(fc.oneof(fc.nat(12), fc.maxSafeInteger()), { nil: undefined }),
   });
   fc.assert(
     fc.property(rule, (written) => {
       const parsed = parseRules([written]);
-      for (const { limit, window, threshold } of parsed.ok ? parsed.rules : []) {
-        expect(Number.isInteger(limit) && limit >= 0 && limit * window <= 2 ** 51).toBe(true);
+      for (const { limit, window, threshold, algorithm } of parsed.ok ? parsed.rules : []) {
+        expect(Number.isInteger(limit) && limit >= 0 && limit <= 10 ** 13).toBe(true);
+        if (algorithm === "token-bucket") expect(limit * window).toBeLessThanOrEqual(2 ** 51);
         expect(Number.isInteger(threshold) && threshold >= 1 && threshold <= Math.max(1, limit)).toBe(true);
-        expect(window >= 1_000 && window <= 30 * 86_400_000).toBe(true);
+        expect(window >= 1_000 && window <= 366 * 86_400_000).toBe(true);
       }
     }),
     { numRuns: cases(2_000) },
