@@ -20,6 +20,9 @@ Commands for a running Worker:
   unblock        Lift a client's ban
   reset          Reset a client's counter
   override       Give a client its own limit
+  top-up         Add quota for a client until its period ends
+  set-count      Set a client's counter
+  refund         Give quota back to a client
   change         Change a rule for a time, without a deploy
   usage          Report what clients have used
 

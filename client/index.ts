@@ -4,11 +4,19 @@
  */
 
 import { type Fetch, sendRequest } from "./http.ts";
-import type { Denied, Done, Failed, Outcome, Settled, Turn, Usage } from "./outcome.ts";
-import { parseOutcome, parseOutcomes, parseSettled, parseTurn, parseUsage } from "./responses.ts";
+import type { Adjusted, Denied, Done, Failed, Outcome, Settled, Turn, Usage } from "./outcome.ts";
+import {
+  parseAdjusted,
+  parseOutcome,
+  parseOutcomes,
+  parseSettled,
+  parseTurn,
+  parseUsage,
+} from "./responses.ts";
 
 export type { Fetch } from "./http.ts";
 export {
+  type Adjusted,
   type Admitted,
   admittedOr,
   type Denied,
@@ -74,6 +82,13 @@ export interface LimitTogether {
   readonly all: readonly LimitRequest[];
 }
 
+export interface AdjustmentRequest extends Omit<LimitRequest, "cost" | "holdMs" | "drain"> {
+  /** Identifies the call, for example by a payment's id. With an idempotency key, a failed call is safe to repeat. */
+  readonly idempotencyKey?: string | undefined;
+  /** Your name, for the audit log. */
+  readonly who?: string | undefined;
+}
+
 export interface UsageRequest {
   readonly rule: string;
   /** Returns only this client's usage. Defaults to all clients. */
@@ -124,12 +139,15 @@ const DEFAULT_TIMEOUT_MS = 500;
  */
 const SYNC_EXTRA_MS = 500;
 
+/** An adjustment waits for the isolates' reports, and then until they have received the change. */
+const ADJUSTMENT_EXTRA_MS = 2 * SYNC_EXTRA_MS;
+
 /**
  * Methods never reject because of a network or server error. Every outcome is returned as a value, and a
  * failure means that there is no decision.
  *
  * The client never retries. After a failure, repeating `limit`, `record`, or `acquire` without a `ticket` can
- * apply the call twice.
+ * apply the call twice. So can repeating `topUp`, `setCount` or `refund` without an `idempotencyKey`.
  */
 export class RateLimiterClient {
   readonly #base: string;
@@ -211,6 +229,21 @@ export class RateLimiterClient {
     return this.#decide("/v1/peek", request, SYNC_EXTRA_MS);
   }
 
+  /** Adds `amount` to a key's quota until its current period ends, on top of whichever limit applies. */
+  async topUp(request: AdjustmentRequest & { readonly amount: number }): Promise<Adjusted | Failed> {
+    return this.#adjust("/v1/top-up", request);
+  }
+
+  /** Replaces a key's counter with `count`. The count is not recorded as usage, and sends no quota warning. */
+  async setCount(request: AdjustmentRequest & { readonly count: number }): Promise<Adjusted | Failed> {
+    return this.#adjust("/v1/set-count", request);
+  }
+
+  /** Lowers a key's counter by `cost`, which defaults to 1. Usage records do not change. */
+  async refund(request: AdjustmentRequest & Pick<LimitRequest, "cost">): Promise<Adjusted | Failed> {
+    return this.#adjust("/v1/refund", request);
+  }
+
   /** Resets a key's counter and lifts its block. */
   async reset(rule: string, key: string): Promise<Done> {
     return this.#command("/v1/reset", { rule, key }, SYNC_EXTRA_MS);
@@ -238,6 +271,12 @@ export class RateLimiterClient {
   async #decide(path: string, request: LimitRequest | LimitTogether, extraMs = 0): Promise<Outcome> {
     const response = await this.#send(path, toRequestBody(request), extraMs);
     return response.kind === "failed" ? response : parseOutcome(response.json);
+  }
+
+  /** Sends all fields, so that the API reports a misspelled `idempotencyKey`. */
+  async #adjust(path: string, request: AdjustmentRequest): Promise<Adjusted | Failed> {
+    const response = await this.#send(path, request, ADJUSTMENT_EXTRA_MS);
+    return response.kind === "failed" ? response : parseAdjusted(response.json);
   }
 
   async #command(path: string, body: object, extraMs = 0): Promise<Done> {

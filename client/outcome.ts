@@ -88,6 +88,13 @@ export type Done = { readonly kind: "done" } | Failed;
 /** The result of `settle`. `isFound` is false if the reservation was already settled or has expired. */
 export type Settled = { readonly kind: "settled"; readonly isFound: boolean } | Failed;
 
+/** The key's quota after `topUp`, `setCount` or `refund`. */
+export interface Adjusted extends Quota {
+  readonly kind: "adjusted";
+  /** True if the idempotency key was used before, so that this call changed nothing. */
+  readonly isDuplicate: boolean;
+}
+
 /** One client's usage in one period. */
 export interface Used {
   readonly key: string;

@@ -3,7 +3,7 @@
  * client never guesses.
  */
 import { createFailure } from "./http.ts";
-import type { Denied, Failed, Outcome, Quota, Settled, Turn, Usage, Used } from "./outcome.ts";
+import type { Adjusted, Denied, Failed, Outcome, Quota, Settled, Turn, Usage, Used } from "./outcome.ts";
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -59,6 +59,14 @@ export function parseSettled(body: unknown): Settled {
   if (typeof found !== "boolean")
     return createFailure("server", "the response has no result of the settlement");
   return { kind: "settled", isFound: found };
+}
+
+export function parseAdjusted(body: unknown): Adjusted | Failed {
+  const { decision, duplicate } = isObject(body) ? body : {};
+  const [quota] = readQuotas(decision);
+  if (quota === undefined || typeof duplicate !== "boolean")
+    return createFailure("server", "the response has no result of the adjustment");
+  return { kind: "adjusted", ...quota, isDuplicate: duplicate };
 }
 
 function readQuotas(quota: unknown): readonly Quota[] {

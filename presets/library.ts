@@ -18,11 +18,13 @@ export type {
 } from "../worker/create-limiter/middleware-types.ts";
 export { getLimitResult } from "../worker/create-limiter/request-result.ts";
 export type {
+  AdjustmentResult,
   LimitQuota,
   LimitReservation as Reservation,
   LimitResult,
 } from "../worker/create-limiter/result-types.ts";
 export type {
+  AdjustmentOptions,
   BlockOptions,
   Key,
   KeyOptions,
@@ -30,6 +32,7 @@ export type {
   LimitOptions,
   OnecountLimiter as Limiter,
   PeekOptions,
+  RefundOptions,
   ReserveOptions,
   RuleName,
 } from "../worker/create-limiter/types.ts";

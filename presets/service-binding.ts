@@ -5,6 +5,7 @@
  */
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { Env } from "../platform/env.ts";
+import type { RefundRequest, SetCountRequest, TopUpRequest } from "../plugins/api/adjustment-types.ts";
 import { type ManualChange, pickLoggedFields, runAudited } from "../plugins/api/change-log.ts";
 import { LimiterApi } from "../plugins/api/limiter-api.ts";
 import type { UsageReport } from "../plugins/api/usage.ts";
@@ -19,6 +20,7 @@ import {
 } from "../worker/calls/limit-request.ts";
 import type {
   AccountState,
+  AdjustmentDecision,
   Claim,
   LimitDecision,
   RuleSummary,
@@ -58,6 +60,21 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
   /** Returns what `limit` would return, without counting anything. */
   async peek(request: LimitRequest | LimitTogether): Promise<LimitDecision> {
     return (await this.#createApi()).requests.peek(request);
+  }
+
+  /** Adds quota for a key until its current period ends, on top of whichever limit applies. */
+  async topUp(request: TopUpRequest): Promise<AdjustmentDecision> {
+    return (await this.#createApi()).adjustments.adjust("top-up", request, "service-binding");
+  }
+
+  /** Replaces a key's counter. The count is not recorded as usage, and sends no quota warning. */
+  async setCount(request: SetCountRequest): Promise<AdjustmentDecision> {
+    return (await this.#createApi()).adjustments.adjust("set-count", request, "service-binding");
+  }
+
+  /** Lowers a key's counter, but not below 0. Usage records do not change. */
+  async refund(request: RefundRequest): Promise<AdjustmentDecision> {
+    return (await this.#createApi()).adjustments.adjust("refund", request, "service-binding");
   }
 
   /** Returns the state that the key's owner (its Durable Object) has for the key. */

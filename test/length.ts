@@ -19,6 +19,8 @@ export const LONG_FILES = [
   "cluster/released-api",
   // Each `peek`, `reset` and queue batch takes up to a second.
   "cluster/create-limiter",
+  // Each adjustment waits for the reports of all isolates. One file builds the latest release.
+  "cluster/adjustments{,-releases}",
   // Runs for 90 s in real time.
   "cluster/production-clock",
   // A sender with a timeout, in real time.

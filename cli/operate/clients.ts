@@ -22,6 +22,7 @@ const accountSchema = v.object({
   key: v.string(),
   count: v.number(),
   limit: v.number(),
+  topUp: v.optional(v.number()),
   resetAt: timeSchema,
   blockedUntil: v.nullable(timeSchema),
   override: v.nullable(v.object({ limit: v.number(), until: timeSchema })),
@@ -38,6 +39,7 @@ const formatAccounts = (accounts: readonly v.InferOutput<typeof accountSchema>[]
     KEY: ({ key }) => key,
     USED: ({ count }) => count,
     LIMIT: ({ limit }) => limit,
+    "TOP-UP": ({ topUp }) => topUp,
     RESETS: ({ count, resetAt }) => (count > 0 ? formatTime(resetAt) : undefined),
     STATUS: ({ blockedUntil }) =>
       blockedUntil === null ? "not blocked" : `blocked until ${formatTime(blockedUntil)}`,
@@ -144,7 +146,7 @@ export function unblock(args: string[], usage: string): Promise<void> {
 }
 
 export function reset(args: string[], usage: string): Promise<void> {
-  const help = buildChangeHelp(`${usage} RULE KEY`, "Resets a client's counter.");
+  const help = buildChangeHelp(`${usage} RULE KEY`, "Resets a client's counter, and lifts any ban.");
   const command = parseOptions(CHANGE_OPTIONS, help, 2, args);
   return changeClient(command, "reset", {}, "The counter is reset.", "The client had no counter.");
 }

@@ -1,4 +1,5 @@
 /** The commands that operate a running Worker through its HTTP API. Call them only inside `runCli`. */
+import { refund, setCount, topUp } from "./adjustments.ts";
 import { block, inspect, override, reset, unblock } from "./clients.ts";
 import { list } from "./list.ts";
 import { change } from "./rules.ts";
@@ -11,6 +12,9 @@ export const OPERATOR_COMMANDS = {
   unblock,
   reset,
   override,
+  "top-up": topUp,
+  "set-count": setCount,
+  refund,
   change,
   usage: reportUsage,
 };

@@ -123,8 +123,8 @@ const toJsonResponse = (result: unknown): Response =>
   new Response(escapeUnsafe(JSON.stringify(result)), { headers: { "Content-Type": "application/json" } });
 
 /** Copies the request for the router and the handlers, without the prefix. The router mutates the copy. */
-const toRouterRequest = ({ method, url, body }: Request, path: string): IRequest =>
-  ({ method, url: `https://api${path}${new URL(url).search}`, body }) as unknown as IRequest;
+const toRouterRequest = ({ method, url, headers, body }: Request, path: string): IRequest =>
+  ({ method, url: `https://api${path}${new URL(url).search}`, headers, body }) as unknown as IRequest;
 
 const unknownRoute = (method: string, path: string): Response =>
   buildProblemResponse(

@@ -11,7 +11,7 @@ export interface ManualChange {
   readonly by: string;
   /** The operator's name, if the call includes one. It is not verified. */
   readonly who?: string;
-  /** The kind of change: `reset`, `block`, `unblock`, `override`. */
+  /** The kind of change: `reset`, `block`, `unblock`, `override`, `top-up`, `set-count`, `refund`. */
   readonly what: string;
   readonly rule: string;
   /** The key's hash. */
@@ -19,6 +19,8 @@ export interface ManualChange {
   /** The duration of a block or an override. */
   readonly seconds?: number;
   readonly limit?: number | null;
+  /** The number of a top-up, a set count or a refund. */
+  readonly amount?: number;
   /** For a bulk change: how many clients it reached. `key` then describes what they have in common. */
   readonly clients?: number;
 }

@@ -17,6 +17,7 @@ import { RuleLookup } from "../../worker/calls/rule-names.ts";
 import type { ClientConnection, RuleHost } from "../../worker/limiter.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
 import { AccountsApi } from "./accounts-api.ts";
+import { AdjustmentsApi } from "./adjustments-api.ts";
 import { ClientSearch } from "./client-search.ts";
 import { HubsApi } from "./hubs-api.ts";
 import { fetchUsageReport, parsePeriod, type UsageReport } from "./usage.ts";
@@ -25,6 +26,7 @@ export class LimiterApi {
   readonly rules: RuleLookup;
   readonly requests: RequestsApi;
   readonly accounts: AccountsApi;
+  readonly adjustments: AdjustmentsApi;
   readonly clientSearch: ClientSearch;
   readonly hubs: HubsApi;
   readonly #limiter: RuleHost;
@@ -49,6 +51,7 @@ export class LimiterApi {
     this.rules = new RuleLookup(limiter.rules);
     this.requests = new RequestsApi(env, this.rules, this.#keys);
     this.accounts = new AccountsApi(env, this.rules, this.#keys);
+    this.adjustments = new AdjustmentsApi(env, this.rules, this.#keys);
     this.clientSearch = new ClientSearch(env, limiter.rules, this.#keys, this.accounts);
     this.hubs = new HubsApi(env, background, region);
   }

@@ -6,6 +6,7 @@
 import type { IRequest, IttyRouterType } from "itty-router";
 import { IttyRouter } from "itty-router/IttyRouter";
 import type { BulkChangeResult } from "../../shared/protocol/dashboard-stream.ts";
+import { isTable } from "../../shared/rules/rule-schema.ts";
 import {
   BadRequest,
   type ClientSelector,
@@ -116,6 +117,14 @@ addRoute("post", "/v1/acquire", "count", async (request, call) => ({
 addRoute("post", "/v1/settle", "count", async (request, call) =>
   call.api.requests.settle(authorizeSettlement(call, await readJsonBody(request))),
 );
+for (const type of ["top-up", "set-count", "refund"] as const)
+  addRoute("post", `/v1/${type}`, "admin", async (request, { api, by }) => {
+    const body = await readJsonBody(request);
+    const header = request.headers.get("Idempotency-Key");
+    const input = header !== null && isTable(body) ? { idempotencyKey: header, ...body } : body;
+    const { duplicate, ...decision } = await api.adjustments.adjust(type, input, by);
+    return { decision: toHttpDecision(decision, api.rules), duplicate };
+  });
 
 const handleUsage = async (input: Readonly<Record<string, unknown>>, { api }: ApiCall): Promise<unknown> => {
   const { rule, key, format } = parseUsageQuery(input);

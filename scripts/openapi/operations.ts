@@ -112,6 +112,41 @@ const COUNTING: readonly Operation[] = [
   },
 ];
 
+const CUSTOMER = { ...REQUEST, rule: "monthly" };
+const showQuota = (limit: number, remaining: number) => [
+  json("AdjustmentResult", {
+    decision: { ...ALLOWED, rule: CUSTOMER.rule, limit, remaining, source: "owner", how: "owner" },
+    duplicate: false,
+  }),
+];
+
+const ADJUSTMENTS: readonly Operation[] = [
+  {
+    ...{ route: "POST /v1/top-up", id: "topUp", permission: "admin", summary: "Top up a client's quota" },
+    description:
+      "Adds quota until the current period ends, on top of whichever limit applies. The rule must have a calendar window or the algorithm `fixed-window`.",
+    body: json("TopUpRequest", { ...CUSTOMER, amount: 500, idempotencyKey: "payment-8113" }),
+    result: showQuota(1_500, 500),
+  },
+  {
+    ...{
+      route: "POST /v1/set-count",
+      id: "setCount",
+      permission: "admin",
+      summary: "Set a client's counter",
+    },
+    description: "Replaces the counter. The count is not recorded as usage, and sends no quota warning.",
+    body: json("SetCountRequest", { ...CUSTOMER, count: 640, idempotencyKey: "migration" }),
+    result: showQuota(1_000, 360),
+  },
+  {
+    ...{ route: "POST /v1/refund", id: "refund", permission: "admin", summary: "Refund a cost" },
+    description: "Lowers the counter, but not below 0. Usage records do not change.",
+    body: json("RefundRequest", { ...CUSTOMER, cost: 5, idempotencyKey: "job-52" }),
+    result: showQuota(1_000, 365),
+  },
+];
+
 const CLIENTS: readonly Operation[] = [
   {
     ...{ route: "POST /v1/inspect", id: "inspect", permission: "view", summary: "Inspect a client" },
@@ -153,6 +188,7 @@ const CLIENTS: readonly Operation[] = [
   },
   {
     ...{ route: "POST /v1/reset", id: "reset", permission: "admin", summary: "Reset a client's counter" },
+    description: "Sets the counter to 0, and lifts any ban. Overrides and top-ups stay.",
     body: json("ClientRequest", CLIENT),
     result: showAccount({ count: 0 }, true),
   },
@@ -336,7 +372,7 @@ const PATH_ROUTES: readonly Operation[] = [
 /** The routes by tag. */
 export const OPERATIONS: Readonly<Record<string, readonly Operation[]>> = {
   counting: COUNTING,
-  clients: CLIENTS,
+  clients: [...CLIENTS, ...ADJUSTMENTS],
   rules: RULES,
   monitoring: MONITORING,
   legacy: PATH_ROUTES,

@@ -1,5 +1,6 @@
 /** The request bodies and query strings of the HTTP API: the Worker's own validators, with a description of each field. */
 import * as v from "valibot";
+import { refundSchema, setCountSchema, topUpSchema } from "../../plugins/api/adjustment-schemas.ts";
 import {
   claimsQuerySchema,
   hashQuerySchema,
@@ -86,6 +87,13 @@ const ruleChange = describeFields(ruleChangeSchema, {
   confirm: "The number from a 409 response, or `true` to proceed in any case.",
 });
 
+const adjustment = {
+  ...{ rule, key, who },
+  plan: "The client's plan. The default is the plan of its latest request.",
+  idempotencyKey:
+    "Identifies the call, for example by a payment's id. A repeated call with the same value changes nothing. You can also send it as the header `Idempotency-Key`.",
+};
+
 const usageQuery = {
   ...describeFields(usageQuerySchema, {
     rule: "The name of a rule with `usage = true`.",
@@ -122,6 +130,15 @@ export const REQUEST_SCHEMAS = {
   ),
   RecordRequest: v.strictObject(
     describeFields(usageRecordSchema, { rule, key, amount: "The usage to add." }),
+  ),
+  TopUpRequest: v.strictObject(
+    describeFields(topUpSchema, { ...adjustment, amount: "The quota to add until the current period ends." }),
+  ),
+  SetCountRequest: v.strictObject(
+    describeFields(setCountSchema, { ...adjustment, count: "The quota that the client has used." }),
+  ),
+  RefundRequest: v.strictObject(
+    describeFields(refundSchema, { ...adjustment, plan, cost: "The cost to give back. The default is 1." }),
   ),
   UsageRequest: v.object(usageQuery),
   ClientRequest: v.strictObject(client),

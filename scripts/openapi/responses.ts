@@ -96,10 +96,14 @@ const BatchResult = v.object({
 const Override = v.object({ limit, until: describe(long, "When the override ends.") });
 
 // The omitted fields belong to commands that these routes do not send.
-const Account = defineObject<Omit<AccountState, "none" | "remaining" | "retryAt" | "turn">>({
+const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remaining" | "retryAt" | "turn">>({
   ...{ rule, key, plan },
   count: describe(integer, "The cost that counts against the limit now."),
   limit,
+  topUp: optional(
+    long,
+    "The total of the top-ups in the current period. `limit` includes it, unless `limit` is 0.",
+  ),
   resetAt: reset,
   blockedUntil,
   override: describe(v.nullable(Override), "The client's own limit."),
@@ -262,6 +266,13 @@ export const RESPONSE_SCHEMAS = {
   ...{ DecisionResult, BatchResult, Decision, Quota, BatchItem, BatchError, CallError },
   SettleResult: defineObject<SettlementResult>({
     found: describe(flag, "False if the reservation was already settled or has expired."),
+  }),
+  AdjustmentResult: v.object({
+    decision: Decision,
+    duplicate: describe(
+      flag,
+      "True if the idempotency key was used before, so that this call changed nothing.",
+    ),
   }),
   RecordResult: v.object({ recorded: describe(flag, "Always true.") }),
   UsageResult: v.object({

@@ -46,6 +46,7 @@ export class BlockState {
   #autoBan: LimitStatus["penalty"];
   #override: LimitValue | undefined;
   #overrideUntil: EpochMs = NEVER;
+  #topUp: LimitStatus["topUp"];
   epoch = 0;
   #version = 0;
   #changeId: number | undefined;
@@ -80,7 +81,18 @@ export class BlockState {
     return this.#overrideUntil > now ? this.#override : undefined;
   }
 
-  /** The limit in force for the request. */
+  /** The quota that the client has on top of the limit in force. A limit of 0 denies access, so it gets none. */
+  getTopUp(now: EpochMs): number {
+    const topUp = this.#topUp;
+    return topUp !== undefined && topUp.until > now && this.getLimit(now).limit > 0 ? topUp.amount : 0;
+  }
+
+  /** True if the owner's last notice is so recent that this isolate may reject requests because of it. */
+  isFresh(now: EpochMs): boolean {
+    return this.#validUntil > now;
+  }
+
+  /** The limit in force for the request, without top-ups. */
   getLimit(now: EpochMs): LimitValue {
     return this.getOverride(now) ?? this.limits;
   }
@@ -133,10 +145,10 @@ export class BlockState {
 
   /**
    * Caches the owner's retry time for a cost.
-   * @param quota the limit that the owner applied
+   * @param status has the limit and the top-up that the owner applied
    */
-  rememberDenial(cost: number, until: EpochMs, quota?: LimitValue): void {
-    if (!isSameLimit(quota, this.#quota)) return;
+  rememberDenial(cost: number, until: EpochMs, status: Pick<LimitStatus, "quota" | "topUp"> = {}): void {
+    if (!isSameLimit(status.quota, this.#quota) || status.topUp?.amount !== this.#topUp?.amount) return;
     if (this.#denials.size >= DENIALS_MAX) this.#denials.clear();
     this.#denials.set(cost, until);
   }
@@ -206,6 +218,7 @@ export class BlockState {
     if (fullMs === 0 || notice.changeId !== this.#changeId || !isSameLimit(quota, this.#quota))
       this.#denials.clear();
     this.#quota = quota;
+    this.#topUp = notice.topUp;
     this.#autoBan = notice.penalty;
     this.#override = quota ?? (limit === undefined ? undefined : { limit, capacity: limit });
     this.#overrideUntil = overrideMs > 0 ? after(now, durationMs(overrideMs)) : NEVER;

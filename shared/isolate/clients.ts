@@ -193,13 +193,18 @@ export class ClientStore {
       const { lease } = client;
       // Only the owner knows whether the client has a higher limit by now. No limit can cover a cost that is
       // not countable.
-      const mayBeHigher = limits.mayBeHigher || lease.blocks.allowanceSuspendedUntil > now;
+      const mayBeHigher =
+        limits.mayBeHigher ||
+        lease.blocks.allowanceSuspendedUntil > now ||
+        (limits.mayHaveTopUp && !lease.blocks.isFresh(now));
       const mayFit = cost <= limits.capacity || (mayBeHigher && cost <= getMaxLimit(rule, rule.window));
       const verdict = mayFit ? lease.check(cost, floor, now) : "denied";
       return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
     }
     if (cost > limits.capacity)
-      return limits.mayBeHigher && cost <= getMaxLimit(rule, rule.window) ? "needs-owner" : "denied";
+      return (limits.mayBeHigher || limits.mayHaveTopUp) && cost <= getMaxLimit(rule, rule.window)
+        ? "needs-owner"
+        : "denied";
     return used + cost + floor <= limits.localAllowance ? "fits" : "needs-owner";
   }
 
@@ -261,7 +266,7 @@ export class ClientStore {
       client === undefined
         ? used
         : client.lease.getUsedOrReserved(now) + client.lease.getFallbackReserved(now);
-    return queued + counted + cost <= capacity;
+    return queued + counted + cost <= capacity + (client?.lease.blocks.getTopUp(now) ?? 0);
   }
 
   /** Returns the rule's current threshold in this isolate, for display. */

@@ -606,7 +606,9 @@ export class LeaseState {
     if (this.limits.requestLimit === "unknown" && codeLimit === undefined)
       this.limits = this.limits.forRequest("unknown", reply.codeLimit, now);
     if (reply.sources !== undefined) this.limits.observe(reply.sources, now);
-    const { remaining, resetMs } = reply;
+    const { resetMs, topUp } = reply;
+    // The estimate derives the usage from `quota`, which does not include top-ups.
+    const remaining = reply.remaining - (topUp?.amount ?? 0);
     this.#estimate.applyReport(
       { remaining, quota, resetAt: after(now, resetMs), since: this.#spent - spent },
       now,

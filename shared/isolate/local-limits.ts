@@ -14,6 +14,7 @@ import { ALGORITHMS } from "../algorithms/table.ts";
 import { keepNewestChanges, type RuleChange } from "../protocol/change.ts";
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import { getLocalAllowance } from "../rules/bound.ts";
+import { isLongWindow } from "../rules/lease-limits.ts";
 import { getCapacity, type Rule } from "../rules/rule.ts";
 import {
   type AutoThresholdInputs,
@@ -124,6 +125,14 @@ export class LocalLimits {
    */
   get mayBeHigher(): boolean {
     return this.requestLimit === "unknown" || this.requestLimit === 0;
+  }
+
+  /**
+   * True if a client may have a top-up that no announcement has reported, so the owner has to confirm that a cost is too large. A hub
+   * forgets announcements when it restarts, which is likely within a long period.
+   */
+  get mayHaveTopUp(): boolean {
+    return this.limit > 0 && this.algorithm.hasFixedWindows && isLongWindow(this.rule.window);
   }
 
   /**

@@ -21,7 +21,13 @@ export function estimateQuota(part: RulePart, table: ClientTable, now: EpochMs):
   if (client !== undefined) {
     const { lease } = client;
     const { limit, capacity } = lease.blocks.getOverride(now) ?? limits;
-    return buildQuota(limits, limit, lease.getRemaining(capacity, now), lease.getResetAt(now));
+    const topUp = lease.blocks.getTopUp(now);
+    return buildQuota(
+      limits,
+      limit + topUp,
+      lease.getRemaining(capacity + topUp, now),
+      lease.getResetAt(now),
+    );
   }
   // Another rule's client may have evicted the entry.
   if (used === 0 || slot < 0 || !table.isAt(slot, hi, lo))
@@ -65,7 +71,7 @@ const buildQuota = (
  * ends.
  */
 export const isTooLarge = ({ limits, client, cost }: RulePart, now: EpochMs): boolean =>
-  cost >
+  cost - (client?.lease.blocks.getTopUp(now) ?? 0) >
   Math.max(getCapacity(limits.rule), limits.capacity, client?.lease.blocks.getOverride(now)?.capacity ?? 0);
 
 /**

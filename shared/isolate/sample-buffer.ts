@@ -65,7 +65,8 @@ export class SampleBuffer {
     const hasOwnLimit =
       codeLimit !== undefined ||
       rule.sharesId === true ||
-      client?.lease.blocks.getOverride(now) !== undefined;
+      client?.lease.blocks.getOverride(now) !== undefined ||
+      Boolean(client?.lease.blocks.getTopUp(now));
     this.auditSamples.push({
       ...{ ruleIndex: index, hi, lo, at: now, cost },
       outcome: isDenied ? "denied" : admitted,

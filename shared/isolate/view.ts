@@ -70,7 +70,7 @@ export function isQuotaExhausted(clients: ClientStore, slot: number, now: EpochM
   const remaining =
     lease === undefined
       ? capacity - clients.table.used(slot, now)
-      : lease.getRemaining(lease.blocks.getLimit(now).capacity, now);
+      : lease.getRemaining(lease.blocks.getLimit(now).capacity + lease.blocks.getTopUp(now), now);
   return remaining < rule.cost;
 }
 

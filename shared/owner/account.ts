@@ -28,6 +28,12 @@ export class Account {
   override: Override | undefined;
   /** The newest temporary rule change that arrived with a lease request or a command. */
   change: ChangeTerms | undefined;
+  /** The total of the top-ups in one period. */
+  topUp: DatedAmount | undefined;
+  /** The last count that a command has set. It must not cause a quota warning. */
+  setCount: DatedAmount | undefined;
+  /** The idempotency keys of adjustments, oldest first. */
+  idempotency: readonly IdempotencyRecord[] | undefined;
   /** Earlier limits, oldest first. Only recorded for a token bucket. */
   former: readonly FormerLimit[] = [];
   /**
@@ -79,6 +85,18 @@ export interface PendingRequest {
   /** When to evaluate the request again if no other message arrives. */
   readonly wakeAt: EpochMs;
 }
+
+/** An amount that applies for as long as usage from the time `at` counts. */
+export interface DatedAmount {
+  readonly amount: number;
+  readonly at: EpochMs;
+}
+
+/** The hash of an idempotency key, the adjustment that it was used for, and when it may be forgotten. */
+export type IdempotencyRecord = readonly [id: string, type: string, amount: number, until: EpochMs];
+
+/** Returns when the account's newest idempotency key expires, or NEVER if it has none. */
+export const getIdempotencyExpiry = ({ idempotency }: Account): EpochMs => idempotency?.at(-1)?.[3] ?? NEVER;
 
 /** A client's most recent automatic ban. */
 export interface AutoBan {

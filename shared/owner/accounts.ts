@@ -17,6 +17,7 @@ import { after, type DurationMs, durationMs, type EpochMs, earlier, later, NEVER
 import { Account } from "./account.ts";
 import { type AccountEvent, getEventsSince } from "./announcements.ts";
 import {
+  addRecall,
   applyCommand,
   buildSurvey,
   createsAccount,
@@ -157,13 +158,18 @@ export class Accounts {
    * Builds an announcement that asks all isolates to report their usage for a client, whether or not the
    * client has an account.
    */
-  buildSurvey(client: Pick<Command, "rule" | "key">, now: EpochMs): Announcement {
+  buildSurvey(
+    client: Pick<Command, "rule" | "key"> & Partial<Pick<Command, "action">>,
+    now: EpochMs,
+  ): Announcement {
     // A client without an account has no epoch for isolates to learn. The version is the current time.
     // Otherwise hubs would drop a second survey as a duplicate.
-    return buildSurvey(
-      this.#accounts.get(getAccountName(client)) ?? { ...new Account(client), epoch: 0, version: now },
-      now,
-    );
+    const account = this.#accounts.get(getAccountName(client)) ?? {
+      ...new Account(client),
+      epoch: 0,
+      version: now,
+    };
+    return addRecall(buildSurvey(account, now), account, client.action);
   }
 
   /** Executes a command. A command that leaves nothing to store does not create an account. */

@@ -43,6 +43,8 @@ export interface ClientQuota extends RulePolicy {
   readonly former?: readonly FormerLimit[];
   /** The limit comes from a temporary change, so a higher limit may follow. */
   readonly isChanged?: true;
+  /** The part of `limit` that applies only in the current period. */
+  readonly topUp?: number;
 }
 
 export interface CountingAlgorithm {
@@ -125,13 +127,14 @@ export function* splitIntoInstallments(
   const { count: counted, whenAtMost: fallsTo } = getAlgorithm(quota);
   const immediate = Math.min(cost, Math.max(0, quota.limit - counted(slots, [], quota, at)));
   if (immediate > 0) yield { at, cost: immediate };
+  const laterLimit = quota.limit - (quota.topUp ?? 0);
   for (
-    let remaining = Math.min(cost - immediate, DEBT_FACTOR_MAX * quota.limit);
+    let remaining = Math.min(cost - immediate, DEBT_FACTOR_MAX * laterLimit);
     remaining > 0;
-    remaining -= quota.limit
+    remaining -= laterLimit
   ) {
-    const part = Math.min(remaining, quota.limit);
-    yield { at: fallsTo(quota.limit - part, slots, [], quota, at), cost: part };
+    const part = Math.min(remaining, laterLimit);
+    yield { at: fallsTo(laterLimit - part, slots, [], quota, at), cost: part };
   }
 }
 

@@ -11,7 +11,7 @@ import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER
 import type { Account, AnnouncedState } from "./account.ts";
 import { isAutoBanned } from "./auto-ban.ts";
 import { MESSAGE_AGE_MAX } from "./leases.ts";
-import { countUsage, getLimitValue, getOverLimitUntil, getQuota } from "./quota.ts";
+import { countUsage, getLimitValue, getOverLimitUntil, getQuota, getTopUpExpiry } from "./quota.ts";
 
 /**
  * A client is claimed once it has used this fraction of its limit. Below that, reporting each locally allowed
@@ -28,7 +28,7 @@ export function buildLimitStatus(
   now: EpochMs,
   overLimitUntil: EpochMs = getOverLimitUntil(account, now),
 ): LimitStatus {
-  const { epoch, version, bannedUntil, autoBan, change } = account;
+  const { epoch, version, bannedUntil, autoBan, change, topUp } = account;
   const override = getAnnouncedOverride(account);
   const ownerOnlyMs = getOwnerOnlyMs(account, now);
   return {
@@ -51,6 +51,7 @@ export function buildLimitStatus(
     ...(override !== undefined && {
       overrideMs: between(now, override.byCode === true ? now : later(now, override.until)),
     }),
+    ...(topUp !== undefined && { topUp: { amount: topUp.amount, until: getTopUpExpiry(account) } }),
     ...(change !== undefined && { changeId: change.id }),
   };
 }
@@ -61,14 +62,16 @@ export const getAnnouncedOverride = ({ override }: Account): Override | undefine
 
 /**
  * Returns how long isolates must not use their local allowance. It is suspended under a rule without leases,
- * while an override applies that isolates do not know, and for a client that is spread thinly. Such a client
+ * while an override or a top-up applies that isolates do not know, and for a client that is spread thinly. Such a client
  * would get a new local allowance at each of the many isolates that it reaches.
  */
 function getOwnerOnlyMs(account: Account, now: EpochMs): DurationMs {
   const { policy, announced } = account;
   const override = getAnnouncedOverride(account);
   const forwarded = policy.lease === undefined ? announced.claimedUntil : NEVER;
-  const until = [forwarded, announced.spreadUntil, override?.until ?? NEVER].reduce(later);
+  const until = [forwarded, announced.spreadUntil, override?.until ?? NEVER, getTopUpExpiry(account)].reduce(
+    later,
+  );
   return durationMs(Math.max(0, between(now, until)));
 }
 
@@ -161,11 +164,11 @@ export const hasUnannouncedOvershoot = (account: Account, now: EpochMs): boolean
 
 /**
  * Whether to claim the client. Local allowances at other isolates matter once a fraction of the limit is
- * used. An override ends them, and so does the first lease request under a rule without leases.
+ * used. An override or a top-up ends them, and so does the first lease request under a rule without leases.
  */
 function shouldClaim(account: Account, now: EpochMs): boolean {
   const { policy, leases } = account;
-  if (getAnnouncedOverride(account) !== undefined) return true;
+  if (getAnnouncedOverride(account) !== undefined || account.topUp !== undefined) return true;
   // A client that was blocked manually before its first request is not claimed.
   if (policy.lease === undefined) return leases.all.size > 0;
   return countUsage(account, [], now) >= getQuota(account).limit * CLAIM_FRACTION;

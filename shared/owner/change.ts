@@ -7,7 +7,7 @@ import { getCapacity } from "../rules/capacity.ts";
 import { type EpochMs, earlier } from "../time.ts";
 import type { Account } from "./account.ts";
 import { clearAutoBan, exceedsPenalty } from "./auto-ban.ts";
-import { expireTemporaryLimits, getQuota, recordFormerLimit } from "./quota.ts";
+import { expireTemporaryLimits, getLimitValue, getQuota, recordFormerLimit } from "./quota.ts";
 
 /**
  * Applies a change if it is newer than the account's, and returns true in that case. An isolate that has not
@@ -24,7 +24,7 @@ export function adoptRuleChange(account: Account, change: ChangeTerms | undefine
   expireTemporaryLimits(account, now);
   // Relaxing the rule lifts an automatic ban that was imposed under the stricter rule.
   const isRaised =
-    getCapacity(getQuota(account)) > before.most && exceedsPenalty(account, getQuota(account).limit);
+    getCapacity(getQuota(account)) > before.most && exceedsPenalty(account, getLimitValue(account).limit);
   if (isRaised || (account.change.blockForMs ?? 0) < before.blockForMs) clearAutoBan(account);
   return true;
 }

@@ -1,6 +1,6 @@
 /**
- * Commands on a client's account: inspect it, reset its counter, block or unblock the client, or override its
- * limit. The runtime layer stores the row before it acknowledges the command and sends the announcement.
+ * Commands on a client's account: inspect it, reset or adjust its counter, block or unblock the client, or override
+ * its limit. The runtime layer stores the row before it acknowledges the command and sends the announcement.
  */
 
 import { getAlignmentAt } from "../calendar.ts";
@@ -15,22 +15,21 @@ import type {
 import type { Announcement } from "../protocol/messages.ts";
 import { getCapacity, getMaxLimit } from "../rules/capacity.ts";
 import type { DurationMs } from "../time.ts";
-import { after, durationMs, type EpochMs, epochMs, later, NEVER, windowAt } from "../time.ts";
+import { after, durationMs, type EpochMs, later, NEVER, windowAt } from "../time.ts";
 import type { Account } from "./account.ts";
-import { refundUsage } from "./algorithms.ts";
+import { applyAdjustment, applyRefund, clearUsage, validateAmount } from "./adjustments.ts";
 import { announceIfNeeded, buildAnnouncement } from "./announcements.ts";
 import { clearAutoBan, computeAutoBan } from "./auto-ban.ts";
 import { adoptRuleChange } from "./change.ts";
 import { computeGrant, type GrantContext, RETRY_NOW } from "./grant.ts";
+import { checkIdempotencyKey } from "./idempotency.ts";
 import {
   type AccountStep,
-  chargeAccount,
   EMPTY_STEP,
   expireOverdue,
   getNextWakeAt,
   servePending,
 } from "./lease-requests.ts";
-import { isAssumedSpent, settleGrant } from "./leases.ts";
 import { acquireSlot, isQueueAction, settleSlot } from "./queue-commands.ts";
 import {
   countUsage,
@@ -85,18 +84,26 @@ export function inspectMissingAccount(fresh: Account, command: Command, now: Epo
 }
 
 /**
- * Executes a command. Every command except `refund` is idempotent: a repeat leaves the account as the first
- * execution did.
+ * Executes a command. Every command except `refund` and `adjust` without an `id` is idempotent: a repeat leaves the
+ * account as the first execution did.
  */
 export function applyCommand(account: Account, command: Command, now: EpochMs): CommandOutcome {
   const { action, label } = command;
-  const error = validateAction(account, action, now);
-  if (error !== undefined) return { reply: { error }, step: EMPTY_STEP };
+  const isRefund = getRefundCost(action) !== undefined;
+  const isAdjustment = action.kind === "adjust";
   // A command that does not stand for a request does not know the client's plan, so it must not replace the
   // plan.
-  const isRequest = action.kind === "acquire" || (action.kind === "peek" && action.cost !== undefined);
-  const request =
-    isRequest || command.rule.plan === account.policy.plan ? command : { ...command, keepsLimit: true };
+  const isRequest =
+    action.kind === "acquire" ||
+    (action.kind === "peek" && action.cost !== undefined) ||
+    (isAdjustment && !isRefund && command.codeLimit !== undefined);
+  const keyStatus = isAdjustment ? checkIdempotencyKey(account, action, now) : undefined;
+  const isDuplicate = keyStatus === "duplicate";
+  // A duplicate may arrive days late, so the plan that it states may be outdated.
+  const statesLimit = !isDuplicate && (isRequest || command.rule.plan === account.policy.plan);
+  const request = statesLimit ? command : { ...command, keepsLimit: true };
+  const error = isDuplicate ? undefined : (keyStatus ?? validateAction(account, request, now));
+  if (error !== undefined) return { reply: { error }, step: EMPTY_STEP };
   if (action.kind === "peek") {
     if (command.rule.plan === account.policy.plan) adoptRuleChange(account, command.change, now);
     // Otherwise an expired reservation would be shown as held until the next lease request.
@@ -122,27 +129,56 @@ export function applyCommand(account: Account, command: Command, now: EpochMs): 
   const wasBanned = account.bannedUntil > now;
   const found = hasStateToUndo(account, action, now);
   const buildReply = (): CommandReply => {
-    const status = peek(account, action.kind === "refund" ? 1 : undefined, now);
-    return { result: { ...status, ...(found !== undefined && { found }) } };
+    const status = peek(account, isRefund || isAdjustment ? 1 : undefined, now);
+    return {
+      result: { ...status, ...(found !== undefined && { found }), ...(isDuplicate && { duplicate: true }) },
+    };
   };
-  if (!applyAction(account, action, now)) return { reply: buildReply(), step: EMPTY_STEP };
+  // A duplicate is announced too, because the owner may have crashed before it announced the first call.
+  if (!isDuplicate && !applyAction(account, action, now)) return { reply: buildReply(), step: EMPTY_STEP };
   account.label = isForgetAction(action) ? undefined : (account.label ?? label);
   account.version += 1;
   account.commandedAt = now;
   const wasBlocked = wasOverLimit || (wasBanned && account.bannedUntil <= now);
-  const isReleased = isReleaseAction(action) || (wasBlocked && getOverLimitUntil(account, now) <= now);
+  // After a release, isolates report the full quota as remaining. That would be wrong after a top-up or a set count.
+  const mayRelease = isRefund || !isAdjustment;
+  const isReleased =
+    isReleaseAction(action) || (mayRelease && wasBlocked && getOverLimitUntil(account, now) <= now);
   const effect = isReleased ? "releases" : action.kind === "block" ? "blocks" : "other";
   // A refund matters only to isolates that reject the client. Their block may be based on another limit than
   // the refund's, or may now last too long.
-  const isQuiet = action.kind === "refund" && !isReleased;
+  const isQuiet = isRefund && !isReleased;
   const { sentOverLimitUntil, bannedUntil } = account.announced;
   const isSilent = isQuiet && later(sentOverLimitUntil, bannedUntil) <= now;
   const news = isSilent ? undefined : announceIfNeeded(account, isQuiet ? {} : { command: effect }, now);
   const reply = buildReply();
   // Pending lease requests may now fit, or can now be rejected.
   const served = getNextWakeAt(account) === NEVER ? EMPTY_STEP : servePending(account, now);
-  return { reply, step: { ...served, store: true, announcement: served.announcement ?? news } };
+  const announcement = served.announcement ?? news;
+  return {
+    reply,
+    step: { ...served, store: true, announcement: announcement && addRecall(announcement, account, action) },
+  };
 }
+
+/** Returns the cost that an action refunds, or `undefined` if it is no refund. */
+function getRefundCost(action: CommandAction): number | undefined {
+  if (action.kind === "adjust") return action.type === "refund" ? action.amount : undefined;
+  return action.kind === "refund" ? action.cost : undefined;
+}
+
+/**
+ * For a set count, asks every isolate that the owner knows to return its lease. Before the count is set, their reports settle all
+ * grants. Afterwards, the owner's replies give them the new count.
+ */
+export const addRecall = (
+  announcement: Announcement,
+  { leases }: Account,
+  action?: CommandAction,
+): Announcement =>
+  action?.kind === "adjust" && action.type === "set-count"
+    ? { ...announcement, recall: [...leases.all.keys()] }
+    : announcement;
 
 /** Whether an action lets the client in again, whatever blocked it before. */
 export const isReleaseAction = ({ kind }: CommandAction): boolean => kind === "reset" || kind === "unblock";
@@ -156,11 +192,11 @@ function hasStateToUndo(account: Account, action: CommandAction, now: EpochMs): 
   return blockedUntil !== null || (action.kind === "reset" && count > 0);
 }
 
-function validateAction(
-  { policy }: Account,
-  action: CommandAction,
-  now: EpochMs,
-): CommandRefusal | undefined {
+function validateAction(account: Account, command: Command, now: EpochMs): CommandRefusal | undefined {
+  const { policy } = account;
+  const { action } = command;
+  if (action.kind === "adjust")
+    return validateAmount(viewAccount(projectAccount(account, now), command, now), action);
   if (!("until" in action)) return undefined;
   // A command that arrives this late would cancel commands that were issued after it.
   if (action.until <= now) return "until-passed";
@@ -172,31 +208,28 @@ function validateAction(
 /** Applies an action to the account. Returns false if nothing changed. */
 function applyAction(
   account: Account,
-  action: ActionByKind<"reset" | "unblock" | "refund" | "block" | "override">,
+  action: ActionByKind<"reset" | "unblock" | "refund" | "adjust" | "block" | "override">,
   now: EpochMs,
 ): boolean {
   switch (action.kind) {
     case "reset":
     case "unblock":
-      if (isForgetAction(action)) applyOverride(account, { kind: "override", limit: null }, now);
-      account.slots.length = 0;
-      // Usage that isolates have not reported yet is forgiven too. Their leases stay valid.
-      account.forgivenUntil = epochMs(now + 1);
-      // Keep unexpired `once` grants: their requests may be allowed after the reset, and no isolate will
-      // report them.
-      for (const record of account.leases.all.values())
-        if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;
+      if (isForgetAction(action)) {
+        applyOverride(account, { kind: "override", limit: null }, now);
+        account.topUp = undefined;
+        account.idempotency = undefined;
+      }
+      clearUsage(account, now);
       account.leases.queue.clearReservations();
       for (const pending of account.waiting) pending.reserved = 0;
       account.bannedUntil = NEVER;
       account.autoBan = undefined;
       return true;
     case "refund":
-      // No isolate will report these grants, so charge them before the refund.
-      for (const record of account.leases.all.values())
-        if (isAssumedSpent(record))
-          for (const spending of settleGrant(record)) chargeAccount(account, spending, now);
-      refundUsage(account.slots, action.cost, account.policy);
+      applyRefund(account, action.cost, now);
+      return true;
+    case "adjust":
+      applyAdjustment(account, action, now);
       return true;
     case "block":
       if (action.keepsLonger === true && account.bannedUntil >= action.until) return false;
@@ -251,8 +284,10 @@ export function buildSurvey(account: Account, now: EpochMs): Announcement {
  * @param account the client's account, if it has one
  */
 export function needsSurvey({ action }: Command, account: Account | undefined, now: EpochMs): boolean {
-  if (action.kind !== "refund") return action.kind === "peek" || action.kind === "reset";
-  return account === undefined || countUsage(account, [], now) < action.cost;
+  const refundCost = getRefundCost(action);
+  if (refundCost === undefined)
+    return action.kind === "peek" || action.kind === "reset" || action.kind === "adjust";
+  return account === undefined || countUsage(account, [], now) < refundCost;
 }
 
 /**
@@ -300,6 +335,7 @@ export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
     busy: account.isBusy,
     limit: quota.limit,
     ...(quota.none === true && { none: true }),
+    ...(account.topUp !== undefined && { topUp: account.topUp.amount }),
     resetAt: later(used.resetAt, bannedUntil),
     claimed: announced.claimedUntil > now || override !== undefined || leases.all.size > 0,
     claimedBy,

@@ -33,7 +33,7 @@ import { getLeaseTtl } from "../rules/lease-limits.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
 import { after, between, CLOCK_SKEW_MAX, durationMs, earlier, later, NEVER, soonest } from "../time.ts";
-import type { Account, PendingRequest } from "./account.ts";
+import { type Account, getIdempotencyExpiry, type PendingRequest } from "./account.ts";
 import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
 import { announceIfNeeded, buildLimitStatus, hasUnannouncedOvershoot } from "./announcements.ts";
 import { computeAutoBan } from "./auto-ban.ts";
@@ -480,5 +480,5 @@ export function getAccountExpiry(account: Account, now: EpochMs): EpochMs {
   const announcedUntil = later(announced.claimedUntil, commandedAt);
   const last = [countedUntil, heldUntil, bannedUntil, override?.until ?? NEVER, announcedUntil].reduce(later);
   const retainUntil = after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));
-  return later(retainUntil, account.autoBan?.forgottenAt ?? NEVER);
+  return [retainUntil, account.autoBan?.forgottenAt ?? NEVER, getIdempotencyExpiry(account)].reduce(later);
 }

@@ -6,6 +6,7 @@ import type { QueueSlotResult } from "../protocol/command-result.ts";
 import type { ActionByKind, CommandAction } from "../protocol/commands.ts";
 import type { StatedLimit } from "../protocol/messages.ts";
 import { getCapacity } from "../rules/capacity.ts";
+import { LIMIT_MAX } from "../rules/rule-schema.ts";
 import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { createQuotaProbe } from "./grant.ts";
@@ -30,7 +31,8 @@ export function acquireSlot(
 ): QueueOutcome {
   const { ticket, cost, waitedMs, waitMs, holdMs, places, cameAt } = action;
   const { queue } = account.leases;
-  const exceedsCapacity = cost > getCapacity(getQuota(account));
+  // Top-ups can raise a quota above LIMIT_MAX, but a larger cost has been capped and must not fit.
+  const exceedsCapacity = cost > Math.min(getCapacity(getQuota(account)), LIMIT_MAX);
   const slotRequest = {
     ticket,
     cost,

@@ -2,6 +2,7 @@
 import { ALGORITHMS } from "../algorithms/table.ts";
 import { type LimitValue, resolveLimit } from "../protocol/limit.ts";
 import { ONCE_GRANT_TTL } from "../protocol/messages.ts";
+import type { RulePolicy } from "../protocol/policy.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import type { Spending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
@@ -20,8 +21,23 @@ const FORMER_LIMITS_MAX = 16;
  */
 export const SLOT_RETRY_DELAY: DurationMs = durationMs(1_000);
 
-/** The policy with the limit that is in force. */
-export function getQuota({ policy, override, change, former }: Account): ClientQuota {
+/** The policy with the limit that is in force, plus the client's top-ups. A limit of 0 denies access, so it stays 0. */
+export function getQuota(account: Account): ClientQuota {
+  const quota = getBaseQuota(account);
+  const topUp = account.topUp?.amount;
+  return topUp === undefined || quota.none === true ? quota : { ...quota, limit: quota.limit + topUp, topUp };
+}
+
+/** Returns when usage from the time `at` stops counting. For fixed windows, that is the end of the period. */
+export const getPeriodEnd = (policy: RulePolicy, at: EpochMs): EpochMs =>
+  after(at, getAlgorithm(policy).getLeaseMs(policy, at));
+
+/** Returns when the client's top-ups end, or NEVER if it has none. */
+export const getTopUpExpiry = ({ topUp, policy }: Account): EpochMs =>
+  topUp === undefined ? NEVER : getPeriodEnd(policy, topUp.at);
+
+/** The policy with the limit that is in force, without top-ups. */
+function getBaseQuota({ policy, override, change, former }: Account): ClientQuota {
   const quota = former.length === 0 ? policy : { ...policy, former };
   if (override === undefined && change?.limit === undefined) return quota;
   const overrideSource = override && {
@@ -38,9 +54,9 @@ const readLimit = ({ limit, none }: Pick<ClientQuota, "limit" | "none">): number
 export const getRequestLimit = ({ policy, override }: Pick<Account, "policy" | "override">): number =>
   readLimit(override?.byCode === true ? override : policy);
 
-/** The limit in force, as messages carry it. */
+/** The limit in force, as messages carry it: without top-ups. */
 export function getLimitValue(account: Account): LimitValue {
-  const quota = getQuota(account);
+  const quota = getBaseQuota(account);
   return { limit: readLimit(quota), capacity: getCapacity(quota) };
 }
 
@@ -56,14 +72,14 @@ export function recordFormerLimit(account: Account, at: EpochMs): void {
 }
 
 /**
- * Returns when the client's override or the temporary rule change ends, whichever is first, or NEVER if there
- * is neither.
+ * Returns when the client's override, its top-ups or the temporary rule change end, whichever is first, or NEVER if
+ * there is none of them.
  */
-const getNextLimitExpiry = ({ override, change }: Account): EpochMs =>
-  soonest(override?.until ?? NEVER, change?.until ?? NEVER);
+const getNextLimitExpiry = (account: Account): EpochMs =>
+  soonest(soonest(account.override?.until ?? NEVER, account.change?.until ?? NEVER), getTopUpExpiry(account));
 
 /**
- * Removes an expired override and an expired rule change, each as of its own end time. The change's `id` is
+ * Removes an expired override, top-up or rule change, each as of its own end time. The change's `id` is
  * kept, so that an older change cannot be applied again.
  */
 export function expireTemporaryLimits(account: Account, now: EpochMs): void {
@@ -74,7 +90,8 @@ export function expireTemporaryLimits(account: Account, now: EpochMs): void {
   ) {
     recordFormerLimit(account, until);
     if (account.change?.until === until) account.change = { id: account.change.id, until: NEVER };
-    else account.override = undefined;
+    else if (account.override?.until === until) account.override = undefined;
+    else account.topUp = undefined;
   }
 }
 

@@ -17,7 +17,7 @@ import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
 import * as v from "../validator/index.ts";
-import { Account } from "./account.ts";
+import { Account, getIdempotencyExpiry } from "./account.ts";
 import { getAccountExpiry } from "./lease-requests.ts";
 import { type LeaseRecord, SOURCES_HARD_MAX } from "./leases.ts";
 import { convertLegacyCounters, getLegacyReportExpiry, meterSchema, ROLLBACK_FIELDS } from "./legacy-row.ts";
@@ -44,6 +44,8 @@ const usageLogSchema = v.object({
   spansMs: v.optional(v.array(count)),
 });
 
+const datedAmountSchema = v.exactOptional(v.object({ amount: count, at: time }));
+
 const rowSchema = v.object({
   key: v.string(),
   policy: policySchema,
@@ -63,6 +65,9 @@ const rowSchema = v.object({
   override: v.exactOptional(overrideSchema),
   change: v.exactOptional(changeTermsSchema),
   former: v.exactOptional(v.array(v.object({ limit: positive, burst: positive, until: time })), []),
+  topUp: datedAmountSchema,
+  setCount: datedAmountSchema,
+  idempotency: v.exactOptional(v.array(v.strictTuple([v.string(), v.string(), count, time]))),
   meter: meterSchema,
   slots: v.exactOptional(usageLogSchema),
   /**
@@ -116,6 +121,9 @@ export function encodeRow(
     penalty: autoBan,
     penaltyUntil: bannedUntil > now ? bannedUntil : NEVER,
     change,
+    topUp: account.topUp,
+    setCount: account.setCount,
+    idempotency: getIdempotencyExpiry(account) > now ? account.idempotency : undefined,
     slots: encodeUsageLog(slots),
     shares: Array.from(leases.all, ([source, { seq, spent, unused, until, seenAt, granted }]) => [
       ...[source, seq, spent, unused, until, seenAt],

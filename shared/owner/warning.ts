@@ -4,10 +4,9 @@
  */
 import type { QuotaWarning } from "../protocol/quota-warning.ts";
 import { getCapacity } from "../rules/capacity.ts";
-import { after, type DurationMs, durationMs, type EpochMs } from "../time.ts";
+import { type DurationMs, durationMs, type EpochMs } from "../time.ts";
 import type { Account } from "./account.ts";
-import { getAlgorithm } from "./algorithms.ts";
-import { countUsage, getQuota } from "./quota.ts";
+import { countUsage, getPeriodEnd, getQuota } from "./quota.ts";
 
 /**
  * The minimum delay before a warning is sent again. Each delay equals the age of the warning, so the delays
@@ -17,13 +16,17 @@ export const WARNING_RETRY_MIN: DurationMs = durationMs(10_000);
 
 /** Returns the warning that is due now, if any. It is recorded in the account, so the row must be stored. */
 export function takeDueWarning(account: Account, now: EpochMs): QuotaWarning | undefined {
-  const { policy, key, label = key, leases, warnedUntil } = account;
+  const { policy, key, label = key, leases, warnedUntil, setCount } = account;
   if (policy.warnAt === undefined || warnedUntil > now) return undefined;
   const limit = getCapacity(getQuota(account));
   const used = countUsage(account, leases.getAssumedUsage(now), now);
   // Divide instead of multiplying: in floating point, 0.55 × 100 is more than 55.
   if (limit === 0 || used / limit < policy.warnAt) return undefined;
+  // A count that was set above the warning level sends no warning. This is checked here, because the client's plan may have been
+  // unknown when the count was set.
+  if (setCount && setCount.amount / limit >= policy.warnAt && getPeriodEnd(policy, setCount.at) > now)
+    return undefined;
   // Suppress further warnings until the fixed window ends, or for one window length with other algorithms.
-  account.warnedUntil = after(now, getAlgorithm(policy).getLeaseMs(policy, now));
+  account.warnedUntil = getPeriodEnd(policy, now);
   return { id: `${policy.version}-${key}-${now}`, rule: policy.name, key: label, used, limit, at: now };
 }

@@ -42,13 +42,17 @@ export interface CommandResult {
    * `reserved` and `busy`.
    */
   readonly busy?: boolean;
-  /** The key's limit, or its override if it has one. */
+  /** The key's limit, or its override if it has one, plus `topUp`. */
   readonly limit: number;
+  /** The total of the top-ups in the current period. Omitted if there are none. */
+  readonly topUp?: number;
+  /** For an adjustment: true if its idempotency key was used before, so that nothing changed. */
+  readonly duplicate?: boolean;
   /** Marks a limit of 0 on the wire, as in a policy. The decoded result has a `limit` of 0 instead. */
   readonly none?: boolean;
   /**
    * The remaining quota. For a token bucket it may exceed `limit`. Like `retryAt`, it is only set for a
-   * `refund`, or if the command specifies a cost.
+   * refund or another adjustment, or if the command specifies a cost.
    */
   readonly remaining?: number;
   /**

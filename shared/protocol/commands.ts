@@ -1,6 +1,6 @@
 /**
- * The commands that an owner accepts, and their replies. Every command except `refund` is idempotent: a
- * repeat leaves the account as the first execution did, unless requests were counted in between.
+ * The commands that an owner accepts, and their replies. Every command except `refund` and `adjust` without an `id` is
+ * idempotent: a repeat leaves the account as the first execution did, unless requests were counted in between.
  */
 
 import { type DurationMs, durationMs } from "../time.ts";
@@ -37,6 +37,12 @@ export const overrideSchema = v.object({
 });
 export type Override = Readonly<v.InferOutput<typeof overrideSchema>>;
 
+/** An owner remembers an idempotency key for this long, or until the period ends. Payment providers resend events for up to 30 days. */
+export const IDEMPOTENCY_TTL: DurationMs = durationMs(35 * 86_400_000);
+/** The maximum number of idempotency keys per client and type of adjustment. Each takes about 45 bytes of the client's row. */
+export const IDEMPOTENCY_KEYS_MAX = 1_000;
+export const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
+
 const actionSchema = v.union([
   /**
    * Returns the status and changes nothing. With a cost, it also returns the decision that a request of that
@@ -59,6 +65,16 @@ const actionSchema = v.union([
   v.object({ kind: v.literal("unblock") }),
   /** Subtracts this cost from the usage, but not below 0. Not idempotent: a repeat refunds the cost again. */
   v.object({ kind: v.literal("refund"), cost: positive }),
+  /**
+   * Adjusts the quota (`owner/adjustments.ts`). `id` is the hash of an idempotency key. A refund with such a key uses this kind too,
+   * because an older owner would ignore the key in a `refund`, whereas it refuses an unknown kind.
+   */
+  v.object({
+    kind: v.literal("adjust"),
+    type: v.picklist(["top-up", "set-count", "refund"]),
+    amount: count,
+    id: v.optional(hex(16)),
+  }),
   /**
    * Bans the key until this time, whatever its counter. Replaces a current ban or block, even a longer one,
    * unless `keepsLonger` is set. Owners of older releases ignore that field.
@@ -108,6 +124,8 @@ export type ActionByKind<Kind extends CommandAction["kind"]> = Extract<
   { readonly kind: Kind }
 >;
 
+export type Adjustment = ActionByKind<"adjust">;
+
 const commandSchema = v.object({
   /** The policy from which the account is created if there is none. */
   rule: policySchema,
@@ -141,6 +159,8 @@ const resultFields = v.object({
   sources: count,
   blockedUntil: v.nullable(time),
   override: v.nullable(v.object({ limit: positive, until: time })),
+  topUp: v.exactOptional(positive),
+  duplicate: v.exactOptional(v.boolean()),
   found: v.exactOptional(v.boolean()),
   everywhereBy: v.exactOptional(time),
   turn: v.exactOptional(
@@ -160,7 +180,15 @@ const resultSchema = v.pipe(
 );
 
 /** Why a command was refused. */
-const reasonSchema = v.picklist(["until-passed", "until-too-far", "limit-too-large"]);
+const reasonSchema = v.picklist([
+  "until-passed",
+  "until-too-far",
+  "limit-too-large",
+  "top-up-too-large",
+  "count-too-large",
+  "key-reused",
+  "too-many-keys",
+]);
 export type CommandRefusal = v.InferOutput<typeof reasonSchema>;
 
 const replySchema = v.union([

@@ -20,7 +20,7 @@
 import { type DurationMs, durationMs } from "../time.ts";
 import * as v from "../validator/index.ts";
 import { changeSchema, changeTermsSchema } from "./change-fields.ts";
-import { count, flag, hex, isCount, isPositive, length, list, positive } from "./fields.ts";
+import { count, flag, hex, isCount, isPositive, length, list, positive, time } from "./fields.ts";
 import { limitValueSchema } from "./limit.ts";
 import { policySchema } from "./policy.ts";
 
@@ -172,6 +172,11 @@ const limitStatusFields = {
   limit: v.optional(positive),
   /** How long a manual override lasts; 0 if `limit` is a number from code. Older releases omit this field: then `askFirstMs` is an upper bound. */
   overrideMs: v.optional(length),
+  /**
+   * Quota that is added to every limit, including `quota` and `limit`. `until` is the end of a fixed window, which isolates also
+   * determine by their own clocks.
+   */
+  topUp: v.optional(v.object({ amount: positive, until: time })),
   /** The ID of the newest temporary rule change that the owner knew when it sent this message. */
   changeId: v.optional(positive),
 };

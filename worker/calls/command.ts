@@ -12,11 +12,13 @@ import {
   type CommandResult,
   decodeCommandReply,
   encodeCommand,
+  IDEMPOTENCY_KEYS_MAX,
 } from "../../shared/protocol/commands.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import { buildLimitFields } from "../../shared/rules/policy.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs, formatDuration } from "../../shared/time.ts";
 import { countCall } from "../owners/call-budget.ts";
@@ -32,6 +34,10 @@ const REFUSAL_MESSAGES: Readonly<Record<CommandRefusal, string>> = {
   "until-passed": "the duration ended before the call reached the key's owner",
   "until-too-far": "the duration is longer than the key's owner accepts",
   "limit-too-large": "the limit is too large for the rule's window",
+  "top-up-too-large": `amount: the top-ups of one period cannot exceed ${LIMIT_MAX}`,
+  "count-too-large": "count: the count is larger than the token bucket",
+  "key-reused": "idempotencyKey: this key was already used with another amount or operation",
+  "too-many-keys": `idempotencyKey: the client already has ${IDEMPOTENCY_KEYS_MAX} unexpired keys for this operation`,
 };
 
 /**
@@ -112,7 +118,8 @@ export async function forbidRepeat<T>(call: Promise<T>, risk: string): Promise<T
   try {
     return await call;
   } catch (error) {
-    if (!(error instanceof Unavailable)) throw error;
+    // An owner of another release has refused the call, so its outcome is known.
+    if (!(error instanceof Unavailable) || !error.message.endsWith(SAFE_TO_REPEAT)) throw error;
     const cause = error.message.replace(SAFE_TO_REPEAT, "");
     throw new Unavailable(`${cause}. The call may have taken effect. Do not repeat it: ${risk}`, false);
   }

@@ -305,7 +305,7 @@ export function parseRuleChange(input: unknown): RuleChangeRequest {
  * @param expected replaces texts of `EXPECTED`
  * @param path the position of `input` in the call, such as `all[0]`
  */
-function parseInput<S extends v.Schema & { readonly entries: object }>(
+export function parseInput<S extends v.Schema & { readonly entries: object }>(
   schema: S,
   input: unknown,
   expected?: Expectations,

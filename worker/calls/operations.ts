@@ -5,17 +5,18 @@
 
 import type { Env } from "../../platform/env.ts";
 import { createUncountedDecision } from "../../shared/isolate/decision.ts";
-import type { CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
+import type { Adjustment, CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import { roundCost } from "../../shared/rules/cost.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type EpochMs, epochMs, secondsUntil } from "../../shared/time.ts";
 import { acquireSlot, newTicket } from "./acquire.ts";
+import { assertAdjustable, hashIdempotencyKey } from "./adjustments.ts";
 import { forbidRepeat, sendCommand } from "./command.ts";
 import { getLargestCost, getOwnerReason, getResetAt, toLimitDecision } from "./limit-decision.ts";
 import type { TurnRequest } from "./limit-request.ts";
 import { type NamedKey, parseKeyHash } from "./named-key.ts";
 import type { NamedKeys, ResolvedRequest } from "./named-keys.ts";
-import type { LimitDecision } from "./results.ts";
+import type { AdjustmentDecision, LimitDecision } from "./results.ts";
 import type { RuleLookup } from "./rule-names.ts";
 
 /** The ticket in a receipt for which nothing was reserved, because the rule does not count the key. */
@@ -86,6 +87,34 @@ export class Operations {
       "the cost could be refunded twice",
     );
     return { ...base, how: "owner", limit, remaining, resetAt };
+  }
+
+  /** Tops up, sets or refunds the client's quota. The request's cost is the amount. */
+  async adjust(
+    request: ResolvedRequest,
+    type: Adjustment["type"],
+    idempotencyKey: string | undefined,
+  ): Promise<AdjustmentDecision> {
+    const { rule, cost: amount } = request;
+    const id = idempotencyKey && hashIdempotencyKey(idempotencyKey);
+    if (type === "refund" && id === undefined) return { ...(await this.refund(request)), duplicate: false };
+    // If plans have separate counters, each one is adjusted, because the client may change its plan.
+    const others = this.#rules
+      .listCounters(rule.name)
+      .filter((counter) => type !== "refund" && counter.rule.version !== rule.version);
+    const targets = [request, ...others.map((counter) => ({ ...request, ...counter, limit: undefined }))];
+    for (const target of targets) assertAdjustable(target.rule, type);
+    const sent = Promise.all(
+      targets.map((target) =>
+        this.send(target.rule, this.#resolveKey(target), { kind: "adjust", type, amount, id }),
+      ),
+    );
+    const [account] = (await (id === undefined ? forbidRepeat(sent, "it has no idempotency key") : sent)) as [
+      CommandResult,
+    ];
+    const { limit, remaining = 0, duplicate = false } = account;
+    const resetAt = getResetAt(rule, account, epochMs(Date.now()));
+    return { admitted: true, how: "owner", rule: rule.name, limit, remaining, resetAt, duplicate };
   }
 
   /** Waits in the queue for quota, and reserves it until `settle`. */

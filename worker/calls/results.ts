@@ -59,6 +59,12 @@ export interface LimitDecision {
   readonly quotas?: readonly RuleQuota[];
 }
 
+/** The key's quota after a top-up, a set count or a refund. `admitted` is always true. */
+export interface AdjustmentDecision extends LimitDecision {
+  /** True if the idempotency key was used before, so that this call changed nothing. */
+  readonly duplicate: boolean;
+}
+
 /** The result of `settle`. */
 export interface SettlementResult {
   /**

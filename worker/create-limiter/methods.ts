@@ -2,11 +2,15 @@
 import { sleep } from "../../platform/timer.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import { parseTag } from "../../shared/keys/key.ts";
-import type { CommandAction } from "../../shared/protocol/commands.ts";
+import {
+  type Adjustment,
+  type CommandAction,
+  IDEMPOTENCY_KEY_LENGTH_MAX,
+} from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";
 import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable } from "../../shared/rules/rule-schema.ts";
+import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { Unavailable } from "../calls/limit-request.ts";
 import type { NamedKey } from "../calls/named-key.ts";
@@ -17,21 +21,25 @@ import { type ConnectionMessage, decideMessage } from "../calls/session.ts";
 import { type CallSession, checkOptions, parseCost, parseLength, resolveRequest } from "./arguments.ts";
 import type { CallTarget, Engine } from "./engine.ts";
 import { createArgumentError, LimiterError } from "./error.ts";
-import type { LimitReservation, LimitResult } from "./result-types.ts";
+import type { AdjustmentResult, LimitReservation, LimitResult } from "./result-types.ts";
 import { estimateLocalQuota, fromAccount, fromDecision, fromFailure, fromLimitDecision } from "./results.ts";
 import type {
+  AdjustmentOptions,
   BlockOptions,
   ConnectionOptions,
   Key,
   KeyOptions,
   LimitOptions,
   PeekOptions,
+  RefundOptions,
   ReserveOptions,
   WindowOption,
 } from "./types.ts";
 
 const COUNT_FIELDS = ["cost", "plan", "limit"];
 const PEEK_FIELDS = [...COUNT_FIELDS, "window"];
+const REFUND_FIELDS = [...PEEK_FIELDS, "idempotencyKey"];
+const ADJUSTMENT_FIELDS = REFUND_FIELDS.filter((field) => field !== "cost");
 const CONNECTION_FIELDS = ["request", "connection"];
 const LIMIT_FIELDS = [...PEEK_FIELDS, ...CONNECTION_FIELDS];
 
@@ -50,7 +58,9 @@ export interface Methods {
   limitAll(keys: UncheckedKeys, options?: ConnectionOptions): Promise<LimitResult>;
   peek(rule: string, key: Key, options?: PeekOptions): Promise<LimitResult>;
   reset(rule: string, key: Key, options?: WindowOption): Promise<LimitResult>;
-  refund(rule: string, key: Key, options?: PeekOptions): Promise<LimitResult>;
+  refund(rule: string, key: Key, options?: RefundOptions): Promise<AdjustmentResult>;
+  topUp(rule: string, key: Key, amount: number, options?: AdjustmentOptions): Promise<AdjustmentResult>;
+  setCount(rule: string, key: Key, count: number, options?: AdjustmentOptions): Promise<AdjustmentResult>;
   block(rule: string, key: Key, duration: string | number, options?: BlockOptions): Promise<LimitResult>;
   reserve(rule: string, key: Key, options?: ReserveOptions): Promise<LimitReservation>;
   settle(receipt: string, cost?: number): Promise<boolean>;
@@ -91,7 +101,24 @@ export function createMethods(engine: Engine): Methods {
     return engine.run(target, (session) => getOperations(session).settle(receipt, finalCost));
   };
 
+  const createAdjustMethod =
+    (type: Adjustment["type"], argument: string, min: number): Methods["topUp"] =>
+    async (rule, key, amount, options = {}) => {
+      checkOptions(options, ADJUSTMENT_FIELDS);
+      if (!Number.isInteger(amount) || amount < min || amount > LIMIT_MAX)
+        throw createArgumentError(argument, `an integer from ${min} to ${LIMIT_MAX}`, amount);
+      return run(toTarget(rule, key, options), (session, name) => {
+        const request = resolveRequest(session, name, key, options);
+        // A payment webhook may not know the client's plan, and must not replace it with the default.
+        const limit = (options.plan ?? options.limit) == null ? undefined : request.limit;
+        return adjustRequest(session, { ...request, cost: amount, limit }, type, options);
+      });
+    };
+
   return {
+    topUp: createAdjustMethod("top-up", "amount", 1),
+    setCount: createAdjustMethod("set-count", "count", 0),
+
     async limit(rule, key, options = {}) {
       checkOptions(options, LIMIT_FIELDS);
       return count(toTarget(rule, key, options), options.connection, (session, name) => [
@@ -140,11 +167,10 @@ export function createMethods(engine: Engine): Methods {
     },
 
     async refund(rule, key, options = {}) {
-      checkOptions(options, PEEK_FIELDS);
-      return run(toTarget(rule, key, options), async (session, name) => {
-        const request = resolveRequest(session, name, key, options);
-        return request.cost === 0 ? peekRequest(session, request) : refundRequest(session, request);
-      });
+      checkOptions(options, REFUND_FIELDS);
+      return run(toTarget(rule, key, options), (session, name) =>
+        adjustRequest(session, resolveRequest(session, name, key, options), "refund", options),
+      );
     },
 
     async block(rule, key, duration, options = {}) {
@@ -250,20 +276,36 @@ async function peekRequest(session: CallSession, request: ResolvedRequest): Prom
   return fromLimitDecision(decision, request.rule);
 }
 
-async function refundRequest(session: CallSession, request: ResolvedRequest): Promise<LimitResult> {
-  const { index, rule, key, limit = "rule" } = request;
-  const decision = await getOperations(session).refund(request);
+async function adjustRequest(
+  session: CallSession,
+  request: ResolvedRequest,
+  type: Adjustment["type"],
+  { idempotencyKey }: RefundOptions,
+): Promise<AdjustmentResult> {
+  const { index, rule, key, cost, limit = "rule" } = request;
+  if (idempotencyKey !== undefined && !isIdempotencyKey(idempotencyKey))
+    throw createArgumentError(
+      "idempotencyKey",
+      `a string of 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} characters`,
+      idempotencyKey,
+    );
+  if (type === "refund" && cost === 0) return { ...(await peekRequest(session, request)), duplicate: false };
+  const decision = await getOperations(session).adjust(request, type, idempotencyKey);
+  const { duplicate } = decision;
   if (decision.how === "owner") {
     forgetRejection(session, session.keys.find(index, key, true) as NamedKey);
-    return fromLimitDecision(decision, rule);
+    return { ...fromLimitDecision(decision, rule), duplicate };
   }
   // A local refund reports the quota under the rule's limit, not under the call's.
   const resolved = (session.limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(
     key,
   ) as ResolvedKey;
   const { rule: _, ...quota } = estimateLocalQuota(session.limiter, index, resolved.key, limit);
-  return fromLimitDecision({ ...decision, ...quota }, rule);
+  return { ...fromLimitDecision({ ...decision, ...quota }, rule), duplicate };
 }
+
+const isIdempotencyKey = (value: unknown): boolean =>
+  typeof value === "string" && value !== "" && value.length <= IDEMPOTENCY_KEY_LENGTH_MAX;
 
 /** Sends a command to the key's owner, or to one owner per plan if the plans have separate counters. */
 async function command(

@@ -5,7 +5,7 @@ import type { RejectionReason } from "../calls/results.ts";
 export interface LimitQuota<Name extends string = string> {
   /** The rule's name. */
   readonly rule: Name;
-  /** The limit that applies to this key: that of the rule, of its plan, of the call, or of a manual override. */
+  /** The limit that applies to this key: that of the rule, of its plan, of the call, or of a manual override, plus its top-ups. */
   readonly limit: number;
   /**
    * The remaining quota. If `source` is `"local"`, this is one isolate's estimate, which may be too high. Use `peek` for a number
@@ -24,7 +24,7 @@ export interface LimitQuota<Name extends string = string> {
  * rejected the request, or else the rule with the least remaining quota.
  */
 export interface LimitResult<Name extends string = string> extends LimitQuota<Name> {
-  /** True if the request is allowed. After `reset` and `block`: true if the key's next request would be allowed. After `refund`: true. */
+  /** True if the request is allowed. After `reset` and `block`: true if the key's next request would be allowed. After `topUp`, `setCount` and `refund`: true. */
   readonly success: boolean;
   /** The number of seconds until a retry may succeed. It is 0 if the request is allowed, or if waiting does not help. */
   readonly retryAfter: number;
@@ -42,6 +42,12 @@ export interface LimitResult<Name extends string = string> extends LimitQuota<Na
    * because the connection is running out of calls to Durable Objects. A Durable Object can ignore the field.
    */
   readonly reconnect?: true;
+}
+
+/** The key's quota after `topUp`, `setCount` or `refund`. */
+export interface AdjustmentResult<Name extends string = string> extends LimitResult<Name> {
+  /** True if the idempotency key was used before, so that this call changed nothing. */
+  readonly duplicate: boolean;
 }
 
 /** Quota that is held until you know the actual cost. If `success` is false, nothing is held and both methods do nothing. */

@@ -4,7 +4,7 @@ import type { AppHandlerInput, WrappedHandler } from "../middleware/plain.ts";
 import type { Plugin } from "../plugin.ts";
 import type { Duration, PlanName, RuleDefinitions } from "../rule-types.ts";
 import type { CheckedPlan, MiddlewareOptions } from "./middleware-types.ts";
-import type { LimitReservation, LimitResult } from "./result-types.ts";
+import type { AdjustmentResult, LimitReservation, LimitResult } from "./result-types.ts";
 
 declare global {
   namespace Cloudflare {
@@ -123,8 +123,20 @@ export interface ConnectionOptions {
 /** The options of `limiter.limit`. */
 export interface LimitOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption, ConnectionOptions {}
 
-/** The options of `limiter.peek` and `limiter.refund`. */
+/** The options of `limiter.peek`. */
 export interface PeekOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption {}
+
+/** The options of `limiter.refund`. */
+export interface RefundOptions<Plan = AnyPlan> extends PeekOptions<Plan> {
+  /**
+   * Identifies the call, for example by a payment's id, in 1 to 255 characters. A repeated call with the same idempotency key changes
+   * nothing, and throws if its amount differs. The idempotency key is remembered for at least 35 days.
+   */
+  readonly idempotencyKey?: string | undefined;
+}
+
+/** The options of `limiter.topUp` and `limiter.setCount`. Without `plan` and `limit`, those of the key's latest request apply. */
+export interface AdjustmentOptions<Plan = AnyPlan> extends Omit<RefundOptions<Plan>, "cost"> {}
 
 /** The options of `limiter.block`. */
 export interface BlockOptions extends WindowOption {
@@ -222,7 +234,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   ): Promise<LimitResult<Name>>;
 
   /**
-   * Gives back cost that `limit` has counted, 1 by default. The counter never falls below 0.
+   * Gives back cost that `limit` has counted, 1 by default. The counter never falls below 0. Usage records do not change.
    *
    * @example
    * if (!response.ok) await limiter.refund("api", user.id, { cost: 5 });
@@ -230,8 +242,36 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   refund<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
     rule: Name,
     key: Key,
-    options?: PeekOptions<CheckedPlan<Plan, Plans[Name]>>,
-  ): Promise<LimitResult<Name>>;
+    options?: RefundOptions<CheckedPlan<Plan, Plans[Name]>>,
+  ): Promise<AdjustmentResult<Name>>;
+
+  /**
+   * Adds quota for the key until its current period ends, on top of whichever limit applies. The rule must have a calendar window or
+   * the algorithm `"fixed-window"`.
+   *
+   * @example
+   * await limiter.topUp("api", user.id, 5_000, { idempotencyKey: payment.id });
+   */
+  topUp<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
+    rule: Name,
+    key: Key,
+    amount: number,
+    options?: AdjustmentOptions<CheckedPlan<Plan, Plans[Name]>>,
+  ): Promise<AdjustmentResult<Name>>;
+
+  /**
+   * Replaces the key's counter, for example with the count from your previous limiter. The count is not recorded as usage, and sends
+   * no quota warning.
+   *
+   * @example
+   * await limiter.setCount("api", user.id, 640, { idempotencyKey: "migration" });
+   */
+  setCount<Name extends keyof Plans & string, const Plan extends AnyPlan = Plans[Name]>(
+    rule: Name,
+    key: Key,
+    count: number,
+    options?: AdjustmentOptions<CheckedPlan<Plan, Plans[Name]>>,
+  ): Promise<AdjustmentResult<Name>>;
 
   /**
    * Bans a key for a duration or a number of seconds, up to 30 days. A longer ban stays in place unless you pass `replace`.

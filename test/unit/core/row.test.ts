@@ -52,6 +52,9 @@ describe("the row of an account", () => {
     Object.assign(account, { override: { limit: 9, until: later(1) }, forgivenUntil: epochMs(NOW - 3) });
     Object.assign(account, { former: [{ limit: 7, burst: 8, until: NOW }], commandedAt: epochMs(NOW - 2) });
     account.warnedUntil = later(5);
+    account.topUp = { amount: 11, at: NOW };
+    account.setCount = { amount: 12, at: NOW };
+    account.idempotency = [["0123456789abcdef", "top-up", 11, later(13)]];
     account.change = { id: 1, until: later(7), limit: 0, blockForMs: durationMs(6) };
     account.autoBan = { until: later(9), forgottenAt: later(99), limit: 3, shadow: true };
     account.slots.push({ at: NOW, cost: 2, spanMs: durationMs(7) });

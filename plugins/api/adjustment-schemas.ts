@@ -1,0 +1,40 @@
+/** Validates top-ups, set counts and refunds. The OpenAPI document is generated from these schemas. */
+
+import { type Adjustment, IDEMPOTENCY_KEY_LENGTH_MAX } from "../../shared/protocol/commands.ts";
+import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import * as v from "../../shared/validator/index.ts";
+import { parseInput } from "../../worker/calls/limit-request.ts";
+import { clientSchema, limitRequestSchema } from "../../worker/calls/request-schemas.ts";
+
+const amountFrom = (min: number) =>
+  v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(LIMIT_MAX));
+
+const { rule, key, plan, cost } = limitRequestSchema.entries;
+const options = {
+  plan,
+  idempotencyKey: v.exactOptional(
+    v.pipe(v.string(), v.minLength(1), v.maxLength(IDEMPOTENCY_KEY_LENGTH_MAX)),
+  ),
+  who: clientSchema.entries.who,
+};
+
+export const topUpSchema = v.strictObject({ rule, key, amount: amountFrom(1), ...options });
+export const setCountSchema = v.strictObject({ rule, key, count: amountFrom(0), ...options });
+export const refundSchema = v.strictObject({ rule, key, cost, ...options });
+
+const EXPECTED = {
+  amount: `an integer from 1 to ${LIMIT_MAX}`,
+  count: `an integer from 0 to ${LIMIT_MAX}`,
+  idempotencyKey: `a string of 1 to ${IDEMPOTENCY_KEY_LENGTH_MAX} characters`,
+};
+
+/** Parses the input of an adjustment. The result has its number in `amount`, whatever the input calls it. */
+export function parseAdjustment(type: Adjustment["type"], input: unknown): v.InferOutput<typeof topUpSchema> {
+  if (type === "top-up") return parseInput(topUpSchema, input, EXPECTED);
+  if (type === "set-count") {
+    const { count: amount, ...rest } = parseInput(setCountSchema, input, EXPECTED);
+    return { ...rest, amount };
+  }
+  const { cost: amount = 1, ...rest } = parseInput(refundSchema, input, EXPECTED);
+  return { ...rest, amount };
+}

@@ -1,0 +1,34 @@
+/**
+ * Remembers the idempotency keys of a client's adjustments, so that a repeated call is applied once. The keys are stored in the
+ * account's row, so an adjustment and its key become durable together.
+ */
+import type { Adjustment, CommandRefusal } from "../protocol/commands.ts";
+import { IDEMPOTENCY_KEYS_MAX, IDEMPOTENCY_TTL } from "../protocol/commands.ts";
+import { after, type EpochMs, later } from "../time.ts";
+import type { Account, IdempotencyRecord } from "./account.ts";
+import { getPeriodEnd } from "./quota.ts";
+
+const listRecords = ({ idempotency = [] }: Account, now: EpochMs): IdempotencyRecord[] =>
+  idempotency.filter(([, , , until]) => until > now);
+
+/** Returns `duplicate` if the adjustment was applied before, a refusal if its key cannot be used, and otherwise `undefined`. */
+export function checkIdempotencyKey(
+  account: Account,
+  { id, type, amount }: Adjustment,
+  now: EpochMs,
+): "duplicate" | CommandRefusal | undefined {
+  if (id === undefined) return undefined;
+  const records = listRecords(account, now);
+  const known = records.find((record) => record[0] === id);
+  if (known !== undefined) return known[1] === type && known[2] === amount ? "duplicate" : "key-reused";
+  // Each type has its own maximum, so that many refunds cannot prevent a paid top-up.
+  const isFull = records.filter((record) => record[1] === type).length >= IDEMPOTENCY_KEYS_MAX;
+  return isFull ? "too-many-keys" : undefined;
+}
+
+/** Records an adjustment's key, if it has one, and drops the expired keys. */
+export function recordIdempotencyKey(account: Account, { id, type, amount }: Adjustment, now: EpochMs): void {
+  if (id === undefined) return;
+  const until = later(after(now, IDEMPOTENCY_TTL), getPeriodEnd(account.policy, now));
+  account.idempotency = [...listRecords(account, now), [id, type, amount, until]];
+}
