@@ -1,3 +1,5 @@
+import { createUnicodePattern, isPrintableAscii } from "./unicode.ts";
+
 /** The longest string that `quote` shows. It leaves space for an explanation on the same terminal line. */
 const QUOTED_MAX = 60;
 
@@ -6,14 +8,12 @@ const QUOTED_MAX = 60;
  * lone surrogates, invisible characters, blanks other than the plain space, and right-to-left characters,
  * which change the order of the text around them.
  */
-const UNSAFE = new RegExp(
-  [
-    "[\\p{C}\\p{Zl}\\p{Zp}\\p{Default_Ignorable_Code_Point}",
-    "\\u00a0\\u1680\\u2000-\\u200a\\u202f\\u205f\\u2800\\u3000",
-    "\\u0590-\\u08ff\\ufb1d-\\ufdff\\ufe70-\\ufeff\\u{10800}-\\u{10fff}\\u{1e800}-\\u{1efff}]",
-  ].join(""),
-  "gu",
-);
+const UNSAFE =
+  "\\p{C}\\p{Zl}\\p{Zp}\\p{Default_Ignorable_Code_Point}" +
+  "\\u00a0\\u1680\\u2000-\\u200a\\u202f\\u205f\\u2800\\u3000" +
+  "\\u0590-\\u08ff\\ufb1d-\\ufdff\\ufe70-\\ufeff\\u{10800}-\\u{10fff}\\u{1e800}-\\u{1efff}";
+
+let unsafePattern: RegExp | undefined;
 
 const escapeChar = (char: string): string =>
   Array.from(
@@ -22,7 +22,11 @@ const escapeChar = (char: string): string =>
   ).join("");
 
 /** Escapes unsafe characters, as in `\u202e`. JSON stays valid and keeps its meaning. */
-export const escapeUnsafe = (text: string): string => text.replace(UNSAFE, escapeChar);
+export function escapeUnsafe(text: string): string {
+  if (isPrintableAscii(text)) return text;
+  unsafePattern ??= createUnicodePattern(UNSAFE);
+  return text.replace(unsafePattern, escapeChar);
+}
 
 /** Formats an untrusted value as short JSON on one line, safe for terminals and logs. Never throws. */
 export function quote(value: unknown): string {

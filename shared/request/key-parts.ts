@@ -10,6 +10,7 @@
  * `header-value.ts`).
  */
 
+import { hasUnicodeCharacter } from "../unicode.ts";
 import type { RequestAttributes } from "./attributes.ts";
 import { normalizeHeaderValue, parseHeaderValues } from "./header-value.ts";
 import { getTrimmedPathVariants, normalizePathLenient, normalizePathStrict } from "./path.ts";
@@ -38,7 +39,7 @@ export function parseKeyPart(raw: string): KeyPart | undefined {
   const kind = NAMED_PARTS.find((part) => part === raw.slice(0, Math.max(0, colon)));
   const name = raw.slice(colon + 1);
   if (kind === undefined || name === "" || name.length > NAME_MAX) return undefined;
-  if (kind === "query") return /[\p{C}]/u.test(name) ? undefined : { kind, name, text: raw };
+  if (kind === "query") return hasUnicodeCharacter(name, "\\p{C}") ? undefined : { kind, name, text: raw };
   if (!TOKEN.test(name)) return undefined;
   return kind === "header" ? createHeaderPart(name) : { kind, name, text: raw };
 }

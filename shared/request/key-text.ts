@@ -2,12 +2,12 @@
 import { type KeyPart, normalizePartValue } from "./key-parts.ts";
 
 /**
- * Escapes `%`, `&` and control characters. An `&` could make a value look like the next part, and control
- * characters could move a terminal's cursor.
+ * Escapes `%`, `&`, control characters and lone surrogates. An `&` could make a value look like the next
+ * part, and control characters could move a terminal's cursor.
  */
 export const escapeKeyValue = (value: string): string =>
   value.replace(
-    /[%&\p{Cc}\p{Cs}]/gu,
+    /[%&]|[^ -~\xa0-\ud7ff\ue000-\u{10ffff}]/gu,
     (character) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`,
   );
 
@@ -19,7 +19,7 @@ const ESCAPES = /%(?:2[56]|[01][\da-f]|7f|[89][\da-f]|d[89a-f][\da-f]{2})/g;
  */
 const URL_ESCAPES = /%(?:26|25(?=[\da-f]{2}))/gi;
 /** Characters that `escapeKeyValue` never leaves in a value. */
-const ALWAYS_ESCAPED = /[&\p{Cc}\p{Cs}]/u;
+const ALWAYS_ESCAPED = /&|[^ -~\xa0-\ud7ff\ue000-\u{10ffff}]/u;
 
 /** Reverses `escapeKeyValue`. A text that `escapeKeyValue` could not have produced is taken literally. */
 export function unescapeKeyValue(text: string, escapes = ESCAPES): string {

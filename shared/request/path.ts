@@ -38,7 +38,7 @@ function isNormalized(path: string): boolean {
  * Escapes non-ASCII characters in UTF-8, as `URL` does. Lone surrogates become U+FFFD, so this never throws.
  */
 export const escapeNonAscii = (path: string): string =>
-  path.replace(/\P{ASCII}+/gu, (text) => encodeURIComponent(text.replace(/\p{Surrogate}/gu, "\ufffd")));
+  path.replace(/\P{ASCII}+/gu, (text) => encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "\ufffd")));
 
 const decodeAscii = (path: string): string =>
   path.replace(/%[0-9a-f]{2}/gi, (triplet) => {

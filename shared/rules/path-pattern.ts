@@ -14,6 +14,7 @@
  * Optional parts are expanded, so one pattern becomes several patterns without optional parts.
  */
 import { escapeNonAscii } from "../request/path.ts";
+import { hasUnicodeCharacter } from "../unicode.ts";
 
 /** The maximum length of a rule's path. With wildcards, the work for each request grows with this length. */
 export const RULE_PATH_MAX = 256;
@@ -59,8 +60,11 @@ interface PatternPart {
   readonly isOptional: boolean;
 }
 
-const NAME_START = /[$_\p{ID_Start}]/u;
-const NAME_PART = /[$\p{ID_Continue}]/u;
+/** A name has the syntax of a JavaScript identifier. */
+const isNameCharacter = (character: string, isFirst: boolean): boolean =>
+  (isFirst ? /[$_a-zA-Z]/ : /[$\w]/).test(character) ||
+  hasUnicodeCharacter(character, isFirst ? "\\p{ID_Start}" : "\\p{ID_Continue}");
+
 const REGEXP_MESSAGE = 'which has a regular expression "(…)" that a client could make very slow';
 const REPEATED_GROUP_MESSAGE = 'which has a repeated group "{…}" that a client could make very slow';
 const STRAY_MODIFIER_MESSAGE =
@@ -145,7 +149,7 @@ class PatternParser {
       throw new PatternError(`which has more than ${PATH_WILDCARDS_MAX} wildcards`);
     if (!isName) return ANY;
     let name = "";
-    while ((name === "" ? NAME_START : NAME_PART).test(this.#peek() ?? "")) name += this.#next();
+    while (isNameCharacter(this.#peek() ?? "", name === "")) name += this.#next();
     if (name === "") throw new PatternError('which has a ":" without a name (escape it as "\\:")');
     if (this.#names.has(name)) throw new PatternError(`which has the name ":${name.slice(0, 20)}" twice`);
     this.#names.add(name);
@@ -243,7 +247,7 @@ function parsePattern(pattern: string, narrow: boolean): readonly (readonly stri
   if (!pattern.startsWith("/") && pattern !== "*") throw new PatternError('which does not begin with "/"');
   if (pattern.length > RULE_PATH_MAX)
     throw new PatternError(`which has more than ${RULE_PATH_MAX} characters`);
-  if (/[%#\p{C}\p{Zl}\p{Zp}]/u.test(pattern))
+  if (/[%#]/.test(pattern) || hasUnicodeCharacter(pattern, "\\p{C}\\p{Zl}\\p{Zp}"))
     throw new PatternError('which has "%", "#" or an invisible character');
   const found = new Map<string, readonly string[]>();
   for (const text of expand(new PatternParser(pattern).parse())) {
