@@ -13,9 +13,11 @@ import {
 } from "../../shared/rules/check/overlaps.ts";
 import { isMadeRedundantBy } from "../../shared/rules/check/redundant-rules.ts";
 import { formatVariantName, type RuleWithPlans } from "../../shared/rules/check/rule-groups.ts";
+import { EXACT_LIMIT_MAX } from "../../shared/rules/code-rules.ts";
 import { isEnforced, type Rule } from "../../shared/rules/rule.ts";
 import type { ProblemPath } from "../../shared/rules/rule-problem.ts";
 import { formatFieldPath } from "../../shared/rules/rule-problem.ts";
+import { THRESHOLD_DEFAULT } from "../../shared/rules/rule-schema.ts";
 import { isPattern } from "../../shared/rules/value-pattern.ts";
 import { findAssetWarnings, type ServedAssets } from "./assets.ts";
 import type { CodeAnalysis } from "./bundled.ts";
@@ -95,6 +97,8 @@ function findThresholdWarnings({ rules }: RuleWithPlans): readonly Finding[] {
   );
   // With an automatic threshold, the rule states its own maximum overshoot.
   if (excessMax !== undefined || threshold === 1 || threshold <= limit / ASSUMED_ISOLATES) return [];
+  // The defaults accept this overshoot for every limit that they do not make exact.
+  if (threshold <= THRESHOLD_DEFAULT && limit > EXACT_LIMIT_MAX) return [];
   const plan = formatVariantName(rule);
   const limitText = `the limit ${limit}${plan === "" ? "" : ` of ${plan}`}`;
   const suggested = Math.max(1, Math.floor(limit / ASSUMED_ISOLATES));

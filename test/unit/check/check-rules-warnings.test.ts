@@ -52,6 +52,8 @@ test.each([
     { mode: "shadow", action: { kind: "tag" }, block_for: "10m", missing: "deny" },
   ],
   ["a block", { block_for: "10m", missing: "deny", deny: ["192.0.2.1"] }],
+  ["the default threshold under the lowest limit that is not exact", { limit: 11, threshold: undefined }],
+  ["the default threshold under a limit of 15", { limit: 15, threshold: undefined }],
 ])("no warning of %s", (_, fields) => {
   expect(kinds(fields)).toEqual([]);
 });
@@ -65,6 +67,7 @@ test.each([
   [{ limit: 0 }, "denies-all login limit", "rejects every matching request"],
   [{ threshold: 6 }, "threshold-high login threshold", "Set threshold to 5 or less"],
   [{ threshold: 20 }, "threshold-at-limit login threshold", "Set threshold to 5, or to 1 for an exact limit"],
+  [{ limit: 15, threshold: 5 }, "threshold-high login threshold", "Set threshold to 3 or less"],
   [{ limit: 7 }, "threshold-high login threshold", "Set threshold to 1"],
   [{ limit: 3 }, "threshold-at-limit login threshold", "Set threshold to 1"],
   [
