@@ -3,6 +3,7 @@
  * "RateLimiter") and calls it over RPC. The binding itself authorizes every operation, whereas the HTTP API
  * requires a token.
  */
+
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { Env } from "../platform/env.ts";
 import type { RefundRequest, SetCountRequest, TopUpRequest } from "../plugins/api/adjustment-types.ts";
@@ -26,6 +27,7 @@ import type {
   RuleSummary,
   SettlementResult,
 } from "../worker/calls/results.ts";
+import { summarizeRules } from "../worker/calls/rule-summaries.ts";
 import { combineLimiters, loadWorkerConfigs } from "../worker/worker-rules.ts";
 import { deployedConfig } from "./deployed-config.ts";
 
@@ -140,7 +142,7 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
   }
 
   async rules(): Promise<readonly RuleSummary[]> {
-    return (await this.#createApi()).rules.listSummaries();
+    return summarizeRules((await this.#createApi()).rules.all);
   }
 
   async #applyManualChange(

@@ -11,6 +11,7 @@ import { LIVE_UPDATE_INTERVAL } from "../../shared/protocol/dashboard-stream.ts"
 import type { DurationMs } from "../../shared/time.ts";
 import { durationMs } from "../../shared/time.ts";
 import type { ClientSelector } from "../../worker/calls/limit-request.ts";
+import { summarizeRules } from "../../worker/calls/rule-summaries.ts";
 import type { ResolvedConfig } from "../../worker/config.ts";
 import { openHubSocket } from "../../worker/hub/socket.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
@@ -105,7 +106,7 @@ class LiveStream {
   async #run(): Promise<void> {
     const { api, pop, token } = this.#context;
     const mayChange = token === "ADMIN_TOKEN";
-    this.#send({ kind: "hello", now: Date.now(), pop, rules: api.rules.listSummaries(), mayChange });
+    this.#send({ kind: "hello", now: Date.now(), pop, rules: summarizeRules(api.rules.all), mayChange });
     const endsAt = Date.now() + LIVE_DURATION_MAX;
     const hubs = REGIONS.map((region) => this.#followHub(region));
     await Promise.all([...hubs, this.#tick(endsAt), this.#pollAccuracy()]);
@@ -116,7 +117,7 @@ class LiveStream {
     const { env, api, config } = this.#context;
     if (!hasPlugin(config.plugins, "accuracy")) return;
     while (this.#isOpen) {
-      const rules = api.rules.listSummaries();
+      const rules = summarizeRules(api.rules.all);
       this.#calls += rules.length;
       this.#send({ kind: "accuracy", at: Date.now(), rules: await fetchAccuracy(env, rules) });
       await sleep(LIVE_ACCURACY_INTERVAL);

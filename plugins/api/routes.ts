@@ -17,6 +17,7 @@ import {
   parseForgetRequest,
   parseKey,
 } from "../../worker/calls/limit-request.ts";
+import { summarizeRules } from "../../worker/calls/rule-summaries.ts";
 import { hasPlugin } from "../../worker/plugin-list.ts";
 import { fetchAccuracy } from "./accuracy.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -67,7 +68,7 @@ addRoute("get", "/v1/openapi.json", "any", (_, { prefix }) => ({
 addRoute("get", "/healthz", "any", (_, { api, pop }) => ({
   ok: true,
   pop,
-  rules: api.rules.listSummaries().length,
+  rules: api.rules.all.length,
 }));
 addRoute("get", "/metrics", "view", async (_, call) => {
   requirePlugin(call, "metrics");
@@ -75,7 +76,7 @@ addRoute("get", "/metrics", "view", async (_, call) => {
   return buildMetricsResponse(
     call.env,
     hasPlugin(call.config.plugins, "accuracy")
-      ? await fetchAccuracy(call.env, call.api.rules.listSummaries())
+      ? await fetchAccuracy(call.env, summarizeRules(call.api.rules.all))
       : [],
     changes,
   );
@@ -89,7 +90,7 @@ addRoute("get", "/v1/history", "view", ({ query }, call) => {
   return fetchHistory(call.env, query);
 });
 addRoute("get", "/v1/rules", "view", async ({ query }, call) => ({
-  rules: call.api.rules.listSummaries(),
+  rules: summarizeRules(call.api.rules.all),
   changes: await fetchActiveChanges(call),
   ...(query.details !== undefined && { details: await describeDeployment(call.env, call.config) }),
 }));

@@ -32,6 +32,9 @@ export interface GuaranteeTerms {
   readonly targetOvershoot: string | undefined;
 }
 
+/** Describes an algorithm's bound, as clauses of the rule's guarantee. */
+export type DescribeBound = (terms: GuaranteeTerms) => readonly string[];
+
 export interface AlgorithmDefinition {
   /**
    * True if quota refills evenly, at the rate of the limit. False if each request counts in full until it
@@ -60,8 +63,6 @@ export interface AlgorithmDefinition {
   getBound(inputs: BoundInputs): number;
   /** Returns how many of `isolateCount` isolates can spend their local allowance on top of the limit. */
   countOvershootingIsolates(isolateCount: number): number;
-  /** Describes the bound, as clauses of the rule's guarantee. */
-  describeBound(terms: GuaranteeTerms): readonly string[];
 
   /**
    * Creates an empty usage estimate for a client with a record.

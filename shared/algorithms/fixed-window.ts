@@ -1,7 +1,7 @@
 /** Fixed window: each request counts until the end of the window in which it was allowed. */
 import { getWindowBound } from "../rules/bound.ts";
 import { between, type EpochMs, epochMs, later, NEVER } from "../time.ts";
-import type { AlgorithmDefinition } from "./definition.ts";
+import type { AlgorithmDefinition, DescribeBound } from "./definition.ts";
 import {
   type EstimateLimits,
   getReportedUsage,
@@ -24,13 +24,14 @@ export const fixedWindow: AlgorithmDefinition = {
   getBound: getWindowBound,
   // The first isolate's local allowance is part of the limit.
   countOvershootingIsolates: (isolateCount) => isolateCount - 1,
-  describeBound: ({ limit, period, windowOvershoot }) => [
-    `at most ${limit} in every ${period} worldwide, ${windowOvershoot}`,
-    "a client may use up two windows back to back, at the edge between them",
-  ],
   createEstimate,
   createHistoryEstimate: createEstimate,
 };
+
+export const describeFixedWindowBound: DescribeBound = ({ limit, period, windowOvershoot }) => [
+  `at most ${limit} in every ${period} worldwide, ${windowOvershoot}`,
+  "a client may use up two windows back to back, at the edge between them",
+];
 
 /**
  * An upper bound, in ms, for the error in a time that an owner reports. Message delay makes such a time late,

@@ -2,7 +2,7 @@
 import { getWindowBound } from "../rules/bound.ts";
 import type { RecentSpending } from "../spending.ts";
 import { after, durationMs, type EpochMs, epochMs, later, NEVER } from "../time.ts";
-import type { AlgorithmDefinition } from "./definition.ts";
+import type { AlgorithmDefinition, DescribeBound } from "./definition.ts";
 import {
   type EstimateLimits,
   getReportedUsage,
@@ -21,12 +21,13 @@ export const slidingWindow: AlgorithmDefinition = {
   getBound: getWindowBound,
   // The first isolate's local allowance is part of the limit.
   countOvershootingIsolates: (isolateCount) => isolateCount - 1,
-  describeBound: ({ limit, window, windowOvershoot }) => [
-    `at most ${limit} in any ${window} worldwide, ${windowOvershoot}`,
-  ],
   createEstimate: (limits, _tagLo, local) => new SlidingUsage(limits, local),
   createHistoryEstimate: undefined,
 };
+
+export const describeSlidingWindowBound: DescribeBound = ({ limit, window, windowOvershoot }) => [
+  `at most ${limit} in any ${window} worldwide, ${windowOvershoot}`,
+];
 
 class SlidingUsage implements UsageEstimate {
   readonly #limits: EstimateLimits;

@@ -4,17 +4,17 @@
  *
  * To add an algorithm:
  *
- * 1. Write its definition in a new file in this folder, and list it below.
+ * 1. Write its definition in a new file in this folder, and list it in both tables below.
  * 2. Add its counting to the table in `owner/algorithms.ts`. The counting is separate so that a Worker without
  *    Durable Objects does not bundle it.
  *
  * Warning: an owner rejects a lease request with an algorithm that it does not know. Release a new algorithm
  * before any rule uses it.
  */
-import type { AlgorithmDefinition } from "./definition.ts";
-import { fixedWindow } from "./fixed-window.ts";
-import { slidingWindow } from "./sliding-window.ts";
-import { tokenBucket } from "./token-bucket.ts";
+import type { AlgorithmDefinition, DescribeBound } from "./definition.ts";
+import { describeFixedWindowBound, fixedWindow } from "./fixed-window.ts";
+import { describeSlidingWindowBound, slidingWindow } from "./sliding-window.ts";
+import { describeTokenBucketBound, tokenBucket } from "./token-bucket.ts";
 
 /** The algorithms that an owner supports. Rules, messages and stored rows use these names. */
 export const ALGORITHM_NAMES = ["fixed-window", "sliding-window", "token-bucket"] as const;
@@ -24,6 +24,13 @@ export const ALGORITHMS: Readonly<Record<Algorithm, AlgorithmDefinition>> = {
   "fixed-window": fixedWindow,
   "sliding-window": slidingWindow,
   "token-bucket": tokenBucket,
+};
+
+/** These texts are not part of the definitions, so that only a Worker that displays them has them in its bundle. */
+export const BOUND_DESCRIPTIONS: Readonly<Record<Algorithm, DescribeBound>> = {
+  "fixed-window": describeFixedWindowBound,
+  "sliding-window": describeSlidingWindowBound,
+  "token-bucket": describeTokenBucketBound,
 };
 
 export const DEFAULT_ALGORITHM = "sliding-window";

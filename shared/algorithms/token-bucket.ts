@@ -1,7 +1,7 @@
 /** Token bucket: it holds up to `burst` tokens, and refills evenly with `limit` tokens per window. */
 import { getBucketBound } from "../rules/bound.ts";
 import { after, between, durationMs, type EpochMs, later, NEVER } from "../time.ts";
-import type { AlgorithmDefinition, LimitAndBurst } from "./definition.ts";
+import type { AlgorithmDefinition, DescribeBound, LimitAndBurst } from "./definition.ts";
 import {
   type EstimateLimits,
   type GetLimit,
@@ -25,20 +25,27 @@ export const tokenBucket: AlgorithmDefinition = {
   getBound: (inputs) => getBucketBound({ ...inputs, windows: 1 }),
   // The bucket may be empty at the start, so every isolate's local allowance is overshoot.
   countOvershootingIsolates: (isolateCount) => isolateCount,
-  describeBound: ({ limit, burst, localAllowance, window, targetOvershoot }) => {
-    const limitText = `in any time τ at most ${burst} + ${limit}·τ/${window} worldwide`;
-    if (localAllowance === 0) return [`${limitText}, regardless of how many isolates see the client`];
-    const target =
-      targetOvershoot === undefined
-        ? ""
-        : `${targetOvershoot}, for each window of ${window} that τ touches; at worst `;
-    return [
-      `${limitText}, ${target}plus ${localAllowance} for each isolate and each window of ${window} that τ touches (and ${localAllowance} if an isolate evicts the client from memory)`,
-      `requests that isolates allow locally may leave the bucket at most ${limit} in debt`,
-    ];
-  },
   createEstimate: (limits, _tagLo, _local, getLimit) => new BucketUsage(limits, getLimit),
   createHistoryEstimate: (limits) => new BucketUsage(limits, () => limits),
+};
+
+export const describeTokenBucketBound: DescribeBound = ({
+  limit,
+  burst,
+  localAllowance,
+  window,
+  targetOvershoot,
+}) => {
+  const limitText = `in any time τ at most ${burst} + ${limit}·τ/${window} worldwide`;
+  if (localAllowance === 0) return [`${limitText}, regardless of how many isolates see the client`];
+  const target =
+    targetOvershoot === undefined
+      ? ""
+      : `${targetOvershoot}, for each window of ${window} that τ touches; at worst `;
+  return [
+    `${limitText}, ${target}plus ${localAllowance} for each isolate and each window of ${window} that τ touches (and ${localAllowance} if an isolate evicts the client from memory)`,
+    `requests that isolates allow locally may leave the bucket at most ${limit} in debt`,
+  ];
 };
 
 /**

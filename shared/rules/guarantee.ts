@@ -1,5 +1,5 @@
 /** Describes a rule's guarantee as text. `bound.ts` has the formulas. */
-import { ALGORITHMS } from "../algorithms/table.ts";
+import { ALGORITHMS, BOUND_DESCRIPTIONS } from "../algorithms/table.ts";
 import { unreachable } from "../assert.ts";
 import { durationMs, formatDuration } from "../time.ts";
 import { getLocalAllowance } from "./bound.ts";
@@ -43,7 +43,7 @@ function describeLimit(rule: GuaranteeFields): readonly string[] {
   const window = formatDuration(rule.window);
   if (rule.atOnce === true)
     return [`at most ${limit} concurrent requests worldwide, each counted for up to ${window}`];
-  return ALGORITHMS[algorithm].describeBound({
+  return BOUND_DESCRIPTIONS[algorithm]({
     limit,
     burst,
     localAllowance: getLocalAllowance(rule),

@@ -19,10 +19,14 @@ import {
 } from "../../shared/time.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { sendCommand } from "./command.ts";
+import { Unavailable } from "./errors.ts";
 import { getLargestCost, getOwnerReason } from "./limit-decision.ts";
-import { DEFAULT_HOLD_MS, type TurnRequest, Unavailable } from "./limit-request.ts";
+import type { TurnRequest } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
 import type { LimitDecision } from "./results.ts";
+
+/** The default duration of a reservation. */
+const DEFAULT_HOLD_MS = 120_000;
 
 /** The maximum wait within one call to the owner. The owner must reply before the call times out. */
 const LONG_POLL_MAX: DurationMs = durationMs(COMMAND_TIMEOUT - 2_000);

@@ -23,7 +23,7 @@ import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs, formatDuration } from "../../shared/time.ts";
 import { countCall } from "../owners/call-budget.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
-import { BadRequest, throwIfPluginMissing, Unavailable } from "./limit-request.ts";
+import { BadRequest, throwIfPluginMissing, Unavailable } from "./errors.ts";
 import type { NamedKey } from "./named-key.ts";
 
 /**

@@ -8,6 +8,7 @@ import { quote } from "../../shared/quote.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import type { DurationMs } from "../../shared/time.ts";
 import * as v from "../../shared/validator/index.ts";
+import { BadRequest } from "./errors.ts";
 import {
   acquireRequestSchema,
   BATCH_REQUESTS_MAX,
@@ -33,8 +34,7 @@ import {
   WHO_MAX,
 } from "./request-schemas.ts";
 
-/** The default duration of a reservation. */
-export const DEFAULT_HOLD_MS = 120_000;
+export { BadRequest, MissingPlugin, throwIfPluginMissing, Unavailable } from "./errors.ts";
 
 /** A request to count under one rule, with a key that the caller supplies. */
 export interface LimitRequest {
@@ -160,42 +160,6 @@ const EXPECTED: Expectations = {
   amount: describeRange(1, COUNT_MAX),
 };
 const REFUNDABLE_COST: Expectations = { cost: `${EXPECTED.cost}, or a negative one for a refund` };
-
-/** The call is invalid, so a retry will not help. `code` is machine-readable, and `message` is for people. */
-export class BadRequest extends Error {
-  readonly code: "bad-request" | "unknown-rule";
-
-  constructor(message: string, code: BadRequest["code"] = "bad-request") {
-    super(message);
-    this.name = "BadRequest";
-    this.code = code;
-  }
-}
-
-/** The call needs a plug-in that the Worker or its Durable Objects lack. The message names the import. */
-export class MissingPlugin extends BadRequest {}
-
-/**
- * Throws `MissingPlugin` if a Durable Object failed because it lacks a plug-in. RPC keeps only the text of an error, which
- * `coordinator/missing-plugins.ts` writes.
- */
-export function throwIfPluginMissing(error: unknown): undefined {
-  const [message] = /The Durable Object lacks the \w+ plug-in\..*/.exec(String(error)) ?? [];
-  if (message !== undefined) throw new MissingPlugin(message);
-}
-
-/** A Durable Object was unreachable or too slow, so the call may or may not have taken effect. */
-export class Unavailable extends Error {
-  readonly code = "unavailable";
-  /** False if repeating the call could apply it twice. */
-  readonly repeatable: boolean;
-
-  constructor(message: string, repeatable = true) {
-    super(message);
-    this.name = "Unavailable";
-    this.repeatable = repeatable;
-  }
-}
 
 const hasField = (input: unknown, field: string): boolean => isTable(input) && input[field] !== undefined;
 

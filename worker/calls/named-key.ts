@@ -4,7 +4,7 @@ import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
-import { BadRequest } from "./limit-request.ts";
+import { BadRequest } from "./errors.ts";
 import { KEY_HASH_PATTERN } from "./request-schemas.ts";
 
 /** A caller-supplied key, resolved to the form in which its owner knows it. */

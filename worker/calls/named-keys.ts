@@ -23,7 +23,7 @@ import type { ClientConnection, LocatedRule, RuleHost } from "../limiter.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import type { UsageRecorder } from "../plugin-hooks.ts";
 import { describeMissingPlugin } from "../plugin-list.ts";
-import { BadRequest, MissingPlugin } from "./limit-request.ts";
+import { BadRequest, MissingPlugin } from "./errors.ts";
 import type { NamedKey } from "./named-key.ts";
 
 /** A request with a key that the caller supplied. */

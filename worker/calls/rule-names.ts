@@ -2,18 +2,14 @@
  * Looks up rules by the names that callers use. If a rule has plans, its name refers to several rules: one
  * per plan.
  */
-import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import { quote } from "../../shared/quote.ts";
 import { isKeyInPlan } from "../../shared/rules/allow-deny.ts";
 import { compilePlanMatcher } from "../../shared/rules/conditions.ts";
-import { explainBound } from "../../shared/rules/guarantee.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getVariantId } from "../../shared/rules/variant-id.ts";
-import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
-import { epochMs } from "../../shared/time.ts";
-import { BadRequest, type LimitRequest } from "./limit-request.ts";
-import type { RuleSummary } from "./results.ts";
+import { BadRequest } from "./errors.ts";
+import type { LimitRequest } from "./limit-request.ts";
 
 /** A rule and its index in the limiter's list. */
 export interface IndexedRule {
@@ -28,10 +24,10 @@ export const findPlanRule = (rules: readonly [IndexedRule, ...IndexedRule[]], pl
   rules[0];
 
 export class RuleLookup {
-  readonly #rules: readonly Rule[];
+  readonly all: readonly Rule[];
 
   constructor(rules: readonly Rule[]) {
-    this.#rules = rules;
+    this.all = rules;
   }
 
   /**
@@ -39,11 +35,11 @@ export class RuleLookup {
    * name.
    */
   listByName(name: string): readonly [IndexedRule, ...IndexedRule[]] {
-    const [first, ...others] = this.#rules.flatMap((rule, index) =>
+    const [first, ...others] = this.all.flatMap((rule, index) =>
       rule.name === name ? [{ index, rule }] : [],
     );
     if (first !== undefined) return [first, ...others];
-    const names = [...new Set(this.#rules.map((rule) => rule.name))].join(", ");
+    const names = [...new Set(this.all.map((rule) => rule.name))].join(", ");
     throw new BadRequest(`unknown rule ${quote(name)}; the rules are ${names}`, "unknown-rule");
   }
 
@@ -54,7 +50,7 @@ export class RuleLookup {
 
   /** True if a temporary change is for one of these rules. */
   hasTarget({ ruleVersion }: Pick<RuleChange, "ruleVersion">): boolean {
-    return this.#rules.some((rule) => getVariantId(rule) === ruleVersion);
+    return this.all.some((rule) => getVariantId(rule) === ruleVersion);
   }
 
   /**
@@ -70,7 +66,7 @@ export class RuleLookup {
 
   /** Returns the rule with this version, or `undefined` if the rule has been edited since. */
   findByVersion(version: string): Rule | undefined {
-    return this.#rules.find((rule) => rule.version === version);
+    return this.all.find((rule) => rule.version === version);
   }
 
   /** Returns the first rule with this name that records usage. Throws `BadRequest` if there is none. */
@@ -78,31 +74,5 @@ export class RuleLookup {
     const found = this.listByName(name).find(({ rule }) => rule.usage === true);
     if (found !== undefined) return found;
     throw new BadRequest(`rule ${quote(name)} does not record usage; set usage = true in the rule`);
-  }
-
-  /** Lists all rules in their display form. */
-  listSummaries(): readonly RuleSummary[] {
-    return this.#rules.map((rule) => ({
-      name: rule.name,
-      version: rule.version,
-      ...(rule.sharesId === true && { variantId: getVariantId(rule) }),
-      ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
-      limit: rule.limit,
-      windowMs: getWindowAlignment(rule, 0, epochMs(Date.now())).lengthMs,
-      calendar: rule.calendar,
-      // An automatic threshold starts at its highest value, which is the one displayed.
-      threshold: rule.threshold,
-      // JSON leaves out the fields that are `undefined`.
-      excessMax: rule.excessMax,
-      lease: rule.lease,
-      grace: rule.grace,
-      strict: rule.strict,
-      spread: rule.spread,
-      algorithm: toConfiguredAlgorithm(rule.algorithm, rule.atOnce),
-      mode: rule.mode,
-      guarantee: explainBound(rule),
-      ...(rule.usage === true && { usage: true as const }),
-      onFailure: rule.onFailure,
-    }));
   }
 }

@@ -18,7 +18,7 @@ import { createProblem } from "../../shared/rules/rule-problem.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
 import { API_VARIABLES } from "../../shared/rules/variable-table.ts";
 import { formatVariableProblem } from "../../shared/rules/variables.ts";
-import { BadRequest, Unavailable } from "../calls/limit-request.ts";
+import { BadRequest, Unavailable } from "../calls/errors.ts";
 import {
   type ConnectionMessage,
   findReconnectProblem,

@@ -12,7 +12,7 @@ import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.t
 import type { Rule } from "../../shared/rules/rule.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
-import { Unavailable } from "../calls/limit-request.ts";
+import { Unavailable } from "../calls/errors.ts";
 import type { NamedKey } from "../calls/named-key.ts";
 import type { ResolvedRequest } from "../calls/named-keys.ts";
 import { Operations } from "../calls/operations.ts";

@@ -1,0 +1,37 @@
+/** The errors of direct calls. The HTTP API and `createLimiter` translate them for their callers. */
+
+/** The call is invalid, so a retry will not help. `code` is machine-readable, and `message` is for people. */
+export class BadRequest extends Error {
+  readonly code: "bad-request" | "unknown-rule";
+
+  constructor(message: string, code: BadRequest["code"] = "bad-request") {
+    super(message);
+    this.name = "BadRequest";
+    this.code = code;
+  }
+}
+
+/** The call needs a plug-in that the Worker or its Durable Objects lack. The message names the import. */
+export class MissingPlugin extends BadRequest {}
+
+/**
+ * Throws `MissingPlugin` if a Durable Object failed because it lacks a plug-in. RPC keeps only the text of an error, which
+ * `coordinator/missing-plugins.ts` writes.
+ */
+export function throwIfPluginMissing(error: unknown): undefined {
+  const [message] = /The Durable Object lacks the \w+ plug-in\..*/.exec(String(error)) ?? [];
+  if (message !== undefined) throw new MissingPlugin(message);
+}
+
+/** A Durable Object was unreachable or too slow, so the call may or may not have taken effect. */
+export class Unavailable extends Error {
+  readonly code = "unavailable";
+  /** False if repeating the call could apply it twice. */
+  readonly repeatable: boolean;
+
+  constructor(message: string, repeatable = true) {
+    super(message);
+    this.name = "Unavailable";
+    this.repeatable = repeatable;
+  }
+}

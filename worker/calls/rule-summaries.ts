@@ -1,0 +1,33 @@
+/** Describes rules for the HTTP API, the dashboard and the service binding. */
+import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
+import { explainBound } from "../../shared/rules/guarantee.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { getVariantId } from "../../shared/rules/variant-id.ts";
+import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
+import { epochMs } from "../../shared/time.ts";
+import type { RuleSummary } from "./results.ts";
+
+export function summarizeRules(rules: readonly Rule[]): readonly RuleSummary[] {
+  return rules.map((rule) => ({
+    name: rule.name,
+    version: rule.version,
+    ...(rule.sharesId === true && { variantId: getVariantId(rule) }),
+    ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
+    limit: rule.limit,
+    windowMs: getWindowAlignment(rule, 0, epochMs(Date.now())).lengthMs,
+    calendar: rule.calendar,
+    // An automatic threshold starts at its highest value, which is the one displayed.
+    threshold: rule.threshold,
+    // JSON leaves out the fields that are `undefined`.
+    excessMax: rule.excessMax,
+    lease: rule.lease,
+    grace: rule.grace,
+    strict: rule.strict,
+    spread: rule.spread,
+    algorithm: toConfiguredAlgorithm(rule.algorithm, rule.atOnce),
+    mode: rule.mode,
+    guarantee: explainBound(rule),
+    ...(rule.usage === true && { usage: true as const }),
+    onFailure: rule.onFailure,
+  }));
+}
