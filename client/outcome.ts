@@ -85,7 +85,7 @@ export type Outcome = Admitted | Denied | Failed;
 /** The result of a command that returns no data. */
 export type Done = { readonly kind: "done" } | Failed;
 
-/** The result of `settle`. `isFound` is false if the reservation was already settled or has expired. */
+/** The result of `settle`. `isFound` is false if the call changed nothing, for example because the reservation was already settled. */
 export type Settled = { readonly kind: "settled"; readonly isFound: boolean } | Failed;
 
 /** The key's quota after `topUp`, `setCount` or `refund`. */

@@ -15,6 +15,7 @@ export const ENTRIES = {
   "core-hono": "presets/core-hono.ts",
   "core-itty": "presets/core-itty.ts",
   adapters: "presets/adapters.ts",
+  llm: "presets/llm.ts",
   metrics: "plugins/metrics/index.ts",
   accuracy: "plugins/accuracy/index.ts",
   usage: "plugins/usage/index.ts",

@@ -6,13 +6,7 @@ import { startTimer } from "../platform/timer.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
 import { getBodyLength } from "./body-length.ts";
 import { mayBeForwardedCompressed, splitCompressed } from "./compressed-body.ts";
-
-export interface BodyObserver {
-  /** @param bytes valid only during the call */
-  read(bytes: Uint8Array): void;
-  /** @param isComplete false if the body was cut short, for example because the client disconnected */
-  end(isComplete: boolean): void;
-}
+import type { BodyObserver } from "./small-body.ts";
 
 export interface ObservationEvents {
   /** The body has ended or was cut short. */

@@ -30,6 +30,7 @@ import type { ResolvedConfig } from "./config.ts";
 import { type CountingOverrides, NEAR_LIMIT_HEADER } from "./limiter.ts";
 import { writeLog } from "./log.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
+import type { Renewal } from "./renewal.ts";
 import { WorkerRequestAttributes } from "./request-attributes.ts";
 import {
   buildBadUrlResponse,
@@ -102,6 +103,8 @@ export class RequestContext implements SettlingRequest {
    * that.
    */
   onHandlerEnd: (() => void) | undefined;
+  /** Set if a rule takes its cost from the response. It is only declared, so that other requests do not pay for the field. */
+  declare renewal: Renewal | undefined;
 
   constructor(
     request: Request,

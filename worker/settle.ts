@@ -24,8 +24,10 @@ import type { Rule } from "../shared/rules/rule.ts";
 import { type DurationMs, durationMs } from "../shared/time.ts";
 import { getBodyLength } from "./body-length.ts";
 import { writeLog } from "./log.ts";
-import { type BodyObserver, CLIENT_KNOWN_FOR, observeBody } from "./observe-body.ts";
+import { CLIENT_KNOWN_FOR, observeBody } from "./observe-body.ts";
+import { type Renewal, startRenewal } from "./renewal.ts";
 import type { RequestState } from "./request-state.ts";
+import type { BodyObserver } from "./small-body.ts";
 
 /**
  * The result of the application's `costAfter` callback. `rawValue` is the cost as text, the form in which
@@ -63,6 +65,7 @@ export interface AppCallbacks {
 export interface SettlingRequest extends RequestState {
   readonly callbacks: AppCallbacks | undefined;
   onHandlerEnd: (() => void) | undefined;
+  renewal?: Renewal | undefined;
   reportFault(error: unknown): void;
 }
 
@@ -94,6 +97,7 @@ export function trackReservations(requestContext: SettlingRequest): void {
   // Without this, a request whose client disconnects would be cancelled immediately, and its cost would never
   // be reported.
   requestContext.background.waitUntil(withTimeout(ended, RESPONSE_TIME_MAX));
+  requestContext.renewal = startRenewal(requestContext.decision.reservedCharges);
   const { signal } = requestContext.request;
   const onDisconnect = (): void => {
     if (markHandlerEnded(requestContext)) charge(requestContext, getCostOnDisconnect);
@@ -179,7 +183,9 @@ export function settleResponse(
   // A WebSocket cannot be observed, so it keeps its reservation for the maximum time.
   const isSettled =
     isWebSocket(response) || (requestContext.decision?.reservedCharges === undefined && !isAsync);
-  return isSettled ? response : settleAtEnd(requestContext, response, callbackCost);
+  if (!isSettled) return settleAtEnd(requestContext, response, callbackCost);
+  requestContext.renewal?.end();
+  return response;
 }
 
 /**
@@ -191,7 +197,7 @@ function settleAtEnd(
   response: Response,
   callbackCost: CallbackCost | undefined,
 ): Response | Promise<Response> {
-  const { request, background } = requestContext;
+  const { request, background, renewal } = requestContext;
   const type = response.headers.get("Content-Type");
   const readers = new Map(
     getCostSources(requestContext).flatMap((cost) =>
@@ -222,6 +228,7 @@ function settleAtEnd(
   const observers: BodyObserver[] = [
     ...readers.values(),
     ...(callbackCost === undefined ? [] : [callbackCost.body]),
+    ...(renewal === undefined ? [] : [renewal]),
   ];
   const observed = observeBody(response, response.body, observers, request.signal, {
     onEnd: onBodyEnd,
@@ -310,4 +317,5 @@ function charge(requestContext: SettlingRequest, getCharge: ChargeFunction): voi
   } catch (error) {
     requestContext.reportFault(error);
   }
+  if (requestContext.decision?.reservedCharges === undefined) requestContext.renewal?.end();
 }

@@ -24,6 +24,14 @@ export interface SmallBody {
   formData(): Promise<FormData | undefined>;
 }
 
+/** Receives a response body as it streams to the client. */
+export interface BodyObserver {
+  /** @param bytes valid only during the call */
+  read(bytes: Uint8Array): void;
+  /** @param isComplete false if the body was cut short, for example because the client disconnected */
+  end(isComplete: boolean): void;
+}
+
 type BodyBytes = Promise<Uint8Array<ArrayBuffer> | undefined>;
 
 const NO_BYTES: BodyBytes = Promise.resolve(undefined);
@@ -98,29 +106,42 @@ class BoundedByteBuffer {
   }
 }
 
+/** The key under which a response's `SmallBody` has its capture. `onecount/llm` reads bodies of any size through it. */
+export const CAPTURE: unique symbol = Symbol.for("onecount.capture");
+
 /**
  * Captures a response body as it streams to the client. The application's callback gets it once the stream
  * has ended.
  */
 export class ResponseBodyCapture {
-  readonly #buffer = new BoundedByteBuffer();
+  readonly buffer: BoundedByteBuffer = new BoundedByteBuffer();
+  /** Receive the chunks that arrive from now on. */
+  readonly observers: BodyObserver[] = [];
+  /** Set when the body has ended: false if it was cut short. */
+  isComplete: boolean | undefined;
   #resolve: (bytes: Uint8Array<ArrayBuffer> | undefined) => void = () => {};
   readonly #bytes: BodyBytes = new Promise((resolve) => {
     this.#resolve = resolve;
   });
   /** True if the callback has requested the body or may still do so. Otherwise nothing is buffered. */
   isWanted = false;
-  readonly body: SmallBody = createSmallBody(() => {
-    this.isWanted = true;
-    return this.#bytes;
-  });
+  readonly body: SmallBody = Object.assign(
+    createSmallBody(() => {
+      this.isWanted = true;
+      return this.#bytes;
+    }),
+    { [CAPTURE]: this },
+  );
 
   read(chunk: Uint8Array): void {
-    if (this.isWanted) this.#buffer.read(chunk);
+    if (this.isWanted) this.buffer.read(chunk);
+    for (const observer of this.observers) observer.read(chunk);
   }
 
   /** @param isComplete false if the body was cut short */
   end(isComplete: boolean): void {
-    this.#resolve(isComplete ? this.#buffer.contents : undefined);
+    this.isComplete = isComplete;
+    this.#resolve(isComplete ? this.buffer.contents : undefined);
+    for (const observer of this.observers) observer.end(isComplete);
   }
 }

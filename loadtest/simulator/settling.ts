@@ -87,7 +87,7 @@ function ofTurns(random: Random): Counted {
   for (let caller = 1; caller <= REQUESTS; caller += 1) {
     desk.acquire(caller, { cost: HELD });
     const { cost, afterMs } = drawSaid(random);
-    wanted += (afterMs[0] ?? HOLD_MS) >= HOLD_MS ? HELD : cost;
+    wanted += afterMs.length === 0 ? HELD : cost;
     for (const ms of afterMs) said.push({ atMs: desk.now + ms, caller, cost });
   }
   for (const { atMs, caller, cost } of said.toSorted((a, b) => a.atMs - b.atMs)) {

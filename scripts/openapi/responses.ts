@@ -265,7 +265,10 @@ export const RESPONSE_SCHEMAS = {
   LimitResult: v.union([DecisionResult, BatchResult]),
   ...{ DecisionResult, BatchResult, Decision, Quota, BatchItem, BatchError, CallError },
   SettleResult: defineObject<SettlementResult>({
-    found: describe(flag, "False if the reservation was already settled or has expired."),
+    found: describe(
+      flag,
+      "False if the call changed nothing, for example because the reservation was already settled.",
+    ),
   }),
   AdjustmentResult: v.object({
     decision: Decision,

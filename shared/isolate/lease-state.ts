@@ -37,6 +37,7 @@ import {
   SHORT_WAIT_MAX,
 } from "../protocol/messages.ts";
 import { getLeaseTtl, isLongWindow } from "../rules/lease-limits.ts";
+import { RESPONSE_TIME_MAX } from "../rules/response-cost.ts";
 import type { Rule } from "../rules/rule.ts";
 import { RecentSpending } from "../spending.ts";
 import type { DurationMs, EpochMs } from "../time.ts";
@@ -141,6 +142,8 @@ export class LeaseState {
   readonly #undecided = new Reservations();
   readonly #awaitingResponse = new Reservations();
   readonly #fallback = new Reservations();
+  /** Until this time, a long request may still settle in this record, even if its reservation has expired. */
+  #renewedUntil: EpochMs = NEVER;
   /**
    * True if the last lease request reported reservations. The owner then makes other requests wait for their
    * outcome.
@@ -454,6 +457,15 @@ export class LeaseState {
   }
 
   /**
+   * Called while a request is still running, so that its reservation is not charged in place of its real cost. A reservation that
+   * expires without a charge keeps its expiry, because its request no longer counts by then.
+   */
+  renew(reservation: Reservation, now: EpochMs): void {
+    this.#renewedUntil = after(now, RESPONSE_TIME_MAX);
+    if (reservation.onExpiry === "charge") reservation.until = this.#renewedUntil;
+  }
+
+  /**
    * Settles a reservation once its request is decided or has a response: `cost` is spent, and the rest is
    * released. If the reservation has expired, this adds only what was not charged on expiry. A repeated call
    * does nothing. Returns true if cost was spent and is not reported to the owner for now.
@@ -493,7 +505,7 @@ export class LeaseState {
 
   /** Returns true if this record has reservations, which would be lost with it. */
   hasReservations(now: EpochMs): boolean {
-    return this.#getReserved(now) + this.getFallbackReserved(now) > 0;
+    return this.#getReserved(now) + this.getFallbackReserved(now) > 0 || this.#renewedUntil > now;
   }
 
   /** Returns the reserved cost that may still be released. */

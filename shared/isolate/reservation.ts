@@ -3,8 +3,8 @@ import { type EpochMs, NEVER } from "../time.ts";
 
 export interface Reservation {
   readonly cost: number;
-  /** When the reservation expires. It needs an expiry because its request can end without notice. */
-  readonly until: EpochMs;
+  /** When the reservation expires. It needs an expiry because its request can end without notice. A renewal moves it later. */
+  until: EpochMs;
   /** Whether the cost is charged or released on expiry. */
   readonly onExpiry: "charge" | "free";
   /**

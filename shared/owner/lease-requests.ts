@@ -37,6 +37,7 @@ import { type Account, getIdempotencyExpiry, type PendingRequest } from "./accou
 import { getAlgorithm, splitIntoInstallments } from "./algorithms.ts";
 import { announceIfNeeded, buildLimitStatus, hasUnannouncedOvershoot } from "./announcements.ts";
 import { computeAutoBan } from "./auto-ban.ts";
+import { getLateSettlementEnd, rememberExpiredSlots } from "./expired-slots.ts";
 import {
   computeGrant,
   createQuotaProbe,
@@ -400,7 +401,9 @@ export function advanceAccount(account: Account, now: EpochMs): void {
 export function expireOverdue(account: Account, now: EpochMs): void {
   expireTemporaryLimits(account, now);
   const overdue = account.leases.queue.expire(now);
-  if (account.policy.atOnce !== true) for (const spending of overdue) chargeAccount(account, spending, now);
+  if (account.policy.atOnce === true) return;
+  for (const { at, cost } of overdue) chargeAccount(account, { at, cost }, now);
+  rememberExpiredSlots(account, overdue, now);
 }
 
 /**
@@ -480,5 +483,10 @@ export function getAccountExpiry(account: Account, now: EpochMs): EpochMs {
   const announcedUntil = later(announced.claimedUntil, commandedAt);
   const last = [countedUntil, heldUntil, bannedUntil, override?.until ?? NEVER, announcedUntil].reduce(later);
   const retainUntil = after(last, durationMs(2 * windowMs + 2 * CLOCK_SKEW_MAX));
-  return [retainUntil, account.autoBan?.forgottenAt ?? NEVER, getIdempotencyExpiry(account)].reduce(later);
+  return [
+    retainUntil,
+    account.autoBan?.forgottenAt ?? NEVER,
+    getIdempotencyExpiry(account),
+    getLateSettlementEnd(account),
+  ].reduce(later);
 }

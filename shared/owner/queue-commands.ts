@@ -9,6 +9,7 @@ import { getCapacity } from "../rules/capacity.ts";
 import { LIMIT_MAX } from "../rules/rule-schema.ts";
 import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
+import { reduceCharge, takeExpiredSlot } from "./expired-slots.ts";
 import { createQuotaProbe } from "./grant.ts";
 import { type AccountStep, advanceAccount, chargeAccount, servePending } from "./lease-requests.ts";
 import { getQuota } from "./quota.ts";
@@ -78,9 +79,19 @@ export function settleSlot(
   const held = Math.min(spent, slot?.cost ?? 0);
   if (held > 0) chargeAccount(account, { at: now, cost: held }, now);
   if (spent > held) chargeAccount(account, { at: now, cost: spent - held }, now, true);
+  const isCorrected = slot === undefined && cost !== undefined && settleLate(account, ticket, cost, now);
   const step = servePending(account, now);
   return {
-    step: { ...step, store: step.store || slot !== undefined },
-    slotResult: { state: isHeld ? "settled" : "none" },
+    step: { ...step, store: step.store || slot !== undefined || isCorrected },
+    slotResult: { state: isHeld || isCorrected ? "settled" : "none" },
   };
+}
+
+/** Corrects the charge of an expired reservation to `cost`. Returns false if the ticket is unknown or was settled before. */
+function settleLate(account: Account, ticket: string, cost: number, now: EpochMs): boolean {
+  const slot = takeExpiredSlot(account, ticket);
+  if (slot === undefined) return false;
+  if (cost > slot.cost) chargeAccount(account, { at: now, cost: cost - slot.cost }, now, true);
+  else reduceCharge(account, slot.at, slot.cost - cost);
+  return true;
 }

@@ -97,6 +97,8 @@ const rowSchema = v.object({
     ),
     [],
   ),
+  /** Reservations that were charged on expiry: ticket, cost, and time of the charge. */
+  expiredTurns: v.exactOptional(v.array(v.strictTuple([hex(16), positive, time])), []),
   warnedUntil: v.exactOptional(time, NEVER),
   foldedUntil: v.exactOptional(time, NEVER),
   forgivenUntil: v.exactOptional(time, NEVER),
@@ -130,6 +132,10 @@ export function encodeRow(
       ...(granted === undefined ? [] : [granted.at, granted.cost]),
     ]),
     turns: leases.queue.all.map(encodeQueueSlot),
+    expiredTurns:
+      leases.queue.expired.length > 0
+        ? leases.queue.expired.map(({ ticket, cost, at }) => [ticket, cost, at])
+        : undefined,
     foldedUntil: leases.foldedUntil > now ? leases.foldedUntil : undefined,
     forgivenUntil: forgivenUntil || undefined,
     warnedUntil: account.warnedUntil || undefined,
@@ -146,8 +152,18 @@ export function decodeRow(bytes: unknown): Account | undefined {
   const row = decode(rowSchema, bytes);
   if (!row.ok) return undefined;
   // The other fields have the same names and shapes in an account.
-  const { epoch, penaltyUntil, penalty, meter, slots, shares, turns, foldedUntil, ...commonFields } =
-    row.value;
+  const {
+    epoch,
+    penaltyUntil,
+    penalty,
+    meter,
+    slots,
+    shares,
+    turns,
+    expiredTurns,
+    foldedUntil,
+    ...commonFields
+  } = row.value;
   const { key, policy } = commonFields;
   const account: Account = Object.assign(new Account({ rule: policy, key, epochSeen: epoch }), commonFields);
   account.bannedUntil = penaltyUntil;
@@ -162,6 +178,7 @@ export function decodeRow(bytes: unknown): Account | undefined {
   account.leases.foldedUntil = slots === undefined ? getLegacyReportExpiry(meter, policy) : foldedUntil;
   for (const tuple of shares) account.leases.all.set(tuple[0], decodeLeaseRecord(tuple, policy));
   account.leases.queue.all = turns.map(decodeQueueSlot);
+  account.leases.queue.expired = expiredTurns.map(([ticket, cost, at]) => ({ ticket, cost, at }));
   return account;
 }
 

@@ -3,7 +3,7 @@
  * order of the requests. A granted slot reserves quota until the caller settles it:
  *
  *     requested ──no quota──▶ waiting (FIFO) ──quota──▶ reserved ──settled──▶ charged from that time
- *         └────────────────────quota────────────────────▲   └──not settled──▶ charged when it expires
+ *         └────────────────────quota────────────────────▲   └──not settled──▶ charged when it expires (`expired-slots.ts`)
  *
  * A reservation counts for as long as it is held, and the charge counts from the time of settlement. So an
  * upstream service that counts calls on arrival never sees more than the limit.
@@ -51,6 +51,14 @@ export interface QueueSlot {
   limit?: StatedLimit | undefined;
 }
 
+/** A reservation that was not settled in time. */
+export interface ExpiredSlot {
+  readonly ticket: string;
+  readonly cost: number;
+  /** When the reservation expired, which is also the time of its charge. */
+  readonly at: EpochMs;
+}
+
 /** The result of one pass over the queue. */
 export interface GrantedSlots {
   /** The tickets of the newly reserved slots. */
@@ -72,6 +80,8 @@ export interface QuotaProbe {
 export class SlotQueue {
   /** All slots, in the order of their requests. */
   all: QueueSlot[] = [];
+  /** Reservations that were charged in full on expiry, and that a late settlement can still correct. Oldest first. */
+  expired: readonly ExpiredSlot[] = [];
   /** When to check the queue again if no call arrives, or NEVER. */
   wakeAt: EpochMs = NEVER;
 
@@ -148,17 +158,18 @@ export class SlotQueue {
 
   /** Drops all reservations without a charge. Waiting callers keep their positions. */
   clearReservations(): void {
+    this.expired = [];
     this.all = this.all.filter(isWaiting);
   }
 
   /** Removes expired slots. Returns the reservations that were never settled, which must be charged. */
-  expire(now: EpochMs): readonly Spending[] {
+  expire(now: EpochMs): readonly ExpiredSlot[] {
     for (const slot of this.all) if (slot.presentUntil === NEVER) slot.presentUntil = after(now, POLL_GRACE);
     const expired = this.all.filter((slot) => getSlotExpiry(slot) <= now);
     if (expired.length > 0) this.all = this.all.filter((slot) => !expired.includes(slot));
     return expired
       .filter(({ isNotified }) => isNotified)
-      .map((slot) => ({ at: getReservationExpiry(slot), cost: slot.cost }));
+      .map((slot) => ({ ticket: slot.ticket, at: getReservationExpiry(slot), cost: slot.cost }));
   }
 
   /** Grants slots in queue order, for as long as each fits under its own limit. */

@@ -12,8 +12,8 @@ import type { ResponseCondition, ResponseCost, Rule } from "./rule-types.ts";
 export type { ResponseCondition, ResponseCost } from "./rule-types.ts";
 
 /**
- * The longest time that a response may take. Cloudflare gives up on an origin after 100 s. If the isolate is
- * evicted before the response arrives, the response is never reported, and the reserved cost counts as spent.
+ * The lifetime of a request's reservation. Cloudflare gives up on an origin after 100 s. A request whose cost comes from its response
+ * renews the reservation while it runs. If the request is cancelled or its isolate is evicted, the reserved cost counts as spent.
  */
 export const RESPONSE_TIME_MAX: DurationMs = durationMs(120_000);
 

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, expect, it } from "vitest";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
+import { STREAMS } from "../llm-streams.ts";
 import { startWorkers } from "./workers.ts";
 
 /** The site, the model and Turnstile's server in one: the Workers can reach nothing else. */
@@ -17,6 +18,12 @@ const outside = createServer(async (request, response) => {
   const success = sent === "secret=of-turnstile&response=solved";
   if (searchParams.has("hold")) await new Promise((release) => outside.emit("held", release));
   if (searchParams.has("retry")) response.setHeader("Retry-After", `${searchParams.get("retry")}`);
+  const stream = STREAMS.find(({ name }) => name === searchParams.get("stream"));
+  if (stream !== undefined) {
+    response.setHeader("Content-Type", "text/event-stream");
+    for (const event of stream.events) response.write(event);
+    return void response.end();
+  }
   response.statusCode = Number(searchParams.get("status") ?? 200);
   response.end(JSON.stringify(pathname.endsWith("siteverify") ? { success } : { usage, sent }));
 }).listen(0, "127.0.0.1");
@@ -66,6 +73,7 @@ const urls = await startWorkers(
     alias: {
       onecount: join(ROOT, ENTRIES.index),
       "onecount/core": join(ROOT, ENTRIES.core),
+      "onecount/llm": join(ROOT, ENTRIES.llm),
       "onecount/hono": join(ROOT, ENTRIES.hono),
     },
     onOutput: (line) => logged.push(line),
@@ -142,6 +150,23 @@ it("$10 pay for answers of 30 cents while 50 are left to hold, and errors are fr
     expect((await ask("dollars/?status=500", { headers })).status).toBe(500);
   expect(await passing(40, "dollars/", { headers })).toBe(32);
   expect((await ask("dollars/")).status).toBe(403);
+});
+
+it.each(STREAMS)("the recipes charge what a stream reports: $name", async ({ name, events, usage }) => {
+  const headers = { Authorization: `Bearer ${name}` };
+  // In hundredths of a cent, with the recipe's prices.
+  const { inputTokens, cacheReadTokens: read, cacheWriteTokens: written, outputTokens } = usage;
+  const cost = Math.ceil(
+    ((inputTokens - read - written) * 3 + read * 0.3 + written * 3.75 + outputTokens * 15) / 100,
+  );
+  for (let request = 0; request < 20; request += 1)
+    expect((await ask(`dollars/?stream=${name}`, { headers })).body).toBe(events.join(""));
+  const getQuota = async () => (await ask("dollars/?status=500", { headers })).headers.get("RateLimit");
+  await expect.poll(getQuota, { timeout: 20_000 }).toContain(`r=${100_000 - 20 * cost};`);
+
+  expect((await ask(`streams/?stream=${name}`, { headers })).body).toBe(events.join(""));
+  const getRemaining = async () => (await ask("streams/quota", { headers })).body;
+  await expect.poll(getRemaining, { timeout: 20_000 }).toBe(`${100_000 - usage.totalTokens}`);
 });
 
 it("a browser over the limit solves a challenge, and has a quota of its own", async () => {

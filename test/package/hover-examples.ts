@@ -16,6 +16,7 @@ const CONTEXT = `
   export { api, apiObjects } from "onecount/api";
   export { createKeyOwner } from "onecount/core";
   export { dashboard, dashboardObjects } from "onecount/dashboard";
+  export { readTokenUsage, trackTokenUsage } from "onecount/llm";
   export { metrics, metricsObjects } from "onecount/metrics";
   export { usage, usageObjects } from "onecount/usage";
 
@@ -34,6 +35,8 @@ const CONTEXT = `
   export declare const password: string;
   export declare const prompt: string;
   export declare const tokens: number;
+  export declare const request: Request;
+  export declare const ctx: ExecutionContext;
   export declare const response: Response;
   export declare const reservation: Reservation;
   export declare const message: Message<{ receipt: string }>;

@@ -163,7 +163,7 @@ export class Operations {
     await this.send(request.rule, this.#resolveKey(request), action).catch(() => undefined);
   }
 
-  /** Settles a reservation. Returns false if it was already settled or has expired. */
+  /** Settles a reservation, or corrects the charge of an expired one. Returns false if nothing changed. */
   async settle(receipt: string, cost: number | undefined): Promise<boolean> {
     const [version = "", hash = "", ticket = ""] = receipt.split(".");
     if (ticket === NO_RESERVATION_TICKET) return true;

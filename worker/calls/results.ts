@@ -68,7 +68,7 @@ export interface AdjustmentDecision extends LimitDecision {
 /** The result of `settle`. */
 export interface SettlementResult {
   /**
-   * False if the reservation was already settled or has expired. An expired reservation is charged in full.
+   * False if the call changed nothing, for example because the reservation was already settled.
    */
   readonly found: boolean;
 }

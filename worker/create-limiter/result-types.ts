@@ -55,15 +55,15 @@ export interface LimitReservation<Name extends string = string> extends LimitRes
   /** Identifies the reservation, so that another request can pass it to `limiter.settle`. It is `undefined` if `success` is false. */
   readonly receipt: string | undefined;
   /**
-   * Charges the actual cost, which may be more or less than was reserved. The default is the reserved cost. Resolves to false if the
-   * reservation was already settled or has expired.
+   * Charges the actual cost, which may be more or less than was reserved. The default is the reserved cost. After `hold` has passed,
+   * a cost still corrects the charge. Resolves to false if nothing changes, for example because the reservation was already settled.
    *
    * @example
    * await reservation.settle(completion.usage.total_tokens);
    */
   readonly settle: (cost?: number) => Promise<boolean>;
   /**
-   * Releases the reservation and charges nothing. Resolves to false if it was already settled or has expired.
+   * Releases the reservation and charges nothing. Resolves to false if it was already settled.
    *
    * @example
    * if (!response.ok) await reservation.cancel();

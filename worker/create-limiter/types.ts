@@ -148,7 +148,7 @@ export interface BlockOptions extends WindowOption {
 export interface ReserveOptions<Plan = AnyPlan> extends CountOptions<Plan>, WindowOption {
   /** How long to wait for quota in a first-come, first-served queue, as a duration or in seconds. The default is 0, the maximum 15 minutes. */
   readonly wait?: Duration | number | undefined;
-  /** After this time an unsettled reservation is charged in full. The default is 2 minutes, the maximum 1 hour. */
+  /** After this time an unsettled reservation is charged in full, until `settle` corrects that. The default is 2 minutes, the maximum 1 hour. */
   readonly hold?: Duration | number | undefined;
 }
 
@@ -302,7 +302,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
 
   /**
    * Settles a reservation by its receipt, for example in a later request. The default cost is the reserved one. Resolves to false if
-   * the reservation was already settled or has expired.
+   * nothing changes, for example because the reservation was already settled.
    *
    * @example
    * await limiter.settle(message.body.receipt, tokens);

@@ -1,6 +1,9 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { LeaseState } from "../../../shared/isolate/lease-state.ts";
+import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
 import { type Reservation, Reservations } from "../../../shared/isolate/reservation.ts";
+import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { epochMs } from "../../../shared/time.ts";
 
 const createReservation = (cost: number, until: number): Reservation => ({
@@ -33,4 +36,14 @@ it("exactly the reservations that are neither released nor due are counted", () 
     }
   });
   fc.assert(property, { seed: 1 });
+});
+
+it("a renewal keeps the client's record, so that a request that outlasts its window can still be charged", () => {
+  const [rule] = parseRules([{ name: "tokens", limit: 100, window: "10s" }]).rules as [Rule];
+  const lease = new LeaseState(new LocalLimits(rule));
+  const reservation = lease.reserveUntilResponse(5, epochMs(11_000), "free");
+  lease.renew(reservation, epochMs(6_000));
+  expect(lease.getUsedOrReserved(epochMs(11_000))).toBe(0);
+  expect(lease.hasReservations(epochMs(125_999))).toBe(true);
+  expect(lease.hasReservations(epochMs(126_000))).toBe(false);
 });

@@ -1,0 +1,35 @@
+/**
+ * Gives each API key 100,000 tokens of a language model per day, with `reserve` instead of a middleware. The model may respond with JSON
+ * or with a stream, in the format of OpenAI or Anthropic. Your origin must reject unknown API keys, and must not use more than
+ * MAX_TOKENS for one request.
+ */
+import { createLimiter } from "onecount";
+import { trackTokenUsage } from "onecount/llm";
+
+export { KeyOwner } from "onecount";
+
+/** Each request reserves this much. It is charged in full if the response reports no usage. */
+const MAX_TOKENS = 8_000;
+
+const limiter = createLimiter({ rules: { tokens: { limit: 100_000, window: "day" } } });
+
+export default {
+  async fetch(request, _env, ctx) {
+    const apiKey = request.headers.get("Authorization");
+    if (apiKey === null) return new Response("Missing API key", { status: 401 });
+    if (new URL(request.url).pathname === "/quota")
+      return Response.json((await limiter.peek("tokens", apiKey)).remaining);
+
+    const reservation = await limiter.reserve("tokens", apiKey, { cost: MAX_TOKENS });
+    if (!reservation.success) return new Response("Token budget exceeded", { status: 429 });
+
+    const upstream = await fetch(request).catch(() => new Response("Bad gateway", { status: 502 }));
+    if (!upstream.ok) {
+      ctx.waitUntil(reservation.cancel());
+      return upstream;
+    }
+    const { response, usage } = await trackTokenUsage(upstream);
+    ctx.waitUntil(usage.then((reported) => reservation.settle(reported?.totalTokens)));
+    return response;
+  },
+} satisfies ExportedHandler;
