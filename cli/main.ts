@@ -15,7 +15,7 @@ Commands:
 
 Commands for a running Worker:
   inspect        Show a client's counter, ban and override
-  list           List the clients that are counted globally, or the rules
+  list           List bans, overrides, rules, or the clients that are counted globally
   block          Ban a client
   unblock        Lift a client's ban
   reset          Reset a client's counter
@@ -23,6 +23,9 @@ Commands for a running Worker:
   top-up         Add quota for a client until its period ends
   set-count      Set a client's counter
   refund         Give quota back to a client
+  export         Print all bans and overrides as JSON
+  import         Set the bans and overrides in a file
+  prune          Delete the bans and overrides that no longer apply
   change         Change a rule for a time, without a deploy
   usage          Report what clients have used
 

@@ -3,7 +3,17 @@
  * any runtime with `fetch`.
  */
 
+import type { ImportRequest } from "../shared/protocol/list-entries.ts";
 import { type Fetch, sendRequest } from "./http.ts";
+import {
+  type Blocks,
+  buildListPath,
+  type Imported,
+  importInBatches,
+  type ListRequest,
+  type Overrides,
+  parsePage,
+} from "./lists.ts";
 import type { Adjusted, Denied, Done, Failed, Outcome, Settled, Turn, Usage } from "./outcome.ts";
 import {
   parseAdjusted,
@@ -14,7 +24,16 @@ import {
   parseUsage,
 } from "./responses.ts";
 
+export type {
+  BlockEntry,
+  ImportedBlock,
+  ImportedOverride,
+  ImportFailure,
+  ImportRequest,
+  OverrideEntry,
+} from "../shared/protocol/list-entries.ts";
 export type { Fetch } from "./http.ts";
+export type { Blocks, Imported, ListRequest, Overrides } from "./lists.ts";
 export {
   type Adjusted,
   type Admitted,
@@ -121,6 +140,20 @@ export interface RuleChange {
    */
   readonly confirm?: boolean | number | undefined;
 }
+
+/** The options of a call that sets or removes a ban or an override. */
+export interface EntryOptions {
+  /** Your name. It appears in the log and in the lists. */
+  readonly who?: string | undefined;
+  /** With `"hash"`, the key is the `hash` of a list entry. */
+  readonly by?: "hash" | undefined;
+}
+
+/** A hub may take 5 s to reply. */
+const LIST_EXTRA_MS = 5_000;
+
+/** An import calls up to 900 owners, 20 at a time. */
+const IMPORT_EXTRA_MS = 120_000;
 
 /** A rule change calls hubs up to four times, and waits up to 5 s each time. */
 const RULE_CHANGE_EXTRA_MS = 20_000;
@@ -249,14 +282,59 @@ export class RateLimiterClient {
     return this.#command("/v1/reset", { rule, key }, SYNC_EXTRA_MS);
   }
 
-  /** Bans a key for this many seconds, regardless of its counter. */
-  async block(rule: string, key: string, seconds: number): Promise<Done> {
-    return this.#command("/v1/block", { rule, key, seconds });
+  /** Bans a key for this many seconds or `"forever"`, regardless of its counter. */
+  async block(
+    rule: string,
+    key: string,
+    seconds: number | "forever",
+    { who, by }: EntryOptions = {},
+  ): Promise<Done> {
+    return this.#command("/v1/block", { rule, key, seconds, who, by });
   }
 
   /** Lifts any block or ban on a key, and resets its counter. */
-  async unblock(rule: string, key: string): Promise<Done> {
-    return this.#command("/v1/unblock", { rule, key }, SYNC_EXTRA_MS);
+  async unblock(rule: string, key: string, { who, by }: EntryOptions = {}): Promise<Done> {
+    return this.#command("/v1/unblock", { rule, key, who, by }, SYNC_EXTRA_MS);
+  }
+
+  /** Gives a key its own limit for this many seconds, or `"forever"`. */
+  async override(
+    rule: string,
+    key: string,
+    limit: number,
+    seconds: number | "forever",
+    { who, by }: EntryOptions = {},
+  ): Promise<Done> {
+    return this.#command("/v1/override", { rule, key, limit, seconds, who, by }, SYNC_EXTRA_MS);
+  }
+
+  /** Removes a key's override, if it has one. */
+  async removeOverride(rule: string, key: string, { who, by }: EntryOptions = {}): Promise<Done> {
+    return this.#command("/v1/override", { rule, key, limit: null, who, by }, SYNC_EXTRA_MS);
+  }
+
+  /** Returns a page of the manual bans that are in force. */
+  async listBlocks(request: ListRequest = {}): Promise<Blocks> {
+    return parsePage<Blocks>(
+      "blocks",
+      await this.#send(buildListPath("blocks", request), undefined, LIST_EXTRA_MS),
+    );
+  }
+
+  /** Returns a page of the overrides that are in force. */
+  async listOverrides(request: ListRequest = {}): Promise<Overrides> {
+    return parsePage<Overrides>(
+      "overrides",
+      await this.#send(buildListPath("overrides", request), undefined, LIST_EXTRA_MS),
+    );
+  }
+
+  /**
+   * Sets any number of bans and overrides, such as the entries of another deployment. A bad entry is reported in `failed`, and does not
+   * stop the others. The call is safe to repeat.
+   */
+  async importEntries(request: ImportRequest): Promise<Imported> {
+    return importInBatches(request, (body) => this.#send("/v1/import", body, IMPORT_EXTRA_MS));
   }
 
   /** Temporarily changes a rule for all clients. Counters are kept. */
@@ -285,13 +363,17 @@ export class RateLimiterClient {
   }
 
   /** The key always goes in the body. URLs end up in logs, and a key may be a session ID or a token. */
-  #send(path: string, body: object, extraMs = 0): Promise<{ kind: "answer"; json: unknown } | Failed> {
+  #send(
+    path: string,
+    body: object | undefined,
+    extraMs = 0,
+  ): Promise<{ kind: "answer"; json: unknown } | Failed> {
     return sendRequest({
       fetch: this.#fetch,
       url: this.#base + path,
       token: this.#token,
       timeoutMs: this.#timeoutMs + extraMs,
-      method: "POST",
+      method: body === undefined ? "GET" : "POST",
       body,
     });
   }

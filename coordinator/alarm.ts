@@ -7,6 +7,8 @@ const CLEANUP_INTERVAL: DurationMs = durationMs(86_400_000);
 export class Alarm {
   readonly #storage: DurableObjectStorage;
   #isSet = false;
+  /** The alarm is known to fire by this time. */
+  #firesBy = Number.POSITIVE_INFINITY;
 
   constructor(storage: DurableObjectStorage) {
     this.#storage = storage;
@@ -26,7 +28,10 @@ export class Alarm {
 
   /** Makes the alarm fire at `time` at the latest. */
   async advanceTo(time: EpochMs): Promise<void> {
-    await this.#storage.setAlarm(Math.min(time, (await this.#storage.getAlarm()) ?? time));
+    if (time >= this.#firesBy) return;
+    this.#firesBy = time;
+    const current = await this.#storage.getAlarm();
+    if (current === null || current > time) await this.#storage.setAlarm(time);
   }
 
   /** Schedules the next scan for expired data, unless an alarm is set. */
@@ -36,5 +41,6 @@ export class Alarm {
 
   onFired(): void {
     this.#isSet = false;
+    this.#firesBy = Number.POSITIVE_INFINITY;
   }
 }

@@ -28,6 +28,7 @@ function isMissing({ plugins }: ObjectRoles, name: ObjectPluginName): boolean {
 
 export const HUB_METHODS: MethodTable<RegionHubMethods> = {
   announce: (roles, frame) => roles.hub.announce(frame),
+  listEntries: (roles, query) => roles.hub.listEntries(query),
   ruleChanges: (roles, changes) => roles.hub.ruleChanges(changes),
   sighted: (roles, frame, isForwarded) => roles.hub.sighted(frame, isForwarded),
   forget: async (roles, hashes) => roles.hub.forget(hashes),

@@ -9,9 +9,10 @@
  *
  * Isolates also send reports and usage over their WebSockets.
  *
- * Rule changes and manual bans are stored. The rest of the feed is lost in a restart. Those announcements
+ * Rule changes, manual bans and overrides are stored. The rest of the feed is lost in a restart. Those announcements
  * would expire anyway, and until then the owners reject the affected clients.
  */
+
 import type { HubCoreMethods } from "../platform/object-methods.ts";
 import { startTimer } from "../platform/timer.ts";
 import { ChangeSync } from "../shared/hub/change-sync.ts";
@@ -19,13 +20,15 @@ import { Feed, type HubFrame } from "../shared/hub/feed.ts";
 import { REGIONS } from "../shared/places/region.ts";
 import { decodeAnnouncements, retainAnnouncement } from "../shared/protocol/announcements.ts";
 import type { AttributedRuleChange } from "../shared/protocol/dashboard-stream.ts";
+import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
 import { LEASE_SCHEMA } from "../shared/protocol/schema.ts";
 import { type SpreadClaim, SpreadDetector } from "../shared/spread/hub.ts";
 import { decodeSpreadSamples, encodeSpreadSamples } from "../shared/spread/samples.ts";
 import { type EpochMs, epochMs } from "../shared/time.ts";
-import { BlockStore } from "./block-store.ts";
+import { BLOCKS_STORED_MAX, BlockStore } from "./block-store.ts";
 import { ChangeStore } from "./change-store.ts";
 import { HubLeaseClient } from "./lease-client.ts";
+import { ListStore } from "./list-store.ts";
 import { buildEmptyReceipt, hasPluginData } from "./missing-plugins.ts";
 import { getObjectName, requireName, storeName } from "./object-name.ts";
 import type { HubExtension, HubHost, HubObserver, ObjectHost, ObjectPluginName } from "./plugin.ts";
@@ -49,6 +52,7 @@ export class HubRole implements HubCoreMethods {
   readonly #extensions = new Map<HubExtensionFactory, HubExtension>();
   readonly #feed = new Feed(crypto.randomUUID());
   readonly #blocks: BlockStore;
+  readonly #lists: ListStore;
   readonly #changes: ChangeStore;
   readonly #changeSync = new ChangeSync();
   readonly #spread: SpreadDetector;
@@ -60,7 +64,12 @@ export class HubRole implements HubCoreMethods {
     const objectName = getObjectName(host);
     const region = REGIONS.find((name) => name === objectName) ?? REGIONS[0];
     this.#plugins = plugins;
-    this.#blocks = new BlockStore(ctx.storage, this.#feed, epochMs(Date.now()));
+    const now = epochMs(Date.now());
+    this.#blocks = new BlockStore(ctx.storage, this.#feed, now);
+    this.#lists = new ListStore(ctx.storage, now);
+    // Version 0.1.0 stored its bans only in the block store.
+    for (const ban of this.#feed.listActive(BLOCKS_STORED_MAX, now))
+      if (!this.#lists.has(ban.key)) this.#lists.record(ban, now);
     this.#changes = new ChangeStore(ctx.storage);
     this.#spread = new SpreadDetector(region, ctx.storage.kv.get(FOUND_ROW));
     this.#owners = new HubLeaseClient(env);
@@ -122,13 +131,18 @@ export class HubRole implements HubCoreMethods {
     const announcements = decoded.value.map((announcement) => retainAnnouncement(announcement, now));
     const delayMs = this.#feed.enqueue(announcements, now);
     if (delayMs !== undefined) startTimer(() => this.#flush(), delayMs);
-    if (this.#blocks.record(announcements, now)) this.#onStored(now);
+    const listed = announcements.filter((item) => this.#feed.isNewest(item) && this.#lists.record(item, now));
+    if (this.#blocks.record(announcements, now) || listed.length > 0) this.#onStored(now);
     this.#notify((observer) => observer.onAnnouncements?.(announcements, now));
     return LEASE_SCHEMA;
   }
 
+  listEntries(query: ListQuery): readonly StoredEntry[] {
+    return this.#lists.readPage(query, epochMs(Date.now()));
+  }
+
   /**
-   * Schedules the expiry of a stored ban or rule change. The name is stored for a rollback: without it, the
+   * Schedules the expiry of a stored ban, override or rule change. The name is stored for a rollback: without it, the
    * alarm of an older release would take this hub for an empty owner, and delete its rows.
    */
   #onStored(now: EpochMs): void {
@@ -152,6 +166,7 @@ export class HubRole implements HubCoreMethods {
     const now = epochMs(Date.now());
     const hasData = [
       this.#blocks.deleteExpired(now),
+      this.#lists.deleteExpired(now),
       this.#changes.merge([], now).length > 0,
       ...this.#listExtensions().map((extension) => extension.deleteExpired?.(now)),
     ].includes(true);
@@ -230,7 +245,7 @@ export class HubRole implements HubCoreMethods {
    * Accepts two kinds of WebSocket:
    *
    * - `GET /live` is for a dashboard.
-   * - `GET /watch?feed=ID&number=N&schema=S&source=ID` is for an isolate. The isolate receives the frames that
+   * - `GET /watch?feed=ID&number=N&schema=S&source=ID&listed=ID` is for an isolate. The isolate receives the frames that
    *   it missed since frame N, and all later frames. An isolate that cannot read the current schema is refused.
    */
   acceptSocket({ pathname, searchParams: query }: URL): Response {
@@ -244,10 +259,12 @@ export class HubRole implements HubCoreMethods {
     this.#host.ctx.acceptWebSocket(server, [WATCH_TAG]);
     const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
-    const missed = this.#changes.attachToFirstFrame(
-      this.#feed.catchUp(query.get("feed") ?? "", cursor, now),
-      now,
-    );
+    // An isolate of version 0.1.0 cannot use the tags, and does not ask for them.
+    const listId = query.get("listed");
+    const listed = listId === null ? undefined : this.#lists.getTags(listId, now);
+    const missed = this.#changes
+      .attachToFirstFrame(this.#feed.catchUp(query.get("feed") ?? "", cursor, now), now)
+      .map((frame, index) => (index === 0 && listed !== undefined ? { ...frame, listed } : frame));
     this.#syncChanges(now);
     const notice = this.#getWatchNotice();
     sendFrames([server], notice === undefined ? missed : [...missed, notice]);

@@ -3,5 +3,9 @@ export interface Kv {
   get(name: string): unknown;
   put(name: string, value: unknown): void;
   delete(name: string): boolean;
-  list<T>(options: { readonly prefix: string }): Iterable<readonly [name: string, value: T]>;
+  list<T>(options: {
+    readonly prefix: string;
+    readonly startAfter?: string;
+    readonly limit?: number;
+  }): Iterable<readonly [name: string, value: T]>;
 }

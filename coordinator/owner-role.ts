@@ -37,6 +37,7 @@ import type { Alarm } from "./alarm.ts";
 import { Announcer } from "./announcer.ts";
 import { Batcher } from "./batcher.ts";
 import { Journal } from "./journal.ts";
+import { addRetry, runRetries } from "./list-retries.ts";
 import type { ObjectHost, ObjectPluginName, OwnerObserver } from "./plugin.ts";
 import type { ObjectPluginSet } from "./plugin-set.ts";
 import { WARNING_PREFIX, WarningSender } from "./warnings.ts";
@@ -70,6 +71,18 @@ const CLOCK_WAIT_MAX: DurationMs = durationMs(1_000);
 async function waitForClock(time: EpochMs = NEVER): Promise<void> {
   const lagMs = time - Date.now();
   if (lagMs > 0) await sleep(Math.min(lagMs, CLOCK_WAIT_MAX));
+}
+
+/**
+ * Waits until isolates have received announcements. Returns false if a hub was not reached in time, in which
+ * case delivery may take longer.
+ */
+async function waitForDelivery(sent: Promise<boolean>): Promise<boolean> {
+  const delivered = sent.then(async (reachedAllHubs) => {
+    await sleep(DELIVERY_DELAY);
+    return reachedAllHubs;
+  });
+  return (await withTimeout(delivered, SURVEY_TIMEOUT)) ?? false;
 }
 
 type SurveyTarget = Pick<Command, "rule" | "key">;
@@ -153,14 +166,25 @@ export class OwnerRole implements OwnerMethods {
     if (this.#accounts.needsSurvey(command.value, epochMs(Date.now())))
       await this.#surveys.add([command.value]);
     const now = epochMs(Date.now());
-    const { announcements, ...effects } = this.#accounts.executeCommand(command.value, now);
+    const effects = this.#accounts.executeCommand(command.value, now);
     const { reply } = effects;
-    const { action } = command.value;
+    const { action, returnsNews } = command.value;
+    const setsEntry =
+      "result" in reply && (action.kind === "block" || (action.kind === "override" && !action.byCode));
+    // A command that changes nothing is announced too, so that repeating it repairs the hubs' lists.
+    const announcements =
+      setsEntry && effects.announcements.length === 0
+        ? [this.#accounts.buildSurvey(command.value, now)]
+        : effects.announcements;
     if (action.kind === "reset" && action.forget)
       this.#ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command.value));
-    const awaitsDelivery = announcements.length > 0 && action.kind !== "block";
-    await this.#applyEffects({ ...effects, announcements: awaitsDelivery ? [] : announcements }, now);
-    const isDelivered = !awaitsDelivery || (await this.#announceAndWait(announcements));
+    await this.#applyEffects({ ...effects, announcements: [] }, now);
+    if (returnsNews && setsEntry)
+      return encodeCommandReply({ ...reply, news: announcements }, command.schema);
+    const sent =
+      announcements.length > 0 &&
+      this.#announceCommand(announcements, setsEntry || isReleaseAction(action) ? command.value : undefined);
+    const isDelivered = !sent || action.kind === "block" || (await waitForDelivery(sent));
     if ("error" in reply || !isReleaseAction(action)) return encodeCommandReply(reply, command.schema);
     // An isolate that missed the announcement stops trusting its cached block after this time.
     const everywhereBy = isDelivered ? epochMs(Date.now()) : after(now, BLOCK_TTL);
@@ -194,17 +218,20 @@ export class OwnerRole implements OwnerMethods {
   }
 
   /**
-   * Sends announcements and waits until isolates have received them. Returns false if a hub was not reached
-   * in time, in which case delivery may take longer.
+   * Sends a command's announcements. Resolves to false if a hub missed them.
+   * @param listed the client, if the command may have changed the lists. Its announcement is then repeated later.
    */
-  async #announceAndWait(announcements: readonly Announcement[]): Promise<boolean> {
-    const sent = this.#announcer.announce(announcements);
-    this.#ctx.waitUntil(sent);
-    const delivered = sent.then(async (reachedAllHubs) => {
-      await sleep(DELIVERY_DELAY);
+  #announceCommand(
+    announcements: readonly Announcement[],
+    listed: SurveyTarget | undefined,
+  ): Promise<boolean> {
+    const sent = this.#announcer.announce(announcements).then(async (reachedAllHubs) => {
+      if (!reachedAllHubs && listed !== undefined)
+        await this.#alarm.advanceTo(addRetry(this.#ctx.storage.kv, listed, epochMs(Date.now())));
       return reachedAllHubs;
     });
-    return (await withTimeout(delivered, SURVEY_TIMEOUT)) ?? false;
+    this.#ctx.waitUntil(sent);
+    return sent;
   }
 
   /**
@@ -223,8 +250,8 @@ export class OwnerRole implements OwnerMethods {
     }
     for (const ticket of grantedTickets) this.#slotWaiters.get(ticket)?.();
     this.#scheduleServe();
-    if (alarmAt !== undefined) await this.#alarm.ensure(alarmAt);
-    // The existing alarm may be weeks away.
+    // The existing alarm may be months away, for example because of a permanent ban.
+    if (alarmAt !== undefined) await this.#alarm.advanceTo(alarmAt);
     if (retryAt !== undefined) await this.#alarm.advanceTo(retryAt);
     if (announcements.length > 0) this.#ctx.waitUntil(this.#announcer.announce(announcements));
     for (const change of changes) this.#publishEvent(change, now);
@@ -261,13 +288,18 @@ export class OwnerRole implements OwnerMethods {
    * reports.
    */
   async #survey(clients: readonly SurveyTarget[]): Promise<void> {
+    this.#ctx.waitUntil(this.#announceSurveys(clients));
+    await sleep(SURVEY_TIMEOUT);
+  }
+
+  /** A survey states the whole account. Resolves to false if a hub missed it. */
+  #announceSurveys(clients: readonly SurveyTarget[]): Promise<boolean> {
+    for (const name of this.#accounts.findUnloaded(clients)) this.#load(name);
     const now = epochMs(Date.now());
     const uniqueClients = new Map(clients.map((client) => [getAccountName(client), client]));
-    const announcements = Array.from(uniqueClients.values(), (client) =>
-      this.#accounts.buildSurvey(client, now),
+    return this.#announcer.announce(
+      Array.from(uniqueClients.values(), (client) => this.#accounts.buildSurvey(client, now)),
     );
-    this.#ctx.waitUntil(this.#announcer.announce(announcements));
-    await sleep(SURVEY_TIMEOUT);
   }
 
   /** All accounts in memory and storage, for display. */
@@ -282,15 +314,20 @@ export class OwnerRole implements OwnerMethods {
 
   /** Scans all rows and deletes expired ones. The storage of an idle object ends up empty. */
   async handleAlarm(): Promise<void> {
+    const announceAt = await runRetries(this.#ctx.storage.kv, (clients) => this.#announceSurveys(clients));
+    // The rows stay until then. A hub would take the announcement of a deleted account for an outdated one.
+    const times = [announceAt ?? this.#deleteExpired(), this.#warnings.retryDue(epochMs(Date.now()))];
+    const due = times.filter((time) => time !== undefined);
+    if (due.length === 0) await this.#ctx.storage.deleteAll();
+    else await this.#alarm.advanceTo(due.reduce(earlier));
+  }
+
+  /** Returns when to scan the rows again, or `undefined` if none remains. */
+  #deleteExpired(): EpochMs | undefined {
     const { expired, unreadable, nextAt } = this.#accounts.sweep(this.#listRows(), epochMs(Date.now()));
     if (unreadable !== undefined) this.#reportUnreadable(unreadable);
     for (const name of expired) this.#ctx.storage.kv.delete(ROW_PREFIX + name);
-    const retryAt = this.#warnings.retryDue(epochMs(Date.now()));
-    const wakeAt = retryAt ?? nextAt;
-    if (wakeAt === undefined) await this.#ctx.storage.deleteAll();
-    else await this.#alarm.ensure(earlier(wakeAt, nextAt ?? wakeAt));
-    // A request may have set a later alarm while this one was being delivered.
-    if (retryAt !== undefined) await this.#alarm.advanceTo(retryAt);
+    return nextAt;
   }
 
   *#listRows(): Iterable<readonly [name: string, row: unknown]> {

@@ -3,6 +3,7 @@
  * created with, because Workers and objects are deployed separately. `coordinator/missing-plugins.ts` defines
  * how an object replies if it lacks the plug-in for a method.
  */
+
 import type { ClaimView } from "../shared/hub/claim-view.ts";
 import type { RegionMetrics } from "../shared/hub/region-metrics.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
@@ -14,6 +15,7 @@ import type {
   ManualChangeView,
   TimelineEvent,
 } from "../shared/protocol/dashboard-stream.ts";
+import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
 import type { UsageQuery, UsageResultRow } from "../shared/protocol/usage-query.ts";
 
 /** The methods of an owner, which holds the counters of one or more keys. */
@@ -30,6 +32,8 @@ export interface OwnerMethods {
 export interface HubCoreMethods {
   /** Receives an owner's announcements. Returns the newest schema that this hub can read. */
   announce(frame: Uint8Array): number;
+  /** Returns a page of the manual bans or overrides. */
+  listEntries(query: ListQuery): readonly StoredEntry[];
   /** Stores rule changes and sends them to the region's isolates. Returns all stored changes. */
   ruleChanges(changes: readonly AttributedRuleChange[]): readonly AttributedRuleChange[];
   /** Receives spread samples, which reveal clients whose traffic is spread over many isolates. */

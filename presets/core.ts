@@ -5,6 +5,13 @@ export type { ObjectPlugin } from "../coordinator/object-plugin.ts";
 /** The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`. */
 export type { Env as RateLimitEnv } from "../platform/env.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
+export type {
+  BlockEntry,
+  BlockPage,
+  ListOptions,
+  OverrideEntry,
+  OverridePage,
+} from "../shared/protocol/list-entries.ts";
 export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 export type { RejectionReason } from "../worker/calls/results.ts";
 export { createLimiter } from "../worker/create-limiter/create-limiter.ts";
@@ -29,8 +36,10 @@ export type {
   LimiterOptions,
   LimitOptions,
   OnecountLimiter as Limiter,
+  OverrideOptions,
   PeekOptions,
   RefundOptions,
+  RemoveOptions,
   ReserveOptions,
   RuleName,
 } from "../worker/create-limiter/types.ts";

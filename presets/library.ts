@@ -8,6 +8,13 @@
  */
 export type { Env as RateLimitEnv } from "../platform/env.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
+export type {
+  BlockEntry,
+  BlockPage,
+  ListOptions,
+  OverrideEntry,
+  OverridePage,
+} from "../shared/protocol/list-entries.ts";
 export type { QuotaWarning } from "../shared/protocol/quota-warning.ts";
 export type { RejectionReason } from "../worker/calls/results.ts";
 export { LimiterError } from "../worker/create-limiter/error.ts";
@@ -31,8 +38,10 @@ export type {
   LimiterOptions,
   LimitOptions,
   OnecountLimiter as Limiter,
+  OverrideOptions,
   PeekOptions,
   RefundOptions,
+  RemoveOptions,
   ReserveOptions,
   RuleName,
 } from "../worker/create-limiter/types.ts";

@@ -7,14 +7,27 @@
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { Env } from "../platform/env.ts";
 import type { RefundRequest, SetCountRequest, TopUpRequest } from "../plugins/api/adjustment-types.ts";
-import { type ManualChange, pickLoggedFields, runAudited } from "../plugins/api/change-log.ts";
+import {
+  type ManualChange,
+  pickLoggedFields,
+  runAudited,
+  runAuditedBatch,
+} from "../plugins/api/change-log.ts";
 import { LimiterApi } from "../plugins/api/limiter-api.ts";
 import type { UsageReport } from "../plugins/api/usage.ts";
+import type {
+  BlockPage,
+  ImportRequest,
+  ImportResult,
+  ListOptions,
+  OverridePage,
+} from "../shared/protocol/list-entries.ts";
 import { epochMs } from "../shared/time.ts";
 import {
   BadRequest,
   type LimitRequest,
   type LimitTogether,
+  type Seconds,
   type Settlement,
   type TurnRequest,
   type UsageRecord,
@@ -30,6 +43,8 @@ import type {
 import { summarizeRules } from "../worker/calls/rule-summaries.ts";
 import { combineLimiters, loadWorkerConfigs } from "../worker/worker-rules.ts";
 import { deployedConfig } from "./deployed-config.ts";
+
+const AUTHOR = { by: "service-binding" } as const;
 
 /**
  * The limiter's RPC interface for other Workers. A call that cannot be completed throws an error that gives
@@ -89,11 +104,11 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     return this.#applyManualChange({ what: "reset" }, rule, key, ({ accounts }) => accounts.reset(rule, key));
   }
 
-  /** Bans a key for this many seconds. */
-  block(rule: string, key: string, seconds: number): Promise<readonly AccountState[]> {
+  /** Bans a key for this many seconds, or `"forever"`. */
+  block(rule: string, key: string, seconds: Seconds): Promise<readonly AccountState[]> {
     const block = { seconds };
     return this.#applyManualChange({ what: "block", ...pickLoggedFields(block) }, rule, key, ({ accounts }) =>
-      accounts.block(rule, key, block),
+      accounts.block(rule, key, block, AUTHOR),
     );
   }
 
@@ -104,15 +119,36 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     );
   }
 
-  /** Gives a key its own limit for a number of seconds. Pass `null` to remove the override. */
+  /** Gives a key its own limit for a number of seconds, or `"forever"`. Pass `null` to remove the override. */
   override(
     rule: string,
     key: string,
-    to: { readonly limit: number; readonly seconds: number } | null,
+    to: { readonly limit: number; readonly seconds: Seconds } | null,
   ): Promise<readonly AccountState[]> {
     const limit = to === null ? { limit: null } : pickLoggedFields(to);
     return this.#applyManualChange({ what: "override", ...limit }, rule, key, ({ accounts }) =>
-      accounts.override(rule, key, to),
+      accounts.override(rule, key, to, AUTHOR),
+    );
+  }
+
+  /** Returns a page of the manual bans that are in force. */
+  async listBlocks(options?: ListOptions): Promise<BlockPage> {
+    return (await this.#createApi()).lists.fetchPage("blocks", { ...options });
+  }
+
+  /** Returns a page of the overrides that are in force. */
+  async listOverrides(options?: ListOptions): Promise<OverridePage> {
+    return (await this.#createApi()).lists.fetchPage("overrides", { ...options });
+  }
+
+  /** Sets up to 100 bans and overrides, such as a page from another deployment. It is safe to repeat. */
+  async importEntries(request: ImportRequest): Promise<ImportResult> {
+    const { lists } = await this.#createApi();
+    return runAuditedBatch(
+      { ...AUTHOR, what: "import" },
+      request,
+      () => lists.import(request, AUTHOR.by),
+      ({ imported }) => imported,
     );
   }
 
@@ -153,7 +189,7 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
   ): Promise<readonly AccountState[]> {
     const api = await this.#createApi();
     return runAudited(
-      () => ({ by: "service-binding", ...change, rule, key: api.accounts.getHash(rule, key) }),
+      () => ({ ...AUTHOR, ...change, rule, key: api.accounts.getHash(rule, key) }),
       () => apply(api),
       (applied, displayKey) => api.hubs.publishChange(applied, displayKey),
     );

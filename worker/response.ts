@@ -5,6 +5,7 @@
 
 import { isEnabled } from "../platform/env.ts";
 import { describeLimit, describeWait } from "../shared/denial-text.ts";
+import { isForever } from "../shared/forever.ts";
 import {
   buildForbiddenBody,
   buildLegacyHeaders,
@@ -48,7 +49,7 @@ export function buildDenialResponse(
   const seconds = secondsUntil(decision.retryAt, now);
   const { contentType, body } = buildDenialBody(decision, seconds);
   const headers: HeaderValues = { "Content-Type": contentType, "Cache-Control": "no-store" };
-  if (decision.isDenyListed !== true && decision.tooLarge !== true)
+  if (decision.isDenyListed !== true && decision.tooLarge !== true && !isForever(decision.retryAt))
     headers["Retry-After"] = formatRetryAfter(seconds);
   addRateLimitHeaders(requestContext, now, headers);
   const cors = buildCorsHeaders(requestContext.request, requestContext.config.cors);
@@ -95,7 +96,7 @@ function buildDenialBody(decision: Decision, seconds: number): DenialBody {
       contentType: PROBLEM_TYPE,
       body: buildForbiddenBody(`Access is denied by the rule "${rule.name}".`),
     };
-  if (ban !== undefined && tooLarge !== true)
+  if ((ban !== undefined || isForever(retryAt)) && tooLarge !== true)
     return { contentType: PROBLEM_TYPE, body: getBanBody(rule, ban, retryAt) };
   const limit = quotas.find((quota) => quota.rule === rule)?.limit ?? rule.limit;
   const body =
@@ -125,7 +126,8 @@ let lastBanBody: { rule: Rule; ban: Decision["ban"]; until: EpochMs; body: strin
 function getBanBody(rule: Rule, ban: Decision["ban"], until: EpochMs): string {
   if (lastBanBody?.rule !== rule || lastBanBody.ban !== ban || lastBanBody.until !== until) {
     const reason = ban === "automatic" ? "Rate limit exceeded. " : "";
-    const body = buildProblem(rule, `${reason}You are blocked until ${new Date(until).toISOString()}.`);
+    const end = isForever(until) ? "permanently" : `until ${new Date(until).toISOString()}`;
+    const body = buildProblem(rule, `${reason}You are blocked ${end}.`);
     lastBanBody = { rule, ban, until, body };
   }
   return lastBanBody.body;

@@ -15,12 +15,21 @@ export const readKey = (argument: string | undefined): string =>
 
 export const parseLimit = (text: string): number => parseIntegerOption("--limit", text, 0, COUNT_MAX);
 
-/** Parses the option `--for`. Returns seconds. */
-export function parseSeconds(text: string | undefined, secondsMax: number): number {
+/** Parses the option `--for` of a ban or an override. */
+export const parseSecondsOrForever = (text: string | undefined, secondsMax: number): number | "forever" =>
+  text === "forever" ? text : parseSeconds(text, secondsMax, ", or forever");
+
+/**
+ * Parses the option `--for`. Returns seconds.
+ * @param others for the error message, if the command accepts further values
+ */
+export function parseSeconds(text: string | undefined, secondsMax: number, others = ""): number {
   const seconds = (parseDuration(requireArgument(text, "--for DURATION")) ?? 0) / 1_000;
   if (Number.isInteger(seconds) && seconds >= 1 && seconds <= secondsMax) return seconds;
   const max = formatDuration(durationMs(1_000 * secondsMax));
-  return fail(`--for: expected whole seconds from 1s to ${max}, such as 90s, 15m or 1h, got ${quote(text)}`);
+  return fail(
+    `--for: expected whole seconds from 1s to ${max}, such as 90s, 15m or 1h${others}, got ${quote(text)}`,
+  );
 }
 
 /** Ends the command if one of these options is set beside the option `name`. */

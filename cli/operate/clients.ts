@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/calls/request-schemas.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
-import { parseLimit, parseSeconds, readKey, refuseOthers, requireArgument } from "./arguments.ts";
+import { parseLimit, parseSecondsOrForever, readKey, refuseOthers, requireArgument } from "./arguments.ts";
 import {
   COMMON_OPTIONS,
   type CommonValues,
@@ -14,7 +14,7 @@ import {
   WHO_HELP,
   WHO_OPTION,
 } from "./connection.ts";
-import { formatRows, formatTime, timeSchema } from "./format.ts";
+import { formatEnd, formatRows, formatStatus, formatTime, statusSchema, timeSchema } from "./format.ts";
 
 const accountSchema = v.object({
   rule: v.string(),
@@ -24,7 +24,7 @@ const accountSchema = v.object({
   limit: v.number(),
   topUp: v.optional(v.number()),
   resetAt: timeSchema,
-  blockedUntil: v.nullable(timeSchema),
+  ...statusSchema.entries,
   override: v.nullable(v.object({ limit: v.number(), until: timeSchema })),
 });
 const clientSchema = v.object({ found: v.optional(v.boolean()), accounts: v.array(accountSchema) });
@@ -41,9 +41,8 @@ const formatAccounts = (accounts: readonly v.InferOutput<typeof accountSchema>[]
     LIMIT: ({ limit }) => limit,
     "TOP-UP": ({ topUp }) => topUp,
     RESETS: ({ count, resetAt }) => (count > 0 ? formatTime(resetAt) : undefined),
-    STATUS: ({ blockedUntil }) =>
-      blockedUntil === null ? "not blocked" : `blocked until ${formatTime(blockedUntil)}`,
-    OVERRIDE: ({ override }) => (override === null ? undefined : `until ${formatTime(override.until)}`),
+    STATUS: formatStatus,
+    OVERRIDE: ({ override }) => (override === null ? undefined : formatEnd(override.until)),
   });
 
 const CLIENT_OPTIONS = { ...COMMON_OPTIONS, hash: { type: "boolean" } } as const;
@@ -132,10 +131,10 @@ export function block(args: string[], usage: string): Promise<void> {
   const help = buildChangeHelp(
     `${usage} RULE KEY --for DURATION`,
     "Bans a client under one rule, regardless of its counter.",
-    "  --for DURATION    how long the ban lasts, such as 15m or 7d; at most 30d",
+    "  --for DURATION    how long the ban lasts, such as 15m or 7d; at most 30d, or forever",
   );
   const command = parseOptions({ ...CHANGE_OPTIONS, for: { type: "string" } }, help, 2, args);
-  const seconds = parseSeconds(command.values.for, BLOCK_SECONDS_MAX);
+  const seconds = parseSecondsOrForever(command.values.for, BLOCK_SECONDS_MAX);
   return changeClient(command, "block", { seconds }, "The client is banned.");
 }
 
@@ -154,9 +153,9 @@ export function reset(args: string[], usage: string): Promise<void> {
 export function override(args: string[], usage: string): Promise<void> {
   const help = buildChangeHelp(
     `${usage} RULE KEY --limit N --for DURATION\n       ${usage} RULE KEY --end`,
-    "Gives a client its own limit for a time.",
+    "Gives a client its own limit.",
     "  --limit N         the client's limit; 0 rejects every request",
-    "  --for DURATION    how long the override lasts, such as 15m or 7d; at most 90d",
+    "  --for DURATION    how long the override lasts, such as 15m or 7d; at most 90d, or forever",
     "  --end             remove the override",
   );
   const spec = {
@@ -178,7 +177,7 @@ export function override(args: string[], usage: string): Promise<void> {
     );
   }
   const limit = parseLimit(requireArgument(values.limit, "--limit N or --end"));
-  const seconds = parseSeconds(values.for, OVERRIDE_SECONDS_MAX);
+  const seconds = parseSecondsOrForever(values.for, OVERRIDE_SECONDS_MAX);
   return changeClient(
     command,
     "override",

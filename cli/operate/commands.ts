@@ -1,6 +1,7 @@
 /** The commands that operate a running Worker through its HTTP API. Call them only inside `runCli`. */
 import { refund, setCount, topUp } from "./adjustments.ts";
 import { block, inspect, override, reset, unblock } from "./clients.ts";
+import { exportEntries, importEntries, prune } from "./entries.ts";
 import { list } from "./list.ts";
 import { change } from "./rules.ts";
 import { reportUsage } from "./usage.ts";
@@ -15,6 +16,9 @@ export const OPERATOR_COMMANDS = {
   "top-up": topUp,
   "set-count": setCount,
   refund,
+  export: exportEntries,
+  import: importEntries,
+  prune,
   change,
   usage: reportUsage,
 };

@@ -46,21 +46,45 @@ export async function callAndPrint<Schema extends v.GenericSchema>(
   { path, body, schema, format }: ApiRequest<Schema>,
 ): Promise<void> {
   const json = await callApi(values, path, body);
+  const response = parseResponse(schema, json);
+  print(values, json as object, () => format(response));
+}
+
+export function parseResponse<Schema extends v.GenericSchema>(
+  schema: Schema,
+  json: unknown,
+): v.InferOutput<Schema> {
   const parsed = v.safeParse(schema, json);
-  if (!parsed.success) fail("the response is not from Onecount's HTTP API; check the URL");
-  process.stdout.write(values.json ? formatJson(json as object) : formatLines(format(parsed.output)));
+  return parsed.success ? parsed.output : fail("the response is not from Onecount's HTTP API; check the URL");
+}
+
+/** Prints `json` with the option `--json`, and otherwise the lines. */
+export function print(values: CommonValues, json: object, getLines: () => readonly string[]): void {
+  process.stdout.write(values.json ? formatJson(json) : formatLines(getLines()));
 }
 
 /** Escapes each line, because keys and names come from clients and must not control the terminal. */
 const formatLines = (lines: readonly string[]): string =>
   lines.map((line) => `${escapeUnsafe(line)}\n`).join("");
 
-async function callApi({ url }: CommonValues, path: string, body?: object): Promise<unknown> {
-  const base = readUrl(url);
+/** Returns the response's JSON. Ends the command if the call fails. */
+export async function callApi(values: CommonValues, path: string, body?: object): Promise<unknown> {
+  const response = await sendToApi(values, path, body);
+  return response.kind === "failed" ? failCall(values, response) : response.json;
+}
+
+export function sendToApi(
+  { url }: CommonValues,
+  path: string,
+  body?: object,
+  timeoutMs = TIMEOUT_MS,
+): ReturnType<typeof sendRequest> {
   const method = body === undefined ? "GET" : "POST";
-  const request = { fetch, url: base + path, token: readToken(), timeoutMs: TIMEOUT_MS, method, body };
-  const response = await sendRequest(request);
-  return response.kind === "failed" ? fail(escapeUnsafe(describeFailure(response, base))) : response.json;
+  return sendRequest({ fetch, url: readUrl(url) + path, token: readToken(), timeoutMs, method, body });
+}
+
+export function failCall({ url }: CommonValues, failure: Failed): never {
+  return fail(escapeUnsafe(describeFailure(failure, readUrl(url))));
 }
 
 function describeFailure({ reason, message }: Failed, url: string): string {

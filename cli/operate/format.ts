@@ -1,5 +1,7 @@
 /** Formats the tables of the operator commands. */
+
 import * as v from "valibot";
+import { isForever } from "../../shared/forever.ts";
 import { escapeUnsafe } from "../../shared/quote.ts";
 import { formatNumber, formatTable } from "../terminal/columns.ts";
 
@@ -8,6 +10,23 @@ export const timeSchema = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15))
 
 /** Formats a time as ISO 8601 in UTC, to the second. */
 export const formatTime = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, "");
+
+/** Formats the end of a ban or an override. */
+export const formatEnd = (ms: number): string => (isForever(ms) ? "forever" : `until ${formatTime(ms)}`);
+
+/** The fields of an account or a claim that say why the client is rejected. Version 0.1.0 omits `bannedUntil`. */
+export const statusSchema = v.object({
+  blockedUntil: v.nullable(timeSchema),
+  bannedUntil: v.nullish(timeSchema),
+});
+
+export function formatStatus({ blockedUntil, bannedUntil }: v.InferOutput<typeof statusSchema>): string {
+  if (blockedUntil === null) return "not blocked";
+  if (bannedUntil === undefined) return `blocked ${formatEnd(blockedUntil)}`;
+  const overLimit = `over its limit ${formatEnd(blockedUntil)}`;
+  if (bannedUntil === null) return overLimit;
+  return `banned ${formatEnd(bannedUntil)}${blockedUntil > bannedUntil ? `, ${overLimit}` : ""}`;
+}
 
 type Cell = string | number | undefined;
 

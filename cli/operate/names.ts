@@ -9,6 +9,9 @@ const NAMES = [
   "top-up",
   "set-count",
   "refund",
+  "export",
+  "import",
+  "prune",
   "change",
   "usage",
 ] as const;

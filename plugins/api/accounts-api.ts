@@ -2,7 +2,9 @@
  * Inspects and manually changes the accounts that owners keep for a client. Every call throws `BadRequest` if
  * it is invalid, and `Unavailable` if an owner is unreachable.
  */
+
 import type { Env } from "../../platform/env.ts";
+import { FOREVER } from "../../shared/forever.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";
@@ -15,12 +17,17 @@ import {
   parseBlockSeconds,
   parseKey,
   parseOverride,
+  type Seconds,
   Unavailable,
 } from "../../worker/calls/limit-request.ts";
 import { type NamedKey, parseKeyHash } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";
 import type { AccountState } from "../../worker/calls/results.ts";
 import type { IndexedRule, RuleLookup } from "../../worker/calls/rule-names.ts";
+import type { ManualChange } from "./change-log.ts";
+
+/** Who sets a ban or an override. */
+export type Author = Pick<ManualChange, "by" | "who">;
 
 /** In all methods, `byHash` means that `key` is the key's displayed hash instead of the key itself. */
 export class AccountsApi {
@@ -60,12 +67,19 @@ export class AccountsApi {
    * Bans a key for a time, regardless of its counter.
    * @param input `{ seconds }`
    */
-  async block(rule: string, key: string, input: unknown, byHash = false): Promise<readonly AccountState[]> {
+  async block(
+    rule: string,
+    key: string,
+    input: unknown,
+    author: Author,
+    byHash = false,
+  ): Promise<readonly AccountState[]> {
     return this.#sendToOwners(
       rule,
       key,
       { kind: "block", until: secondsFromNow(parseBlockSeconds(input)) },
       byHash,
+      author,
     );
   }
 
@@ -82,16 +96,17 @@ export class AccountsApi {
     rule: string,
     key: string,
     input: unknown,
+    author: Author,
     byHash = false,
   ): Promise<readonly AccountState[]> {
     if (input === null) return this.#sendToOwners(rule, key, { kind: "override", limit: null }, byHash);
     const { limit, seconds } = parseOverride(input);
-    const override = { limit: Math.max(1, limit), ...(limit === 0 && { none: true }) };
     return this.#sendToOwners(
       rule,
       key,
-      { kind: "override", ...override, until: secondsFromNow(seconds) },
+      { kind: "override", ...toOverrideLimit(limit), until: secondsFromNow(seconds) },
       byHash,
+      author,
     );
   }
 
@@ -109,18 +124,17 @@ export class AccountsApi {
     key: string,
     action: CommandAction,
     byHash: boolean,
+    author?: Author,
   ): Promise<readonly AccountState[]> {
     const rules = this.#rules.listCounters(name);
     for (const { rule } of rules) assertOverrideFits(rule, action);
     const results = await Promise.allSettled(
       rules.map(async (counter) => {
         const plan = counter.rule.plan?.name;
-        const result = await sendCommand(
-          this.#env,
-          counter.rule,
-          this.#resolveKey(counter, key, byHash),
-          action,
-        );
+        const result = await sendCommand(this.#env, counter.rule, this.#resolveKey(counter, key, byHash), {
+          ...action,
+          ...(author && { stamp: this.#keys.createStamp(counter.index, author.by, author.who) }),
+        });
         return plan === undefined ? result : { ...result, plan };
       }),
     );
@@ -134,20 +148,31 @@ export class AccountsApi {
     throw error;
   }
 
-  #resolveKey({ index, rule }: IndexedRule, key: string, byHash: boolean): NamedKey {
-    if (byHash) return { ...parseKeyHash(key), change: this.#keys.getRuleChange(index) };
-    const found = this.#keys.find(index, parseKey(key), false);
-    if (found !== undefined) return found;
-    const allowed = this.#keys.describeValidKeys(index);
-    throw new BadRequest(`key: the rule ${quote(rule.name)} expects ${allowed}, got ${quote(key)}`);
+  #resolveKey(counter: IndexedRule, key: string, byHash: boolean): NamedKey {
+    if (byHash) return { ...parseKeyHash(key), change: this.#keys.getRuleChange(counter.index) };
+    return resolveOperatorKey(this.#keys, counter, key);
   }
 }
+
+/** Resolves a key that an operator has entered. Throws `BadRequest` if no client of the rule can have it. */
+export function resolveOperatorKey(keys: NamedKeys, { index, rule }: IndexedRule, key: string): NamedKey {
+  const found = keys.find(index, parseKey(key), false);
+  if (found !== undefined) return found;
+  const allowed = keys.describeValidKeys(index);
+  throw new BadRequest(`key: the rule ${quote(rule.name)} expects ${allowed}, got ${quote(key)}`);
+}
+
+/** A command states a limit of 0 with the flag `none`. */
+export const toOverrideLimit = (limit: number): { readonly limit: number; readonly none?: true } => ({
+  limit: Math.max(1, limit),
+  ...(limit === 0 && { none: true }),
+});
 
 /**
  * Rejects an override before anything is sent. Otherwise one plan's owner could refuse it while another
  * applies it.
  */
-function assertOverrideFits(rule: Rule, action: CommandAction): void {
+export function assertOverrideFits(rule: Rule, action: CommandAction): void {
   if (action.kind !== "override" || action.limit === null) return;
   const { name, window } = rule;
   const max = getMaxReplacementLimit(rule);
@@ -157,4 +182,5 @@ function assertOverrideFits(rule: Rule, action: CommandAction): void {
     );
 }
 
-const secondsFromNow = (seconds: number) => after(epochMs(Date.now()), durationMs(1_000 * seconds));
+const secondsFromNow = (seconds: Seconds) =>
+  seconds === "forever" ? FOREVER : after(epochMs(Date.now()), durationMs(1_000 * seconds));

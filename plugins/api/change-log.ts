@@ -18,6 +18,8 @@ export interface ManualChange {
   readonly key: string;
   /** The duration of a block or an override. */
   readonly seconds?: number;
+  /** Set instead of `seconds` for a permanent block or override. */
+  readonly forever?: true;
   readonly limit?: number | null;
   /** The number of a top-up, a set count or a refund. */
   readonly amount?: number;
@@ -26,10 +28,11 @@ export interface ManualChange {
 }
 
 /** Picks the parameters of a change that are logged: its duration and its limit. */
-export function pickLoggedFields(params: unknown): Pick<ManualChange, "seconds" | "limit"> {
+export function pickLoggedFields(params: unknown): Pick<ManualChange, "seconds" | "forever" | "limit"> {
   const { seconds, limit } = (params ?? {}) as { seconds?: unknown; limit?: unknown };
   return {
     ...(typeof seconds === "number" && { seconds }),
+    ...(seconds === "forever" && { forever: true }),
     ...(typeof limit === "number" && { limit }),
   };
 }
@@ -56,9 +59,33 @@ export async function runAudited(
   }
 }
 
-/** @param change a change of a rule has no key, and may have additional fields */
+/**
+ * Applies a change of many list entries, and logs it in one line.
+ * @param input the body of the call, which may have `who`
+ * @param count returns the number of entries that were changed
+ */
+export async function runAuditedBatch<Result>(
+  change: Pick<ManualChange, "by" | "what"> & { readonly rule?: string },
+  input: unknown,
+  apply: () => Promise<Result>,
+  count: (result: Result) => number,
+): Promise<Result> {
+  const { who }: { who?: string } = Object(input);
+  const line = { ...change, ...(who && { who }) };
+  try {
+    const result = await apply();
+    writeAuditLog({ ...line, clients: count(result) }, "done");
+    return result;
+  } catch (error) {
+    if (!(error instanceof BadRequest)) writeAuditLog(line, "unknown");
+    throw error;
+  }
+}
+
+/** @param change a change of a rule has no key, and may have additional fields. An import has no rule either. */
 export function writeAuditLog(
-  change: Omit<ManualChange, "key"> & { readonly plan?: string | undefined },
+  change: Omit<ManualChange, "key" | "rule"> &
+    Partial<Pick<ManualChange, "rule">> & { readonly plan?: string | undefined },
   outcome: "done" | "unknown",
 ): void {
   console.log(JSON.stringify({ event: "audit", at: new Date().toISOString(), ...change, outcome }));

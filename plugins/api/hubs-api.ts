@@ -74,4 +74,5 @@ const toClaim = (announcement: ClaimView, rule: Rule): Claim => ({
   key: announcement.label ?? announcement.key,
   claimedUntil: announcement.claimedUntil ?? null,
   blockedUntil: Math.max(announcement.fullUntil ?? 0, announcement.penaltyUntil ?? 0) || null,
+  bannedUntil: announcement.penaltyUntil ?? null,
 });

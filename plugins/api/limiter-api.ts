@@ -7,6 +7,7 @@
  *    accounts (block, reset) ─┼▶ resolve the rule and the key ───┤
  *    people (find, forget) ───┘                                  └▶ the key's owner: command.ts
  */
+
 import type { Env } from "../../platform/env.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { parseKey, parseUsageRecord } from "../../worker/calls/limit-request.ts";
@@ -20,6 +21,7 @@ import { AccountsApi } from "./accounts-api.ts";
 import { AdjustmentsApi } from "./adjustments-api.ts";
 import { ClientSearch } from "./client-search.ts";
 import { HubsApi } from "./hubs-api.ts";
+import { ListsApi } from "./lists-api.ts";
 import { fetchUsageReport, parsePeriod, type UsageReport } from "./usage.ts";
 
 export class LimiterApi {
@@ -29,6 +31,7 @@ export class LimiterApi {
   readonly adjustments: AdjustmentsApi;
   readonly clientSearch: ClientSearch;
   readonly hubs: HubsApi;
+  readonly lists: ListsApi;
   readonly #limiter: RuleHost;
   readonly #keys: NamedKeys;
   readonly #env: Env;
@@ -52,6 +55,7 @@ export class LimiterApi {
     this.requests = new RequestsApi(env, this.rules, this.#keys);
     this.accounts = new AccountsApi(env, this.rules, this.#keys);
     this.adjustments = new AdjustmentsApi(env, this.rules, this.#keys);
+    this.lists = new ListsApi({ env, region, keys: this.#keys }, this.rules);
     this.clientSearch = new ClientSearch(env, limiter.rules, this.#keys, this.accounts);
     this.hubs = new HubsApi(env, background, region);
   }

@@ -1,9 +1,11 @@
 /** The schemas that validate query strings. The OpenAPI document is generated from them: run `npm run openapi` after a change. */
 
+import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
 import * as v from "../../shared/validator/index.ts";
 import { BadRequest, dropUndefined } from "../../worker/calls/limit-request.ts";
 import { DATE_FORMAT, parseDate } from "./dates.ts";
+import { listQuerySchema } from "./list-schemas.ts";
 
 export const USAGE_PERIODS = ["hour", "day", "month"] as const;
 
@@ -51,6 +53,12 @@ export const parseHistoryQuery = /* @__PURE__ */ createParser(historyQuerySchema
   from: time,
   at: time,
   rule,
+});
+export const parseListQuery = /* @__PURE__ */ createParser(listQuerySchema, {
+  rule,
+  cursor: "the cursor of the previous page",
+  limit: `an integer from 1 to ${PAGE_SIZE_MAX}`,
+  inactive: '"true" or "false"',
 });
 export const parseHashQuery = /* @__PURE__ */ createParser(hashQuerySchema, { by: '"hash"' });
 export const parseLiveQuery = /* @__PURE__ */ createParser(liveQuerySchema, { rule, key });

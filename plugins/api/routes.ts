@@ -15,6 +15,7 @@ import {
   parseClientCommand,
   parseClientSelector,
   parseForgetRequest,
+  parseInput,
   parseKey,
 } from "../../worker/calls/limit-request.ts";
 import { summarizeRules } from "../../worker/calls/rule-summaries.ts";
@@ -22,18 +23,25 @@ import { hasPlugin } from "../../worker/plugin-list.ts";
 import { fetchAccuracy } from "./accuracy.ts";
 import type { ApiCall } from "./api-call.ts";
 import { authorizeCounting, authorizeRoute, authorizeSettlement } from "./authorize.ts";
-import { pickLoggedFields, runAudited, writeAuditLog } from "./change-log.ts";
+import { pickLoggedFields, runAudited, runAuditedBatch, writeAuditLog } from "./change-log.ts";
 import { toHttpDecision } from "./decision.ts";
 import type { HttpDecision } from "./decision-types.ts";
 import { describeDeployment } from "./details.ts";
 import { fetchHistory } from "./history.ts";
 import { readJsonBody } from "./json-body.ts";
+import { pruneSchema } from "./list-schemas.ts";
 import { openLiveStream } from "./live.ts";
 import { buildMetricsResponse } from "./metrics.ts";
 import openApiText from "./openapi-text.json";
 import type { Permission } from "./permissions.ts";
 import { toCallError } from "./problems.ts";
-import { parseClaimsQuery, parseHashQuery, parseLiveQuery, parseUsageQuery } from "./query-schemas.ts";
+import {
+  parseClaimsQuery,
+  parseHashQuery,
+  parseListQuery,
+  parseLiveQuery,
+  parseUsageQuery,
+} from "./query-schemas.ts";
 import { requirePlugin } from "./required-plugins.ts";
 import { changeRule, fetchActiveChanges } from "./rule-change.ts";
 import { toCsv } from "./usage-csv.ts";
@@ -170,7 +178,7 @@ const createChangeAction =
       }),
       () =>
         what === "block" || what === "override"
-          ? api.accounts[what](rule, key, params, byHash)
+          ? api.accounts[what](rule, key, params, { by, ...(who && { who }) }, byHash)
           : api.accounts[what](rule, key, byHash),
       (change, displayKey) => api.hubs.publishChange(change, displayKey),
     );
@@ -224,22 +232,48 @@ addRoute("post", "/v1/override", "admin", async (request, call) => {
 });
 
 addRoute("post", "/v1/together", "admin", async (request, { api, by }): Promise<BulkChangeResult> => {
-  const { keys, common, ...change } = parseBulkChange(await readJsonBody(request));
-  const { what, rule, seconds } = change;
+  const { keys, common, seconds, ...named } = parseBulkChange(await readJsonBody(request));
+  const change = { ...named, ...pickLoggedFields({ seconds }), by };
+  const { what, rule } = change;
   const results = await Promise.allSettled(
     keys.map((key) =>
       what === "block"
-        ? api.accounts.block(rule, key, { seconds }, true)
+        ? api.accounts.block(rule, key, { seconds }, change, true)
         : api.accounts.unblock(rule, key, true),
     ),
   );
   const failed = results.filter((result) => result.status === "rejected");
   // A change that is invalid for one client is invalid for all.
   if (failed[0]?.reason instanceof BadRequest) throw failed[0].reason;
-  const auditEntry = { ...change, by, key: JSON.stringify(common), clients: keys.length - failed.length };
+  const auditEntry = { ...change, key: JSON.stringify(common), clients: keys.length - failed.length };
   writeAuditLog(auditEntry, failed.length === 0 ? "done" : "unknown");
   api.hubs.publishChange(auditEntry);
   return { reached: auditEntry.clients, failed: failed.length };
+});
+
+for (const list of ["blocks", "overrides"] as const)
+  addRoute("get", `/v1/${list}`, "view", ({ query }, { api }) => {
+    const { inactive, ...options } = parseListQuery(query);
+    return api.lists.fetchPage(list, options, inactive === "true");
+  });
+addRoute("post", "/v1/import", "admin", async (request, { api, by }) => {
+  const input = await readJsonBody(request);
+  return runAuditedBatch(
+    { by, what: "import" },
+    input,
+    () => api.lists.import(input, by),
+    ({ imported }) => imported,
+  );
+});
+addRoute("post", "/v1/prune", "admin", async (request, { api, by }) => {
+  const input = parseInput(pruneSchema, await readJsonBody(request));
+  const { rule } = input;
+  return runAuditedBatch(
+    { by, what: "prune", rule },
+    input,
+    () => api.lists.prune(rule),
+    ({ removed }) => removed,
+  );
 });
 
 // The same operations with the client in the path, for compatibility with the first release.

@@ -43,8 +43,10 @@ const TOP_PERIODS_ROW = "episodes:most";
 export const CHANGES_MAX = 256;
 
 /** True if a manual change is still in effect. */
-export const isChangeActive = ({ at, seconds = 0, isOver }: ManualChangeView, now: number): boolean =>
-  isOver !== true && at + 1_000 * seconds > now;
+export const isChangeActive = (
+  { at, seconds = 0, forever, isOver }: ManualChangeView,
+  now: number,
+): boolean => isOver !== true && (forever === true || at + 1_000 * seconds > now);
 
 /**
  * The maximum number of manual changes retained, including active ones. Code can ban thousands of clients,

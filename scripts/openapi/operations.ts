@@ -235,6 +235,49 @@ const CLIENTS: readonly Operation[] = [
   },
 ];
 
+const ENTRY = {
+  ...{ rule: "login", key: null, label: null, hash: HASH, hashId: "7be35a68c1e04d7f" },
+  ...{ until: "forever", by: "3f9a61c2", who: "Anna", at: NOW },
+};
+
+const LISTS: readonly Operation[] = [
+  {
+    ...{ route: "GET /v1/blocks", id: "listBlocks", permission: "view", summary: "List manual bans" },
+    description:
+      "Returns a page of the manual bans that are in force. Bans from a rule's `block_for` are not listed.",
+    query: QUERIES.list,
+    result: [json("BlockPage", { blocks: [ENTRY], cursor: null })],
+  },
+  {
+    ...{ route: "GET /v1/overrides", id: "listOverrides", permission: "view", summary: "List overrides" },
+    description: "Returns a page of the overrides that are in force.",
+    query: QUERIES.list,
+    result: [json("OverridePage", { overrides: [{ ...ENTRY, limit: 100 }], cursor: null })],
+  },
+  {
+    ...{
+      route: "POST /v1/import",
+      id: "importEntries",
+      permission: "admin",
+      summary: "Import bans and overrides",
+    },
+    description:
+      "Sets up to 100 entries, such as a page of a list. A bad entry does not stop the others, so read `failed`. An import removes nothing and never shortens a ban. It is safe to repeat.",
+    body: json("ImportRequest", {
+      blocks: [{ ...CLIENT, until: "forever" }],
+      overrides: [{ ...REQUEST, limit: 100, until: "forever" }],
+    }),
+    result: [json("ImportResult", { imported: 2, expired: 0, failed: [] })],
+  },
+  {
+    ...{ route: "POST /v1/prune", id: "prune", permission: "admin", summary: "Delete inactive entries" },
+    description:
+      "Deletes up to 100 bans and overrides that no longer apply, because their rule was removed or reset, or KEY_SECRET has changed.",
+    body: json("PruneRequest", { rule: "login" }),
+    result: [json("PruneResult", { removed: 12, complete: true })],
+  },
+];
+
 const RULES: readonly Operation[] = [
   {
     ...{ route: "GET /v1/rules", id: "listRules", permission: "view", summary: "List the rules" },
@@ -373,6 +416,7 @@ const PATH_ROUTES: readonly Operation[] = [
 export const OPERATIONS: Readonly<Record<string, readonly Operation[]>> = {
   counting: COUNTING,
   clients: [...CLIENTS, ...ADJUSTMENTS],
+  lists: LISTS,
   rules: RULES,
   monitoring: MONITORING,
   legacy: PATH_ROUTES,

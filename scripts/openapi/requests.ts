@@ -1,6 +1,14 @@
 /** The request bodies and query strings of the HTTP API: the Worker's own validators, with a description of each field. */
+
 import * as v from "valibot";
 import { refundSchema, setCountSchema, topUpSchema } from "../../plugins/api/adjustment-schemas.ts";
+import {
+  blockEntrySchema,
+  importSchema,
+  listQuerySchema,
+  overrideEntrySchema,
+  pruneSchema,
+} from "../../plugins/api/list-schemas.ts";
 import {
   claimsQuerySchema,
   hashQuerySchema,
@@ -68,10 +76,12 @@ const PeekBatchItem = v.union([RuleRequest, MultiRuleRequest]);
 const PeekBatch = buildBatch(PeekBatchItem);
 
 const client = describeFields(clientSchema, { rule, key, by, who });
-const block = describeFields(blockSchema, { seconds: "How long the ban lasts." });
+const block = describeFields(blockSchema, {
+  seconds: "How long the ban lasts. `forever` makes it permanent.",
+});
 const override = describeFields(overrideSchema, {
   limit: "The client's own limit. 0 rejects every request.",
-  seconds: "How long the override lasts.",
+  seconds: "How long the override lasts. `forever` makes it permanent.",
 });
 const OverrideRequest = v.strictObject({ ...client, ...override });
 const OverrideRemoval = v.strictObject({ ...client, limit: describe(v.null(), "Removes the override.") });
@@ -107,6 +117,29 @@ const usageQuery = {
   }),
 };
 const person = "A key such as `ip=203.0.113.9`, or only its value, such as `203.0.113.9`.";
+
+const entry = {
+  rule,
+  plan: "Ignored.",
+  key: "The client. Without it, the entry needs `hash` and `hashId`.",
+  label: "The masked key of an exported entry.",
+  hash: "The hash of an exported entry.",
+  hashId:
+    "The `hashId` of an exported entry. The hash is used only if KEY_SECRET and the rule's id are the same as in the export.",
+  until: "The end: `forever`, Unix time in milliseconds, or a time in ISO 8601.",
+  by: "What set the entry. The default is the id of your token.",
+  who: "The author of the entry.",
+  at: "When the entry was set. The default is now.",
+};
+const ImportedBlock = v.strictObject(describeFields(blockEntrySchema, entry));
+const ImportedOverride = v.strictObject(
+  describeFields(overrideEntrySchema, {
+    ...entry,
+    limit: "The client's own limit. 0 rejects every request.",
+  }),
+);
+const listEntries = (item: v.GenericSchema, description: string) =>
+  describe(v.exactOptional(withItems(importSchema.entries.blocks.wrapped, item)), description);
 
 export const REQUEST_SCHEMAS = {
   LimitBody: v.union([LimitRequest, MultiRuleRequest, LimitBatch]),
@@ -161,6 +194,21 @@ export const REQUEST_SCHEMAS = {
   }),
   FindRequest: v.object(describeFields(keySchema, { key: person })),
   ForgetRequest: v.strictObject(describeFields(forgetRequestSchema, { key: person, who })),
+  ImportRequest: v.strictObject({
+    blocks: listEntries(ImportedBlock, "The bans. Both lists together can have up to 100 entries."),
+    overrides: listEntries(ImportedOverride, "The overrides."),
+    ...describeFields(
+      { entries: { cursor: importSchema.entries.cursor, who: importSchema.entries.who } },
+      {
+        cursor: "Ignored, so that you can send a page of a list unchanged.",
+        who: "Your name, for the audit log and for entries that have no author.",
+      },
+    ),
+  }),
+  ...{ ImportedBlock, ImportedOverride },
+  PruneRequest: v.strictObject(
+    describeFields(pruneSchema, { rule: "The rule name that the entries were set under.", who }),
+  ),
   BlockTerms: v.strictObject(block),
   OverrideTerms: v.strictObject(override),
 } satisfies Schemas;
@@ -172,6 +220,13 @@ export const QUERIES = {
   usage: usageQuery,
   hash: hashQuery,
   claims: describeFields(claimsQuerySchema, { rule: oneRule }),
+  list: describeFields(listQuerySchema, {
+    rule: oneRule,
+    cursor: "The `cursor` of the previous page.",
+    limit: "The maximum number of entries, from 1 to 1,000. The default is 100.",
+    inactive:
+      "With `true`, lists the entries that no longer apply, because their rule was removed or reset, or KEY_SECRET has changed.",
+  }),
   history: describeFields(historyQuerySchema, {
     from: "The start, as Unix time in milliseconds.",
     at: "The start of one minute or hour, as Unix time in milliseconds. The response then has the decisions of that period instead of the history.",

@@ -2,6 +2,7 @@
  * The response bodies of the HTTP API. The Worker does not validate its responses, so these schemas exist only for the document.
  * `defineObject` compares their fields with the Worker's types, and the tests compare them with real responses.
  */
+
 import * as v from "valibot";
 import type { HttpDecision, HttpQuota } from "../../plugins/api/decision-types.ts";
 import { ERROR_STATUSES } from "../../plugins/api/error-codes.ts";
@@ -13,6 +14,15 @@ import type {
   FoundClient,
   HistoryView,
 } from "../../shared/protocol/dashboard-stream.ts";
+import type {
+  BlockEntry,
+  BlockPage,
+  ImportFailure,
+  ImportResult,
+  OverrideEntry,
+  OverridePage,
+  PruneResult,
+} from "../../shared/protocol/list-entries.ts";
 import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
 import type { AccountState, Claim, RuleSummary, SettlementResult } from "../../worker/calls/results.ts";
 import { describe, type Schemas } from "./json-schema.ts";
@@ -38,6 +48,10 @@ const reset = describe(long, "When the quota resets.");
 const blockedUntil = describe(
   v.nullable(long),
   "When the client is allowed again. Null if it is neither banned nor over its limit.",
+);
+const bannedUntil = optional(
+  v.nullable(long),
+  "When the manual or automatic ban ends. Null if the client is not banned. A permanent ban ends in the year 9999.",
 );
 const remainingText = "The remaining quota, in units of cost.";
 
@@ -93,7 +107,10 @@ const BatchResult = v.object({
   decisions: list(BatchItem, "A decision or an error for each request, in order."),
 });
 
-const Override = v.object({ limit, until: describe(long, "When the override ends.") });
+const Override = v.object({
+  limit,
+  until: describe(long, "When the override ends. A permanent override ends in the year 9999."),
+});
 
 // The omitted fields belong to commands that these routes do not send.
 const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remaining" | "retryAt" | "turn">>({
@@ -106,6 +123,7 @@ const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remainin
   ),
   resetAt: reset,
   blockedUntil,
+  bannedUntil,
   override: describe(v.nullable(Override), "The client's own limit."),
   found: optional(flag, "Whether there was anything to reset, unblock or remove."),
   everywhereBy: optional(
@@ -189,6 +207,34 @@ const ClaimedClient = defineObject<Claim>({
   ...{ rule, plan, key },
   claimedUntil: describe(v.nullable(long), "When the claim ends."),
   blockedUntil,
+  bannedUntil,
+});
+
+const nullableText = (description: string) => describe(v.nullable(text), description);
+const entry = {
+  rule,
+  plan: optional(text, "The plan, if it has its own counter."),
+  key: nullableText('The whole key. Null unless the entry was set under `KEY_DISPLAY = "plain"`.'),
+  label: nullableText(
+    'The key for display, which may be masked or shortened. Null under `KEY_DISPLAY = "hash"`.',
+  ),
+  hash: describe(text, 'The hash of the key. Pass it with `"by": "hash"` to remove the entry.'),
+  hashId: nullableText("Identifies the KEY_SECRET and the rule id that the hash was computed with."),
+  until: describe(v.union([long, v.literal("forever")]), "When the entry ends."),
+  by: nullableText(
+    "What set the entry: `code`, `service-binding` or the id of a token. Null if version 0.1.0 set it.",
+  ),
+  who: nullableText("The name that the author gave."),
+  at: describe(v.nullable(long), "When the entry was set."),
+};
+const ListedBlock = defineObject<BlockEntry>(entry);
+const ListedOverride = defineObject<OverrideEntry>({ ...entry, limit });
+const cursor = nullableText("Pass it to get the next page. Null on the last page.");
+const FailedEntry = defineObject<ImportFailure>({
+  list: describe(text, "`blocks` or `overrides`."),
+  index: describe(integer, "The position of the entry in that list, from 0."),
+  code: ErrorCode,
+  message: describe(text, "An explanation for people."),
 });
 
 const Match = defineObject<FoundClient>({
@@ -303,6 +349,18 @@ export const RESPONSE_SCHEMAS = {
     reached: describe(integer, "The number of clients that were changed."),
     failed: describe(integer, "The number of clients whose owner did not reply."),
   }),
+  BlockPage: defineObject<BlockPage>({ blocks: list(ListedBlock, "The bans."), cursor }),
+  OverridePage: defineObject<OverridePage>({ overrides: list(ListedOverride, "The overrides."), cursor }),
+  ImportResult: defineObject<ImportResult>({
+    imported: describe(integer, "The number of entries that are in force."),
+    expired: describe(integer, "The number of entries that were skipped, because they have ended."),
+    failed: list(FailedEntry, "The other entries. Import those with the code `unavailable` again."),
+  }),
+  PruneResult: defineObject<PruneResult>({
+    removed: describe(integer, "The number of entries that were deleted."),
+    complete: describe(flag, "False if the rule has more inactive entries. Call the route again."),
+  }),
+  ...{ ListedBlock, ListedOverride, FailedEntry },
   FindResult: v.object({
     found: list(Match, "One entry for each rule under which the value is a valid key."),
   }),

@@ -285,7 +285,7 @@ export class Feed {
 const getEntryName = ({ ruleVersion, key }: RetainedAnnouncement): string => `${ruleVersion}.${key}`;
 
 function createEntry(announcement: RetainedAnnouncement, number: number, now: EpochMs): FeedEntry {
-  const until = later(getExpiry(announcement), after(now, BLOCK_TTL));
+  const until = later(announcement.imported ? NEVER : getExpiry(announcement), after(now, BLOCK_TTL));
   const newestUntil = after(later(getExpiry(announcement), now), OWNER_RETENTION_MIN);
   return { number, name: getEntryName(announcement), announcement, until, newestUntil };
 }

@@ -4,9 +4,11 @@
  * bounded. When all are in use, one without waiting requests is evicted, preferably one that is known only
  * from announcements.
  */
+
 import { assert } from "../assert.ts";
 import { type KeyHasher, parseTag } from "../keys/key.ts";
 import type { RuleChange } from "../protocol/change.ts";
+import { getListTag } from "../protocol/manual-state.ts";
 import type { Announcement } from "../protocol/messages.ts";
 import { getMaxLimit } from "../rules/capacity.ts";
 import type { KeyAndCost } from "../rules/request-key.ts";
@@ -97,6 +99,12 @@ export class ClientStore {
   readonly #isolate: string;
   /** The local limits, by rule index. */
   readonly localLimits: readonly LocalLimits[];
+  /** The tags of the clients that have a manual ban or override (`coordinator/list-store.ts`). They get no local allowance. */
+  listed: Set<number> = new Set();
+  /** The hub's id for `listed`. The hub sends all tags to an isolate that connects with another id. */
+  listId = "";
+  /** True from the attempt to connect to the hub until its first frame. During that time `listed` may lack clients. */
+  isListOutdated = false;
   readonly #records: (Client | undefined)[] = [];
   readonly #freeIndexes: number[] = [];
   readonly #recordsMax: number;
@@ -186,15 +194,32 @@ export class ClientStore {
     if (part.slot >= 0 && !this.table.isAt(part.slot, part.hi, part.lo)) this.#locate(part, now);
   }
 
+  #isListed(slot: number): boolean {
+    if (this.listed.size === 0) return false;
+    const { hi, lo } = this.table.getTag(slot);
+    // This equals `getListTag` of the client's hash.
+    return this.listed.has((hi >>> 0) * 2 ** 20 + (lo >>> 12));
+  }
+
+  /** Returns the amount by which the local allowance of the client in this slot is reduced. */
+  getFloor(slot: number, now: EpochMs): number {
+    return this.#isListed(slot) ? Number.POSITIVE_INFINITY : this.table.floor(slot, now);
+  }
+
+  /** True if the client's owner may know a higher limit than this isolate does. */
+  #mayBeHigher(limits: LocalLimits, slot: number): boolean {
+    return limits.mayBeHigher || this.isListOutdated || this.#isListed(slot);
+  }
+
   #checkCost({ limits, slot, cost, client, used }: RulePart, now: EpochMs): Verdict {
-    const floor = this.table.floor(slot, now);
+    const floor = this.getFloor(slot, now);
     const { rule } = limits;
     if (client !== undefined) {
       const { lease } = client;
       // Only the owner knows whether the client has a higher limit by now. No limit can cover a cost that is
       // not countable.
       const mayBeHigher =
-        limits.mayBeHigher ||
+        this.#mayBeHigher(limits, slot) ||
         lease.blocks.allowanceSuspendedUntil > now ||
         (limits.mayHaveTopUp && !lease.blocks.isFresh(now));
       const mayFit = cost <= limits.capacity || (mayBeHigher && cost <= getMaxLimit(rule, rule.window));
@@ -202,7 +227,8 @@ export class ClientStore {
       return verdict === "needs-owner" && isQueueSaturated(client, now) ? "denied" : verdict;
     }
     if (cost > limits.capacity)
-      return (limits.mayBeHigher || limits.mayHaveTopUp) && cost <= getMaxLimit(rule, rule.window)
+      return (this.#mayBeHigher(limits, slot) || limits.mayHaveTopUp) &&
+        cost <= getMaxLimit(rule, rule.window)
         ? "needs-owner"
         : "denied";
     return used + cost + floor <= limits.localAllowance ? "fits" : "needs-owner";
@@ -296,7 +322,7 @@ export class ClientStore {
       ...{ rule: limits.rule, key, label, slot },
       source: `${this.#isolate}.${this.#generation}`,
       lease,
-      floor: (time) => (record.slot < 0 ? 0 : this.table.floor(record.slot, time)),
+      floor: (time) => (record.slot < 0 ? 0 : this.getFloor(record.slot, time)),
     };
     const client: Client = Object.assign(record, { sender: new LeaseSender(record, this) });
     this.#records[index] = client;
@@ -312,10 +338,14 @@ export class ClientStore {
     const ruleIndex = this.rules.findIndex(({ version }) => version === announcement.ruleVersion);
     if (ruleIndex < 0) return undefined;
     const { hi, lo } = parseTag(announcement.key);
+    this.#updateListed(announcement);
     // An announcement that only serves a counter lookup does not need to be stored by isolates that do not
     // know the client.
     const shouldStore =
-      announcement.claimedMs > 0 || announcement.fullMs !== undefined || announcement.barredMs !== undefined;
+      !announcement.imported &&
+      (announcement.claimedMs > 0 ||
+        announcement.fullMs !== undefined ||
+        announcement.barredMs !== undefined);
     const slot = shouldStore ? this.table.findOrCreate(ruleIndex, hi, lo, now) : this.table.lookup(hi, lo);
     const client = slot < 0 ? undefined : this.openRecord(slot, announcement.key, announcement.label, now);
     if (client === undefined) return undefined;
@@ -324,13 +354,23 @@ export class ClientStore {
     return client.sender.getNextActionAt(now) === NEVER ? undefined : client;
   }
 
+  /** An announcement without `quota` is from version 0.1.0, which does not send `manual`. */
+  #updateListed({ key, manual, quota }: Announcement): void {
+    const { listed } = this;
+    const { size } = listed;
+    if (manual !== undefined) listed.add(getListTag(key));
+    else if (size > 0 && quota !== undefined) listed.delete(getListTag(key));
+    if (listed.size !== size) this.listId = "changed";
+  }
+
   /**
    * Returns true if the client's owner may be contacted. The first lease request for a Durable Object that
    * may not exist yet takes a token from the isolate's claim budget, so that a flood of keys cannot create a
    * flood of objects.
    */
-  tryClaim({ rule, sender, lease }: Client, keyAndCost: KeyAndCost, now: EpochMs): boolean {
+  tryClaim({ rule, sender, lease, slot }: Client, keyAndCost: KeyAndCost, now: EpochMs): boolean {
     if (rule.owners > 0 || sender.seq > 0 || sender.waiting > 0 || lease.blocks.epoch > 0) return true;
+    if (slot >= 0 && this.#isListed(slot)) return true;
     const [network, hasher] = [keyAndCost.getNetwork?.(), this.hashers[0] as KeyHasher];
     if (network !== undefined) hasher.tag(network);
     return this.#claims.take(this.rules.indexOf(rule), network === undefined ? undefined : hasher.lo, now);

@@ -289,9 +289,9 @@ export class RequestDecider {
     cause: FailureCause,
     now: EpochMs,
   ): Decision | undefined {
-    const { rule, mayBeHigher, mayHaveTopUp } = part.limits;
+    const { rule } = part.limits;
     // The owner was asked only in case it knows a higher limit. `on_failure` must not allow a cost that exceeds every known limit.
-    if ((mayBeHigher || mayHaveTopUp) && isTooLarge(part, now) && this.#isEnforced(part))
+    if (isTooLarge(part, now) && this.#isEnforced(part))
       return this.#deny(request, part, "blocked", getLocalRetryAt(part, now), now);
     // An exhausted claim budget is not an outage: count locally until the client can be claimed, regardless
     // of `on_failure`.

@@ -50,7 +50,7 @@ export function* listClientStates(
 
 /** Returns the cost that the client in this slot can be allowed without contacting its owner. */
 export function getAvailableAt(clients: ClientStore, slot: number, now: EpochMs): number {
-  const floor = clients.table.floor(slot, now);
+  const floor = clients.getFloor(slot, now);
   const client = clients.getRecordAt(slot);
   if (client !== undefined) return client.lease.getAvailable(floor, now);
   const { localAllowance } = clients.localLimits[clients.table.getRuleIndex(slot)] as LocalLimits;

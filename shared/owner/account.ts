@@ -1,6 +1,8 @@
 /** The state of one client at its owner. `lease-requests.ts` explains how the state changes. */
+
 import type { ChangeTerms } from "../protocol/change.ts";
 import type { Override } from "../protocol/commands.ts";
+import type { Stamp } from "../protocol/list-entries.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import type { Spending } from "../spending.ts";
@@ -22,6 +24,8 @@ export class Account {
   slots: Spending[] = [];
   readonly leases: LeaseTable = new LeaseTable();
   bannedUntil: EpochMs = NEVER;
+  /** Who set the latest manual ban. */
+  banStamp: Stamp | undefined;
   autoBan: AutoBan | undefined;
   /** The end of the window for which a `warn_at` warning was issued. */
   warnedUntil: EpochMs = NEVER;

@@ -11,6 +11,7 @@ import { after, between, type DurationMs, durationMs, type EpochMs, later, NEVER
 import type { Account, AnnouncedState } from "./account.ts";
 import { isAutoBanned } from "./auto-ban.ts";
 import { MESSAGE_AGE_MAX } from "./leases.ts";
+import { getManualState } from "./manual-state.ts";
 import { countUsage, getLimitValue, getOverLimitUntil, getQuota, getTopUpExpiry } from "./quota.ts";
 
 /**
@@ -143,6 +144,7 @@ export function announceIfNeeded(
 /** Builds the fields that every announcement of an account has. */
 export function buildAnnouncement(account: Account, now: EpochMs, overLimitUntil?: EpochMs): Announcement {
   const { key, policy, label, claimedBy, leases, announced } = account;
+  const manual = getManualState(account, now);
   return {
     key,
     ruleVersion: policy.version,
@@ -151,6 +153,7 @@ export function buildAnnouncement(account: Account, now: EpochMs, overLimitUntil
     ...buildLimitStatus(account, now, overLimitUntil),
     claimedMs: between(now, later(now, announced.claimedUntil)),
     recall: leases.revokedSources,
+    ...(manual !== undefined && { manual }),
   };
 }
 

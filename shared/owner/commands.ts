@@ -4,6 +4,7 @@
  */
 
 import { getAlignmentAt } from "../calendar.ts";
+import { FOREVER } from "../forever.ts";
 import type { CommandResult } from "../protocol/command-result.ts";
 import type {
   ActionByKind,
@@ -42,7 +43,7 @@ import {
 import { applyRequestLimit, viewAccount } from "./request-limit.ts";
 
 /**
- * How far in the future a manual block or override may end. With the two windows that follow, the row lives
+ * How far in the future a manual block or override may end, unless it is permanent. With the two windows that follow, the row lives
  * up to 150 days.
  */
 export const BLOCK_MAX: DurationMs = durationMs(90 * 86_400_000);
@@ -200,7 +201,8 @@ function validateAction(account: Account, command: Command, now: EpochMs): Comma
   if (!("until" in action)) return undefined;
   // A command that arrives this late would cancel commands that were issued after it.
   if (action.until <= now) return "until-passed";
-  if (action.until > after(now, action.kind === "block" ? BLOCK_MAX : OVERRIDE_MAX)) return "until-too-far";
+  const latest = after(now, action.kind === "block" ? BLOCK_MAX : OVERRIDE_MAX);
+  if (action.until > latest && action.until !== FOREVER) return "until-too-far";
   const isTooLarge = action.kind === "override" && action.limit > getMaxLimit(policy, policy.grid.lengthMs);
   return isTooLarge ? "limit-too-large" : undefined;
 }
@@ -234,6 +236,7 @@ function applyAction(
     case "block":
       if (action.keepsLonger === true && account.bannedUntil >= action.until) return false;
       account.bannedUntil = action.until;
+      account.banStamp = action.stamp;
       return true;
     case "override":
       return applyOverride(account, action, now);
@@ -276,7 +279,9 @@ function keepsCurrentOverride(
  */
 export function buildSurvey(account: Account, now: EpochMs): Announcement {
   account.version += 1;
-  return { ...buildAnnouncement(account, now), tell: true };
+  // An epoch that is not stored yet is used again after the next load. Hubs would then drop that load's first announcements as duplicates.
+  const order = account.epochUnwritten && account.epoch > 0 && { epoch: account.epoch - 1, version: now };
+  return { ...buildAnnouncement(account, now), ...order, tell: true };
 }
 
 /**
@@ -341,6 +346,7 @@ export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
     claimedBy,
     sources: leases.all.size,
     blockedUntil: blockedUntil > now ? blockedUntil : null,
+    bannedUntil: bannedUntil > now ? bannedUntil : null,
     override: override ?? null,
   };
 }

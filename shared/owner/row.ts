@@ -12,6 +12,7 @@ import { changeTermsSchema } from "../protocol/change-fields.ts";
 import { decode, decodeEnvelope, encode, encodeEnvelope } from "../protocol/codec.ts";
 import { overrideSchema } from "../protocol/commands.ts";
 import { count, flag, hex, length, positive, time } from "../protocol/fields.ts";
+import { stampSchema } from "../protocol/manual-state.ts";
 import { policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
@@ -53,6 +54,7 @@ const rowSchema = v.object({
   claimedBy: v.string(),
   epoch: count,
   penaltyUntil: time,
+  banStamp: stampSchema,
   penalty: v.exactOptional(
     v.object({
       until: time,
@@ -122,6 +124,7 @@ export function encodeRow(
     ...{ key, policy, label, claimedBy, epoch, former, override },
     penalty: autoBan,
     penaltyUntil: bannedUntil > now ? bannedUntil : NEVER,
+    banStamp: bannedUntil > now ? account.banStamp : undefined,
     change,
     topUp: account.topUp,
     setCount: account.setCount,

@@ -75,6 +75,8 @@ export interface CommandResult {
    * When the manual block, the automatic ban or the time over the limit ends. Null if the key is not blocked.
    */
   readonly blockedUntil: EpochMs | null;
+  /** When the manual or automatic ban ends. Null if the key is not banned. Owners of older releases omit it. */
+  readonly bannedUntil?: EpochMs | null;
   readonly override: { readonly limit: number; readonly until: EpochMs } | null;
   /**
    * For a command that undoes something: whether there was anything to undo. That is a block, an automatic

@@ -10,6 +10,8 @@ import { type Decoded, decode, encode } from "./codec.ts";
 import type { CommandResult } from "./command-result.ts";
 import { count, flag, hex, length, positive, time } from "./fields.ts";
 import { refusalSchema } from "./lease-codec.ts";
+import { stampSchema } from "./manual-state.ts";
+import { announcementsSchema } from "./messages.ts";
 import { policySchema } from "./policy.ts";
 
 export type { CommandResult } from "./command-result.ts";
@@ -34,6 +36,7 @@ export const overrideSchema = v.object({
   none: flag,
   byCode: flag,
   unannounced: flag,
+  stamp: stampSchema,
 });
 export type Override = Readonly<v.InferOutput<typeof overrideSchema>>;
 
@@ -79,7 +82,7 @@ const actionSchema = v.union([
    * Bans the key until this time, whatever its counter. Replaces a current ban or block, even a longer one,
    * unless `keepsLonger` is set. Owners of older releases ignore that field.
    */
-  v.object({ kind: v.literal("block"), until: time, keepsLonger: flag }),
+  v.object({ kind: v.literal("block"), until: time, keepsLonger: flag, stamp: stampSchema }),
   /** Overrides the key's limit until `until`. A token bucket's burst changes in proportion. */
   v.object({ kind: v.literal("override"), ...overrideSchema.entries }),
   /** Removes the override, so that the rule's limit applies again. */
@@ -136,6 +139,8 @@ const commandSchema = v.object({
   /** The readable key, only where `KEY_DISPLAY` allows it. */
   label: v.optional(v.string()),
   action: actionSchema,
+  /** The owner returns its announcements in `news` instead of sending them. An import sends those of many owners in one call per hub. */
+  returnsNews: flag,
 });
 export type Command = Readonly<v.InferOutput<typeof commandSchema>>;
 
@@ -158,6 +163,7 @@ const resultFields = v.object({
   claimedBy: v.string(),
   sources: count,
   blockedUntil: v.nullable(time),
+  bannedUntil: v.exactOptional(v.nullable(time)),
   override: v.nullable(v.object({ limit: positive, until: time })),
   topUp: v.exactOptional(positive),
   duplicate: v.exactOptional(v.boolean()),
@@ -192,7 +198,7 @@ const reasonSchema = v.picklist([
 export type CommandRefusal = v.InferOutput<typeof reasonSchema>;
 
 const replySchema = v.union([
-  v.object({ result: resultSchema }),
+  v.object({ result: resultSchema, news: v.optional(announcementsSchema) }),
   v.object({ error: reasonSchema }),
   /** The command could not be decoded. */
   refusalSchema,

@@ -249,6 +249,8 @@ export interface ManualChangeView {
   readonly hash: string;
   readonly key: string;
   readonly seconds?: number;
+  /** Set instead of `seconds` for a permanent ban or override. */
+  readonly forever?: true;
   readonly limit?: number | null;
   /** For a group of clients: how many were changed. `hash` then holds their common attributes as JSON. */
   readonly clients?: number;

@@ -22,6 +22,7 @@ import * as v from "../validator/index.ts";
 import { changeSchema, changeTermsSchema } from "./change-fields.ts";
 import { count, flag, hex, isCount, isPositive, length, list, positive, time } from "./fields.ts";
 import { limitValueSchema } from "./limit.ts";
+import { manualStateSchema } from "./manual-state.ts";
 import { policySchema } from "./policy.ts";
 
 /**
@@ -265,6 +266,13 @@ const announcementSchema = v.object({
   found: flag,
   /** The client has just been blocked manually. Hubs store such blocks. */
   byHand: flag,
+  /** The client's manual ban and override. Omitted if it has neither, and by releases that also omit `quota`. */
+  manual: v.optional(manualStateSchema),
+  /**
+   * The entry is one of many in an import. Only isolates that know the client store the announcement, and hubs do not retain it for
+   * later subscribers. The client's tag in `listed` is enough for the others.
+   */
+  imported: flag,
 });
 export const announcementsSchema = list(announcementSchema);
 /** An owner's broadcast to all isolates. */
@@ -288,6 +296,11 @@ export const feedSchema = v.object({
    * is a new change.
    */
   changes: v.optional(list(changeSchema)),
+  /**
+   * The tags of all clients with a manual ban or override. Sent in the first frame of a connection, unless the isolate has named this
+   * `id`. A tag is only compared, so checking thousands of them would gain nothing.
+   */
+  listed: v.optional(v.object({ id: v.string(), tags: v.custom<readonly number[]>(Array.isArray) })),
   /**
    * Set while an operator watches this region: for how long, and which clients, each as
    * `<rule version>.<tag>`.

@@ -217,7 +217,12 @@ describe("with an unreachable owner", () => {
     const local = createBroken("local");
     expect(await local.limit("api", "k")).toMatchObject({ success: true, source: "fallback" });
     expect(await local.limit("api", "k", { cost: 0 })).toMatchObject({ success: true, source: "fallback" });
-    for (const call of [local.peek, local.reset, local.reserve])
+    const calls: ((rule: "api", key: string) => Promise<unknown>)[] = [
+      local.peek,
+      local.reset,
+      local.reserve,
+    ];
+    for (const call of calls)
       await expect(call("api", "k")).rejects.toMatchObject({ name: "LimiterError", code: "unavailable" });
     const closed = createBroken("closed");
     for (const cost of [1, 0])

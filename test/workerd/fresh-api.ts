@@ -20,6 +20,6 @@ export async function freshBinding(overrides: object): Promise<RateLimiter> {
 
 /** The client of a Worker's HTTP API. */
 export function clientAt(worker: FreshWorker, token: string): RateLimiterClient {
-  const fetch = (url: string, init: object) => worker.fetch(new URL(url).pathname, init);
+  const fetch = (url: string, init: object) => worker.fetch(url.slice(new URL(url).origin.length), init);
   return new RateLimiterClient({ url: "http://localhost/_onecount", token, timeoutMs: 10_000, fetch });
 }

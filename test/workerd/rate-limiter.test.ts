@@ -184,9 +184,13 @@ describe("what is wrong", () => {
     [
       "a block without an end",
       () => untyped.block("login", "a"),
-      "seconds: expected an integer from 1 to 2592000, got nothing",
+      'seconds: expected an integer from 1 to 2592000, or "forever", got nothing',
     ],
-    ["a block for an object", () => untyped.block("login", "a", { seconds: 5 }), "2592000, got an object"],
+    [
+      "a block for an object",
+      () => untyped.block("login", "a", { seconds: 5 }),
+      '2592000, or "forever", got an object',
+    ],
     [
       "an override without a limit",
       () => untyped.override("login", "a", { seconds: 5 }),

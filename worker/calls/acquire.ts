@@ -9,18 +9,11 @@ import { hex64 } from "../../shared/keys/hash.ts";
 import type { QueueSlotResult } from "../../shared/protocol/command-result.ts";
 import { COMMAND_TIMEOUT, type CommandAction, type CommandResult } from "../../shared/protocol/commands.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import {
-  between,
-  type DurationMs,
-  durationMs,
-  type EpochMs,
-  epochMs,
-  secondsUntil,
-} from "../../shared/time.ts";
+import { between, type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
 import { sendCommand } from "./command.ts";
 import { Unavailable } from "./errors.ts";
-import { getLargestCost, getOwnerReason } from "./limit-decision.ts";
+import { describeRetry, getLargestCost, getOwnerReason } from "./limit-decision.ts";
 import type { TurnRequest } from "./limit-request.ts";
 import type { NamedKey } from "./named-key.ts";
 import type { LimitDecision } from "./results.ts";
@@ -131,9 +124,7 @@ function toAcquireDecision(
   return {
     ...base,
     reason: getOwnerReason(result, cost > getLargestCost(rule, limit)),
-    ...(retryAt !== undefined && {
-      retryAfterSeconds: Math.max(1, secondsUntil(retryAt, epochMs(Date.now()))),
-    }),
+    ...(retryAt !== undefined && describeRetry(retryAt, epochMs(Date.now()))),
     ...(turn?.state === "waits" && { ticket }),
   };
 }

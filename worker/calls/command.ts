@@ -2,6 +2,7 @@
 
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
+import { FOREVER } from "../../shared/forever.ts";
 import type { Decoded } from "../../shared/protocol/codec.ts";
 import {
   COMMAND_TIMEOUT,
@@ -14,6 +15,7 @@ import {
   encodeCommand,
   IDEMPOTENCY_KEYS_MAX,
 } from "../../shared/protocol/commands.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../../shared/protocol/schema.ts";
 import { getOwnerName } from "../../shared/rules/owner-name.ts";
 import { buildLimitFields } from "../../shared/rules/policy.ts";
@@ -45,19 +47,43 @@ const REFUSAL_MESSAGES: Readonly<Record<CommandRefusal, string>> = {
  * outcome is unknown.
  * @param ctx the request whose call budget counts the call
  */
-export async function sendCommand(
+export const sendCommand = async (
+  env: Env,
+  rule: Rule,
+  key: NamedKey,
+  action: CommandAction,
+  ctx?: WaitUntilContext,
+): Promise<CommandResult> => (await callOwner(env, rule, key, action, ctx)).result;
+
+/**
+ * Like `sendCommand`, but returns the whole reply.
+ * @param returnsNews see the command's field of that name
+ */
+export async function callOwner(
   env: Env,
   rule: Rule,
   { hash, tagLo, label, change, limit = "unknown" }: NamedKey,
   action: CommandAction,
   ctx?: WaitUntilContext,
-): Promise<CommandResult> {
+  returnsNews?: true,
+): Promise<{ readonly result: CommandResult; readonly news?: readonly Announcement[] | undefined }> {
   const described = buildLimitFields(rule, getWindowAlignment(rule, tagLo, epochMs(Date.now())), limit);
-  const message = { ...described, change, key: hash, ...(label !== undefined && { label }), action };
+  const message = {
+    ...described,
+    change,
+    key: hash,
+    ...(label !== undefined && { label }),
+    action,
+    returnsNews,
+  };
   const reply = await sendWithSchemaFallback(env, getOwnerName(rule, hash), message, ctx);
   if (reply.ok && !("speaks" in reply.value)) {
-    if ("error" in reply.value) throw new BadRequest(REFUSAL_MESSAGES[reply.value.error]);
-    if (isComplete(reply.value.result, action)) return reply.value.result;
+    if ("result" in reply.value) {
+      if (isComplete(reply.value.result, action)) return reply.value;
+    }
+    // Only an owner of an older release finds a permanent entry too long.
+    else if (reply.value.error !== "until-too-far" || !("until" in action) || action.until !== FOREVER)
+      throw new BadRequest(REFUSAL_MESSAGES[reply.value.error]);
   }
   throw new Unavailable("the key's owner runs another release; retry in a few minutes");
 }

@@ -1,10 +1,12 @@
 /** Converts the decisions of isolates and owners to the form that callers get. */
+
 import { getUsageExpiry } from "../../shared/calendar.ts";
+import { getRetrySeconds } from "../../shared/forever.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import { withLimit } from "../../shared/protocol/limit.ts";
 import { getCapacity, type Rule } from "../../shared/rules/rule.ts";
-import { type EpochMs, epochMs, secondsUntil } from "../../shared/time.ts";
+import { type EpochMs, epochMs } from "../../shared/time.ts";
 import type { LimitDecision, RejectionReason, RuleQuota } from "./results.ts";
 
 export const toRuleQuota = ({ rule, limit, remaining, resetAt }: Quota): RuleQuota => ({
@@ -24,8 +26,15 @@ export function toLimitDecision(decision: Decision, rule: Rule): LimitDecision {
     ...(!decision.admitted && { reason: getReason(decision, limit) }),
     ...(!decision.admitted &&
       decision.isDenyListed !== true &&
-      decision.tooLarge !== true && { retryAfterSeconds: Math.max(1, secondsUntil(decision.retryAt, now)) }),
+      decision.tooLarge !== true &&
+      describeRetry(decision.retryAt, now)),
   };
+}
+
+/** Returns the field `retryAfterSeconds`, unless the client is rejected permanently. */
+export function describeRetry(retryAt: EpochMs, now: EpochMs): Pick<LimitDecision, "retryAfterSeconds"> {
+  const retryAfterSeconds = getRetrySeconds(retryAt, now);
+  return retryAfterSeconds === undefined ? {} : { retryAfterSeconds };
 }
 
 function getReason({ unavailable, isDenyListed, tooLarge, ban }: Decision, limit: number): RejectionReason {
@@ -35,14 +44,14 @@ function getReason({ unavailable, isDenyListed, tooLarge, ban }: Decision, limit
   return ban === undefined ? "limit" : "blocked";
 }
 
-/** Returns why an owner rejects a request. Its reply does not show the ban of a key that has also used up its quota. */
+/** Returns why an owner rejects a request. An owner of version 0.1.0 does not report the ban of a key that has also used up its quota. */
 export function getOwnerReason(
-  { limit, count, blockedUntil }: CommandResult,
+  { limit, count, blockedUntil, bannedUntil }: CommandResult,
   tooLarge: boolean,
 ): RejectionReason {
   if (limit === 0) return "denied";
   if (tooLarge) return "too-large";
-  return blockedUntil !== null && count < limit ? "blocked" : "limit";
+  return (bannedUntil === undefined ? blockedUntil && count < limit : bannedUntil) ? "blocked" : "limit";
 }
 
 /** Returns the largest cost that can fit, now or after a temporary limit has ended. */

@@ -36,6 +36,9 @@ import {
 
 export { BadRequest, MissingPlugin, throwIfPluginMissing, Unavailable } from "./errors.ts";
 
+/** The duration of a ban or an override. */
+export type Seconds = number | "forever";
+
 /** A request to count under one rule, with a key that the caller supplies. */
 export interface LimitRequest {
   /** The rule's name. */
@@ -104,7 +107,7 @@ export interface BulkChange {
   readonly rule: string;
   readonly keys: readonly string[];
   readonly common: CommonAttributes;
-  readonly seconds?: number;
+  readonly seconds?: Seconds;
   readonly who?: string;
 }
 
@@ -153,7 +156,7 @@ const EXPECTED: Expectations = {
   all: `a list of 1 to ${BATCH_REQUESTS_MAX} requests`,
   requests: `a list of 1 to ${BATCH_REQUESTS_MAX} requests`,
   limit: describeRange(0, COUNT_MAX),
-  seconds: describeRange(1, BLOCK_SECONDS_MAX),
+  seconds: `${describeRange(1, BLOCK_SECONDS_MAX)}, or "forever"`,
   block_for: 'a duration from "1s" to "30d"',
   mode: '"shadow" or "off"',
   confirm: "true, or the number from the 409 response",
@@ -247,12 +250,12 @@ export const parseForgetRequest = (input: unknown): { readonly key: string; read
 /** Validates a bare key. */
 export const parseKey = (key: unknown): string => parseInput(keySchema, { key }).key;
 
-/** Parses `{ seconds }`, from 1 second to 30 days. */
-export const parseBlockSeconds = (input: unknown): number => parseInput(blockSchema, input).seconds;
+/** Parses `{ seconds }`, from 1 second to 30 days, or "forever". */
+export const parseBlockSeconds = (input: unknown): Seconds => parseInput(blockSchema, input).seconds;
 
 /** Parses `{ limit, seconds }`. */
-export const parseOverride = (input: unknown): { readonly limit: number; readonly seconds: number } =>
-  parseInput(overrideSchema, input, { seconds: describeRange(1, OVERRIDE_SECONDS_MAX) });
+export const parseOverride = (input: unknown): { readonly limit: number; readonly seconds: Seconds } =>
+  parseInput(overrideSchema, input, { seconds: `${describeRange(1, OVERRIDE_SECONDS_MAX)}, or "forever"` });
 
 /**
  * Parses a temporary change to a rule. With `seconds: 0`, it changes nothing and so ends the previous change.

@@ -5,9 +5,11 @@
  */
 
 import { createUncountedDecision, type Decision, type Quota } from "../../shared/isolate/decision.ts";
+import type { KeyHasher } from "../../shared/keys/key.ts";
 import { parseTag } from "../../shared/keys/key.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
+import type { Stamp } from "../../shared/protocol/list-entries.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
@@ -144,6 +146,23 @@ export class NamedKeys {
       change: this.getRuleChange(index),
       limit: limit ?? (isCounted ? this.#getDefaultLimit(index) : "unknown"),
     };
+  }
+
+  /** Identifies the secret and the rule id with which a rule hashes keys. It is the hash of a key that no client can have. */
+  getHashId(index: number): string {
+    const { limiter, localIndex } = this.#host.locate(index);
+    return (limiter.clients.hashers[localIndex] as KeyHasher).hash("").slice(16);
+  }
+
+  /** Creates the stamp for a ban or an override that is set now. */
+  createStamp(index: number, by: string, who: string | undefined): Stamp {
+    const { owners } = this.#host.rules[index] as Rule;
+    return { by, who, at: Date.now(), hashId: this.getHashId(index), owners };
+  }
+
+  /** Returns as much of a key's text as `KEY_DISPLAY` allows. */
+  formatLabel(index: number, text: string): string | undefined {
+    return this.#host.locate(index).limiter.keyLabels.formatLabel(text);
   }
 
   /** Without a plan, the client keeps the number that the Worker's code gave it last. */

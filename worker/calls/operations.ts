@@ -8,11 +8,17 @@ import { createUncountedDecision } from "../../shared/isolate/decision.ts";
 import type { Adjustment, CommandAction, CommandResult } from "../../shared/protocol/commands.ts";
 import { roundCost } from "../../shared/rules/cost.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { type EpochMs, epochMs, secondsUntil } from "../../shared/time.ts";
+import { type EpochMs, epochMs } from "../../shared/time.ts";
 import { acquireSlot, newTicket } from "./acquire.ts";
 import { assertAdjustable, hashIdempotencyKey } from "./adjustments.ts";
 import { forbidRepeat, sendCommand } from "./command.ts";
-import { getLargestCost, getOwnerReason, getResetAt, toLimitDecision } from "./limit-decision.ts";
+import {
+  describeRetry,
+  getLargestCost,
+  getOwnerReason,
+  getResetAt,
+  toLimitDecision,
+} from "./limit-decision.ts";
 import type { TurnRequest } from "./limit-request.ts";
 import { type NamedKey, parseKeyHash } from "./named-key.ts";
 import type { NamedKeys, ResolvedRequest } from "./named-keys.ts";
@@ -62,7 +68,7 @@ export class Operations {
       ...(remaining !== undefined && { remaining }),
       resetAt: getResetAt(rule, account, now),
       ...(!admitted && { reason: getOwnerReason(account, tooLarge) }),
-      ...(!admitted && !tooLarge && { retryAfterSeconds: Math.max(1, secondsUntil(retryAt ?? now, now)) }),
+      ...(!admitted && !tooLarge && describeRetry(retryAt ?? now, now)),
     };
   }
 

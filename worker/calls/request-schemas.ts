@@ -10,9 +10,9 @@ import * as v from "../../shared/validator/index.ts";
 export const KEY_TEXT_MAX = 1_024;
 /** The maximum number of requests in a batch. Each may have to wait for its owner. */
 export const BATCH_REQUESTS_MAX = 100;
-/** The maximum duration of a block: 30 days, the same as for a rule's `block_for`. */
+/** The maximum duration of a block that is not permanent: 30 days, the same as for a rule's `block_for`. */
 export const BLOCK_SECONDS_MAX: number = 30 * 86_400;
-/** The maximum duration of an override: 90 days. The key's row is stored for that long. */
+/** The maximum duration of an override that is not permanent: 90 days. */
 export const OVERRIDE_SECONDS_MAX: number = 90 * 86_400;
 /** The maximum duration of a reservation (one hour), and the maximum wait for one (15 minutes). */
 export const HOLD_MS_MAX = 3_600_000;
@@ -86,10 +86,12 @@ export const clientSchema = v.strictObject(clientFields);
 export const keySchema = v.strictObject({ key: clientFields.key });
 export const forgetRequestSchema = v.strictObject({ key: clientFields.key, who: clientFields.who });
 
-export const blockSchema = v.strictObject({ seconds: integerUpTo(BLOCK_SECONDS_MAX) });
+const secondsUpTo = (max: number) => v.union([integerUpTo(max), v.literal("forever")]);
+
+export const blockSchema = v.strictObject({ seconds: secondsUpTo(BLOCK_SECONDS_MAX) });
 export const overrideSchema = v.strictObject({
   limit: integerUpTo(COUNT_MAX, 0),
-  seconds: integerUpTo(OVERRIDE_SECONDS_MAX),
+  seconds: secondsUpTo(OVERRIDE_SECONDS_MAX),
 });
 
 export const bulkChangeSchema = v.strictObject({
@@ -100,7 +102,7 @@ export const bulkChangeSchema = v.strictObject({
     v.maxLength(BULK_CHANGE_MAX),
   ),
   common: v.record(v.string(), v.string()),
-  seconds: v.exactOptional(integerUpTo(BLOCK_SECONDS_MAX)),
+  seconds: v.exactOptional(secondsUpTo(BLOCK_SECONDS_MAX)),
 });
 
 export const ruleChangeSchema = v.strictObject({

@@ -104,4 +104,6 @@ export interface Claim {
   readonly key: string;
   readonly claimedUntil: number | null;
   readonly blockedUntil: number | null;
+  /** The end of a manual or automatic ban. Null if the key is not banned. */
+  readonly bannedUntil?: number | null;
 }

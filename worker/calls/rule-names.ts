@@ -48,6 +48,12 @@ export class RuleLookup {
     return this.listByName(name).filter(({ rule }) => rule.sharesId !== true);
   }
 
+  /** Like `listCounters`. Without a name, it lists the counters of all rules. */
+  selectCounters(name?: string): readonly IndexedRule[] {
+    if (name !== undefined) return this.listCounters(name);
+    return this.all.flatMap((rule, index) => (rule.sharesId === true ? [] : { index, rule }));
+  }
+
   /** True if a temporary change is for one of these rules. */
   hasTarget({ ruleVersion }: Pick<RuleChange, "ruleVersion">): boolean {
     return this.all.some((rule) => getVariantId(rule) === ruleVersion);

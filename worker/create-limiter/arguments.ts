@@ -45,8 +45,11 @@ export function parseCost(cost: unknown, min: 0 | 1): number {
   throw createArgumentError("cost", `a number from ${min} to ${LIMIT_MAX}${hint}`, cost);
 }
 
-/** Parses a duration, or a number of seconds. */
-export function parseLength(name: string, value: unknown, min: number, max: number): DurationMs {
+/**
+ * Parses a duration, or a number of seconds.
+ * @param others the end of the error message, if the caller accepts further values
+ */
+export function parseLength(name: string, value: unknown, min: number, max: number, others = ""): DurationMs {
   const length =
     typeof value === "string"
       ? parseDuration(value)
@@ -55,7 +58,11 @@ export function parseLength(name: string, value: unknown, min: number, max: numb
         : undefined;
   if (length !== undefined && length >= min && length <= max) return durationMs(length);
   const range = `from ${formatDuration(durationMs(min))} to ${formatDuration(durationMs(max))}`;
-  throw createArgumentError(name, `a duration such as "30s" or a number of seconds, ${range}`, value);
+  throw createArgumentError(
+    name,
+    `a duration such as "30s" or a number of seconds, ${range}${others}`,
+    value,
+  );
 }
 
 /** Returns a window in one spelling, so that equal windows share their counters. */

@@ -1,5 +1,7 @@
 /** The methods of a limiter that name a rule and a key. They validate their arguments, and call the operations in `calls/`. */
+
 import { sleep } from "../../platform/timer.ts";
+import { FOREVER } from "../../shared/forever.ts";
 import type { Client } from "../../shared/isolate/client.ts";
 import { parseTag } from "../../shared/keys/key.ts";
 import {
@@ -7,16 +9,19 @@ import {
   type CommandAction,
   IDEMPOTENCY_KEY_LENGTH_MAX,
 } from "../../shared/protocol/commands.ts";
+import type { BlockPage, ListName, ListOptions, OverridePage } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
 import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { Unavailable } from "../calls/errors.ts";
+import { fetchPage } from "../calls/lists.ts";
 import type { NamedKey } from "../calls/named-key.ts";
+import { parseKeyHash } from "../calls/named-key.ts";
 import type { ResolvedRequest } from "../calls/named-keys.ts";
 import { Operations } from "../calls/operations.ts";
-import { HOLD_MS_MAX, WAIT_MS_MAX } from "../calls/request-schemas.ts";
+import { HOLD_MS_MAX, OVERRIDE_SECONDS_MAX, WAIT_MS_MAX, WHO_MAX } from "../calls/request-schemas.ts";
 import { type ConnectionMessage, decideMessage } from "../calls/session.ts";
 import { type CallSession, checkOptions, parseCost, parseLength, resolveRequest } from "./arguments.ts";
 import type { CallTarget, Engine } from "./engine.ts";
@@ -30,8 +35,10 @@ import type {
   Key,
   KeyOptions,
   LimitOptions,
+  OverrideOptions,
   PeekOptions,
   RefundOptions,
+  RemoveOptions,
   ReserveOptions,
   WindowOption,
 } from "./types.ts";
@@ -57,11 +64,21 @@ export interface Methods {
   limit(rule: string, key: Key, options?: LimitOptions): Promise<LimitResult>;
   limitAll(keys: UncheckedKeys, options?: ConnectionOptions): Promise<LimitResult>;
   peek(rule: string, key: Key, options?: PeekOptions): Promise<LimitResult>;
-  reset(rule: string, key: Key, options?: WindowOption): Promise<LimitResult>;
   refund(rule: string, key: Key, options?: RefundOptions): Promise<AdjustmentResult>;
   topUp(rule: string, key: Key, amount: number, options?: AdjustmentOptions): Promise<AdjustmentResult>;
   setCount(rule: string, key: Key, count: number, options?: AdjustmentOptions): Promise<AdjustmentResult>;
+  reset(rule: string, key: Key, options?: RemoveOptions): Promise<LimitResult>;
   block(rule: string, key: Key, duration: string | number, options?: BlockOptions): Promise<LimitResult>;
+  override(
+    rule: string,
+    key: Key,
+    limit: number,
+    duration: string | number,
+    options?: OverrideOptions,
+  ): Promise<LimitResult>;
+  removeOverride(rule: string, key: Key, options?: RemoveOptions): Promise<LimitResult>;
+  listBlocks(options?: ListOptions): Promise<BlockPage>;
+  listOverrides(options?: ListOptions): Promise<OverridePage>;
   reserve(rule: string, key: Key, options?: ReserveOptions): Promise<LimitReservation>;
   settle(receipt: string, cost?: number): Promise<boolean>;
 }
@@ -115,6 +132,24 @@ export function createMethods(engine: Engine): Methods {
       });
     };
 
+  const remove =
+    (action: CommandAction): Methods["reset"] =>
+    async (rule, key, options = {}) => {
+      checkOptions(options, ["window", "by"]);
+      return run(toTarget(rule, key, options), (session, name) =>
+        command(session, name, key, action, options),
+      );
+    };
+
+  const list =
+    <Page>(name: ListName) =>
+    async (options: ListOptions = {}): Promise<Page> => {
+      checkOptions(options, ["rule", "cursor", "limit"]);
+      return engine.run({ rules: [options.rule ?? ""] }, ({ env, limiter: { region }, keys, rules }) =>
+        fetchPage<Page>({ env, region, keys, counters: rules.selectCounters(options.rule) }, name, options),
+      );
+    };
+
   return {
     topUp: createAdjustMethod("top-up", "amount", 1),
     setCount: createAdjustMethod("set-count", "count", 0),
@@ -159,12 +194,7 @@ export function createMethods(engine: Engine): Methods {
       );
     },
 
-    async reset(rule, key, options = {}) {
-      checkOptions(options, ["window"]);
-      return run(toTarget(rule, key, options), (session, name) =>
-        command(session, name, key, { kind: "reset" }),
-      );
-    },
+    reset: remove({ kind: "reset" }),
 
     async refund(rule, key, options = {}) {
       checkOptions(options, REFUND_FIELDS);
@@ -174,15 +204,40 @@ export function createMethods(engine: Engine): Methods {
     },
 
     async block(rule, key, duration, options = {}) {
-      checkOptions(options, ["window", "replace"]);
-      const length = parseLength("duration", duration, 0, BLOCK_FOR_MAX);
+      checkOptions(options, ["window", "replace", "who"]);
+      const until = parseEnd(duration, 0, BLOCK_FOR_MAX);
+      const keepsLonger = options.replace !== true;
+      return run(toTarget(rule, key, options), (session, name) =>
+        command(
+          session,
+          name,
+          key,
+          until ? { kind: "block", until, keepsLonger } : { kind: "peek" },
+          options,
+        ),
+      );
+    },
+
+    async override(rule, key, limit, duration, options = {}) {
+      checkOptions(options, ["window", "who"]);
+      const until = parseEnd(duration, BLOCK_FOR_MIN, 1_000 * OVERRIDE_SECONDS_MAX) as EpochMs;
+      if (typeof limit !== "number") throw createArgumentError("limit", "a number", limit);
       return run(toTarget(rule, key, options), (session, name) => {
-        if (length === 0) return command(session, name, key, { kind: "peek" });
-        // An owner refuses a ban that has ended before it arrives.
-        const until = after(epochMs(Date.now()), durationMs(Math.max(length, BLOCK_FOR_MIN)));
-        return command(session, name, key, { kind: "block", until, keepsLonger: options.replace !== true });
+        // This throws if the rule cannot count the limit.
+        resolveRequest(session, name, key, { limit });
+        return command(
+          session,
+          name,
+          key,
+          { kind: "override", limit: limit || 1, none: !limit, until },
+          options,
+        );
       });
     },
+
+    removeOverride: remove({ kind: "override", limit: null }),
+    listBlocks: list<BlockPage>("blocks"),
+    listOverrides: list<OverridePage>("overrides"),
 
     async reserve(rule, key, options = {}) {
       checkOptions(options, [...PEEK_FIELDS, "wait", "hold"]);
@@ -231,6 +286,14 @@ function toTarget(
     window,
     request: request ?? (Array.isArray(key) ? key : [key]).find((part) => part instanceof Request),
   };
+}
+
+/** Returns the end of a ban or an override, or `undefined` for a duration of 0. */
+function parseEnd(duration: unknown, min: number, max: number): EpochMs | undefined {
+  if (duration === "forever") return FOREVER;
+  const length = parseLength("duration", duration, min, max, ', or "forever"');
+  // An owner refuses an entry that has ended before it arrives.
+  return length === 0 ? undefined : after(epochMs(Date.now()), durationMs(Math.max(length, BLOCK_FOR_MIN)));
 }
 
 const getOperations = ({ env, rules, keys }: CallSession): Operations => new Operations(env, rules, keys);
@@ -313,14 +376,21 @@ async function command(
   name: string,
   key: Key,
   action: CommandAction,
+  { by, who }: RemoveOptions & OverrideOptions,
 ): Promise<LimitResult> {
+  if (by !== undefined && by !== "hash") throw createArgumentError("by", '"hash"', by);
+  if (who !== undefined && !(typeof who === "string" && who !== "" && who.length <= WHO_MAX))
+    throw createArgumentError("who", `a name of 1 to ${WHO_MAX} characters`, who);
   const { key: keyText } = resolveRequest(session, name, key, {});
   const results = await Promise.all(
     session.rules.listCounters(name).map(async ({ index, rule }) => {
-      const named = session.keys.find(index, keyText, true, "unknown") as NamedKey;
-      const account = await getOperations(session).send(rule, named, action);
+      const named = by
+        ? parseKeyHash(keyText)
+        : (session.keys.find(index, keyText, true, "unknown") as NamedKey);
+      const stamp = "until" in action && { stamp: session.keys.createStamp(index, "code", who) };
+      const account = await getOperations(session).send(rule, named, { ...action, ...stamp });
       if (action.kind === "block") await waitForBan(session, named, action.until);
-      else if (action.kind === "reset") forgetRejection(session, named);
+      else if (action.kind !== "peek") forgetRejection(session, named);
       return fromAccount(account, rule);
     }),
   );

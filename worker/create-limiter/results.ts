@@ -8,8 +8,8 @@ import type { KeyHasher, KeyMessage } from "../../shared/keys/key.ts";
 import type { CommandResult } from "../../shared/protocol/command-result.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import { getCapacity, isEnforced, type Rule } from "../../shared/rules/rule.ts";
-import { epochMs, secondsUntil } from "../../shared/time.ts";
-import { getOwnerReason, getResetAt, toLimitDecision } from "../calls/limit-decision.ts";
+import { epochMs } from "../../shared/time.ts";
+import { describeRetry, getOwnerReason, getResetAt, toLimitDecision } from "../calls/limit-decision.ts";
 import type { LimitDecision } from "../calls/results.ts";
 import type { Limiter } from "../limiter.ts";
 import type { RequestContext } from "../request-context.ts";
@@ -107,7 +107,7 @@ export function fromAccount(account: CommandResult, rule: Rule): LimitResult {
   const admitted = blockedUntil === null && limit > 0;
   const rejection = {
     reason: getOwnerReason(account, false),
-    retryAfterSeconds: secondsUntil(blockedUntil ?? epochMs(0), epochMs(Date.now())),
+    ...(blockedUntil !== null && describeRetry(blockedUntil, epochMs(Date.now()))),
   };
   const quota = toLimitQuota(rule, limit, admitted ? capacity - count : 0, resetAt);
   return buildResult({ admitted, how: "owner", ...(!admitted && rejection) }, quota);

@@ -1,5 +1,7 @@
 /** The public types of `createLimiter`. */
+
 import type { HeaderStyle } from "../../shared/headers.ts";
+import type { BlockPage, ListOptions, OverridePage } from "../../shared/protocol/list-entries.ts";
 import type { AppHandlerInput, WrappedHandler } from "../middleware/plain.ts";
 import type { Plugin } from "../plugin.ts";
 import type { Duration, PlanName, RuleDefinitions } from "../rule-types.ts";
@@ -138,8 +140,20 @@ export interface RefundOptions<Plan = AnyPlan> extends PeekOptions<Plan> {
 /** The options of `limiter.topUp` and `limiter.setCount`. Without `plan` and `limit`, those of the key's latest request apply. */
 export interface AdjustmentOptions<Plan = AnyPlan> extends Omit<RefundOptions<Plan>, "cost"> {}
 
+/** The options of `limiter.override`. */
+export interface OverrideOptions extends WindowOption {
+  /** The author that the list shows, in up to 64 characters. */
+  readonly who?: string | undefined;
+}
+
+/** The options of `limiter.reset` and `limiter.removeOverride`. */
+export interface RemoveOptions extends WindowOption {
+  /** With `"hash"`, the key is the `hash` of a list entry. */
+  readonly by?: "hash" | undefined;
+}
+
 /** The options of `limiter.block`. */
-export interface BlockOptions extends WindowOption {
+export interface BlockOptions extends OverrideOptions {
   /** Replaces the key's current ban, even if that would last longer. */
   readonly replace?: boolean | undefined;
 }
@@ -230,7 +244,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   reset<Name extends keyof Plans & string>(
     rule: Name,
     key: Key,
-    options?: WindowOption,
+    options?: RemoveOptions,
   ): Promise<LimitResult<Name>>;
 
   /**
@@ -274,7 +288,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   ): Promise<AdjustmentResult<Name>>;
 
   /**
-   * Bans a key for a duration or a number of seconds, up to 30 days. A longer ban stays in place unless you pass `replace`.
+   * Bans a key for a duration or a number of seconds, up to 30 days, or `"forever"`. A longer ban stays in place unless you pass `replace`.
    *
    * @example
    * await limiter.block("api", user.id, "1h");
@@ -282,9 +296,53 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   block<Name extends keyof Plans & string>(
     rule: Name,
     key: Key,
-    duration: Duration | number,
+    duration: Duration | "forever" | number,
     options?: BlockOptions,
   ): Promise<LimitResult<Name>>;
+
+  /**
+   * Gives a key its own limit for a duration or a number of seconds, up to 90 days, or `"forever"`. The override takes precedence over
+   * the key's plan and over the option `limit`. The key keeps its counter.
+   *
+   * @example
+   * await limiter.override("api", user.id, 50_000, "forever", { who: "sales" });
+   */
+  override<Name extends keyof Plans & string>(
+    rule: Name,
+    key: Key,
+    limit: number,
+    duration: Duration | "forever" | number,
+    options?: OverrideOptions,
+  ): Promise<LimitResult<Name>>;
+
+  /**
+   * Removes a key's override, if it has one.
+   *
+   * @example
+   * await limiter.removeOverride("api", user.id);
+   */
+  removeOverride<Name extends keyof Plans & string>(
+    rule: Name,
+    key: Key,
+    options?: RemoveOptions,
+  ): Promise<LimitResult<Name>>;
+
+  /**
+   * Returns a page of the manual bans that are in force. Bans from a rule's `block_for` are not listed.
+   *
+   * @example
+   * const { blocks, cursor } = await limiter.listBlocks({ rule: "api" });
+   * for (const { rule, hash } of blocks) await limiter.reset(rule, hash, { by: "hash" });
+   */
+  listBlocks<Name extends keyof Plans & string>(options?: ListOptions<Name>): Promise<BlockPage<Name>>;
+
+  /**
+   * Returns a page of the overrides that are in force.
+   *
+   * @example
+   * const { overrides, cursor } = await limiter.listOverrides({ rule: "api", limit: 500 });
+   */
+  listOverrides<Name extends keyof Plans & string>(options?: ListOptions<Name>): Promise<OverridePage<Name>>;
 
   /**
    * Holds quota until you know the actual cost. It always asks the key's Durable Object, and can wait there for quota. Under a

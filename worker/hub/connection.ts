@@ -120,6 +120,7 @@ export class HubConnection {
       if (this.#closedAt !== NEVER && between(this.#closedAt, now) > DISCONNECT_GAP_MAX)
         this.#clients.invalidateBlocks(now);
       this.catchesUpBy = after(now, FIRST_FRAME_MAX);
+      this.#clients.isListOutdated = true;
     }
     const session = this.#outbox.startSession(region, after(until, FINAL_POLL_DELAY), now, ctx);
     this.#listener = session;
@@ -186,7 +187,7 @@ export class HubConnection {
     return openHubSocket(
       this.#env,
       hub,
-      `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&source=${this.#outbox.source}`,
+      `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&source=${this.#outbox.source}&listed=${this.#clients.listId}`,
       ctx,
     );
   }
@@ -202,8 +203,13 @@ export class HubConnection {
       console.error(JSON.stringify({ event: "unreadable-frame", error: frame.error }));
       return "next";
     }
-    const { watched, changes } = frame.value;
+    const { watched, changes, listed } = frame.value;
     this.catchesUpBy = NEVER;
+    this.#clients.isListOutdated = false;
+    if (listed !== undefined) {
+      this.#clients.listId = listed.id;
+      this.#clients.listed = new Set(listed.tags);
+    }
     if (changes !== undefined) this.#handlers.onRuleChanges(changes, now);
     if (watched !== undefined) this.#handlers.onWatched(after(now, watched.forMs), watched.keys, now);
     for (const announcement of frame.value.news) {

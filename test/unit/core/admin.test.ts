@@ -21,7 +21,7 @@ const { key: KEY } = askWith();
 /** A client of which somebody may look at everything. */
 const SHOWN = {
   ...{ rule: "login", key: KEY, epoch: 1, count: 0, limit: 4, claimed: true, claimedBy: "LHR" },
-  ...{ lent: 0, reserved: 0, busy: false, sources: 1, blockedUntil: null, override: null },
+  ...{ lent: 0, reserved: 0, busy: false, sources: 1, blockedUntil: null, bannedUntil: null, override: null },
 };
 
 /** The limit is 4: one isolate told of three, and got one of the two that it wanted. */
@@ -162,7 +162,7 @@ describe("block and unblock", () => {
     expect(reply).toEqual({
       result: {
         ...{ ...SHOWN, window, claimed: false, claimedBy: "", sources: 0 },
-        ...{ resetAt: at(90_000), blockedUntil: at(90_000) },
+        ...{ resetAt: at(90_000), blockedUntil: at(90_000), bannedUntil: at(90_000) },
       },
     });
     expect([...rows.keys()]).toEqual([`${owner.rule.version}.${KEY}`]);
@@ -174,6 +174,7 @@ describe("block and unblock", () => {
       quota: { limit: 4, capacity: 4 },
       barredMs: 90_000,
       byHand: true,
+      manual: { rule: "login", blocks: { until: at(90_000) } },
       claimedMs: 0,
       recall: [],
     };

@@ -1,0 +1,169 @@
+/** The commands for the lists of manual bans and overrides: `list blocks`, `list overrides`, `export`, `import` and `prune`. */
+import { readFileSync } from "node:fs";
+import * as v from "valibot";
+import { buildListPath, importInBatches, type ListRequest } from "../../client/lists.ts";
+import type { ImportRequest, ListName } from "../../shared/protocol/list-entries.ts";
+import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
+import { quote } from "../../shared/quote.ts";
+import { formatNumber } from "../terminal/columns.ts";
+import { formatJson } from "../terminal/json.ts";
+import { fail, parseOptions } from "../terminal/run.ts";
+import { requireArgument } from "./arguments.ts";
+import {
+  COMMON_OPTIONS,
+  type CommonValues,
+  callApi,
+  failCall,
+  formatCommonHelp,
+  getOperatorName,
+  parseResponse,
+  print,
+  READ_TOKENS,
+  sendToApi,
+  WHO_HELP,
+  WHO_OPTION,
+} from "./connection.ts";
+import { formatRows, formatTime, timeSchema } from "./format.ts";
+
+export const LIST_OPTIONS = {
+  ...COMMON_OPTIONS,
+  rule: { type: "string" },
+  inactive: { type: "boolean" },
+} as const;
+export const INACTIVE_HELP = `  --inactive        only the entries that no longer apply, because their rule was removed or reset, or KEY_SECRET has
+                    changed`;
+
+/** An import calls up to 900 owners, 20 at a time. */
+const IMPORT_TIMEOUT_MS = 120_000;
+
+const text = v.nullable(v.string());
+const entrySchema = v.looseObject({
+  ...{
+    rule: v.string(),
+    plan: v.optional(v.string()),
+    key: text,
+    label: text,
+    hash: v.string(),
+    hashId: text,
+  },
+  limit: v.optional(v.number()),
+  until: v.union([timeSchema, v.literal("forever")]),
+  ...{ by: text, who: text, at: v.nullable(timeSchema) },
+});
+type Entry = v.InferOutput<typeof entrySchema>;
+
+type ListValues = CommonValues & Pick<ListRequest, "rule" | "inactive">;
+
+async function fetchAll(list: ListName, values: ListValues): Promise<readonly Entry[]> {
+  const all: Entry[] = [];
+  let cursor: string | null = null;
+  do {
+    const json = await callApi(values, buildListPath(list, { ...values, cursor, limit: PAGE_SIZE_MAX }));
+    all.push(...parseResponse(v.array(entrySchema), Object(json)[list]));
+    cursor = parseResponse(text, Object(json).cursor);
+  } while (cursor !== null);
+  return all;
+}
+
+export async function listEntries(list: ListName, values: ListValues): Promise<void> {
+  const entries = await fetchAll(list, values);
+  const state = values.inactive ? "inactive" : "in force";
+  print(values, { [list]: entries }, () =>
+    entries.length === 0
+      ? [`No ${list === "blocks" ? "manual ban" : "override"} is ${state}.`]
+      : formatRows(entries, {
+          RULE: ({ rule }) => rule,
+          PLAN: ({ plan }) => plan,
+          KEY: ({ label }) => label ?? undefined,
+          LIMIT: ({ limit }) => limit,
+          UNTIL: ({ until }) => (until === "forever" ? until : formatTime(until)),
+          AUTHOR: ({ who, by }) => who ?? by ?? undefined,
+          SINCE: ({ at }) => (at === null ? undefined : formatTime(at)),
+          // The commands that remove an entry need the whole key or the hash.
+          HASH: ({ key, hash }) => (key === null ? hash : undefined),
+        }),
+  );
+}
+
+export async function exportEntries(args: string[], usage: string): Promise<void> {
+  const help = `Usage: ${usage} [--rule NAME] > FILE
+
+Prints all manual bans and overrides as JSON, for \`import\`. The entries contain their keys only if they were set under
+KEY_DISPLAY = "plain". Other entries can be imported only where KEY_SECRET and the rule's id are the same.
+
+Options:
+  --rule NAME       export only the entries of this rule
+${INACTIVE_HELP}
+${formatCommonHelp(READ_TOKENS)}`;
+  const { values } = parseOptions(LIST_OPTIONS, help, 0, args);
+  const [blocks, overrides] = [await fetchAll("blocks", values), await fetchAll("overrides", values)];
+  process.stdout.write(formatJson({ blocks, overrides }));
+}
+
+const fileSchema = v.strictObject({
+  blocks: v.optional(v.array(v.unknown())),
+  overrides: v.optional(v.array(v.unknown())),
+  cursor: v.optional(text),
+});
+
+/** The Worker validates the entries, so that it can report each bad one. */
+function readFile(file: string): ImportRequest {
+  let json: unknown;
+  try {
+    // PowerShell writes a byte order mark.
+    json = JSON.parse(readFileSync(file === "-" ? 0 : file, "utf8").replace(/^\uFEFF/, ""));
+  } catch (error) {
+    fail(`${quote(file)} cannot be read as JSON: ${quote((error as Error).message)}`);
+  }
+  const parsed = v.safeParse(fileSchema, json);
+  if (!parsed.success || (parsed.output.blocks ?? parsed.output.overrides) === undefined)
+    fail(
+      `${quote(file)}: expected an object with only the lists "blocks" and "overrides", as \`export\` prints it`,
+    );
+  return parsed.output as ImportRequest;
+}
+
+export async function importEntries(args: string[], usage: string): Promise<void> {
+  const help = `Usage: ${usage} FILE
+
+Sets the bans and overrides in a file that \`export\` has written. Pass - to read standard input. A bad entry is reported,
+and does not stop the others. An import removes nothing and never shortens a ban, so it is safe to repeat.
+
+Options:
+${WHO_HELP}
+${formatCommonHelp("ADMIN_TOKEN")}`;
+  const { values, positionals } = parseOptions({ ...COMMON_OPTIONS, ...WHO_OPTION }, help, 1, args);
+  const request = { ...readFile(requireArgument(positionals[0], "FILE")), who: getOperatorName(values.who) };
+  const outcome = await importInBatches(request, (body) =>
+    sendToApi(values, "/v1/import", body, IMPORT_TIMEOUT_MS),
+  );
+  if (outcome.kind === "failed") failCall(values, outcome);
+  const { imported, expired, failed } = outcome;
+  print(values, { imported, expired, failed }, () => [
+    ...failed.map(({ list, index, message }) => `${list}[${index}]: ${message}`),
+    ...(failed.length > 0 ? [""] : []),
+    `${formatNumber(imported)} imported, ${formatNumber(expired)} skipped because they have ended, ${formatNumber(failed.length)} failed.`,
+  ]);
+  if (failed.length > 0) process.exitCode = 1;
+}
+
+export async function prune(args: string[], usage: string): Promise<void> {
+  const help = `Usage: ${usage} RULE
+
+Deletes the inactive bans and overrides that were set under a rule name. An entry is inactive if its rule was removed or
+reset, or KEY_SECRET has changed. Run \`export --inactive\` first to see and keep them.
+
+Options:
+${WHO_HELP}
+${formatCommonHelp("ADMIN_TOKEN")}`;
+  const { values, positionals } = parseOptions({ ...COMMON_OPTIONS, ...WHO_OPTION }, help, 1, args);
+  const body = { rule: requireArgument(positionals[0], "RULE"), who: getOperatorName(values.who) };
+  const schema = v.object({ removed: v.number(), complete: v.boolean() });
+  let removed = 0;
+  for (let isComplete = false; !isComplete; ) {
+    const result = parseResponse(schema, await callApi(values, "/v1/prune", body));
+    removed += result.removed;
+    isComplete = result.complete;
+  }
+  print(values, { removed, complete: true }, () => [`Inactive entries deleted: ${formatNumber(removed)}.`]);
+}

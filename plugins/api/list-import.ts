@@ -1,0 +1,206 @@
+/**
+ * Imports manual bans and overrides. Each entry goes to its owner, which returns its announcement. The announcements then go to each hub
+ * in one call, so 100 entries take 109 calls instead of 1,000. An entry states its end as a time, so repeating an import changes nothing.
+ */
+
+import { FOREVER, isForever } from "../../shared/forever.ts";
+import { REGIONS } from "../../shared/places/region.ts";
+import { encodeAnnouncements } from "../../shared/protocol/announcements.ts";
+import type { CommandAction } from "../../shared/protocol/commands.ts";
+import type { ImportFailure, ImportResult, ListName } from "../../shared/protocol/list-entries.ts";
+import type { Announcement } from "../../shared/protocol/messages.ts";
+import { quote } from "../../shared/quote.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { CLOCK_SKEW_MAX, type EpochMs, epochMs } from "../../shared/time.ts";
+import type * as v from "../../shared/validator/index.ts";
+import { callOwner, callWithTimeout } from "../../worker/calls/command.ts";
+import { BadRequest, parseInput, Unavailable } from "../../worker/calls/limit-request.ts";
+import type { ListSource } from "../../worker/calls/lists.ts";
+import { type NamedKey, parseKeyHash } from "../../worker/calls/named-key.ts";
+import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/calls/request-schemas.ts";
+import type { IndexedRule, RuleLookup } from "../../worker/calls/rule-names.ts";
+import { assertOverrideFits, resolveOperatorKey, toOverrideLimit } from "./accounts-api.ts";
+import { parseDate } from "./dates.ts";
+import { toUnavailable } from "./faults.ts";
+import { blockEntrySchema, IMPORT_ENTRIES_MAX, importSchema, overrideEntrySchema } from "./list-schemas.ts";
+
+/** The maximum number of calls to owners. The Free plan allows a request 1,000 calls in all. */
+const OWNER_CALLS_MAX = 900;
+
+/** The number of owners that are called at once. A call that waits in the platform's queue would use up its timeout there. */
+const CONCURRENCY = 20;
+
+/** The year 2001. A smaller number is a time in seconds, or a duration. */
+const UNIX_MS_MIN = 1e12;
+
+const END_FORMAT = '"forever", Unix time in milliseconds, or a time such as "2027-01-31T12:00:00Z"';
+
+const EXPECTED = {
+  blocks: `a list of at most ${IMPORT_ENTRIES_MAX} entries`,
+  overrides: `a list of at most ${IMPORT_ENTRIES_MAX} entries`,
+  cursor: "a string or null",
+  label: "the label of an exported entry",
+  hash: "32 lowercase hex digits",
+  hashId: "the hashId of an exported entry",
+  until: END_FORMAT,
+  by: "a string of 1 to 64 characters",
+  at: "Unix time in milliseconds",
+};
+
+type Entry = v.InferOutput<typeof blockEntrySchema> & { readonly limit?: number };
+type Position = Pick<ImportFailure, "list" | "index">;
+
+/** One command to one owner. An entry has several if its rule's plans have separate counters. */
+interface Job {
+  readonly position: Position;
+  readonly rule: Rule;
+  readonly key: NamedKey;
+  readonly action: CommandAction;
+}
+
+export interface Importer extends Pick<ListSource, "env" | "keys"> {
+  readonly rules: RuleLookup;
+  /** The author of entries that name none. */
+  readonly by: string;
+}
+
+/** Throws `BadRequest` only if nothing was imported. Throws `Unavailable` if a hub missed the entries. */
+export async function importEntries(importer: Importer, input: unknown): Promise<ImportResult> {
+  const { blocks = [], overrides = [], who } = parseInput(importSchema, input, EXPECTED);
+  const total = blocks.length + overrides.length;
+  if (total > IMPORT_ENTRIES_MAX)
+    throw new BadRequest(`expected at most ${IMPORT_ENTRIES_MAX} entries in one call, got ${total}`);
+  const failures = new Map<Position, ImportFailure>();
+  const addFailure = (position: Position, error: unknown): void => {
+    const { code, message } = error instanceof BadRequest ? error : toUnavailable(error);
+    failures.set(position, { ...position, code, message });
+  };
+  const jobs: Job[] = [];
+  let expired = 0;
+  for (const [list, items] of [
+    ["blocks", blocks],
+    ["overrides", overrides],
+  ] as const)
+    for (const [index, item] of items.entries()) {
+      const position = { list, index };
+      try {
+        const planned = planEntry(importer, position, item, who);
+        if (planned.length === 0) expired += 1;
+        jobs.push(...planned);
+      } catch (error) {
+        addFailure(position, error);
+      }
+    }
+  if (jobs.length > OWNER_CALLS_MAX)
+    throw new BadRequest(
+      `the entries need ${jobs.length} calls, one for each plan that has its own counter; send fewer entries, for at most ${OWNER_CALLS_MAX} calls`,
+    );
+  await announceToHubs(importer, await runJobs(importer, jobs, addFailure));
+  const failed = [...failures.values()].sort((a, b) => a.list.localeCompare(b.list) || a.index - b.index);
+  return { imported: total - expired - failed.length, expired, failed };
+}
+
+/** Returns no job for an entry that has ended. */
+function planEntry(
+  importer: Importer,
+  position: Position,
+  item: unknown,
+  who: string | undefined,
+): readonly Job[] {
+  const { list } = position;
+  const entry: Entry = parseInput(list === "blocks" ? blockEntrySchema : overrideEntrySchema, item, EXPECTED);
+  const until = parseEnd(list, entry.until);
+  // An owner refuses an entry that has ended by its own clock.
+  if (until <= Date.now() + CLOCK_SKEW_MAX) return [];
+  return findTargets(importer, entry).map(([{ index, rule }, key]) => {
+    const created = importer.keys.createStamp(
+      index,
+      entry.by ?? importer.by,
+      entry.who ?? (entry.by ? undefined : who),
+    );
+    const stamp = { ...created, at: entry.at ?? created.at };
+    const action: CommandAction =
+      entry.limit === undefined
+        ? { kind: "block", until, keepsLonger: true, stamp }
+        : { kind: "override", ...toOverrideLimit(entry.limit), until, stamp };
+    assertOverrideFits(rule, action);
+    return { position, rule, key, action };
+  });
+}
+
+function parseEnd(list: ListName, value: number | string): EpochMs {
+  if (value === "forever") return FOREVER;
+  const until = typeof value === "number" ? value : parseDate(value);
+  if (until === undefined || until < UNIX_MS_MIN)
+    throw new BadRequest(`until: expected ${END_FORMAT}, got ${quote(value)}`);
+  if (isForever(until)) return FOREVER;
+  const days = (list === "blocks" ? BLOCK_SECONDS_MAX : OVERRIDE_SECONDS_MAX) / 86_400;
+  if (until > Date.now() + days * 86_400_000)
+    throw new BadRequest(
+      `until: expected "forever" or a time within the next ${days} days, got ${quote(value)}`,
+    );
+  return epochMs(until);
+}
+
+/**
+ * Returns the counters that an entry applies to, and its key under each. An entry from this deployment names one counter in `hashId`.
+ * Any other entry applies to all counters of its rule, like a ban from `POST /v1/block`.
+ */
+function findTargets({ rules, keys }: Importer, entry: Entry): readonly (readonly [IndexedRule, NamedKey])[] {
+  const { key, hash, hashId, label } = entry;
+  const counters = rules.listCounters(entry.rule);
+  const named = counters.find(({ index }) => keys.getHashId(index) === hashId);
+  if (key)
+    return (named ? [named] : counters).map((counter) => [counter, resolveOperatorKey(keys, counter, key)]);
+  if (!hash || !hashId)
+    throw new BadRequest('expected "key", or the "hash" and "hashId" of an exported entry');
+  if (named === undefined)
+    throw new BadRequest(
+      `the entry has no "key", and its hash was computed with another KEY_SECRET or another id of the rule ${quote(entry.rule)}`,
+    );
+  const shown = label ? keys.formatLabel(named.index, label) : undefined;
+  return [[named, { ...parseKeyHash(hash), label: shown, change: keys.getRuleChange(named.index) }]];
+}
+
+/** Returns the owners' announcements. The jobs of one client run in order, so that the last of two equal entries wins. */
+async function runJobs(
+  { env }: Importer,
+  jobs: readonly Job[],
+  addFailure: (position: Position, error: unknown) => void,
+): Promise<readonly Announcement[]> {
+  const byClient = new Map<string, Job[]>();
+  for (const job of jobs) byClient.set(job.key.hash, [...(byClient.get(job.key.hash) ?? []), job]);
+  const queue = byClient.values();
+  const announcements: Announcement[] = [];
+  const work = async (): Promise<void> => {
+    for (const clientJobs of queue)
+      for (const { position, rule, key, action } of clientJobs)
+        try {
+          const { news } = await callOwner(env, rule, key, action, undefined, true);
+          if (news === undefined)
+            throw new Unavailable("the key's owner runs another release; retry in a few minutes");
+          announcements.push(...news);
+        } catch (error) {
+          addFailure(position, error);
+        }
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  return announcements;
+}
+
+async function announceToHubs({ env }: Importer, announcements: readonly Announcement[]): Promise<void> {
+  if (announcements.length === 0) return;
+  // With `byHand`, each hub would also send the newest 2,048 bans in full to every new isolate.
+  const frame = encodeAnnouncements(
+    announcements.map(({ byHand: _, ...rest }) => ({ ...rest, imported: true })),
+  );
+  const results = await Promise.allSettled(
+    REGIONS.map((region) =>
+      callWithTimeout(`the hub of the region ${region}`, async () =>
+        env.REGION_HUB.getByName(region, { locationHint: region }).announce(frame),
+      ),
+    ),
+  );
+  const failed = results.find((result) => result.status === "rejected");
+  if (failed !== undefined) throw failed.reason;
+}

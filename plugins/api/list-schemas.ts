@@ -1,0 +1,47 @@
+/** The schemas that validate calls about the lists. The OpenAPI document is generated from them: run `npm run openapi` after a change. */
+
+import { LABEL_MAX } from "../../shared/keys/display.ts";
+import * as v from "../../shared/validator/index.ts";
+import { clientSchema, KEY_HASH_PATTERN, overrideSchema } from "../../worker/calls/request-schemas.ts";
+
+/** The maximum number of entries in one import. It equals the default size of a page. */
+export const IMPORT_ENTRIES_MAX = 100;
+
+const { rule, key, who } = clientSchema.entries;
+const nullish = <Output>(schema: v.Schema<Output>) => v.exactOptional(v.nullable(schema));
+const unixMs = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+
+export const listQuerySchema = v.object({
+  rule: v.exactOptional(v.string()),
+  cursor: v.exactOptional(v.string()),
+  limit: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9]{1,9}$/), v.transform(Number))),
+  inactive: v.exactOptional(v.picklist(["true", "false"])),
+});
+
+export const blockEntrySchema = v.strictObject({
+  rule,
+  plan: v.exactOptional(v.string()),
+  key: nullish(key),
+  label: nullish(v.pipe(v.string(), v.maxLength(LABEL_MAX))),
+  hash: nullish(v.pipe(v.string(), v.regex(KEY_HASH_PATTERN))),
+  hashId: nullish(v.string()),
+  until: v.union([unixMs, v.string()]),
+  by: nullish(who.wrapped),
+  who: nullish(who.wrapped),
+  at: nullish(unixMs),
+});
+export const overrideEntrySchema = v.strictObject({
+  ...blockEntrySchema.entries,
+  limit: overrideSchema.entries.limit,
+});
+
+/** The entries are validated one by one, so that a bad one does not stop the others. */
+const entries = v.exactOptional(v.pipe(v.array(v.unknown()), v.maxLength(IMPORT_ENTRIES_MAX)));
+export const importSchema = v.strictObject({
+  blocks: entries,
+  overrides: entries,
+  cursor: nullish(v.string()),
+  who,
+});
+
+export const pruneSchema = v.strictObject({ rule, who });

@@ -1,0 +1,103 @@
+/**
+ * Reads and imports the lists of manual bans and overrides, and removes inactive entries. An entry is inactive once its rule has been
+ * removed or reset, or KEY_SECRET has changed. No request reaches its owner then, but a permanent entry would be stored forever.
+ */
+
+import type { CommandAction } from "../../shared/protocol/commands.ts";
+import type {
+  ImportResult,
+  ListName,
+  ListOptions,
+  PruneResult,
+  StoredEntry,
+} from "../../shared/protocol/list-entries.ts";
+import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { sendCommand } from "../../worker/calls/command.ts";
+import { fetchPage, fetchStoredPage, type ListSource } from "../../worker/calls/lists.ts";
+import { parseKeyHash } from "../../worker/calls/named-key.ts";
+import type { IndexedRule, RuleLookup } from "../../worker/calls/rule-names.ts";
+import { importEntries } from "./list-import.ts";
+
+const LISTS = ["blocks", "overrides"] as const;
+
+/** The number of entries of each list that one call removes. */
+const PRUNE_MAX = 50;
+
+const REMOVALS: Readonly<Record<ListName, CommandAction>> = {
+  blocks: { kind: "unblock" },
+  overrides: { kind: "override", limit: null },
+};
+
+export class ListsApi {
+  readonly #source: Omit<ListSource, "counters">;
+  readonly #rules: RuleLookup;
+
+  constructor(source: Omit<ListSource, "counters">, rules: RuleLookup) {
+    this.#source = source;
+    this.#rules = rules;
+  }
+
+  #getSource(rule?: string): ListSource {
+    return { ...this.#source, counters: this.#rules.selectCounters(rule) };
+  }
+
+  /** @param inactive lists the inactive entries instead. `rule` may then name a rule that no longer exists. */
+  fetchPage<Page>(list: ListName, options: ListOptions, inactive = false): Promise<Page> {
+    return fetchPage(this.#getSource(inactive ? undefined : options.rule), list, options, inactive);
+  }
+
+  /** @param by the author of entries that name none */
+  import(input: unknown, by: string): Promise<ImportResult> {
+    return importEntries({ ...this.#source, rules: this.#rules, by }, input);
+  }
+
+  /** Removes some of the inactive entries that were set under a rule name. */
+  async prune(rule: string): Promise<PruneResult> {
+    const result = { removed: 0, complete: true };
+    for (const list of LISTS) {
+      const { entries, cursor } = await fetchStoredPage(
+        this.#getSource(),
+        list,
+        { rule, limit: PRUNE_MAX },
+        true,
+      );
+      await Promise.all(entries.map((entry) => this.sendToOwner(entry, REMOVALS[list])));
+      result.removed += entries.length;
+      result.complete &&= cursor === null;
+    }
+    return result;
+  }
+
+  /** Yields all inactive entries of both lists, page by page. */
+  async *listInactive(): AsyncGenerator<readonly StoredEntry[]> {
+    for (const list of LISTS) {
+      let cursor: string | null = null;
+      do {
+        const options: ListOptions = { cursor, limit: PAGE_SIZE_MAX };
+        const page = await fetchStoredPage(this.#getSource(), list, options, true);
+        yield page.entries;
+        cursor = page.cursor;
+      } while (cursor !== null);
+    }
+  }
+
+  /**
+   * Sends a command to the owner of an inactive entry. A command needs a rule, and the entry's is gone. Any rule will do if it has the
+   * id and the number of owners of that one, because the owner's counter is no longer used.
+   */
+  async sendToOwner(
+    { ruleVersion, key, rule: name, stamp }: StoredEntry,
+    action: CommandAction,
+  ): Promise<void> {
+    const counters = this.#rules.selectCounters();
+    const { rule } = (counters.find(({ rule }) => rule.name === name) ?? counters[0]) as IndexedRule;
+    const former: Rule = {
+      ...rule,
+      name: name ?? rule.name,
+      version: ruleVersion,
+      owners: stamp?.owners ?? rule.owners,
+    };
+    await sendCommand(this.#source.env, former, parseKeyHash(key), action);
+  }
+}

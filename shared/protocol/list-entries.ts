@@ -1,0 +1,135 @@
+/** The lists of manual bans and overrides, as callers get them. */
+
+export const PAGE_SIZE_DEFAULT = 100;
+export const PAGE_SIZE_MAX = 1_000;
+
+/** A manual ban. */
+export interface BlockEntry<Name extends string = string> {
+  readonly rule: Name;
+  /** Only set for a plan that has its own counter. */
+  readonly plan?: string;
+  /** The whole key, such as `ip=203.0.113.9` or `key=user-42`. It is null unless the entry was set under `KEY_DISPLAY = "plain"`. */
+  readonly key: string | null;
+  /** The key for display, which may be masked or shortened. It is null under `KEY_DISPLAY = "hash"`. */
+  readonly label: string | null;
+  /** The key's hash. Pass it with `by: "hash"` to remove the entry. */
+  readonly hash: string;
+  /** Identifies the `KEY_SECRET` and the rule id that `hash` was computed with. An import uses `hash` only if both are unchanged. */
+  readonly hashId: string | null;
+  /** The end, as Unix time in milliseconds. */
+  readonly until: number | "forever";
+  /** What set the entry: `code`, `service-binding` or the id of a token. It is null for an entry that version 0.1.0 set. */
+  readonly by: string | null;
+  /** The name that the caller gave. It is not verified. */
+  readonly who: string | null;
+  /** When the entry was set, as Unix time in milliseconds. */
+  readonly at: number | null;
+}
+
+/** A limit that was set for one client. */
+export interface OverrideEntry<Name extends string = string> extends BlockEntry<Name> {
+  readonly limit: number;
+}
+
+export interface BlockPage<Name extends string = string> {
+  readonly blocks: readonly BlockEntry<Name>[];
+  /** Pass it to get the next page. It is null on the last page. */
+  readonly cursor: string | null;
+}
+
+export interface OverridePage<Name extends string = string> {
+  readonly overrides: readonly OverrideEntry<Name>[];
+  /** Pass it to get the next page. It is null on the last page. */
+  readonly cursor: string | null;
+}
+
+/** Selects a page of a list. */
+export interface ListOptions<Name extends string = string> {
+  /** Lists only the entries of this rule. */
+  readonly rule?: Name | undefined;
+  /** The `cursor` of the previous page. */
+  readonly cursor?: string | null | undefined;
+  /** The maximum number of entries, from 1 to 1,000. The default is 100. */
+  readonly limit?: number | undefined;
+}
+
+export type ListName = "blocks" | "overrides";
+
+/** Who set a ban or an override, and what is needed to find its owner after the rule or the secret has changed. */
+export interface Stamp {
+  readonly by: string;
+  readonly who?: string | undefined;
+  readonly at: number;
+  readonly hashId: string;
+  /** The rule's field `owners`. */
+  readonly owners: number;
+}
+
+/** An entry as a hub stores it. */
+export interface StoredEntry {
+  readonly ruleVersion: string;
+  /** The key's hash. */
+  readonly key: string;
+  /** The rule's name. An announcement of version 0.1.0 has none. */
+  readonly rule?: string | undefined;
+  readonly label?: string | undefined;
+  readonly until: number;
+  readonly limit?: number | undefined;
+  readonly stamp?: Stamp | undefined;
+}
+
+/** A Worker's query to a hub. */
+export interface ListQuery {
+  readonly list: ListName;
+  /** The `hashId` of each current rule, by its version. An entry is active if it matches one of them. */
+  readonly hashIds: Readonly<Record<string, string>>;
+  /** Selects the entries that are not active. */
+  readonly inactive: boolean;
+  /** Selects the entries that were set under this rule name. */
+  readonly rule?: string | undefined;
+  /** The `<rule version>.<key hash>` after which the page starts. */
+  readonly cursor: string;
+  readonly limit: number;
+}
+
+/** An entry to import. Exported entries have this form. It needs `key`, or else both `hash` and `hashId`. */
+export interface ImportedBlock extends Partial<Omit<BlockEntry, "until">> {
+  readonly rule: string;
+  /** `"forever"`, Unix time in milliseconds, or a time in ISO 8601. */
+  readonly until: number | string;
+}
+
+export interface ImportedOverride extends ImportedBlock {
+  readonly limit: number;
+}
+
+export interface ImportRequest {
+  readonly blocks?: readonly ImportedBlock[] | undefined;
+  readonly overrides?: readonly ImportedOverride[] | undefined;
+  /** The author of entries that name none. */
+  readonly who?: string | undefined;
+}
+
+/** An entry that an import has not applied, or may not have applied. */
+export interface ImportFailure {
+  readonly list: ListName;
+  /** The entry's position in that list, from 0. */
+  readonly index: number;
+  /** Only with `unavailable` does it help to import the same entry again. */
+  readonly code: "bad-request" | "unknown-rule" | "unavailable";
+  readonly message: string;
+}
+
+/** Each entry of an import is in exactly one of these fields. */
+export interface ImportResult {
+  readonly imported: number;
+  /** The number of entries that were skipped, because they have ended. */
+  readonly expired: number;
+  readonly failed: readonly ImportFailure[];
+}
+
+export interface PruneResult {
+  readonly removed: number;
+  /** False if the rule has more inactive entries. */
+  readonly complete: boolean;
+}

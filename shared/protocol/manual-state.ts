@@ -1,0 +1,16 @@
+/** A client's manual ban and override, as its owner announces them. Hubs build their lists from this (`coordinator/list-store.ts`). */
+import * as v from "../validator/index.ts";
+import { count, time } from "./fields.ts";
+
+export const stampSchema = v.optional(
+  v.object({ by: v.string(), who: v.optional(v.string()), at: count, hashId: v.string(), owners: count }),
+);
+
+/** Unlike the rest of an announcement, it has a timestamp instead of a duration, so that all hubs list the same end. */
+const entrySchema = v.optional(v.object({ until: time, limit: v.optional(count), stamp: stampSchema }));
+
+export const manualStateSchema = v.object({ rule: v.string(), blocks: entrySchema, overrides: entrySchema });
+export type ManualState = Readonly<v.InferOutput<typeof manualStateSchema>>;
+
+/** The first 52 bits of a key's hash. Isolates recognize listed clients by this number. */
+export const getListTag = (key: string): number => Number.parseInt(key.slice(0, 13), 16);

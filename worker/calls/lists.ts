@@ -1,0 +1,99 @@
+/** Reads the lists of manual bans and overrides from a hub. `createLimiter`, the service binding and the HTTP API share this code. */
+
+import type { Env } from "../../platform/env.ts";
+import { isForever } from "../../shared/forever.ts";
+import type { Region } from "../../shared/places/region.ts";
+import type { BlockEntry, ListName, ListOptions, StoredEntry } from "../../shared/protocol/list-entries.ts";
+import { PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
+import { quote } from "../../shared/quote.ts";
+import { callWithTimeout } from "./command.ts";
+import { BadRequest } from "./errors.ts";
+import type { NamedKeys } from "./named-keys.ts";
+import type { IndexedRule } from "./rule-names.ts";
+
+/** A rule's version and a key's hash. */
+const CURSOR_PATTERN = /^[0-9a-f]{16}\.[0-9a-f]{32}$/;
+
+/** Matches a label that is masked or shortened. */
+const PARTIAL_LABEL = /\*(&|$)|…$/;
+
+export interface ListSource {
+  readonly env: Env;
+  /** The region whose hub is queried. */
+  readonly region: Region;
+  readonly keys: NamedKeys;
+  /** The rules whose entries are active. */
+  readonly counters: readonly IndexedRule[];
+}
+
+/** A page as the hub has stored it. */
+export interface StoredPage {
+  readonly entries: readonly StoredEntry[];
+  readonly cursor: string | null;
+}
+
+/** @param inactive selects the entries that belong to none of the source's rules. Only then is `rule` read. */
+export async function fetchStoredPage(
+  { env, region, keys, counters }: ListSource,
+  list: ListName,
+  { rule, cursor, limit = PAGE_SIZE_DEFAULT }: ListOptions,
+  inactive = false,
+): Promise<StoredPage> {
+  if (cursor != null && !CURSOR_PATTERN.test(cursor))
+    throw new BadRequest(`cursor: expected the cursor of the previous page, got ${quote(cursor)}`);
+  if (!(Number.isInteger(limit) && limit >= 1 && limit <= PAGE_SIZE_MAX))
+    throw new BadRequest(`limit: expected an integer from 1 to ${PAGE_SIZE_MAX}, got ${quote(limit)}`);
+  const hashIds = Object.fromEntries(
+    counters.map(({ index, rule }) => [rule.version, keys.getHashId(index)]),
+  );
+  // One more entry shows whether there is another page.
+  const query = {
+    list,
+    hashIds,
+    inactive,
+    rule: inactive ? rule : undefined,
+    cursor: cursor ?? "",
+    limit: limit + 1,
+  };
+  const entries = await callWithTimeout("the region's hub", async () =>
+    env.REGION_HUB.getByName(region, { locationHint: region }).listEntries(query),
+  );
+  const last = entries.length > limit && entries[limit - 1];
+  return { entries: entries.slice(0, limit), cursor: last ? `${last.ruleVersion}.${last.key}` : null };
+}
+
+/** Returns `{ blocks, cursor }` or `{ overrides, cursor }`. */
+export async function fetchPage<Page>(
+  source: ListSource,
+  list: ListName,
+  options: ListOptions,
+  inactive = false,
+): Promise<Page> {
+  const { entries, cursor } = await fetchStoredPage(source, list, options, inactive);
+  return { [list]: entries.map((entry) => toListEntry(source, entry)), cursor } as Page;
+}
+
+function toListEntry({ keys, counters }: ListSource, entry: StoredEntry): BlockEntry {
+  const { ruleVersion, key: hash, until, limit, stamp } = entry;
+  const counter = counters.find(({ rule }) => rule.version === ruleVersion);
+  const index = counter?.index ?? 0;
+  const plan = counter?.rule.plan?.name;
+  // KEY_DISPLAY may have become stricter since the entry was set.
+  const label = (entry.label && keys.formatLabel(index, entry.label)) || null;
+  // A whole key can end with an asterisk too, and then has the entry's hash.
+  const isWhole =
+    label !== null && (!PARTIAL_LABEL.test(label) || keys.find(index, label, false)?.hash === hash);
+  return {
+    rule: counter?.rule.name ?? entry.rule ?? "",
+    ...(plan !== undefined && { plan }),
+    key: isWhole ? label : null,
+    label,
+    hash,
+    hashId: stamp?.hashId ?? (counter ? keys.getHashId(index) : null),
+    ...(limit !== undefined && { limit }),
+    until: isForever(until) ? "forever" : until,
+    by: stamp?.by ?? null,
+    who: stamp?.who ?? null,
+    at: stamp?.at ?? null,
+  };
+}
