@@ -6,6 +6,8 @@ import { parseOptions, runCli } from "../cli/terminal/run.ts";
 import { findTemporaryEntries, TEMPORARY_FOLDER } from "./chunks.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { CLI, DIST, ENTRIES, ROOT } from "./entries.ts";
+import { minifyModules } from "./minify/minify.ts";
+import { trimMsgpackr } from "./minify/msgpackr.ts";
 import { buildPage, createPageFilesPlugin, MAP_DATA_PACKAGES } from "./page.ts";
 
 const HELP = `npm run build
@@ -40,16 +42,34 @@ async function bundle(
     mainFields: ["module", "main"],
     ...(platform === "neutral" && { conditions: ["workerd", "worker", "browser"] }),
     external: ["cloudflare:workers"],
-    plugins: [createPageFilesPlugin(PAGE)],
+    plugins: [createPageFilesPlugin(PAGE), ...(platform === "neutral" ? [trimMsgpackr] : [])],
     chunkNames: platform === "node" ? "cli-[hash]" : "chunk-[hash]",
     sourcemap: true,
     // Names and line numbers are enough for the CLI's stack traces. Its source text would be half of the
     // package.
     sourcesContent: platform === "neutral",
+    minifySyntax: platform === "neutral",
     metafile: true,
     logLevel: "warning",
   });
   return metafile;
+}
+
+/** Minifies the modules that run in a Worker. Their source maps still lead to the source. */
+function minify({ outputs }: Metafile): void {
+  const published = Object.entries(outputs).filter(
+    ([path]) => path.endsWith(".js") && !path.includes(`/${TEMPORARY_FOLDER}/`),
+  );
+  const files = published.map(([path]) => join(ROOT, path));
+  const modules = files.map((file) => ({
+    code: readFileSync(file, "utf8"),
+    map: readFileSync(`${file}.map`, "utf8"),
+  }));
+  const publicNames = published.flatMap(([, { entryPoint, exports }]) => (entryPoint ? exports : []));
+  for (const [index, { code, map }] of minifyModules(modules, new Set(publicNames)).entries()) {
+    writeFileSync(files[index] as string, code);
+    writeFileSync(`${files[index]}.map`, map);
+  }
 }
 
 /**
@@ -81,11 +101,10 @@ await runCli(async () => {
   parseOptions({}, HELP);
   if (existsSync(DIST)) rmSync(DIST, { recursive: true });
   // Build the dashboard first, because one entry embeds its files.
-  const metafiles = [
-    await buildPage(PAGE),
-    await bundle({ ...ENTRIES, ...findTemporaryEntries(ENTRIES) }, "neutral"),
-    await bundle(CLI, "node"),
-  ];
+  const page = await buildPage(PAGE);
+  const library = await bundle({ ...ENTRIES, ...findTemporaryEntries(ENTRIES) }, "neutral");
+  const metafiles = [page, library, await bundle(CLI, "node")];
+  minify(library);
   rmSync(join(DIST, TEMPORARY_FOLDER), { recursive: true });
   chmodSync(join(DIST, "cli.js"), 0o755);
   writeDeclarations(DIST);

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { expect, inject, it } from "vitest";
+import { projectOf, ROOT, run } from "./tools.ts";
 
 /** Bundles a Worker. Returns its size, and the product's source files in the chunks that it uses. */
 async function bundleWorker(contents: string) {
@@ -57,4 +58,28 @@ it.each([
 ])("a Worker with these exports of %s, %s, contains createLimiter: %s", async (entry, names, expected) => {
   const { sources } = await bundleWorker(`export { ${names} } from "${entry}";`);
   expect(sources.some((source) => source.startsWith("worker/create-limiter/"))).toBe(expected);
+});
+
+it("a bundler that keeps names finds few in the package, and errors and Durable Objects have theirs", async () => {
+  const { outputFiles } = await build({
+    stdin: { contents: 'export * from "onecount/core";', resolveDir: inject("projects") },
+    external: ["cloudflare:workers"],
+    ...{ bundle: true, format: "esm", write: false, keepNames: true },
+  });
+  const names = Array.from(outputFiles[0]?.text.matchAll(/__name\(.*"(\w+)"\)/g) ?? [], ([, name]) => name);
+  expect(names).toEqual(expect.arrayContaining(["LimiterError", "CoreKeyOwner", "withRateLimit"]));
+  expect(names.length).toBeLessThan(50);
+});
+
+it("a stack trace leads through the source maps to the TypeScript source", async () => {
+  const script = `import { createLimiter } from "./bundle.mjs"; createLimiter({ rules: { api: { limit: -1 } } });`;
+  const folder = projectOf("source-maps", { "main.mjs": script });
+  await build({
+    stdin: { contents: 'export { createLimiter } from "onecount/core";', resolveDir: folder },
+    external: ["cloudflare:workers"],
+    ...{ bundle: true, format: "esm", outfile: join(folder, "bundle.mjs"), sourcemap: true },
+  });
+  const { stderr } = await run(folder, process.execPath, "--enable-source-maps", "main.mjs");
+  const [, file = "", line] = /^ +at .*onecount\/(worker\/\S+\.ts):(\d+):/m.exec(stderr) ?? [];
+  expect(readFileSync(join(ROOT, file), "utf8").split("\n")[Number(line) - 1]).toMatch(/new \w*Error\(/);
 });
