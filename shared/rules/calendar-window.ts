@@ -6,7 +6,7 @@ import { CALENDAR_ALGORITHM, findAlgorithm, isConcurrencyLimit } from "../algori
 import { CALENDAR_UNITS, type Calendar, type CalendarUnit, MAX_WINDOW_LENGTH } from "../calendar.ts";
 import { quote } from "../quote.ts";
 import type { DurationMs } from "../time.ts";
-import { EXPECTED_VALUES, type RuleConfig } from "./rule-fields.ts";
+import { RULE_FIELDS, type RuleConfig } from "./rule-fields.ts";
 import { createProblem, type RuleProblem } from "./rule-problem.ts";
 import { isTable } from "./rule-schema.ts";
 
@@ -20,7 +20,7 @@ export function findCalendarProblems(raw: RawFields, label: string): readonly Ru
   const { window, candidate, algorithm, align, hold_max: holdMax, time_zone: timeZone } = raw;
   const report = (name: string, expected: string): RuleProblem =>
     createProblem(label, name, quote(raw[name]), expected, [name]);
-  if (isCalendarUnit(holdMax)) return [report("hold_max", EXPECTED_VALUES.hold_max)];
+  if (isCalendarUnit(holdMax)) return [report("hold_max", RULE_FIELDS.hold_max.expected)];
   const isOnCalendar = !isConcurrencyLimit(algorithm) && isCalendarUnit(window);
   const usesCalendar = isOnCalendar || (isTable(candidate) && isCalendarUnit(candidate.window));
   const problems: RuleProblem[] = [];

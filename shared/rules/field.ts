@@ -55,13 +55,6 @@ export function formatChoices(values: readonly string[]): string {
  */
 export const jsonSchema = <Input>(keywords: Record<string, unknown>) => v.metadata<Input>(keywords);
 
-/** The dotted paths of a table's fields and of their nested fields. */
-export type FieldPath<Table> = {
-  [Name in keyof Table & string]:
-    | Name
-    | (Table[Name] extends { readonly fields: infer Nested } ? `${Name}.${FieldPath<Nested>}` : never);
-}[keyof Table & string];
-
 /**
  * Returns all fields with their dotted paths, each table before its nested fields. A field that two tables share
  * is listed under its first path.

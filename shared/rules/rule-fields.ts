@@ -25,7 +25,7 @@ import { CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORITHM } from "../algorithms/tab
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import { type DurationMs, formatDuration } from "../time.ts";
 import * as v from "../validator/index.ts";
-import { choiceField, type FieldPath, field, formatChoices, jsonSchema, listFields } from "./field.ts";
+import { choiceField, field, formatChoices, jsonSchema } from "./field.ts";
 import { RULE_PATH_MAX } from "./path-pattern.ts";
 import {
   ACCESS_LIST_MAX,
@@ -731,11 +731,3 @@ export type RuleConfig = v.InferOutput<typeof ruleSchema>;
 
 /** The conditions in `match`, or in its `not`. */
 export type ConditionsConfig = Omit<RuleConfig["match"], "not">;
-
-/** The dotted path of a field. The fields of `match.not` are listed only under `match`. */
-export type Field = Exclude<FieldPath<typeof RULE_FIELDS>, `match.not.${string}`>;
-
-/** A description of each field's valid values, by the field's dotted path. */
-export const EXPECTED_VALUES = Object.fromEntries(
-  Array.from(listFields(RULE_FIELDS), ([{ expected }, path]) => [path, expected]),
-) as Readonly<Record<Field, string>>;

@@ -3,32 +3,12 @@
  * that are expected.
  */
 
-import {
-  ALGORITHMS,
-  CALENDAR_ALGORITHM,
-  isConcurrencyLimit,
-  STRICTEST_ALGORITHM,
-  toOwnerAlgorithm,
-} from "../algorithms/table.ts";
 import { quote } from "../quote.ts";
-import { type DurationMs, formatDuration } from "../time.ts";
-import * as v from "../validator/index.ts";
-import { getCapacity } from "./capacity.ts";
-import type { FieldTable } from "./field.ts";
+import type { FieldDefinition, FieldTable } from "./field.ts";
 import { formatMismatch, UNKNOWN_FIELD } from "./mismatch.ts";
 import { findPatternError } from "./path-pattern.ts";
-import { DEBT_FACTOR_MAX } from "./response-cost.ts";
-import { EXPECTED_VALUES, type Field, RULE_FIELDS, type RuleConfig, ruleSchema } from "./rule-fields.ts";
-import {
-  EXCESS_DEFAULT,
-  isTable,
-  LIMIT_MAX,
-  LIMIT_TIMES_WINDOW_MAX,
-  PLAN_PATTERNS_FIELD,
-  REFILL_MAX,
-} from "./rule-schema.ts";
-import { getAutoThresholdAndGrace, getDefaultThreshold, MIN_ISOLATE_ESTIMATE } from "./threshold.ts";
-import { formatValuePattern, isPattern } from "./value-pattern.ts";
+import { RULE_FIELDS } from "./rule-fields.ts";
+import { isTable } from "./rule-schema.ts";
 
 /** The number of isolates that `strict = true` stands for. This number is part of the rule's version. */
 export const STRICT_SOURCES = 8;
@@ -80,16 +60,17 @@ export function formatProblem({ rule, field, found, allowed }: Omit<RuleProblem,
   return `${location}${field === "" ? "" : `, ${field}`}: ${formatMismatch(allowed, found)}`;
 }
 
-const isField = (name: string): name is Field => Object.hasOwn(EXPECTED_VALUES, name);
-
 /** Describes the valid values of a field. For an unknown field, describes the table that contains it. */
 export function describeExpected(field: string): string {
-  if (isField(field)) return EXPECTED_VALUES[field];
-  if (field.startsWith("limits.")) return EXPECTED_VALUES.limit;
-  const baseField = field.startsWith("match.not.") ? `match.${field.slice("match.not.".length)}` : field;
-  if (isField(baseField)) return EXPECTED_VALUES[baseField];
-  const dot = baseField.lastIndexOf(".");
-  return dot < 0 ? "a field of a rule" : describeExpected(baseField.slice(0, dot));
+  let definition: FieldDefinition | undefined;
+  for (const name of field.split(".")) {
+    const fields: FieldTable = definition === undefined ? RULE_FIELDS : (definition.fields ?? {});
+    // The other names in `limits` are plans.
+    if (!Object.hasOwn(fields, name) && field.startsWith("limits.")) return RULE_FIELDS.limit.expected;
+    if (!Object.hasOwn(fields, name)) break;
+    definition = fields[name];
+  }
+  return definition?.expected ?? "a field of a rule";
 }
 
 /** Formats an invalid value. For a path pattern, also states what is wrong with it. */
@@ -102,187 +83,37 @@ export function describeFound(field: string, value: unknown): string {
 /** The error for an unknown field of a rule lists these fields after `count`. */
 const LISTED_AFTER_COUNT = ["missing", "limits", "allow", "deny", "candidate", "action"];
 
-const RULE_FIELD_NAMES = Object.keys(RULE_FIELDS)
-  .filter((name) => !LISTED_AFTER_COUNT.includes(name))
-  .flatMap((name) => (name === "count" ? [name, ...LISTED_AFTER_COUNT] : name));
+const listRuleFields = (): readonly string[] =>
+  Object.keys(RULE_FIELDS)
+    .filter((name) => !LISTED_AFTER_COUNT.includes(name))
+    .flatMap((name) => (name === "count" ? [name, ...LISTED_AFTER_COUNT] : name));
+
+function createUnknownFieldProblem(
+  label: string,
+  path: readonly string[],
+  name: string,
+  fields: FieldTable,
+): RuleProblem {
+  const field = [...path, /^[\w-]{1,40}$/.test(name) ? name : quote(name)].join(".");
+  const known = path.length === 0 ? listRuleFields() : Object.keys(fields);
+  return createProblem(label, field, UNKNOWN_FIELD, `one of ${known.join(", ")}`, [...path, name]);
+}
 
 /** Finds unknown fields in the rule and its nested tables. The problems' paths are relative to the rule. */
-export function findUnknownFields(raw: Record<string, unknown>, label: string): RuleProblem[] {
+export function findUnknownFields(
+  table: Record<string, unknown>,
+  label: string,
+  fields: FieldTable = RULE_FIELDS,
+  path: readonly string[] = [],
+): RuleProblem[] {
   const problems: RuleProblem[] = [];
-  const visit = (table: unknown, path: string[], fields: FieldTable, known = Object.keys(fields)): void => {
-    if (!isTable(table)) return;
-    for (const name of Object.keys(table)) {
-      if (known.includes(name)) continue;
-      const field = [...path, /^[\w-]{1,40}$/.test(name) ? name : quote(name)].join(".");
-      problems.push(
-        createProblem(label, field, UNKNOWN_FIELD, `one of ${known.join(", ")}`, [...path, name]),
-      );
-    }
-    for (const [name, { fields: nested, allowsOtherNames }] of Object.entries(fields))
-      if (nested !== undefined && !allowsOtherNames) visit(table[name], [...path, name], nested);
-  };
-  visit(raw, [], RULE_FIELDS, RULE_FIELD_NAMES);
+  for (const name of Object.keys(table))
+    if (!Object.hasOwn(fields, name)) problems.push(createUnknownFieldProblem(label, path, name, fields));
+  for (const name in fields) {
+    const value = table[name];
+    const { fields: nested, allowsOtherNames } = fields[name] as FieldDefinition;
+    if (nested === undefined || allowsOtherNames || !isTable(value)) continue;
+    for (const problem of findUnknownFields(value, label, nested, [...path, name])) problems.push(problem);
+  }
   return problems;
 }
-
-/** The parsed value; `undefined` if it is missing or invalid. */
-function tryParse<S extends v.Schema>(schema: S, raw: unknown): v.InferOutput<S> | undefined {
-  const parsed = v.safeParse(schema, raw);
-  return parsed.success ? parsed.output : undefined;
-}
-
-/**
- * Returns `undefined` for a calendar window, whose length is never multiplied with the limit and so does not
- * restrict it.
- */
-const getWindowLength = (window: RuleConfig["window"] | undefined): DurationMs | undefined =>
-  typeof window === "number" ? window : undefined;
-
-/**
- * Finds conflicts between fields. Only fields that are valid on their own are compared. The problems' paths
- * are relative to the rule.
- */
-export function findFieldConflicts(raw: Record<string, unknown>, label: string): RuleProblem[] {
-  const { entries } = ruleSchema;
-  const configuredLimit = tryParse(entries.limit, raw.limit);
-  // A limit of 0 is a temporary way to allow no requests. The rule's other fields should stay valid
-  // meanwhile.
-  const limit = configuredLimit === 0 ? LIMIT_MAX : configuredLimit;
-  const burst = tryParse(entries.burst, raw.burst);
-  const window = getWindowLength(tryParse(entries.window, raw.window));
-  const isOnCalendar = typeof tryParse(entries.window, raw.window) === "string";
-  const configuredAlgorithm = isOnCalendar ? CALENDAR_ALGORITHM : tryParse(entries.algorithm, raw.algorithm);
-  const algorithm = toOwnerAlgorithm(configuredAlgorithm);
-  const definition = algorithm && ALGORITHMS[algorithm];
-  const configuredThreshold = tryParse(entries.threshold, raw.threshold);
-  const excessMax = tryParse(entries.excess_max, raw.excess_max);
-  const cost = tryParse(entries.cost, raw.cost);
-  const problems: RuleProblem[] = [];
-  const report = (at: ProblemPath, found: number | string, allowed: string) =>
-    problems.push(createProblem(label, formatFieldPath(at), quote(found), allowed, at));
-
-  const isWindowed = definition?.hasBurst === false;
-  if (burst !== undefined && isWindowed) {
-    report(["burst"], burst, 'no value. Only the algorithm "token-bucket" has a burst');
-  }
-  const plans = tryParse(entries.limits, raw.limits)?.plans ?? {};
-  const candidate = tryParse(entries.candidate, raw.candidate);
-  for (const [at, size, windowMs] of [
-    [["limit"], configuredLimit, window] as const,
-    [["burst"], isWindowed ? undefined : burst, window] as const,
-    [["candidate", "limit"], candidate?.limit, getWindowLength(candidate?.window)] as const,
-    ...Object.entries(plans).map(([plan, planLimit]) => {
-      const at = isPattern(plan)
-        ? ["limits", PLAN_PATTERNS_FIELD, formatValuePattern(plan)]
-        : ["limits", plan];
-      return [at, planLimit, window] as const;
-    }),
-  ]) {
-    if (typeof size !== "number" || windowMs === undefined || !definition?.refillsEvenly) continue;
-    const max = Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs);
-    if (size > max)
-      report(
-        at,
-        size,
-        `an integer from 1 to ${max} for a token bucket with a window of ${formatDuration(windowMs)}`,
-      );
-  }
-  // `over = "wait"` excludes these fields. A queued request is charged when it is let through, not by its
-  // response, and waiting is not a violation that could start a ban.
-  const isCostFromResponse = typeof cost === "object" && !cost.by.startsWith("header:");
-  if (
-    raw.over === "wait" &&
-    (raw.block_for || raw.count || isCostFromResponse || isConcurrencyLimit(configuredAlgorithm))
-  )
-    report(
-      ["over"],
-      "wait",
-      '"deny". Requests cannot wait under a rule with block_for, count, a cost from the response or the algorithm "concurrent"',
-    );
-  const isThresholdValid = raw.threshold === undefined || configuredThreshold !== undefined;
-  if (excessMax !== undefined && configuredThreshold !== "auto" && isThresholdValid)
-    report(["excess_max"], excessMax, 'no value. This field requires the threshold "auto"');
-  if (limit === undefined) return problems;
-  const thresholdInputs = {
-    algorithm: algorithm ?? STRICTEST_ALGORITHM,
-    limit,
-    excessMax: excessMax ?? EXCESS_DEFAULT,
-  };
-  const threshold =
-    configuredThreshold === "auto"
-      ? getAutoThresholdAndGrace(thresholdInputs, Math.min(limit, burst ?? limit), 0).threshold
-      : configuredThreshold;
-  const volume = isWindowed || burst === undefined || window === undefined ? 0 : burst * window;
-  if (
-    volume > limit * REFILL_MAX &&
-    volume <= LIMIT_TIMES_WINDOW_MAX &&
-    burst !== undefined &&
-    window !== undefined
-  ) {
-    const max = Math.floor((limit * REFILL_MAX) / window);
-    const reason = `At ${limit} per ${formatDuration(window)}, a larger bucket would take more than ${formatDuration(REFILL_MAX)} to refill`;
-    report(["burst"], burst, `an integer from 1 to ${max}. ${reason}`);
-  }
-  if (threshold !== undefined && threshold > limit) {
-    report(["threshold"], threshold, `an integer from 1 to the limit (${limit})`);
-  }
-  const lease = tryParse(entries.lease, raw.lease);
-  if (lease !== undefined && lease !== 0 && lease !== "auto" && definition?.allowsLeases === false) {
-    report(
-      ["lease"],
-      lease,
-      '0 or "auto". A token bucket has no leases, because they would add to its burst',
-    );
-  }
-  const grace = tryParse(entries.grace, raw.grace);
-  const effectiveLimit = Math.min(limit, isWindowed ? limit : (burst ?? limit));
-  const graceHeadroom = effectiveLimit - (threshold ?? getDefaultThreshold(effectiveLimit)) + 1;
-  const [maxGrace, maxGraceLabel] =
-    configuredThreshold === "auto"
-      ? [(threshold ?? 1) - 1, `the share of excess_max for each of ${MIN_ISOLATE_ESTIMATE} isolates`]
-      : [Math.max(0, graceHeadroom), "limit - threshold + 1"];
-  if (typeof grace === "number" && grace > maxGrace)
-    report(["grace"], grace, `an integer from 0 to ${maxGrace} (${maxGraceLabel})`);
-  const strict = tryParse(entries.strict, raw.strict) ?? false;
-  const sources = strict === true ? STRICT_SOURCES : Number(strict);
-  if (sources > 0 && definition?.refillsEvenly)
-    report(["strict"], sources, "no value. For an exact token bucket, set threshold to 1");
-  else if (sources > 0 && configuredThreshold === "auto")
-    report(
-      ["strict"],
-      sources,
-      'no value. It conflicts with the threshold "auto". For an exact limit, set threshold to 1',
-    );
-  // The largest cost is unknown if the algorithm or the burst is wrong.
-  const isBurstInvalid = raw.burst !== undefined && burst === undefined;
-  if (cost === undefined || algorithm === undefined || (!isWindowed && isBurstInvalid)) return problems;
-  const maxCost = getCapacity({ algorithm, limit, ...(burst !== undefined && { burst }) });
-  const [at, highest] = typeof cost === "number" ? [["cost"], cost] : [["cost", "max"], cost.max];
-  if (typeof cost !== "number") {
-    const { by, max, hold } = cost;
-    const isFromResponse = !by.startsWith("header:");
-    if (hold !== undefined && (!isFromResponse || hold > max))
-      report(
-        ["cost", "hold"],
-        hold,
-        isFromResponse
-          ? `an integer from 1 to cost.max (${max})`
-          : "no value. This field requires a cost from the response",
-      );
-    if (isFromResponse && !isWindowed)
-      report(["cost", "by"], by, '"header:NAME". A token bucket cannot take its cost from the response');
-  }
-  if (isCostFromResponse) {
-    const max = DEBT_FACTOR_MAX * limit;
-    if (highest > max)
-      report(at, highest, `an integer from 1 to ${max} (${DEBT_FACTOR_MAX} times the limit)`);
-    const { hold = 1 } = cost;
-    if (hold > limit && hold <= highest)
-      report(["cost", "hold"], hold, `an integer from 1 to the limit (${limit})`);
-  } else if (highest > maxCost)
-    report(at, highest, `an integer from 1 to the ${getCapacityLabel(isWindowed, burst)} (${maxCost})`);
-  return problems;
-}
-
-const getCapacityLabel = (isWindowed: boolean, burst: number | undefined): string =>
-  isWindowed || burst === undefined ? "limit" : "burst";

@@ -8,12 +8,10 @@
  */
 
 import { isConcurrencyLimit } from "../algorithms/table.ts";
-import type { FieldDefinition } from "./field.ts";
+import type { FieldDefinition, FieldTable } from "./field.ts";
 import { RULE_FIELDS } from "./rule-fields.ts";
 import type { ProblemPath, RuleProblem } from "./rule-problem.ts";
 import { isTable } from "./rule-schema.ts";
-
-const DEFINITIONS = new Map<string, FieldDefinition>(Object.entries(RULE_FIELDS));
 
 /** Removes the invalid fields. Returns `undefined` if that could change the meaning of the rule. */
 export function removeInvalidFields(
@@ -23,7 +21,7 @@ export function removeInvalidFields(
   const invalidPaths = new Set<string>();
   for (const { at } of problems) {
     const field = String(at[0]);
-    const definition = DEFINITIONS.get(field);
+    const definition = Object.hasOwn(RULE_FIELDS, field) ? (RULE_FIELDS as FieldTable)[field] : undefined;
     // An unknown field may be a misspelling of an essential one.
     if (definition === undefined || definition.onInvalid === "skip-rule") return undefined;
     // A concurrency limit does not use the condition, so it loses nothing.

@@ -28,13 +28,13 @@ import { getMaxLimit } from "./capacity.ts";
 import { rewriteConcurrentRule } from "./concurrency.ts";
 import { assignDisplayNames } from "./display-names.ts";
 import { canonicalizePattern, EVERY_PATH } from "./path-pattern.ts";
+import { findFieldConflicts } from "./rule-conflicts.ts";
 import { type ConditionsConfig, type RuleConfig, ruleSchema } from "./rule-fields.ts";
 import type { RuleIds } from "./rule-ids.ts";
 import {
   createProblem,
   describeExpected,
   describeFound,
-  findFieldConflicts,
   findUnknownFields,
   formatFieldPath,
   type ProblemPath,
@@ -244,17 +244,25 @@ function parseRule(
       ? { problems }
       : { rules: hasIds ? buildSharedVariants(rule) : buildVariants(rule), problems };
   }
-  // Report one problem for each path. A limit of -1.5 is invalid in two ways, but one message is enough.
+  return { problems: [...problems, ...describeIssues(parsed.issues, label, rewritten.toOriginalPath)] };
+}
+
+/** Reports one problem for each path. A limit of -1.5 is invalid in two ways, but one message is enough. */
+function describeIssues(
+  issues: readonly v.Issue[],
+  label: string,
+  mapPath: (at: ProblemPath) => ProblemPath,
+): Iterable<RuleProblem> {
   const problemsByPath = new Map<string, RuleProblem>();
-  for (const { path, found } of parsed.issues) {
-    const at = rewritten.toOriginalPath(path);
+  for (const { path, found } of issues) {
+    const at = mapPath(path);
     const pathKey = JSON.stringify(at);
     const field = formatFieldPath(at);
     const value = describeFound(field, found);
     if (!problemsByPath.has(pathKey))
       problemsByPath.set(pathKey, createProblem(label, field, value, describeExpected(field), at));
   }
-  return { problems: [...problems, ...problemsByPath.values()] };
+  return problemsByPath.values();
 }
 
 const relocateProblem = (problem: RuleProblem, mapPath: (at: ProblemPath) => ProblemPath): RuleProblem => {

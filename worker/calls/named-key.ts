@@ -5,7 +5,9 @@ import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
 import { BadRequest } from "./errors.ts";
-import { KEY_HASH_PATTERN } from "./request-schemas.ts";
+
+/** The format of a key's displayed hash. */
+export const KEY_HASH_PATTERN: RegExp = /^[0-9a-f]{32}$/;
 
 /** A caller-supplied key, resolved to the form in which its owner knows it. */
 export interface NamedKey {

@@ -5,6 +5,7 @@
 import { BULK_CHANGE_MAX } from "../../shared/protocol/bulk-change.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, durationSchema, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import * as v from "../../shared/validator/index.ts";
+import { KEY_HASH_PATTERN } from "./named-key.ts";
 
 /** The maximum key length. A key must fit in a URL path of the HTTP API. */
 export const KEY_TEXT_MAX = 1_024;
@@ -63,9 +64,6 @@ export const usageRecordSchema = v.strictObject({
   key: stringUpTo(KEY_TEXT_MAX),
   amount: integerUpTo(COUNT_MAX),
 });
-
-/** The format of a key's displayed hash. */
-export const KEY_HASH_PATTERN: RegExp = /^[0-9a-f]{32}$/;
 
 /** A rule's version, a key's hash, and a ticket. */
 const RECEIPT = /^[0-9a-f]{16}\.[0-9a-f]{32}\.[0-9a-f]{16}$/;

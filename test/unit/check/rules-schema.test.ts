@@ -8,9 +8,9 @@ import { updateFieldDocs } from "../../../scripts/schema/docs.ts";
 import { FIELDS } from "../../../scripts/schema/fields.ts";
 import { buildRulesFileSchema } from "../../../scripts/schema/rules-schema.ts";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
-import { EXPECTED_VALUES } from "../../../shared/rules/rule-fields.ts";
 import { isTable } from "../../../shared/rules/rule-schema.ts";
 import { cases } from "../../length.ts";
+import { EXPECTED_VALUES } from "../rules/expected-values.ts";
 
 const textOf = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
 const schema = JSON.parse(textOf("schema/rules.schema.json"));

@@ -1,5 +1,5 @@
 /** An edit for every field of the rule schema. Tests of stable ids iterate over these, and fail for a field that has none. */
-import type { Field } from "../../../shared/rules/rule-fields.ts";
+import type { Field } from "./expected-values.ts";
 
 export type Table = Readonly<Record<string, unknown>>;
 

@@ -1,10 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { formatEntry } from "../../../cli/ids/entry.ts";
 import { parseRules, type Rule } from "../../../shared/rules/rule.ts";
-import { EXPECTED_VALUES, ruleSchema } from "../../../shared/rules/rule-fields.ts";
+import { ruleSchema } from "../../../shared/rules/rule-fields.ts";
 import { collectPlanVersions, hashShape, parseRuleIds, RuleIds } from "../../../shared/rules/rule-ids.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { EDITS, type Table } from "./edits.ts";
+import { EXPECTED_VALUES } from "./expected-values.ts";
 
 const NOW = epochMs(Date.UTC(2026, 11, 20));
 const API = { name: "api", match: { path: "/api/*" }, limit: 100, window: "month" };

@@ -2,9 +2,9 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { formatProblem, parseRules } from "../../../shared/rules/rule.ts";
-import { EXPECTED_VALUES } from "../../../shared/rules/rule-fields.ts";
 import { ACCESS_LIST_MAX, MATCH_LIST_MAX, PLANS_MAX, RULES_MAX } from "../../../shared/rules/rule-schema.ts";
 import { cases } from "../../length.ts";
+import { EXPECTED_VALUES } from "./expected-values.ts";
 import { LOGIN, problemsOf } from "./rule-with.ts";
 
 const many = (count: number): string[] => Array.from({ length: count }, (_, at) => `v${at}`);
