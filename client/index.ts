@@ -77,6 +77,11 @@ export interface LimitRequest {
   /** The plan to use, for a rule with plans. */
   readonly plan?: string | undefined;
   /**
+   * A date on which one of the client's periods starts, such as the day of its subscription: a `Date`, Unix time in
+   * milliseconds, or an ISO date. The rule needs a calendar window. Without it, the client keeps its anchor.
+   */
+  readonly anchor?: Date | number | string | undefined;
+  /**
    * Reserves the cost for this many milliseconds, up to one hour. Call `settle` to report the actual cost.
    */
   readonly holdMs?: number | undefined;
@@ -386,6 +391,6 @@ const hasSeveralRules = (request: LimitRequest | LimitTogether): request is Limi
 const toRequestBody = (request: LimitRequest | LimitTogether): object =>
   hasSeveralRules(request) ? { all: request.all.map(pickRequestFields) } : pickRequestFields(request);
 
-const pickRequestFields = ({ rule, key, cost = 1, plan, holdMs, drain }: LimitRequest): object => ({
-  ...{ rule, key, cost, plan, holdMs, drain },
+const pickRequestFields = ({ rule, key, cost = 1, plan, anchor, holdMs, drain }: LimitRequest): object => ({
+  ...{ rule, key, cost, plan, anchor, holdMs, drain },
 });

@@ -4,7 +4,7 @@
  *
  * Rule names are validated as tokens, so they need no escaping inside quotes.
  */
-import { getCalendarAlignment } from "./calendar.ts";
+import { type ClientCalendar, getCalendarAlignment } from "./calendar.ts";
 import { getCapacity } from "./rules/capacity.ts";
 import type { Rule } from "./rules/rule-types.ts";
 import { type EpochMs, NEVER, secondsUntil } from "./time.ts";
@@ -24,12 +24,15 @@ export const getPolicyName = ({ name, toldAs = name }: Pick<Rule, "name" | "told
 export interface ClientLimit {
   readonly rule: Policy;
   readonly limit: number;
+  /** The client's calendar, if it has an anchor. */
+  readonly calendar?: ClientCalendar;
 }
 
 /** Caches each rule's policy item, which is the same for all clients with the rule's own limit. */
 const policies = new WeakMap<Policy, string>();
 
-function getPolicyItem({ rule, limit }: ClientLimit, now: EpochMs): string {
+function getPolicyItem({ rule, limit, calendar }: ClientLimit, now: EpochMs): string {
+  if (calendar !== undefined) return formatPolicyItem({ ...rule, calendar }, limit, now);
   if (rule.calendar !== undefined || limit !== rule.limit) return formatPolicyItem(rule, limit, now);
   const cached = policies.get(rule);
   if (cached !== undefined) return cached;

@@ -1,5 +1,5 @@
 /** Timestamped usage, as recorded by isolates and owners. */
-import { type Calendar, getCalendarWindow } from "./calendar.ts";
+import { type ClientCalendar, getCalendarWindow } from "./calendar.ts";
 import { between, type DurationMs, durationMs, type EpochMs, later, NEVER } from "./time.ts";
 
 export interface Spending {
@@ -69,7 +69,8 @@ const getMergedSpan = ({ at, spanMs = durationMs(0) }: Spending, later: Spending
  */
 export class RecentSpending {
   readonly #windowMs: DurationMs;
-  readonly #calendar: Calendar | undefined;
+  /** Changes with the client's anchor. */
+  calendar: ClientCalendar | undefined;
   readonly #maxEntries: number;
   readonly #keepsUnreported: boolean;
   /** Usage older than one window that has not been reported to the owner. Oldest first. */
@@ -85,9 +86,9 @@ export class RecentSpending {
    * @param keepsUnreported true if the owner needs to know of usage even after a window has passed
    * @param calendar for calendar windows, in which usage never counts in two windows
    */
-  constructor(windowMs: DurationMs, maxEntries: number, keepsUnreported = false, calendar?: Calendar) {
+  constructor(windowMs: DurationMs, maxEntries: number, keepsUnreported = false, calendar?: ClientCalendar) {
     this.#windowMs = windowMs;
-    this.#calendar = calendar;
+    this.calendar = calendar;
     this.#maxEntries = maxEntries;
     this.#keepsUnreported = keepsUnreported;
   }
@@ -130,7 +131,7 @@ export class RecentSpending {
 
   #expire(now: EpochMs): void {
     const cutoff =
-      this.#calendar === undefined ? now - this.#windowMs : getCalendarWindow(this.#calendar, now).start - 1;
+      this.calendar === undefined ? now - this.#windowMs : getCalendarWindow(this.calendar, now).start - 1;
     for (;;) {
       const oldest = this.#slots[0];
       if (oldest === undefined || oldest.at > cutoff) return;

@@ -15,6 +15,7 @@
 
 import { type Env, isEnabled } from "../platform/env.ts";
 import { sleep } from "../platform/timer.ts";
+import type { ClientCalendar } from "../shared/calendar.ts";
 import type { TableSize } from "../shared/isolate/client-table.ts";
 import { ClientStore } from "../shared/isolate/clients.ts";
 import { createRefusal, type Decision } from "../shared/isolate/decision.ts";
@@ -56,6 +57,8 @@ export interface CountingOverrides {
   readonly keyOf?: ((ruleIndex: number) => string | undefined) | undefined;
   /** The request's own limits by rule index. `rulesFor` fills them in. */
   readonly limits?: ReadonlyMap<number, RequestLimit> | undefined;
+  /** The calendars with the request's anchors, by rule index. `rulesFor` fills them in. */
+  readonly calendars?: ReadonlyMap<number, ClientCalendar> | undefined;
   /**
    * Calls the application's callbacks and returns the rules that then decide the request. Returns a promise
    * if a callback is asynchronous. The keys are available from `keyOf` once it resolves.
@@ -193,10 +196,10 @@ export class Limiter implements RuleHost {
     attributes: RequestAttributes,
     now: EpochMs,
     ctx: WaitUntilContext,
-    { cost = 1, keyOf, limits, rulesFor }: CountingOverrides = NO_OVERRIDES,
+    { cost = 1, keyOf, limits, calendars, rulesFor }: CountingOverrides = NO_OVERRIDES,
     connection?: ClientConnection,
   ): Decision | undefined | Promise<Decision | undefined> {
-    const requested = this.#currentRequest.read(attributes, cost, keyOf, limits);
+    const requested = this.#currentRequest.read(attributes, cost, keyOf, limits, calendars);
     if (requested.hiddenIpCause !== undefined) this.#hiddenIpWarnings.warnOnce(requested.hiddenIpCause);
     const set = this.#match(attributes, requested.client);
     const effectiveRules = rulesFor?.(set, requested) ?? set;

@@ -108,6 +108,7 @@ export class WaitQueue {
       ...parseKeyHash(client.key),
       label: client.label,
       limit: overLimitPart.requestLimit,
+      calendar: overLimitPart.anchored,
       change: base.latestChange,
     };
     const ticket = newTicket();

@@ -9,9 +9,10 @@ import { clientSchema, limitRequestSchema } from "../../worker/calls/request-sch
 const amountFrom = (min: number) =>
   v.pipe(v.number(), v.safeInteger(), v.minValue(min), v.maxValue(LIMIT_MAX));
 
-const { rule, key, plan, cost } = limitRequestSchema.entries;
+const { rule, key, plan, anchor, cost } = limitRequestSchema.entries;
 const options = {
   plan,
+  anchor,
   idempotencyKey: v.exactOptional(
     v.pipe(v.string(), v.minLength(1), v.maxLength(IDEMPOTENCY_KEY_LENGTH_MAX)),
   ),

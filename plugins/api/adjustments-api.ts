@@ -5,6 +5,7 @@
 import type { Env } from "../../platform/env.ts";
 import type { Adjustment } from "../../shared/protocol/commands.ts";
 import { roundCost } from "../../shared/rules/cost.ts";
+import { resolveAnchor } from "../../worker/calls/anchor.ts";
 import { BadRequest } from "../../worker/calls/limit-request.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";
@@ -35,7 +36,14 @@ export class AdjustmentsApi {
     const { index, rule } = this.#rules.resolve(client);
     const { key, plan } = client;
     const cost = type === "refund" ? roundCost(rule.cost * Math.ceil(amount)) : amount;
-    const request = { index, rule, key, cost, limit: plan === undefined ? undefined : ("rule" as const) };
+    const request = {
+      index,
+      rule,
+      key,
+      cost,
+      calendar: resolveAnchor(rule, client.anchor),
+      limit: plan === undefined ? undefined : ("rule" as const),
+    };
     const { hash } = this.#keys.find(index, key, true) as NamedKey;
     const entry = { by, ...(who && { who }), what: type, rule: rule.name, key: hash, amount };
     try {

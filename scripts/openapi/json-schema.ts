@@ -54,6 +54,9 @@ const CONFIG: ConversionConfig = {
     if (type === "union") return { ...rest, oneOf: anyOf ?? [] };
     if (type === "literal") return { ...rest, type: "string", enum: [String(literal)] };
     if (type === "record" || required?.length === 0) return rest;
+    // Without a format, generated clients may use 32 bits.
+    if (type === "number" && (jsonSchema.maximum ?? 0) > 2 ** 31)
+      return { ...jsonSchema, format: jsonSchema.type === "integer" ? "int64" : "double" };
     return undefined;
   },
 };

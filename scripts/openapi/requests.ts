@@ -46,7 +46,9 @@ const who = "Your name, for the audit log.";
 const by = "Set it to `hash` if `key` holds the hash of a key instead of the key itself.";
 const cost = "How many requests this one counts as. The default is 1. A fraction is rounded up.";
 const plan = "The client's plan, for a rule with plans.";
-const counted = { rule, key, cost, plan };
+const anchor =
+  "An ISO date, an ISO date and time, or Unix time in milliseconds, on which one of the client's periods starts. The rule needs a calendar window. Without it, the client keeps its anchor.";
+const counted = { rule, key, cost, plan, anchor };
 
 const LimitRequest = v.strictObject(
   describeFields(countedRequestSchema, {
@@ -98,7 +100,7 @@ const ruleChange = describeFields(ruleChangeSchema, {
 });
 
 const adjustment = {
-  ...{ rule, key, who },
+  ...{ rule, key, anchor, who },
   plan: "The client's plan. The default is the plan of its latest request.",
   idempotencyKey:
     "Identifies the call, for example by a payment's id. A repeated call with the same value changes nothing. You can also send it as the header `Idempotency-Key`.",

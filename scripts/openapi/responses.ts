@@ -43,7 +43,7 @@ const rule = describe(text, "The name of the rule.");
 const plan = optional(text, "The plan, for a rule with plans.");
 const key = describe(text, "The key, or its hash if KEY_DISPLAY hides it.");
 const hash = describe(text, "The hash of the key.");
-const limit = describe(integer, "The limit that applies to the client.");
+const limit = describe(long, "The limit that applies to the client.");
 const reset = describe(long, "When the quota resets.");
 const blockedUntil = describe(
   v.nullable(long),
@@ -56,7 +56,7 @@ const bannedUntil = optional(
 const remainingText = "The remaining quota, in units of cost.";
 
 const Quota = defineObject<HttpQuota>({
-  ...{ rule, limit, remaining: describe(integer, remainingText), reset },
+  ...{ rule, limit, remaining: describe(long, remainingText), reset },
   resetAt: describe(long, "An older form of `reset`. Use `reset`."),
 });
 
@@ -65,7 +65,7 @@ const Decision = defineObject<HttpDecision>({
   rule: describe(text, "The name of the rule. With several rules, the one that rejected the request."),
   limit,
   remaining: optional(
-    integer,
+    long,
     `${remainingText} Absent in shadow mode. Also absent in a window over two minutes, until the isolate has contacted the owner.`,
   ),
   reset,
@@ -115,13 +115,14 @@ const Override = v.object({
 // The omitted fields belong to commands that these routes do not send.
 const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remaining" | "retryAt" | "turn">>({
   ...{ rule, key, plan },
-  count: describe(integer, "The cost that counts against the limit now."),
+  count: describe(long, "The cost that counts against the limit now."),
   limit,
   topUp: optional(
     long,
     "The total of the top-ups in the current period. `limit` includes it, unless `limit` is 0.",
   ),
   resetAt: reset,
+  periodStart: optional(long, "When the current period started. Set if the client has an anchor."),
   blockedUntil,
   bannedUntil,
   override: describe(v.nullable(Override), "The client's own limit."),
@@ -132,7 +133,7 @@ const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remainin
   ),
   claimed: describe(flag, "True if any isolate has reported the client, or if the client has an override."),
   claimedBy: describe(text, "The POP that contacted the owner first."),
-  lent: optional(integer, "The quota that isolates hold as leases. It is not included in `count`."),
+  lent: optional(long, "The quota that isolates hold as leases. It is not included in `count`."),
   sources: describe(integer, "How many isolates have recently reported the client."),
   busy: optional(flag, "Whether the owner is under high load."),
   window: describe(long, "The number of the current window."),
@@ -156,14 +157,14 @@ const setting = (field: string): string => `The rule's \`${field}\`.`;
 const Rule = defineObject<RuleSummary>({
   name: rule,
   plan,
-  limit: describe(integer, setting("limit")),
+  limit: describe(long, setting("limit")),
   windowMs: describe(long, "The length of the window, in milliseconds."),
   calendar: optional(CalendarWindow, "Set for a calendar window."),
   algorithm: describe(text, setting("algorithm")),
   mode: describe(text, setting("mode")),
   onFailure: describe(text, setting("on_failure")),
   threshold: describe(
-    integer,
+    long,
     "The rule's threshold. If the threshold is automatic, this is its highest value.",
   ),
   excessMax: optional(v.number(), setting("excess_max")),
@@ -179,7 +180,7 @@ const Rule = defineObject<RuleSummary>({
 
 const RuleChange = defineObject<AttributedRuleChange>({
   ...{ rule, plan },
-  limit: optional(integer, "The new limit."),
+  limit: optional(long, "The new limit."),
   blockForMs: optional(long, "The new ban duration, in milliseconds."),
   mode: optional(text, "`shadow` or `off`."),
   until: describe(long, "When the change ends."),
@@ -270,7 +271,7 @@ const DenialPeriod = defineObject<DenialPeriodView>({
     v.array(text),
     "The same client under other rules. Each entry is a pair: the `version` of a rule, and the hash of the client's key under it.",
   ),
-  limit: optional(integer, "The client's limit, if it differs from the rule's."),
+  limit: optional(long, "The client's limit, if it differs from the rule's."),
   since: describe(long, "The time of the first rejection."),
   last: describe(long, "The time of the last rejection."),
   denied: describe(long, "The number of rejected requests."),

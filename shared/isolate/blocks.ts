@@ -7,7 +7,7 @@
  * with a higher limit goes to the owner.
  */
 
-import { getUsageExpiry, snapToWindowEnd } from "../calendar.ts";
+import { type ClientCalendar, getUsageExpiry, snapToWindowEnd } from "../calendar.ts";
 import { isWithinLimit, type LimitValue } from "../protocol/limit.ts";
 import type { LimitStatus } from "../protocol/messages.ts";
 import { isEnforced } from "../rules/rule.ts";
@@ -41,6 +41,8 @@ export class BlockState {
    * isolate.
    */
   limits: LocalLimits;
+  /** The client's calendar: as the owner last reported it, or before a reply, as a request stated it. */
+  calendar: ClientCalendar | undefined;
   /** The limit that the owner last applied; `undefined` if the owner did not report it. */
   #quota: LimitValue | undefined;
   #autoBan: LimitStatus["penalty"];
@@ -74,6 +76,7 @@ export class BlockState {
 
   constructor(limits: LocalLimits) {
     this.limits = limits;
+    this.calendar = limits.rule.calendar;
   }
 
   /** The client's manual override; `undefined` if it has none, or if the override has ended. */
@@ -115,7 +118,7 @@ export class BlockState {
   /** Returns until when this cost is rejected locally, or NEVER if it is not. */
   getBlockedUntil(now: EpochMs, cost = 1): EpochMs {
     if (this.#validUntil <= now) return NEVER;
-    const { bansOnDenial: bars, recoveryMs, rule } = this.limits;
+    const { bansOnDenial: bars, recoveryMs } = this.limits;
     const isBanned = this.isBanned(now);
     // Under `block_for` a rejection bans the client, and only the owner can do that.
     if (bars && !isBanned) return NEVER;
@@ -127,7 +130,7 @@ export class BlockState {
     if (!isBanned) return fitsAt !== undefined && fitsAt > now ? fitsAt : NEVER;
     // A banned client that retries before its cost fits would be banned again. So unless the owner gave a
     // retry time for this cost, report the time when the full quota is available.
-    const empty = { window: recoveryMs, calendar: rule.calendar };
+    const empty = { window: recoveryMs, calendar: this.calendar };
     return later(fitsAt ?? getUsageExpiry(empty, this.#bannedSince), this.bannedUntil);
   }
 
@@ -140,7 +143,7 @@ export class BlockState {
 
   /** Converts a duration from the owner to the time at which it ends. */
   toEndTime(length: DurationMs, now: EpochMs): EpochMs {
-    return snapToWindowEnd(this.limits.rule.calendar, after(now, length));
+    return snapToWindowEnd(this.calendar, after(now, length));
   }
 
   /**

@@ -158,6 +158,7 @@ export class ClientStore {
     part.lo = hasher.lo;
     part.cost = keyAndCost.getCost(part.index);
     part.requestLimit = keyAndCost.getLimit?.(part.index) ?? "rule";
+    part.anchored = keyAndCost.getCalendar?.(part.index);
   }
 
   /**
@@ -180,9 +181,14 @@ export class ClientStore {
   #locate(part: RulePart, now: EpochMs): void {
     part.slot = this.table.findOrCreate(part.index, part.hi, part.lo, now);
     part.client = part.slot < 0 ? undefined : this.getRecordAt(part.slot);
+    if (part.client?.lease.shouldBeReplaced(now) && !isPinned(part.client, now)) {
+      this.table.remove(part.slot, now);
+      this.#locate(part, now);
+      return;
+    }
     part.used = part.slot < 0 || part.client !== undefined ? 0 : this.table.used(part.slot, now);
     const lease = part.client?.lease;
-    part.limits = part.limits.forRequest(part.requestLimit, lease?.limits.codeLimit, now);
+    part.limits = part.limits.forRequest(part.requestLimit, lease?.limits.codeLimit, now, part.anchored);
     lease?.select(part.limits, now);
   }
 
@@ -435,7 +441,7 @@ export class ClientStore {
     for (const { rule, lease } of this.records()) {
       if (!versions.has(rule.version)) continue;
       const { limits } = lease;
-      lease.limits = limits.forRequest(limits.requestLimit, limits.codeLimit, now);
+      lease.limits = limits.forRequest(limits.requestLimit, limits.codeLimit, now, limits.anchored);
       lease.onRuleChange(now);
     }
     return true;

@@ -28,7 +28,7 @@
  */
 
 import type { UsageEstimate } from "../algorithms/usage-estimate.ts";
-import { getUsageExpiry } from "../calendar.ts";
+import { type ClientCalendar, getCalendarWindow, getUsageExpiry } from "../calendar.ts";
 import { isWithinLimit, type LimitValue, maxLimit } from "../protocol/limit.ts";
 import {
   type Announcement,
@@ -76,6 +76,12 @@ export const IDLE_MAX: DurationMs = durationMs(10_000);
  * the owner are exact.
  */
 export const RECENT_SLOTS = 64;
+
+/**
+ * From this total on, a record takes no more leases and is replaced. Totals are exact below 2^53, which a client with the highest
+ * limit reaches in 900 windows.
+ */
+const SPENT_MAX = 2 ** 52;
 
 /**
  * What covered an allowed request.
@@ -181,7 +187,16 @@ export class LeaseState {
     this.blocks = new BlockState(limits);
     // A token bucket can take longer than one window to refill.
     this.#recent = new RecentSpending(rule.window, RECENT_SLOTS, algorithm.refillsEvenly, rule.calendar);
-    this.#estimate = algorithm.createEstimate(limits, tagLo, this.#recent, (now) =>
+    const windows =
+      rule.calendar === undefined
+        ? limits
+        : {
+            rule,
+            limit: limits.limit,
+            getWindowEnd: (_: number, at: EpochMs) =>
+              getCalendarWindow(this.blocks.calendar as ClientCalendar, at).end,
+          };
+    this.#estimate = algorithm.createEstimate(windows, tagLo, this.#recent, (now) =>
       this.blocks.getLimit(now),
     );
   }
@@ -202,6 +217,22 @@ export class LeaseState {
   select(limits: LocalLimits, now: EpochMs): void {
     this.blocks.limits = limits;
     this.#selectedAt = now;
+    if (limits.anchored !== undefined && !this.hasReply) this.#setCalendar(limits.anchored);
+  }
+
+  #setCalendar(calendar: ClientCalendar | undefined): void {
+    this.blocks.calendar = calendar;
+    this.#recent.calendar = calendar;
+  }
+
+  /**
+   * Returns true if the running totals have grown so large that a new record has to restart them at 0. That waits until the owner
+   * knows all usage, unless the totals are about to become inexact.
+   */
+  shouldBeReplaced(now: EpochMs): boolean {
+    if (this.#spent < SPENT_MAX) return false;
+    const isSettled = this.#spent === this.#confirmed && !this.#isInFlight && this.getLeased(now) === 0;
+    return isSettled || this.#spent > 1.5 * SPENT_MAX;
   }
 
   /**
@@ -380,7 +411,12 @@ export class LeaseState {
   }
 
   #getLocalAllowance(floor: number, now: EpochMs): number {
-    if (this.#isInFlight || this.blocks.ownerRequiredUntil > now) return 0;
+    if (
+      this.#isInFlight ||
+      this.blocks.ownerRequiredUntil > now ||
+      this.blocks.calendar?.anchor !== undefined
+    )
+      return 0;
     return Math.max(0, this.limits.localAllowance - floor - this.getUsedOrReserved(now));
   }
 
@@ -561,15 +597,17 @@ export class LeaseState {
     const unused = hasWaiters || this.#shouldReturn ? 0 : Math.max(leased, localAllowance);
     const isNew = unused > leased || (kept > 0 && this.#leaseUntil <= now);
     if (isNew) {
-      const { rule } = this.limits;
-      this.#leaseUntil = after(now, getLeaseTtl(rule.window, between(now, getUsageExpiry(rule, now))));
+      const { window } = this.limits.rule;
+      const expiry = getUsageExpiry({ window, calendar: this.blocks.calendar }, now);
+      this.#leaseUntil = after(now, getLeaseTtl(window, between(now, expiry)));
     }
     this.#ceiling = this.#spent + kept + unused;
     const { limit, capacity } = this.blocks.getLimit(now);
     this.#requestedLimit = { limit, capacity };
     if (unused > leased) this.#leaseLimit = this.#requestedLimit;
     else if (unused === 0) this.#leaseLimit = NO_LIMIT;
-    const refill = !this.#shouldReturn && !(hasWaiters ? this.#isFirst : this.#isInactive(now));
+    const refill =
+      !this.#shouldReturn && this.#spent < SPENT_MAX && !(hasWaiters ? this.#isFirst : this.#isInactive(now));
     this.#shouldReturn = false;
     this.isRevoked = false;
     this.#dueAt = NEVER;
@@ -611,12 +649,13 @@ export class LeaseState {
     this.#leaseUntil = after(sentAt, reply.creditMs);
     this.#grantedAt = now;
     this.hasReply = true;
+    this.#setCalendar(reply.calendar ?? this.limits.rule.calendar);
     if (this.#selectedAt <= sentAt) this.#selectedAt = NEVER;
     const { limit, quota = limit === undefined ? this.#requestedLimit : { limit, capacity: limit } } = reply;
     // The new lease includes the part of the previous lease that the lease request retained.
     this.#leaseLimit = maxLimit(this.#leaseLimit, quota);
     if (this.limits.requestLimit === "unknown" && codeLimit === undefined)
-      this.limits = this.limits.forRequest("unknown", reply.codeLimit, now);
+      this.limits = this.limits.forRequest("unknown", reply.codeLimit, now, this.limits.anchored);
     if (reply.sources !== undefined) this.limits.observe(reply.sources, now);
     const { resetMs, topUp } = reply;
     // The estimate derives the usage from `quota`, which does not include top-ups.

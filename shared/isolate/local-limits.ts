@@ -11,6 +11,7 @@
 
 import type { AlgorithmDefinition } from "../algorithms/definition.ts";
 import { ALGORITHMS } from "../algorithms/table.ts";
+import { type ClientCalendar, getCalendarWindow } from "../calendar.ts";
 import { keepNewestChanges, type RuleChange } from "../protocol/change.ts";
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import { getLocalAllowance } from "../rules/bound.ts";
@@ -41,6 +42,8 @@ export class LocalLimits {
    * unknown.
    */
   readonly codeLimit: number | undefined;
+  /** The rule's calendar with the request's anchor. Only the owner knows which anchor is in force, so there is no local allowance. */
+  readonly anchored: ClientCalendar | undefined;
   /**
    * The newest rule change received. It is retained after it ends, for as long as it still has to be
    * propagated.
@@ -79,7 +82,14 @@ export class LocalLimits {
   #basis: AutoThresholdInputs | undefined;
   readonly #isolates: IsolateEstimate;
 
-  constructor(rule: Rule, base?: LocalLimits, requestLimit: RequestLimit = "rule", codeLimit?: number) {
+  constructor(
+    rule: Rule,
+    base?: LocalLimits,
+    requestLimit: RequestLimit = "rule",
+    codeLimit?: number,
+    anchored?: ClientCalendar,
+  ) {
+    this.anchored = anchored;
     this.rule = rule;
     this.base = base ?? this;
     this.requestLimit = requestLimit;
@@ -98,9 +108,15 @@ export class LocalLimits {
    * @param lastCodeLimit the last limit that the Worker's code set for the client, which applies if the
    *   request's limit is unknown
    */
-  forRequest(limit: RequestLimit, lastCodeLimit: number | undefined, now: EpochMs): LocalLimits {
-    if (limit === "rule") return this.base;
-    const limits = new LocalLimits(this.rule, this.base, limit, limit === "unknown" ? lastCodeLimit : limit);
+  forRequest(
+    limit: RequestLimit,
+    lastCodeLimit: number | undefined,
+    now: EpochMs,
+    anchored?: ClientCalendar,
+  ): LocalLimits {
+    if (limit === "rule" && anchored === undefined) return this.base;
+    const codeLimit = limit === "unknown" ? lastCodeLimit : limit === "rule" ? undefined : limit;
+    const limits = new LocalLimits(this.rule, this.base, limit, codeLimit, anchored);
     limits.refresh(now);
     return limits;
   }
@@ -110,7 +126,9 @@ export class LocalLimits {
    * @param tagLo the last 32 bits of the client's tag
    */
   getWindowEnd(tagLo: number, at: EpochMs): EpochMs {
-    return getKeyWindowEnd(this.rule, tagLo, at);
+    return this.anchored === undefined
+      ? getKeyWindowEnd(this.rule, tagLo, at)
+      : getCalendarWindow(this.anchored, at).end;
   }
 
   /** Returns true if requests under both limits can share one lease request. */
@@ -168,7 +186,8 @@ export class LocalLimits {
     this.change = change;
     this.limit = resolved.none === true ? 0 : limit;
     this.capacity = getCapacity(resolved);
-    const isExact = codeLimit !== undefined && codeLimit <= (rule.exactUpTo ?? -1);
+    const isExact =
+      this.anchored !== undefined || (codeLimit !== undefined && codeLimit <= (rule.exactUpTo ?? -1));
     const size = resolved === rule ? Number.POSITIVE_INFINITY : Math.min(limit, this.capacity);
     const cap = isExact ? 0 : size;
     this.#quietMax = Math.max(0, Math.min(threshold, cap) - 1);

@@ -1,4 +1,5 @@
 /** The state of a request under one of its rules: the client, the cost, and the progress of the decision. */
+import type { ClientCalendar, RuleWindow } from "../calendar.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
 import type { EpochMs } from "../time.ts";
 import type { Client } from "./client.ts";
@@ -14,6 +15,8 @@ export interface RulePart {
   readonly index: number;
   /** The limit that the request specifies. */
   requestLimit: RequestLimit;
+  /** The rule's calendar with the request's anchor, if the request has one. */
+  anchored: ClientCalendar | undefined;
   /** The local limits for the rule, its temporary change, and the request's limit. */
   limits: LocalLimits;
   /**
@@ -50,7 +53,7 @@ export interface SettledPart {
 
 export const createPart = (limits: LocalLimits, index: number): RulePart => ({
   ...{ index, requestLimit: "rule", limits, slot: -1, hi: 0, lo: 0, cost: 0, client: undefined, used: 0 },
-  ...{ verdict: "needs-owner", settled: undefined },
+  ...{ anchored: undefined, verdict: "needs-owner", settled: undefined },
 });
 
 /** Returns true if the part's rule rejects the request, or would do so if it were enforced. */
@@ -66,6 +69,12 @@ export function getPartPriority(part: RulePart): number {
   if (part.settled?.how === "degraded") return 2;
   return part.settled?.how === "owner" ? 1 : 0;
 }
+
+/** Returns the client's window: that of its record, which follows the owner, or else that of the request. */
+export const getClientWindow = ({ limits, client }: RulePart): RuleWindow => ({
+  window: limits.rule.window,
+  calendar: client?.lease.blocks.calendar ?? limits.anchored ?? limits.rule.calendar,
+});
 
 /** True if the Worker's code gave the client a limit of 0, and no manual override is known. */
 export const isRefused = ({ requestLimit, client }: RulePart, now: EpochMs): boolean =>

@@ -3,18 +3,25 @@
  * each client's usage with the rule's algorithm, and corrects it with the owner's replies. What may be
  * allowed locally is a separate calculation: see local-limits.ts.
  */
-import { getUsageExpiry } from "../calendar.ts";
+import { getCalendarWindow, getUsageExpiry } from "../calendar.ts";
 import { SHORT_WAIT_MAX } from "../protocol/messages.ts";
 import { isLongWindow } from "../rules/lease-limits.ts";
 import { getCapacity } from "../rules/rule.ts";
-import { after, durationMs, type EpochMs, NEVER } from "../time.ts";
+import { after, durationMs, type EpochMs, later, NEVER } from "../time.ts";
 import type { ClientTable } from "./client-table.ts";
 import type { LocalLimits } from "./local-limits.ts";
-import type { RulePart } from "./part.ts";
+import { getClientWindow, type RulePart } from "./part.ts";
 import type { Quota } from "./quota.ts";
 
 /** Estimates the client's quota after the request is decided. */
 export function estimateQuota(part: RulePart, table: ClientTable, now: EpochMs): Quota {
+  const quota = estimateFromUsage(part, table, now);
+  const calendar = part.client?.lease.blocks.calendar ?? part.limits.anchored;
+  if (calendar?.anchor === undefined) return quota;
+  return { ...quota, resetAt: later(quota.resetAt, getCalendarWindow(calendar, now).end), calendar };
+}
+
+function estimateFromUsage(part: RulePart, table: ClientTable, now: EpochMs): Quota {
   const { limits, client, slot, hi, lo, used } = part;
   if (part.settled?.slotQuota !== undefined) return part.settled.slotQuota;
   const { rule, capacity: fullQuota } = limits;
@@ -89,9 +96,10 @@ export function getDeniedQuota(part: RulePart, quota: Quota, retryAt: EpochMs, n
  * the capacity gets the time when the quota resets or the rule change ends. A request that was rejected
  * because too many others are waiting may retry shortly.
  */
-export function getLocalRetryAt({ limits, client, cost }: RulePart, now: EpochMs): EpochMs {
+export function getLocalRetryAt(part: RulePart, now: EpochMs): EpochMs {
+  const { limits, client, cost } = part;
   const until = client?.lease.blocks.getBlockedUntil(now, cost) ?? NEVER;
   if (until > now) return until;
   if (cost <= limits.capacity) return after(now, SHORT_WAIT_MAX);
-  return limits.change?.until ?? getUsageExpiry(limits.rule, now);
+  return limits.change?.until ?? getUsageExpiry(getClientWindow(part), now);
 }

@@ -1,3 +1,4 @@
+import type { ClientCalendar } from "../calendar.ts";
 import type { Rule } from "../rules/rule.ts";
 import type { EpochMs } from "../time.ts";
 
@@ -8,4 +9,6 @@ export interface Quota {
   readonly limit: number;
   readonly remaining: number;
   readonly resetAt: EpochMs;
+  /** The client's calendar, if it has an anchor. */
+  readonly calendar?: ClientCalendar;
 }

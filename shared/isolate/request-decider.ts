@@ -29,7 +29,7 @@ import {
   type ReservedCharge,
 } from "./decision.ts";
 import type { DecisionSource } from "./decision-source.ts";
-import { createPart, getPartPriority, isDenied, isRefused, type RulePart } from "./part.ts";
+import { createPart, getClientWindow, getPartPriority, isDenied, isRefused, type RulePart } from "./part.ts";
 import type { Quota } from "./quota.ts";
 import {
   estimateQuota,
@@ -308,7 +308,8 @@ export class RequestDecider {
       part.settled = { how: "degraded", cause, client, reservation };
       return undefined;
     }
-    const retryAt = onFailure === "closed" ? after(now, UNAVAILABLE_RETRY) : getUsageExpiry(rule, now);
+    const retryAt =
+      onFailure === "closed" ? after(now, UNAVAILABLE_RETRY) : getUsageExpiry(getClientWindow(part), now);
     if (this.#isEnforced(part)) return this.#deny(request, part, "degraded", retryAt, now);
     part.settled = { how: "degraded", cause, isDenied: true };
     return undefined;
@@ -399,10 +400,15 @@ export class RequestDecider {
 
   /**
    * Records an audit sample if the client is sampled. The exact count cannot model rules that depend on the
-   * response or that queue requests, so those are skipped.
+   * response or that queue requests, nor clients with an anchor, so those are skipped.
    */
   #recordAudit(part: RulePart, rule: Rule, isDenied: boolean, now: EpochMs): void {
-    if (!dependsOnResponse(rule) && rule.waitMax === undefined && this.#options.isSampled?.(part.hi, part.lo))
+    if (
+      !dependsOnResponse(rule) &&
+      rule.waitMax === undefined &&
+      this.#options.isSampled?.(part.hi, part.lo) &&
+      getClientWindow(part).calendar?.anchor === undefined
+    )
       this.#samples.recordAudit(part, isDenied, now);
   }
 

@@ -3,7 +3,7 @@
  * its limit. The runtime layer stores the row before it acknowledges the command and sends the announcement.
  */
 
-import { getAlignmentAt } from "../calendar.ts";
+import { getAlignmentAt, getCalendarWindow } from "../calendar.ts";
 import { FOREVER } from "../forever.ts";
 import type { CommandResult } from "../protocol/command-result.ts";
 import type {
@@ -19,6 +19,7 @@ import type { DurationMs } from "../time.ts";
 import { after, durationMs, type EpochMs, later, NEVER, windowAt } from "../time.ts";
 import type { Account } from "./account.ts";
 import { applyAdjustment, applyRefund, clearUsage, validateAmount } from "./adjustments.ts";
+import { forgetAnchor, noteAnchor } from "./anchor.ts";
 import { announceIfNeeded, buildAnnouncement } from "./announcements.ts";
 import { clearAutoBan, computeAutoBan } from "./auto-ban.ts";
 import { adoptRuleChange } from "./change.ts";
@@ -100,9 +101,10 @@ export function applyCommand(account: Account, command: Command, now: EpochMs): 
     (isAdjustment && !isRefund && command.codeLimit !== undefined);
   const keyStatus = isAdjustment ? checkIdempotencyKey(account, action, now) : undefined;
   const isDuplicate = keyStatus === "duplicate";
-  // A duplicate may arrive days late, so the plan that it states may be outdated.
+  // A duplicate may arrive days late, so the plan and the anchor that it states may be outdated.
   const statesLimit = !isDuplicate && (isRequest || command.rule.plan === account.policy.plan);
-  const request = statesLimit ? command : { ...command, keepsLimit: true };
+  const rule = isDuplicate ? { ...command.rule, calendar: undefined } : command.rule;
+  const request = statesLimit ? command : { ...command, rule, keepsLimit: true };
   const error = isDuplicate ? undefined : (keyStatus ?? validateAction(account, request, now));
   if (error !== undefined) return { reply: { error }, step: EMPTY_STEP };
   if (action.kind === "peek") {
@@ -129,6 +131,9 @@ export function applyCommand(account: Account, command: Command, now: EpochMs): 
   const wasOverLimit = getOverLimitUntil(account, now) > now;
   const wasBanned = account.bannedUntil > now;
   const found = hasStateToUndo(account, action, now);
+  if (isForgetAction(action)) forgetAnchor(account, now);
+  else if (action.kind === "reset" || (isAdjustment && action.type === "set-count"))
+    noteAnchor(account, rule, now, true);
   const buildReply = (): CommandReply => {
     const status = peek(account, isRefund || isAdjustment ? 1 : undefined, now);
     return {
@@ -326,6 +331,7 @@ export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
   const quota = getQuota(account);
   const used = getUsedQuota(account, now);
   const blockedUntil = later(bannedUntil, getOverLimitUntil(account, now));
+  const period = policy.calendar?.anchor === undefined ? undefined : getCalendarWindow(policy.calendar, now);
   let lent = 0;
   for (const { unused, until, isLost } of leases.all.values()) if (!isLost && until > now) lent += unused;
   return {
@@ -341,7 +347,8 @@ export function inspectAccount(stored: Account, now: EpochMs): CommandResult {
     limit: quota.limit,
     ...(quota.none === true && { none: true }),
     ...(account.topUp !== undefined && { topUp: account.topUp.amount }),
-    resetAt: later(used.resetAt, bannedUntil),
+    resetAt: later(later(used.resetAt, bannedUntil), period?.end ?? NEVER),
+    ...(period !== undefined && { periodStart: period.start }),
     claimed: announced.claimedUntil > now || override !== undefined || leases.all.size > 0,
     claimedBy,
     sources: leases.all.size,

@@ -454,6 +454,7 @@ function buildReply(
     resetMs: between(now, used.resetAt),
     ...(request.codeLimit === undefined &&
       override?.byCode === true && { codeLimit: getRequestLimit(account) }),
+    ...(policy.calendar?.anchor !== undefined && { calendar: policy.calendar }),
     ...(policy.tellSources === true && { sources: leases.isolateCount }),
     ...(account.isBusy && { busy: true }),
   };

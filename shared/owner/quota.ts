@@ -9,6 +9,7 @@ import type { DurationMs, EpochMs } from "../time.ts";
 import { after, durationMs, earlier, epochMs, later, NEVER, soonest } from "../time.ts";
 import type { Account } from "./account.ts";
 import { type ClientQuota, getAlgorithm } from "./algorithms.ts";
+import { advanceAnchor } from "./anchor.ts";
 
 /**
  * The number of earlier limits that are remembered. The oldest of them stands in for all limits before it.
@@ -80,9 +81,10 @@ const getNextLimitExpiry = (account: Account): EpochMs =>
 
 /**
  * Removes an expired override, top-up or rule change, each as of its own end time. The change's `id` is
- * kept, so that an older change cannot be applied again.
+ * kept, so that an older change cannot be applied again. Also replaces an anchor whose last window has ended.
  */
 export function expireTemporaryLimits(account: Account, now: EpochMs): void {
+  advanceAnchor(account, now);
   for (
     let until = getNextLimitExpiry(account);
     until !== NEVER && until <= now;

@@ -14,31 +14,33 @@ import type { StatedLimit } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
 import { after, between, type DurationMs, durationMs, type EpochMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
+import { keepAnchor, noteAnchor } from "./anchor.ts";
 import { exceedsPenalty, isAutoBanned } from "./auto-ban.ts";
 import { adoptRuleChange } from "./change.ts";
 import { expireTemporaryLimits, getRequestLimit } from "./quota.ts";
 
 const HOUR: DurationMs = durationMs(3_600_000);
-/** Twice the longest window or ban, and well below the maximum lifetime of a row. */
+/** Twice the longest ban. An escalating ban with many steps would otherwise keep a row for most of a year. */
 const CODE_LIMIT_TTL_MAX: DurationMs = durationMs(62 * 24 * HOUR);
 /** A limit from code is renewed when less than this fraction of its TTL remains. */
 const RENEW_BELOW = 3 / 4;
 
 /**
- * Applies a request's policy and limit. Returns true if the limit or an automatic ban changed, so that the
+ * Applies a request's policy and limit. Returns true if the limit, the anchor or an automatic ban changed, so that the
  * row must be stored.
  */
 export function applyRequestLimit(account: Account, request: StatedLimit, now: EpochMs): boolean {
   const isSamePlan = request.rule.plan === account.policy.plan;
   const isAdopted = isSamePlan && adoptRuleChange(account, request.change, now);
   expireTemporaryLimits(account, now);
-  if (request.keepsLimit === true) return isAdopted;
+  const isNoted = noteAnchor(account, request.rule, now);
+  if (request.keepsLimit === true) return isAdopted || isNoted;
   // A temporary change belongs to one plan, so another plan comes with its own change.
   if (!isSamePlan) account.change = request.change;
   expireTemporaryLimits(account, now);
   const changes = findChanges(account, request, now);
-  Object.assign(account, changes, { policy: request.rule });
-  return isAdopted || changes !== undefined;
+  Object.assign(account, changes, { policy: keepAnchor(request.rule, account.policy, now) });
+  return isAdopted || isNoted || changes !== undefined;
 }
 
 /** Returns the account as a request sees it, without changing the account. For the latest request this is the account itself. */
@@ -90,7 +92,7 @@ function chooseOverride(
  */
 function getCodeLimitTtl({ grid, blockForMs = durationMs(0), blockAgainMs = [] }: RulePolicy): DurationMs {
   const escalationMs = (1 + blockAgainMs.length) * Math.max(blockForMs, ...blockAgainMs);
-  return durationMs(Math.min(CODE_LIMIT_TTL_MAX, Math.max(HOUR, 2 * grid.lengthMs, 2 * escalationMs)));
+  return durationMs(Math.max(HOUR, 2 * grid.lengthMs, Math.min(CODE_LIMIT_TTL_MAX, 2 * escalationMs)));
 }
 
 /**

@@ -13,7 +13,7 @@ import { decode, decodeEnvelope, encode, encodeEnvelope } from "../protocol/code
 import { overrideSchema } from "../protocol/commands.ts";
 import { count, flag, hex, length, positive, time } from "../protocol/fields.ts";
 import { stampSchema } from "../protocol/manual-state.ts";
-import { policySchema, type RulePolicy } from "../protocol/policy.ts";
+import { encodePolicy, policySchema, type RulePolicy } from "../protocol/policy.ts";
 import { SCHEMA } from "../protocol/schema.ts";
 import type { Spending } from "../spending.ts";
 import { after, type DurationMs, durationMs, type EpochMs, epochMs, NEVER } from "../time.ts";
@@ -121,7 +121,7 @@ export function encodeRow(
   const { bannedUntil, autoBan, forgivenUntil, commandedAt, change } = account;
   const row = {
     ...ROLLBACK_FIELDS,
-    ...{ key, policy, label, claimedBy, epoch, former, override },
+    ...{ key, policy: encodePolicy(policy), label, claimedBy, epoch, former, override },
     penalty: autoBan,
     penaltyUntil: bannedUntil > now ? bannedUntil : NEVER,
     banStamp: bannedUntil > now ? account.banStamp : undefined,

@@ -62,6 +62,8 @@ export interface CommandResult {
   readonly retryAt?: EpochMs | null;
   /** When the quota resets. */
   readonly resetAt: EpochMs;
+  /** Set if the key has an anchor: when its current period started. `resetAt` is then never before the end of that period. */
+  readonly periodStart?: EpochMs;
   /**
    * Whether the owner counts the key: it has announced a claim, the key has an override, or an isolate has
    * reported usage.

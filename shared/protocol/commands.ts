@@ -12,7 +12,7 @@ import { count, flag, hex, length, positive, time } from "./fields.ts";
 import { refusalSchema } from "./lease-codec.ts";
 import { stampSchema } from "./manual-state.ts";
 import { announcementsSchema } from "./messages.ts";
-import { policySchema } from "./policy.ts";
+import { encodePolicy, policySchema } from "./policy.ts";
 
 export type { CommandResult } from "./command-result.ts";
 
@@ -159,6 +159,7 @@ const resultFields = v.object({
   remaining: v.exactOptional(count),
   retryAt: v.exactOptional(v.nullable(time)),
   resetAt: time,
+  periodStart: v.exactOptional(time),
   claimed: v.boolean(),
   claimedBy: v.string(),
   sources: count,
@@ -205,7 +206,8 @@ const replySchema = v.union([
 ]);
 export type CommandReply = Readonly<v.InferOutput<typeof replySchema>>;
 
-export const encodeCommand = (command: Command, schema?: number): Uint8Array => encode(command, schema);
+export const encodeCommand = (command: Command, schema?: number): Uint8Array =>
+  encode({ ...command, rule: encodePolicy(command.rule, null) }, schema);
 export const decodeCommand = (bytes: Uint8Array): Decoded<Command> => decode(commandSchema, bytes);
 
 export const encodeCommandReply = (reply: CommandReply, schema?: number): Uint8Array => encode(reply, schema);

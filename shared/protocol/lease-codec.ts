@@ -10,6 +10,7 @@ import * as v from "../validator/index.ts";
 import { type Decoded, decode, encode, encodeEnvelope } from "./codec.ts";
 import { count } from "./fields.ts";
 import { type LeaseReply, type LeaseRequest, leaseRequestsSchema, replySchema } from "./messages.ts";
+import { encodePolicy } from "./policy.ts";
 import { LEASE_SCHEMA, SCHEMA_MIN } from "./schema.ts";
 
 export const encodeLeaseRequests = (requests: readonly LeaseRequest[]): Uint8Array =>
@@ -17,6 +18,7 @@ export const encodeLeaseRequests = (requests: readonly LeaseRequest[]): Uint8Arr
     LEASE_SCHEMA,
     requests.map((request) => ({
       ...request,
+      rule: encodePolicy(request.rule, null),
       recent: request.recent.flatMap(({ agoMs, cost }) => [agoMs, cost]),
     })),
   );

@@ -23,7 +23,7 @@ import { changeSchema, changeTermsSchema } from "./change-fields.ts";
 import { count, flag, hex, isCount, isPositive, length, list, positive, time } from "./fields.ts";
 import { limitValueSchema } from "./limit.ts";
 import { manualStateSchema } from "./manual-state.ts";
-import { policySchema } from "./policy.ts";
+import { calendarSchema, policySchema } from "./policy.ts";
 
 /**
  * How long an owner waits for isolates to return revoked leases. They respond within 350 ms even from the
@@ -214,6 +214,8 @@ const grantReplySchema = v.object({
   resetMs: length,
   /** The client's last limit from code, in reply to a lease request without `codeLimit`. */
   codeLimit: v.optional(count),
+  /** The client's calendar, if it has an anchor in force. */
+  calendar: v.optional(calendarSchema),
   /** How many isolates the owner knows to have seen the client. Only sent if the policy has `tellSources`. */
   sources: v.optional(count),
   /** The owner is under high load and grants larger leases. For display only. */

@@ -6,10 +6,22 @@ import { ALGORITHM_NAMES } from "../algorithms/table.ts";
 import { CALENDAR_UNITS, isTimeZone } from "../calendar.ts";
 import type { DurationMs } from "../time.ts";
 import * as v from "../validator/index.ts";
-import { count, flag, hex, isPositive, length, list, positive } from "./fields.ts";
+import { count, flag, hex, isPositive, length, list, positive, time } from "./fields.ts";
 
 export type { Algorithm } from "../algorithms/table.ts";
 export type { KeyHash } from "../keys/hash.ts";
+
+/** A `ClientCalendar`. Only an owner sets the fields after `anchor`: see `owner/anchor.ts`. */
+export const calendarSchema = v.object({
+  unit: v.picklist(CALENDAR_UNITS),
+  timeZone: v.string(),
+  anchor: v.optional(count),
+  since: v.optional(time),
+  /** The anchor that applies once the counter is 0. */
+  next: v.optional(count),
+  /** The anchor that applied before `since`. */
+  replaced: v.optional(count),
+});
 
 const fields = v.object({
   /** 16 hex digits that identify the rule's counters. */
@@ -34,7 +46,9 @@ const fields = v.object({
    * Fixed windows that follow the calendar. `grid` is only correct for the window in which the message was
    * sent.
    */
-  calendar: v.optional(v.object({ unit: v.picklist(CALENDAR_UNITS), timeZone: v.string() })),
+  calendar: v.optional(v.nullable(calendarSchema)),
+  /** Replaces `calendar` in encoded form, if releases up to `a346ff38` would misread it. See `encodePolicy`. */
+  period: v.optional(calendarSchema),
   /** The cost at one isolate at which the isolate starts to report the client to its owner. */
   threshold: v.optional(positive),
   /**
@@ -85,7 +99,24 @@ const fields = v.object({
    */
   waits: flag,
 });
-export type RulePolicy = Readonly<v.InferOutput<typeof fields>>;
+type EncodedPolicy = Readonly<v.InferOutput<typeof fields>>;
+export type RulePolicy = Omit<EncodedPolicy, "calendar" | "period"> & {
+  readonly calendar?: EncodedPolicy["period"];
+};
+
+/**
+ * Returns the form of a policy that is sent or stored. Releases up to `a346ff38` know only days and months, and would ignore an
+ * anchor. Any other calendar therefore moves to the field `period`, which they skip.
+ * @param calendar `null` for a message, which those releases then refuse instead of counting it in the wrong window.
+ *   `undefined` for a row, which they can then read and retain after a rollback.
+ */
+export function encodePolicy(policy: RulePolicy, calendar?: null): EncodedPolicy {
+  const period = policy.calendar;
+  const isReleased =
+    period === undefined ||
+    ((period.unit === "day" || period.unit === "month") && (period.anchor ?? period.next) === undefined);
+  return isReleased ? policy : { ...policy, calendar, period };
+}
 
 export const policySchema = v.pipe(fields, v.transform(withKnownZone));
 
@@ -93,8 +124,9 @@ export const policySchema = v.pipe(fields, v.transform(withKnownZone));
  * An older runtime may not know the time zone. The owner then falls back to `grid`, which is correct for the
  * current window.
  */
-function withKnownZone({ calendar, ...policy }: RulePolicy): RulePolicy {
-  return calendar === undefined || !isTimeZone(calendar.timeZone) ? policy : { ...policy, calendar };
+function withKnownZone({ period, calendar: released, ...policy }: EncodedPolicy): RulePolicy {
+  const calendar = period ?? released;
+  return !calendar || !isTimeZone(calendar.timeZone) ? policy : { ...policy, calendar };
 }
 
 /**

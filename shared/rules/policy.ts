@@ -4,6 +4,7 @@
  */
 
 import { ALGORITHMS } from "../algorithms/table.ts";
+import type { ClientCalendar } from "../calendar.ts";
 import { type RequestLimit, resolveLimit } from "../protocol/limit.ts";
 import type { LeaseRequest } from "../protocol/messages.ts";
 import type { RulePolicy } from "../protocol/policy.ts";
@@ -46,13 +47,15 @@ export const buildPolicy = (rule: Rule, alignment: WindowAlignment): RulePolicy 
 /**
  * Builds the fields of a lease request or command that state the rule and the request's limit. A numeric
  * limit from code is also written into the policy, because owners of older releases read only the policy.
+ * @param calendar the rule's calendar with the anchor that the request states
  */
 export function buildLimitFields(
   rule: Rule,
   alignment: WindowAlignment,
   limit: RequestLimit,
+  calendar?: ClientCalendar,
 ): Pick<LeaseRequest, "rule" | "codeLimit"> {
-  const policy = buildPolicy(rule, alignment);
+  const policy = buildPolicy(calendar?.anchor === undefined ? rule : { ...rule, calendar }, alignment);
   if (limit === "unknown") return { rule: policy };
   if (limit === "rule") return { rule: policy, codeLimit: null };
   const ratio = policy.burst !== undefined && { burstRatio: policy.burst / policy.limit };

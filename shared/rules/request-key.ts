@@ -1,5 +1,6 @@
 /** The key and cost of a request under each rule that covers it. */
 
+import type { ClientCalendar } from "../calendar.ts";
 import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
 import { ClientAddress } from "../request/address.ts";
@@ -26,6 +27,8 @@ export interface KeyAndCost {
   getCost(ruleIndex: number): number;
   /** Returns the limit that applies to this request. If this method is absent, the limit is `"rule"`. */
   getLimit?(ruleIndex: number): RequestLimit;
+  /** Returns the rule's calendar with the request's anchor, or `undefined` if the request has none. */
+  getCalendar?(ruleIndex: number): ClientCalendar | undefined;
   /**
    * Returns the client's network, if it is known. A client that uses many keys is recognised by its network.
    */
@@ -48,6 +51,7 @@ export interface ExplicitKey {
   readonly text: string;
   readonly cost: number;
   readonly limit: RequestLimit;
+  readonly calendar?: ClientCalendar | undefined;
 }
 
 /**
@@ -60,6 +64,7 @@ export const fromExplicitKeys = (parts: ReadonlyMap<number, ExplicitKey>): Count
     getKey: (ruleIndex) => getPart(ruleIndex).key,
     getCost: (ruleIndex) => getPart(ruleIndex).cost,
     getLimit: (ruleIndex) => getPart(ruleIndex).limit,
+    getCalendar: (ruleIndex) => getPart(ruleIndex).calendar,
     getKeyText: (ruleIndex) => getPart(ruleIndex).text,
     copy: () => request,
   };
@@ -273,6 +278,7 @@ export class ParsedRequest implements CountedRequest {
   #cost: number | ((ruleIndex: number) => number) = 1;
   #getCustomKey: ((ruleIndex: number) => string | undefined) | undefined;
   #limits: ReadonlyMap<number, RequestLimit> | undefined;
+  #calendars: ReadonlyMap<number, ClientCalendar> | undefined;
   /**
    * The keys of a preflight, by rule index. They are cached because they must not change while the request
    * waits.
@@ -288,13 +294,16 @@ export class ParsedRequest implements CountedRequest {
    * @param cost the number of requests that this request counts as, under all rules or under each
    * @param getCustomKey supplies a key for a rule, in place of the rule's own `key`
    * @param limits the request's own limits, by rule index
+   * @param calendars the calendars with the request's anchors, by rule index
    */
   read(
     attributes: RequestAttributes,
     cost: number | ((ruleIndex: number) => number),
     getCustomKey?: (ruleIndex: number) => string | undefined,
     limits?: ReadonlyMap<number, RequestLimit>,
+    calendars?: ReadonlyMap<number, ClientCalendar>,
   ): this {
+    this.#calendars = calendars;
     this.#limits = limits;
     this.#attributes = attributes;
     this.#cost = cost;
@@ -308,7 +317,7 @@ export class ParsedRequest implements CountedRequest {
   copy(): ParsedRequest {
     const copy = new ParsedRequest(this.#extractors, this.#isOverLimit);
     if (this.#attributes !== undefined)
-      copy.read(this.#attributes, this.#cost, this.#getCustomKey, this.#limits);
+      copy.read(this.#attributes, this.#cost, this.#getCustomKey, this.#limits, this.#calendars);
     copy.#preflightKeys = this.#preflightKeys;
     return copy;
   }
@@ -350,6 +359,10 @@ export class ParsedRequest implements CountedRequest {
 
   getLimit(ruleIndex: number): RequestLimit {
     return this.#limits?.get(ruleIndex) ?? "rule";
+  }
+
+  getCalendar(ruleIndex: number): ClientCalendar | undefined {
+    return this.#calendars?.get(ruleIndex);
   }
 
   getNetwork(): KeyMessage {

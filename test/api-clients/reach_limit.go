@@ -37,7 +37,7 @@ func main() {
 
 	var body onecount.LimitBody
 	must(0, body.FromLimitRequest(onecount.LimitRequest{Rule: "mail", Key: "go"}))
-	for sent, remaining := range []int{2, 1, 0, 0} {
+	for sent, remaining := range []int64{2, 1, 0, 0} {
 		response := must(service.LimitWithResponse(ctx, body))
 		expect(response.JSON200 != nil, response.Body)
 		decision := must(response.JSON200.AsDecisionResult()).Decision

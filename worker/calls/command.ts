@@ -62,12 +62,17 @@ export const sendCommand = async (
 export async function callOwner(
   env: Env,
   rule: Rule,
-  { hash, tagLo, label, change, limit = "unknown" }: NamedKey,
+  { hash, tagLo, label, change, limit = "unknown", calendar }: NamedKey,
   action: CommandAction,
   ctx?: WaitUntilContext,
   returnsNews?: true,
 ): Promise<{ readonly result: CommandResult; readonly news?: readonly Announcement[] | undefined }> {
-  const described = buildLimitFields(rule, getWindowAlignment(rule, tagLo, epochMs(Date.now())), limit);
+  const described = buildLimitFields(
+    rule,
+    getWindowAlignment(rule, tagLo, epochMs(Date.now())),
+    limit,
+    calendar,
+  );
   const message = {
     ...described,
     change,

@@ -61,6 +61,9 @@ export const getLargestCost = (rule: Rule, currentLimit: number): number =>
 /** An unused quota has nothing to reset, so its counter reports the current time. For a calendar quota, people expect the end of the period. */
 export const getResetAt = (
   rule: Rule,
-  { resetAt, count }: { readonly resetAt: EpochMs; readonly count: number },
+  { resetAt, count, periodStart }: Pick<CommandResult, "resetAt" | "count" | "periodStart">,
   now: EpochMs,
-): EpochMs => (rule.calendar !== undefined && count <= 0 ? getUsageExpiry(rule, now) : resetAt);
+): EpochMs =>
+  rule.calendar !== undefined && count <= 0 && periodStart === undefined
+    ? getUsageExpiry(rule, now)
+    : resetAt;

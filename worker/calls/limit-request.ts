@@ -3,6 +3,7 @@
  * allowed values.
  */
 
+import { EXPECTED_ANCHOR } from "../../shared/anchor.ts";
 import { BULK_CHANGE_MAX, type CommonAttributes } from "../../shared/protocol/bulk-change.ts";
 import { quote } from "../../shared/quote.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
@@ -56,6 +57,11 @@ export interface LimitRequest {
   readonly cost?: number | undefined;
   /** The plan to use, for a rule with plans. An unlisted plan gets the rule's own limit. */
   readonly plan?: string | undefined;
+  /**
+   * A date on which one of the client's periods starts, such as the day of its subscription: a `Date`, Unix time in
+   * milliseconds, or an ISO date. The rule needs a calendar window. Without it, the client keeps its anchor.
+   */
+  readonly anchor?: Date | number | string | undefined;
   /**
    * Reserves the cost for this many milliseconds. The decision has a receipt; pass it to `settle` to report
    * the actual cost. Cannot be combined with other rules.
@@ -148,6 +154,7 @@ const EXPECTED: Expectations = {
   who: `your name, in 1 to ${WHO_MAX} characters`,
   cost: `a number above 0 and up to ${COUNT_MAX}`,
   plan: "the name of a plan",
+  anchor: EXPECTED_ANCHOR,
   holdMs: describeRange(1, HOLD_MS_MAX),
   drain: "true or false",
   waitMs: describeRange(0, WAIT_MS_MAX),
@@ -278,7 +285,12 @@ export function parseInput<S extends v.Schema & { readonly entries: object }>(
   expected?: Expectations,
   path?: string,
 ): v.InferOutput<S> {
-  const parsed = v.safeParse(schema, dropUndefined(input));
+  const parsed = v.safeParse(
+    schema,
+    dropUndefined(
+      isTable(input) && input.anchor instanceof Date ? { ...input, anchor: Number(input.anchor) } : input,
+    ),
+  );
   if (parsed.success && !Array.isArray(input)) return parsed.output;
   const field = parsed.success ? undefined : parsed.issues[0].path[0];
   const prefix = path === undefined ? "" : `${path}: `;

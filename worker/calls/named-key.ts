@@ -1,4 +1,5 @@
 /** A key in the form in which commands send it to its owner. */
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import { parseTag } from "../../shared/keys/key.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
@@ -20,6 +21,8 @@ export interface NamedKey {
   readonly change?: RuleChange | undefined;
   /** The limit of the request that the command is for; `unknown` if missing. */
   readonly limit?: RequestLimit;
+  /** The rule's calendar with the anchor that the call states. */
+  readonly calendar?: ClientCalendar | undefined;
 }
 
 /** Resolves a key from its displayed hash. Throws `BadRequest` if the hash is malformed. */

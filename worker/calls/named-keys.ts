@@ -4,6 +4,7 @@
  * `command.ts`.
  */
 
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import { createUncountedDecision, type Decision, type Quota } from "../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../shared/keys/key.ts";
 import { parseTag } from "../../shared/keys/key.ts";
@@ -37,6 +38,8 @@ export interface NamedRequest {
   readonly cost: number;
   /** The limit that the request brings. Without it, the client keeps the number that the Worker's code gave it last. */
   readonly limit?: RequestLimit | undefined;
+  /** The rule's calendar with the request's anchor. Without it, the client keeps its anchor. */
+  readonly calendar?: ClientCalendar | undefined;
 }
 
 /** A request whose rule name and plan have been resolved to a rule. */
@@ -99,14 +102,19 @@ export class NamedKeys {
     const parts = new Map<number, ExplicitKey>();
     let set = limiter.noRules;
     // `RuleSet.withRule` requires rules in ascending order.
-    for (const { index, key, cost, limit } of requests.toSorted((a, b) => a.index - b.index)) {
+    for (const { index, key, cost, limit, calendar } of requests.toSorted((a, b) => a.index - b.index)) {
       const located = this.#host.locate(index);
       if (located.limiter !== limiter)
         throw new BadRequest(
           `all: expected rules of one limiter, got ${quote(firstRule.name)} and ${quote(this.#host.rules[index]?.name)}`,
         );
       const found = getExtractor(located).resolveSuppliedKey(key) as ResolvedKey;
-      parts.set(located.localIndex, { ...found, cost, limit: limit ?? this.#getDefaultLimit(index) });
+      parts.set(located.localIndex, {
+        ...found,
+        cost,
+        calendar,
+        limit: limit ?? this.#getDefaultLimit(index),
+      });
       const isAllowed = this.checkAccessLists(index, key);
       if (isAllowed === undefined) set = set.withRule(located.localIndex);
       else if (!isAllowed) set = set.withRejection(located.localIndex);
@@ -131,7 +139,13 @@ export class NamedKeys {
    * @param isCounted true to count a request, which accepts any string; false to look up an existing client
    * @param limit the limit that the request brings
    */
-  find(index: number, key: string, isCounted: boolean, limit?: RequestLimit): NamedKey | undefined {
+  find(
+    index: number,
+    key: string,
+    isCounted: boolean,
+    limit?: RequestLimit,
+    calendar?: ClientCalendar,
+  ): NamedKey | undefined {
     const located = this.#host.locate(index);
     const { clients, keyLabels } = located.limiter;
     const extractor = getExtractor(located);
@@ -144,6 +158,7 @@ export class NamedKeys {
       tagLo: hasher.lo,
       label: keyLabels.formatLabel(found.text),
       change: this.getRuleChange(index),
+      calendar,
       limit: limit ?? (isCounted ? this.#getDefaultLimit(index) : "unknown"),
     };
   }

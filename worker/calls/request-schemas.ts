@@ -35,6 +35,7 @@ export const limitRequestSchema = v.strictObject({
   key: stringUpTo(KEY_TEXT_MAX),
   cost: v.exactOptional(positiveCost),
   plan: v.exactOptional(stringUpTo(256)),
+  anchor: v.exactOptional(v.union([stringUpTo(64), v.number()])),
   holdMs: v.exactOptional(integerUpTo(HOLD_MS_MAX)),
 });
 

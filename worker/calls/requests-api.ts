@@ -5,6 +5,7 @@
 
 import type { Env } from "../../platform/env.ts";
 import { roundCost } from "../../shared/rules/cost.ts";
+import { resolveAnchor } from "./anchor.ts";
 import { toLimitDecision, toRuleQuota } from "./limit-decision.ts";
 import {
   type LimitRequest,
@@ -93,7 +94,13 @@ export class RequestsApi {
     const { index, rule } = this.#rules.resolve(request);
     const { key, cost = 1 } = request;
     // A refund is rounded like the cost that it gives back.
-    return { index, rule, key, cost: Math.sign(cost) * roundCost(rule.cost * Math.ceil(Math.abs(cost))) };
+    return {
+      index,
+      rule,
+      key,
+      calendar: resolveAnchor(rule, request.anchor),
+      cost: Math.sign(cost) * roundCost(rule.cost * Math.ceil(Math.abs(cost))),
+    };
   }
 
   /** Resolves the rule of each request, and sorts the requests by rule index. */

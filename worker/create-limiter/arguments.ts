@@ -8,6 +8,7 @@ import { roundCost } from "../../shared/rules/cost.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { isTable, LIMIT_MAX, WINDOW_MAX, WINDOW_MIN } from "../../shared/rules/rule-schema.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../../shared/time.ts";
+import { resolveAnchor } from "../calls/anchor.ts";
 import type { ResolvedRequest } from "../calls/named-keys.ts";
 import { findPlanRule, type IndexedRule } from "../calls/rule-names.ts";
 import type { Session } from "../calls/session.ts";
@@ -93,7 +94,7 @@ export function resolveRequest(
   session: CallSession,
   name: string,
   key: unknown,
-  { cost = 1, plan, limit }: CountOptions,
+  { cost = 1, plan, limit, anchor }: CountOptions,
 ): ResolvedRequest {
   const variants = session.rules.listByName(name);
   const [base] = variants;
@@ -108,5 +109,12 @@ export function resolveRequest(
         ? session.rules.resolve({ rule: name, key: keyText })
         : findPlanRule(variants, plan);
   const totalCost = roundCost(rule.cost * parseCost(cost, 0));
-  return { index, rule, key: keyText, cost: totalCost, limit: limit ?? "rule" };
+  return {
+    index,
+    rule,
+    key: keyText,
+    cost: totalCost,
+    limit: limit ?? "rule",
+    calendar: resolveAnchor(rule, anchor),
+  };
 }

@@ -30,6 +30,7 @@ import type { AdjustmentResult, LimitReservation, LimitResult } from "./result-t
 import { estimateLocalQuota, fromAccount, fromDecision, fromFailure, fromLimitDecision } from "./results.ts";
 import type {
   AdjustmentOptions,
+  AnchorOption,
   BlockOptions,
   ConnectionOptions,
   Key,
@@ -43,7 +44,7 @@ import type {
   WindowOption,
 } from "./types.ts";
 
-const COUNT_FIELDS = ["cost", "plan", "limit"];
+const COUNT_FIELDS = ["cost", "plan", "limit", "anchor"];
 const PEEK_FIELDS = [...COUNT_FIELDS, "window"];
 const REFUND_FIELDS = [...PEEK_FIELDS, "idempotencyKey"];
 const ADJUSTMENT_FIELDS = REFUND_FIELDS.filter((field) => field !== "cost");
@@ -135,7 +136,7 @@ export function createMethods(engine: Engine): Methods {
   const remove =
     (action: CommandAction): Methods["reset"] =>
     async (rule, key, options = {}) => {
-      checkOptions(options, ["window", "by"]);
+      checkOptions(options, ["window", "by", ...(action.kind === "reset" ? ["anchor"] : [])]);
       return run(toTarget(rule, key, options), (session, name) =>
         command(session, name, key, action, options),
       );
@@ -318,11 +319,11 @@ async function countRequests(
   }
   const { limiter, keys } = session;
   const decision = await keys.decide(counted);
-  const quotas = counted.map(({ index, rule, key, limit = "rule" }) => {
+  const quotas = counted.map(({ index, rule, key, limit = "rule", calendar }) => {
     const known = decision.quotas.find((quota) => quota.rule === rule);
     if (known !== undefined) return known;
     const resolved = (limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(key) as ResolvedKey;
-    return estimateLocalQuota(limiter, index, resolved.key, limit);
+    return estimateLocalQuota(limiter, index, resolved.key, limit, calendar);
   });
   return fromDecision(decision, quotas);
 }
@@ -345,7 +346,7 @@ async function adjustRequest(
   type: Adjustment["type"],
   { idempotencyKey }: RefundOptions,
 ): Promise<AdjustmentResult> {
-  const { index, rule, key, cost, limit = "rule" } = request;
+  const { index, rule, key, cost, limit = "rule", calendar } = request;
   if (idempotencyKey !== undefined && !isIdempotencyKey(idempotencyKey))
     throw createArgumentError(
       "idempotencyKey",
@@ -363,7 +364,7 @@ async function adjustRequest(
   const resolved = (session.limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(
     key,
   ) as ResolvedKey;
-  const { rule: _, ...quota } = estimateLocalQuota(session.limiter, index, resolved.key, limit);
+  const { rule: _, ...quota } = estimateLocalQuota(session.limiter, index, resolved.key, limit, calendar);
   return { ...fromLimitDecision({ ...decision, ...quota }, rule), duplicate };
 }
 
@@ -376,17 +377,17 @@ async function command(
   name: string,
   key: Key,
   action: CommandAction,
-  { by, who }: RemoveOptions & OverrideOptions,
+  { by, who, anchor }: RemoveOptions & OverrideOptions & AnchorOption,
 ): Promise<LimitResult> {
   if (by !== undefined && by !== "hash") throw createArgumentError("by", '"hash"', by);
   if (who !== undefined && !(typeof who === "string" && who !== "" && who.length <= WHO_MAX))
     throw createArgumentError("who", `a name of 1 to ${WHO_MAX} characters`, who);
-  const { key: keyText } = resolveRequest(session, name, key, {});
+  const { key: keyText, calendar } = resolveRequest(session, name, key, { anchor });
   const results = await Promise.all(
     session.rules.listCounters(name).map(async ({ index, rule }) => {
       const named = by
-        ? parseKeyHash(keyText)
-        : (session.keys.find(index, keyText, true, "unknown") as NamedKey);
+        ? { ...parseKeyHash(keyText), calendar }
+        : (session.keys.find(index, keyText, true, "unknown", calendar) as NamedKey);
       const stamp = "until" in action && { stamp: session.keys.createStamp(index, "code", who) };
       const account = await getOperations(session).send(rule, named, { ...action, ...stamp });
       if (action.kind === "block") await waitForBan(session, named, action.until);

@@ -61,6 +61,19 @@ export interface RuleCallbacks<
    */
   readonly plan?: ((context: Context, info: CallbackInfo<Name, Env>) => MaybePromise<Plan>) | undefined;
   /**
+   * Returns a date on which one of the client's periods starts: a `Date`, Unix time in milliseconds, or an ISO date. With `undefined`
+   * or `null` the client keeps its anchor. It is called only for rules with a calendar window.
+   *
+   * @example
+   * app.use(rateLimit(limiter, "api", { anchor: (c) => c.get("user").subscribedAt }));
+   */
+  readonly anchor?:
+    | ((
+        context: Context,
+        info: CallbackInfo<Name, Env>,
+      ) => MaybePromise<Date | number | string | null | undefined>)
+    | undefined;
+  /**
    * Returns this request's limit, which takes precedence over the plan's. With `undefined` or `null` the limit of the plan or rule
    * applies. A limit of 0 rejects the request with 403.
    *

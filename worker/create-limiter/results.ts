@@ -1,4 +1,5 @@
 /** Converts decisions and owners' replies to `LimitResult`. */
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
 import type { LocalLimits } from "../../shared/isolate/local-limits.ts";
@@ -31,6 +32,7 @@ export function estimateLocalQuota(
   index: number,
   key: KeyMessage,
   limit: RequestLimit,
+  calendar: ClientCalendar | undefined,
 ): Quota {
   const now = epochMs(Date.now());
   const hasher = clients.hashers[index] as KeyHasher;
@@ -39,14 +41,13 @@ export function estimateLocalQuota(
   const slot = clients.table.lookup(hi, lo);
   const client = slot < 0 ? undefined : clients.getRecordAt(slot);
   const used = slot < 0 || client !== undefined ? 0 : clients.table.used(slot, now);
-  const limits = (clients.localLimits[index] as LocalLimits).forRequest(limit, undefined, now);
+  const limits = (clients.localLimits[index] as LocalLimits).forRequest(limit, undefined, now, calendar);
   return estimateQuota({ ...createPart(limits, index), slot, hi, lo, client, used }, clients.table, now);
 }
 
 function toLimitQuota(rule: Rule, limit: number, remaining: number, resetAt: number): LimitQuota {
   const now = epochMs(Date.now());
-  const counter = { resetAt: epochMs(Math.max(now, resetAt)), count: resetAt <= now ? 0 : limit - remaining };
-  const reset = Math.ceil(getResetAt(rule, counter, now));
+  const reset = Math.ceil(resetAt > now ? resetAt : getResetAt(rule, { resetAt: now, count: 0 }, now));
   return { rule: rule.name, limit, remaining: Math.max(0, Math.floor(remaining)), reset };
 }
 
@@ -102,7 +103,8 @@ export function fromFailure(rules: readonly [Rule, ...Rule[]], failsClosed: bool
 
 /** Describes a key's state after a command. */
 export function fromAccount(account: CommandResult, rule: Rule): LimitResult {
-  const { limit, count, resetAt, blockedUntil } = account;
+  const { limit, count, blockedUntil } = account;
+  const resetAt = getResetAt(rule, account, epochMs(Date.now()));
   const capacity = limit === rule.limit ? getCapacity(rule) : limit;
   const admitted = blockedUntil === null && limit > 0;
   const rejection = {

@@ -29,7 +29,7 @@ import { LimiterError } from "./error.ts";
 import type { CallbackInfo, MiddlewareOptions, RuleCallbacks } from "./middleware-types.ts";
 import { estimateLocalQuota, fromDecision, listQuotas, quotaEstimators } from "./results.ts";
 
-const CALLBACK_NAMES = ["key", "plan", "limit", "cost", "costAfter", "skip"] as const;
+const CALLBACK_NAMES = ["key", "plan", "limit", "anchor", "cost", "costAfter", "skip"] as const;
 
 type RouteOptions<Env, Context> = MiddlewareOptions<string, Context, Env>;
 
@@ -173,7 +173,13 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
           indexes
             .filter((index) => enforced.includes(limiter.rules[index] as Rule))
             .map((index) =>
-              estimateLocalQuota(limiter, index, requested.getKey(index), requested.getLimit(index)),
+              estimateLocalQuota(
+                limiter,
+                index,
+                requested.getKey(index),
+                requested.getLimit(index),
+                requested.getCalendar(index),
+              ),
             ),
         );
       },
@@ -218,13 +224,13 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
   ): CallbackOverride | Promise<CallbackOverride> {
     /** Returns `null` if there is no value, and `undefined` if the function failed. */
     const invoke = <T>(
-      name: "key" | "plan" | "limit",
+      name: "key" | "plan" | "limit" | "anchor",
       expected: string,
       isValid: (value: unknown) => value is T,
     ) => {
       const callback = this.#find(rule, name);
       // A candidate tests its own limit, so the customer's limit does not apply.
-      if (callback === undefined || (name !== "key" && rule.isCandidate)) return null;
+      if (callback === undefined || ((name === "plan" || name === "limit") && rule.isCandidate)) return null;
       return this.#runner.invokeWithTimeout(
         args,
         name,
@@ -242,11 +248,13 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
         (limit) => (typeof limit === "number" ? this.#runner.checkLimit("limit", limit, rule) : limit),
       ),
       cost && this.#runner.invokeCost(args, "cost", () => cost(args.context, info)),
+      rule.calendar && invoke("anchor", "an anchor", (_value): _value is unknown => true),
     ]);
-    return andThen(results, ([key, plan, limit, finalCost]) => ({
+    return andThen(results, ([key, plan, limit, finalCost, anchor]) => ({
       key: typeof key === "number" ? String(key) : (key ?? undefined),
       limit: limit === null ? plan : (limit ?? plan ?? undefined),
       cost: finalCost,
+      calendar: this.#runner.checkAnchor("anchor", anchor, rule),
     }));
   }
 

@@ -94,8 +94,20 @@ export type Key = string | number | Request | readonly (string | number | Reques
 
 type AnyPlan = string | null | undefined;
 
+export interface AnchorOption {
+  /**
+   * A date on which one of the key's periods starts, such as the day of its subscription: a `Date`, Unix time in milliseconds, or an
+   * ISO date. The rule needs a calendar window. Without this option, the key keeps its anchor. A different anchor applies when the
+   * current period ends, or at once with `setCount` or `reset`.
+   *
+   * @example
+   * await limiter.limit("api", account.id, { anchor: "2026-01-31" });
+   */
+  readonly anchor?: Date | number | string | null | undefined;
+}
+
 /** How much a call counts, and against which limit. */
-export interface CountOptions<Plan = AnyPlan> {
+export interface CountOptions<Plan = AnyPlan> extends AnchorOption {
   /** How many requests this one counts as, 1 by default. A fraction is rounded up. A cost of 0 works like `peek`. A negative cost throws. */
   readonly cost?: number | undefined;
   /** The name of one of the rule's `limits`. Any other plan gets the rule's own limit. */
@@ -109,7 +121,7 @@ export interface WindowOption {
    * Another window than the rule's, as a duration or in seconds. The call then uses a copy of the rule with its own counters, which is
    * named like `auth.10s`. The rule must be defined in code, and a limiter makes at most 16 such copies.
    */
-  readonly window?: Duration | "day" | "month" | number | undefined;
+  readonly window?: Duration | "hour" | "day" | "week" | "month" | "year" | number | undefined;
 }
 
 export interface ConnectionOptions {
@@ -244,7 +256,7 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
   reset<Name extends keyof Plans & string>(
     rule: Name,
     key: Key,
-    options?: RemoveOptions,
+    options?: RemoveOptions & AnchorOption,
   ): Promise<LimitResult<Name>>;
 
   /**

@@ -3,6 +3,8 @@
  * is a log line.
  */
 import { withTimeout } from "../../platform/timer.ts";
+import { EXPECTED_ANCHOR, parseAnchor } from "../../shared/anchor.ts";
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import { isCount } from "../../shared/protocol/fields.ts";
 import { quote } from "../../shared/quote.ts";
 import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
@@ -90,6 +92,15 @@ export class CallbackRunner {
     const problem = `returned the limit ${quote(limit)}, not ${describeCountableLimits(rule)}`;
     this.report(callback, isTooHigh ? `${problem}. The limit ${max} applies instead` : problem);
     return isTooHigh ? max : undefined;
+  }
+
+  /** Returns the rule's calendar with an anchor from a callback. An invalid anchor is logged, and the client keeps the one that it has. */
+  checkAnchor(callback: string, anchor: unknown, { calendar }: Rule): ClientCalendar | undefined {
+    if (calendar === undefined || anchor === undefined || anchor === null) return undefined;
+    const anchored = parseAnchor(anchor, calendar);
+    if (anchored === undefined)
+      this.report(callback, `returned the anchor ${quote(anchor)}, not ${EXPECTED_ANCHOR}`);
+    return anchored;
   }
 
   /** Returns the response of `onDenied`, or `undefined` if it fails. */

@@ -148,7 +148,7 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
         normalizeThenable(customerOf(args.context, getConfiguredName(rule), args.env, args.ctx)),
         (customer) => customer ?? {},
       );
-    const expected = "REFUSE, undefined, or an object with only key (a string or a number) and limit";
+    const expected = "REFUSE, undefined, or an object with only key (a string or a number), limit and anchor";
     return andThen(
       this.#runner.invokeWithTimeout(args, "customerOf", expected, isCustomer, invoke),
       (customer): CallbackOverride => {
@@ -158,12 +158,13 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
           this.authOrder?.recordAnonymous(requestContext, async () =>
             hasNewIdentity(await invoke(), customer),
           );
+        const calendar = this.#runner.checkAnchor("customerOf", customer?.anchor, rule);
         // A candidate rule tests its own limit, so the customer's limit does not apply.
-        if (customer === undefined || rule.isCandidate) return { key };
+        if (customer === undefined || rule.isCandidate) return { key, calendar };
         const { limit = null } = customer;
-        if (limit === null || typeof limit === "string") return { key, limit };
+        if (limit === null || typeof limit === "string") return { key, limit, calendar };
         // The key applies even if the limit is invalid. Otherwise the customer would get a new counter for each IP address.
-        return { key, limit: this.#runner.checkLimit("customerOf", limit, rule) };
+        return { key, limit: this.#runner.checkLimit("customerOf", limit, rule), calendar };
       },
     );
   }
@@ -191,11 +192,11 @@ export class Callbacks<Env, Context> implements MiddlewareCallbacks<Env, Context
   }
 }
 
-/** `limit` is validated later, against the rule. */
+/** `limit` and `anchor` are validated later, against the rule. */
 function isCustomer(value: unknown): value is Customer | typeof REFUSE {
   if (value === REFUSE) return true;
   if (typeof value !== "object" || value === null) return false;
-  const { key, limit: _, ...others } = value as Customer;
+  const { key, limit: _limit, anchor: _anchor, ...others } = value as Customer;
   return Object.keys(others).length === 0 && (typeof (key ?? "") === "string" || Number.isFinite(key));
 }
 

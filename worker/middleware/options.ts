@@ -42,6 +42,11 @@ export interface Customer {
    * 403.
    */
   readonly limit?: string | number | null | undefined;
+  /**
+   * A date on which one of the client's periods starts, such as the day of its subscription: a `Date`, Unix time in
+   * milliseconds, or an ISO date. Rules without a calendar window ignore it. Without it, the client keeps its anchor.
+   */
+  readonly anchor?: Date | number | string | null | undefined;
 }
 
 /**

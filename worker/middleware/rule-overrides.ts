@@ -1,7 +1,8 @@
 /**
  * Applies the results of the application's callbacks to the rules that match a request: a key, a plan, a
- * numeric limit, a cost, a refusal, or that the rule does not apply.
+ * numeric limit, an anchor, a cost, a refusal, or that the rule does not apply.
  */
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
 import { isPreflight } from "../../shared/request/preflight.ts";
@@ -23,6 +24,8 @@ export interface CallbackOverride {
    */
   readonly limit?: number | string | null | undefined;
   readonly cost?: number | undefined;
+  /** The rule's calendar with the client's anchor. */
+  readonly calendar?: ClientCalendar | undefined;
   /** True if the rule does not apply to the request. */
   readonly isSkipped?: boolean;
 }
@@ -47,6 +50,7 @@ export function createRuleOverrides(
 ): CountingOverrides {
   const keys = new Map<number, string>();
   const limits = new Map<number, RequestLimit>();
+  const calendars = new Map<number, ClientCalendar>();
   const costs = new Map<number, number>();
 
   const apply = (set: RuleSet, overrides: readonly CallbackOverride[], requested: ParsedRequest): RuleSet => {
@@ -55,7 +59,7 @@ export function createRuleOverrides(
     const isCorsPreflight = isPreflight(requested.attributes as RequestAttributes);
     const indexes: number[] = [];
     let refused = set;
-    for (const [position, { key, limit, cost, isSkipped }] of overrides.entries()) {
+    for (const [position, { key, limit, cost, calendar, isSkipped }] of overrides.entries()) {
       if (isSkipped === true) continue;
       const index = findPlanIndex(limiter, set.indexes[position] as number, limit);
       indexes.push(index);
@@ -63,6 +67,7 @@ export function createRuleOverrides(
       else if (key && key !== REFUSE && !route?.isOwnKey(index, key, requested)) keys.set(index, key);
       if (limit === undefined) limits.set(index, "unknown");
       else if (typeof limit === "number" && !(limit === 0 && isCorsPreflight)) limits.set(index, limit);
+      if (calendar !== undefined) calendars.set(index, calendar);
       if (cost !== undefined) costs.set(index, cost);
     }
     if (refused.refusedBy !== undefined) return refused;
@@ -100,6 +105,7 @@ export function createRuleOverrides(
     keyOf: (ruleIndex) => keys.get(ruleIndex),
     cost: (ruleIndex) => costs.get(ruleIndex) ?? 1,
     limits,
+    calendars,
     rulesFor: (set, requested) =>
       route === undefined
         ? resolve(set, ALL_RULES, requested)

@@ -1,0 +1,31 @@
+/** Parses a client's anchor: a date on which one of its calendar windows starts, such as the day of its subscription. */
+import { type Calendar, type ClientCalendar, getUtcOffset } from "./calendar.ts";
+
+/** A `Date`, Unix time in milliseconds, or an ISO 8601 date with an optional time. */
+export type Anchor = Date | number | string;
+
+export const EXPECTED_ANCHOR =
+  'a Date, Unix time in milliseconds, or a date such as "2026-01-31" or "2026-01-31T09:30:00Z", from 1980 to 2199';
+
+/** Unix time in seconds, read as milliseconds, is in 1970. The lower bound turns that mistake into an error. */
+const ANCHOR_MIN = Date.UTC(1980);
+const ANCHOR_END = Date.UTC(2200);
+
+/** SQL databases put a space before the time. */
+const ISO_DATE = /^((\d{4})-(\d\d)-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|[+-]\d\d:\d\d)?)?$/;
+
+/**
+ * Returns the calendar of a client with this anchor, or `undefined` if the anchor is invalid. A string without `Z` or an offset
+ * is a local time in the calendar's zone.
+ */
+export function parseAnchor(value: unknown, { unit, timeZone }: Calendar): ClientCalendar | undefined {
+  let time = value instanceof Date || typeof value === "number" ? Math.floor(Number(value)) : Number.NaN;
+  const [, date, year, month, clock = "00:00", offset] =
+    (typeof value === "string" && ISO_DATE.exec(value)) || [];
+  // `Date.parse` moves 31 February into March.
+  if (date !== undefined && Date.parse(date) < Date.UTC(Number(year), Number(month)))
+    time = Date.parse(`${date}T${clock}${offset ?? "Z"}`);
+  if (!(time >= ANCHOR_MIN && time < ANCHOR_END)) return undefined;
+  const isLocal = date !== undefined && offset === undefined;
+  return { unit, timeZone, anchor: isLocal ? time : time + getUtcOffset(timeZone, time) };
+}
