@@ -21,6 +21,8 @@ export const LONG_FILES = [
   "cluster/create-limiter",
   // Each adjustment waits for the reports of all isolates. One file builds the latest release.
   "cluster/adjustments{,-releases}",
+  // Builds the latest release.
+  "cluster/periods-releases",
   // Runs for 90 s in real time.
   "cluster/production-clock",
   // A sender with a timeout, in real time.
