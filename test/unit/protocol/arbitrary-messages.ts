@@ -1,6 +1,5 @@
 /** Messages of every kind with every value a field may have, for fast-check. */
 import fc from "fast-check";
-import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import type { Command, CommandAction, CommandReply } from "../../../shared/protocol/commands.ts";
 import type {
   Announcement,
@@ -31,7 +30,7 @@ export const policy = fc.record(
     limit: positive,
     grid: fc.record({ lengthMs: positive.map(durationMs), offsetMs: fc.nat().map(durationMs) }),
     calendar: fc.record({
-      unit: fc.constantFrom(...CALENDAR_UNITS),
+      unit: fc.constantFrom("day" as const, "month" as const),
       timeZone: fc.constantFrom("UTC", "Europe/Berlin"),
     }),
     threshold: positive,
