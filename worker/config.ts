@@ -33,6 +33,7 @@ import { findPluginProblems, type PluginList, parsePlugins } from "./plugin-list
 import { deriveSecret } from "./secret.ts";
 import type { Settings } from "./settings.ts";
 import { findSharedNames } from "./shared-names.ts";
+import { SuspendedLimiter } from "./suspended-limiter.ts";
 import { describeMissingObjects } from "./undeclared.ts";
 
 export type ResolvedConfig = {
@@ -70,8 +71,8 @@ export type ResolvedConfig = {
     }
   | {
       readonly ok: false;
-      /** The rules, if the only obstacle is a Secrets Store that could not be read. That may pass. */
-      readonly suspendedRules?: readonly Rule[];
+      /** Applies `on_failure`, if the only obstacle is a Secrets Store that could not be read. That may pass. */
+      readonly limiter?: SuspendedLimiter;
     }
 );
 
@@ -100,7 +101,7 @@ const readIds = (env: Env): ParsedRuleIds => parseRuleIds(env.RULE_IDS, epochMs(
  * Builds the limiter. Call it within a request, because hashing and random numbers are not available in the
  * global scope. Each valid rule applies, even if other rules are invalid.
  *
- * If KEY_SECRET or a stored TRUSTED_PROXIES cannot be read, no limiter is built. The default key is public
+ * If KEY_SECRET or a stored TRUSTED_PROXIES cannot be read, nothing is counted. The default key is public
  * and maps to different counters. Without the list of proxies, all clients behind a proxy would share one
  * counter.
  */
@@ -169,8 +170,10 @@ export async function buildConfig(
   // It is unknown which requests an invalid rule was meant to match, so failing closed rejects all requests.
   const failsClosed = skippedRules.length > 0 && isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
   if (objects.KEY_OWNER === undefined || rules.length === 0 || failsClosed) return { ok: false, ...common };
-  if (!keySecrets.ok)
-    return { ok: false, ...common, ...(!invalidNames.includes("KEY_SECRET") && { suspendedRules: rules }) };
+  if (!keySecrets.ok) {
+    if (invalidNames.includes("KEY_SECRET")) return { ok: false, ...common };
+    return { ok: false, ...common, limiter: new SuspendedLimiter(env, rules, secrets, { builtIn: [] }) };
+  }
   const limiter = new Limiter(env, rules, secrets, { ...plugins, bindings }, settings.table);
   return { ok: true, limiter, skippedRules, ...common };
 }

@@ -11,7 +11,8 @@
  * Failure modes:
  * - After an internal error, the request passes without a limit, and the error is logged.
  * - Without valid rules, requests pass as well. With FAIL_CLOSED_ON_BAD_CONFIG, they all get 503.
- * - An unreachable owner is not an internal error. The rule's `on_failure` decides.
+ * - An unreachable owner is not an internal error. The rule's `on_failure` decides. It also decides while a new isolate
+ *   cannot read its secrets (suspended-limiter.ts).
  *
  * Invariants:
  * - A client's input never causes a 500.
@@ -147,7 +148,7 @@ export class RequestContext implements SettlingRequest {
     overrides: CountingOverrides | undefined,
   ): Decision | undefined | Promise<Decision | undefined> {
     const { request, config, background } = this;
-    if (!config.ok) return undefined;
+    if (config.limiter === undefined) return undefined;
     try {
       // Read the clock only once. On Cloudflare it does not advance in the meantime, and each read has a
       // cost.
@@ -212,7 +213,7 @@ export class RequestContext implements SettlingRequest {
    * headers, so any that the client has sent are removed.
    */
   get taggedHeaders(): Headers | undefined {
-    const tagHeaders = this.config.ok ? this.config.limiter.tagHeaders : [];
+    const tagHeaders = this.config.limiter?.tagHeaders ?? [];
     if (tagHeaders.length === 0) return undefined;
     const headers = new Headers(this.request.headers);
     if (!this.hasTrustedTags) for (const header of tagHeaders) headers.delete(header);

@@ -7,7 +7,7 @@ import { describe, expect, it, vi } from "vitest";
 import { createLimiter, type DecisionEvent, type Limiter, LimiterError } from "../../presets/core.ts";
 import { rateLimit } from "../../presets/core-hono.ts";
 import { rateLimit as ittyRateLimit } from "../../presets/core-itty.ts";
-import { fetchOf, freshSite } from "./fresh-site.ts";
+import { fetchOf, freshSite, SITES } from "./fresh-site.ts";
 
 const rule = { limit: 2, window: "30d", deadline: "10s" } as const;
 const handler = (): Response => new Response("ok");
@@ -256,6 +256,48 @@ describe("while the Secrets Store cannot be read", () => {
       env: createEnv({ KEY_SECRET, FAIL_CLOSED_ON_BAD_CONFIG: "true" }),
     });
     expect(await limiter.limit("open", "k")).toMatchObject({ success: false, reason: "unavailable" });
+  });
+
+  it("a route's middleware fails closed only for its own rules, and calls `skip` and `onDenied`", async () => {
+    const limiter = createLimiter({ rules });
+    const app = new Hono()
+      .get("/open", rateLimit(limiter, "open"), handler)
+      .get("/closed", rateLimit(limiter, ["open", "closed"]), handler)
+      .get("/skipped", rateLimit(limiter, "closed", { skip: () => true }), handler)
+      .get(
+        "/custom",
+        rateLimit(limiter, "closed", { onDenied: (c, { reason }) => c.text(`${reason}`, 502) }),
+        handler,
+      );
+    const site = freshSite(fetchOf(app), createEnv({ KEY_SECRET }));
+    const responses = await Promise.all(
+      ["/open", "/closed", "/skipped", "/custom"].map((path) => site.fetch(path)),
+    );
+    expect(responses.map(({ status }) => status)).toEqual([200, 503, 200, 502]);
+    expect(responses[1]?.headers.get("Retry-After")).toBe("1");
+    expect(await responses[3]?.text()).toBe("unavailable");
+  });
+
+  describe.each(Object.entries(SITES))("%s", (_name, createSite) => {
+    const closed = { ...rule, on_failure: "closed" } as const;
+    const RULES = [
+      { name: "login", match: { path: "/login" }, ...closed },
+      { name: "trial", match: { path: "/trial" }, ...closed, mode: "shadow" },
+      { name: "tagged", match: { path: "/**" }, ...rule, action: { kind: "tag", header: "x-over" } },
+    ];
+    const open = (variables: object = {}) => freshSite(createSite({}), { KEY_SECRET, RULES, ...variables });
+
+    it("rejects only the requests that an enforced rule with on_failure = closed matches", async () => {
+      const site = open();
+      const responses = await Promise.all(["/login", "/trial", "/"].map((path) => site.fetch(path)));
+      expect(responses.map(({ status }) => status)).toEqual([503, 200, 200]);
+      expect((await open({ ENFORCE: "false" }).fetch("/login")).status).toBe(200);
+    });
+
+    it("still removes a tag header that the client has sent", async () => {
+      const response = await open().fetch("/", { headers: { "x-over": "forged" } });
+      expect(await response.json()).toEqual({ path: "/", over: null });
+    });
   });
 
   it("a secret of the wrong type still throws", async () => {

@@ -155,13 +155,13 @@ export class Engine {
     const config = pending instanceof Promise ? await pending : pending;
     const names = [name, ...rules.slice(1)];
     if (!config.ok) {
-      const { suspendedRules, problems } = config;
+      const { limiter, problems } = config;
       const [first, ...others] = names.flatMap(
-        (wanted) => suspendedRules?.find((rule) => rule.name === wanted) ?? [],
+        (wanted) => limiter?.rules.find((rule) => rule.name === wanted) ?? [],
       );
       if (first !== undefined && fallBack !== undefined)
         return fallBack([first, ...others], isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false));
-      const code = suspendedRules === undefined ? "invalid-config" : "unavailable";
+      const code = limiter === undefined ? "invalid-config" : "unavailable";
       throw new LimiterError(code, `The limiter is not configured: ${problems.join("; ")}`);
     }
     const session = openSession(config, env, request, message, names);

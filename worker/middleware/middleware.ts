@@ -168,9 +168,7 @@ export class Middleware<AppEnv, Context> {
     const { config, request } = requestContext;
     return andThen(this.#callbacks.shouldSkip?.(args), (isSkipped) => {
       if (isSkipped === true) return undefined;
-      const pending = config.ok
-        ? this.#callbacks.getOverrides(args, requestContext, config.limiter)
-        : undefined;
+      const pending = config.limiter && this.#callbacks.getOverrides(args, requestContext, config.limiter);
       return andThen(pending, (overrides) => requestContext.enter(parseTarget(request), overrides));
     });
   }
