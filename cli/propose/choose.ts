@@ -56,8 +56,8 @@ const WINDOW_COVERAGE_MIN = 0.8;
 const ADDRESS_STEPS_ABOVE_KEY = 4;
 /** A longer window allows at least twice as much. */
 const LONG_WINDOW_STEPS = 3;
-/** Without a ban, a brute-force attacker gets new attempts as fast as the window frees them. */
-const LOGIN_BANS = ["10m", "1h"];
+/** A suspect that requested this many missing pages in a day is a scanner. */
+const SCAN_REQUESTS_MIN = 10;
 /** A crawler's rate varies from day to day, so it is allowlisted well before it reaches a limit. */
 const CRAWLER_HEADROOM = 2;
 
@@ -67,19 +67,22 @@ const getWindows = (group: RequestGroup): readonly Window[] =>
 export function chooseRules(evidence: Evidence): readonly RuleChoice[] {
   const { matches, byAddress, byKey } = evidence;
   const keyRule = byKey && buildChoice(evidence, byKey, "api", "api-key", "1m", 0);
-  const groups = [...matches.keys()].filter((group) => group !== "login-with-status");
+  const groups = [...matches.keys()].filter((group) => !GROUP_DEFINITIONS[group].isMeasureOnly);
   const baseRules = groups.map((group) => {
     const minLimit = group === "api" && keyRule ? roundLimit(keyRule.limit, ADDRESS_STEPS_ABOVE_KEY) : 0;
     return buildChoice(evidence, byAddress, group, group, getWindows(group)[0] as Window, minLimit);
   });
+  const isScanned = byAddress.suspects.some(
+    ({ peaks }) => (peaks["not-found"]?.["1d"] ?? 0) >= SCAN_REQUESTS_MIN,
+  );
   // A rule on failed page or API requests makes every such request reserve its cost, so it is proposed only
-  // if it stops a suspect much sooner than the other rules do.
+  // if scanners visit the site, or if it stops a suspect much sooner than the other rules do.
   const selected = baseRules.filter(({ group }) => {
-    const { isLogin, counts } = GROUP_DEFINITIONS[group];
+    const { isLogin, counts, stopsScanners } = GROUP_DEFINITIONS[group];
     // The rule for pages leaves static files out, so a site with pages also needs the rule for files.
     const isUsed =
       byAddress.usedGroups.has(group) || (group === "files" && byAddress.usedGroups.has("pages"));
-    return isLogin === true || (counts === undefined && isUsed);
+    return isLogin === true || (counts === undefined ? isUsed : stopsScanners === true && isScanned);
   });
   const longWindowRules = baseRules.flatMap(({ group, limit }) =>
     getWindows(group)
@@ -141,9 +144,9 @@ function buildChoice(
   window: Window,
   minLimit: number,
 ): RuleChoice {
-  const { counts, minLimits, isLogin } = GROUP_DEFINITIONS[group];
+  const { counts, minLimits, headroom, isLogin, appPeak } = GROUP_DEFINITIONS[group];
   const derive = (of: RequestGroup, within: Window): DerivedLimit => {
-    const { headroom, officePeak = 0, minLimits: ownMinLimits } = GROUP_DEFINITIONS[of];
+    const { officePeak = 0, minLimits: ownMinLimits } = GROUP_DEFINITIONS[of];
     const min = ownMinLimits[within] ?? minLimits[window] ?? 0;
     const buckets = census.legitimate.getBuckets(of, within);
     const { size } = census.legitimate;
@@ -152,10 +155,16 @@ function buildChoice(
     const byUsers = deriveLimit(users, size, { min, headroom: officePeak });
     return byUsers.limit > byPeaks.limit ? byUsers : byPeaks;
   };
+  const smallLogMax = window === getWindows(group)[0] ? appPeak : undefined;
   // A busy person sends more requests than others, but does not fail more often.
   const derived =
     counts === undefined
-      ? raiseForSmallPopulation(derive(group, window), census.legitimate.size, minLimits[window] ?? 0)
+      ? raiseForSmallPopulation(
+          derive(group, window),
+          census.legitimate.size,
+          minLimits[window] ?? 0,
+          smallLogMax,
+        )
       : derive(group, window);
   // The limit must also cover the reservations of requests in flight.
   const inFlight = counts === undefined ? 0 : derive(counts.of, counts.takes).limit;
@@ -185,7 +194,7 @@ export function buildRuleConfig(
   { site, matches, byKey }: Evidence,
 ): RuleTable {
   const match = matches.get(group) ?? {};
-  const { counts, isLogin } = GROUP_DEFINITIONS[group];
+  const { counts, bans } = GROUP_DEFINITIONS[group];
   const allow = [...census.crawlers.values()].flatMap(({ crawler, addresses }) => {
     const getPeak = (of: RequestGroup, within: Window): number =>
       addresses.getBuckets(of, within)[0]?.peak ?? 0;
@@ -195,15 +204,14 @@ export function buildRuleConfig(
     );
     return crawler.proof === "verified" && CRAWLER_HEADROOM * peak > limit ? crawler.network : [];
   });
-  const threshold = chooseThreshold(limit);
   return {
     name,
     ...(Object.keys(match).length > 0 && { match }),
     ...(census === byKey && { key: [site.apiKey] }),
     ...{ limit, window },
-    ...(threshold !== undefined && { threshold }),
+    ...chooseThreshold(group, limit),
     ...(counts !== undefined && { count: { status: counts.status } }),
-    ...(isLogin === true && window === getWindows(group)[0] && { block_for: LOGIN_BANS }),
+    ...(bans !== undefined && window === getWindows(group)[0] && { block_for: bans }),
     ...(allow.length > 0 && { allow }),
     ...(doubts.length > 0 && { mode: "shadow" }),
   };
@@ -213,7 +221,13 @@ export function buildRuleConfig(
  * Low limits are enforced exactly. High limits get a threshold of 10 %, so that ordinary visits are decided
  * locally without a call to the owner.
  */
-function chooseThreshold(limit: number): number | undefined {
-  if (limit < 20) return 1;
-  return limit < 50 ? undefined : Math.floor(limit / 10);
+function chooseThreshold(group: RequestGroup, limit: number): RuleTable {
+  if (group === "missing-scripts") {
+    // Each script in flight reserves quota. The grace lets a page load reserve all of it without waiting for
+    // the owner.
+    const threshold = Math.floor(limit / 4);
+    return { threshold, grace: limit - threshold };
+  }
+  if (limit < 20) return { threshold: 1 };
+  return limit < 50 ? {} : { threshold: Math.floor(limit / 10) };
 }

@@ -25,6 +25,14 @@ export interface GroupDefinition extends Omit<LimitPolicy, "min"> {
   readonly isLogin?: true;
   /** What an office sends. The limit climbs up to this as more of the site's clients send any such request. */
   readonly officePeak?: number;
+  /** What one person sends in the first window. A log with few clients raises the limit up to this. */
+  readonly appPeak?: number;
+  /** The rule's `block_for`. Without a ban, an attacker gets new attempts as fast as the window frees them. */
+  readonly bans?: readonly string[];
+  /** Set for a group that gets no rule, and only measures how many requests of another group are in flight. */
+  readonly isMeasureOnly?: true;
+  /** Set for a rule that any log with a scanner gets, because the next scanner will request other paths. */
+  readonly stopsScanners?: true;
   /**
    * Set for a rule that counts only some responses. `status` lists those, `of` is the group of all matching
    * requests, and `takes` is how long a response may take. A request reserves its cost until its response
@@ -32,26 +40,31 @@ export interface GroupDefinition extends Omit<LimitPolicy, "min"> {
    */
   readonly counts?: {
     readonly status: readonly number[];
-    readonly of: "login-with-status" | "api" | "pages";
+    readonly of: "login-with-status" | "api" | "pages" | "scripts";
     readonly takes: Window;
   };
 }
 
 const USUAL = { headroom: USUAL_HEADROOM } as const;
+/** Admin consoles and single-page applications send page requests and POSTs in the background. */
+const INTERACTIVE = { ...USUAL, appPeak: 200 } as const;
 /** People vary less in how often they mistype a password. */
 const LOGIN_WITH_STATUS = {
   headroom: 3,
   minLimits: { "10m": 10, "1h": 20, "1d": 50 },
   isLogin: true,
+  bans: ["10m", "1h"],
 } as const;
 /** These rules count successful logins too, and a whole office may log in from one IP address in the morning. */
 const LOGIN = { ...LOGIN_WITH_STATUS, officePeak: 40 } as const;
-const FAILURES = { ...USUAL, minLimits: { "10m": 30, "1h": 100, "1d": 300 } } as const;
 
 const DEFINITIONS = {
   login: { what: "login attempts", ...LOGIN },
-  // This group gets no rule. It measures how many requests of `wrong-login` are in flight.
-  "login-with-status": { what: "login attempts whose status shows a failure", ...LOGIN_WITH_STATUS },
+  "login-with-status": {
+    what: "login attempts whose status shows a failure",
+    ...LOGIN_WITH_STATUS,
+    isMeasureOnly: true,
+  },
   "wrong-login": {
     what: "failed logins",
     ...LOGIN_WITH_STATUS,
@@ -59,20 +72,36 @@ const DEFINITIONS = {
   },
   "login-query": { what: "login attempts named in the query string", ...LOGIN },
   "login-joomla": { what: "login attempts at Joomla's admin area", ...LOGIN },
-  forms: { what: "other form submissions", ...USUAL, minLimits: { "10m": 30, "1h": 100, "1d": 300 } },
+  forms: { what: "other form submissions", ...INTERACTIVE, minLimits: { "10m": 30, "1h": 100, "1d": 300 } },
   api: { what: "API requests", ...USUAL, minLimits: { "1m": 100, "1h": 1_000, "1d": 5_000 } },
   "wrong-key": {
     what: "unauthorized API requests",
-    ...FAILURES,
+    ...USUAL,
+    minLimits: { "10m": 30, "1h": 100, "1d": 300 },
     counts: { status: AUTH_FAILURE_STATUSES, of: "api", takes: "1m" },
   },
-  pages: { what: "page requests", ...USUAL, minLimits: { "1m": 30, "1h": 300, "1d": 1_000 } },
+  pages: { what: "page requests", ...INTERACTIVE, minLimits: { "1m": 30, "1h": 300, "1d": 1_000 } },
   "not-found": {
     what: "requests for missing pages",
-    ...FAILURES,
+    // A person requests far fewer missing pages than pages.
+    headroom: 5,
+    // A short window tells a scan from an open tab that keeps polling a missing path.
+    minLimits: { "1m": 20, "1h": 100, "1d": 300 },
     counts: { status: [404], of: "pages", takes: "1s" },
+    bans: ["10m"],
+    stopsScanners: true,
   },
   files: { what: "static files", ...USUAL, minLimits: { "1m": 500 } },
+  scripts: { what: "JavaScript files", ...USUAL, minLimits: {}, isMeasureOnly: true },
+  // Scanners look for secrets in files such as `config.js`. Other file types are left out, because a page may
+  // have dozens of broken images. There is no ban, because a tab that outlives a deploy requests old scripts.
+  "missing-scripts": {
+    what: "requests for missing JavaScript files",
+    ...USUAL,
+    minLimits: { "1m": 30 },
+    counts: { status: [404], of: "scripts", takes: "1s" },
+    stopsScanners: true,
+  },
 } as const;
 
 export type RequestGroup = keyof typeof DEFINITIONS;
@@ -83,6 +112,7 @@ export const GROUPS = Object.keys(GROUP_DEFINITIONS) as readonly RequestGroup[];
 const PATTERNS_MAX = 8;
 /** All usual file types, so that a type which the site starts to use later does not count as a page. */
 const FILE_PATTERNS = ASSET_EXTENSIONS.map((extension) => `/*.${extension}`);
+const SCRIPT_PATTERN = "/*.js";
 
 const toOneOrList = (values: readonly string[]): unknown => (values.length === 1 ? values[0] : values);
 
@@ -123,6 +153,8 @@ export function buildGroupMatches(profile: SiteProfile): ReadonlyMap<RequestGrou
     pages,
     "not-found": profile.hasStatus && pages,
     files: only(FILE_PATTERNS),
+    scripts: profile.hasStatus && only([SCRIPT_PATTERN]),
+    "missing-scripts": profile.hasStatus && only([SCRIPT_PATTERN]),
   };
   return new Map(
     GROUPS.flatMap((group) => (matchByGroup[group] === false ? [] : [[group, matchByGroup[group]]])),

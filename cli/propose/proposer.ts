@@ -14,7 +14,13 @@ import { formatNumber } from "../terminal/columns.ts";
 import { buildRuleConfig, chooseRules, type Evidence, type RuleChoice } from "./choose.ts";
 import { ClientClassifier } from "./classifier.ts";
 import { formatRulesSnippet, type RulesDestination } from "./destination.ts";
-import { buildGroupMatches, createRequestClassifier, GROUP_DEFINITIONS, hashString } from "./groups.ts";
+import {
+  buildGroupMatches,
+  createRequestClassifier,
+  GROUP_DEFINITIONS,
+  hashString,
+  type RequestGroup,
+} from "./groups.ts";
 import { WINDOWS } from "./peak-rates.ts";
 import type { CrawlerSummary, Proposal, ProposedRule } from "./proposal.ts";
 import { getKeyPart, type SiteProfile, type SiteProfiler } from "./site-profile.ts";
@@ -29,6 +35,7 @@ const SUSPECTS_LISTED_MAX = 10;
 const OUTLIERS_LISTED_MAX = 5;
 /** A sliding window counts a request for slightly longer than its length. */
 const OUTLIER_HEADROOM = 1.1;
+const FILE_GROUPS: readonly RequestGroup[] = ["files", "missing-scripts"];
 
 export class Proposer {
   readonly #profile: SiteProfile;
@@ -72,7 +79,9 @@ export class Proposer {
     byKey?.end();
     const site = { ...this.#profile, endpoints: byAddress.getConfirmedEndpoints() };
     const matches = new Map(
-      [...buildGroupMatches(site)].filter(([group]) => group !== "files" || !destination.servesFiles),
+      [...buildGroupMatches(site)].filter(
+        ([group]) => !(destination.servesFiles && FILE_GROUPS.includes(group)),
+      ),
     );
     const evidence = {
       site,

@@ -18,6 +18,7 @@ const MISJUDGED_SHARE = 0.05;
 export const USUAL_HEADROOM = 10;
 /** Fewer clients are a poor predictor of future clients. */
 export const POPULATION_MIN = 20;
+/** Four steps are about three times the lowest limit. */
 const SMALL_POPULATION_STEPS_MAX = 4;
 const EXAMPLES_PER_PEAK = 5;
 const ROUND_LIMITS = [10, 15, 20, 30, 40, 50, 60, 80];
@@ -34,16 +35,16 @@ export function roundLimit(needed: number, furtherSteps = 0): number {
 
 /**
  * Raises a limit that rests on too few clients, who cannot show how busy the next one will be. The lowest limit
- * rises by one step for every two missing clients, to about three times its value. Only the number of clients
- * matters here, so no client's traffic sets the result.
+ * rises by one step for every missing client, up to `max`. Only the number of clients matters here, so no
+ * client's traffic sets the result.
  */
 export function raiseForSmallPopulation(
   derived: DerivedLimit,
   population: number,
   min: number,
+  max: number = roundLimit(min, SMALL_POPULATION_STEPS_MAX),
 ): DerivedLimit {
-  const steps = Math.ceil(Math.max(0, POPULATION_MIN - population) / 2);
-  const limit = roundLimit(min, Math.min(steps, SMALL_POPULATION_STEPS_MAX));
+  const limit = Math.min(max, roundLimit(min, Math.ceil(Math.max(0, POPULATION_MIN - population))));
   return limit > derived.limit ? { limit } : derived;
 }
 

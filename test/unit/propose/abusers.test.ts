@@ -43,6 +43,27 @@ it("a scan that stays near the limit for pages gets a rule for missing pages", a
   expect((await enforce(await propose(VISITORS + scan), scan)).admitted).toBeLessThan(60);
 });
 
+describe("after a log with only a short scan", () => {
+  const shortScan = send(12, (turn) => `GET /probe${turn}`, 404);
+  const replayNext = async (log: string) => enforce(await propose(VISITORS + shortScan), log);
+
+  it("a scan that is slower than the limit for pages is banned after 20 missing pages", async () => {
+    expect((await replayNext(send(200, (turn) => `GET /probe${turn}`, 404, 2.5))).admitted).toBe(20);
+  });
+
+  it("a scan for scripts is stopped after 30 missing ones", async () => {
+    expect((await replayNext(send(300, (turn) => `GET /config${turn}.js`, 404, 0.1))).admitted).toBe(30);
+  });
+
+  it.each([
+    ["a tab that polls a missing path", send(200, () => "GET /status", 404, 5)],
+    ["a page with 100 scripts", send(100, (turn) => `GET /chunk${turn}.js`, 200, 0.01)],
+    ["a page with 100 broken images", send(100, (turn) => `GET /${turn}.png`, 404, 0.01)],
+  ])("%s is allowed", async (_, log) => {
+    expect((await replayNext(log)).denied).toBe(0);
+  });
+});
+
 it("requests to an API below the root do not count as forms", async () => {
   const proposal = await propose(VISITORS + line("198.51.100.1", 5, "GET /app/api/folders"));
   expect(
@@ -91,7 +112,7 @@ describe("a client that looks legitimate and is far busier than the others", () 
   });
 
   it("does not set the limit even if it is the only client", async () => {
-    expect(getLimits(await propose(busy))).toEqual({ pages: 80, files: 1_500 });
+    expect(getLimits(await propose(busy + busy))).toEqual({ pages: 200, files: 1_500 });
   });
 });
 
@@ -101,7 +122,18 @@ it("the lowest limits rise step by step as a log has fewer than 20 clients", asy
     const log = times(clients, (person) => line(`198.51.100.${person + 1}`, person, "GET /"));
     limits.push(getLimits(await propose(log)).pages);
   }
-  expect(limits).toEqual([30, 40, 50, 60, 80, 80]);
+  expect(limits).toEqual([30, 40, 60, 100, 200, 200]);
+});
+
+it("a log with few clients leaves enough quota for an admin console, but not for brute force", async () => {
+  const few = times(13, (person) =>
+    ["GET /", "POST /contact"].map((request) => line(`198.51.100.${person + 1}`, person, request)).join(""),
+  );
+  const proposal = await propose(few + line("198.51.100.1", 5, "GET /wp-content/a.css"));
+  const adminConsole = send(150, () => "POST /sdk", 200, 0.1);
+  const bruteForce = send(150, () => "POST /wp-login.php");
+  expect((await enforce(proposal, adminConsole)).denied).toBe(0);
+  expect((await enforce(proposal, bruteForce)).admitted).toBe(40);
 });
 
 describe("on a site where all clients log in", () => {
