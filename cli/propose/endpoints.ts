@@ -48,6 +48,9 @@ const WORDPRESS_FILE = /^((?:\/[\w-]{1,20})?)\/wp-(?:content|includes)\//;
 /** An application that is mounted below the root has its API further down, as in `/app/api`. */
 const API_PATH =
   /^\/((?:[\w-]{1,20}\/){1,2}api|_?api|v\d{1,2}|graphql|rest|t?rpc|wp-json|ajax|(?:web)?hooks?|socket\.io|sockjs|livewire)(?:\/|$)/;
+/** Pages send these requests on their own, often as POSTs, so they are neither page views nor forms. */
+const BACKGROUND_PATH =
+  /\/(?:wp-admin\/admin-ajax\.php|(?:piwik|matomo)\.php|\w*beacon|collect|rum|telemetry)$/;
 
 /**
  * Returns a string that determines both a request's endpoints and the proposed rules that match it, for use
@@ -86,7 +89,7 @@ export function findEndpoints(entry: LogEntry): readonly Endpoint[] {
   if (isPlain && path.endsWith("/wp-login.php")) add("login", path.replace("wp-login.php", "xmlrpc.php"));
   const api = API_PATH.exec(path)?.[1];
   if (api !== undefined) add("api", `/${api}/*`);
-  else if (isPlain && path.endsWith("/wp-admin/admin-ajax.php")) add("api", path);
+  else if (isPlain && BACKGROUND_PATH.test(path)) add("api", path);
   return found;
 }
 

@@ -76,6 +76,15 @@ it("requests to an API below the root do not count as forms", async () => {
   ).toBe(0);
 });
 
+it.each(["/mod_pagespeed_beacon", "/stats/matomo.php"])(
+  "analytics at %s do not count as forms",
+  async (path) => {
+    const proposal = await propose(VISITORS + line("198.51.100.1", 5, `POST ${path}`, { status: 204 }));
+    const beacons = send(50, () => `POST ${path}`, 204, 10);
+    expect((await enforce(proposal, beacons)).denied).toBe(0);
+  },
+);
+
 it("a crawler's user agent does not excuse a flood", async () => {
   const agent = "Mozilla/5.0 (compatible; YandexBot/3.0)";
   const flood = times(700, (turn) => line(ABUSER, NOON + turn / 20, `GET /p/${turn}`, { agent }));
