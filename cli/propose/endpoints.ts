@@ -47,7 +47,7 @@ const WIKI_LOGINS = ["UserLogin", "CreateAccount", "PasswordReset"].map((page) =
 const WORDPRESS_FILE = /^((?:\/[\w-]{1,20})?)\/wp-(?:content|includes)\//;
 /** An application that is mounted below the root has its API further down, as in `/app/api`. */
 const API_PATH =
-  /^\/((?:[\w-]{1,20}\/){1,2}api|_?api|v\d{1,2}|graphql|rest|t?rpc|wp-json|ajax|(?:web)?hooks?|socket\.io|sockjs|livewire)(?:\/|$)/;
+  /^\/((?:[\w-]{1,20}\/){1,2}api|_?api|v\d{1,2}|graphql|rest|t?rpc|wp-json|ajax|(?:web)?hooks?|socket\.io|sockjs|livewire|metrics|analytics)(?:\/|$)/;
 /** Pages send these requests on their own, often as POSTs, so they are neither page views nor forms. */
 const BACKGROUND_PATH =
   /\/(?:wp-admin\/admin-ajax\.php|(?:piwik|matomo)\.php|\w*beacon|collect|rum|telemetry)$/;

@@ -76,7 +76,7 @@ it("requests to an API below the root do not count as forms", async () => {
   ).toBe(0);
 });
 
-it.each(["/mod_pagespeed_beacon", "/stats/matomo.php"])(
+it.each(["/mod_pagespeed_beacon", "/stats/matomo.php", "/metrics/tap/7"])(
   "analytics at %s do not count as forms",
   async (path) => {
     const proposal = await propose(VISITORS + line("198.51.100.1", 5, `POST ${path}`, { status: 204 }));
