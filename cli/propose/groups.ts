@@ -2,7 +2,7 @@
  * The groups of requests that each get a rule. Requests are assigned to groups by the limiter's own matcher.
  */
 
-import { type LimitPolicy, USUAL_HEADROOM } from "../../shared/proposals/distribution.ts";
+import { APP_PEAK, type LimitPolicy, USUAL_HEADROOM } from "../../shared/proposals/distribution.ts";
 import { ClientAddress } from "../../shared/request/address.ts";
 import { compileMatcher } from "../../shared/rules/match.ts";
 import { parseRules } from "../../shared/rules/rule.ts";
@@ -46,8 +46,7 @@ export interface GroupDefinition extends Omit<LimitPolicy, "min"> {
 }
 
 const USUAL = { headroom: USUAL_HEADROOM } as const;
-/** Admin consoles and single-page applications send page requests and POSTs in the background. */
-const INTERACTIVE = { ...USUAL, appPeak: 200 } as const;
+const INTERACTIVE = { ...USUAL, appPeak: APP_PEAK } as const;
 /** People vary less in how often they mistype a password. */
 const LOGIN_WITH_STATUS = {
   headroom: 3,

@@ -16,9 +16,10 @@
 const MISJUDGED_SHARE = 0.05;
 /** The busiest people on real sites reach about ten times the peak of an ordinary busy visitor. */
 export const USUAL_HEADROOM = 10;
+/** Admin consoles and single-page applications send up to this many page requests or POSTs in one burst. */
+export const APP_PEAK = 200;
 /** Fewer clients are a poor predictor of future clients. */
 export const POPULATION_MIN = 20;
-/** Four steps are about three times the lowest limit. */
 const SMALL_POPULATION_STEPS_MAX = 4;
 const EXAMPLES_PER_PEAK = 5;
 const ROUND_LIMITS = [10, 15, 20, 30, 40, 50, 60, 80];
@@ -35,15 +36,18 @@ export function roundLimit(needed: number, furtherSteps = 0): number {
 
 /**
  * Raises a limit that rests on too few clients, who cannot show how busy the next one will be. The lowest limit
- * rises by one step for every missing client, up to `max`. Only the number of clients matters here, so no
- * client's traffic sets the result.
+ * rises by one step for every missing client, to about three times its value. Only the number of clients
+ * matters here, so no client's traffic sets the result.
+ *
+ * @param appPeak if it is higher, the limit rises up to this instead
  */
 export function raiseForSmallPopulation(
   derived: DerivedLimit,
   population: number,
   min: number,
-  max: number = roundLimit(min, SMALL_POPULATION_STEPS_MAX),
+  appPeak = 0,
 ): DerivedLimit {
+  const max = Math.max(appPeak, roundLimit(min, SMALL_POPULATION_STEPS_MAX));
   const limit = Math.min(max, roundLimit(min, Math.ceil(Math.max(0, POPULATION_MIN - population))));
   return limit > derived.limit ? { limit } : derived;
 }

@@ -6,6 +6,7 @@
  * user agents. No client is therefore called a suspect here, and the limit is always proposed as a trial.
  */
 import {
+  APP_PEAK,
   type DerivedLimit,
   deriveLimit,
   raiseForSmallPopulation,
@@ -21,7 +22,7 @@ import type { LimitedOverview } from "./limited-overview.ts";
 
 /** The lowest limits of the replay's rules, by rule name. */
 const MIN_LIMITS: ReadonlyMap<string, number> = new Map(
-  Object.entries({ forms: 30, "not-found": 30, pages: 30, api: 100, files: 500 }),
+  Object.entries({ forms: 30, "not-found": 20, pages: 30, api: 100, files: 500 }),
 );
 const DEFAULT_MIN_LIMIT = 10;
 /** A sliding window counts a request for slightly longer than its length. */
@@ -38,6 +39,7 @@ function proposeLimit(name: string, { peaks, clients }: DemandSummary): DerivedL
     deriveLimit(buckets, clients, { min, headroom: USUAL_HEADROOM }),
     clients,
     min,
+    name === "pages" || name === "forms" ? APP_PEAK : 0,
   );
 }
 

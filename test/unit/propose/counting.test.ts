@@ -112,12 +112,12 @@ it("one client does not set the dashboard's limit, and is reported with the limi
   const few = { share: 0.01, clients: 2, peaks: [400, 3] };
   expect(buildProposal({ ...RULE, mode: "shadow" }, few, [700])).toEqual({
     words:
-      "Proposed: 80 a minute. " +
+      "Proposed: 200 a minute. " +
       "It would reject 1 sampled client, at up to 400 a minute. A limit of 500 would allow that rate. " +
       "It would reject 1 regular client, at up to 700 a minute. A limit of 800 would allow that rate. " +
       "This is based on only 2 sampled clients (1 in 100). Replay an access log to include all clients. " +
       'Try it with mode = "shadow":',
-    line: "limit = 80",
+    line: "limit = 200",
   });
   expect(buildProposal(RULE, { ...few, clients: 0, peaks: [] }, [])).toEqual({ words: "", line: "" });
 });
