@@ -23,14 +23,14 @@ import type {
   OverridePage,
 } from "../shared/protocol/list-entries.ts";
 import { epochMs } from "../shared/time.ts";
-import {
-  BadRequest,
-  type LimitRequest,
-  type LimitTogether,
-  type Seconds,
-  type Settlement,
-  type TurnRequest,
-  type UsageRecord,
+import { BadRequest } from "../worker/calls/errors.ts";
+import type {
+  LimitRequest,
+  LimitTogether,
+  Seconds,
+  Settlement,
+  TurnRequest,
+  UsageRecord,
 } from "../worker/calls/limit-request.ts";
 import type {
   AccountState,

@@ -12,13 +12,12 @@ import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { after, durationMs, epochMs, formatDuration } from "../../shared/time.ts";
 import { sendCommand } from "../../worker/calls/command.ts";
+import { BadRequest, Unavailable } from "../../worker/calls/errors.ts";
 import {
-  BadRequest,
   parseBlockSeconds,
   parseKey,
   parseOverride,
   type Seconds,
-  Unavailable,
 } from "../../worker/calls/limit-request.ts";
 import { type NamedKey, parseKeyHash } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";

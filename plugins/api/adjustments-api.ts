@@ -6,7 +6,7 @@ import type { Env } from "../../platform/env.ts";
 import type { Adjustment } from "../../shared/protocol/commands.ts";
 import { roundCost } from "../../shared/rules/cost.ts";
 import { resolveAnchor } from "../../worker/calls/anchor.ts";
-import { BadRequest } from "../../worker/calls/limit-request.ts";
+import { BadRequest } from "../../worker/calls/errors.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";
 import { Operations } from "../../worker/calls/operations.ts";

@@ -11,7 +11,7 @@ import { escapeUnsafe, quote } from "../../shared/quote.ts";
 import type { HostAndPath } from "../../shared/request/url.ts";
 import { API_TOKEN_NAMES } from "../../shared/rules/variable-table.ts";
 import { epochMs } from "../../shared/time.ts";
-import { Unavailable } from "../../worker/calls/limit-request.ts";
+import { Unavailable } from "../../worker/calls/errors.ts";
 import type { ResolvedConfig } from "../../worker/config.ts";
 import { getCurrentPop, readLocation } from "../../worker/location.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";

@@ -3,7 +3,7 @@
  * dashboard.
  */
 
-import { BadRequest } from "../../worker/calls/limit-request.ts";
+import { BadRequest } from "../../worker/calls/errors.ts";
 import type { AccountState } from "../../worker/calls/results.ts";
 
 export interface ManualChange {

@@ -7,7 +7,7 @@ import type { FoundClient } from "../../shared/protocol/dashboard-stream.ts";
 import { quote } from "../../shared/quote.ts";
 import { PREFLIGHT_PREFIXES } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { BadRequest } from "../../worker/calls/limit-request.ts";
+import { BadRequest } from "../../worker/calls/errors.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";
 import type { AccountsApi } from "./accounts-api.ts";

@@ -1,5 +1,5 @@
 /** Turns unexpected errors into errors that a caller of the API may see. */
-import { Unavailable } from "../../worker/calls/limit-request.ts";
+import { Unavailable } from "../../worker/calls/errors.ts";
 
 /** Logs an unexpected error. It can occur at any point of a call, so a repeat is not known to be safe. */
 export function toUnavailable(error: unknown): Unavailable {

@@ -3,7 +3,8 @@
 import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
 import * as v from "../../shared/validator/index.ts";
-import { BadRequest, dropUndefined } from "../../worker/calls/limit-request.ts";
+import { BadRequest } from "../../worker/calls/errors.ts";
+import { dropUndefined } from "../../worker/calls/limit-request.ts";
 import { DATE_FORMAT, parseDate } from "./dates.ts";
 import { listQuerySchema } from "./list-schemas.ts";
 

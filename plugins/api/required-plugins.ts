@@ -1,5 +1,5 @@
 /** Refuses calls that need a missing plug-in. They would otherwise report that nothing has happened. */
-import { MissingPlugin } from "../../worker/calls/limit-request.ts";
+import { MissingPlugin } from "../../worker/calls/errors.ts";
 import type { BuiltInPlugin } from "../../worker/plugin.ts";
 import { describeMissingPlugin, hasPlugin } from "../../worker/plugin-list.ts";
 import type { ApiCall } from "./api-call.ts";

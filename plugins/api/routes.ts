@@ -7,8 +7,8 @@ import type { IRequest, IttyRouterType } from "itty-router";
 import { IttyRouter } from "itty-router/IttyRouter";
 import type { BulkChangeResult } from "../../shared/protocol/dashboard-stream.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import { BadRequest } from "../../worker/calls/errors.ts";
 import {
-  BadRequest,
   type ClientSelector,
   parseBatch,
   parseBulkChange,

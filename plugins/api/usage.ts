@@ -7,7 +7,7 @@ import { withTimeout } from "../../platform/timer.ts";
 import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import { quote } from "../../shared/quote.ts";
 import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
-import { BadRequest, throwIfPluginMissing, Unavailable } from "../../worker/calls/limit-request.ts";
+import { BadRequest, throwIfPluginMissing, Unavailable } from "../../worker/calls/errors.ts";
 import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../usage/logic/collectors.ts";
 import { OTHERS } from "../usage/logic/others.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/parts.ts";

@@ -5,16 +5,9 @@ import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
 import type { RequestLimit } from "../protocol/limit.ts";
 import { ClientAddress } from "../request/address.ts";
 import type { RequestAttributes } from "../request/attributes.ts";
-import { type HiddenIpCause, isAlias, readCaller } from "../request/caller.ts";
+import { type HiddenIpCause, readCaller } from "../request/caller.ts";
 import { getPartValue, hasConflictingValues, type KeyPart, parseKeyPart } from "../request/key-parts.ts";
-import {
-  escapeKeyValue,
-  formatKeyPart,
-  looksLikeIpAddress,
-  looksLikeRequestKey,
-  parseKeyValues,
-  unescapeKeyValue,
-} from "../request/key-text.ts";
+import { escapeKeyValue } from "../request/key-text.ts";
 import { isPreflight } from "../request/preflight.ts";
 import { parseCostText, roundCost } from "./cost.ts";
 import type { Rule } from "./rule.ts";
@@ -74,9 +67,9 @@ export const fromExplicitKeys = (parts: ReadonlyMap<number, ExplicitKey>): Count
 /** The largest IPv6 network that one customer usually gets. */
 const NETWORK_PREFIX_BITS = 48;
 /** The prefix of a readable key that is an IP address. */
-const IP_PREFIX = "ip=";
+export const IP_PREFIX = "ip=";
 /** The prefix of a readable key that the application's code or an API call supplied. */
-const CUSTOM_PREFIX = "key=";
+export const CUSTOM_PREFIX = "key=";
 /** The prefix of the key under which CORS preflights are counted. No key part has this name. */
 const PREFLIGHT_PREFIX = "preflight&";
 /**
@@ -92,24 +85,18 @@ export const PREFLIGHT_PREFIXES: readonly string[] = [PREFLIGHT_PREFIX, DENIED_P
  */
 export const formatCustomKey = (key: string): string => CUSTOM_PREFIX + escapeKeyValue(key);
 
-/** A key as it is counted, and in readable form. */
-export interface ResolvedKey {
-  readonly key: KeyMessage;
-  readonly text: string;
-}
-
 /** Extracts the key and the cost of requests under one rule. */
 export class KeyExtractor {
-  readonly #rule: Rule;
-  readonly #parts: readonly KeyPart[];
+  readonly rule: Rule;
+  readonly parts: readonly KeyPart[];
   /** True if the rule counts only by IP address. */
   readonly isPlain: boolean;
   /** The fixed cost of a request, if the rule has one. */
   readonly cost: number | undefined;
 
   constructor(rule: Rule) {
-    this.#rule = rule;
-    this.#parts = rule.key.map(parseKeyPart).filter((part) => part !== undefined);
+    this.rule = rule;
+    this.parts = rule.key.map(parseKeyPart).filter((part) => part !== undefined);
     this.isPlain = rule.key.length === 1 && rule.key[0] === "ip";
     this.cost = rule.costBy === undefined ? rule.cost : undefined;
   }
@@ -119,7 +106,7 @@ export class KeyExtractor {
    * without one share a counter.
    */
   isMissingPart(attributes: RequestAttributes): boolean {
-    return this.#parts.some((part) => part.kind !== "ip" && getPartValue(part, attributes) === undefined);
+    return this.parts.some((part) => part.kind !== "ip" && getPartValue(part, attributes) === undefined);
   }
 
   /**
@@ -127,138 +114,42 @@ export class KeyExtractor {
    * purpose.
    */
   hasConflictingValues(attributes: RequestAttributes): boolean {
-    return this.#parts.some((part) => hasConflictingValues(part, attributes));
+    return this.parts.some((part) => hasConflictingValues(part, attributes));
   }
 
   getKey(attributes: RequestAttributes, client: ClientAddress): KeyMessage {
     return this.isPlain || this.isMissingPart(attributes)
-      ? client.toKey(this.#rule.ipv6Prefix)
+      ? client.toKey(this.rule.ipv6Prefix)
       : this.#buildKeyText(attributes, client);
   }
 
   /** The readable key: `ip=203.0.113.9`, `header:x-api-key=k1&path=/a`. */
   getKeyText(attributes: RequestAttributes, client: ClientAddress): string {
     return this.isPlain || this.isMissingPart(attributes)
-      ? IP_PREFIX + this.#formatAddress(client)
+      ? IP_PREFIX + this.formatAddress(client)
       : this.#buildKeyText(attributes, client);
   }
 
   getCost(attributes: RequestAttributes): number {
-    const { cost, costBy } = this.#rule;
+    const { cost, costBy } = this.rule;
     if (costBy === undefined) return cost;
     // A value that is not a positive number costs the default, so that a client cannot pay less by sending
     // an invalid header.
     return Math.min(costBy.max, parseCostText(attributes.header(costBy.header)) || cost);
   }
 
-  /**
-   * Resolves a key that a caller supplied for counting. Returns `undefined` for an empty string.
-   *
-   * A string in the format of `getKeyText` resolves to that key, even if its values are unescaped. So does a
-   * bare IP address under a rule that counts by IP address. Any other string is a custom key. That includes
-   * `key=bob`, because a user with that name must not spend bob's quota.
-   */
-  resolveSuppliedKey(text: string): ResolvedKey | undefined {
-    return text === "" ? undefined : (this.#parseKeyText(text) ?? resolveCustomKey(text));
-  }
-
-  /**
-   * Resolves a key that an operator entered to look up or change a client. It also accepts keys as they are
-   * displayed, such as `key=bob`. Returns `undefined` if the string looks like a request's key but cannot
-   * occur under this rule, so that no client would ever be counted by it.
-   */
-  resolveLookupKey(text: string): ResolvedKey | undefined {
-    return resolveWithPreflightPrefix(text, (keyText) => {
-      if (keyText.startsWith(CUSTOM_PREFIX) && keyText !== CUSTOM_PREFIX)
-        return resolveCustomKey(unescapeKeyValue(keyText.slice(CUSTOM_PREFIX.length)));
-      const parsed = this.#parseKeyText(keyText);
-      if (parsed !== undefined) return parsed;
-      const isInvalid =
-        keyText === "" ||
-        keyText === CUSTOM_PREFIX ||
-        looksLikeRequestKey(keyText) ||
-        (this.isPlain && looksLikeIpAddress(keyText));
-      return isInvalid ? undefined : resolveCustomKey(keyText);
-    });
-  }
-
-  /** Describes the formats that `resolveLookupKey` accepts, for error messages. */
-  get expectedKeyFormat(): string {
-    const customForm = "key=… for a key that your code passes";
-    const address = "an IP address, an IPv6 network of size /";
-    if (this.isPlain) return `${address}${this.#rule.ipv6Prefix}, or ${customForm}`;
-    const parts = this.#parts.map((part) => `${part.text}=…`).join("&");
-    return `${parts}, ip=… for a client that is counted by IP address, or ${customForm}`;
-  }
-
-  #parseKeyText(text: string): ResolvedKey | undefined {
-    // A client that lacks a key part is counted by IP address, so `ip=…` is valid under every rule.
-    const isBare = this.isPlain && !text.startsWith(IP_PREFIX) && text !== UNKNOWN_ADDRESS && !isAlias(text);
-    const client = this.#parseIpKey(isBare ? IP_PREFIX + text : text);
-    if (client !== undefined)
-      return { key: client.toKey(this.#rule.ipv6Prefix), text: IP_PREFIX + this.#formatAddress(client) };
-    const canonical = this.#canonicalizeParts(text);
-    return canonical === undefined ? undefined : { key: canonical, text: canonical };
-  }
-
-  /**
-   * Parses `ip=203.0.113.9`, `ip=2001:db8::1`, `ip=2001:db8::/64` or `ip=unknown`. Returns `undefined` for
-   * other strings.
-   */
-  #parseIpKey(text: string): ClientAddress | undefined {
-    if (!text.startsWith(IP_PREFIX)) return undefined;
-    const value = text.slice(IP_PREFIX.length);
-    const suffix = `/${this.#rule.ipv6Prefix}`;
-    const isRange = value.endsWith(suffix);
-    const client = new ClientAddress().read(isRange ? value.slice(0, -suffix.length) : value);
-    if (value === UNKNOWN_ADDRESS) return client;
-    if (isAlias(value)) {
-      client.alias = value;
-      return client;
-    }
-    return client.bytes === 0 || (isRange && client.bytes === 4) ? undefined : client;
-  }
-
-  /**
-   * Returns the canonical form of a string that lists all parts of the key, or `undefined` for other strings.
-   */
-  #canonicalizeParts(text: string): string | undefined {
-    const values = this.isPlain ? undefined : parseKeyValues(text, this.#parts);
-    const partTexts = values?.map((value, index) => {
-      const part = this.#parts[index] as KeyPart;
-      if (part.kind !== "ip") return formatKeyPart(part, value);
-      const client = this.#parseIpKey(IP_PREFIX + value);
-      return client && IP_PREFIX + this.#formatAddress(client);
-    });
-    return partTexts?.includes(undefined) ? undefined : partTexts?.join("&");
-  }
-
   #buildKeyText(attributes: RequestAttributes, client: ClientAddress): string {
     let text = "";
-    for (const part of this.#parts) {
-      const value = part.kind === "ip" ? this.#formatAddress(client) : (getPartValue(part, attributes) ?? "");
+    for (const part of this.parts) {
+      const value = part.kind === "ip" ? this.formatAddress(client) : (getPartValue(part, attributes) ?? "");
       text += `${text === "" ? "" : "&"}${part.text}=${escapeKeyValue(value)}`;
     }
     return text;
   }
 
-  #formatAddress = (client: ClientAddress): string => client.format(this.#rule.ipv6Prefix) ?? UNKNOWN_ADDRESS;
-}
-
-function resolveCustomKey(key: string): ResolvedKey {
-  const text = formatCustomKey(key);
-  return { key: text, text };
-}
-
-/** Resolves a key that may have a preflight prefix, and keeps that prefix. */
-function resolveWithPreflightPrefix(
-  text: string,
-  resolve: (keyText: string) => ResolvedKey | undefined,
-): ResolvedKey | undefined {
-  const prefix = [PREFLIGHT_PREFIX, DENIED_PREFLIGHT_PREFIX].find((candidate) => text.startsWith(candidate));
-  if (prefix === undefined) return resolve(text);
-  const resolved = resolve(text.slice(prefix.length));
-  return resolved && { key: prefix + resolved.text, text: prefix + resolved.text };
+  formatAddress(client: ClientAddress): string {
+    return client.format(this.rule.ipv6Prefix) ?? UNKNOWN_ADDRESS;
+  }
 }
 
 /** Returns true if this isolate knows that the client is over its limit. */

@@ -18,6 +18,7 @@ import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
 import { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
 import { durationMs, epochMs } from "../../shared/time.ts";
 import { Outbox } from "../../worker/hub/outbox.ts";
 import { freshWorker, ruleOf } from "./fresh-worker.ts";
@@ -51,7 +52,7 @@ it("an isolate without a connection hears of its hub what is stored, though that
     });
   const [rule] = parseRules([{ name: "api", limit: 5, window: "1m", usage: true }]).rules as [Rule];
   const { usage, outbox } = telling(rule, { usage: tell });
-  const key = new KeyExtractor(rule).resolveSuppliedKey("ann")?.key as KeyMessage;
+  const key = resolveSuppliedKey(new KeyExtractor(rule), "ann")?.key as KeyMessage;
   for (let times = 0; times < 3; times += 1) {
     usage.record(0, key, undefined, 1, epochMs(Date.now()));
     outbox.ensureFlushing("weur", epochMs(Date.now()), { waitUntil: () => undefined });
@@ -146,7 +147,7 @@ it("over a connection all is told that was counted more than ten seconds ago", a
   vi.useFakeTimers();
   const [rule] = parseRules([{ name: "api", limit: 5, window: "1m", usage: true }]).rules as [Rule];
   const { usage, outbox } = telling(rule);
-  const key = new KeyExtractor(rule).resolveSuppliedKey("ann")?.key as KeyMessage;
+  const key = resolveSuppliedKey(new KeyExtractor(rule), "ann")?.key as KeyMessage;
   let told = 0;
   const since = Date.now();
   const send = (text: string): void => {

@@ -4,7 +4,7 @@ import { encodeText, halfSipHash64, hex64 } from "../../shared/keys/hash.ts";
 import type { Adjustment } from "../../shared/protocol/commands.ts";
 import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { BadRequest } from "./limit-request.ts";
+import { BadRequest } from "./errors.ts";
 
 /** Owners store only a hash of an idempotency key. The hash needs no secret, because it is compared within one client. */
 export function hashIdempotencyKey(key: string): string {

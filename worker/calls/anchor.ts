@@ -3,7 +3,7 @@ import { EXPECTED_ANCHOR, parseAnchor } from "../../shared/anchor.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
 import { quote } from "../../shared/quote.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
-import { BadRequest } from "./limit-request.ts";
+import { BadRequest } from "./errors.ts";
 
 /** Returns the calendar of a client with this anchor, or `undefined` without an anchor. Throws `BadRequest` for an invalid one. */
 export function resolveAnchor({ name, calendar }: Rule, anchor: unknown): ClientCalendar | undefined {

@@ -35,8 +35,6 @@ import {
   WHO_MAX,
 } from "./request-schemas.ts";
 
-export { BadRequest, MissingPlugin, throwIfPluginMissing, Unavailable } from "./errors.ts";
-
 /** The duration of a ban or an override. */
 export type Seconds = number | "forever";
 

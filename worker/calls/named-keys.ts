@@ -14,13 +14,14 @@ import type { Stamp } from "../../shared/protocol/list-entries.ts";
 import type { KeyHash } from "../../shared/protocol/policy.ts";
 import { quote } from "../../shared/quote.ts";
 import { checkKeyAccess } from "../../shared/rules/allow-deny.ts";
-import {
-  type ExplicitKey,
-  fromExplicitKeys,
-  type KeyExtractor,
-  type ResolvedKey,
-} from "../../shared/rules/request-key.ts";
+import { type ExplicitKey, fromExplicitKeys, type KeyExtractor } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import {
+  describeKeyFormat,
+  type ResolvedKey,
+  resolveLookupKey,
+  resolveSuppliedKey,
+} from "../../shared/rules/supplied-key.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { ClientConnection, LocatedRule, RuleHost } from "../limiter.ts";
 import type { WaitUntilContext } from "../owners/wait-until.ts";
@@ -108,7 +109,7 @@ export class NamedKeys {
         throw new BadRequest(
           `all: expected rules of one limiter, got ${quote(firstRule.name)} and ${quote(this.#host.rules[index]?.name)}`,
         );
-      const found = getExtractor(located).resolveSuppliedKey(key) as ResolvedKey;
+      const found = resolveSuppliedKey(getExtractor(located), key) as ResolvedKey;
       parts.set(located.localIndex, {
         ...found,
         cost,
@@ -149,7 +150,7 @@ export class NamedKeys {
     const located = this.#host.locate(index);
     const { clients, keyLabels } = located.limiter;
     const extractor = getExtractor(located);
-    const found = isCounted ? extractor.resolveSuppliedKey(key) : extractor.resolveLookupKey(key);
+    const found = isCounted ? resolveSuppliedKey(extractor, key) : resolveLookupKey(extractor, key);
     const hasher = clients.hashers[located.localIndex];
     if (found === undefined || hasher === undefined) return undefined;
     const hash = hasher.hash(found.key);
@@ -187,7 +188,7 @@ export class NamedKeys {
 
   /** Describes, for an error message, the keys that `find` accepts in a lookup. */
   describeValidKeys(index: number): string | undefined {
-    return getExtractor(this.#host.locate(index)).expectedKeyFormat;
+    return describeKeyFormat(getExtractor(this.#host.locate(index)));
   }
 
   /**
@@ -208,7 +209,7 @@ export class NamedKeys {
     if (this.#host.rules[index]?.usage !== true) return undefined;
     const located = this.#host.locate(index);
     const extractor = getExtractor(located);
-    const found = extractor.resolveLookupKey(key) ?? extractor.resolveSuppliedKey(key);
+    const found = resolveLookupKey(extractor, key) ?? resolveSuppliedKey(extractor, key);
     return found && this.requireUsage(index).getUsageKey(located.localIndex, found.key);
   }
 
@@ -230,7 +231,7 @@ export class NamedKeys {
   recordUsage(index: number, key: string, amount: number): void {
     const located = this.#host.locate(index);
     const { limiter, localIndex } = located;
-    const found = limiter.rules[localIndex]?.usage && getExtractor(located).resolveSuppliedKey(key);
+    const found = limiter.rules[localIndex]?.usage && resolveSuppliedKey(getExtractor(located), key);
     if (found === undefined) return;
     const now = epochMs(Date.now());
     this.requireUsage(index).record(

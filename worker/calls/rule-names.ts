@@ -17,6 +17,9 @@ export interface IndexedRule {
   readonly rule: Rule;
 }
 
+export const filterByName = (rules: readonly Rule[], name: string): readonly IndexedRule[] =>
+  rules.flatMap((rule, index) => (rule.name === name ? [{ index, rule }] : []));
+
 /** @param rules all rules of one name; the first is for clients without a plan */
 export const findPlanRule = (rules: readonly [IndexedRule, ...IndexedRule[]], plan: string): IndexedRule =>
   rules.find(({ rule }) => rule.plan?.name === plan) ??
@@ -35,9 +38,7 @@ export class RuleLookup {
    * name.
    */
   listByName(name: string): readonly [IndexedRule, ...IndexedRule[]] {
-    const [first, ...others] = this.all.flatMap((rule, index) =>
-      rule.name === name ? [{ index, rule }] : [],
-    );
+    const [first, ...others] = filterByName(this.all, name);
     if (first !== undefined) return [first, ...others];
     const names = [...new Set(this.all.map((rule) => rule.name))].join(", ");
     throw new BadRequest(`unknown rule ${quote(name)}; the rules are ${names}`, "unknown-rule");

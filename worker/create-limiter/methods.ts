@@ -11,9 +11,10 @@ import {
 } from "../../shared/protocol/commands.ts";
 import type { BlockPage, ListName, ListOptions, OverridePage } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
-import type { KeyExtractor, ResolvedKey } from "../../shared/rules/request-key.ts";
+import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { BLOCK_FOR_MAX, BLOCK_FOR_MIN, isTable, LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
+import { type ResolvedKey, resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
 import { after, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { Unavailable } from "../calls/errors.ts";
 import { fetchPage } from "../calls/lists.ts";
@@ -322,7 +323,7 @@ async function countRequests(
   const quotas = counted.map(({ index, rule, key, limit = "rule", calendar }) => {
     const known = decision.quotas.find((quota) => quota.rule === rule);
     if (known !== undefined) return known;
-    const resolved = (limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(key) as ResolvedKey;
+    const resolved = resolveSuppliedKey(limiter.keyExtractors[index] as KeyExtractor, key) as ResolvedKey;
     return estimateLocalQuota(limiter, index, resolved.key, limit, calendar);
   });
   return fromDecision(decision, quotas);
@@ -361,7 +362,8 @@ async function adjustRequest(
     return { ...fromLimitDecision(decision, rule), duplicate };
   }
   // A local refund reports the quota under the rule's limit, not under the call's.
-  const resolved = (session.limiter.keyExtractors[index] as KeyExtractor).resolveSuppliedKey(
+  const resolved = resolveSuppliedKey(
+    session.limiter.keyExtractors[index] as KeyExtractor,
     key,
   ) as ResolvedKey;
   const { rule: _, ...quota } = estimateLocalQuota(session.limiter, index, resolved.key, limit, calendar);

@@ -1,10 +1,12 @@
 /** Creates a middleware for some of a limiter's rules, and calls the application's functions for each of them. */
+
 import { quote } from "../../shared/quote.ts";
 import type { RequestAttributes } from "../../shared/request/attributes.ts";
 import { isLongWindow } from "../../shared/rules/lease-limits.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { isTable } from "../../shared/rules/rule-schema.ts";
+import { resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
 import type { CountingOverrides, Limiter } from "../limiter.ts";
 import { writeLog } from "../log.ts";
 import {
@@ -161,7 +163,7 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
       // Only the client's own IP address counts as one. Otherwise a user named "203.0.113.9" could spend that address's quota.
       isOwnKey(index, key, { attributes, client }) {
         const extractor = limiter.keyExtractors[index] as KeyExtractor;
-        const text = extractor.resolveSuppliedKey(key)?.text ?? "";
+        const text = resolveSuppliedKey(extractor, key)?.text ?? "";
         return (
           !text.startsWith("key=") && text === extractor.getKeyText(attributes as RequestAttributes, client)
         );

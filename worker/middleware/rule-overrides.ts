@@ -9,7 +9,7 @@ import { isPreflight } from "../../shared/request/preflight.ts";
 import type { ParsedRequest } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { RuleSet } from "../../shared/rules/rule-set.ts";
-import { findPlanRule, RuleLookup } from "../calls/rule-names.ts";
+import { filterByName, findPlanRule, type IndexedRule } from "../calls/rule-names.ts";
 import type { CountingOverrides, Limiter } from "../limiter.ts";
 import { type CustomKey, REFUSE } from "../small-body.ts";
 import { andThen, settleAll } from "./callback-runner.ts";
@@ -120,6 +120,6 @@ export function createRuleOverrides(
 function findPlanIndex({ rules }: Limiter, index: number, limit: CallbackOverride["limit"]): number {
   const { plan, name } = rules[index] as Rule;
   if (plan === undefined || limit === undefined || limit === null) return index;
-  const variants = new RuleLookup(rules).listByName(name);
+  const variants = filterByName(rules, name) as [IndexedRule, ...IndexedRule[]];
   return (typeof limit === "string" ? findPlanRule(variants, limit) : variants[0]).index;
 }

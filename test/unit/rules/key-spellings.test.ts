@@ -1,9 +1,11 @@
 /** One client, one key: however a request spells what a rule counts by, and however a caller of the API does. */
+
 import { describe, expect, it } from "vitest";
 import { ClientAddress } from "../../../shared/request/address.ts";
 import { compileMatcher } from "../../../shared/rules/match.ts";
 import { KeyExtractor } from "../../../shared/rules/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
+import { resolveSuppliedKey } from "../../../shared/rules/supplied-key.ts";
 import { ruleOf, rulesOf } from "./rule-with.ts";
 import { matching, type Said, traitsOf } from "./traits.ts";
 
@@ -190,6 +192,6 @@ describe("a caller that names a key", () => {
     [["cookie:sid"], "cookie:sid=%2576", "cookie:sid=%2576"],
     [["header:authorization"], "header:authorization=bearer  a%26", "header:authorization=Bearer a%26"],
   ])("%j: %s is %s", (key, said, expected) => {
-    expect(new KeyExtractor(ruleOf({ key })).resolveSuppliedKey(said)?.text).toBe(expected);
+    expect(resolveSuppliedKey(new KeyExtractor(ruleOf({ key })), said)?.text).toBe(expected);
   });
 });

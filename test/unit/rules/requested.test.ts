@@ -1,7 +1,9 @@
 /** What a request counts by under a rule, what it costs, and whom a key means that somebody names. */
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { formatCustomKey, KeyExtractor, ParsedRequest } from "../../../shared/rules/request-key.ts";
+import { resolveLookupKey } from "../../../shared/rules/supplied-key.ts";
 import { cases } from "../../length.ts";
 import { ruleOf } from "./rule-with.ts";
 import { countedBy, namedBy, type Said, shown, traitsOf } from "./traits.ts";
@@ -156,7 +158,7 @@ describe("one key for each client", () => {
 
 describe("a key that somebody names", () => {
   const meantBy = (key: readonly string[], text: string) =>
-    new KeyExtractor(ruleOf({ key })).resolveLookupKey(text);
+    resolveLookupKey(new KeyExtractor(ruleOf({ key })), text);
 
   test("is the client's in any spelling of its address", () => {
     for (const [key, texts] of [
@@ -321,7 +323,7 @@ describe("a preflight", () => {
     for (const fields of [{}, { key: ["ip", "path"] }, { key: ["header:x-api-key"] }]) {
       const text = `preflight&${countedBy(fields, { method: "OPTIONS" }).text}`;
       expect(countedBy(fields, preflight).text).toBe(text);
-      const meant = new KeyExtractor(ruleOf(fields)).resolveLookupKey(text);
+      const meant = resolveLookupKey(new KeyExtractor(ruleOf(fields)), text);
       expect(meant && shown(meant.text, meant.key)).toEqual(countedBy(fields, preflight));
       expect(namedBy(fields, text)?.hash).not.toBe(countedBy(fields, preflight).hash);
       expect(countedBy(fields, preflight).hash).not.toBe(countedBy(fields, { method: "OPTIONS" }).hash);
@@ -340,7 +342,7 @@ describe("a preflight", () => {
     requested.read(traitsOf(preflight), 1);
     const text = "preflight:denied&path=/";
     expect(requested.getKey(0)).toBe(text);
-    expect(new KeyExtractor(ruleOf({ key: ["path"] })).resolveLookupKey(text)?.text).toBe(text);
+    expect(resolveLookupKey(new KeyExtractor(ruleOf({ key: ["path"] })), text)?.text).toBe(text);
     isSpent = false;
     const copy = requested.copy();
     expect([requested.getKey(0), copy.getKey(0), copy.getKeyText(0)]).toEqual([text, text, text]);

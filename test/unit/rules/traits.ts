@@ -1,4 +1,5 @@
 /** Requests as rules see them, for tests: what a test does not say is as plain as can be. */
+
 import { KeyHasher, type KeyMessage } from "../../../shared/keys/key.ts";
 import { ClientAddress } from "../../../shared/request/address.ts";
 import type { RequestAttributes } from "../../../shared/request/attributes.ts";
@@ -6,6 +7,7 @@ import { compileMatcher } from "../../../shared/rules/match.ts";
 import { KeyExtractor, ParsedRequest } from "../../../shared/rules/request-key.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { RuleSet } from "../../../shared/rules/rule-set.ts";
+import { resolveSuppliedKey } from "../../../shared/rules/supplied-key.ts";
 import { ruleOf } from "./rule-with.ts";
 
 export interface Said {
@@ -61,6 +63,6 @@ export function countedBy(fields: object, said: Said): ShownKey {
 
 /** What a key that somebody names is counted by, under the same rule. */
 export function namedBy(fields: object, text: string): ShownKey | undefined {
-  const named = new KeyExtractor(ruleOf(fields)).resolveSuppliedKey(text);
+  const named = resolveSuppliedKey(new KeyExtractor(ruleOf(fields)), text);
   return named && shown(named.text, named.key);
 }

@@ -1,0 +1,127 @@
+/** Resolves the keys that code, API calls and operators supply as text. */
+import { type KeyMessage, UNKNOWN_ADDRESS } from "../keys/key.ts";
+import { ClientAddress } from "../request/address.ts";
+import { isAlias } from "../request/caller.ts";
+import type { KeyPart } from "../request/key-parts.ts";
+import {
+  formatKeyPart,
+  looksLikeIpAddress,
+  looksLikeRequestKey,
+  parseKeyValues,
+  unescapeKeyValue,
+} from "../request/key-text.ts";
+import {
+  CUSTOM_PREFIX,
+  formatCustomKey,
+  IP_PREFIX,
+  type KeyExtractor,
+  PREFLIGHT_PREFIXES,
+} from "./request-key.ts";
+
+/** A key as it is counted, and in readable form. */
+export interface ResolvedKey {
+  readonly key: KeyMessage;
+  readonly text: string;
+}
+
+/**
+ * Resolves a key that a caller supplied for counting. Returns `undefined` for an empty string.
+ *
+ * A string in the format of `getKeyText` resolves to that key, even if its values are unescaped. So does a
+ * bare IP address under a rule that counts by IP address. Any other string is a custom key. That includes
+ * `key=bob`, because a user with that name must not spend bob's quota.
+ */
+export function resolveSuppliedKey(extractor: KeyExtractor, text: string): ResolvedKey | undefined {
+  return text === "" ? undefined : (parseKeyText(extractor, text) ?? resolveCustomKey(text));
+}
+
+/**
+ * Resolves a key that an operator entered to look up or change a client. It also accepts keys as they are
+ * displayed, such as `key=bob`. Returns `undefined` if the string looks like a request's key but cannot
+ * occur under this rule, so that no client would ever be counted by it.
+ */
+export function resolveLookupKey(extractor: KeyExtractor, text: string): ResolvedKey | undefined {
+  return resolveWithPreflightPrefix(text, (keyText) => {
+    if (keyText.startsWith(CUSTOM_PREFIX) && keyText !== CUSTOM_PREFIX)
+      return resolveCustomKey(unescapeKeyValue(keyText.slice(CUSTOM_PREFIX.length)));
+    const parsed = parseKeyText(extractor, keyText);
+    if (parsed !== undefined) return parsed;
+    const isInvalid =
+      keyText === "" ||
+      keyText === CUSTOM_PREFIX ||
+      looksLikeRequestKey(keyText) ||
+      (extractor.isPlain && looksLikeIpAddress(keyText));
+    return isInvalid ? undefined : resolveCustomKey(keyText);
+  });
+}
+
+/** Describes the formats that `resolveLookupKey` accepts, for error messages. */
+export function describeKeyFormat(extractor: KeyExtractor): string {
+  const customForm = "key=… for a key that your code passes";
+  const address = "an IP address, an IPv6 network of size /";
+  if (extractor.isPlain) return `${address}${extractor.rule.ipv6Prefix}, or ${customForm}`;
+  const parts = extractor.parts.map((part) => `${part.text}=…`).join("&");
+  return `${parts}, ip=… for a client that is counted by IP address, or ${customForm}`;
+}
+
+function parseKeyText(extractor: KeyExtractor, text: string): ResolvedKey | undefined {
+  // A client that lacks a key part is counted by IP address, so `ip=…` is valid under every rule.
+  const isBare =
+    extractor.isPlain && !text.startsWith(IP_PREFIX) && text !== UNKNOWN_ADDRESS && !isAlias(text);
+  const client = parseIpKey(extractor, isBare ? IP_PREFIX + text : text);
+  if (client !== undefined)
+    return {
+      key: client.toKey(extractor.rule.ipv6Prefix),
+      text: IP_PREFIX + extractor.formatAddress(client),
+    };
+  const canonical = canonicalizeParts(extractor, text);
+  return canonical === undefined ? undefined : { key: canonical, text: canonical };
+}
+
+/**
+ * Parses `ip=203.0.113.9`, `ip=2001:db8::1`, `ip=2001:db8::/64` or `ip=unknown`. Returns `undefined` for
+ * other strings.
+ */
+function parseIpKey(extractor: KeyExtractor, text: string): ClientAddress | undefined {
+  if (!text.startsWith(IP_PREFIX)) return undefined;
+  const value = text.slice(IP_PREFIX.length);
+  const suffix = `/${extractor.rule.ipv6Prefix}`;
+  const isRange = value.endsWith(suffix);
+  const client = new ClientAddress().read(isRange ? value.slice(0, -suffix.length) : value);
+  if (value === UNKNOWN_ADDRESS) return client;
+  if (isAlias(value)) {
+    client.alias = value;
+    return client;
+  }
+  return client.bytes === 0 || (isRange && client.bytes === 4) ? undefined : client;
+}
+
+/**
+ * Returns the canonical form of a string that lists all parts of the key, or `undefined` for other strings.
+ */
+function canonicalizeParts(extractor: KeyExtractor, text: string): string | undefined {
+  const values = extractor.isPlain ? undefined : parseKeyValues(text, extractor.parts);
+  const partTexts = values?.map((value, index) => {
+    const part = extractor.parts[index] as KeyPart;
+    if (part.kind !== "ip") return formatKeyPart(part, value);
+    const client = parseIpKey(extractor, IP_PREFIX + value);
+    return client && IP_PREFIX + extractor.formatAddress(client);
+  });
+  return partTexts?.includes(undefined) ? undefined : partTexts?.join("&");
+}
+
+function resolveCustomKey(key: string): ResolvedKey {
+  const text = formatCustomKey(key);
+  return { key: text, text };
+}
+
+/** Resolves a key that may have a preflight prefix, and keeps that prefix. */
+function resolveWithPreflightPrefix(
+  text: string,
+  resolve: (keyText: string) => ResolvedKey | undefined,
+): ResolvedKey | undefined {
+  const prefix = PREFLIGHT_PREFIXES.find((candidate) => text.startsWith(candidate));
+  if (prefix === undefined) return resolve(text);
+  const resolved = resolve(text.slice(prefix.length));
+  return resolved && { key: prefix + resolved.text, text: prefix + resolved.text };
+}
