@@ -33,8 +33,8 @@ const formatViolation = (found: Found, more: string): string =>
   `  seed ${found.seed}, ${(found.atMs / 1000).toFixed(3)} s: ${found.checker}: ${found.text}\n    ${replayOf(found, more)}`;
 
 /** @param more options besides the seed, as the trials had them */
-const replayOf = ({ seed, isLimitWorld }: Found, more: string): string =>
-  `npm run simulate -- --seed ${seed} --transcript${more}${isLimitWorld && !more.includes("--limits") ? " --limits only" : ""}`;
+const replayOf = ({ seed, limits }: Found, more: string): string =>
+  `npm run simulate -- --seed ${seed} --transcript${more}${limits && !more.includes("--limits") ? ` --limits ${limits}` : ""}`;
 
 /** What a program gets. */
 export function trialsJson({ tally, violations, ...report }: TrialsReport, more: string): object {

@@ -148,7 +148,7 @@ export class Owner {
     this.#serveAt(incarnation);
   }
 
-  /** Takes a command as `KeyOwner` does: a refund may have to survey the isolates first, and a call for a slot waits for it. */
+  /** Takes a command as `KeyOwner` does: a refund or another adjustment may have to survey the isolates first, and a call for a slot waits for it. */
   receive(command: Command, reply: (result: CommandReply | "failed") => void): void {
     const { action } = command;
     const { agenda } = this.world;
@@ -156,7 +156,8 @@ export class Owner {
     const resume = (next: Command): void =>
       incarnation.alive ? this.command(next, reply, incarnation) : reply("failed");
     for (const missing of incarnation.accounts.findUnloaded([command])) this.#load(incarnation, missing);
-    if (action.kind === "refund" && incarnation.accounts.needsSurvey(command, this.clock.now())) {
+    const maySurvey = action.kind === "refund" || action.kind === "adjust";
+    if (maySurvey && incarnation.accounts.needsSurvey(command, this.clock.now())) {
       this.#announce([incarnation.accounts.buildSurvey(command, this.clock.now())]);
       incarnation.openCalls += 1;
       agenda.after(SURVEY_MS, () => {

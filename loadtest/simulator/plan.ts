@@ -53,8 +53,11 @@ export interface PlanOptions {
   readonly calendar?: "drawn";
   /** Whether somebody changes rules for everybody: in every fourth trial, or in all. Nobody does unless given. */
   readonly changes?: "drawn" | "all" | "none";
-  /** Whether a seed plays its limit world (`limits/trial.ts`) after its main world, or instead of it. The default is `none`. */
-  readonly limits?: "drawn" | "only" | "none";
+  /**
+   * Whether a seed plays its limit world (`limits/trial.ts`) after its main world, or instead of it. With `billing`, it plays
+   * only its billing world, which is a limit world with top-ups. The default is `none`.
+   */
+  readonly limits?: "drawn" | "only" | "billing" | "none";
 }
 
 type MaybeDrawn = { readonly [K in "ahead" | "strict" | "auto"]: Random | undefined };

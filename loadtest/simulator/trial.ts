@@ -36,6 +36,10 @@ const HEARTBEAT_MS = 5_000;
 /** One of so many trials also plays what `settling.ts` does, which takes as long as the rest of it. */
 const SETTLING_EVERY = 5;
 
+/** One of so many trials also plays its billing world. */
+const BILLING_EVERY = 3;
+const LIMIT_WORLDS = ["only", "billing"] as const;
+
 /** The share of trials in which rules are changed. */
 const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
 
@@ -72,12 +76,15 @@ export const planOf = (options: TrialOptions): Plan =>
 
 /** Plays the worlds of one seed, up to the first violation. */
 export function runTrial(options: TrialOptions): TrialResult {
-  if (options.limits === "only") return runLimitTrial(options);
+  if (options.limits === "only" || options.limits === "billing") return runLimitTrial(options);
   const main = runMainTrial(options);
   if (options.limits !== "drawn" || main.violation !== undefined) return main;
-  const second = runLimitTrial(options);
-  second.tally.add(main.tally);
-  return { ...second, plan: second.violation === undefined ? main.plan : second.plan };
+  for (const limits of options.seed % BILLING_EVERY === 0 ? LIMIT_WORLDS : LIMIT_WORLDS.slice(0, 1)) {
+    const other = runLimitTrial({ ...options, limits });
+    main.tally.add(other.tally);
+    if (other.violation !== undefined) return { ...other, tally: main.tally };
+  }
+  return main;
 }
 
 function runMainTrial(options: TrialOptions): TrialResult {

@@ -9,7 +9,7 @@ import { ALGORITHMS } from "../algorithms/table.ts";
 import type { Adjustment, CommandRefusal } from "../protocol/commands.ts";
 import { getCapacity } from "../rules/capacity.ts";
 import { LIMIT_MAX } from "../rules/rule-schema.ts";
-import { type EpochMs, epochMs, NEVER } from "../time.ts";
+import { type EpochMs, epochMs, later, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm, refundUsage } from "./algorithms.ts";
 import { clearAutoBan } from "./auto-ban.ts";
@@ -48,7 +48,7 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
 
 function applyTopUp(account: Account, amount: number, now: EpochMs): void {
   const { slots, policy, topUp } = account;
-  account.topUp = { amount: (topUp?.amount ?? 0) + amount, at: now };
+  account.topUp = { amount: (topUp?.amount ?? 0) + amount, at: later(now, topUp?.at ?? now) };
   // Debt counts in this period and again in the period that it is dated to. The top-up pays it now, so it is charged anew.
   const end = getPeriodEnd(policy, now);
   const debt = slots.reduce((sum, { at, cost }) => (at < end ? sum : sum + cost), 0);

@@ -8,8 +8,8 @@ export interface Violation {
   readonly text: string;
   /** Virtual time since the start, ms. */
   readonly atMs: number;
-  /** Set if the violation is in the seed's limit world. */
-  readonly isLimitWorld?: true;
+  /** Set if the violation is in the seed's limit world or its billing world: the value of `--limits` that plays it. */
+  readonly limits?: "only" | "billing";
 }
 
 export type Report = (checker: string, text: string) => void;

@@ -181,6 +181,9 @@ const keptOf = (account: Account, now: EpochMs): object => {
   return {
     ...{ key, policy, label, claimedBy, epoch, override, former, slots: [...slots] },
     change: account.change,
+    topUp: account.topUp,
+    setCount: account.setCount,
+    idempotency: account.idempotency,
     barredUntil: still(account.bannedUntil),
     penalty: account.autoBan,
     warnedUntil: account.warnedUntil,

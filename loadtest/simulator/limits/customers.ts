@@ -43,7 +43,7 @@ export class Customers {
     this.#failureRate = plan.hasNumbers ? pick(random, [0, 0.05, 0.3]) : 0;
     const hasPlans = plan.versions.some(({ rules }) => rules.length > 1);
     const drawEntitlement = (): Entitlement => {
-      if (plan.hasNumbers && random() < 0.7) return random() < 0.1 ? 0 : drawLimit(random);
+      if (plan.hasNumbers && random() < 0.7) return random() < 0.1 ? 0 : plan.unit * drawLimit(random);
       return hasPlans && random() < 0.8 ? pick(random, PLAN_NAMES) : null;
     };
     const drawPeriods = (): Period[] => {

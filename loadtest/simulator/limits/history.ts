@@ -2,6 +2,7 @@
 import type { Decision } from "../../../shared/isolate/decision.ts";
 import type { KeyHasher } from "../../../shared/keys/key.ts";
 import type { RuleChange } from "../../../shared/protocol/change.ts";
+import type { Adjustment } from "../../../shared/protocol/commands.ts";
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
 import type { LeaseReply, LeaseRequest } from "../../../shared/protocol/messages.ts";
 import { getOwnerName } from "../../../shared/rules/owner-name.ts";
@@ -115,19 +116,27 @@ export class History extends Witness {
     return { from, until: this.now, errorMs };
   }
 
+  /** The time from `from` until now, with the error that the owner's clock may have. */
+  getOwnerSpan(ledger: Ledger, from: number): Span {
+    return { from, until: this.now, errorMs: 2 * (this.getOwner(ledger)?.clock.wrongMs ?? 0) + TICKS_MS };
+  }
+
+  /** The client's fixed window that contains a time. */
+  getPeriod({ tag }: Ledger, time: number): { start: number; end: number } {
+    const grid = getWindowAlignment(this.shape, tag.lo, epochMs(time));
+    const start = windowStart(grid, windowAt(grid, epochMs(time)));
+    return { start, end: start + grid.lengthMs };
+  }
+
   /** Everything that was allowed after this time counts now, whatever the clocks say. Not for token buckets. */
   getWindowStart(ledger: Ledger): number {
     const { shape, now } = this;
     const drift = this.getDrift(ledger, now - 2 * shape.window);
     if (shape.algorithm !== "fixed-window") return now - shape.window + drift;
-    const grid = getWindowAlignment(shape, ledger.tag.lo, epochMs(now));
     const { aheadMs = 0, steps = [] } = this.getOwner(ledger)?.clock ?? {};
-    const getIndex = (at: number, ahead: number): number => windowAt(grid, epochMs(at + ahead));
-    const jumps = steps.filter(({ at, before, since }) => getIndex(at, before) !== getIndex(at, since));
-    return Math.max(
-      windowStart(grid, getIndex(now, aheadMs)) - aheadMs + drift,
-      ...jumps.map(({ at }) => at),
-    );
+    const getStart = (time: number): number => this.getPeriod(ledger, time).start;
+    const jumps = steps.filter(({ at, before, since }) => getStart(at + before) !== getStart(at + since));
+    return Math.max(getStart(now + aheadMs) - aheadMs + drift, ...jumps.map(({ at }) => at));
   }
 
   isEvictedBefore(isolate: Isolate, time: number): boolean {
@@ -292,12 +301,17 @@ export class History extends Witness {
       ledger.numberStoredAt = Math.min(ledger.numberStoredAt, this.now);
   }
 
-  override holds({ clock }: Owner, { command, reply, at }: CarriedOut): void {
+  override holds({ clock }: Owner, done: CarriedOut): void {
+    const { command, reply, at } = done;
     const { action, key } = command;
     const ledger = this.findLedger(key);
     if (ledger === undefined || "error" in reply) return;
     if (action.kind === "refund") ledger.refunds.push({ at, cost: action.cost });
     if (action.kind === "unblock") ledger.resets.push(at);
+    if (action.kind === "adjust" && !ledger.adjustments.has(action.id)) {
+      ledger.adjustments.set(action.id, done);
+      this.#addAdjustment(ledger, action, at, clock.aheadMs);
+    }
     if (action.kind !== "override") return;
     const last = ledger.overrides.at(-1);
     if (last !== undefined) last.replacedAt = this.now;
@@ -308,5 +322,17 @@ export class History extends Witness {
       until,
       replacedAt: Number.POSITIVE_INFINITY,
     });
+  }
+
+  /** @param aheadMs how far the owner's clock is ahead */
+  #addAdjustment(ledger: Ledger, { type, amount }: Adjustment, at: number, aheadMs: number): void {
+    if (type === "refund") ledger.refunds.push({ at, cost: amount });
+    else if (type === "set-count") {
+      ledger.resets.push(at);
+      ledger.setCounts.push({ at, storedAt: this.now, cost: amount });
+    } else {
+      const until = this.getPeriod(ledger, at + aheadMs).end - aheadMs;
+      ledger.topUps.push({ amount, from: at, storedAt: this.now, until });
+    }
   }
 }

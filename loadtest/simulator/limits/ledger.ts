@@ -2,6 +2,7 @@
 import type { RequestLimit } from "../../../shared/protocol/limit.ts";
 import type { Rule } from "../../../shared/rules/rule.ts";
 import type { Isolate } from "../isolate.ts";
+import type { CarriedOut } from "../owner.ts";
 
 /** A request or a call of the API, with what it says about its limit. All times are virtual. */
 export interface Statement {
@@ -38,6 +39,22 @@ export interface Refund {
   readonly cost: number;
 }
 
+export interface TopUp {
+  readonly amount: number;
+  readonly from: number;
+  /** When it became durable. */
+  readonly storedAt: number;
+  /** When its period ends. */
+  readonly until: number;
+}
+
+export interface SetCount {
+  readonly at: number;
+  /** When it became durable. */
+  readonly storedAt: number;
+  readonly cost: number;
+}
+
 export interface ManualOverride {
   /** `undefined` for the rule's limit. */
   readonly limit: number | undefined;
@@ -71,8 +88,12 @@ export class Ledger {
   readonly refunds: Refund[] = [];
   readonly overrides: ManualOverride[] = [];
   readonly holdings: Holding[] = [];
-  /** When the counter was reset. */
+  /** When the counter was reset or set. */
   readonly resets: number[] = [];
+  readonly topUps: TopUp[] = [];
+  readonly setCounts: SetCount[] = [];
+  /** By idempotency key: the first adjustment that became durable. The later ones must have no effect. */
+  readonly adjustments = new Map<string | undefined, CarriedOut>();
   /** When an isolate first got a reply to a lease request with a number. The owner has stored a number since. */
   numberStoredAt: number = Number.POSITIVE_INFINITY;
 
@@ -92,10 +113,16 @@ export class Ledger {
     }
   }
 
+  /** Returns the set count from which the counter last started, unless it started from a reset. */
+  getSetCount(before: number): SetCount | undefined {
+    const resetAt = this.getLastReset(before);
+    return this.setCounts.findLast(({ at }) => at === resetAt);
+  }
+
   getLastReset(before: number): number {
     return this.resets.findLast((at) => at <= before) ?? 0;
   }
 }
 
-export const sumCharged = (entries: readonly Entry[]): number =>
+export const sumCharged = (entries: readonly Pick<Entry, "charged">[]): number =>
   entries.reduce((sum, { charged }) => sum + charged, 0);

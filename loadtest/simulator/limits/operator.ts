@@ -44,30 +44,31 @@ export class Operator {
           if (!isolate.unlimited) call(isolate, pick(random, plan.clients));
         });
     };
-    if (plan.hasRefunds) repeat(REFUNDS, (isolate, client) => this.#refund(isolate, client));
-    if (plan.faults.has("command")) repeat(COMMANDS, (isolate, client) => this.#command(isolate, client));
-    if (plan.hasChanges) repeat(CHANGES, (isolate) => this.#change(isolate));
+    if (plan.hasRefunds) repeat(REFUNDS, (isolate, client) => this.#refund(isolate, client, plan.unit));
+    if (plan.faults.has("command"))
+      repeat(COMMANDS, (isolate, client) => this.#command(isolate, client, plan.unit));
+    if (plan.hasChanges) repeat(CHANGES, (isolate) => this.#change(isolate, plan.unit));
   }
 
   /** Refunds as `worker/calls/operations.ts` does: in the isolate if no owner knows of the cost, and otherwise at the owner. */
-  #refund(isolate: Isolate, client: string): void {
-    const cost = 1 + drawBelow(this.#random, 5);
+  #refund(isolate: Isolate, client: string, unit: number): void {
+    const cost = unit * (1 + drawBelow(this.#random, 5));
     const { index } = this.#customers.choose(isolate, client);
     const ledger = this.#history.getLedger(client);
     const { hi, lo } = ledger.tag;
     this.#world.tally.features.refund += 1;
     if (isolate.clients.refund(index, hi, lo, cost, isolate.now()) === undefined)
-      this.#send(isolate, client, index, { kind: "refund", cost });
+      this.send(isolate, client, index, { kind: "refund", cost });
     else {
       this.#world.witness.note(() => `${isolate.name} refunds ${cost} to ${client}`);
       ledger.refundLocally(isolate, cost);
     }
   }
 
-  #command(isolate: Isolate, client: string): void {
+  #command(isolate: Isolate, client: string, unit: number): void {
     const random = this.#random;
     const until = epochMs(Math.ceil(this.#world.agenda.now + random() * LASTS_MS));
-    const override = { kind: "override", limit: drawLimit(random), until } as const;
+    const override = { kind: "override", limit: unit * drawLimit(random), until } as const;
     const action = pick<CommandAction>(random, [
       ...[override, override, override],
       { kind: "override", limit: null },
@@ -76,11 +77,17 @@ export class Operator {
       { kind: "unblock" },
     ]);
     this.#world.tally.faults.command += 1;
-    this.#send(isolate, client, 0, action);
+    this.send(isolate, client, 0, action);
   }
 
   /** A caller can name a plan, but not a number. */
-  #send(isolate: Isolate, client: string, index: number, action: CommandAction): void {
+  send(
+    isolate: Isolate,
+    client: string,
+    index: number,
+    action: CommandAction,
+    end: Parameters<World["send"]>[3] = () => {},
+  ): void {
     const { rule, latestChange } = isolate.clients.localLimits[index] ?? {};
     if (rule === undefined) throw new RangeError(`there is no rule ${index}`);
     const { key, tag } = this.#history.getLedger(client);
@@ -91,10 +98,10 @@ export class Operator {
         `${isolate.name} sends ${JSON.stringify(action)} for ${client}, plan ${rule.plan?.name ?? "none"}`,
     );
     this.#history.noteCall(isolate, client, rule, limit);
-    this.#world.send(isolate, rule, { ...stated, change: latestChange, key, action }, () => {});
+    this.#world.send(isolate, rule, { ...stated, change: latestChange, key, action }, end);
   }
 
-  #change(isolate: Isolate): void {
+  #change(isolate: Isolate, unit: number): void {
     const [world, random] = [this.#world, this.#random];
     const rule = pick<Rule>(random, isolate.clients.rules);
     const kind = pick(random, ["limit", "limit", "limit", "limit", "zero", "shadow", "off", "end"] as const);
@@ -104,7 +111,7 @@ export class Operator {
     const change: RuleChange = {
       ...stampNextChange(known, lastsMs, epochMs(Math.floor(world.agenda.now)), random()),
       ruleVersion,
-      ...(kind === "limit" && { limit: drawLimit(random) }),
+      ...(kind === "limit" && { limit: unit * drawLimit(random) }),
       ...(kind === "zero" && { limit: 0 }),
       ...((kind === "shadow" || kind === "off") && { mode: kind }),
     };

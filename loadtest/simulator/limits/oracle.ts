@@ -84,13 +84,14 @@ export class LimitOracle {
     );
   }
 
-  /** All limits that may be in force for a request at some time of the span. */
+  /** All limits that may be in force for a request at some time of the span, with the least and the most top-ups. */
   getLimits(ledger: Ledger, statement: Statement, span: Span): readonly LimitValue[] {
     const last = ledger.overrides.findLast(({ from }) => from < span.from);
     const isOverridden =
       last?.limit !== undefined && last.until - span.errorMs > span.until && last.replacedAt > span.until;
     const overrides = this.getOverrides(ledger, span);
-    return isOverridden ? overrides : [...overrides, ...this.getOwnLimits(ledger, statement, span)];
+    const limits = isOverridden ? overrides : [...overrides, ...this.getOwnLimits(ledger, statement, span)];
+    return addTopUps(limits, getTopUpRange(ledger, span));
   }
 
   /**
@@ -105,6 +106,24 @@ export class LimitOracle {
     return Math.max(0, ...times.filter((time) => time - errorMs <= now));
   }
 }
+
+/** Returns the top-ups that apply throughout the span, and those that may apply at some time of it. */
+export function getTopUpRange({ topUps }: Ledger, span: Span): readonly [min: number, max: number] {
+  let [min, max] = [0, 0];
+  for (const { amount, storedAt, until } of topUps) {
+    if (storedAt < span.from && until - span.errorMs > span.until) min += amount;
+    if (until + span.errorMs >= span.from) max += amount;
+  }
+  return [min, max];
+}
+
+/** Combines each limit with each total of top-ups. A limit of 0 stays 0. */
+export const addTopUps = (limits: readonly LimitValue[], totals: readonly number[]): readonly LimitValue[] =>
+  [...new Set(totals)].flatMap((total) =>
+    limits.map((one) =>
+      one.capacity === 0 ? one : { limit: one.limit + total, capacity: one.capacity + total },
+    ),
+  );
 
 const getBurstRatio = ({ algorithm, limit, burst }: Rule): number =>
   algorithm === "token-bucket" && limit > 0 ? burst / limit : 1;

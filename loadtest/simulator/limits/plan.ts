@@ -10,6 +10,8 @@ import { CITY_PLACES, type Plan, type PlanOptions, pick, popsAt } from "../plan.
 export const PLAN_NAMES = ["free", "pro", "team"] as const;
 
 const FAILURE_MODES = ["local", "local", "open", "closed"];
+/** An odd number, so that any rounding shows. The highest limit that edits can reach is then just below 10¹³. */
+const LARGE_UNIT = 23_000_000_001;
 const DEPLOYS_MAX = 3;
 const LENGTH_MS_MAX = 16_000;
 /** Any two of these differ by more than a message takes, so that the steps of a ban can be told apart. */
@@ -31,6 +33,8 @@ interface Draft {
   readonly block_for: readonly string[] | undefined;
   readonly over: "deny" | "wait";
   readonly limits: Readonly<Record<string, number>>;
+  /** The factor of `limit` and `limits`. */
+  readonly unit: number;
 }
 
 /** One version of the Worker. */
@@ -48,6 +52,8 @@ export interface LimitPlan extends Plan {
   readonly hasNumbers: boolean;
   readonly hasRefunds: boolean;
   readonly hasChanges: boolean;
+  /** Every limit, cost and amount is a multiple of this. */
+  readonly unit: number;
 }
 
 export function drawLimitPlan(random: Random, options: PlanOptions): LimitPlan {
@@ -56,6 +62,7 @@ export function drawLimitPlan(random: Random, options: PlanOptions): LimitPlan {
   const allowed = random() < 0.5 ? options.faults.filter((one) => HARMLESS.includes(one)) : options.faults;
   const faults = new Set<Fault>(allowed.filter(() => random() < 0.4));
   let draft = drawDraft(random);
+  if (options.limits === "billing") draft = { ...draft, ...drawBillingFields(draft, random) };
   const versions: [Version, ...Version[]] = [{ rules: parseDraft(draft), edits: [] }];
   for (let left = drawBelow(random, DEPLOYS_MAX + 1); left > 0; left -= 1) {
     const before = draft;
@@ -75,6 +82,7 @@ export function drawLimitPlan(random: Random, options: PlanOptions): LimitPlan {
     lengthMs: Math.min(LENGTH_MS_MAX, rules[0].window * (2 + 4 * random())),
     faults,
     sets: faults.has("evict") ? 1 : 16,
+    unit: draft.unit,
     hasNumbers: random() < 0.6,
     hasRefunds: random() < 0.3,
     hasChanges: random() < { none: 0, drawn: 1 / 4, all: 1 }[changes],
@@ -112,7 +120,14 @@ function drawDraft(random: Random): Draft {
     block_for: over === "deny" && random() < 0.5 ? pick(random, BAN_LENGTHS) : undefined,
     over,
     ...plans,
+    unit: 1,
   };
+}
+
+/** Most billing worlds have fixed windows, because only those take top-ups. */
+function drawBillingFields(draft: Draft, random: Random): Partial<Draft> {
+  const algorithm = random() < 0.6 ? "fixed-window" : draft.algorithm;
+  return { algorithm, unit: algorithm !== "token-bucket" && random() < 0.3 ? LARGE_UNIT : 1 };
 }
 
 const EDITED_FIELDS = [
@@ -144,19 +159,22 @@ const EDITS: readonly ((draft: Draft, random: Random) => Partial<Draft>)[] = [
 ];
 
 /** Parses a draft as a newly deployed Worker with `RULE_IDS = {}` does. */
-function parseDraft({ burstRatio, threshold, lease, over, limits, ...draft }: Draft): Version["rules"] {
-  const { algorithm, limit, mode } = draft;
+function parseDraft({ burstRatio, threshold, lease, over, limits, unit, ...draft }: Draft): Version["rules"] {
+  const { algorithm, mode } = draft;
+  const limit = draft.limit * unit;
+  const plans = Object.entries(limits).map(([name, planLimit]) => [name, planLimit * unit]);
   const isBucket = algorithm === "token-bucket";
   // A queue needs an enforced rule, and sets its own threshold and lease.
   const isQueued = over === "wait" && mode === "enforce";
   const written = {
     name: "api",
     ...draft,
+    limit,
     ...(isBucket && { burst: Math.round(limit * burstRatio) }),
     ...(isQueued
       ? { over, wait_max: "3s" }
       : { threshold: Math.min(threshold, limit), ...(!isBucket && { lease }) }),
-    ...(Object.keys(limits).length > 0 && { limits: { by: "code", ...limits } }),
+    ...(plans.length > 0 && { limits: { by: "code", ...Object.fromEntries(plans) } }),
   };
   const parsed = parseRules(JSON.stringify([written]), undefined, new RuleIds());
   if (!parsed.ok) throw new Error(parsed.problems.map(formatProblem).join("; "));

@@ -5,10 +5,12 @@
  *    deploys.ts     deploys these versions, at once or gradually, and rolls some back
  *    customers.ts   the plans and numbers that the Worker's code returns
  *    operator.ts    refunds, manual commands and temporary changes
+ *    billing.ts     top-ups, set counts and refunds with idempotency keys, only in a billing world
  *    history.ts     the exact record, in which `oracle.ts` looks up the limits that may apply to a request
  *    checks/        the invariants
  *
- * The world has its own random streams, so a seed's main world does not depend on it.
+ * The world has its own random streams, so a seed's main world does not depend on it. A billing world is a limit world with
+ * further features and other streams, so that recorded seeds keep their limit worlds.
  */
 import { getErrorMessage } from "../../../cli/terminal/run.ts";
 import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/random.ts";
@@ -23,6 +25,8 @@ import { Transcript } from "../transcript.ts";
 import type { TrialOptions, TrialResult } from "../trial.ts";
 import type { Witness } from "../witness.ts";
 import { World } from "../world.ts";
+import { Billing } from "./billing.ts";
+import { Adjustments } from "./checks/adjustments.ts";
 import { Announcements } from "./checks/announcements.ts";
 import { Bans } from "./checks/bans.ts";
 import { Escalation } from "./checks/escalation.ts";
@@ -50,10 +54,13 @@ export const LIMIT_CHECKERS = [
   "bans",
   "escalation",
   "announcements",
+  "adjustments",
 ] as const;
 
 export function runLimitTrial({ seed, print, ...options }: TrialOptions): TrialResult {
-  const getStream = (name: string): Random => seededRandom(seedFor(seed, `limits ${name}`));
+  const isBilling = options.limits === "billing";
+  const getStream = (name: string): Random =>
+    seededRandom(seedFor(seed, `${isBilling ? "billing" : "limits"} ${name}`));
   const plan = drawLimitPlan(getStream("plan"), options);
   const world = new World({
     rules: plan.rules,
@@ -64,7 +71,12 @@ export function runLimitTrial({ seed, print, ...options }: TrialOptions): TrialR
   const start = world.agenda.now;
   const violations: Violation[] = [];
   const report: Report = (checker, text) => {
-    violations.push({ checker, text, atMs: world.agenda.now - start, isLimitWorld: true });
+    violations.push({
+      checker,
+      text,
+      atMs: world.agenda.now - start,
+      limits: isBilling ? "billing" : "only",
+    });
   };
   const history = new History(
     world,
@@ -88,7 +100,10 @@ export function runLimitTrial({ seed, print, ...options }: TrialOptions): TrialR
       for (let count = 0; count < plan.isolatesPerPlace; count += 1) mischief.birth(place);
     const customers = new Customers(world, plan, from, getStream("customers"));
     scheduleRequests(world, plan, customers, from, getStream("requests"));
-    new Operator(world, history, customers, getStream("operator")).schedule(plan, from);
+    const operator = new Operator(world, history, customers, getStream("operator"));
+    operator.schedule(plan, from);
+    if (isBilling) new Billing(world, operator, customers, getStream("payments")).schedule(plan, from);
+    if (plan.unit > 1) world.tally.features.large += 1;
     for (let at = from; at < end + DRAIN_MS; at += HEARTBEAT_MS)
       world.agenda.at(at, () => {
         for (const isolate of world.isolates) isolate.listen();
@@ -110,6 +125,7 @@ function createCheckers(history: History, report: Report): readonly Witness[] {
     new Fallback(history, report),
     bans,
     new Announcements(history, report),
+    new Adjustments(history, report),
     new Durable(history.network, report),
     new Progress(history.network, report),
     ...(history.nothingFails ? [new OwnRoom(history, report), new Escalation(history, report, bans)] : []),
@@ -129,7 +145,7 @@ function scheduleRequests(
     const at = from + random() * plan.lengthMs;
     const client = pick(random, plan.clients);
     for (let count = 0; count < burst; count += 1) {
-      const cost = random() < 0.85 ? 1 : 1 + drawBelow(random, 3);
+      const cost = plan.unit * (random() < 0.85 ? 1 : 1 + drawBelow(random, 3));
       const position = random();
       world.agenda.at(at + random() * 30, () => {
         const isolate = world.isolates[Math.floor(position * world.isolates.length)];

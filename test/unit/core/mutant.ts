@@ -30,8 +30,8 @@ export interface Mutant {
   readonly calendar?: "drawn";
   /** Whether somebody changes rules for everybody; nobody does unless given. */
   readonly changes?: "all" | "drawn";
-  /** Set if the trials play their limit worlds instead of their main worlds. */
-  readonly limits?: "only";
+  /** Set if the trials play their limit worlds or their billing worlds instead of their main worlds. */
+  readonly limits?: "only" | "billing";
 }
 
 /** In the core. */

@@ -11,6 +11,7 @@ import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { isFull } from "../../length.ts";
 import type { Mutant } from "./mutant.ts";
 import { MERGING_CONTROL, MUTANTS } from "./mutants.ts";
+import { BILLING_MUTANTS } from "./mutants-billing.ts";
 import { CHANGE_MUTANTS } from "./mutants-change.ts";
 import { ISOLATE_MUTANTS } from "./mutants-isolate.ts";
 import { LIMIT_MUTANTS } from "./mutants-limit.ts";
@@ -31,6 +32,7 @@ const ALL = [
   ...SETTLE_MUTANTS,
   ...CHANGE_MUTANTS,
   ...LIMIT_MUTANTS,
+  ...BILLING_MUTANTS,
 ];
 
 const found = new Set<string>();

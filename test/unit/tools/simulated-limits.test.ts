@@ -6,7 +6,7 @@ import { runTrial } from "../../../loadtest/simulator/trial.ts";
 
 const DRAWN = { faults: FAULT_NAMES, strict: "drawn", calendar: "drawn", changes: "drawn" } as const;
 
-function transcribe(seed: number, limits: "drawn" | "only" | "none"): readonly string[] {
+function transcribe(seed: number, limits: "drawn" | "only" | "billing" | "none"): readonly string[] {
   const lines: string[] = [];
   runTrial({ seed, ...DRAWN, limits, print: (line) => lines.push(line) });
   return lines;
@@ -15,19 +15,23 @@ function transcribe(seed: number, limits: "drawn" | "only" | "none"): readonly s
 it("draws every feature within a few seeds, without a violation", () => {
   const total = new Tally();
   for (let seed = 1; seed <= 40; seed += 1) {
-    const { tally, violation } = runTrial({ seed, ...DRAWN, limits: "only" });
-    expect(violation, `seed ${seed}`).toBeUndefined();
-    total.add(tally);
+    for (const limits of seed <= 15 ? (["only", "billing"] as const) : (["only"] as const)) {
+      const { tally, violation } = runTrial({ seed, ...DRAWN, limits });
+      expect(violation, `seed ${seed}, ${limits}`).toBeUndefined();
+      total.add(tally);
+    }
   }
   expect(Object.entries(total.features).filter(([, count]) => count === 0)).toEqual([]);
 }, 60_000);
 
-it("plays a seed's two worlds independently, so that each can be replayed alone", () => {
-  expect(transcribe(3, "drawn")).toEqual([...transcribe(3, "none"), ...transcribe(3, "only")]);
+it("plays a seed's worlds independently, so that each can be replayed alone", () => {
+  expect(transcribe(3, "drawn")).toEqual(
+    (["none", "only", "billing"] as const).flatMap((limits) => transcribe(3, limits)),
+  );
 });
 
 it("prints the command that replays a violation in a limit world", () => {
-  const found = { seed: 9, checker: "bans", text: "lifted", atMs: 0, isLimitWorld: true } as const;
+  const found = { seed: 9, checker: "bans", text: "lifted", atMs: 0, limits: "only" } as const;
   const report = { runs: 1, from: 9, faults: [], pops: undefined, threads: 1, seconds: 0 };
   expect(formatTrials({ ...report, tally: new Tally(), violations: [found] }, " --pops 2")).toContain(
     "npm run simulate -- --seed 9 --transcript --pops 2 --limits only\n",

@@ -1,6 +1,6 @@
 /**
  * A ban lasts until the time that the owner named, across deploys and rollbacks. A penalty ends early only for a higher limit, for an
- * enforced rule if it was earned in shadow mode, or by a manual command. A manual ban ends early only by another manual command.
+ * enforced rule if it was earned in shadow mode, or by a manual command, a top-up or a set count. A manual ban ends early only by another manual command.
  */
 import { ACTIVE_TIMEOUT } from "../../../../shared/isolate/timeouts.ts";
 import type { Accounts } from "../../../../shared/owner/accounts.ts";
@@ -70,12 +70,14 @@ export class Bans extends LimitChecker {
     }
   }
 
-  override commanded(_owner: Owner, { command: { key, action, change } }: CarriedOut): void {
+  override commanded(_owner: Owner, { command: { key, action, change }, reply }: CarriedOut): void {
     const { history } = this;
     const ledger = history.findLedger(key);
     if (ledger === undefined) return;
     const isManual = action.kind === "block" || action.kind === "unblock";
-    if (isManual || action.kind === "override")
+    const isAdjusted =
+      action.kind === "adjust" && action.type !== "refund" && "result" in reply && !reply.result.duplicate;
+    if (isManual || isAdjusted || action.kind === "override")
       getList(this.#events, ledger).push({
         at: history.now,
         mayLift: ({ penalty }) => isManual || penalty !== undefined,

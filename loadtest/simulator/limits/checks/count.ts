@@ -2,8 +2,6 @@
 import { COMMAND_TIMEOUT } from "../../../../shared/protocol/commands.ts";
 import type { LimitValue } from "../../../../shared/protocol/limit.ts";
 import { ONCE_GRANT_TTL, REVOKE_TIMEOUT } from "../../../../shared/protocol/messages.ts";
-import { getWindowAlignment } from "../../../../shared/rules/window-alignment.ts";
-import { epochMs, windowAt, windowStart } from "../../../../shared/time.ts";
 import type { Isolate } from "../../isolate.ts";
 import { SURVEY_MS } from "../../owner.ts";
 import type { WorldPlace } from "../../world.ts";
@@ -32,8 +30,11 @@ export function wasFull(
   since: number,
   except?: Entry,
 ): boolean {
-  // The count grows only when a request arrives, or when an owner grants a lease.
-  const moments = [...ledger.entries, ...ledger.holdings].map(({ from }) => from).filter((at) => at > since);
+  // The count grows only when a request arrives, when an owner grants a lease, or when it is set.
+  const moments = [
+    ...[...ledger.entries, ...ledger.holdings].map(({ from }) => from),
+    ...ledger.setCounts.map(({ at }) => at),
+  ].filter((at) => at > since);
   return [history.now, since, ...moments].some((then) => {
     const spends = listSpends(history, ledger, then, except);
     return limits.some((limit) => countSpends(history, ledger, spends, limit, then) + cost > limit.capacity);
@@ -56,7 +57,8 @@ function listSpends(
     .filter(({ until }) => until > resetAt && until <= then)
     .map(({ until, charged }) => ({ at: until, cost: charged }));
   subtractRefunds(history, ledger, allowed, then);
-  const spends: Spend[] = allowed;
+  const set = ledger.getSetCount(then);
+  const spends: Spend[] = set === undefined ? allowed : [...allowed, set];
   for (const entry of ledger.entries) {
     if (entry === except || entry.from > then) continue;
     const { isolate, until, charged, cost, queue } = entry;
@@ -125,10 +127,9 @@ function answersSurvey(history: History, ledger: Ledger, isolate: Isolate, surve
   return wayMs + busyMs + SURVEY_SLACK_MS < SURVEY_MS && !isUnreachable(history, isolate, surveyedAt);
 }
 
-function getWindowStart({ shape }: History, { tag }: Ledger, then: number): number {
-  if (shape.algorithm !== "fixed-window") return then - shape.window;
-  const grid = getWindowAlignment(shape, tag.lo, epochMs(then));
-  return windowStart(grid, windowAt(grid, epochMs(then)));
+function getWindowStart(history: History, ledger: Ledger, then: number): number {
+  const { algorithm, window } = history.shape;
+  return algorithm === "fixed-window" ? history.getPeriod(ledger, then).start : then - window;
 }
 
 /** Counts by the algorithm's definition. The owner takes a request for as much younger as its report was under way. */

@@ -2,7 +2,7 @@
 import type { Decision } from "../../../../shared/isolate/decision.ts";
 import type { Request } from "../../request.ts";
 import { sumCharged } from "../ledger.ts";
-import { getMaxCapacity, getMinCapacity } from "../oracle.ts";
+import { addTopUps, getMaxCapacity, getMinCapacity, getTopUpRange } from "../oracle.ts";
 import { describeEntry, LimitChecker } from "./checker.ts";
 
 export class Fallback extends LimitChecker {
@@ -16,12 +16,14 @@ export class Fallback extends LimitChecker {
     if (how !== "degraded" || (entry.rule.onFailure !== "local" && !isRefused)) return;
     const { oracle, now, shape } = history;
     const span = history.getSpan(ledger, entry.isolate, entry.from);
-    const limits = [
+    const baseLimits = [
       ...oracle.getOwnLimits(ledger, entry, span),
       ...(entry.limit === "unknown" ? oracle.getRuleLimits(entry, span) : []),
       // The isolate may have missed the command that removed an override, and learns late when one expires.
       ...oracle.getOverrides(ledger, { ...span, from: 0 }),
     ];
+    // The isolate may also have missed a top-up.
+    const limits = addTopUps(baseLimits, [0, getTopUpRange(ledger, span)[1]]);
     if (entry.paidBy === "fallback") {
       // A request that waited may have been counted before an eviction.
       const counted = history

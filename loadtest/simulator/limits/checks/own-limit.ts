@@ -33,8 +33,8 @@ export class OwnLimit extends LimitChecker {
     return isInformed ? announcedAt : Math.min(from, grantedAt);
   }
 
-  /** The requests that the owner had to count together with this one, since a time. */
-  #getCounted(ledger: Ledger, entry: Entry, since: number): readonly Entry[] {
+  /** The requests and the set count that the owner had to count together with this one, since a time. */
+  #getCounted(ledger: Ledger, entry: Entry, since: number): readonly Pick<Entry, "until" | "charged">[] {
     const { history } = this;
     const resetAt = ledger.getLastReset(history.now);
     // A request that arrived before a reset may have been granted before it.
@@ -44,7 +44,7 @@ export class OwnLimit extends LimitChecker {
       other.paidBy !== "slot" &&
       other.isolate === entry.isolate &&
       other.life === entry.life;
-    return ledger.allowed.filter(
+    const allowed = ledger.allowed.filter(
       (other) =>
         other.paidBy !== "fallback" &&
         other.until > since &&
@@ -53,6 +53,14 @@ export class OwnLimit extends LimitChecker {
           other === entry ||
           (isSameCredit(other) && other.knownAt <= history.now)),
     );
+    const set = ledger.getSetCount(history.now);
+    if (set === undefined || set.at <= since || !allowed.includes(entry)) return allowed;
+    // A lease from before a set count may be spent until its isolate has received the revocation.
+    const isRevoked =
+      entry.paidBy === "owner" && history.hasReceived(entry.isolate, set.storedAt, entry.from);
+    return entry.grantedAt > set.storedAt || isRevoked
+      ? [{ until: set.at, charged: set.cost }, ...allowed]
+      : allowed;
   }
 
   #checkWindow(ledger: Ledger, entry: Entry, limits: readonly LimitValue[]): string | undefined {

@@ -26,9 +26,13 @@ export class OwnRoom extends LimitChecker {
 
   override holds(_owner: Owner, { command: { key, action }, reply, at }: CarriedOut): void {
     const ledger = this.history.findLedger(key);
-    if (ledger === undefined || "error" in reply || (action.kind !== "block" && action.kind !== "unblock"))
-      return;
+    if (ledger === undefined || "error" in reply) return;
     const bans = getList(this.#bans, ledger);
+    // A top-up lifts a penalty.
+    if (action.kind === "adjust" && ledger.topUps.at(-1)?.from === at)
+      for (const ban of bans)
+        if (ban.penalty !== undefined && ban.from < at) ban.until = Math.min(ban.until, this.history.now);
+    if (action.kind !== "block" && action.kind !== "unblock") return;
     for (const ban of bans) if (ban.from < at) ban.until = Math.min(ban.until, this.history.now);
     if (action.kind === "block") bans.push({ from: at, until: action.until, penalty: undefined });
   }

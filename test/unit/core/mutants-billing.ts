@@ -1,0 +1,96 @@
+/** Mutants of top-ups, set counts and idempotency keys. The billing worlds have to catch them. */
+import { edit, type Mutant } from "./mutant.ts";
+
+const NO_FAULTS = { limits: "billing", faults: [] } as const;
+
+export const BILLING_MUTANTS: readonly Mutant[] = [
+  {
+    name: "a duplicate is applied again",
+    edits: [edit("owner/commands.ts", "!isDuplicate && !applyAction(", "!applyAction(")],
+    caughtBy: ["adjustments", "own-limit", "own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "an idempotency key is accepted with another amount",
+    edits: [edit("owner/idempotency.ts", " && known[2] === amount", "")],
+    caughtBy: ["adjustments"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "an idempotency key ends with the period",
+    edits: [edit("owner/idempotency.ts", "after(now, IDEMPOTENCY_TTL)", "now")],
+    caughtBy: ["adjustments"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "the row lacks the idempotency keys",
+    edits: [edit("owner/row.ts", "getIdempotencyExpiry(account) > now ?", "now < 0 ?")],
+    caughtBy: ["durable"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a top-up replaces the previous one",
+    edits: [edit("owner/adjustments.ts", "{ amount: (topUp?.amount ?? 0) + amount,", "{ amount,")],
+    caughtBy: ["adjustments"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a top-up outlasts its period",
+    edits: [
+      edit(
+        "owner/quota.ts",
+        "getPeriodEnd(policy, topUp.at)",
+        "getPeriodEnd(policy, getPeriodEnd(policy, topUp.at))",
+      ),
+    ],
+    caughtBy: ["adjustments", "own-limit"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "the owner grants a top-up twice over",
+    edits: [edit("owner/quota.ts", "quota.limit + topUp", "quota.limit + 2 * topUp")],
+    caughtBy: ["own-limit"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "the owner reports a top-up but does not grant it",
+    edits: [edit("owner/quota.ts", "quota.limit + topUp", "quota.limit")],
+    caughtBy: ["own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a top-up is not announced, so isolates go on rejecting the client",
+    edits: [
+      edit("owner/commands.ts", "const isSilent = isQuiet &&", "const isSilent = isAdjustment || isQuiet &&"),
+    ],
+    caughtBy: ["own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a top-up leaves an automatic ban in place",
+    edits: [edit("owner/adjustments.ts", "now, true);\n  clearAutoBan(account);", "now, true);")],
+    caughtBy: ["own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "results do not show a top-up",
+    edits: [edit("isolate/quota-estimate.ts", "limit + topUp,", "limit,")],
+    caughtBy: ["adjustments"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a set count is added to the counter",
+    edits: [edit("owner/adjustments.ts", "  clearUsage(account, now);\n", "")],
+    caughtBy: ["adjustments", "own-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "leases stay valid after a set count",
+    edits: [
+      edit("owner/adjustments.ts", '  account.leases.revoke("", now);\n', ""),
+      edit("owner/commands.ts", 'action.type === "set-count"', "false"),
+    ],
+    caughtBy: ["own-limit"],
+    ...NO_FAULTS,
+  },
+];
