@@ -18,6 +18,7 @@ const OPTIONS = {
   ...COMMON_OPTIONS,
   ...WHO_OPTION,
   plan: { type: "string" },
+  anchor: { type: "string" },
   "idempotency-key": { type: "string" },
 } as const;
 
@@ -51,6 +52,8 @@ Options:
   --idempotency-key TEXT
                     makes the command safe to repeat: a second run with the same TEXT changes nothing
   --plan NAME       the client's plan; the default is the plan of its latest request
+  --anchor DATE     a date on which one of the client's periods starts, such as 2026-01-31; the default is the
+                    anchor that the client already has
 ${WHO_HELP}
 ${formatCommonHelp("ADMIN_TOKEN")}`;
     const { values, positionals } = parseOptions(OPTIONS, help, 3, args);
@@ -62,6 +65,7 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
         key: readKey(key),
         [field]: parseIntegerOption(name, requireArgument(amount, name), min, LIMIT_MAX),
         plan: values.plan,
+        anchor: values.anchor,
         idempotencyKey: values["idempotency-key"],
         who: getOperatorName(values.who),
       },

@@ -63,6 +63,8 @@ export const FEATURES = {
   repeated: "a top-up, a set count or a refund arrived again with its idempotency key",
   reused: "an idempotency key arrived with another amount",
   large: "a world had limits and costs of billions to trillions",
+  anchor: "a world had a calendar window with an anchor, whose period ended during the run",
+  forever: "a ban or an override was permanent",
   deploy: "a rule was edited and deployed",
   gradual: "the deploy was gradual, so that two versions were live",
   rollback: "a deploy was rolled back",

@@ -48,7 +48,7 @@ ${FAULT_NAMES.map((name) => `                 ${name.padEnd(10)} ${FAULTS[name]}
 --changes WHEN all: in each trial somebody changes rules for everybody; none: in none (default: in a quarter, drawn)
 --limits WHICH only: play only each seed's limit world, with plans, numbers from code, escalating bans, queues,
                refunds and deploys; billing: play only its billing world, which adds top-ups, set counts and large numbers;
-               none: play only its main world (default: the main world, the limit world, and for every third seed the
+               none: play only its main world (default: the main world, the limit world, and for every sixth seed the
                billing world; a transcript shows the main world)
 --pops N       POPs in each trial (default: 1 to 4, drawn); when there are more than places, they share them
 --planet FILE  with --seeds, --from or --seed: places from this list of data centres

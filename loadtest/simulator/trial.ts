@@ -37,7 +37,7 @@ const HEARTBEAT_MS = 5_000;
 const SETTLING_EVERY = 5;
 
 /** One of so many trials also plays its billing world. */
-const BILLING_EVERY = 3;
+const BILLING_EVERY = 6;
 const LIMIT_WORLDS = ["only", "billing"] as const;
 
 /** The share of trials in which rules are changed. */

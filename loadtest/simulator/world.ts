@@ -4,6 +4,7 @@
  */
 
 import { once, VirtualScheduler } from "../../cli/replay/scheduler.ts";
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { TableSize } from "../../shared/isolate/client-table.ts";
 import { KeyHasher } from "../../shared/keys/key.ts";
 import { findCity, HUB_CITIES } from "../../shared/places/cities.ts";
@@ -86,6 +87,8 @@ export class World {
   reachesStale: () => boolean = () => this.random() < 0.4;
   /** The clock of a new owner; a run with faults sets it. */
   dress: (owner: Owner) => void = () => {};
+  /** The calendar with the anchor that every request states, if requests state one. */
+  anchored: ClientCalendar | undefined;
   /** The rules that a new isolate gets. A run with deploys sets this. */
   chooseDeployment: () => Pick<IsolateOptions, "rules" | "hashers"> = () => ({
     rules: this.rules,

@@ -21,6 +21,7 @@ const RULES = [
     limits: { by: "header:x-plan", pro: 9_000 },
     usage: true,
   },
+  { ...exact, name: "yearly", match: false, limit: 1_000, window: "year" },
 ];
 const lines: string[] = [];
 const cluster = await ownCluster({
@@ -95,6 +96,23 @@ it("sets and removes an override", async () => {
   expect([await visit(ip), await visit(ip), await visit(ip), await visit(ip)]).toEqual([200, 200, 200, 429]);
   const { found, accounts } = JSON.parse((await run(`override login ${ip} --end --json`)).stdout);
   expect([found, accounts]).toMatchObject([true, [{ limit: 2, override: null }]]);
+});
+
+it("tops up a quota once, sets a count and refunds", async () => {
+  // The period started a day ago, so it cannot end during the test.
+  const anchor = new Date(Date.now() - 86_400_000).toISOString();
+  const topUp = `top-up yearly acme 500 --idempotency-key pay-1 --anchor ${anchor}`;
+  const table = "\n\nRULE LIMIT REMAINING RESETS\nyearly 1,500 1,500 TIME\n";
+  expect(await print(topUp)).toBe(`The quota is topped up.${table}`);
+  expect(await print(topUp)).toBe(`Nothing changed, because this idempotency key was used before.${table}`);
+  expect(await getError(topUp.replace("500", "600"))).toContain("already used with another amount");
+  expect(await print("set-count yearly acme 640")).toMatch(/^The counter is set.*yearly 1,500 860 /s);
+  expect(await print("refund yearly acme 40")).toMatch(/^The cost is refunded.*yearly 1,500 900 /s);
+  expect(await print("inspect yearly acme")).toMatch(/ USED LIMIT TOP-UP .* 600 1,500 500 /s);
+  const { accounts } = JSON.parse((await run("inspect yearly acme --json")).stdout);
+  expect(Math.abs(accounts[0].periodStart - Date.parse(anchor))).toBeLessThan(1_000);
+  expect(await getError("top-up yearly acme 0")).toContain("AMOUNT");
+  expect(await getError("top-up login acme 5")).toContain("has no period for a top-up");
 });
 
 it("changes a rule, asks before it replaces a colleague's change, and ends it", async () => {

@@ -177,9 +177,19 @@ export class Durable extends Checker {
 /** What of an account must outlive its memory. */
 const keptOf = (account: Account, now: EpochMs): object => {
   const { key, policy, label, claimedBy, epoch, slots, leases, override, former } = account;
+  const { calendar } = policy;
   const still = (time: EpochMs): EpochMs => (time > now ? time : NEVER);
   return {
-    ...{ key, policy, label, claimedBy, epoch, override, former, slots: [...slots] },
+    ...{ key, label, claimedBy, epoch, override, former, slots: [...slots] },
+    // A row omits the fields of a calendar that are `undefined`.
+    policy: {
+      ...policy,
+      calendar:
+        calendar &&
+        Object.entries(calendar)
+          .filter(([, value]) => value !== undefined)
+          .sort(),
+    },
     change: account.change,
     topUp: account.topUp,
     setCount: account.setCount,

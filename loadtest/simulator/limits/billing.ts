@@ -34,7 +34,11 @@ export class Billing {
     const types = ["set-count", "refund", ...(hasPeriods ? (["top-up", "top-up"] as const) : [])] as const;
     for (let number = 0; number < PAYMENTS; number += 1) {
       const type = pick(random, types);
-      const amount = plan.unit * (drawLimit(random) - (type === "set-count" ? 1 : 0));
+      // A count near the limit leaves no quota for the leases that isolates hold.
+      const isNearLimit = type === "set-count" && random() < 0.5;
+      const amount = isNearLimit
+        ? pick(random, plan.rules).limit
+        : plan.unit * (drawLimit(random) - (type === "set-count" ? 1 : 0));
       const action: Adjustment = { kind: "adjust", type, amount, id: number.toString(16).padStart(16, "0") };
       const client = pick(random, plan.clients);
       const at = from + random() * plan.lengthMs;

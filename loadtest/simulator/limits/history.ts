@@ -123,6 +123,10 @@ export class History extends Witness {
 
   /** The client's fixed window that contains a time. */
   getPeriod({ tag }: Ledger, time: number): { start: number; end: number } {
+    // The anchor is in UTC, and a run is too short to reach another boundary.
+    const anchor = this.world.anchored?.anchor;
+    if (anchor !== undefined)
+      return time < anchor ? { start: 0, end: anchor } : { start: anchor, end: Number.POSITIVE_INFINITY };
     const grid = getWindowAlignment(this.shape, tag.lo, epochMs(time));
     const start = windowStart(grid, windowAt(grid, epochMs(time)));
     return { start, end: start + grid.lengthMs };
@@ -151,7 +155,12 @@ export class History extends Witness {
   /** The requests that the entry's isolate allowed in the last window and still remembers, with the entry itself. */
   getLocalWindow(ledger: Ledger, { isolate, life }: Entry): readonly Entry[] {
     const { window } = this.shape;
-    const since = this.now - window + isolate.clock.strayedSince(this.now - 2 * window) + TICKS_MS;
+    const { wrongMs } = isolate.clock;
+    // An isolate forgets the usage of a calendar window when that window ends.
+    const since =
+      this.world.anchored === undefined
+        ? this.now - window + isolate.clock.strayedSince(this.now - 2 * window) + TICKS_MS
+        : this.getPeriod(ledger, this.now + wrongMs).start + wrongMs + TICKS_MS;
     return ledger.allowed.filter(
       (other) =>
         other.isolate === isolate && other.life === life && other.paidBy !== "slot" && other.until > since,
@@ -262,7 +271,8 @@ export class History extends Witness {
     ];
     const allowance = Math.min(Math.max(...isolate.clients.rules.map(silenceOf)), getMaxCapacity(limits));
     const recent = this.getLocalWindow(ledger, entry);
-    entry.paidBy = sumCharged(recent) <= allowance ? "local" : "owner";
+    // A request with an anchor has no local allowance.
+    entry.paidBy = this.world.anchored === undefined && sumCharged(recent) <= allowance ? "local" : "owner";
     if (entry.paidBy === "local") return;
     entry.grantedAt = this.#grantedAt.get(`${isolate.name} ${ledger.client}`) ?? 0;
     // Credit is a ceiling for all that an isolate has spent, so the owner counts the earlier requests too.

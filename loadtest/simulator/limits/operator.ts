@@ -1,4 +1,5 @@
 /** Calls of the API in a limit world: refunds, manual commands and temporary changes. Each goes through an isolate and its version. */
+import { FOREVER } from "../../../shared/forever.ts";
 import { type RuleChange, stampNextChange } from "../../../shared/protocol/change.ts";
 import type { CommandAction } from "../../../shared/protocol/commands.ts";
 import { buildLimitFields } from "../../../shared/rules/policy.ts";
@@ -46,7 +47,7 @@ export class Operator {
     };
     if (plan.hasRefunds) repeat(REFUNDS, (isolate, client) => this.#refund(isolate, client, plan.unit));
     if (plan.faults.has("command"))
-      repeat(COMMANDS, (isolate, client) => this.#command(isolate, client, plan.unit));
+      repeat(COMMANDS, (isolate, client) => this.#command(isolate, client, plan));
     if (plan.hasChanges) repeat(CHANGES, (isolate) => this.#change(isolate, plan.unit));
   }
 
@@ -65,9 +66,10 @@ export class Operator {
     }
   }
 
-  #command(isolate: Isolate, client: string, unit: number): void {
+  #command(isolate: Isolate, client: string, { unit, isBilling }: LimitPlan): void {
     const random = this.#random;
-    const until = epochMs(Math.ceil(this.#world.agenda.now + random() * LASTS_MS));
+    const isPermanent = isBilling && random() < 0.3;
+    const until = isPermanent ? FOREVER : epochMs(Math.ceil(this.#world.agenda.now + random() * LASTS_MS));
     const override = { kind: "override", limit: unit * drawLimit(random), until } as const;
     const action = pick<CommandAction>(random, [
       ...[override, override, override],
@@ -77,6 +79,7 @@ export class Operator {
       { kind: "unblock" },
     ]);
     this.#world.tally.faults.command += 1;
+    if (isPermanent && "until" in action) this.#world.tally.features.forever += 1;
     this.send(isolate, client, 0, action);
   }
 
@@ -92,7 +95,12 @@ export class Operator {
     if (rule === undefined) throw new RangeError(`there is no rule ${index}`);
     const { key, tag } = this.#history.getLedger(client);
     const limit = rule.sharesId === true ? "rule" : "unknown";
-    const stated = buildLimitFields(rule, getWindowAlignment(rule, tag.lo, isolate.now()), limit);
+    const stated = buildLimitFields(
+      rule,
+      getWindowAlignment(rule, tag.lo, isolate.now()),
+      limit,
+      this.#world.anchored,
+    );
     this.#world.witness.note(
       () =>
         `${isolate.name} sends ${JSON.stringify(action)} for ${client}, plan ${rule.plan?.name ?? "none"}`,

@@ -1,4 +1,5 @@
 /** Draws a limit world: one rule with a stable id, the edits that are deployed to it, places, clients and faults. */
+import { CALENDAR_UNITS } from "../../../shared/calendar.ts";
 import type { Algorithm } from "../../../shared/protocol/policy.ts";
 import { formatProblem, parseRules, type Rule } from "../../../shared/rules/rule.ts";
 import { RuleIds } from "../../../shared/rules/rule-ids.ts";
@@ -52,6 +53,9 @@ export interface LimitPlan extends Plan {
   readonly hasNumbers: boolean;
   readonly hasRefunds: boolean;
   readonly hasChanges: boolean;
+  readonly isBilling: boolean;
+  /** For a calendar window: the time from the first request until the anchor, at which a period ends. */
+  readonly anchorMs: number | undefined;
   /** Every limit, cost and amount is a multiple of this. */
   readonly unit: number;
 }
@@ -83,6 +87,8 @@ export function drawLimitPlan(random: Random, options: PlanOptions): LimitPlan {
     faults,
     sets: faults.has("evict") ? 1 : 16,
     unit: draft.unit,
+    isBilling: options.limits === "billing",
+    anchorMs: rules[0].calendar && 1_000 * drawBelow(random, LENGTH_MS_MAX / 1_000),
     hasNumbers: random() < 0.6,
     hasRefunds: random() < 0.3,
     hasChanges: random() < { none: 0, drawn: 1 / 4, all: 1 }[changes],
@@ -127,7 +133,9 @@ function drawDraft(random: Random): Draft {
 /** Most billing worlds have fixed windows, because only those take top-ups. */
 function drawBillingFields(draft: Draft, random: Random): Partial<Draft> {
   const algorithm = random() < 0.6 ? "fixed-window" : draft.algorithm;
-  return { algorithm, unit: algorithm !== "token-bucket" && random() < 0.3 ? LARGE_UNIT : 1 };
+  const isCalendar = algorithm === "fixed-window" && random() < 0.3;
+  const calendar = isCalendar && { window: pick(random, CALENDAR_UNITS), align: "clock" };
+  return { algorithm, ...calendar, unit: algorithm !== "token-bucket" && random() < 0.3 ? LARGE_UNIT : 1 };
 }
 
 const EDITED_FIELDS = [

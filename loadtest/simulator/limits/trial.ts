@@ -13,6 +13,7 @@
  * further features and other streams, so that recorded seeds keep their limit worlds.
  */
 import { getErrorMessage } from "../../../cli/terminal/run.ts";
+import { parseAnchor } from "../../../shared/anchor.ts";
 import { drawBelow, type Random, seededRandom, seedFor } from "../../tools/random.ts";
 import { Chorus } from "../checks/all.ts";
 import type { Report, Violation } from "../checks/checker.ts";
@@ -78,6 +79,11 @@ export function runLimitTrial({ seed, print, ...options }: TrialOptions): TrialR
       limits: isBilling ? "billing" : "only",
     });
   };
+  const { calendar } = plan.versions[0].rules[0];
+  if (calendar !== undefined && plan.anchorMs !== undefined) {
+    world.anchored = parseAnchor(start + LEAD_MS + plan.anchorMs, calendar);
+    world.tally.features.anchor += 1;
+  }
   const history = new History(
     world,
     plan,

@@ -25,8 +25,8 @@ it("draws every feature within a few seeds, without a violation", () => {
 }, 60_000);
 
 it("plays a seed's worlds independently, so that each can be replayed alone", () => {
-  expect(transcribe(3, "drawn")).toEqual(
-    (["none", "only", "billing"] as const).flatMap((limits) => transcribe(3, limits)),
+  expect(transcribe(6, "drawn")).toEqual(
+    (["none", "only", "billing"] as const).flatMap((limits) => transcribe(6, limits)),
   );
 });
 
