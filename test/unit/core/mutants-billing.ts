@@ -18,6 +18,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an idempotency key ends with the period",
+    seed: 6,
     edits: [edit("owner/idempotency.ts", "after(now, IDEMPOTENCY_TTL)", "now")],
     caughtBy: ["adjustments"],
     ...NO_FAULTS,
@@ -48,6 +49,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the owner grants a top-up twice over",
+    seed: 2,
     edits: [edit("owner/quota.ts", "quota.limit + topUp", "quota.limit + 2 * topUp")],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,
@@ -60,6 +62,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a top-up is not announced, so isolates go on rejecting the client",
+    seed: 4,
     edits: [
       edit("owner/commands.ts", "const isSilent = isQuiet &&", "const isSilent = isAdjustment || isQuiet &&"),
     ],
@@ -68,6 +71,7 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a top-up leaves an automatic ban in place",
+    seed: 4,
     edits: [edit("owner/adjustments.ts", "now, true);\n  clearAutoBan(account);", "now, true);")],
     caughtBy: ["own-room"],
     ...NO_FAULTS,
@@ -86,9 +90,10 @@ export const BILLING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leases stay valid after a set count",
+    seed: 162,
     edits: [
       edit("owner/adjustments.ts", '  account.leases.revoke("", now);\n', ""),
-      edit("owner/commands.ts", 'action.type === "set-count"', "false"),
+      edit("owner/commands.ts", "{ ...announcement, recall: [...leases.all.keys()] }", "announcement"),
     ],
     caughtBy: ["own-limit"],
     ...NO_FAULTS,

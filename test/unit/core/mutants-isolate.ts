@@ -84,7 +84,7 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
   {
     name: "an isolate by itself admits without end",
     seed: 3,
-    edits: [edit("isolate/clients.ts", "counted + cost <= capacity;", "counted + cost <= capacity + now;")],
+    edits: [edit("isolate/clients.ts", "counted + cost <= capacity", "counted + cost <= capacity + now")],
     caughtBy: ["alone"],
   },
   {

@@ -6,7 +6,7 @@ const WITH_COMMANDS = { limits: "only", faults: ["command"] } as const;
 const WITH_CHANGES = { ...NO_FAULTS, changes: "all" } as const;
 
 const SPENDABLE = "isWithinLimit(this.#leaseLimit, this.blocks.getLimit(now))";
-const APPLY = "  Object.assign(account, changes, { policy: request.rule });";
+const APPLY = "  Object.assign(account, changes, { policy: keepAnchor(request.rule, account.policy, now) });";
 
 export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
@@ -263,7 +263,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a mere report states the rule's limit, and lifts a penalty",
     seed: 33,
-    edits: [edit("isolate/sender.ts", "{ keepsLimit: true }", "{}")],
+    edits: [edit("isolate/sender.ts", "{ keepsLimit }", "{}")],
     caughtBy: ["escalation", "bans"],
     ...NO_FAULTS,
   },
@@ -271,7 +271,7 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     name: "a refund gives nothing back",
     seed: 85,
     edits: [
-      edit("owner/commands.ts", "refundUsage(account.slots, action.cost,", "refundUsage(account.slots, 0,"),
+      edit("owner/adjustments.ts", "refundUsage(account.slots, cost,", "refundUsage(account.slots, 0,"),
     ],
     caughtBy: ["own-room", "escalation"],
     ...NO_FAULTS,
@@ -290,9 +290,9 @@ export const LIMIT_MUTANTS: readonly Mutant[] = [
     seed: 8,
     edits: [
       edit(
-        "owner/commands.ts",
-        "refundUsage(account.slots, action.cost,",
-        "refundUsage(account.slots, 2 * action.cost,",
+        "owner/adjustments.ts",
+        "refundUsage(account.slots, cost,",
+        "refundUsage(account.slots, 2 * cost,",
       ),
     ],
     caughtBy: ["own-limit"],

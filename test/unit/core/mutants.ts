@@ -136,8 +136,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "spending.ts",
-        "getCalendarWindow(this.#calendar, now).start",
-        "getCalendarWindow(this.#calendar, epochMs(now + 3_000)).start",
+        "getCalendarWindow(this.calendar, now).start",
+        "getCalendarWindow(this.calendar, epochMs(now + 3_000)).start",
       ),
       edit("spending.ts", "type EpochMs, later", "type EpochMs, epochMs, later"),
     ],
@@ -236,13 +236,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "another limit does not end",
     seed: 16,
-    edits: [
-      edit(
-        "owner/quota.ts",
-        "const getNextLimitExpiry = ({ override, change }: Account)",
-        "const getNextLimitExpiry = ({ change }: Account, override?: Override)",
-      ),
-    ],
+    edits: [edit("owner/quota.ts", "soonest(account.override?.until ?? NEVER,", "soonest(NEVER,")],
     caughtBy: ["bound", "room"],
     faults: COMMANDED,
   },
@@ -273,7 +267,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a reset by hand forgives nothing",
-    edits: [edit("owner/commands.ts", "      account.slots.length = 0;\n", "")],
+    edits: [edit("owner/adjustments.ts", "  account.slots.length = 0;\n", "")],
     caughtBy: ["room"],
     faults: COMMANDED,
   },
@@ -282,9 +276,9 @@ export const MUTANTS: readonly Mutant[] = [
     seed: 14,
     edits: [
       edit(
-        "owner/commands.ts",
-        "        if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
-        "",
+        "owner/adjustments.ts",
+        "    if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
+        "    {}\n",
       ),
     ],
     caughtBy: ["room"],
@@ -302,8 +296,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: "a reset by hand forgets what isolates may still spend",
     edits: [
       edit(
-        "owner/commands.ts",
-        "        if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
+        "owner/adjustments.ts",
+        "    if (!isAssumedSpent(record) || record.until <= now) record.granted = undefined;\n",
         "        [record.granted, record.unused] = [undefined, 0];\n",
       ),
     ],
