@@ -100,11 +100,14 @@ function createUnknownFieldProblem(
 }
 
 /** Finds unknown fields in the rule and its nested tables. The problems' paths are relative to the rule. */
-export function findUnknownFields(
+export const findUnknownFields = (raw: Record<string, unknown>, label: string): RuleProblem[] =>
+  findUnknownNames(raw, label, RULE_FIELDS, []);
+
+function findUnknownNames(
   table: Record<string, unknown>,
   label: string,
-  fields: FieldTable = RULE_FIELDS,
-  path: readonly string[] = [],
+  fields: FieldTable,
+  path: readonly string[],
 ): RuleProblem[] {
   const problems: RuleProblem[] = [];
   for (const name of Object.keys(table))
@@ -113,7 +116,7 @@ export function findUnknownFields(
     const value = table[name];
     const { fields: nested, allowsOtherNames } = fields[name] as FieldDefinition;
     if (nested === undefined || allowsOtherNames || !isTable(value)) continue;
-    for (const problem of findUnknownFields(value, label, nested, [...path, name])) problems.push(problem);
+    for (const problem of findUnknownNames(value, label, nested, [...path, name])) problems.push(problem);
   }
   return problems;
 }
