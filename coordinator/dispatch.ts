@@ -42,6 +42,7 @@ export const HUB_METHODS: MethodTable<RegionHubMethods> = {
   changed: async (roles, change) => getExtension(roles, "api").changed(change),
   replaced: (roles, change) => getExtension(roles, "api").replaced(change),
   busiest: async (roles) => getExtension(roles, "api").busiest(),
+  keySecrets: (roles) => getExtension(roles, "api").keySecrets(),
   story: (roles, ruleVersion, tag) => getExtension(roles, "api").story(ruleVersion, tag),
   claims: (roles, ruleVersions, limit) => getExtension(roles, "api").claims(ruleVersions, limit),
   usage: async (roles, text) => (isMissing(roles, "usage") ? "" : getExtension(roles, "usage").usage(text)),

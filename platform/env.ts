@@ -59,6 +59,8 @@ export interface Env<Secret extends string | SecretBinding = string> {
   readonly WARN_SECRET?: Secret;
   /** The secret for hashing keys. Without it a public default is used, and anybody can compute the hashes. */
   readonly KEY_SECRET?: Secret;
+  /** The value of KEY_SECRET before its last change. Usage reports and `forget` then also find a client's earlier data. */
+  readonly KEY_SECRET_PREVIOUS?: Secret;
   /** How keys are displayed: `hash` (default) hides them, `masked` shortens them, `plain` shows them. */
   readonly KEY_DISPLAY?: string;
   /** The jurisdiction of all objects: `eu`, `us`, `fedramp` or `fedramp-high`. */

@@ -6,6 +6,7 @@
 
 import type { ClaimView } from "../shared/hub/claim-view.ts";
 import type { RegionMetrics } from "../shared/hub/region-metrics.ts";
+import type { SecretRecord } from "../shared/hub/secret-record.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
 import type {
   AccuracyStats,
@@ -63,6 +64,8 @@ export interface HubPluginMethods {
    * @param at the start of a minute or an hour
    */
   moment(at: number): readonly Cell[];
+  /** Returns the fingerprints of the secrets that the region's isolates have had. */
+  keySecrets(): readonly SecretRecord[];
   /** Records a manual change. */
   changed(change: ManualChangeView): Promise<void>;
   /**

@@ -15,6 +15,8 @@ export const LONG_FILES = [
   "cluster/{accuracy,scenarios}",
   // Both wait for usage to reach the collectors.
   "cluster/{openapi,operator-commands}",
+  // Each deploys many times.
+  "cluster/lists{,-moved,-releases}",
   // Builds the latest release.
   "cluster/released-api",
   // Each `peek`, `reset` and queue batch takes up to a second.

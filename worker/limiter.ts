@@ -23,7 +23,7 @@ import { RequestDecider, type WaitingRequest } from "../shared/isolate/request-d
 import type { SampledRequest } from "../shared/isolate/sampler.ts";
 import { isQuotaExhausted } from "../shared/isolate/view.ts";
 import { hex64 } from "../shared/keys/hash.ts";
-import { KeyHasher, type KeyMessage } from "../shared/keys/key.ts";
+import { getSecretId, KeyHasher, type KeyMessage } from "../shared/keys/key.ts";
 import { getRegion, type Region } from "../shared/places/region.ts";
 import type { RuleChange } from "../shared/protocol/change.ts";
 import type { RequestLimit } from "../shared/protocol/limit.ts";
@@ -178,12 +178,20 @@ export class Limiter implements RuleHost {
     this.#owners = new OwnerClient(env, (...args) => runner.emit((hooks) => hooks.onOwnerReply?.(...args)));
     this.#waitQueue = new WaitQueue(env);
     this.#outbox = new Outbox(env, runner.channels);
-    this.#hubConnection = new HubConnection(this.clients, this.#owners, env, this.#outbox, {
-      onUnblock: (...args) => runner.emit((hooks) => hooks.onUnblock?.(...args)),
-      onAnnouncements: (count) => runner.emit((hooks) => hooks.onAnnouncements?.(count)),
-      onWatched: (...args) => runner.emit((hooks) => hooks.onWatched?.(...args)),
-      onRuleChanges: (...args) => this.#applyRuleChanges(...args),
-    });
+    this.#hubConnection = new HubConnection(
+      this.clients,
+      this.#owners,
+      env,
+      this.#outbox,
+      {
+        onUnblock: (...args) => runner.emit((hooks) => hooks.onUnblock?.(...args)),
+        onAnnouncements: (count) => runner.emit((hooks) => hooks.onAnnouncements?.(count)),
+        onWatched: (...args) => runner.emit((hooks) => hooks.onWatched?.(...args)),
+        onRuleChanges: (...args) => this.#applyRuleChanges(...args),
+      },
+      // Hubs notice a rotation of KEY_SECRET by these.
+      `&secret=${getSecretId(secrets.keys)}&rule=${rules[0]?.name}`,
+    );
   }
 
   /**

@@ -1,4 +1,5 @@
 /** For `check --url`: what a deploy of the project would reset, and what the deployed Worker lacks. */
+
 import { existsSync } from "node:fs";
 import { quote } from "../../shared/quote.ts";
 import { epochMs } from "../../shared/time.ts";
@@ -9,6 +10,7 @@ import { listStoredRules } from "../ids/stored.ts";
 import { fail } from "../terminal/run.ts";
 import type { CheckArgs } from "./options.ts";
 import { findLimiterSource } from "./related-workers.ts";
+import { reportRotation } from "./rotation.ts";
 import { readSource } from "./source.ts";
 
 export interface DeploymentReport extends ResetFindings {
@@ -24,12 +26,14 @@ export async function checkDeployment(
   const { compared, warnings, notes } = compareProject(deployed, options);
   const hubs = await fetchUnreachableHubs(url);
   const { details } = deployed;
+  const rotation = reportRotation(details?.rotation, Date.now());
   return {
     compared,
     warnings: [
       ...warnings,
       ...(details?.problems ?? []).map((text) => ({ kind: "bad-config", text })),
       ...(details?.missingSecrets ?? []).map(buildSecretWarning),
+      ...rotation.warnings,
       ...hubs.map((region) => ({
         kind: "hub-unreachable",
         text: `the hub of the region ${region} is unreachable. Isolates there do not receive bans or rule changes from it`,
@@ -37,6 +41,7 @@ export async function checkDeployment(
     ],
     notes: [
       ...notes,
+      ...rotation.notes,
       ...(details === undefined ? ["the deployed release does not report which secrets it has"] : []),
     ],
   };

@@ -7,7 +7,7 @@ import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { formatJson } from "../terminal/json.ts";
-import { fail, parseOptions } from "../terminal/run.ts";
+import { fail, formatFileError, parseOptions } from "../terminal/run.ts";
 import { requireArgument } from "./arguments.ts";
 import {
   COMMON_OPTIONS,
@@ -113,7 +113,11 @@ function readFile(file: string): ImportRequest {
     // PowerShell writes a byte order mark.
     json = JSON.parse(readFileSync(file === "-" ? 0 : file, "utf8").replace(/^\uFEFF/, ""));
   } catch (error) {
-    fail(`${quote(file)} cannot be read as JSON: ${quote((error as Error).message)}`);
+    fail(
+      error instanceof SyntaxError
+        ? `${quote(file)} is not valid JSON: ${quote(error.message)}`
+        : formatFileError(file, error),
+    );
   }
   const parsed = v.safeParse(fileSchema, json);
   if (!parsed.success || (parsed.output.blocks ?? parsed.output.overrides) === undefined)
@@ -123,7 +127,8 @@ function readFile(file: string): ImportRequest {
   return parsed.output as ImportRequest;
 }
 
-export async function importEntries(args: string[], usage: string): Promise<void> {
+/** Returns the exit code, which is 1 if an entry has failed. */
+export async function importEntries(args: string[], usage: string): Promise<number> {
   const help = `Usage: ${usage} FILE
 
 Sets the bans and overrides in a file that \`export\` has written. Pass - to read standard input. A bad entry is reported,
@@ -144,7 +149,7 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
     ...(failed.length > 0 ? [""] : []),
     `${formatNumber(imported)} imported, ${formatNumber(expired)} skipped because they have ended, ${formatNumber(failed.length)} failed.`,
   ]);
-  if (failed.length > 0) process.exitCode = 1;
+  return failed.length > 0 ? 1 : 0;
 }
 
 export async function prune(args: string[], usage: string): Promise<void> {

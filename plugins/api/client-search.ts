@@ -2,16 +2,23 @@
  * Finds a person's data across all rules, and erases it. Operators usually identify a person by a bare value,
  * such as an IP address, without naming the key part that a rule reads it from.
  */
+
 import type { Env } from "../../platform/env.ts";
 import type { FoundClient } from "../../shared/protocol/dashboard-stream.ts";
 import { quote } from "../../shared/quote.ts";
+import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import { PREFLIGHT_PREFIXES } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { type ResolvedKey, resolveLookupKey, resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
 import { BadRequest } from "../../worker/calls/errors.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";
+import type { RuleHost } from "../../worker/limiter.ts";
+import { loadHashKey } from "../usage/previous-secret.ts";
 import type { AccountsApi } from "./accounts-api.ts";
 import { eraseClients, type ForgetResult } from "./forget.ts";
+import { addPreviousKeys, eraseInactiveEntries } from "./forget-earlier.ts";
+import type { ListsApi } from "./lists-api.ts";
 import { findUnreached, type UnreachedRule } from "./unreached.ts";
 
 /** The response to `POST /v1/forget`. */
@@ -25,12 +32,16 @@ export interface Erasure {
 export class ClientSearch {
   readonly #env: Env;
   readonly #rules: readonly Rule[];
+  readonly #host: RuleHost;
+  readonly #lists: ListsApi;
   readonly #keys: NamedKeys;
   readonly #accounts: AccountsApi;
 
-  constructor(env: Env, rules: readonly Rule[], keys: NamedKeys, accounts: AccountsApi) {
+  constructor(env: Env, host: RuleHost, keys: NamedKeys, accounts: AccountsApi, lists: ListsApi) {
     this.#env = env;
-    this.#rules = rules;
+    this.#host = host;
+    this.#rules = host.rules;
+    this.#lists = lists;
     this.#keys = keys;
     this.#accounts = accounts;
   }
@@ -78,6 +89,18 @@ export class ClientSearch {
     return text.startsWith(`${part}=`) ? [text] : [`${part}=${text}`, text, `ip=${text}`];
   }
 
+  /** Resolves texts to keys that can be hashed with another secret or rule id. A text that is no valid key becomes a custom key. */
+  #resolveKeys(index: number, texts: readonly string[]): readonly ResolvedKey[] {
+    const { limiter, localIndex } = this.#host.locate(index);
+    const extractor = limiter.keyExtractors[localIndex] as KeyExtractor;
+    const [text = "", ...candidates] = texts;
+    const own = resolveLookupKey(extractor, text) ?? resolveSuppliedKey(extractor, text);
+    const keys = [own, ...candidates.map((candidate) => resolveLookupKey(extractor, candidate))].filter(
+      (key) => key !== undefined,
+    );
+    return [...new Map(keys.map((key) => [key.text, key])).values()];
+  }
+
   /** Erases a client under every rule where the text determines its keys, and names the other rules. */
   async forget(text: string): Promise<Erasure> {
     const isValid = (index: number): boolean => this.#keys.find(index, text, false) !== undefined;
@@ -88,7 +111,7 @@ export class ClientSearch {
       ]);
       const keys = texts.flatMap((candidate) => this.#keys.find(index, candidate, false) ?? []);
       const usage = texts.flatMap((candidate) => this.#keys.getUsageKey(index, candidate) ?? []);
-      return { rule, keys, usage: [...new Set(usage)] };
+      return { rule, keys, usage: [...new Set(usage)], resolved: this.#resolveKeys(index, [text, ...texts]) };
     });
     if (clients.every(({ keys }) => keys.length === 0))
       throw new BadRequest(`key: ${quote(text)} is not a valid key under any rule`);
@@ -97,10 +120,22 @@ export class ClientSearch {
       if (!isValid(index)) client.keys.push(this.#keys.find(index, text, true) as NamedKey);
       client.keys = [...new Map(client.keys.map((key) => [key.hash, key])).values()];
     }
-    const found = await eraseClients(
+    const previous = await loadHashKey(this.#env, "KEY_SECRET_PREVIOUS");
+    const targets = clients.filter(({ rule }) => rule.sharesId !== true);
+    const inactive = await eraseInactiveEntries(
       this.#env,
-      clients.filter(({ rule }) => rule.sharesId !== true),
+      this.#lists,
+      targets.flatMap(({ resolved }) => resolved),
     );
+    const erased = await eraseClients(
+      this.#env,
+      targets.map((target) =>
+        previous === undefined ? target : addPreviousKeys(target, target.resolved, previous),
+      ),
+      inactive.map(({ key }) => key),
+    );
+    const rules = new Set([...erased.rules, ...inactive.flatMap(({ rule }) => rule ?? [])]);
+    const found = { ...erased, rules: [...rules] };
     // The hub's message misses this isolate if it is not connected yet.
     this.#keys.cutUsage();
     const unreached = findUnreached(this.#rules, text, isValid);

@@ -1,7 +1,9 @@
 /** The field `details` of `GET /v1/rules?details`, which `onecount check --url` and `onecount ids --url` read. */
+
 import { type Env, readSecret } from "../../platform/env.ts";
 import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
 import type { ResolvedConfig } from "../../worker/config.ts";
+import { describeRotation } from "./secret-rotation.ts";
 
 export async function describeDeployment(env: Env, config: ResolvedConfig): Promise<DeploymentDetails> {
   const needed = ["KEY_SECRET", ...(env.WARN_URL ? (["WARN_URL", "WARN_SECRET"] as const) : [])] as const;
@@ -12,8 +14,14 @@ export async function describeDeployment(env: Env, config: ResolvedConfig): Prom
     if (result.status === "rejected") problems.add((result.reason as Error).message);
     else if (!result.value) missingSecrets.push(needed[index] as string);
   }
+  const limiters = config.listLimiters();
+  const ruleNames = limiters.flatMap(({ rules }) => rules.map(({ name }) => name));
+  const rotation = await describeRotation(env, ruleNames).catch(
+    ({ message }: Error) => void problems.add(message),
+  );
   return {
-    limiters: config.listLimiters(),
+    limiters,
+    rotation,
     jurisdiction: env.JURISDICTION,
     missingSecrets,
     problems: [...problems],

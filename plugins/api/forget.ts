@@ -38,8 +38,13 @@ export interface ForgetResult {
 /**
  * Erases all stored data of these clients. Throws `Unavailable` if some may remain; repeat the call in that
  * case.
+ * @param otherHashes further hashes of these clients, which only hubs may still have in their history
  */
-export async function eraseClients(env: Env, clients: readonly ErasureTarget[]): Promise<ForgetResult> {
+export async function eraseClients(
+  env: Env,
+  clients: readonly ErasureTarget[],
+  otherHashes: readonly string[] = [],
+): Promise<ForgetResult> {
   const rules = new Set<string>();
   const found = { history: 0, usage: 0, accuracy: 0 };
   await Promise.all(
@@ -70,7 +75,7 @@ export async function eraseClients(env: Env, clients: readonly ErasureTarget[]):
     ),
   );
   // Hubs come after collectors: they make isolates start new usage parts, which must be dated after the erasure.
-  const hashes = clients.flatMap(({ keys }) => keys.map(({ hash }) => hash));
+  const hashes = [...otherHashes, ...clients.flatMap(({ keys }) => keys.map(({ hash }) => hash))];
   await Promise.all([
     ...REGIONS.map((region) => eraseAt("history", region, hashes, region)),
     ...clients.map(({ rule, keys }) =>

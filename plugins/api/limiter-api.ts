@@ -17,6 +17,7 @@ import type { Claim } from "../../worker/calls/results.ts";
 import { RuleLookup } from "../../worker/calls/rule-names.ts";
 import type { ClientConnection, RuleHost } from "../../worker/limiter.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
+import { createUsageReader } from "../usage/previous-secret.ts";
 import { AccountsApi } from "./accounts-api.ts";
 import { AdjustmentsApi } from "./adjustments-api.ts";
 import { ClientSearch } from "./client-search.ts";
@@ -56,7 +57,7 @@ export class LimiterApi {
     this.accounts = new AccountsApi(env, this.rules, this.#keys);
     this.adjustments = new AdjustmentsApi(env, this.rules, this.#keys);
     this.lists = new ListsApi({ env, region, keys: this.#keys }, this.rules);
-    this.clientSearch = new ClientSearch(env, limiter.rules, this.#keys, this.accounts);
+    this.clientSearch = new ClientSearch(env, limiter, this.#keys, this.accounts, this.lists);
     this.hubs = new HubsApi(env, background, region);
   }
 
@@ -74,7 +75,7 @@ export class LimiterApi {
    * Reports the clients' usage under a rule that records usage.
    * @param query `from`, `to` and `by`
    */
-  getUsage(
+  async getUsage(
     rule: string,
     key: string | undefined,
     query: Readonly<Record<string, unknown>>,
@@ -82,7 +83,9 @@ export class LimiterApi {
     const { index } = this.rules.getUsageRule(rule);
     this.#keys.requireUsage(index);
     const client = key === undefined ? undefined : this.#keys.getUsageKey(index, parseKey(key));
-    return fetchUsageReport(this.#env, rule, parsePeriod(query), client);
+    const period = parsePeriod(query);
+    const read = await createUsageReader(this.#env, this.#limiter.locate(index), key);
+    return fetchUsageReport(this.#env, rule, period, client, read);
   }
 
   /** Records usage that happened elsewhere. */

@@ -3,7 +3,8 @@
  * removed or reset, or KEY_SECRET has changed. No request reaches its owner then, but a permanent entry would be stored forever.
  */
 
-import type { CommandAction } from "../../shared/protocol/commands.ts";
+import { withTimeout } from "../../platform/timer.ts";
+import { COMMAND_TIMEOUT, type CommandAction } from "../../shared/protocol/commands.ts";
 import type {
   ImportResult,
   ListName,
@@ -69,8 +70,20 @@ export class ListsApi {
     return result;
   }
 
+  /** False for a hub of version 0.1.0. */
+  async #hasLists(): Promise<boolean> {
+    const { env, region } = this.#source;
+    const query = { list: "blocks", hashIds: {}, inactive: true, cursor: "", limit: 1 } as const;
+    const call = async () => env.REGION_HUB.getByName(region, { locationHint: region }).listEntries(query);
+    return withTimeout(call(), COMMAND_TIMEOUT).then(
+      () => true,
+      (error: unknown) => !String(error).includes("does not implement"),
+    );
+  }
+
   /** Yields all inactive entries of both lists, page by page. */
   async *listInactive(): AsyncGenerator<readonly StoredEntry[]> {
+    if (!(await this.#hasLists())) return;
     for (const list of LISTS) {
       let cursor: string | null = null;
       do {

@@ -1,4 +1,5 @@
 /** The Durable Object half of the API plug-in. Hubs answer its queries about clients, and record manual changes. */
+
 import type { ObjectPlugin } from "../../coordinator/object-plugin.ts";
 import { defineObjectPlugin, type HubExtension, type HubHost } from "../../coordinator/plugin.ts";
 import { sleep } from "../../platform/timer.ts";
@@ -10,6 +11,7 @@ import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../..
 import { createMetricsHub } from "../metrics/metrics-hub.ts";
 import { metricsObjects } from "../metrics/object.ts";
 import { Timelines } from "./logic/timelines.ts";
+import { readSecretRecords, recordSecret } from "./secret-rotation.ts";
 
 /** How long isolates need to report their clients on request: one polling interval plus a round trip. */
 const REPORT_WAIT: DurationMs = durationMs(POLL_INTERVAL + 300);
@@ -28,6 +30,8 @@ function createApiHub(hub: HubHost): HubExtension {
       for (const hash of hashes) timelines.delete(getTagDigits(hash));
       return 0;
     },
+    onConnect: (_socket, query, _headers, now) => recordSecret(hub.ctx.storage.kv, query, now),
+    keySecrets: () => readSecretRecords(hub.ctx.storage.kv),
     story: (ruleVersion, tag) => timelines.getEvents(ruleVersion, tag),
     claims(ruleVersions, limit) {
       const now = epochMs(Date.now());

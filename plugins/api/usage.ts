@@ -2,6 +2,7 @@
  * Builds usage reports from a rule's two collectors. The reports are used for billing, so they list the
  * periods on which the collectors disagree.
  */
+
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
@@ -11,6 +12,7 @@ import { BadRequest, throwIfPluginMissing, Unavailable } from "../../worker/call
 import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../usage/logic/collectors.ts";
 import { OTHERS } from "../usage/logic/others.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/parts.ts";
+import { readUnjoined, type UsageReader } from "../usage/previous-secret.ts";
 import { parsePeriodQuery } from "./query-schemas.ts";
 
 const CALL_MAX: DurationMs = durationMs(10_000);
@@ -75,13 +77,17 @@ export async function fetchUsageReport(
   rule: string,
   period: Period,
   key?: string,
+  read: UsageReader = readUnjoined,
 ): Promise<UsageReport> {
   const request = { ...period, ...(key !== undefined && { key }) };
   const replies = await Promise.all(
     COLLECTORS.map((which) => {
       const name = getCollectorName(rule, which);
       const collector = env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[which] });
-      return withTimeout(collector.usage(request), CALL_MAX).catch(throwIfPluginMissing);
+      return withTimeout(
+        read(request, async (query) => collector.usage(query) as never),
+        CALL_MAX,
+      ).catch(throwIfPluginMissing);
     }),
   );
   const rowsByCollector = replies.filter(

@@ -227,7 +227,7 @@ export const QUERIES = {
     cursor: "The `cursor` of the previous page.",
     limit: "The maximum number of entries, from 1 to 1,000. The default is 100.",
     inactive:
-      "With `true`, lists the entries that no longer apply, because their rule was removed or reset, or KEY_SECRET has changed.",
+      "With `true`, lists the inactive entries instead. An entry is inactive if its rule was removed or reset, or if KEY_SECRET has changed.",
   }),
   history: describeFields(historyQuerySchema, {
     from: "The start, as Unix time in milliseconds.",

@@ -23,7 +23,7 @@ import type {
   OverridePage,
   PruneResult,
 } from "../../shared/protocol/list-entries.ts";
-import type { DeploymentDetails } from "../../shared/rules/counter-identity.ts";
+import type { DeploymentDetails, SecretRotation } from "../../shared/rules/counter-identity.ts";
 import type { AccountState, Claim, RuleSummary, SettlementResult } from "../../worker/calls/results.ts";
 import { describe, type Schemas } from "./json-schema.ts";
 
@@ -194,6 +194,11 @@ const RuleChange = defineObject<AttributedRuleChange>({
   ),
 });
 
+const Rotation = defineObject<SecretRotation>({
+  at: describe(long, "When the new secret was first used."),
+  previous: describe(text, "The state of KEY_SECRET_PREVIOUS: `correct`, `missing` or `wrong`."),
+});
+
 const Deployment = defineObject<DeploymentDetails>({
   limiters: list(
     v.record(text, v.unknown()),
@@ -202,6 +207,7 @@ const Deployment = defineObject<DeploymentDetails>({
   jurisdiction: optional(text, "The variable JURISDICTION."),
   missingSecrets: list(text, "The secrets that the Worker needs and lacks."),
   problems: list(text, "The problems of the configuration."),
+  rotation: optional(Rotation, "The latest change of KEY_SECRET, if there was one."),
 });
 
 const ClaimedClient = defineObject<Claim>({
@@ -361,7 +367,7 @@ export const RESPONSE_SCHEMAS = {
     removed: describe(integer, "The number of entries that were deleted."),
     complete: describe(flag, "False if the rule has more inactive entries. Call the route again."),
   }),
-  ...{ ListedBlock, ListedOverride, FailedEntry },
+  ...{ ListedBlock, ListedOverride, FailedEntry, Rotation },
   FindResult: v.object({
     found: list(Match, "One entry for each rule under which the value is a valid key."),
   }),

@@ -344,7 +344,8 @@ export class ClientStore {
     const ruleIndex = this.rules.findIndex(({ version }) => version === announcement.ruleVersion);
     if (ruleIndex < 0) return undefined;
     const { hi, lo } = parseTag(announcement.key);
-    this.#updateListed(announcement);
+    // An announcement without `quota` is from version 0.1.0, which does not send `manual`.
+    if (announcement.quota !== undefined) this.setListed(announcement.key, announcement.manual !== undefined);
     // An announcement that only serves a counter lookup does not need to be stored by isolates that do not
     // know the client.
     const shouldStore =
@@ -360,12 +361,12 @@ export class ClientStore {
     return client.sender.getNextActionAt(now) === NEVER ? undefined : client;
   }
 
-  /** An announcement without `quota` is from version 0.1.0, which does not send `manual`. */
-  #updateListed({ key, manual, quota }: Announcement): void {
+  /** Records whether the client with this hash has a manual ban or override. */
+  setListed(key: string, isListed: boolean): void {
     const { listed } = this;
     const { size } = listed;
-    if (manual !== undefined) listed.add(getListTag(key));
-    else if (size > 0 && quota !== undefined) listed.delete(getListTag(key));
+    if (isListed) listed.add(getListTag(key));
+    else if (size > 0) listed.delete(getListTag(key));
     if (listed.size !== size) this.listId = "changed";
   }
 

@@ -60,6 +60,10 @@ export class KeyHasher {
   }
 }
 
+/** A fingerprint of a secret, as 8 hex digits. It differs from the hash of every key, because no rule has an empty version. */
+export const getSecretId = (secret: Readonly<ArrayLike<number>>): string =>
+  new KeyHasher(secret, "").hash("").slice(0, 8);
+
 const toMessage = (key: KeyMessage): Message => (typeof key === "string" ? encodeText(key) : key);
 
 /**

@@ -40,6 +40,16 @@ export interface DeploymentDetails {
   readonly missingSecrets: readonly string[];
   /** The problems that the Worker logs as `bad-config`. */
   readonly problems: readonly string[];
+  /** Missing if KEY_SECRET has not changed, as far as the hubs know. */
+  readonly rotation?: SecretRotation | undefined;
+}
+
+/** The latest change of KEY_SECRET. */
+export interface SecretRotation {
+  /** When the new secret was first used, as Unix time in milliseconds. */
+  readonly at: number;
+  /** Whether KEY_SECRET_PREVIOUS is the secret from before the change. */
+  readonly previous: "correct" | "missing" | "wrong";
 }
 
 /**

@@ -27,6 +27,7 @@ export const VARIABLE_TABLE = {
   WARN_URL: SECRET,
   WARN_SECRET: SECRET,
   KEY_SECRET: SECRET,
+  KEY_SECRET_PREVIOUS: SECRET,
   KEY_DISPLAY: PARSED,
   JURISDICTION: PARSED,
   DENIED_DETAILS: PARSED,
@@ -59,4 +60,9 @@ export const API_TOKEN_NAMES = [
 export type ApiTokenName = (typeof API_TOKEN_NAMES)[number];
 
 /** The variables that only the HTTP API reads. A Worker without the API may use these names for its own purposes. */
-export const API_VARIABLES: readonly string[] = [...API_TOKEN_NAMES, "COUNT_TOKEN_RULES", "API_PREFIX"];
+export const API_VARIABLES: readonly string[] = [
+  ...API_TOKEN_NAMES,
+  "COUNT_TOKEN_RULES",
+  "API_PREFIX",
+  "KEY_SECRET_PREVIOUS",
+];

@@ -64,7 +64,7 @@ it("inspects, blocks, lists, unblocks and resets a client", async () => {
     `RULE KEY USED LIMIT RESETS STATUS\nlogin ip=${ip} 1 2 TIME not blocked\n`,
   );
   expect(await print(`block login ${ip} --for 1h --who Anna`)).toMatch(
-    /^The client is banned.*blocked until TIME/s,
+    /^The client is banned.*banned until TIME/s,
   );
   expect(await visit(ip)).toBe(429);
   await vi.waitFor(
@@ -72,12 +72,12 @@ it("inspects, blocks, lists, unblocks and resets a client", async () => {
     patiently,
   );
   await vi.waitFor(
-    async () => expect(await print("list --rule login")).toContain(`login ip=${ip} blocked until TIME`),
+    async () => expect(await print("list --rule login")).toContain(`login ip=${ip} banned until TIME`),
     patiently,
   );
 
   expect(await print("inspect -", {}, `${ip}\n`)).toMatch(
-    /^login .* blocked until TIME\nteam .* not blocked$/m,
+    /^login .* banned until TIME\nteam .* not blocked$/m,
   );
   const [{ hash }] = JSON.parse((await run(`inspect ${ip} --json`)).stdout).found;
   expect(await print(`unblock login ${hash} --hash`)).toMatch(/^The client is unblocked/);

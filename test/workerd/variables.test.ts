@@ -60,7 +60,15 @@ describe.each(Object.keys(VARIABLE_KINDS))("%s", (name) => {
 
   it("works with a service binding or reports it", async () => {
     // A service binding seems to have every method, so these variables report it when the call fails.
-    const checkedOnUse = ["ORIGIN", "ASSETS", "WARN_QUEUE", "WARN_URL", "WARN_SECRET", ...API_TOKEN_NAMES];
+    const checkedOnUse = [
+      "ORIGIN",
+      "ASSETS",
+      "KEY_SECRET_PREVIOUS",
+      "WARN_QUEUE",
+      "WARN_URL",
+      "WARN_SECRET",
+      ...API_TOKEN_NAMES,
+    ];
     const { problems } = await buildConfig(createEnv({ [name]: exports.RateLimiter }));
     expect(problems.some((problem) => problem.includes(name))).toBe(!checkedOnUse.includes(name));
   });

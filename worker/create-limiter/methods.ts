@@ -392,6 +392,8 @@ async function command(
         : (session.keys.find(index, keyText, true, "unknown", calendar) as NamedKey);
       const stamp = "until" in action && { stamp: session.keys.createStamp(index, "code", who) };
       const account = await getOperations(session).send(rule, named, { ...action, ...stamp });
+      // The announcement may be late, and this isolate's next call must not use its local allowance.
+      if (stamp) session.limiter.clients.setListed(named.hash, true);
       if (action.kind === "block") await waitForBan(session, named, action.until);
       else if (action.kind !== "peek") forgetRejection(session, named);
       return fromAccount(account, rule);

@@ -62,6 +62,7 @@ export class HubConnection {
   readonly #outbox: Outbox;
   readonly #schedule = new WatchSchedule();
   readonly #handlers: FeedHandlers;
+  readonly #query: string;
   /** When the last connection closed, or NEVER if none has closed yet. */
   #closedAt: EpochMs = NEVER;
   /** The contexts with an open connection. Read it through `#isConnected`, which drops cancelled ones. */
@@ -74,7 +75,16 @@ export class HubConnection {
    */
   catchesUpBy: EpochMs = NEVER;
 
-  constructor(clients: ClientStore, owners: OwnerClient, env: Env, outbox: Outbox, handlers: FeedHandlers) {
+  /** @param query further parameters for the hub, each with a leading `&` */
+  constructor(
+    clients: ClientStore,
+    owners: OwnerClient,
+    env: Env,
+    outbox: Outbox,
+    handlers: FeedHandlers,
+    query = "",
+  ) {
+    this.#query = query;
     this.#clients = clients;
     this.#owners = owners;
     this.#env = env;
@@ -187,7 +197,7 @@ export class HubConnection {
     return openHubSocket(
       this.#env,
       hub,
-      `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&source=${this.#outbox.source}&listed=${this.#clients.listId}`,
+      `/watch?feed=${feed}&number=${number}&schema=${LEASE_SCHEMA}&source=${this.#outbox.source}&listed=${this.#clients.listId}${this.#query}`,
       ctx,
     );
   }

@@ -1,0 +1,98 @@
+/**
+ * Joins a client's usage from before and after a rotation of KEY_SECRET. Collectors store usage under a hash of the key, so each secret
+ * gives the client another hash. The earlier one can be computed from KEY_SECRET_PREVIOUS and the key. That key comes from the caller,
+ * or from a record's label under `KEY_DISPLAY = "plain"`.
+ */
+
+import { type Env, readSecret } from "../../platform/env.ts";
+import { getTagDigits, type KeyMessage } from "../../shared/keys/key.ts";
+import type { UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import type { KeyExtractor } from "../../shared/rules/request-key.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { resolveLookupKey, resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
+import { Unavailable } from "../../worker/calls/errors.ts";
+import type { LocatedRule } from "../../worker/limiter.ts";
+import type { UsageRecorder } from "../../worker/plugin-hooks.ts";
+import { deriveSecret } from "../../worker/secret.ts";
+import { createUsageHasher } from "./meter.ts";
+
+/**
+ * Returns the hash key of a secret, or `undefined` if KEY_SECRET_PREVIOUS is not set. Throws `Unavailable` if the secret cannot be read,
+ * because a report or an erasure would silently miss a part.
+ */
+export async function loadHashKey(
+  env: Env,
+  name: "KEY_SECRET" | "KEY_SECRET_PREVIOUS",
+): Promise<Uint32Array | undefined> {
+  const secret = await readSecret(env, name).catch(({ message }: Error) => {
+    throw new Unavailable(message);
+  });
+  return secret || name === "KEY_SECRET" ? deriveSecret("keys", secret) : undefined;
+}
+
+/** Returns the key under which collectors have stored a client's usage while this secret was in use. */
+export const hashUsageKey = (secret: Uint32Array, rule: Rule, key: KeyMessage): string =>
+  getTagDigits(createUsageHasher(secret, rule).hash(key));
+
+type Rows = readonly UsageResultRow[] | null;
+
+/** Queries one collector. The result is `null` if it has too many rows. */
+export type UsageReader = (query: UsageQuery, ask: (query: UsageQuery) => Promise<Rows>) => Promise<Rows>;
+
+export const readUnjoined: UsageReader = (query, ask) => ask(query);
+
+/**
+ * Returns a reader whose rows have each client under its current hash only.
+ * @param located a rule that records usage
+ * @param key the client that the queries select, in the form of `resolveLookupKey` or `resolveSuppliedKey`
+ */
+export async function createUsageReader(
+  env: Env,
+  { limiter, localIndex }: LocatedRule,
+  key?: string,
+): Promise<UsageReader> {
+  const secret = await loadHashKey(env, "KEY_SECRET_PREVIOUS");
+  if (secret === undefined) return readUnjoined;
+  const extractor = limiter.keyExtractors[localIndex] as KeyExtractor;
+  const hasher = createUsageHasher(secret, limiter.rules[localIndex] as Rule);
+  /** The current hash of each client by its previous one. */
+  const currentHashes = new Map<string, string>();
+  const addKey = (text: string): void => {
+    const found = resolveLookupKey(extractor, text) ?? resolveSuppliedKey(extractor, text);
+    if (found === undefined) return;
+    const current = (limiter.usage as UsageRecorder).getUsageKey(localIndex, found.key);
+    currentHashes.set(getTagDigits(hasher.hash(found.key)), current);
+  };
+  if (key !== undefined) addKey(key);
+  // The set has one hash if both secrets are the same.
+  const selected = new Set([...currentHashes].flat());
+  return async (query, ask) => {
+    const queries = key === undefined ? [query] : Array.from(selected, (hash) => ({ ...query, key: hash }));
+    const results = await Promise.all(queries.map(ask));
+    if (results.includes(null)) return null;
+    const rows = results.flatMap((result) => result ?? []);
+    // A masked or shortened label has another hash than its record, so it joins nothing.
+    for (const label of new Set(rows.map((row) => row[4]))) if (label !== null) addKey(label);
+    return joinRows(rows, currentHashes);
+  };
+}
+
+function joinRows(
+  rows: readonly UsageResultRow[],
+  currentHashes: ReadonlyMap<string, string>,
+): readonly UsageResultRow[] {
+  const joined = new Map<string, UsageResultRow>();
+  for (const [stored, at, admitted, denied, label] of rows) {
+    const hash = currentHashes.get(stored) ?? stored;
+    const name = `${at} ${hash}`;
+    const other = joined.get(name);
+    joined.set(name, [
+      hash,
+      at,
+      admitted + (other?.[2] ?? 0),
+      denied + (other?.[3] ?? 0),
+      label ?? other?.[4] ?? null,
+    ]);
+  }
+  return [...joined.values()].sort((a, b) => a[1] - b[1]);
+}

@@ -1,0 +1,228 @@
+/**
+ * Deployments for the tests of bans and overrides. A deployment has one Worker with the Durable Objects and the HTTP API, and further
+ * Workers that share those objects. Each further Worker is an isolate that has seen nothing until a test uses it.
+ */
+import { execFile } from "node:child_process";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { afterAll, expect } from "vitest";
+import { RateLimiterClient } from "../../client/index.ts";
+import type { BlockEntry, ListName, OverrideEntry } from "../../shared/protocol/list-entries.ts";
+import type { LimitResult } from "../../worker/create-limiter/result-types.ts";
+import { until } from "./client.ts";
+import { runWorkers, type Site, type Workers } from "./workers.ts";
+
+const source = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+
+export const TOKEN = "admin-token-of-the-list-tests";
+
+/** The routes under `/test` call the limiter, move the clock, make hubs fail, and read what the objects did. */
+export const PROGRAM = `
+import { createLimiter, KeyOwner as Owner, RegionHub as Hub } from ${JSON.stringify(source("presets/library.ts"))};
+import { api } from ${JSON.stringify(source("plugins/api/index.ts"))};
+const limiter = createLimiter({ plugins: [api] });
+const state = { aheadMs: 0, failingHub: null, commands: 0, announcements: 0, pages: 0 };
+const now = Date.now;
+Date.now = () => now() + state.aheadMs;
+const withControls = (Base) => class extends Base {
+  runAlarm() { return this.alarm(); }
+  restart() { this.ctx.abort("restarted by the test"); }
+  async read() { return { rows: [...this.ctx.storage.kv.list()].map(([name]) => name), alarm: await this.ctx.storage.getAlarm() }; }
+};
+export class KeyOwner extends withControls(Owner) {
+  command(frame) { state.commands += 1; return super.command(frame); }
+}
+export class RegionHub extends withControls(Hub) {
+  announce(frame) {
+    state.announcements += 1;
+    if (state.failingHub === this.ctx.id.name) throw new Error("failed by the test");
+    return super.announce(frame);
+  }
+  listEntries(query) { state.pages += 1; return super.listEntries(query); }
+}
+const routes = {
+  call: ([method, ...args]) => limiter[method](...args).catch(({ code, message }) => ({ code, message })),
+  state: (changes) => Object.assign(state, changes),
+  object: ([binding, name, method], env) => env[binding].getByName(name)[method]().catch(() => null),
+};
+const front = limiter.protect({ fetch: () => new Response("ok") });
+export default {
+  async fetch(request, env, ctx) {
+    const [, folder, route] = new URL(request.url).pathname.split("/");
+    if (folder !== "test") return front.fetch(request, env, ctx);
+    return Response.json((await routes[route](await request.json(), env)) ?? null);
+  },
+};`;
+
+/** No test machine is too slow for this deadline, and no test reaches the end of this window. */
+export const BASE_RULE = { window: "30d", deadline: "20s", match: false };
+
+/** No test uses up this rule's local allowance, so only a ban makes an isolate reject a request. */
+const PROBE_RULE = {
+  ...BASE_RULE,
+  name: "probe",
+  limit: 100_000,
+  threshold: 1_000,
+  match: { path: "/probe" },
+};
+const PROBE_IP = "192.0.2.250";
+
+export interface DeploymentOptions {
+  readonly rules: readonly object[];
+  readonly variables?: Readonly<Record<string, unknown>>;
+  /** The number of further Workers. */
+  readonly isolates?: number;
+  /** The folder from `createStorage`, to deploy over an earlier deployment. */
+  readonly storage?: string;
+  /** The program of the Worker with the objects, if it is that of an earlier release. */
+  readonly objects?: string | undefined;
+  /** The program of the further Workers, if it is that of an earlier release. */
+  readonly workers?: string | undefined;
+}
+
+const running = new Set<Workers>();
+const folders: string[] = [];
+
+/** Call it once in each test file. */
+export function cleanUpAfterAll(): void {
+  afterAll(async () => {
+    await Promise.all(Array.from(running, ({ stop }) => stop()));
+    running.clear();
+    await Promise.all(folders.splice(0).map((folder) => rm(folder, { recursive: true, force: true })));
+  });
+}
+
+export async function createStorage(): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), "onecount-lists-"));
+  folders.push(folder);
+  return folder;
+}
+
+function connect(url: string) {
+  const post = async (path: string, body: unknown, headers = {}) => {
+    const init = body === undefined ? { headers } : { method: "POST", headers, body: JSON.stringify(body) };
+    const response = await fetch(url + path, init);
+    return { status: response.status, body: JSON.parse(await response.text()) };
+  };
+  const call = async (method: string, ...args: unknown[]) =>
+    (await post("/test/call", [method, ...args])).body;
+  const visit = async (path: string, ip: string, headers = {}): Promise<Response> => {
+    const response = await fetch(url + path, { headers: { "CF-Connecting-IP": ip, ...headers } });
+    return new Response(await response.text(), response);
+  };
+  return {
+    url: `${url}/_onecount`,
+    post,
+    visit,
+    /** Calls a method of the limiter. */
+    call,
+    api: (path: string, body?: unknown) =>
+      post(`/_onecount/v1/${path}`, body, { Authorization: `Bearer ${TOKEN}` }),
+    /** Returns how many of `count` requests in a row are allowed. */
+    async countAllowed(rule: string, key: string, count: number): Promise<number> {
+      let allowed = 0;
+      for (let sent = 0; sent < count; sent += 1)
+        allowed += Number(((await call("limit", rule, key)) as LimitResult).success);
+      return allowed;
+    },
+  };
+}
+export type Isolate = ReturnType<typeof connect>;
+
+export async function deploy({
+  rules,
+  variables,
+  isolates = 0,
+  storage,
+  objects,
+  workers,
+}: DeploymentOptions) {
+  const site = {
+    variables: {
+      RULES: [...rules, PROBE_RULE],
+      ADMIN_TOKEN: TOKEN,
+      KEY_SECRET: "first-secret",
+      ...variables,
+    },
+  };
+  const shared: Site = {
+    ...site,
+    code: workers ?? PROGRAM,
+    objects: { KeyOwner: "main", RegionHub: "main" },
+  };
+  const names = Array.from({ length: isolates }, (_, index) => `isolate-${index}`);
+  const lines: string[] = [];
+  const started = await runWorkers(
+    {
+      main: { ...site, code: objects ?? PROGRAM },
+      ...Object.fromEntries(names.map((name) => [name, shared])),
+    },
+    { ...(storage !== undefined && { kept: storage }), onOutput: (line) => void lines.push(line) },
+  );
+  running.add(started);
+  const main = connect(started.urls.main as string);
+  const client = new RateLimiterClient({ url: main.url, token: TOKEN, timeoutMs: 60_000 });
+  const takeIsolate = (): Isolate => {
+    const url = started.urls[names.pop() ?? ""];
+    if (url === undefined) throw new Error("the deployment has no unused isolate");
+    return connect(url);
+  };
+  return {
+    ...main,
+    client,
+    /** What the Workers have logged. */
+    lines,
+    /** Returns an isolate that has not served a request. */
+    takeIsolate,
+    /** Returns a new isolate once its hub's first frame has arrived. It has served only one other client, which is banned. */
+    async takeConnectedIsolate(): Promise<Isolate> {
+      expect((await main.api("block", { rule: "probe", key: PROBE_IP, seconds: 3_600 })).status).toBe(200);
+      const isolate = takeIsolate();
+      await until(
+        "the hub's first frame",
+        async () => (await isolate.visit("/probe", PROBE_IP)).status === 429,
+      );
+      return isolate;
+    },
+    setState: async (changes: object = {}) => (await main.post("/test/state", changes)).body,
+    callObject: async (
+      binding: "KEY_OWNER" | "REGION_HUB",
+      name: string,
+      method: "runAlarm" | "restart" | "read",
+    ) => (await main.post("/test/object", [binding, name, method])).body,
+    /** Returns all entries of a list under a rule. */
+    async list<Name extends ListName>(name: Name, query: string) {
+      const entries: (Name extends "blocks" ? BlockEntry : OverrideEntry)[] = [];
+      for (let cursor = ""; ; ) {
+        const { status, body } = await main.api(`${name}?${query}${cursor}`);
+        expect(status, JSON.stringify(body)).toBe(200);
+        entries.push(...body[name]);
+        if (body.cursor === null) return entries;
+        cursor = `&cursor=${body.cursor}`;
+      }
+    },
+    /** Runs the CLI against this deployment. */
+    runCli: (args: readonly string[], input = "") =>
+      new Promise<{ code: unknown; stdout: string; stderr: string }>((resolve) => {
+        const options = {
+          env: { ONECOUNT_URL: main.url, ONECOUNT_TOKEN: TOKEN },
+          maxBuffer: 2 ** 26,
+          cwd: tmpdir(),
+        };
+        const child = execFile(
+          process.execPath,
+          [source("cli/main.ts"), ...args],
+          options,
+          (error, stdout, stderr) => resolve({ code: error?.code ?? 0, stdout, stderr }),
+        );
+        if (input !== "") child.stdin?.end(input);
+      }),
+    async stop(): Promise<void> {
+      running.delete(started);
+      await started.stop();
+    },
+  };
+}
+export type Deployment = Awaited<ReturnType<typeof deploy>>;
