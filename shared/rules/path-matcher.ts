@@ -32,6 +32,10 @@ export function compilePathMatcher(segments: readonly string[]): PathMatcher {
   return (path) => automaton.accepts(path);
 }
 
+function setBit(words: Int32Array, index: number): void {
+  words[index >>> 5] = (words[index >>> 5] ?? 0) | (1 << (index & 31));
+}
+
 class Automaton {
   /**
    * The literal text at the start of the pattern. This text is compared first, and its states are skipped.
@@ -98,17 +102,12 @@ class Automaton {
       "/",
       ...new Set(expectedChars.filter((character) => character !== "/" && character !== NAME)),
     ];
-    this.#transitions = Int32Array.from(
-      rows.flatMap((row) =>
-        Array.from(
-          this.#toBitSet(
-            expectedChars.flatMap((expected, state) =>
-              expected === row || (expected === NAME && row !== "/") ? [state] : [],
-            ),
-          ),
-        ),
-      ),
-    );
+    this.#transitions = new Int32Array(rows.length * this.#wordCount);
+    expectedChars.forEach((expected, state) => {
+      for (let row = 0; row < rows.length; row++)
+        if (expected === rows[row] || (expected === NAME && rows[row] !== "/"))
+          setBit(this.#transitions, row * this.#wordCount * WORD_BITS + state);
+    });
     rows.forEach((character, row) => {
       if (row > 0) this.#rowByChar[character.charCodeAt(0)] = row;
     });
@@ -116,7 +115,7 @@ class Automaton {
 
   #toBitSet(states: readonly number[]): Int32Array {
     const set = new Int32Array(this.#wordCount);
-    for (const state of states) set[state >>> 5] = (set[state >>> 5] ?? 0) | (1 << (state & 31));
+    for (const state of states) setBit(set, state);
     return set;
   }
 
