@@ -141,7 +141,7 @@ function trialsOf(given: Given): TrialsWish | TranscriptWish {
     calendar: "drawn",
     changes: oneOf(given, "changes", ["none", "all"], "all or none is allowed") ?? "drawn",
     limits:
-      oneOf(given, "limits", ["none", "only", "billing"], "only, billing or none is allowed") ??
+      oneOf(given, "limits", ["none", "only", "billing", "periods"], "only, billing, periods or none is allowed") ??
       (given.transcript ? "none" : "drawn"),
     faults: faultsOf(given.faults ?? "all"),
     ...(ahead && { ahead }),

@@ -1,4 +1,5 @@
 /** A request in the simulator: what it asks for, and what became of it. */
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { Decision } from "../../shared/isolate/decision.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
 import type { RequestLimit } from "../../shared/protocol/limit.ts";
@@ -17,6 +18,8 @@ export interface Arrival {
   readonly cost: number;
   /** What the Worker's code says about its limit; `rule` if missing. */
   readonly limit?: RequestLimit;
+  /** The rule's calendar with the request's anchor. */
+  readonly calendar?: ClientCalendar | undefined;
 }
 
 export interface Request extends Arrival {

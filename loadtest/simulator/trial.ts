@@ -14,6 +14,7 @@ import { command } from "./commander.ts";
 import { HARMLESS, type Tally } from "./faults.ts";
 import { runLimitTrial } from "./limits/trial.ts";
 import { Mischief } from "./mischief.ts";
+import { runPeriodTrial } from "./periods/trial.ts";
 import { draw, type Plan, type PlanOptions } from "./plan.ts";
 import type { Request } from "./request.ts";
 import { settlingViolation } from "./settling.ts";
@@ -38,7 +39,8 @@ const SETTLING_EVERY = 5;
 
 /** One of so many trials also plays its billing world. */
 const BILLING_EVERY = 6;
-const LIMIT_WORLDS = ["only", "billing"] as const;
+/** One of so many trials also plays its period world. */
+const PERIODS_EVERY = 10;
 
 /** The share of trials in which rules are changed. */
 const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
@@ -76,11 +78,13 @@ export const planOf = (options: TrialOptions): Plan =>
 
 /** Plays the worlds of one seed, up to the first violation. */
 export function runTrial(options: TrialOptions): TrialResult {
+  if (options.limits === "periods") return runPeriodTrial(options);
   if (options.limits === "only" || options.limits === "billing") return runLimitTrial(options);
   const main = runMainTrial(options);
   if (options.limits !== "drawn" || main.violation !== undefined) return main;
-  for (const limits of options.seed % BILLING_EVERY === 0 ? LIMIT_WORLDS : LIMIT_WORLDS.slice(0, 1)) {
-    const other = runLimitTrial({ ...options, limits });
+  for (const [limits, every] of [["only", 1], ["billing", BILLING_EVERY], ["periods", PERIODS_EVERY]] as const) {
+    if (options.seed % every !== 0) continue;
+    const other = runTrial({ ...options, limits });
     main.tally.add(other.tally);
     if (other.violation !== undefined) return { ...other, tally: main.tally };
   }

@@ -18,6 +18,7 @@ import type { RulePolicy } from "../protocol/policy.ts";
 import { type EpochMs, epochMs, NEVER } from "../time.ts";
 import type { Account } from "./account.ts";
 import { getAlgorithm } from "./algorithms.ts";
+import { getHeldCost } from "./leases.ts";
 
 type AccountCalendar = NonNullable<RulePolicy["calendar"]>;
 
@@ -75,13 +76,17 @@ export function advanceAnchor(account: Account, now: EpochMs, isReset = false): 
   const { anchor, since = NEVER } = calendar;
   const previous = getFullWindow(calendar, anchor, epochMs(getFullWindow(calendar, anchor, now).start - 1));
   const { start } = getCalendarWindow(calendar, now);
-  const isDue =
-    previous.start >= since &&
-    (topUp === undefined || topUp.at < start) &&
-    getAlgorithm(policy).count(slots, leases.getPotentialUsage(now), policy, now) === 0;
+  const hasTopUp = topUp !== undefined && topUp.at >= start;
+  // Only grants of this window matter. A busy client always has grants of the previous one when that window ends.
+  const hasUsage =
+    getAlgorithm(policy).count(slots, [], policy, now) > 0 ||
+    [...leases.all.values()].some((record) => record.seenAt >= start && getHeldCost(record) > 0);
+  // A top-up that was made before the first anchor is meant for a period of that anchor.
+  const isDue = previous.start >= since && !hasUsage && (!hasTopUp || anchor === undefined);
   if (!isDue && !isReset) return;
   // An account that has never counted anything has no earlier window to end.
-  const isUnused = slots.length + leases.all.size === 0 && topUp === undefined;
+  const isUnused = slots.length + leases.all.size === 0;
   const change = !isUnused && { since: start, replaced: anchor };
   setCalendar(account, { ...calendar, ...change, anchor: next }, now);
+  account.topUp = hasTopUp ? { ...topUp, at: now } : undefined;
 }

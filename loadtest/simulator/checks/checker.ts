@@ -8,8 +8,8 @@ export interface Violation {
   readonly text: string;
   /** Virtual time since the start, ms. */
   readonly atMs: number;
-  /** Set if the violation is in the seed's limit world or its billing world: the value of `--limits` that plays it. */
-  readonly limits?: "only" | "billing";
+  /** Set if the violation is in the seed's limit, billing or period world: the value of `--limits` that plays it. */
+  readonly limits?: "only" | "billing" | "periods";
 }
 
 export type Report = (checker: string, text: string) => void;
