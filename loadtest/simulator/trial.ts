@@ -82,7 +82,11 @@ export function runTrial(options: TrialOptions): TrialResult {
   if (options.limits === "only" || options.limits === "billing") return runLimitTrial(options);
   const main = runMainTrial(options);
   if (options.limits !== "drawn" || main.violation !== undefined) return main;
-  for (const [limits, every] of [["only", 1], ["billing", BILLING_EVERY], ["periods", PERIODS_EVERY]] as const) {
+  for (const [limits, every] of [
+    ["only", 1],
+    ["billing", BILLING_EVERY],
+    ["periods", PERIODS_EVERY],
+  ] as const) {
     if (options.seed % every !== 0) continue;
     const other = runTrial({ ...options, limits });
     main.tally.add(other.tally);

@@ -143,15 +143,16 @@ export class LeaseTable {
       if (granted === undefined) continue;
       const open = isLost || withOpen ? 0 : (granted.open ?? 0);
       // Date a lost grant as `getPotentialUsage` does. Otherwise the owner would wait for quota that it
-      // counts as used itself.
-      const at = isLost ? later(now, last) : isAssumedSpent(record) ? record.seenAt : granted.at;
+      // counts as used itself, or charge a grant from the previous month to this one.
+      const lostAt = earlier(later(now, last), after(last, RESPONSE_TIME_MAX));
+      const at = isLost ? lostAt : isAssumedSpent(record) ? record.seenAt : granted.at;
       if (granted.cost > open) entries.push({ at, cost: granted.cost - open });
     }
     return entries;
   }
 
   /**
-   * A grant to an unresponsive isolate counts as current usage until `advance` drops its record. From then on it is dated to
+   * A grant to an unresponsive isolate counts as current usage while it may be spent, and at most until `advance` drops its record. From then on it is dated to
    * its expiry. Returns when the first such record is dropped, and the assumed usage with all of them dated that way.
    * Returns `undefined` if there is no such grant.
    */

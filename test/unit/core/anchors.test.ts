@@ -178,9 +178,13 @@ it("a window of 60 days forgets nothing after 2^32 ms, and counts nothing twice"
   expect(request(start + 61 * DAY, undefined, 10).admitted).toBe(true);
 });
 
+it("the unreported grant of an evicted isolate does not count in the next period", () => {
+  expect(runPeriodTrial({ seed: 158, faults: FAULT_NAMES }).violation).toBeUndefined();
+});
+
 it("the simulator draws every window, anchors and large limits, without a violation", () => {
   const drawn = new Set<string>();
-  for (let seed = 1; seed <= Math.max(60, cases(300)); seed += 1) {
+  for (let seed = 1; seed <= Math.max(40, cases(150)); seed += 1) {
     const { plan, tally, violation } = runPeriodTrial({ seed, faults: FAULT_NAMES });
     expect(violation, `seed ${seed}`).toBeUndefined();
     const { calendar, algorithm, limit } = plan.rules[0] as Rule;

@@ -6,6 +6,7 @@ import { readRules } from "../../../loadtest/clients/rules.ts";
 import { Checks } from "../../../loadtest/simulator/checks/all.ts";
 import { FAULT_NAMES } from "../../../loadtest/simulator/faults.ts";
 import { LIMIT_CHECKERS } from "../../../loadtest/simulator/limits/trial.ts";
+import { PERIOD_CHECKERS } from "../../../loadtest/simulator/periods/checker.ts";
 import { World } from "../../../loadtest/simulator/world.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { isFull } from "../../length.ts";
@@ -16,6 +17,7 @@ import { CHANGE_MUTANTS } from "./mutants-change.ts";
 import { ISOLATE_MUTANTS } from "./mutants-isolate.ts";
 import { LIMIT_MUTANTS } from "./mutants-limit.ts";
 import { FOLDING_CONTROL, OWNER_MUTANTS } from "./mutants-owner.ts";
+import { PERIOD_MUTANTS } from "./mutants-periods.ts";
 import { SETTLE_MUTANTS } from "./mutants-settle.ts";
 import type { Cries, MutantTrials } from "./mutate-trials.ts";
 
@@ -33,6 +35,7 @@ const ALL = [
   ...CHANGE_MUTANTS,
   ...LIMIT_MUTANTS,
   ...BILLING_MUTANTS,
+  ...PERIOD_MUTANTS,
 ];
 
 const found = new Set<string>();
@@ -90,7 +93,7 @@ describe("a planted bug", () => {
     async () => {
       const rules = readRules([{ limit: 10, window: "1m" }]);
       const main = new Checks(new World({ rules, places: [], random: seededRandom(1) }), true);
-      const names = [...main.names, ...LIMIT_CHECKERS];
+      const names = [...main.names, ...LIMIT_CHECKERS, ...PERIOD_CHECKERS];
       // After the tests before this one all have cried out. Run by itself it has to let them.
       for (const name of names)
         for (const mutant of seenBy(name)) if (!found.has(name)) await criesOver(mutant);

@@ -1,0 +1,52 @@
+/** Mutants of the code for calendar periods, anchors and large limits. The period worlds have to catch them. */
+import { edit, type Mutant } from "./mutant.ts";
+
+const NO_FAULTS = { limits: "periods", faults: [] } as const;
+
+export const PERIOD_MUTANTS: readonly Mutant[] = [
+  {
+    name: "an anchor on the 31st runs into the month after a shorter one",
+    edits: [edit("calendar.ts", "date.getUTCDate()), lastDay)", "date.getUTCDate()), lastDay + 3 * DAY)")],
+    caughtBy: ["period-end", "period-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a changed anchor applies in the middle of a period",
+    edits: [edit("owner/anchor.ts", " && !hasUsage", "")],
+    caughtBy: ["period-end", "period-limit"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "grants of the previous period hold back a changed anchor",
+    edits: [edit("owner/anchor.ts", "record.seenAt >= start && ", "")],
+    caughtBy: ["period-end"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "usage under the previous anchor counts again",
+    edits: [edit("owner/anchor.ts", "since: start, ", "")],
+    caughtBy: ["period-room"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "a request with an anchor uses the local allowance",
+    edits: [
+      edit("isolate/local-limits.ts", "this.anchored !== undefined || ", ""),
+      edit("isolate/lease-state.ts", "this.blocks.calendar?.anchor !== undefined", "false"),
+    ],
+    caughtBy: ["period-limit", "period-end"],
+    ...NO_FAULTS,
+  },
+  {
+    name: "large usage is summed in 32 bits",
+    edits: [
+      edit(
+        "spending.ts",
+        "cost: earlier.cost + later.cost,",
+        "cost: (earlier.cost + later.cost) >>> 0 || 1,",
+      ),
+    ],
+    caughtBy: ["period-limit"],
+    ...NO_FAULTS,
+  },
+];
