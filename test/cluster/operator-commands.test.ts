@@ -120,7 +120,7 @@ it("changes a rule, asks before it replaces a colleague's change, and ends it", 
     "The rule is changed.\n\nRULE PLAN LIMIT BLOCK FOR UNTIL BY\nteam pro 70 10m TIME Anna\n",
   );
   expect(await print("list rules")).toMatch(
-    /^team pro 9,000 30d sliding-window enforce\n\nTemporary changes:.*Anna\n$/ms,
+    /^team pro 9,000 30d sliding-window enforce\nyearly [^\n]*\n\nTemporary changes:.*Anna\n$/ms,
   );
   const command = "change team --mode shadow --for 1h --who Ben";
   const [, confirm] =

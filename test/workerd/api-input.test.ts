@@ -188,6 +188,8 @@ describe("when the owner applies a command but its reply is lost", () => {
   it.each([
     ["limit", { cost: -2 }, false],
     ["limit", { holdMs: 60_000 }, false],
+    ["refund", { cost: 2 }, false],
+    ["refund", { cost: 2, idempotencyKey: "job-1" }, true],
     ["acquire", {}, false],
     ["acquire", { ticket: "0123456789abcdef" }, true],
     ["settle", { cost: 3 }, true],
