@@ -26,6 +26,8 @@ const CONTEXT = `
   });
   export declare const user: { id: string; plan: "free" | "pro"; isAdmin: boolean };
   export const app = new Hono<{ Variables: { user: typeof user; team: { quota: number } } }>();
+  export declare const account: { id: string };
+  export declare const payment: { id: string };
   export declare const binding: RateLimit;
   export declare const betterAuth: (options: { rateLimit: { enabled: boolean; customStorage: object } }) => object;
   export declare const handler: ExportedHandler;
