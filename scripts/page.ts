@@ -47,10 +47,12 @@ export async function buildPage(folder: string): Promise<Metafile> {
   writeFileSync(join(folder, "cluster.json"), "null\n");
   const { metafile } = await build({
     absWorkingDir: ROOT,
-    entryPoints: { page: join(SOURCE, "main.ts") },
+    entryPoints: { page: join(SOURCE, "main.tsx") },
     outdir: folder,
     bundle: true,
     minify: true,
+    // Preact can set `innerHTML`, which the dashboard never asks for. Renaming the property rules it out.
+    mangleProps: /^innerHTML$/,
     format: "esm",
     target: TARGET,
     // The map is projected at build time from 8,000 points and a hundred cities. The browser gets only one

@@ -75,6 +75,9 @@ export async function servePage(
       response.writeHead(200, { ...API_HEADERS, "content-type": "application/json" });
       return response.end(JSON.stringify({ regions: { weur: told } }));
     }
+    const list = /\/v1\/(blocks|overrides)$/.exec(pathname)?.[1];
+    if (list !== undefined)
+      return response.writeHead(200, API_HEADERS).end(JSON.stringify({ [list]: [], cursor: null }));
     const name = /^\/_onecount\/live\/([\w.-]*)$/.exec(pathname)?.[1];
     const file = name === "" ? "index.html" : name;
     const body = file === undefined ? undefined : await readFile(join(folder, file)).catch(() => undefined);

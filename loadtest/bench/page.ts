@@ -11,7 +11,7 @@ import { PAGE_TOKEN, servePage } from "./page-server.ts";
 import { atMost, type Context, type Outcome, outcome, type Progress, sum } from "./part.ts";
 import { scoped } from "./scope.ts";
 
-const LOAD = { claims: 500, requestsPerSecond: 500, newsPerSecond: 20 };
+const LOAD = { claims: 5_000, requestsPerSecond: 500, newsPerSecond: 20 };
 const EVERY_MS = 1_000;
 const WATCHED_MS = 10_000;
 
@@ -19,7 +19,7 @@ export const bench = ({ progress }: Context): Promise<Outcome> =>
   scoped(async (scope) => {
     const program = findChromium(process.env);
     if (program === undefined)
-      return { figures: { skipped: NO_CHROMIUM }, text: `The live page: SKIPPED (${NO_CHROMIUM})` };
+      return { figures: { skipped: NO_CHROMIUM }, text: `The dashboard: SKIPPED (${NO_CHROMIUM})` };
     const folder = await scope.folder();
     await buildPage(folder);
     const server = scope.keep(await servePage(folder, LOAD, PAGE_HEADERS, EVERY_MS));
@@ -33,7 +33,7 @@ export const bench = ({ progress }: Context): Promise<Outcome> =>
     const p99FrameMs = frames.toSorted((a, b) => a - b)[Math.floor(0.99 * frames.length)] ?? Number.NaN;
     const seconds = WATCHED_MS / 1_000;
     const text = [
-      `The live page with ${LOAD.claims} claims and ${LOAD.requestsPerSecond} requests a second, a story open, for ${seconds} s`,
+      `The dashboard with ${LOAD.claims} clients, ${LOAD.requestsPerSecond} requests per second and the side panel open, for ${seconds} s`,
       `${formatNumber(frames.length)} frames, p99 ${formatMs(p99FrameMs)} ms`,
     ];
     const figures = {
@@ -48,7 +48,7 @@ export const bench = ({ progress }: Context): Promise<Outcome> =>
     return outcome(text, figures, [
       atMost("at most 250 KB compressed, with all its files: KB", gzipKb, 250),
       atMost("first contentful paint within 1000 ms", firstPaintMs, 1_000),
-      atMost("no frame over 100 ms while a client's story is open: the longest", longestFrameMs, 100),
+      atMost("no frame over 100 ms while the side panel is open: the longest", longestFrameMs, 100),
     ]);
   });
 
@@ -59,7 +59,7 @@ interface Watched {
 }
 
 async function watch(page: Page, url: string, progress: Progress): Promise<Watched> {
-  await page.goto(url);
+  await page.goto(`${url}#view=clients`);
   // It may not be painted yet.
   const firstPaintMs: number = await page.evaluate(`new Promise((resolve) => {
     new PerformanceObserver((list) => {
@@ -67,11 +67,9 @@ async function watch(page: Page, url: string, progress: Progress): Promise<Watch
       if (paint) resolve(paint.startTime);
     }).observe({ type: "paint", buffered: true });
   })`);
-  // With all that it can draw.
-  await page.evaluate('for (const folded of document.querySelectorAll("details")) folded.open = true');
   await page.fill("#token", PAGE_TOKEN);
   await page.keyboard.press("Enter");
-  await page.locator("#clients button").first().click();
+  await page.locator("#clients .who").first().click();
   await page.waitForSelector("#events li", { state: "attached" });
   progress(0.2);
   // As text: what runs in a page has other types than what runs here.

@@ -30,8 +30,8 @@ const HEARTBEAT_MS = 10_000;
 export interface ClusterOptions {
   /** A wrangler.toml, or the rules themselves as they would stand in one. Default: the repository's file. */
   readonly rules?: string | readonly unknown[];
-  /** Adds a rule that the page can play the slide with, unless the rules are a list. Default: not. */
-  readonly slide?: boolean;
+  /** Adds the rule for the dashboard's demo, unless the rules are a list. Default: not. */
+  readonly demo?: boolean;
   /** Variables besides or instead of the file's `[vars]`. */
   readonly vars?: Readonly<Record<string, string>>;
   /** Codes of cities. Default LHR, CDG, CHI, TYO. */
@@ -146,7 +146,7 @@ async function prepare(options: ClusterOptions): Promise<Launch> {
   }
   const file = readWranglerFile(typeof options.rules === "string" ? options.rules : DEFAULT_WRANGLER_FILE);
   const written = Array.isArray(options.rules) ? options.rules : file.vars.RULES;
-  const rules = options.slide === true && Array.isArray(written) ? [...written, SLIDE_RULE] : written;
+  const rules = options.demo === true && Array.isArray(written) ? [...written, DEMO_RULE] : written;
   const parsed = parseRules(rules);
   if (!parsed.ok && options.unchecked !== true)
     throw new ClusterError(["the rules are not usable:", ...parsed.problems.map(formatProblem)].join("\n"));
@@ -187,19 +187,19 @@ async function prepare(options: ClusterOptions): Promise<Launch> {
   };
 }
 
-/** What the page plays the slide with: its limit is soon reached, and no other page of a site is like it. */
-const SLIDE_RULE = {
-  name: "slide",
-  match: { path: "/slide" },
+/** The rule for the dashboard's demo. Its window leaves time to read each step. */
+export const DEMO_RULE = {
+  name: "demo",
+  match: { path: "/demo" },
   key: ["ip"],
   limit: 10,
-  window: "1m",
+  window: "1h",
   threshold: 4,
-  // From the claim on each request is forwarded, as on the slide.
+  // Without leases, every request after the claim is forwarded to the owner.
   lease: 0,
   grace: 0,
-  // A machine that also draws the page may be slow: the slide is about one count, not about what happens without it.
-  deadline: "2s",
+  // A machine that also runs a browser may be slow, and the demo should not show the local fallback.
+  deadline: "10s",
 };
 
 /** What the admin API of a cluster asks for where nothing else is set. Its ports are open to this machine alone. */

@@ -11,7 +11,7 @@ const HELP = `npm start -- [options]
 Starts a local cluster: each POP is a Worker of its own, as far from the others as its city is.
 The page and its API are on --port, the POPs on the next ports in order. Ctrl-C ends it.
 
-  --rules FILE      a rules.json or wrangler.toml with the rules (default: the repository's, and one for /slide to play with)
+  --rules FILE      a rules.json or wrangler.toml with the rules (default: the repository's, and one for the demo at /demo)
   --pops CODES      IATA codes, comma between them (default: ${DEFAULT_POPS.join(",")})
                     or the city codes CHI, LON, NYC, PAR, TYO
   --port PORT       port of the page (default: ${DEFAULT_PORT})
@@ -20,13 +20,13 @@ The page and its API are on --port, the POPs on the next ports in order. Ctrl-C 
   --quiet           print the line \`ready URL\` and errors, nothing else
   --help            this text
 
-The page plays the slide that the idea comes from, sends requests and breaks things; so do, without it:
+The dashboard opens on a demo, and can send requests and inject faults. Its API does the same:
 POST /api/send {"pop":"LHR","ip":"203.0.113.9","path":"/login","method":"POST","count":20,"perSecond":10}
 GET /api/state shows every POP and owner, GET /api/traffic how many calls reached owners. POST /api/fault breaks something:
   {"kill":"owner","rule":"…","key":"ip=203.0.113.9"}   drops an owner's memory
   {"cut":["LHR","owner"]}   {"cut":["LHR","hub"]}      cuts a POP off from the owners, or from its hub
   {"delayMs":800,"link":["TYO","owner"]}               adds 800 ms to each way of a link
-  {"heal":true}                                        mends every link, and takes all delay away
+  {"heal":true}                                        restores every link, and removes all delays
 The admin API is below /v1 on the same port; its token is "local", or what the environment's ADMIN_TOKEN says:
   curl -H 'Authorization: Bearer local' http://127.0.0.1:8787/v1/rules
 `;
@@ -47,7 +47,7 @@ void runCli(async () => {
   const stopped = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => stopped.abort());
   const cluster = await start({
-    ...(values.rules === undefined ? { slide: true } : { rules: values.rules }),
+    ...(values.rules === undefined ? { demo: true } : { rules: values.rules }),
     pops: values.pops?.split(",") ?? DEFAULT_POPS,
     port: readNumber(
       "port",
@@ -104,7 +104,7 @@ function welcome({ url, pops }: Cluster): string {
     "",
     ...lines,
     "",
-    `  watch:  ${url}`,
+    `  demo:   ${url}`,
     `  try:    curl -i -H 'CF-Connecting-IP: 203.0.113.9' ${first?.url ?? url}/`,
     "",
   ].join("\n");

@@ -4,16 +4,16 @@ import type { ClusterInfo, DemoRule, ExampleRequest } from "../../plugins/dashbo
 import type { Rule } from "../../shared/rules/rule.ts";
 import type { Pop } from "./shapes.ts";
 
-/** A slide is played one request after the other, within one window. */
-const SLIDE_LIMIT_MAX = 50;
-const SLIDE_THRESHOLD_MAX = 4;
-const SLIDE_WINDOW_MIN_MS = 60_000;
+/** The demo sends one request after the other, within one window. */
+const DEMO_LIMIT_MAX = 50;
+const DEMO_THRESHOLD_MAX = 4;
+const DEMO_WINDOW_MIN_MS = 60_000;
 
 export const pageInfo = (pops: readonly Pop[], rules: readonly Rule[], token: string): ClusterInfo => ({
   token,
   pops: pops.map(({ name, city }) => ({ name, city: city.name })),
   targets: rules.flatMap((rule) => targetOf(rule) ?? []),
-  slide: slideOf(pops, rules),
+  demo: findDemoRule(pops, rules),
 });
 
 /** A request that the rule covers; undefined where it takes more than a path and a method to make one. */
@@ -32,24 +32,25 @@ function pathOf(pattern: string): string | undefined {
   return /^\/[\w\-.~%/]*$/.test(path) ? path : undefined;
 }
 
-function slideOf(pops: readonly Pop[], rules: readonly Rule[]): DemoRule | string {
-  if (pops.length < 2) return "The slide takes two POPs at least.";
+function findDemoRule(pops: readonly Pop[], rules: readonly Rule[]): DemoRule | string {
+  if (pops.length < 2)
+    return "The demo needs at least two POPs. Restart the cluster with more, such as --pops LHR,CDG.";
   // The lower the limit, the sooner it is reached.
   for (const rule of rules.toSorted((a, b) => a.limit - b.limit)) {
     const target = targetOf(rule);
     if (target?.isByAddress === true && suits(rule))
-      return { ...target, limit: rule.limit, threshold: rule.threshold };
+      return { ...target, limit: rule.limit, threshold: rule.threshold, windowMs: rule.window };
   }
   return (
-    'The slide takes a rule for a plain path with key ["ip"], a fixed or sliding window of a minute at least, ' +
-    `a threshold from 2 to ${SLIDE_THRESHOLD_MAX}, a limit of at most ${SLIDE_LIMIT_MAX} and well above it, lease = 0 and grace = 0. None of these rules is one.`
+    'The demo needs a rule for a plain path with key ["ip"], a fixed or sliding window of at least a minute, ' +
+    `a threshold from 2 to ${DEMO_THRESHOLD_MAX}, a limit of at most ${DEMO_LIMIT_MAX} and well above it, lease = 0 and grace = 0. Add such a rule, or restart the cluster without --rules.`
   );
 }
 
 /** Whether the three steps can be seen with it: some count for themselves, one claims, some are left. */
 const suits = (rule: Rule): boolean =>
   rule.algorithm !== "token-bucket" &&
-  rule.window >= SLIDE_WINDOW_MIN_MS &&
+  rule.window >= DEMO_WINDOW_MIN_MS &&
   rule.align === "key" &&
   rule.mode === "enforce" &&
   rule.action.kind === "deny" &&
@@ -64,6 +65,6 @@ const suits = (rule: Rule): boolean =>
   rule.lease === 0 &&
   rule.grace === 0 &&
   rule.threshold >= 2 &&
-  rule.threshold <= SLIDE_THRESHOLD_MAX &&
+  rule.threshold <= DEMO_THRESHOLD_MAX &&
   rule.limit >= 2 * rule.threshold &&
-  rule.limit <= SLIDE_LIMIT_MAX;
+  rule.limit <= DEMO_LIMIT_MAX;

@@ -41,7 +41,7 @@ const CORS_HEADERS = { "Access-Control-Allow-Origin": "*" };
 export const PAGE_HEADERS: Readonly<Record<string, string>> = {
   ...COMMON_HEADERS,
   ...CORS_HEADERS,
-  "Content-Security-Policy": `${CONTENT_SECURITY_POLICY}; sandbox allow-scripts allow-forms`,
+  "Content-Security-Policy": `${CONTENT_SECURITY_POLICY}; sandbox allow-scripts allow-forms allow-downloads`,
 };
 
 /** Added to API responses so that the dashboard can read them. */

@@ -19,6 +19,7 @@ import {
   WIDE,
   WIDE_DARK,
 } from "./browser.ts";
+import { act, filterByRule, getCell, getLimitedRows, goTo, search, waitForText } from "./dashboard.ts";
 
 const VIEW_TOKEN = "who has it only looks";
 const base = { window: "1h", threshold: 1, deadline: "10s", owners: 64 };
@@ -72,7 +73,6 @@ const customer = (cluster: Cluster, pop: number): Promise<number> =>
   ask(cluster, pop, "/api", { "CF-Connecting-IP": "192.0.2.250", "x-api-key": "acme-prod" });
 
 const headline = (page: Page): Promise<string | null> => page.textContent("#headline");
-const lines = (page: Page) => page.locator("#limited > li");
 
 /** Every headline that the page shows from now on, as it shows it. */
 async function watchHeadlines(page: Page): Promise<() => Promise<readonly string[]>> {
@@ -101,203 +101,231 @@ function attackWith(display: keyof typeof BOTS): void {
       rules: RULES,
       vars: { KEY_DISPLAY: display, DENIED_DETAILS: "true", VIEW_TOKEN },
     });
-    ({ page, wrongs } = await openPage(cluster.url));
-    await page.getByText("Nobody is limited.").waitFor();
+    ({ page, wrongs } = await openPage(`${cluster.url}/#view=clients`));
+    await page.getByText("No clients are limited.").waitFor();
   });
   afterAll(async () => {
     await closePages();
     await cluster?.stop();
   });
 
-  it("is one line with all who take part, beside the customer who is denied meanwhile", async () => {
+  const bots = BOTS[display].toLocaleString("en");
+  const getRejected = () => getCell(getLimitedRows(page), "Rejected");
+
+  it("shows the attack as one row, next to the customer who is rejected meanwhile", async () => {
     for (let sent = 0; sent < 10; sent += 1) expect(await customer(cluster, sent)).toBe(200);
     await attack(cluster, BOTS[display]);
     for (let sent = 0; sent < 12; sent += 1) expect(await customer(cluster, sent)).toBe(429);
     await until(page, (text) => document.querySelector("#headline")?.textContent?.startsWith(text), total);
-    const told = await watchHeadlines(page);
-    expect(await headline(page)).toMatch(/ clients limited · [\d.]+ denied\/s · nearly all search$/);
+    const listHeadlines = await watchHeadlines(page);
+    expect(await headline(page)).toMatch(/ clients limited · [\d.]+ rejected\/s · nearly all by search$/);
 
-    expect(await lines(page).count()).toBe(2);
-    const [first, second] = [lines(page).nth(0), lines(page).nth(1)];
+    expect(await getLimitedRows(page).count()).toBe(2);
+    const [first, second] = [getLimitedRows(page).nth(0), getLimitedRows(page).nth(1)];
+    await waitForText(getCell(first, "Rejected"), "12");
+    await waitForText(first.locator(".who"), SHOWN[display]);
     acme = (await first.locator(".who").textContent()) ?? "";
-    expect(acme).toMatch(SHOWN[display]);
-    await first.getByText(/^denied by api since \d\d:\d\d, 12 times/).waitFor();
+    expect(await getCell(first, "Rule").textContent()).toBe("api");
+    expect(await getCell(first, "Since").textContent()).toMatch(/^\d\d:\d\d$/);
+    expect(await getCell(first, "Usage").textContent()).toBe("10 / 10");
     expect(await second.locator(".who").textContent()).toBe(
-      `${BOTS[display].toLocaleString("en")} alike: GET /search · “botnet/1”`,
-    );
-    expect(await page.locator("#filter").textContent()).toBe(
-      `allsearch ${BOTS[display].toLocaleString("en")}api 1site`,
+      `${bots} similar clients · GET /search · “botnet/1”`,
     );
 
-    // Two minutes without a word of them: they were told to come back in an hour.
+    // The bots were told to retry in an hour, so they stay limited through two minutes without requests.
     await cluster.fault({ skewMs: 120_000 });
     await ask(cluster, 0, "/", { "CF-Connecting-IP": "192.0.2.1" });
-    await until(page, () => document.querySelector("#headline")?.textContent?.includes("· 0 denied/s"));
-    for (const text of await told()) expect(text.startsWith(total), text).toBe(true);
+    await waitForText(page.locator("#headline"), /· 0 rejected\/s/);
+    for (const text of await listHeadlines()) expect(text.startsWith(total), text).toBe(true);
     expect(wrongs).toEqual([]);
   });
 
-  it("keeps its lines in their places while somebody points at them", async () => {
-    await lines(page).nth(1).hover();
+  it("counts every request and every limited client in the overview, in total and by rule", async () => {
+    await goTo(page, "Overview");
+    const format = (count: number): string => count.toLocaleString("en");
+    const visitors = Math.ceil(BOTS[display] / 20) + 1;
+    const getStat = (name: string) => page.locator(`[data-stat="${name}"] b`);
+    await waitForText(getStat("Requests"), format(2 * BOTS[display] + 22 + visitors));
+    await waitForText(getStat("Rejected"), format(BOTS[display] + 12));
+    await waitForText(getStat("Limited clients now"), format(clients));
+    await waitForText(getStat("Health"), "Healthy");
+    const listColumn = (name: string) => getCell(page.locator("#rules tbody tr"), name).allTextContents();
+    await expect.poll(() => listColumn("Rejected"), { timeout: 60_000 }).toEqual(["50 %", "55 %", "0 %"]);
+    expect(await listColumn("Limited")).toEqual([bots, "1", "0"]);
+    await goTo(page, "Clients");
+  });
+
+  it("keeps rows in place while the pointer is over them", async () => {
     const headers = { "CF-Connecting-IP": "192.0.2.251", "x-api-key": "other" };
-    for (let sent = 0; sent < 50; sent += 1) await ask(cluster, sent, "/api", headers);
-    await page.getByText("denied by api since").nth(1).waitFor();
-    expect(await lines(page).locator(".why").first().textContent()).toContain(" 12 times");
-    await page.mouse.move(0, 0);
-    await until(page, () => document.querySelector("#limited .why")?.textContent?.includes(" 40 times"));
-  });
-
-  it("is filtered by a rule with one click, everywhere", async () => {
-    await page.getByRole("button", { name: /^api/ }).click();
-    await until(page, () =>
-      document.querySelector("#headline")?.textContent?.startsWith("2 clients limited"),
-    );
-    expect(await headline(page)).toMatch(/ · by api$/);
-    expect(await lines(page).count()).toBe(2);
-    expect(page.url()).toContain("only=api");
-    await page.getByRole("button", { name: "all", exact: true }).click();
-    await page.locator("#limited .is-group").waitFor();
-  });
-
-  it("lets a client be found by the value of its key, and calls nobody admitted who never came", async () => {
-    const find = async (text: string): Promise<string> => {
-      await page.fill("#find", text);
-      await page.click("#find-form button");
-      await page.locator("#find-answer").getByText(text).waitFor();
-      return (await page.textContent("#find-answer")) ?? "";
-    };
-    expect(await find("acme-prod")).toMatch(/^acme-prod: denied by api since \d\d:\d\d, 12 times/);
-    await until(page, () =>
-      document.querySelector("#story-sentence")?.textContent?.startsWith("denied by api"),
-    );
-    expect(await page.textContent("#story-key")).toBe("header:x-api-key=acme-prod");
-    // A busy owner may not answer in time, which is another answer.
+    // A pointer that has not moved for a while no longer holds the rows.
+    const point = () => getLimitedRows(page).nth(1).hover();
+    for (let sent = 0; sent < 50; sent += 1)
+      await Promise.all([point(), ask(cluster, sent, "/api", headers)]);
     await expect
-      .poll(() => find("acme-prdo"), { timeout: 60_000 })
-      .toBe("acme-prdo: Never seen. Is it spelt right?");
+      .poll(() => point().then(() => getRejected().allTextContents()), { timeout: 60_000 })
+      .toContain("40");
+    expect(await getRejected().first().textContent()).toBe("12");
+    await page.mouse.move(0, 0);
+    await waitForText(getRejected().first(), "40");
   });
 
-  it("says how long an unblock lasts, and offers a limit that would do", async () => {
-    let isAsking = true;
-    const asks = (async () => {
-      for (let sent = 0; isAsking; sent += 1) {
+  it("sorts by a column in both directions", async () => {
+    const header = page.getByRole("columnheader", { name: "Rejected" });
+    for (const [direction, order] of [
+      ["descending", ["40", "12", "–"]],
+      ["ascending", ["12", "40", "–"]],
+    ] as const) {
+      await header.getByRole("button").click();
+      await header.and(page.locator(`[aria-sort="${direction}"]`)).waitFor();
+      expect(await getRejected().allTextContents()).toEqual(order);
+    }
+  });
+
+  it("filters by a rule", async () => {
+    await filterByRule(page, "api");
+    await waitForText(page.locator("#headline"), /^2 clients limited .* · by api$/);
+    expect(await getLimitedRows(page).count()).toBe(2);
+    expect(page.url()).toContain("only=api");
+    await filterByRule(page, "All rules");
+    await page.locator("#clients .is-group").waitFor();
+  });
+
+  it("finds a client by the value of its key, and reports an unknown key as unknown", async () => {
+    await search(page, "acme-prod", /^acme-prod: rejected by api 12 times since \d\d:\d\d/);
+    await waitForText(page.locator("#client-status"), /^Rejected by api/);
+    expect(await page.textContent("#panel-title")).toBe("header:x-api-key=acme-prod");
+    await search(page, "acme-prdo", /^acme-prdo: no recent requests\. Check the spelling/);
+  });
+
+  it("predicts how long an unblock helps, and offers a limit that is high enough", async () => {
+    let isSending = true;
+    const requests = (async () => {
+      for (let sent = 0; isSending; sent += 1) {
         await customer(cluster, sent);
         // At a customer's pace.
         await new Promise((resolve) => setTimeout(resolve, 200));
       }
     })();
-    const line = lines(page).filter({ hasText: acme });
-    await line.getByText("asks for about").waitFor();
-    await line.getByRole("button", { name: "Let in" }).click();
-    expect(await page.textContent("#order-outlook")).toMatch(
-      /^It asks for about [\d,]+ an hour and may have 10: at this pace it is limited again after about \d/,
+    await getLimitedRows(page).filter({ hasText: acme }).locator(".who").click();
+    await waitForText(page.locator('[data-fact="Request rate"]'), /^about [\d,]+ per hour$/);
+    await page.getByRole("button", { name: "Unblock", exact: true }).click();
+    expect(await page.textContent("#forecast")).toMatch(
+      /^This client sends about [\d,]+ per hour, and its limit is 10\. At this rate it is over the limit again after about \d/,
     );
-    await page.getByRole("button", { name: /^Give it [\d,]+ instead$/ }).click();
-    expect(Number(await page.inputValue("#order-limit"))).toBeGreaterThan(10);
-    await page.fill("#order-limit", "40000");
-    await page.fill("#order-who", "Anna");
-    await page.click("#order-act");
-    await page.getByText("has another limit, everywhere").waitFor();
-    expect(await customer(cluster, 0)).toBe(200);
-    isAsking = false;
-    await asks;
+    await page.getByRole("button", { name: /^Raise the limit to [\d,]+ instead$/ }).click();
+    expect(Number(await page.getByLabel("New limit").inputValue())).toBeGreaterThan(10);
+    await page.getByLabel("New limit").fill("40000");
+    await page.getByLabel("Your name").fill("Anna");
+    await page.getByRole("button", { name: "Set limit" }).click();
+    await waitForText(page.locator("#notice"), /^Set the limit of .* to 40,000 under api\.$/);
+    await expect.poll(() => customer(cluster, 0), { timeout: 60_000 }).toBe(200);
+    isSending = false;
+    await requests;
   });
 
-  it("answers within two clicks what we changed, who let a client in, and whether a limit is too strict", async () => {
-    const change = page.locator("#in-force li");
-    await change.getByText(/^Anna: .* → 40,000 under api until \d\d:\d\d$/).waitFor();
-    await page.fill("#find", "acme-prod");
-    await page.click("#find-form button");
-    await page
-      .locator("#episodes")
-      .getByText("given a limit of 40,000 for 60 min under api by Anna")
-      .waitFor();
-    await page
-      .locator("#story-own")
-      .getByText(/^Its own limit is 40,000 until \d\d:\d\d, by Anna\.$/)
-      .waitFor();
-    await page
-      .locator("#find-answer")
-      .getByText(/^acme-prod: admitted, \d+ of 40,000 this hour\.$/)
-      .waitFor();
-    // Where keys are shown it is the manual's picture.
-    await page.mouse.move(0, 0);
-    await page.evaluate(() => scrollTo(0, 0));
+  it("shows what was changed, by whom and until when, and whether a limit is too strict", async () => {
+    await search(page, "acme-prod", /^acme-prod: allowed, \d+ of 40,000 this hour\.$/);
+    await page.locator("#timeline").getByText("Limit set to 40,000 for 1 h under api by Anna").waitFor();
+    await waitForText(page.locator("#override p"), /^Limit of 40,000 until \d\d:\d\d, set by Anna\.$/);
     await screenshot(page, `attack-${display}`, false);
 
-    await page.getByRole("button", { name: /^api/ }).click();
-    await page.getByText("What if the limit were another?").click();
-    await page.locator("#what-quota").getByText("10 an hour, as now").waitFor();
-    expect(await page.textContent("#what-answer")).toMatch(/^1 client is limited now\./);
-    await page.getByRole("button", { name: "all", exact: true }).click();
+    await goTo(page, "Overview");
+    await filterByRule(page, "api");
+    await waitForText(page.locator("#what-quota"), "10 per hour (current)");
+    await waitForText(page.locator("#what-answer"), /^1 client is limited now\./);
+    await filterByRule(page, "All rules");
 
-    await change.getByRole("button", { name: /^End: Anna/ }).click();
-    await page.locator("#changes").waitFor({ state: "hidden" });
+    await goTo(page, "Bans and overrides");
+    const row = page.locator("#overrides tbody tr");
+    await waitForText(row, /api40,000 per hourAnna\d\d:\d\d\d\d:\d\dRemove$/);
+    await row.getByRole("button", { name: /^Remove/ }).click();
+    await row.getByRole("button", { name: /^Confirm/ }).click();
+    await page.getByText("No overrides").waitFor();
+    await expect.poll(() => customer(cluster, 0), { timeout: 60_000 }).toBe(429);
+    await goTo(page, "Clients");
   });
 
-  // These two are the same however keys are shown.
+  // These tests do not depend on how keys are shown.
   it.runIf(display === "hash")(
-    "shows everything and no button to a token that only looks, and is never stale as it begins",
+    "shows a read-only token everything but actions, and is never stale at the start",
     async () => {
       const context = await newContext();
+      context.setDefaultTimeout(60_000);
       await context.route("**/cluster.json", (route) => route.fulfill({ json: null }));
       await context.addInitScript(() => {
-        const said: string[] = [];
-        Object.assign(window, { said });
-        const note = (): void => void said.push(document.querySelector("#status-text")?.textContent ?? "");
-        new MutationObserver(note).observe(document, {
-          subtree: true,
-          childList: true,
-          characterData: true,
-        });
+        const statuses: string[] = [];
+        Object.assign(window, { statuses });
+        const note = (): void => void statuses.push(document.querySelector("#status")?.textContent ?? "");
+        new MutationObserver(note).observe(document, { subtree: true, childList: true, characterData: true });
       });
       const guest = await context.newPage();
       await guest.goto(cluster.url);
       await guest.fill("#token", VIEW_TOKEN);
       await guest.keyboard.press("Enter");
-      await guest.getByText("this token only looks").waitFor();
-      await lines(guest).locator(".link").first().click();
-      await until(guest, () => document.querySelector("#story-sentence")?.textContent !== "");
-      for (const name of ["Let in", "Block", "Raise the limit", "Let all in", "Block all", "End"])
-        expect(await guest.getByRole("button", { name, exact: true }).count(), name).toBe(0);
-      const said = await guest.evaluate(() => (window as unknown as { said: string[] }).said);
-      expect(said.filter((text) => text.startsWith("Stale"))).toEqual([]);
+      await waitForText(guest.locator("#status"), /^Live.*read-only/);
+      const statuses = await guest.evaluate(() => (window as unknown as { statuses: string[] }).statuses);
+      expect(statuses.filter((text) => text.startsWith("Stale"))).toEqual([]);
+      const actions = guest.getByRole("button", {
+        name: /^(Unblock|Ban|Override|Remove|Revert|Change a rule)/,
+      });
+      await guest.locator("#clients tr:not(.is-group) .who").first().click();
+      await waitForText(guest.locator("#client-status"), /^Rejected/);
+      expect(await actions.count()).toBe(0);
+      await guest.locator("#clients .is-group .who").click();
+      await waitForText(guest.locator("#panel-title"), /similar clients/);
+      expect(await actions.count()).toBe(0);
       await context.close();
     },
   );
 
-  it.runIf(display === "hash")("says that it looks back, and comes back to now with a click", async () => {
-    await page.locator("#time").focus();
-    await page.keyboard.press("ArrowLeft");
-    await page.getByText(/^You see \d\d:\d\d$/).waitFor();
-    await page.waitForSelector('#status[data-kind="past"]');
-    expect(await page.locator('nav [aria-current="page"]').count()).toBe(0);
-    await page.getByRole("button", { name: "Back to now" }).click();
-    await page.waitForSelector('#status[data-kind="live"]');
-    expect(await page.textContent('nav [aria-current="page"]')).toBe("Now");
+  it.runIf(display === "hash")(
+    "shows an earlier minute, and returns to the present with a click",
+    async () => {
+      await goTo(page, "Overview");
+      await page.getByRole("slider", { name: "Requests per minute" }).press("ArrowLeft");
+      await page.getByText(/^Showing \d\d:\d\d to \d\d:\d\d\.$/).waitFor();
+      await page.waitForSelector('#status[data-kind="past"]');
+      await page.getByRole("button", { name: "Back to live" }).click();
+      await page.waitForSelector('#status[data-kind="live"]');
+      expect(page.url()).not.toContain("at=");
+    },
+  );
+
+  itIsUsable([WIDE_DARK, PHONE], async (look) => {
+    for (const view of ["Overview", "Clients"] as const) {
+      await goTo(page, view);
+      await expectUsable({ page, wrongs }, look, `attack-${display}-${view}`);
+    }
   });
 
-  itIsUsable([WIDE_DARK, PHONE], (look) => expectUsable({ page, wrongs }, look, `attack-${display}`));
-
   it.runIf(display === "hash")(
-    "is blocked as one after it is said how many that are, and let in again",
+    "bans a group after stating its size, shows that at once, and unblocks it",
     async () => {
-      const many = BOTS[display];
       await turn(page, WIDE);
-      await page.getByRole("button", { name: "Block all" }).click();
-      expect(await page.textContent("#together-title")).toBe(`Block ${many} clients`);
-      await page.fill("#together-who", "Anna");
-      await page.click("#together-act");
-      await page.getByText(`${many} of ${many} clients are blocked, under search.`).waitFor();
-      const change = page.locator("#in-force li");
-      await change
-        .getByText(`Anna: ${many} clients alike (GET /search · “botnet/1”) blocked under search`)
-        .waitFor();
-      await change.getByRole("button", { name: /^End/ }).click();
-      expect(await page.textContent("#together-title")).toBe(`Let in ${many} clients`);
-      await page.click("#together-act");
-      await page.locator("#changes").waitFor({ state: "hidden" });
-      await page.locator("#limited .is-group").waitFor({ state: "detached" });
+      await goTo(page, "Clients");
+      const group = page.locator("#clients .is-group");
+      await group.locator(".who").click();
+      await page.getByText("All of these clients are new, which suggests an attack.").waitFor();
+      await act(page, "Ban all", async (form) => {
+        expect(await form.getByRole("heading").textContent()).toBe(`Ban ${bots} clients`);
+        await form.getByLabel("Your name").fill("Anna");
+      });
+      await waitForText(page.locator("#notice"), `Banned ${bots} of ${bots} clients under search.`);
+      expect(await getCell(group, "Status").textContent()).toMatch(/banned$/i);
+      await waitForText(getCell(group, "Status"), "Banned");
+
+      await goTo(page, "Bans and overrides");
+      const rows = page.locator("#bans tbody tr");
+      await waitForText(rows, new RegExp(`^${bots} similar clients · GET /search · “botnet/1”searchAnna`));
+      expect(await rows.count()).toBe(1);
+      await expectUsable({ page, wrongs }, PHONE, "attack-bans");
+      await turn(page, WIDE);
+      await rows.getByRole("button", { name: /^Remove/ }).click();
+      await rows.getByRole("button", { name: /^Confirm/ }).click();
+      await waitForText(page.locator("#notice"), `Unblocked ${bots} of ${bots} clients under search.`);
+      await page.getByText("No bans").waitFor();
+      await goTo(page, "Clients");
+      await group.waitFor({ state: "detached" });
     },
   );
 }

@@ -96,18 +96,11 @@ export async function openPage(url: string, { width, scheme } = WIDE, test?: End
   return { page, wrongs };
 }
 
-/** Opens what is folded away: the page begins with what somebody needs whom it wakes. */
+/** Opens all `details` elements. */
 export const unfold = (page: Page): Promise<void> =>
   page.evaluate(() => {
     for (const folded of document.querySelectorAll("details")) folded.open = true;
   });
-
-/** `openPage` with nothing folded. */
-export async function openWhole(url: string, look = WIDE): Promise<Watched> {
-  const watched = await openPage(url, look);
-  await unfold(watched.page);
-  return watched;
-}
 
 /** Gives an open page another look, as a window gets narrow and an evening dark: to open it anew would cost more than to check it. */
 export async function turn(page: Page, { width, scheme }: Look): Promise<void> {

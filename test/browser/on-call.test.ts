@@ -1,8 +1,14 @@
 /** The live page as somebody uses it whom it wakes: who is limited, since when, why; let him in, keep him out, look back. */
 
+import { readFile } from "node:fs/promises";
 import type { Locator, Page } from "playwright-core";
 import { expect, it } from "vitest";
-import { type Cluster, type ClusterOptions, startCluster } from "../../loadtest/cluster/cluster.ts";
+import {
+  type Cluster,
+  type ClusterOptions,
+  LOCAL_TOKEN,
+  startCluster,
+} from "../../loadtest/cluster/cluster.ts";
 import { isFull } from "../length.ts";
 import {
   describeInBrowser,
@@ -18,6 +24,7 @@ import {
   type Watched,
   WIDE,
 } from "./browser.ts";
+import { act, getCell, getFact, getLimitedRows, goTo, search, waitForText } from "./dashboard.ts";
 
 const [SCRAPER, GUESSER] = ["203.0.113.9", "198.51.100.7"];
 const ORDINARY = Array.from({ length: 100 }, (_, index) => `192.0.2.${1 + index}`);
@@ -57,7 +64,8 @@ async function startFor({ onTestFinished }: Ending, options: ClusterOptions): Pr
 const start = (test: Ending, display: string): Promise<Cluster> =>
   startFor(test, { rules: RULES, vars: { KEY_DISPLAY: display, DENIED_DETAILS: "true" } });
 
-const visit = (test: Ending, { url }: Cluster, look: Look): Promise<Watched> => openPage(url, look, test);
+const visit = (test: Ending, { url }: Cluster, look: Look, view = "clients"): Promise<Watched> =>
+  openPage(`${url}/#view=${view}`, look, test);
 
 /** Statuses of one request to each of the POPs. */
 const ask = ({ pops }: Cluster, at: readonly string[], path: string, ip: string): Promise<number[]> =>
@@ -86,127 +94,108 @@ async function traffic(here: Cluster): Promise<{ readonly scraper: number; reado
   return { scraper, guesser };
 }
 
-const line = (page: Page, text: RegExp): Locator => page.locator("#limited li").filter({ hasText: text });
-/** Something was done, and holds everywhere: when a POP could not say at once that it has heard it, the page tells how long that may take. */
-async function done(page: Page, text: RegExp): Promise<void> {
-  const told = page.locator("#done").getByText(text);
-  await told.waitFor();
-  const [, seconds = 0] = /everywhere in (\d+)/.exec((await told.textContent()) ?? "") ?? [];
+/** The row of the client that a rule has rejected this many times. */
+const getRow = (page: Page, rule: string, rejected: number): Locator =>
+  getLimitedRows(page)
+    .filter({ has: page.locator(`[data-column="Rule"]:text-is("${rule}")`) })
+    .filter({ has: page.locator(`[data-column="Rejected"]:text-is("${rejected}")`) });
+
+/** Waits for the result of an action. If a POP could not confirm it, the result states the longest delay. */
+async function waitForResult(page: Page, text: RegExp): Promise<void> {
+  const notice = page.locator("#notice");
+  await waitForText(notice, text);
+  const [, seconds = 0] = /the change within (\d+)/.exec((await notice.textContent()) ?? "") ?? [];
   await page.waitForTimeout(1_000 * Number(seconds));
 }
 
-describeInBrowser("somebody on call", AT_ONCE, () => {
+describeInBrowser("an on-call engineer", AT_ONCE, () => {
   it.for(Object.keys(SHOWN))(
     "sees who is limited and acts on it, with keys shown as %s",
     async (display, test) => {
       test.skip(!isFull && display !== "plain");
       const here = await start(test, display);
       const { page, wrongs } = await visit(test, here, WIDE);
-      await page.getByText("Nobody is limited.").waitFor();
+      await page.getByText("No clients are limited.").waitFor();
       const { scraper, guesser } = await traffic(here);
-      const [shownScraper = "", shownGuesser = ""] = SHOWN[display] ?? [];
+      const [shownScraper, shownGuesser] = (SHOWN[display] ?? []).map(
+        (key) => new RegExp(`^${key.replace("*", "\\*")}$`),
+      );
 
-      // Who, how many, since when, why.
-      const scrapers = line(page, new RegExp(`denied by site since \\d\\d:\\d\\d, ${scraper} times`));
-      const guessers = line(page, new RegExp(`denied by login since \\d\\d:\\d\\d, ${guesser} times`));
+      // Who is limited, how often, since when, and why.
+      const [scrapers, guessers] = [getRow(page, "site", scraper), getRow(page, "login", guesser)];
       await Promise.all([scrapers.waitFor(), guessers.waitFor()]);
-      expect(await page.locator("#limited li").count()).toBe(2);
-      expect(await scrapers.locator(".who").textContent()).toMatch(
-        new RegExp(`^${shownScraper.replace("*", "\\*")}$`),
-      );
-      expect(await guessers.locator(".who").textContent()).toMatch(
-        new RegExp(`^${shownGuesser.replace("*", "\\*")}$`),
-      );
-      // From where: all that it was at, and no other.
-      const places = (await scrapers.locator(".where").textContent()) ?? "";
-      expect([...places.matchAll(/[A-Z]{3}/g)].map(String).toSorted()).toEqual(["CDG", "CHI", "LHR"]);
-      expect(await guessers.locator(".where").textContent()).toBe("from TYO");
-      expect(await scrapers.locator(".pace").textContent()).toContain("60 an hour allowed");
-      expect(await scrapers.locator(".about").textContent()).toMatch(
-        /^for GET \/search · .* · <b>scraper<\/b>\/1\.0$/,
-      );
+      expect(await getLimitedRows(page).count()).toBe(2);
+      expect(await scrapers.locator(".who").textContent()).toMatch(shownScraper ?? "");
+      expect(await guessers.locator(".who").textContent()).toMatch(shownGuesser ?? "");
+      expect(await getCell(scrapers, "Since").textContent()).toMatch(/^\d\d:\d\d$/);
+      expect((await getCell(scrapers, "POPs").textContent())?.split(" ").toSorted()).toEqual([
+        "CDG",
+        "CHI",
+        "LHR",
+      ]);
+      expect(await getCell(guessers, "POPs").textContent()).toBe("TYO");
       await scrapers.locator(".who").click();
-      await page.locator("#story-sentence").getByText(`${scraper} times`).waitFor();
-      // Where keys are shown it is the README's picture.
+      await page.locator("#client-status").getByText(`${scraper} times`).waitFor();
+      expect(await getFact(page, "Limit").textContent()).toBe("60 per hour");
+      expect(await getFact(page, "Request").textContent()).toBe("GET /search");
+      expect(await getFact(page, "User agent").textContent()).toBe("<b>scraper</b>/1.0");
       await screenshot(page, `on-call-${display}`, false);
 
-      // Let one in: his next request is admitted at every POP.
-      await scrapers.getByRole("button", { name: "Let in" }).click();
-      await page.fill("#order-who", "Anna");
-      await page.click("#order-act");
-      await done(page, /is let in, everywhere[^,]*, under site\./);
+      // After an unblock, the client's next request is allowed at every POP.
+      await act(page, "Unblock", (form) => form.getByLabel("Your name").fill("Anna"));
+      await waitForText(page.locator("#notice"), /^Unblocked /);
+      expect(await scrapers.count()).toBe(0);
+      await waitForResult(page, /^Unblocked .* under site\./);
       expect(await ask(here, EVERYWHERE, "/search", SCRAPER)).toEqual([200, 200, 200, 200]);
-      await scrapers.waitFor({ state: "detached" });
 
-      // Keep the other out, under all rules.
-      await guessers.getByRole("button", { name: "Block", exact: true }).click();
-      await page.selectOption("#order-rules", "all");
-      await page.click("#order-act");
-      await done(page, /is blocked, everywhere[^,]*, under login and site\./);
+      // Ban the other client under all rules.
+      await guessers.locator(".who").click();
+      await act(page, "Ban", (form) => form.getByLabel("Apply to").selectOption("All rules: login and site"));
+      await waitForResult(page, /^Banned .* under login and site\./);
+      expect(await getCell(guessers, "Status").textContent()).toBe("Banned");
       await test.expect
         .poll(() => ask(here, EVERYWHERE, "/", GUESSER), { timeout: 60_000 })
         .toEqual([429, 429, 429, 429]);
 
-      // Find a third one by his address.
-      await page.fill("#find", ORDINARY[6] ?? "");
-      // On a busy machine who counts may not answer in time, and a person tries again.
-      const found = page.getByText(`${ORDINARY[6]}: admitted, 1 of 60 this hour.`);
-      await test.expect
-        .poll(
-          async () => {
-            await page.click("#find-form button");
-            await page.locator("#find-answer").getByText("Looking").waitFor({ state: "hidden" });
-            return found.isVisible();
-          },
-          { interval: 500, timeout: 60_000 },
-        )
-        .toBe(true);
+      await search(page, ORDINARY[6] ?? "", /^192\.0\.2\.7: allowed, 1 of 60 this hour\.$/);
+      await search(page, "203.0.113.99", /^203\.0\.113\.99: no recent requests/);
 
-      // Text that nobody uses is nobody's.
-      await page.fill("#find", "203.0.113.99");
-      await page.click("#find-form button");
-      await page.getByText("203.0.113.99: Never seen. Is it spelt right?").waitFor();
-
-      // The address of the page is enough to see the same again, and says no key.
-      await page.fill("#find", SCRAPER);
-      await page.click("#find-form button");
-      await page.locator("#episodes").getByText(`denied by site, ${scraper} times`).waitFor();
-      await page
-        .locator("#episodes")
-        .getByText(/let in under site by Anna \(token [0-9a-f]{8}\)/)
-        .waitFor();
-      expect(page.url()).toMatch(/#rule=site&client=[0-9a-f]{32}$/);
+      // The URL is enough to see the same client again, and contains no key.
+      await search(page, SCRAPER, /^203\.0\.113\.9: allowed/);
+      const timeline = page.locator("#timeline");
+      await timeline.getByText(`Rejected by site ${scraper} times`).waitFor();
+      await timeline.getByText(/Unblocked under site by Anna \(token [0-9a-f]{8}\)/).waitFor();
+      expect(page.url()).toMatch(/#view=clients&rule=site&client=[0-9a-f]{32}$/);
       expect(wrongs).toEqual([]);
-      // The rest is the same however keys are shown.
+      // The rest does not depend on how keys are shown.
       if (display !== "plain") return;
 
-      // Also when the object that remembers it dies meanwhile.
+      // The history survives a restart of the hub that stores it.
       await here.fault({ kill: "hub", region: "weur" });
       await page.reload();
-      await page.locator("#episodes").getByText(`denied by site, ${scraper} times`).waitFor();
-      await page
-        .locator("#episodes")
-        .getByText(/let in under site by Anna/)
-        .waitFor();
-      await line(page, /blocked by Anna/)
-        .first()
-        .waitFor();
+      await timeline.getByText(`Rejected by site ${scraper} times`).waitFor();
+      await timeline.getByText(/Unblocked under site by Anna/).waitFor();
+      await page.locator("#clients .is-banned .who").first().click();
+      await waitForText(page.locator("#client-status"), /banned by Anna/i);
 
-      // Ten minutes later it is still there to be looked at.
+      // Ten minutes later, the chart leads back to the incident.
       await here.fault({ skewMs: TEN_MINUTES });
+      await goTo(page, "Overview");
       await page.reload();
-      await until(page, () => (document.querySelector(".bars .denied")?.getAttribute("d") ?? "") !== "");
-      await page.locator("#time").focus();
-      for (let back = 1; back <= 12 && (await scrapers.count()) === 0; back += 1) {
-        const before = await page.textContent("#limited-title");
-        await page.keyboard.press("ArrowLeft");
-        // The page is drawn anew a little after the strip has moved.
-        await until(page, (title) => document.querySelector("#limited-title")?.textContent !== title, before);
+      await page.waitForSelector('.chart path.rejected[d^="M"]');
+      const chart = page.getByRole("slider", { name: "Requests per minute" });
+      for (let back = 1; back <= 20; back += 1) {
+        await chart.press("ArrowLeft");
+        if (
+          !(await chart.getAttribute("aria-valuetext"))?.endsWith(" 0 rejected") &&
+          (await scrapers.count()) > 0
+        )
+          break;
       }
       await scrapers.waitFor();
-      expect(await page.textContent("#limited-title")).toMatch(/^Limited at \d\d:\d\d$/);
-      await until(page, () => Number(document.querySelector("#figure-denied")?.textContent) > 0);
-      await until(page, () => document.querySelector('[data-pop="LHR"] text')?.textContent !== "0");
+      expect(await page.textContent("#headline")).toMatch(/^\d clients? (was|were) limited/);
+      expect(Number(await page.textContent('[data-stat="Rejected"] b'))).toBeGreaterThan(0);
+      await until(page, () => document.querySelector('[data-pop="LHR"] .badge:not(.is-idle)') !== null);
       expect(page.url()).toMatch(/&at=\d{4}-\d\d-\d\dT/);
       await screenshot(page, `on-call-${display}-before`);
       expect(await violations(page)).toEqual([]);
@@ -214,41 +203,42 @@ describeInBrowser("somebody on call", AT_ONCE, () => {
     },
   );
 
-  it("sees it on the first screen of a phone, whole", async (test) => {
+  it("sees the limited client on the first screen of a phone, and raises its limit", async (test) => {
     const here = await start(test, "plain");
     const { scraper } = await traffic(here);
     const { page, wrongs } = await visit(test, here, PHONE);
-    const scrapers = line(page, new RegExp(`, ${scraper} times`));
+    const scrapers = getRow(page, "site", scraper);
     await scrapers.waitFor();
-    for (const part of await page.locator("#limited li > *, #limited button").all()) {
+    for (const part of await getLimitedRows(page).locator("td, button").all()) {
       const box = await part.boundingBox();
       expect(box === null || (box.x >= 0 && box.x + box.width <= 390)).toBe(true);
     }
     const { y = 0, height = 0 } = (await scrapers.boundingBox()) ?? {};
     expect(y + height).toBeLessThan(844);
-    // What happened to it is below the list, and comes into view.
+    await screenshot(page, "on-call-phone", false);
     await scrapers.locator(".who").click();
     await until(page, () => {
       const { top = -1, bottom = Infinity } =
-        document.querySelector("#story-sentence:not(:empty)")?.getBoundingClientRect() ?? {};
+        document.querySelector("#client-status")?.getBoundingClientRect() ?? {};
       return top >= 0 && bottom <= innerHeight;
     });
-    await page.click("#close-story");
-    await screenshot(page, "on-call-phone", false);
-    await scrapers.getByRole("button", { name: "Raise the limit" }).click();
-    await screenshot(page, "on-call-phone-order", false);
-    expect(await violations(page)).toEqual([]);
-    await page.fill("#order-limit", "500");
-    await page.click("#order-act");
-    await done(page, /has another limit, everywhere/);
-    expect(await ask(here, EVERYWHERE, "/search", SCRAPER)).toEqual([200, 200, 200, 200]);
-    expect(await outOfReach(page)).toEqual([]);
+    await act(page, "Override limit", async (form) => {
+      await screenshot(page, "on-call-phone-form", false);
+      expect([await violations(page), await outOfReach(page)]).toEqual([[], []]);
+      await form.getByLabel("New limit").fill("500");
+    });
+    await waitForResult(page, /^Set the limit of ip=203\.0\.113\.9 to 500/);
+    await test.expect
+      .poll(() => ask(here, EVERYWHERE, "/search", SCRAPER), { timeout: 60_000 })
+      .toEqual([200, 200, 200, 200]);
+    await page.getByRole("button", { name: "Close" }).click();
+    await page.locator("#clients").waitFor();
     expect(wrongs).toEqual([]);
   });
 
-  it("is told when a POP cannot reach owners, and still sees who is denied there", async (test) => {
+  it("is warned when a POP cannot reach the owners, and still sees who is rejected there", async (test) => {
     const here = await start(test, "plain");
-    const { page, wrongs } = await visit(test, here, WIDE);
+    const { page, wrongs } = await visit(test, here, WIDE, "overview");
     await page.waitForSelector('#status[data-kind="live"]');
     await here.fault({ cut: ["TYO", "owner"] });
     let denied = 0;
@@ -259,13 +249,13 @@ describeInBrowser("somebody on call", AT_ONCE, () => {
     };
     await test.expect.poll(isSeen, { interval: 200, timeout: 60_000 }).toBe(true);
     expect(await banner.textContent()).toMatch(
-      /^TYO cannot reach who counts for login since .* Meanwhile each isolate there counts alone, and admits 5 an hour of each client\./,
+      /^The Durable Objects of the rule login have been unreachable from TYO since .* Each isolate there enforces the limit of 5 per hour locally\./,
     );
     await page.waitForSelector('#status[data-kind="trouble"]');
-    await line(page, new RegExp(`denied by login since .*, (?:once|${denied} times)`)).waitFor();
-    await page.locator("#limited .who").first().click();
-    await page.locator("#story-sentence").getByText("denied by login since").waitFor();
-    await screenshot(page, "on-call-adrift", false);
+    expect(await page.textContent('[data-stat="Health"] b')).toBe("Degraded");
+    await getRow(page, "login", denied).locator(".who").click();
+    await waitForText(page.locator("#client-status"), /^Rejected by login .* since/);
+    await screenshot(page, "on-call-unreachable", false);
     expect(await violations(page)).toEqual([]);
     await here.fault({ heal: true });
     await banner.waitFor({ state: "hidden" });
@@ -273,8 +263,58 @@ describeInBrowser("somebody on call", AT_ONCE, () => {
   });
 });
 
-describeInBrowser("what clients used", AT_ONCE, () => {
-  it("stands on the page for rules that keep it, also on a phone", async (test) => {
+describeInBrowser("bans and overrides", AT_ONCE, () => {
+  it("are listed with their author and end, can be permanent, and can be removed", async (test) => {
+    const here = await startFor(test, {
+      rules: [
+        {
+          name: "api",
+          match: { path: "/**" },
+          limit: 5,
+          window: "365d",
+          algorithm: "fixed-window",
+          threshold: 1,
+          deadline: "10s",
+        },
+      ],
+      vars: { KEY_DISPLAY: "plain" },
+    });
+    await ask(here, ["LHR"], "/", SCRAPER);
+    const topUp = await fetch(`${here.url}/v1/top-up`, {
+      method: "POST",
+      headers: { authorization: `Bearer ${LOCAL_TOKEN}` },
+      body: JSON.stringify({ rule: "api", key: `ip=${SCRAPER}`, amount: 20 }),
+    });
+    expect(topUp.status).toBe(200);
+    const { page, wrongs } = await visit(test, here, WIDE, "bans");
+    await page.getByText("No bans").waitFor();
+    await search(page, SCRAPER, /: allowed, 1 of 25 /);
+    await waitForText(getFact(page, "Top-ups"), "+20 in this period");
+    expect(await getFact(page, "Limit").textContent()).toBe("5 per 365d");
+    await act(page, "Ban", async (form) => {
+      await form.getByLabel("Duration").selectOption("Forever");
+      await form.getByLabel("Your name").fill("Dana");
+    });
+    await waitForText(page.locator("#client-status"), /^Banned by Dana since .*; the ban is permanent\.$/);
+    await page.locator("#timeline").getByText("Banned permanently under api by Dana").waitFor();
+
+    // The list comes from the API, so a colleague who opens the dashboard later sees it too.
+    await page.goto(`${here.url}/#view=bans`);
+    await page.reload();
+    const row = page.locator("#bans tbody tr");
+    await waitForText(row, new RegExp(`^ip=${SCRAPER}apiDana.*NeverRemove$`));
+    expect(await violations(page)).toEqual([]);
+    await test.expect.poll(() => ask(here, ["TYO"], "/", SCRAPER), { timeout: 60_000 }).toEqual([429]);
+    await row.getByRole("button", { name: /^Remove/ }).click();
+    await row.getByRole("button", { name: /^Confirm/ }).click();
+    await page.getByText("No bans").waitFor();
+    await test.expect.poll(() => ask(here, ["TYO"], "/", SCRAPER), { timeout: 60_000 }).toEqual([200]);
+    expect(wrongs).toEqual([]);
+  });
+});
+
+describeInBrowser("usage", AT_ONCE, () => {
+  it("is listed by customer and can be exported, also on a phone", async (test) => {
     const here = await startFor(test, {
       rules: [{ name: "api", match: { path: "/**" }, limit: 5, window: "1h", threshold: 1, usage: true }],
       limits: { USAGE_INTERVAL: 1_000 },
@@ -282,12 +322,17 @@ describeInBrowser("what clients used", AT_ONCE, () => {
     const statuses = await Promise.all(
       [1, 2, 3, 4].map(() => ask(here, EVERYWHERE.slice(0, 2), "/", SCRAPER)),
     );
-    const { page } = await visit(test, here, PHONE);
-    await page.getByText("What clients used this month").click();
-    const row = page.locator("#usage tr");
-    const admitted = statuses.flat().filter((status) => status === 200).length;
-    // It is looked at every 10 s.
-    await row.filter({ hasText: `ip=${SCRAPER}${admitted}${8 - admitted}` }).waitFor({ timeout: 60_000 });
-    expect(await violations(page)).toEqual([]);
+    const { page } = await visit(test, here, PHONE, "usage");
+    const allowed = statuses.flat().filter((status) => status === 200).length;
+    await waitForText(page.locator("#usage tbody tr"), `ip=${SCRAPER}100 %${allowed}${8 - allowed}`);
+    expect([await violations(page), await outOfReach(page)]).toEqual([[], []]);
+    const [download] = await Promise.all([
+      page.waitForEvent("download"),
+      page.getByRole("button", { name: "Export CSV" }).click(),
+    ]);
+    expect(download.suggestedFilename()).toMatch(/^usage-api-\d{4}-\d\d\.csv$/);
+    expect(await readFile(await download.path(), "utf8")).toMatch(
+      new RegExp(`\r\nip=${SCRAPER},[^,]+,${allowed},${8 - allowed}\\b`),
+    );
   });
 });

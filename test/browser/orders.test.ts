@@ -7,7 +7,7 @@ let cluster: Cluster;
 let other: Awaited<ReturnType<typeof serveHtml>>;
 useBrowser();
 beforeAll(async () => {
-  cluster = await startCluster({ slide: true, pops: ["LHR"] });
+  cluster = await startCluster({ demo: true, pops: ["LHR"] });
   other = await serveHtml("<p>Another site");
 });
 afterAll(async () => {
@@ -17,7 +17,7 @@ afterAll(async () => {
 
 /** How the owner's answers come to a client of LHR: `degraded` is what a cut link leaves of them. */
 async function decisionsAtLondon(ip: string): Promise<SendTrafficResult["decisions"]> {
-  const body = JSON.stringify({ pop: "LHR", ip, path: "/slide", method: "GET", count: 6 });
+  const body = JSON.stringify({ pop: "LHR", ip, path: "/demo", method: "GET", count: 6 });
   return (
     (await (await fetch(`${cluster.url}/api/send`, { method: "POST", body })).json()) as SendTrafficResult
   ).decisions;

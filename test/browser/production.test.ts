@@ -15,7 +15,7 @@ import {
   describeInBrowser,
   expectUsable,
   itIsUsable,
-  openWhole,
+  openPage,
   PHONE,
   PHONE_DARK,
   until,
@@ -25,6 +25,7 @@ import {
   WIDE,
   WIDE_DARK,
 } from "./browser.ts";
+import { filterByRule, getClientRows, getLimitedRows, goTo, waitForText } from "./dashboard.ts";
 
 const EVERY_MS = 500;
 const LOAD = { claims: 60, requestsPerSecond: 300, newsPerSecond: 5 };
@@ -44,7 +45,7 @@ afterAll(async () => {
 
 /** Opens the page and gives it the token. */
 async function enter(url: string, look = WIDE): Promise<Watched> {
-  const watched = await openWhole(url, look);
+  const watched = await openPage(url, look);
   await watched.page.fill("#token", PAGE_TOKEN);
   await watched.page.keyboard.press("Enter");
   return watched;
@@ -74,27 +75,27 @@ describeInBrowser("the page of a deployed Worker", () => {
   afterEach(closePages);
 
   it("asks for the token, says when it is wrong, and takes the right one", async () => {
-    const { page, wrongs } = await openWhole(server.url);
+    const { page, wrongs } = await openPage(server.url);
     await page.waitForSelector("#token-form");
-    expect(await page.locator("#board").isVisible()).toBe(false);
+    expect(await page.locator("nav").isVisible()).toBe(false);
     expect(await violations(page)).toEqual([]);
     await page.fill("#token", "wrong");
     await page.keyboard.press("Enter");
-    await until(page, () => document.querySelector("#token-problem")?.textContent !== "");
+    await waitForText(page.getByRole("alert"), /refused this token/);
     await page.fill("#token", PAGE_TOKEN);
     await page.keyboard.press("Enter");
-    await page.waitForSelector("#clients tr");
+    await page.waitForSelector("#rules tbody tr");
     expect(page.url()).toBe(server.url);
     // A browser says by itself that a path was not found.
     expect(wrongs.filter((wrong) => !wrong.includes("404 (Not Found)"))).toEqual([]);
   });
 
   it("follows no stream while its tab is hidden, and goes on when it is shown", async () => {
-    const { page } = await openWhole(server.url);
+    const { page } = await openPage(server.url);
     await page.clock.install();
     await page.fill("#token", PAGE_TOKEN);
     await page.keyboard.press("Enter");
-    await page.waitForSelector("#clients tr");
+    await page.waitForSelector("#rules tbody tr");
     const turn = (hidden: boolean) =>
       page.evaluate((isHidden) => {
         Object.defineProperty(document, "hidden", { configurable: true, get: () => isHidden });
@@ -113,8 +114,9 @@ describeInBrowser("the page of a deployed Worker", () => {
     const { page } = await enter(server.url);
     await page.waitForSelector('#status[data-kind="live"]');
     server.pause();
-    await until(page, () => document.querySelector("#status-text")?.textContent?.startsWith("Stale"));
+    await until(page, () => document.querySelector("#status")?.textContent?.startsWith("Stale"));
     expect(await page.locator("#status").getAttribute("data-kind")).not.toBe("live");
+    await waitForText(page.locator("#connection-problem"), /The data is \d+ s old/);
     server.resume();
     await page.waitForSelector('#status[data-kind="live"]');
   });
@@ -128,18 +130,13 @@ describeInBrowser("the page of a deployed Worker", () => {
       { ...claimOf(evil, 4), rule: "<i>rule</i>", claimedBy: "<u>LHR</u>" },
     ];
     few.say({ kind: "news", at: Date.now(), standing: false, news });
-    const { page, wrongs } = await enter(few.url);
+    const { page, wrongs } = await enter(`${few.url}#view=clients`);
     for (const shown of ["key=victim", "key=victim\\u200b", "key=\\u202emitciv", "key=victim\\u0020", evil]) {
-      await page.getByText(shown, { exact: true }).first().click();
-      await until(page, (text) => document.querySelector("#story-key")?.textContent === text, shown);
-      await until(
-        page,
-        (text) => document.querySelector("#map-hint")?.textContent?.includes(text),
-        `of ${shown} that`,
-      );
+      await page.locator("#clients").getByRole("button", { name: shown, exact: true }).click();
+      await waitForText(page.locator("#panel-title"), shown);
     }
-    expect(await page.locator("main img, main u, main b b").count()).toBe(0);
-    expect([await page.title(), wrongs]).toEqual(["Onecount live", []]);
+    expect(await page.locator(":is(main, aside) :is(img, u, i, .key b)").count()).toBe(0);
+    expect([await page.title(), wrongs]).toEqual(["Onecount dashboard", []]);
   });
 
   it("tells who is limited in text, whatever their names are made of", async () => {
@@ -160,7 +157,7 @@ describeInBrowser("the page of a deployed Worker", () => {
       },
       clients: names.map((key, index) => ({
         ...{ rule: "1".repeat(16), name: "<i>login</i>", hash: `${index}`.repeat(32), key, others: [] },
-        ...{ since: now, last: now + 60_000, denied: 5, perSecond: 5, pops: { [markup]: 5 } },
+        ...{ since: now, last: now + 600_000, denied: 5, perSecond: 5, pops: { [markup]: 5 } },
         about: { path: `GET /${markup}`, country: turned, agent: long },
       })),
       changes: [
@@ -172,25 +169,47 @@ describeInBrowser("the page of a deployed Worker", () => {
           rule: "site",
           hash: "a".repeat(32),
           key: markup,
-          seconds: 60,
+          seconds: 3_600,
         },
       ],
     });
-    const { page, wrongs } = await enter(few.url, PHONE);
-    await until(page, () => document.querySelectorAll("#limited li").length === 4);
-    const shown = await page.locator("#limited .who").allTextContents();
+    const { page, wrongs } = await enter(`${few.url}#view=clients`, PHONE);
+    await getLimitedRows(page).nth(3).waitFor();
+    const shown = await getLimitedRows(page).locator(".who").allTextContents();
+    expect(shown).toHaveLength(4);
     expect(shown).toEqual(expect.arrayContaining([markup, long, "key=\\u202e9.9.9.9\\u2066"]));
-    for (const who of await page.locator("#limited .who").all()) await who.click();
     expect(await page.locator("#banner").textContent()).toContain(markup);
-    await page
-      .locator("#limited .why")
-      .getByText(/, blocked by .*; next try in \d+ s$/)
-      .waitFor();
-    expect(
-      await page.evaluate(() => document.querySelectorAll("main img, main i:not(#story-rule)").length),
-    ).toBe(0);
-    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
-    expect([await page.title(), wrongs]).toEqual(["Onecount live", []]);
+    const expectPlainText = async (): Promise<void> => {
+      expect(await page.locator(":is(main, aside) :is(img, i)").count()).toBe(0);
+      expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
+    };
+    for (const who of await getLimitedRows(page).locator(".who").all()) {
+      await who.click();
+      await page.locator("#panel").waitFor();
+      await expectPlainText();
+      await page.keyboard.press("Escape");
+    }
+    await page.locator("#clients .is-banned .who").click();
+    await waitForText(page.locator("#client-status"), /^Banned by key=\\u202e.*; can retry at \d\d:\d\d\.$/);
+    const entry = {
+      rule: markup,
+      label: long,
+      hash: "a".repeat(32),
+      until: "forever",
+      by: markup,
+      who: turned,
+      at: now,
+    };
+    const headers = { "access-control-allow-origin": "*" };
+    await page.route(/\/v1\/blocks/, (route) =>
+      route.fulfill({ headers, json: { blocks: [entry], cursor: null } }),
+    );
+    for (const view of ["Overview", "Bans and overrides"] as const) {
+      await goTo(page, view);
+      await page.locator("#rules, #bans").waitFor();
+      await expectPlainText();
+    }
+    expect([await page.title(), wrongs]).toEqual(["Onecount dashboard", []]);
   });
 
   it("says in Cloudflare's words why no hub answers, once for all regions", async () => {
@@ -201,9 +220,7 @@ describeInBrowser("the page of a deployed Worker", () => {
     await page.locator("#banner").waitFor();
     const words = (await page.locator("#banner").textContent()) ?? "";
     expect(words.split(error)).toHaveLength(2);
-    expect(words).toMatch(
-      /^Nothing comes from wnam, .* and me: .* Until midnight UTC .* on_failure decides\.$/,
-    );
+    expect(words).toMatch(/^No data from wnam, .* and me\. .* Until midnight UTC .* on_failure decides\.$/);
   });
 
   it("shows the rule that a link names in all its parts, and counts on when another one is chosen", async () => {
@@ -214,67 +231,142 @@ describeInBrowser("the page of a deployed Worker", () => {
     }));
     few.say({ kind: "hello", now: Date.now(), pop: "LHR", rules } as LiveMessage);
     const { page } = await enter(`${few.url}#only=search`);
-    await page.getByText("20 a minute, as now").waitFor();
-    await page.locator("#usage-card").waitFor();
-    expect([await page.inputValue("#what-rule"), await page.inputValue("#usage-rule")]).toEqual([
-      "search",
-      "search",
-    ]);
-    /** Of 300 requests a second a third is under each rule, and about half of them are decided by credit. */
-    const creditIs = (least: number, most: number): Promise<void> =>
+    const preview = page.getByLabel("Rule to preview").locator("option:checked");
+    await waitForText(preview, "search");
+    await goTo(page, "Usage");
+    await waitForText(page.getByLabel("Rule with usage").locator("option:checked"), "Rule: search");
+    await goTo(page, "Overview");
+    /** Each rule has a third of the 300 requests per second, and about half of them are counted locally. */
+    const waitForLocalRate = (min: number, max: number): Promise<void> =>
       until(
         page,
         ([from, to]) => {
-          const label = document.querySelector("#chart")?.getAttribute("aria-label") ?? "";
-          const credit = Number(/credit ([\d.]+)/.exec(label)?.[1]);
-          return credit > from && credit < to;
+          const rate = Number.parseFloat(
+            document.querySelector('[data-decision="credit"] .rate')?.textContent ?? "",
+          );
+          return rate > from && rate < to;
         },
-        [least, most] as const,
+        [min, max] as const,
       );
-    await creditIs(30, 65);
-    await page.getByRole("button", { name: "all", exact: true }).click();
-    await creditIs(100, 200);
-    await page.getByRole("button", { name: /^login/ }).click();
-    await creditIs(30, 65);
-    expect(await page.inputValue("#what-rule")).toBe("login");
+    await waitForLocalRate(30, 65);
+    await filterByRule(page, "All rules");
+    await waitForLocalRate(100, 200);
+    await page.getByRole("button", { name: "login", exact: true }).click();
+    await waitForLocalRate(30, 65);
+    expect(await preview.textContent()).toBe("login");
+  });
+
+  it("fits twenty clients on a laptop screen, and renders a bounded number of elements for 5,000", async () => {
+    const many = await ownServer(5_000, 2_000);
+    const { page } = await enter(`${many.url}#view=clients`);
+    await page.setViewportSize({ width: 1366, height: 768 });
+    const { y = Infinity, height = 0 } = (await getClientRows(page).nth(19).boundingBox()) ?? {};
+    expect(y + height).toBeLessThanOrEqual(768);
+    for (const view of ["Clients", "Overview"] as const) {
+      await goTo(page, view);
+      await page.locator("#clients").waitFor();
+      expect(await page.locator("*").count()).toBeLessThan(3_000);
+    }
+    await page.getByText(/^5,000 clients are claimed/).waitFor();
+  });
+
+  it("says what to do when the usage or the list of bans cannot be loaded", async () => {
+    const few = await ownServer(0);
+    const rule = { version: "1".repeat(16), name: "api", limit: 20, windowMs: 60_000, threshold: 4 };
+    const rules = [
+      { ...rule, algorithm: "sliding-window", mode: "enforce", guarantee: "", usage: true } as const,
+    ];
+    few.say({ kind: "hello", now: Date.now(), pop: "LHR", rules });
+    const { page } = await openPage(`${few.url}#view=usage`);
+    const headers = { "access-control-allow-origin": "*" };
+    await page.route(/\/v1\/(usage|blocks)\?/, (route) =>
+      route.fulfill({ status: 503, headers, json: { detail: "no reply" } }),
+    );
+    await page.fill("#token", PAGE_TOKEN);
+    await page.keyboard.press("Enter");
+    await page.getByText("Reason: no reply. The dashboard tries again").waitFor();
+    await page.getByRole("button", { name: "Export CSV" }).click();
+    await waitForText(page.getByRole("alert"), "The export failed: no reply");
+    await page.unrouteAll();
+    await page.route(/\/v1\/usage\?.*csv/, (route) => route.fulfill({ headers, body: "key\r\n" }));
+    // The page's sandbox must permit downloads.
+    await Promise.all([
+      page.waitForEvent("download"),
+      page.getByRole("button", { name: "Export CSV" }).click(),
+    ]);
+    await page.route(/\/v1\/blocks\?/, (route) =>
+      route.fulfill({ status: 503, headers, json: { detail: "no reply" } }),
+    );
+    await goTo(page, "Bans and overrides");
+    await page.getByText("The full list could not be loaded (no reply).").waitFor();
   });
 });
 
-describeInBrowser("the page of a deployed Worker, in use", () => {
+describeInBrowser("the page of a deployed Worker, in use", { shuffle: false }, () => {
   let opened: Watched;
   beforeAll(async () => {
     opened = await enter(server.url);
-    const { page } = opened;
-    await page.locator("#clients button").first().click();
-    await until(page, () => document.querySelectorAll("#events li").length >= 5);
   });
   afterAll(closePages);
 
-  it("has nothing that only a cluster has", async () => {
+  it("has none of the local cluster's controls", async () => {
     const { page } = opened;
     await page.waitForSelector("[data-pop] .badge");
-    expect(await page.locator("#panel").isVisible()).toBe(false);
+    expect(await page.getByRole("link", { name: "Demo" }).count()).toBe(0);
     expect(await page.locator("[data-pop] button").count()).toBe(0);
   });
 
-  it("says what another limit would have done, and how sure that is", async () => {
+  it("draws a chart with a scale, and a tooltip for the bar under the pointer", async () => {
     const { page } = opened;
-    await page.getByText("20 a minute, as now").waitFor();
+    const chart = page.getByRole("slider", { name: "Requests per minute" });
+    await chart.hover();
+    await waitForText(
+      page.locator(".tooltip"),
+      /^\d\d:\d\d to \d\d:\d\dAllowed [\d,]+Rejected [\d,]+ \([\d.]+ %\)$/,
+    );
+    expect((await page.locator(".y-axis text").allTextContents()).join(" ")).toMatch(/^0( [\d.]+K){2,}$/);
+    expect(await page.locator(".x-axis").count()).toBeGreaterThan(4);
+    await page.getByRole("button", { name: "7 days" }).click();
+    await page.getByRole("slider", { name: "Requests per hour" }).waitFor();
+    expect(page.url()).toContain("range=7d");
+  });
+
+  it("says what another limit would have done, and how certain that is", async () => {
+    const { page } = opened;
+    await page.getByText("20 per minute (current)").waitFor();
     const answer = page.locator("#what-answer");
     expect(await answer.textContent()).toMatch(
-      /^It would have denied about 800 clients .* between 344 and 1,576: 8 of the 250 /,
+      /^About 800 clients .* between 344 and 1,576\. 8 of 250 sampled clients/,
     );
     expect(await page.textContent("#what-proposal")).toMatch(
-      /^Proposed: \d+ a minute\. .*based on only 250 sampled clients/,
+      /^Proposed: \d+ (a|per) minute\. .*based on only 250 sampled clients/,
     );
     expect(await page.textContent("#what-trial")).toMatch(/^candidate = \{ limit = \d+, window = "1m" \}$/);
-    await page.locator("#what-limit").focus();
-    await page.keyboard.press("End");
-    expect(await answer.textContent()).toMatch(/^Probably nobody .* hardly more than 367 clients/);
+    await page.getByLabel("Limit to preview").press("End");
+    await waitForText(answer, /^Probably no clients .* at most 367\./);
+  });
+
+  it("moves the focus into the side panel, and back to the row on Escape", async () => {
+    const { page } = opened;
+    await goTo(page, "Clients");
+    const key = (await page.locator("#clients .who").first().textContent()) ?? "";
+    const row = page.locator("#clients").getByRole("button", { name: key, exact: true });
+    await row.press("Enter");
+    await page.locator("#panel-title:focus").waitFor();
+    await page.keyboard.press("Escape");
+    await row.and(page.locator(":focus")).waitFor();
+    expect(await page.locator("#panel").count()).toBe(0);
   });
 
   itIsUsable([WIDE, WIDE_DARK, PHONE, PHONE_DARK], async (look) => {
-    await expectUsable(opened, look, "deployed");
-    expect(await opened.page.locator("#clients tr").count()).toBe(50);
+    const { page } = opened;
+    for (const view of ["Overview", "Bans and overrides", "Usage", "Clients"] as const) {
+      await goTo(page, view);
+      await expectUsable(opened, look, `deployed-${view}`);
+    }
+    await page.locator("#clients .who").first().click();
+    await page.locator("#panel summary").click();
+    await page.locator("#events li").nth(4).waitFor();
+    await expectUsable(opened, look, "deployed-panel");
   });
 });

@@ -2,6 +2,7 @@
 import { expect, it } from "vitest";
 import { startCluster } from "../../loadtest/cluster/cluster.ts";
 import { describeInBrowser, openPage, PHONE_DARK, screenshot, useBrowser, violations } from "./browser.ts";
+import { getCell, getClientRows, goTo, waitForText } from "./dashboard.ts";
 
 const RULES = [{ name: "api", match: { path: "/api" }, limit: 100, window: "1h", deadline: "10s" }];
 useBrowser();
@@ -14,32 +15,34 @@ describeInBrowser("a rule", () => {
       (await fetch(`${cluster.pops[0]?.url}/api`, { headers: { "CF-Connecting-IP": `10.0.0.${client}` } }))
         .status;
     for (let sent = 0; sent < 12 * 6; sent += 1) await visit(sent % 12);
-    const { page: ana } = await openPage(cluster.url);
-    const { page: bo } = await openPage(cluster.url, PHONE_DARK);
+    const { page: ana } = await openPage(`${cluster.url}/#view=clients`);
+    const { page: bo } = await openPage(`${cluster.url}/#view=overview`, PHONE_DARK);
     // Isolates report their clients once a page is open.
-    await ana.locator("#clients tr").nth(9).waitFor({ state: "attached" });
+    await getClientRows(ana).nth(11).waitFor();
 
+    await goTo(ana, "Overview");
     await ana.getByRole("button", { name: "Change a rule" }).click();
-    await ana.locator("#rule-change-limit").fill("5");
-    await ana.locator("#rule-change-who").fill("<b>Ana");
-    await ana.getByRole("button", { name: "Change for everybody" }).click();
-    await ana.getByText("At least 12 of its clients would be denied at once.").waitFor();
+    await ana.getByLabel("New limit").fill("5");
+    await ana.getByLabel("Your name").fill("<b>Ana");
+    await ana.getByRole("button", { name: "Apply", exact: true }).click();
+    await ana.getByText("At least 12 clients would be rejected immediately.").waitFor();
     await screenshot(ana, "rule-change-confirm", false);
     expect([await visit(0), await violations(ana)]).toEqual([200, []]);
-    await ana.getByRole("button", { name: "Change it all the same" }).click();
+    await ana.getByRole("button", { name: "Apply anyway" }).click();
 
-    await bo
-      .locator("#changed-rules")
-      .getByText("<b>Ana: api admits 5 an hour instead of 100 until")
-      .waitFor();
+    await waitForText(
+      bo.locator("#rule-changes"),
+      /api allows 5 per hour instead of 100 until \d\d:\d\d, set by <b>Ana/,
+    );
+    await waitForText(getCell(bo.locator("#rules .is-changed"), "Limit"), "5 per hour");
     expect(await visit(1)).toBe(429);
     await screenshot(ana, "rule-change-made");
     await screenshot(bo, "rule-change-seen");
-    await bo.getByRole("button", { name: "End the change of api" }).click();
-    await bo.getByRole("button", { name: "End the change", exact: true }).click();
-    await bo.getByText("This replaces <b>Ana: api admits 5 an hour").waitFor();
+    await bo.getByRole("button", { name: "Revert api" }).click();
+    await bo.getByRole("button", { name: "Revert", exact: true }).click();
+    await bo.getByText(/This replaces a change: api allows 5 per hour .* set by <b>Ana/).waitFor();
     await screenshot(bo, "rule-change-end", false);
-    await bo.getByRole("button", { name: "End it all the same" }).click();
+    await bo.getByRole("button", { name: "Revert anyway" }).click();
     await ana.locator("#rule-changes").waitFor({ state: "hidden" });
     expect(await visit(1)).toBe(200);
   });

@@ -8,12 +8,12 @@ import {
   describeInBrowser,
   expectUsable,
   itIsUsable,
-  openWhole,
+  openPage,
   PHONE,
-  until,
   useBrowser,
   WIDE_DARK,
 } from "./browser.ts";
+import { getFact, goTo, waitForText } from "./dashboard.ts";
 
 const RULE = { lease: 0, grace: 0, window: "30d", algorithm: "fixed-window" };
 const RULES = [
@@ -48,66 +48,65 @@ async function send(
     await (await fetch(`${cluster.pops[0]?.url}${path}`, { headers })).text();
 }
 
-/** The texts of the facts that are to be seen, by their names. */
-const facts = (page: Page): Promise<Record<string, string>> =>
-  page
-    .locator(".facts > div:not([hidden])")
-    .evaluateAll((all) =>
-      Object.fromEntries(
-        all.map((fact) => [fact.children[0]?.textContent ?? "", fact.children[1]?.textContent ?? ""]),
-      ),
-    );
+const listCounterFacts = (page: Page): Promise<string[]> =>
+  page.locator("#panel details dt").allTextContents();
+const openClients = () => openPage(`${cluster.url}/#view=clients`, WIDE_DARK);
 
+/** Opens a client with the keyboard. */
 async function choose(page: Page, ip: string): Promise<void> {
-  // Under a rule with plans it stands there once for each.
-  const client = page.getByRole("button", { name: `ip=${ip}` }).first();
-  await client.focus();
-  await page.keyboard.press("Enter");
-  await until(page, () => document.querySelector("#fact-count")?.textContent?.includes(" of "));
+  // Under a rule with plans, the client has a row for each plan.
+  await page
+    .getByRole("button", { name: `ip=${ip}` })
+    .first()
+    .press("Enter");
+  await waitForText(page.locator("#panel-title"), `ip=${ip}`);
+  await waitForText(page.locator("#client-status"), / of /);
+  await page.locator("#panel summary").press("Enter");
 }
 
-describeInBrowser("the switches of a rule", () => {
-  it("are shown beside it, and what they do where they are on", async () => {
+describeInBrowser("the settings of a rule", () => {
+  it("are shown next to the rule, and their effects only for the rules that have them", async () => {
     await send(24, "/api", "203.0.113.1");
     await send(5, "/exact", "203.0.113.2");
     await send(5, "/plain", "203.0.113.3");
-    const { page, wrongs } = await openWhole(cluster.url, WIDE_DARK);
+    const { page, wrongs } = await openClients();
     await choose(page, "203.0.113.1");
-    expect(await page.textContent("#story-switches")).toBe(
-      "excess_max 0.02 · lease auto · grace 3 · spread auto",
-    );
-    await until(page, () => document.querySelector("#fact-threshold")?.textContent === "4");
-    expect(await facts(page)).toMatchObject({ "Lent ahead": expect.stringMatching(/^\d+/), Threshold: "4" });
+    await waitForText(getFact(page, "Rule settings"), "excess_max 0.02 · lease auto · grace 3 · spread auto");
+    await waitForText(getFact(page, "Threshold"), "4");
+    expect(await getFact(page, "Leased").textContent()).toMatch(/^\d+/);
+    const basics = ["Owner", "Epoch", "Blocked", "Block propagation"];
     await choose(page, "203.0.113.2");
-    await until(page, () => document.querySelector("#story-switches")?.textContent === "strict 3");
-    expect(Object.keys(await facts(page))).toEqual(["Count", "Owner", "Epoch", "Blocked", "Skew"]);
+    await waitForText(getFact(page, "Rule settings"), "strict 3");
+    expect(await listCounterFacts(page)).toEqual([...basics, "Rule settings"]);
     await choose(page, "203.0.113.3");
-    await until(page, () => document.querySelector("#story-switches")?.textContent === "");
-    expect(Object.keys(await facts(page))).toEqual(["Count", "Owner", "Epoch", "Blocked", "Skew"]);
+    expect(await listCounterFacts(page)).toEqual(basics);
+    await goTo(page, "Overview");
     const shown = await page
-      .locator("#rules tr")
-      .evaluateAll((rows) => rows.map((row) => [0, 2].map((cell) => row.children[cell]?.textContent)));
+      .locator("#rules tbody tr")
+      .evaluateAll((rows) =>
+        rows.map((row) => [0, 3].map((cell) => row.children[cell]?.textContent?.trim())),
+      );
     expect(shown).toEqual([
-      ["apilease auto · grace 3 · spread auto", "auto ≤ 4"],
-      ["exactstrict 3", "1"],
+      ["api lease auto · grace 3 · spread auto", "auto ≤ 4"],
+      ["exact strict 3", "1"],
       ["plain", "4"],
       ["plans", "1"],
     ]);
     expect(wrongs).toEqual([]);
   });
 
-  it("are followed by the count under the plan that a client uses most", async () => {
+  it("include plans, of which the panel shows the one that a client uses most", async () => {
     await send(1, "/plans", "203.0.113.5", { "x-plan": "pro" });
     await send(3, "/plans", "203.0.113.5", { "x-plan": "team" });
-    const { page, wrongs } = await openWhole(cluster.url, WIDE_DARK);
+    const { page, wrongs } = await openClients();
     await choose(page, "203.0.113.5");
-    await until(page, () => document.querySelector("#fact-count")?.textContent === "3 of 50");
+    await waitForText(getFact(page, "Usage"), "3 of 50");
     expect(wrongs).toEqual([]);
   });
 
   itIsUsable([PHONE, WIDE_DARK], async (look) => {
     await send(30, "/api", "203.0.113.4");
-    const { page, wrongs } = await openWhole(cluster.url, WIDE_DARK);
+    const { page, wrongs } = await openClients();
     await choose(page, "203.0.113.4");
     await expectUsable({ page, wrongs }, look, "switches");
   });

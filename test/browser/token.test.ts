@@ -1,7 +1,8 @@
 /** The page of a deployed Worker shares its host with the site, whose scripts do not get at the admin token. */
 import type { BrowserContext, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
-import { closePages, describeInBrowser, newContext, unfold, useBrowser } from "./browser.ts";
+import { closePages, describeInBrowser, newContext, useBrowser } from "./browser.ts";
+import { act, goTo, waitForText } from "./dashboard.ts";
 import { type DeployedWorker, startDeployedWorker } from "./deployed-worker.ts";
 
 const TOKEN = "correct horse battery staple";
@@ -26,7 +27,6 @@ async function enter(page: Page): Promise<void> {
   await page.fill("#token", TOKEN);
   await page.keyboard.press("Enter");
   await page.waitForSelector('#status[data-kind="live"]');
-  await unfold(page);
 }
 
 /** What a script finds in all places where a page of its origin may keep something. */
@@ -118,15 +118,14 @@ describeInBrowser("the page of a deployed Worker", () => {
     await enter(page);
     const headers = { "CF-Connecting-IP": "203.0.113.9" };
     for (let sent = 0; sent < 25; sent += 1) await fetch(`${worker.url}/login`, { method: "POST", headers });
-    await page.locator("#clients tr:has(.state-claimed, .state-blocked) button").first().click();
-    await page.click("#block");
-    await page.click("#order-act");
-    await page.getByText("is blocked, everywhere").waitFor();
-    await page.click("#unblock");
-    await page.click("#order-act");
-    await page.getByText("is let in, everywhere").waitFor();
+    await goTo(page, "Clients");
+    await page.locator("#clients .is-over .who").first().click();
+    await act(page, "Ban");
+    await waitForText(page.locator("#notice"), /^Banned /);
+    await act(page, "Unblock");
+    await waitForText(page.locator("#notice"), /^Unblocked /);
     expect(wrongs).toEqual([]);
     await page.reload();
-    await page.waitForSelector("#token-form:not([hidden])");
+    await page.waitForSelector("#token-form");
   });
 });

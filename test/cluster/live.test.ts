@@ -143,8 +143,8 @@ describe("an attack", () => {
       const [change] = page.told().listActiveChanges(Date.now());
       return change?.clients === BOTS && change;
     });
-    expect(blocked).toMatchObject({ what: "block", who: "Anna", rule, common, end: { call: "together" } });
-    expect(await together(blocked.end.body)).toBe(BOTS);
+    expect(blocked).toMatchObject({ what: "block", who: "Anna", rule, common });
+    expect(await together({ what: "unblock", rule, common: blocked.common })).toBe(BOTS);
     await until("nobody of them", async () => page.totals().groups.length === 0);
     expect(page.told().listActiveChanges(Date.now())).toEqual([]);
     expect((await send(cluster, "LHR", "/search", "198.18.0.1")).status).toBe(200);

@@ -46,6 +46,8 @@ export interface PopEnv {
       | "claims"
       | "forget"
       | "history"
+      | "keySecrets"
+      | "listEntries"
       | "metrics"
       | "moment"
       | "ruleChanges"

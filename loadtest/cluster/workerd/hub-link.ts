@@ -45,6 +45,14 @@ export class HubLink extends WorkerEntrypoint<CoreEnv, { readonly pop: string }>
     return this.#travel(region, (hub) => hub.claims(...asked));
   }
 
+  listEntries(region: string, ...asked: Parameters<ClusterRegionHub["listEntries"]>) {
+    return this.#travel(region, (hub) => hub.listEntries(...asked));
+  }
+
+  keySecrets(region: string) {
+    return this.#travel(region, (hub) => hub.keySecrets());
+  }
+
   report(region: string, frame: Uint8Array): Promise<Uint8Array> {
     return this.#travel(region, (hub) => hub.report(frame));
   }

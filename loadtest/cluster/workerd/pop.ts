@@ -121,6 +121,9 @@ function bindingsOf(env: PopEnv): Env {
         return env.HUB_LINK.fetch(request);
       },
       claims: (...asked: Parameters<RegionHub["claims"]>) => env.HUB_LINK.claims(region, ...asked),
+      listEntries: (...asked: Parameters<RegionHub["listEntries"]>) =>
+        env.HUB_LINK.listEntries(region, ...asked),
+      keySecrets: () => env.HUB_LINK.keySecrets(region),
       report: (frame: Uint8Array) => env.HUB_LINK.report(region, frame),
       sighted: (frame: Uint8Array) => env.HUB_LINK.sighted(region, frame),
       usage: (text: string) => env.HUB_LINK.usage(region, text),

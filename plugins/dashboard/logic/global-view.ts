@@ -3,6 +3,8 @@
  * changes are active. Each hub reports its own region and the Worker only forwards the messages, so these
  * totals exist only in the dashboard.
  */
+
+import { FOREVER } from "../../../shared/forever.ts";
 import type { Region } from "../../../shared/places/region.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
 import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
@@ -14,7 +16,7 @@ import {
   type ManualChangeView,
   OUTCOMES,
 } from "../../../shared/protocol/dashboard-stream.ts";
-import { after, durationMs, type EpochMs, epochMs } from "../../../shared/time.ts";
+import { epochMs } from "../../../shared/time.ts";
 import {
   GROUP_ATTRIBUTES,
   LimitedClientSet,
@@ -45,15 +47,11 @@ export interface ActiveManualChange extends ManualChangeView {
   readonly until: number;
   /** Only for a group of clients: the attributes that they have in common. */
   readonly common?: CommonAttributes;
-  /**
-   * The request that ends the change: `POST /v1/{call}` with `body`. For a group, the hashes from
-   * `listGroupHashes` must be added as `keys`.
-   */
-  readonly end: {
-    readonly call: "unblock" | "override" | "together";
-    readonly body: Readonly<Record<string, unknown>>;
-  };
 }
+
+/** Returns when a ban or an override ends, as Unix time in milliseconds. */
+export const getChangeEnd = ({ at, seconds = 0, forever }: ManualChangeView): number =>
+  forever ? FOREVER : at + 1_000 * seconds;
 
 /** A new stream that begins within this time continues the previous one: nothing was missed. */
 const RECONNECT_GAP_MS = 10_000;
@@ -67,6 +65,14 @@ interface RegionDenials {
   denied: ReadonlyMap<string, number>;
 }
 
+/** A hub reports a change within about a second. After this time, only the hubs' reports count. */
+const OWN_CHANGE_MS = 15_000;
+
+interface OwnChange {
+  readonly change: ManualChangeView;
+  readonly sentAt: number;
+}
+
 export class GlobalView {
   readonly #limitedSet = new LimitedClientSet();
   readonly #reportingRegions = new Set<Region>();
@@ -75,6 +81,8 @@ export class GlobalView {
   #rules: ReadonlyMap<string, LiveRule> = new Map();
   /** Recent denials, each entry covering the time between two counts of a region. */
   #denied: (readonly [from: number, to: number, rule: string, requests: number])[] = [];
+  /** Changes that this dashboard has made, and that no hub has reported yet. */
+  #ownChanges: readonly OwnChange[] = [];
   #beganAt = 0;
   #countedAt = 0;
 
@@ -96,6 +104,7 @@ export class GlobalView {
         break;
       case "limited":
         this.#limited.set(message.region, message);
+        this.#dropReportedChanges(message.at);
         break;
       case "silent":
         this.#reportingRegions.delete(message.region);
@@ -181,30 +190,62 @@ export class GlobalView {
     return this.#listMembers(now).some((member) => member.hash === hash);
   }
 
+  /** Returns the hashes of all limited clients. */
+  listLimitedHashes(now: number): ReadonlySet<string> {
+    return new Set(this.#limitedSet.listLimited(epochMs(now)).map(({ hash }) => hash));
+  }
+
+  /**
+   * Adds a change that the API has confirmed, so that it shows before a hub reports it.
+   * @param sentAt when the API was called
+   */
+  addOwnChange(change: ManualChangeView, sentAt: number): void {
+    this.#ownChanges = [...this.#ownChanges, { change, sentAt }];
+    this.#dropReportedChanges(change.at);
+  }
+
+  #dropReportedChanges(now: number): void {
+    if (this.#ownChanges.length === 0) return;
+    const reported = this.#listReportedChanges();
+    const isReported = ({ change: own, sentAt }: OwnChange): boolean =>
+      reported.some(
+        ({ at, what, rule, hash, clients }) =>
+          at >= sentAt &&
+          what === own.what &&
+          rule === own.rule &&
+          (own.clients === undefined ? hash === own.hash : clients !== undefined),
+      );
+    this.#ownChanges = this.#ownChanges.filter(
+      (own) => now - own.change.at < OWN_CHANGE_MS && !isReported(own),
+    );
+  }
+
+  #listReportedChanges(): ManualChangeView[] {
+    return Array.from(this.#limited.values()).flatMap((limited) => limited.changes);
+  }
+
+  /** Returns the recent and the active manual changes, in no particular order. */
+  listChanges(): ManualChangeView[] {
+    return [...this.#listReportedChanges(), ...this.#ownChanges.map(({ change }) => change)];
+  }
+
   /** Returns the active manual changes, newest first. */
   listActiveChanges(now: number): readonly ActiveManualChange[] {
-    const changes = Array.from(this.#limited.values()).flatMap((limited) => limited.changes);
+    const changes = this.listChanges();
     const active = new Map<string, ActiveManualChange>();
     for (const change of changes.sort((a, b) => a.at - b.at)) {
-      const { what, rule, hash, seconds = 0, isOver, clients } = change;
+      const { what, rule, hash, isOver, clients } = change;
       const isLimit = what === "override";
       const id = `${isLimit} ${rule} ${hash}`;
       const previous = active.get(id);
       active.delete(id);
-      const until: EpochMs = after(epochMs(change.at), durationMs(1_000 * seconds));
+      const until = getChangeEnd(change);
       if (until <= now || isOver === true) continue;
-      const client = { rule, key: hash, by: "hash" };
       const common = clients === undefined ? undefined : (JSON.parse(hash) as CommonAttributes);
-      const end =
-        common !== undefined
-          ? ({ call: "together", body: { what: "unblock", rule, common } } as const)
-          : isLimit
-            ? ({ call: "override", body: { ...client, limit: null } } as const)
-            : ({ call: "unblock", body: client } as const);
       const isContinuation =
         clients !== undefined && previous !== undefined && change.at - previous.at < GROUP_CHANGE_MS;
       const combined = isContinuation ? { clients: clients + (previous.clients ?? 0) } : {};
-      active.set(id, { ...change, ...combined, ...(common && { common }), until, end });
+      active.set(id, { ...change, ...combined, ...(common && { common }), until });
     }
     return [...active.values()].reverse();
   }

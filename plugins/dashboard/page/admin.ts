@@ -5,7 +5,6 @@ import type {
   BulkChangeResult,
   FoundClient,
 } from "../../../shared/protocol/dashboard-stream.ts";
-import type { ActiveManualChange } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
 /** The base URL and the token of the API. */
@@ -46,11 +45,25 @@ export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !=
 
 export type OperatorActionKind = "unblock" | "block" | "override";
 
+/** The largest product of limit and window (in ms) that an owner can count. */
+const LIMIT_TIMES_WINDOW_MAX = 2 ** 51;
+export const LIMIT_MAX = 1e9;
+
+/** Returns the highest possible limit, which in practice means no limit. */
+export const getMaxLimit = (windowMs: number): number =>
+  Math.min(LIMIT_MAX, Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs));
+export const isUnlimited = (limit: number | null | undefined, windowMs: number): boolean =>
+  (limit ?? 0) >= getMaxLimit(windowMs);
+
+/** In seconds. */
+export type ActionDuration = number | "forever";
+
 /** An operator's action on a client. */
 export interface OperatorAction {
   readonly kind: OperatorActionKind;
-  readonly seconds?: number;
-  readonly limit?: number;
+  readonly seconds?: ActionDuration;
+  /** `null` removes an override. */
+  readonly limit?: number | null;
   readonly who?: string;
 }
 
@@ -81,12 +94,6 @@ export const findClient = async (access: ApiAccess, key: string): Promise<readon
 /** Bans or unblocks several clients at once. */
 export const changeInBulk = async (access: ApiAccess, body: object): Promise<BulkChangeResult> =>
   (await postJson(access, "together", body)) as BulkChangeResult;
-
-/** Ends a manual change. */
-export const endChange = async (
-  access: ApiAccess,
-  { call, body }: ActiveManualChange["end"],
-): Promise<void> => void (await postJson(access, call, body));
 
 /** Why a rule change has not been applied yet, and the `confirm` value that will apply it. */
 export interface UnconfirmedRuleChange {
@@ -127,14 +134,19 @@ const postJson = (access: ApiAccess, path: string, body: object): Promise<unknow
  * @param query `from=` or `at=`, with Unix time in milliseconds
  */
 export const fetchHistory = async <T>(
-  { base, token }: ApiAccess,
+  access: ApiAccess,
   query: string,
 ): Promise<Readonly<Record<string, T>>> =>
-  (
-    (await fetchJson(`${base}v1/history?${query}`, { headers: { authorization: `Bearer ${token}` } })) as {
-      readonly regions: Readonly<Record<string, T>>;
-    }
-  ).regions;
+  ((await (await fetchRoute(access, `history?${query}`)).json()) as { readonly regions: Record<string, T> })
+    .regions;
+
+/** Calls a `GET` route of the API. Rejects with the message of an error response. */
+export async function fetchRoute({ base, token }: ApiAccess, route: string): Promise<Response> {
+  const headers = { authorization: `Bearer ${token}` };
+  const response = await fetch(`${base}v1/${route}`, { cache: "no-store", headers });
+  if (!response.ok) await readJson(response);
+  return response;
+}
 
 /** Fetches a URL and parses its JSON. Rejects with the message of an error response. */
 export async function fetchJson(url: string, init: RequestInit = {}): Promise<unknown> {
@@ -144,7 +156,7 @@ export async function fetchJson(url: string, init: RequestInit = {}): Promise<un
 async function readJson(response: Response): Promise<unknown> {
   const text = await response.text();
   if (response.ok) return JSON.parse(text);
-  throw new Error(parseErrorDetail(text) ?? `the Worker answered ${response.status}`);
+  throw new Error(parseErrorDetail(text) ?? `the Worker responded with ${response.status}`);
 }
 
 /** The message of an error response, if it has one. */

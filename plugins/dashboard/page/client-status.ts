@@ -1,20 +1,22 @@
 /** Describes a client's current state in one sentence. Pure. */
 
-import { formatKey } from "../../../shared/keys/display.ts";
+import { isForever } from "../../../shared/forever.ts";
 import type { LiveClient } from "../../../shared/protocol/dashboard-stream.ts";
 import type { LimitedRow } from "./denial-history.ts";
 import { formatCount, formatTimeLeft } from "./format.ts";
-import { formatCurrentWindow, formatTimeOfDay, formatTimes } from "./phrases.ts";
+import { formatAuthor, formatCurrentWindow, formatTimeOfDay, formatTimes } from "./phrases.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import type { State } from "./state.ts";
 
 /** Up to this time, `in 40 s` is easier to read than a time of day. */
 const SOON_MS = 90_000;
 
-export const formatNextTry = (until: number, now: number): string =>
-  until <= now
-    ? ""
-    : `; next try ${until - now < SOON_MS ? `in ${formatTimeLeft(until, now)}` : `at ${formatTimeOfDay(until, now)}`}`;
+const formatNextTry = (until: number, now: number): string =>
+  isForever(until)
+    ? "; the ban is permanent"
+    : until <= now
+      ? ""
+      : `; can retry ${until - now < SOON_MS ? `in ${formatTimeLeft(until, now)}` : `at ${formatTimeOfDay(until, now)}`}`;
 
 const matchesClient =
   ({ rule, hash, key }: SelectedClient) =>
@@ -22,8 +24,8 @@ const matchesClient =
     row.rule === rule && (row.hash === hash || (hash === null && row.key === key));
 
 /**
- * Returns, for example, `denied by login since 23:52, 247 times; next try at 23:58` or
- * `admitted, 12 of 300 this minute`. The word "admitted" is used only if at least one request was allowed.
+ * Returns, for example, `rejected by login 247 times since 23:52; can retry at 23:58` or
+ * `allowed, 12 of 300 this minute`. The word "allowed" is used only if at least one request was allowed.
  * @param limited the clients that are limited now
  * @param accounts the owners' replies; empty if the owners are unreachable
  */
@@ -37,15 +39,19 @@ export function describeClientStatus(
   const row = limited.find(matchesClient(client));
   const account = accounts.toSorted((a, b) => b.count - a.count || b.epoch - a.epoch)[0];
   const until = Math.max(row?.until ?? 0, account?.blockedUntil ?? 0, account?.retryAt ?? 0);
-  const by = row?.blocked === undefined ? "" : `, blocked by ${formatKey(row.blocked.who ?? row.blocked.by)}`;
+  const by = row?.blocked === undefined ? "" : `, banned by ${formatAuthor(row.blocked)}`;
+  if (row?.blocked !== undefined && row.denied === 0)
+    return `banned by ${formatAuthor(row.blocked)} since ${formatTimeOfDay(row.since, now)}${formatNextTry(until, now)}`;
   if (row !== undefined)
-    return `denied by ${client.rule} since ${formatTimeOfDay(row.since, now)}, ${formatTimes(row.denied)}${by}${formatNextTry(until, now)}`;
+    return `rejected by ${client.rule} ${formatTimes(row.denied)} since ${formatTimeOfDay(row.since, now)}${by}${formatNextTry(until, now)}`;
   const isLimited = client.hash !== null && globalView.isLimited(client.hash, now);
   if (account === undefined && isLimited) return `limited by ${client.rule}`;
-  if (account === undefined) return "not denied lately; who counts it is out of reach";
+  if (account === undefined) return "not rejected recently; its counter is unreachable";
   const rule = Array.from(rules.values()).find(({ name }) => name === client.rule);
   const used =
     `${formatCount(account.count)} of ${formatCount(account.limit)} ${rule === undefined ? "" : formatCurrentWindow(rule)}`.trim();
+  if ((account.bannedUntil ?? 0) > now)
+    return `banned under ${client.rule}, ${used}${formatNextTry(until, now)}`;
   if (until > now || isLimited) return `limited by ${client.rule}, ${used}${formatNextTry(until, now)}`;
-  return `${account.count > 0 ? "admitted" : "not limited"}, ${used}`;
+  return `${account.count > 0 ? "allowed" : "not limited"}, ${used}`;
 }

@@ -16,6 +16,7 @@ export interface ExampleRequest {
 export interface DemoRule extends ExampleRequest {
   readonly limit: number;
   readonly threshold: number;
+  readonly windowMs: number;
 }
 
 export interface ClusterInfo {
@@ -24,7 +25,7 @@ export interface ClusterInfo {
   readonly pops: readonly { readonly name: string; readonly city: string }[];
   readonly targets: readonly ExampleRequest[];
   /** The rule for the demo, or a message that explains why no rule is suitable. */
-  readonly slide: DemoRule | string;
+  readonly demo: DemoRule | string;
 }
 
 /**

@@ -27,19 +27,19 @@ export class Cluster {
     await this.#post("heartbeat", {});
   }
 
-  /** Returns the POPs that know about a client's claim, and the owner's count. */
-  async fetchClaimState(
-    rule: string,
-    key: string,
-  ): Promise<{ readonly claimedAt: readonly string[]; readonly count: number }> {
-    const state = (await fetchJson(`${this.#base}api/state`)) as ClusterState;
+  /** Reads a client's state from the memory of each POP, and from its owner. */
+  async fetchClientState(rule: string, key: string): Promise<ClusterClientState> {
+    const { pops, owners } = (await fetchJson(`${this.#base}api/state`)) as ClusterState;
     const isClient = (entry: { rule: string; key: string }): boolean =>
       entry.rule === rule && entry.key === key;
+    const findPops = (test: (entry: PopEntry) => boolean): readonly string[] =>
+      pops.filter(({ keys }) => keys.some((entry) => isClient(entry) && test(entry))).map(({ name }) => name);
+    const owner = owners.find(isClient);
     return {
-      claimedAt: state.pops
-        .filter(({ keys }) => keys.some((entry) => isClient(entry) && entry.claimed))
-        .map(({ name }) => name),
-      count: state.owners.find(isClient)?.count ?? 0,
+      claimedAt: findPops(({ claimed }) => claimed),
+      blockedAt: findPops(({ blockedUntil }) => blockedUntil !== null),
+      owner: owner?.claimedBy || undefined,
+      count: owner?.count ?? 0,
     };
   }
 
@@ -48,12 +48,32 @@ export class Cluster {
   }
 }
 
+export interface ClusterClientState {
+  /** The POPs that know about the client's claim. */
+  readonly claimedAt: readonly string[];
+  /** The POPs that know that the client is over its limit. */
+  readonly blockedAt: readonly string[];
+  /** The POP that claimed the client. */
+  readonly owner: string | undefined;
+  /** The owner's counter. */
+  readonly count: number;
+}
+
+interface PopEntry {
+  readonly rule: string;
+  readonly key: string;
+  readonly claimed: boolean;
+  readonly blockedUntil: number | null;
+}
+
 interface ClusterState {
-  readonly pops: readonly {
-    readonly name: string;
-    readonly keys: readonly { readonly rule: string; readonly key: string; readonly claimed: boolean }[];
+  readonly pops: readonly { readonly name: string; readonly keys: readonly PopEntry[] }[];
+  readonly owners: readonly {
+    readonly rule: string;
+    readonly key: string;
+    readonly count: number;
+    readonly claimedBy: string;
   }[];
-  readonly owners: readonly { readonly rule: string; readonly key: string; readonly count: number }[];
 }
 
 /** The cluster that serves this page; `undefined` in production. */

@@ -27,21 +27,19 @@ export function getForecast(row: LimitedRow, now: number): UnblockForecast | und
     : undefined;
 }
 
-/** `asks for about 180 a minute, 100 a minute allowed`. Empty for an unknown rule. */
+/** `about 180 per minute`. Empty if the demand is unknown. */
 export function describeDemand(row: LimitedRow, now: number): string {
-  if (row.quota === undefined) return "";
   const demand = getForecast(row, now)?.demand;
-  const allowed = `${formatQuota(row.quota)} allowed`;
-  return demand === undefined ? allowed : `asks for ${formatApproxRate(demand, row.quota)}, ${allowed}`;
+  return demand === undefined || row.quota === undefined ? "" : formatApproxRate(demand, row.quota);
 }
 
-/** Describes the expected effect of unblocking the client, for the unblock dialog. */
+/** Describes the expected effect of unblocking the client. */
 export function describeForecast(row: LimitedRow, { demand, allowedForMs }: UnblockForecast): string {
   if (row.quota === undefined) return "";
-  const summary = `It asks for ${formatApproxRate(demand, row.quota)} and may have ${formatCount(row.quota.limit)}`;
+  const summary = `This client sends ${formatApproxRate(demand, row.quota)}, and its limit is ${formatCount(row.quota.limit)}.`;
   return allowedForMs === null
-    ? `It asks for ${formatApproxRate(demand, row.quota)}, which the limit allows: it stays let in.`
-    : `${summary}: at this pace it is limited again after about ${formatApproxDuration(allowedForMs).replace(".0", "")}.`;
+    ? `${summary} At this rate it stays under the limit.`
+    : `${summary} At this rate it is over the limit again after about ${formatApproxDuration(allowedForMs).replace(".0", "")}.`;
 }
 
 const formatApproxRate = (demand: number, clientQuota: NonNullable<LimitedRow["quota"]>): string =>

@@ -1,157 +1,171 @@
 /**
- * Plays the demo that explains the design, with a new client in the local cluster:
+ * The demo that explains the design, with a new client in the local cluster:
  *
  *   1  Requests go to two POPs and stay below the threshold at each, so they are counted locally.
  *   2  The request that reaches the threshold claims the client.
- *   3  From then on all POPs contact the owner, so the limit and the block apply everywhere.
+ *   3  From then on all POPs forward to the owner, so the limit and the block apply everywhere.
+ *
+ * Every result that the demo shows is derived from the cluster's responses and state, and none is scripted.
  */
+import type { Cluster, ClusterClientState } from "./cluster.ts";
 import type { DemoRule, SendTrafficResult } from "./cluster-info.ts";
-
-/** The dashboard functions that the demo uses. */
-export interface DemoControls {
-  readonly rule: DemoRule;
-  /** The POPs in order, at least two. */
-  readonly pops: readonly string[];
-  /** The minimum time that must remain in the client's window at the start. */
-  readonly seconds: number;
-  /** Returns an IP address that has not been used. */
-  createFreshIp(): string;
-  /** Selects the client on the page. */
-  select(ip: string): void;
-  /** Sends one request from the client to a POP. */
-  send(pop: string, ip: string): Promise<SendTrafficResult>;
-  /** Returns the POPs that know about the claim, and the owner's count. */
-  fetchClaimState(ip: string): Promise<{ readonly claimedAt: readonly string[]; readonly count: number }>;
-  /** Makes every POP connect to its hub, because a POP without requests receives no announcements. */
-  wake(): Promise<void>;
-  showCaption(step: 0 | 1 | 2 | 3, text: string): void;
-  showProgress(showProgress: DemoProgress): void;
-  /** Waits long enough for the user to read a caption or see a request. Rejects if the demo is stopped. */
-  pause(length: "caption" | "request"): Promise<void>;
-  /** Waits one second, unless the demo is stopped. */
-  waitASecond(): Promise<void>;
-}
-
-export interface DemoProgress {
-  readonly admitted: number;
-  readonly limit: number;
-  readonly blockedAt: readonly string[];
-}
+import { pluralize } from "./format.ts";
+import { formatList } from "./phrases.ts";
 
 /** The maximum number of IP addresses to try in search of one whose window lasts long enough. */
 const IP_ATTEMPTS_MAX = 400;
-/** The maximum number of checks, one per second, for whether all POPs know about the claim. */
-const POLLS_MAX = 20;
-/** The maximum number of requests to send to a POP until it rejects one without contacting the owner. */
-const TRIES_MAX = 12;
+/** The client's window must last for at least this fraction of its length. */
+const WINDOW_LEFT_FRACTION = 2 / 3;
+/** The maximum number of checks for whether an announcement has reached all POPs. */
+const POLLS_MAX = 60;
+const POLL_MS = 250;
 
-/** Runs the demo. Returns the result, or rejects with a message for the user. */
-export async function playDemo(controls: DemoControls): Promise<DemoProgress> {
-  const { rule, pops } = controls;
-  const [first = "", second = ""] = pops;
-  const belowThreshold = rule.threshold - 1;
-  let admitted = 0;
-  const blockedAt: string[] = [];
-  const getProgress = (): DemoProgress => ({ admitted, limit: rule.limit, blockedAt });
-  const sendRequest = async (ip: string, pop: string): Promise<SendTrafficResult> => {
-    const result = await controls.send(pop, ip);
-    // The request was decided without the owner, so the demo would be misleading.
-    if (result.decisions.degraded)
-      throw new Error(`the owner was not reached in time from ${pop}; is a link cut?`);
-    admitted += result.admitted;
-    if (result.decisions.blocked && !blockedAt.includes(pop)) blockedAt.push(pop);
-    controls.showProgress(getProgress());
-    return result;
-  };
+export type DemoStep = 1 | 2 | 3;
 
-  controls.showCaption(0, "A client that nobody has seen. Each POP counts for itself.");
-  controls.showProgress(getProgress());
-  const atSecond = Math.min(belowThreshold, 2);
-  await controls.wake();
-  const { ip } = await findFreshClient(controls, first, () => (admitted += 1));
-  controls.select(ip);
-  controls.showProgress(getProgress());
-  const local = belowThreshold + atSecond;
-  controls.showCaption(
-    1,
-    `Requests 1–${local}, spread over ${first} and ${second}, reach no threshold. Each is counted where it arrives, and nobody waits.`,
-  );
-  await controls.pause("caption");
-  for (let index = 1; index < Math.max(belowThreshold, atSecond + 1); index += 1) {
-    if (index <= atSecond) await withPause(controls, () => sendRequest(ip, second));
-    if (index < belowThreshold) await withPause(controls, () => sendRequest(ip, first));
-  }
-  if (belowThreshold <= atSecond) await withPause(controls, () => sendRequest(ip, second));
-  await controls.pause("caption");
-
-  controls.showCaption(
-    2,
-    `The ${formatOrdinal(rule.threshold)} request to arrive at ${first} claims the client: the owner of its one count is at ${first}.`,
-  );
-  await controls.pause("request");
-  await sendRequest(ip, first);
-  await controls.pause("caption");
-  await waitForClaim(controls, ip, local + 1);
-
-  controls.showCaption(
-    3,
-    `Later requests to any POP are forwarded to the owner. ${rule.limit} are admitted in all, wherever they arrive.`,
-  );
-  await controls.pause("caption");
-  const rotation = [...pops.toReversed()];
-  for (let index = 0; admitted < rule.limit && index < rule.limit + pops.length; index += 1) {
-    const pop = rotation[index % rotation.length] ?? first;
-    await withPause(controls, () => sendRequest(ip, pop));
-  }
-  controls.showCaption(
-    3,
-    `${admitted} are admitted. The next one is denied, and the block applies at every POP at the same moment.`,
-  );
-  await controls.pause("request");
-  for (const pop of rotation) {
-    for (let tries = 0; !blockedAt.includes(pop) && tries < TRIES_MAX; tries += 1)
-      await withPause(controls, () => sendRequest(ip, pop));
-  }
-  controls.showCaption(
-    3,
-    `${admitted} of ${rule.limit} admitted, over ${pops.length} POPs; ${blockedAt.length} of them now deny by themselves, without asking anybody.`,
-  );
-  return getProgress();
+export interface DemoRequest {
+  readonly step: DemoStep;
+  readonly pop: string;
+  readonly isAllowed: boolean;
+  /** The kind of decision in the response's `x-onecount` header. */
+  readonly decision: string;
 }
 
-/**
- * Finds a client whose window has just begun, and sends its first request. Each key's windows begin at a
- * different time.
- */
-async function findFreshClient(
-  controls: DemoControls,
-  pop: string,
-  onAdmitted: () => void,
-): Promise<{ readonly ip: string }> {
-  for (let tried = 0; tried < IP_ATTEMPTS_MAX; tried += 1) {
-    const ip = controls.createFreshIp();
-    const result = await controls.send(pop, ip);
-    if (result.admitted === 0 || (result.resetSeconds[controls.rule.rule] ?? 0) < controls.seconds) continue;
-    onAdmitted();
-    return { ip };
+export interface DemoOptions {
+  readonly cluster: Cluster;
+  readonly rule: DemoRule;
+  /** The pause after each request, so that the user can follow. */
+  readonly pauseMs: number;
+  onChange(): void;
+}
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** The number of requests that step 1 sends to the first and to the second POP. */
+export const getLocalCounts = ({ threshold }: DemoRule): readonly [number, number] => [
+  threshold - 1,
+  Math.min(threshold - 1, 2),
+];
+
+export class Demo {
+  readonly requests: DemoRequest[] = [];
+  /** The client's IP address, from the first request on. */
+  ip: string | undefined;
+  clientState: ClusterClientState = { claimedAt: [], blockedAt: [], owner: undefined, count: 0 };
+  /** The result of each completed step. */
+  readonly results: string[] = [];
+  readonly #options: DemoOptions;
+  readonly #pops: readonly string[];
+
+  constructor(options: DemoOptions) {
+    this.#options = options;
+    this.#pops = options.cluster.info.pops.map(({ name }) => name);
   }
-  throw new Error("no client was found whose window lasts long enough; try again");
-}
 
-async function waitForClaim(controls: DemoControls, ip: string, count: number): Promise<void> {
-  for (let poll = 0; poll < POLLS_MAX; poll += 1) {
-    const claimState = await controls.fetchClaimState(ip);
-    if (claimState.count >= count && controls.pops.every((pop) => claimState.claimedAt.includes(pop))) return;
-    await controls.wake();
-    await controls.waitASecond();
+  get allowed(): number {
+    return this.requests.filter(({ isAllowed }) => isAllowed).length;
   }
-  throw new Error("the claim has not reached every POP; is a link cut?");
+
+  /** Runs the next step. Rejects with a message for the user. */
+  async runStep(): Promise<void> {
+    const steps = [() => this.#countLocally(), () => this.#claim(), () => this.#forwardAndBlock()];
+    const step = steps[this.results.length];
+    if (step !== undefined) this.results.push(await step());
+  }
+
+  async #countLocally(): Promise<string> {
+    const [first = "", second = ""] = this.#pops;
+    const [atFirst, atSecond] = getLocalCounts(this.#options.rule);
+    await this.#options.cluster.wake();
+    await this.#findNewClient(first);
+    for (let index = 1; index <= atFirst; index += 1) {
+      if (index <= atSecond) await this.#send(1, second);
+      if (index < atFirst) await this.#send(1, first);
+    }
+    const { owner } = await this.#waitFor(() => true);
+    const ownerText =
+      owner === undefined ? "The client has no owner yet." : `${owner} has claimed the client.`;
+    return `${this.#count(1, "credit")} of ${pluralize(this.requests.length, "request")} were decided locally. ${ownerText}`;
+  }
+
+  async #claim(): Promise<string> {
+    await this.#send(2, this.#pops[0] ?? "");
+    const { owner, count } = await this.#waitFor(
+      (state) => state.count >= this.allowed && state.claimedAt.length === this.#pops.length,
+    );
+    return `${owner} claimed the client. The owner has counted ${pluralize(count, "request")}, and all ${this.#pops.length} POPs know about the claim.`;
+  }
+
+  async #forwardAndBlock(): Promise<string> {
+    const { limit } = this.#options.rule;
+    const rotation = this.#pops.toReversed();
+    for (let index = 0; this.requests.at(-1)?.isAllowed; index += 1) {
+      if (index > limit) throw new Error("The client's window has ended. Start the demo again.");
+      await this.#send(3, rotation[index % rotation.length] ?? "");
+    }
+    await this.#waitFor(({ blockedAt }) => blockedAt.length === rotation.length);
+    for (const pop of rotation) await this.#send(3, pop);
+    const rejecting = this.requests.flatMap(({ pop, decision }) => (decision === "blocked" ? pop : []));
+    const local =
+      rejecting.length === 0
+        ? ""
+        : ` ${formatList([...new Set(rejecting)])} then rejected the client locally.`;
+    return `${pluralize(this.#count(3, "owner"), "request")} went to the owner, which stopped at ${this.allowed} of ${limit}.${local}`;
+  }
+
+  #count(step: DemoStep, decision: string): number {
+    return this.requests.filter((request) => request.step === step && request.decision === decision).length;
+  }
+
+  /** Sends the first request of a client whose window has just begun. Each key's windows begin at a different time. */
+  async #findNewClient(pop: string): Promise<void> {
+    const { rule, windowMs } = this.#options.rule;
+    for (let tried = 0; tried < IP_ATTEMPTS_MAX; tried += 1) {
+      const ip = createTestIp();
+      const result = await this.#post(pop, ip);
+      if (result.admitted === 0 || 1_000 * (result.resetSeconds[rule] ?? 0) < WINDOW_LEFT_FRACTION * windowMs)
+        continue;
+      this.ip = ip;
+      return this.#record(1, pop, result);
+    }
+    throw new Error("No client was found whose window lasts long enough. Start the demo again.");
+  }
+
+  #post(pop: string, ip: string): Promise<SendTrafficResult> {
+    const { path, method } = this.#options.rule;
+    return this.#options.cluster.send({ pop, ip, path, method });
+  }
+
+  async #send(step: DemoStep, pop: string): Promise<void> {
+    await this.#record(step, pop, await this.#post(pop, this.ip ?? ""));
+  }
+
+  async #record(step: DemoStep, pop: string, { admitted, decisions }: SendTrafficResult): Promise<void> {
+    const [decision = "unlimited"] = Object.keys(decisions);
+    this.requests.push({ step, pop, decision, isAllowed: admitted > 0 });
+    this.#options.onChange();
+    if (decision === "degraded")
+      throw new Error(`${pop} could not reach the owner. Restore all links, and start the demo again.`);
+    await sleep(this.#options.pauseMs);
+  }
+
+  async #waitFor(isReached: (state: ClusterClientState) => boolean): Promise<ClusterClientState> {
+    const { cluster, rule, onChange } = this.#options;
+    for (let poll = 0; poll < POLLS_MAX; poll += 1) {
+      // A POP without requests receives no announcements.
+      await cluster.wake();
+      this.clientState = await cluster.fetchClientState(rule.rule, `ip=${this.ip}`);
+      onChange();
+      if (isReached(this.clientState)) return this.clientState;
+      await sleep(POLL_MS);
+    }
+    throw new Error(
+      "The announcement has not reached every POP. Restore all links, and start the demo again.",
+    );
+  }
 }
 
-async function withPause<T>(controls: DemoControls, action: () => Promise<T>): Promise<T> {
-  const result = await action();
-  await controls.pause("request");
-  return result;
+/** Returns a random IP address in 198.18.0.0/15, which is reserved for tests (RFC 2544). */
+function createTestIp(): string {
+  const [a = 0, b = 0, c = 0] = crypto.getRandomValues(new Uint8Array(3));
+  return `198.${18 + (a & 1)}.${b}.${c}`;
 }
-
-const formatOrdinal = (number: number): string => `${number}${["th", "st", "nd", "rd"][number] ?? "th"}`;

@@ -6,6 +6,7 @@ import type {
   LiveRule,
   ManualChangeView,
 } from "../../../shared/protocol/dashboard-stream.ts";
+import { getChangeEnd } from "../logic/global-view.ts";
 import type { SelectedClient } from "./selected-client.ts";
 import { type CachedHistory, getClaimId, type State } from "./state.ts";
 
@@ -151,6 +152,14 @@ export function applyLimitedMessage(state: State, message: LimitedClients): void
 const listReportedPeriods = ({ memory: history }: State): readonly DenialPeriodView[] =>
   Array.from(history.values()).flatMap(({ episodes: periods }) => [...periods.values()].flat());
 
+/** Counts the clients that were rejected since a time. Hubs list only their worst clients, so there may be more. */
+export const countDeniedSince = (state: State, from: number, ruleFilter?: string): number =>
+  new Set(
+    listReportedPeriods(state).flatMap(({ last, name, hash }) =>
+      last >= from && (ruleFilter === undefined || name === ruleFilter) ? hash : [],
+    ),
+  ).size;
+
 /** Returns the hashes of clients that may have been rejected between two times. */
 const findDeniedHashes = (state: State, from: number, to: number): readonly string[] =>
   listReportedPeriods(state).flatMap(({ since, last, hash }) =>
@@ -209,11 +218,9 @@ function combineRegions(
 
 /** All manual changes, newest first. */
 export const listManualChanges = (state: State): readonly ManualChangeView[] =>
-  Array.from(state.limited.values())
-    .flatMap(({ changes }) => changes)
-    .sort((a, b) => b.at - a.at);
+  state.everywhere.listChanges().sort((a, b) => b.at - a.at);
 
-const UNBLOCKING_CHANGES = ["unblock", "reset", "override"];
+export const UNBLOCKING_CHANGES = ["unblock", "reset", "override"];
 
 /** Returns a lookup for each client's quota: its plan's quota, or a manual override. */
 export function createQuotaLookup(
@@ -247,7 +254,7 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
     return until > now ? until : 0;
   };
   const asActiveBan = (change: ManualChangeView | undefined): ManualChangeView | undefined =>
-    change?.what === "block" && change.at + 1_000 * (change.seconds ?? 0) > now ? change : undefined;
+    change?.what === "block" && getChangeEnd(change) > now ? change : undefined;
   const blocked = Array.from(state.claims.values()).filter(({ blockedUntil }) => (blockedUntil ?? 0) > now);
   const hashes = [...blocked, ...changes].map(({ hash }) => hash);
   const candidates = new Set([...findDeniedHashes(state, now - RECENT_MS, Infinity), ...hashes]);
@@ -288,7 +295,7 @@ export function listLimitedNow(state: State, now: number): readonly LimitedRow[]
       },
       ...{
         quota: getQuota({ version, rule, hash }),
-        until: at + 1_000 * (change.seconds ?? 0),
+        until: getChangeEnd(change),
         blocked: change,
       },
     });

@@ -5,6 +5,9 @@ const compactFormat = new Intl.NumberFormat("en", { notation: "compact", maximum
 
 /** `12,345`. */
 export const formatCount = (value: number): string => integerFormat.format(value);
+/** `1 client`, `2,000 clients`. */
+export const pluralize = (count: number, noun: string): string =>
+  `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
 /** At most five characters: `999`, `1.2K`. */
 export const formatCompact = (value: number): string =>
   value < 1_000 ? integerFormat.format(value) : compactFormat.format(value);
@@ -26,7 +29,9 @@ export function formatApproxDuration(ms: number): string {
   if (ms < 9_950) return `${(ms / 1_000).toFixed(1)} s`;
   if (ms < 99_500) return `${Math.round(ms / 1_000)} s`;
   const minutes = Math.round(ms / 60_000);
-  return minutes < 100 ? `${minutes} min` : `${Math.round(minutes / 60)} h`;
+  if (minutes < 100 && minutes !== 60) return `${minutes} min`;
+  const hours = Math.round(minutes / 60);
+  return hours < 48 ? `${hours} h` : `${formatCount(hours / 24)} days`;
 }
 
 /** The remaining time in whole seconds, at least one. */
@@ -39,6 +44,8 @@ const clockFormat = new Intl.DateTimeFormat(undefined, {
   second: "2-digit",
   hourCycle: "h23",
 });
-/** The time of day with milliseconds. */
-export const formatClock = (at: number): string =>
-  `${clockFormat.format(at)}.${String(Math.floor(at % 1_000)).padStart(3, "0")}`;
+/** `23:52:07`. */
+export const formatClock = (at: number): string => clockFormat.format(at);
+
+export const getErrorMessage = (error: unknown): string =>
+  error instanceof Error ? error.message : String(error);

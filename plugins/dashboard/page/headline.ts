@@ -17,7 +17,7 @@ export interface Headline {
 }
 
 /**
- * Builds a headline, such as the text `1,801 clients limited · 12 denied/s · nearly all` with the rule
+ * Builds a headline, such as the text `1,801 clients limited · 12 rejected/s · nearly all by` with the rule
  * `search`.
  * @param ruleFilter the selected rule
  * @param isPast true if the dashboard shows an earlier time
@@ -27,20 +27,23 @@ export function buildHeadline(
   ruleFilter?: string,
   isPast = false,
 ): Headline {
-  if (clients === undefined) return { text: "Asking all regions who is limited …", rule: undefined };
-  const rateText = `${formatRate(deniedPerSecond)} denied/s`;
+  if (clients === undefined) return { text: "Loading limited clients…", rule: undefined };
+  const rateText = `${formatRate(deniedPerSecond)} rejected/s`;
   if (clients === 0) {
     // Denials are reported a little earlier than the clients they belong to.
     if (deniedPerSecond > 0)
       return {
-        text: `${rateText} · ${isPast ? "nobody remembers whom" : "who it is comes in a moment"}`,
+        text: `${rateText} · ${isPast ? "no clients were recorded" : "identifying the clients…"}`,
         rule: undefined,
       };
     const byRule = ruleFilter === undefined ? "" : ` by ${ruleFilter}`;
-    if (isPast) return { text: `Nobody was limited${byRule} then.`, rule: undefined };
+    if (isPast) return { text: `No clients were limited${byRule} at this time.`, rule: undefined };
     return isAtLeast
-      ? { text: `Nobody is known to be limited${byRule}, but not all regions answer.`, rule: undefined }
-      : { text: `Nobody is limited${byRule}.`, rule: undefined };
+      ? {
+          text: `No limited clients are known${byRule && ` under ${ruleFilter}`}, but some regions are not reporting.`,
+          rule: undefined,
+        }
+      : { text: `No clients are limited${byRule}.`, rule: undefined };
   }
   const number = isEstimate ? `About ${formatCount(roundToTwoDigits(clients))}` : formatCount(clients);
   const countText = `${isAtLeast ? "At least " : ""}${isAtLeast ? number.toLowerCase() : number}`;
@@ -51,5 +54,5 @@ export function buildHeadline(
   if (ruleFilter !== undefined) return { text: `${text} · by`, rule: ruleFilter };
   if (topRule === undefined || fraction < MOST_FRACTION) return { text, rule: undefined };
   const quantifier = rules.length === 1 ? "all" : fraction >= NEARLY_ALL_FRACTION ? "nearly all" : "most";
-  return { text: `${text} · ${clients === 1 ? "by" : quantifier}`, rule: topRule.rule };
+  return { text: `${text} · ${clients === 1 ? "by" : `${quantifier} by`}`, rule: topRule.rule };
 }

@@ -3,7 +3,7 @@ import { REGIONS } from "../../../shared/places/region.ts";
 import type { Cell, HistoryView } from "../../../shared/protocol/dashboard-stream.ts";
 import { createCachedHistory, mergeHistory } from "./denial-history.ts";
 import { Series } from "./series.ts";
-import type { CachedHistory, State } from "./state.ts";
+import type { State } from "./state.ts";
 
 const MINUTE_MS = 60_000;
 /**
@@ -11,7 +11,7 @@ const MINUTE_MS = 60_000;
  * unreachable.
  */
 const RETRY_MS = 4_000;
-/** Dragging the time slider passes over many minutes. Only the minute where it stops is loaded. */
+/** Holding an arrow key passes over many bars. Only the bar where it stops is loaded. */
 const DEBOUNCE_MS = 200;
 
 export interface HistoryLoaderOptions {
@@ -29,9 +29,7 @@ export class HistoryLoader {
   readonly #cellsByTime = new Map<number, readonly Cell[]>();
   #requestedTime: number | undefined;
   #isReady = false;
-  /** The selected rule, and its history. */
   #ruleFilter: string | undefined;
-  #ruleHistory = new Map<string, CachedHistory>();
   /**
    * The time from which history may be incomplete, and the time of the next request, by the Worker's clock.
    */
@@ -43,11 +41,6 @@ export class HistoryLoader {
     this.#options = options;
   }
 
-  /** The history of the selected rule, or of all, by region. */
-  get history(): ReadonlyMap<string, CachedHistory> {
-    return this.#ruleFilter === undefined ? this.#options.state.memory : this.#ruleHistory;
-  }
-
   /** True once the hubs have replied. */
   get isReady(): boolean {
     return this.#isReady;
@@ -57,7 +50,6 @@ export class HistoryLoader {
   setRuleFilter(ruleFilter: string | undefined): void {
     const { state, now } = this.#options;
     this.#ruleFilter = ruleFilter;
-    this.#ruleHistory = new Map();
     state.series = new Series(
       (version) => ruleFilter === undefined || state.rules.get(version)?.name === ruleFilter,
     );
@@ -96,7 +88,6 @@ export class HistoryLoader {
   /** Returns true if all hubs have replied. */
   async #loadHistory(from: number, now: number): Promise<boolean> {
     const { state, query } = this.#options;
-    const ruleFilter = this.#ruleFilter;
     const byRegion = await query<HistoryView>(`from=${Math.floor(from)}`);
     for (const [region, view] of Object.entries(byRegion)) {
       const history = state.memory.get(region) ?? createCachedHistory();
@@ -104,20 +95,8 @@ export class HistoryLoader {
       mergeHistory(history, view);
     }
     this.#isReady = true;
-    if (ruleFilter !== undefined) await this.#loadRuleHistory(ruleFilter, from);
     if (from === 0) await this.#backfillChart(now);
     return REGIONS.every((region) => byRegion[region] !== undefined);
-  }
-
-  async #loadRuleHistory(ruleFilter: string, from: number): Promise<void> {
-    const params = `from=${Math.floor(from)}&rule=${encodeURIComponent(ruleFilter)}`;
-    for (const [region, view] of Object.entries(await this.#options.query<HistoryView>(params))) {
-      // Hubs of older releases ignore the rule. Another rule may also have been selected meanwhile.
-      if (view.rule !== ruleFilter || this.#ruleFilter !== ruleFilter) continue;
-      const history = this.#ruleHistory.get(region) ?? createCachedHistory();
-      this.#ruleHistory.set(region, history);
-      mergeHistory(history, view);
-    }
   }
 
   /** Fills the chart with the minutes before the page was opened. */

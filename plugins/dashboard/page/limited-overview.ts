@@ -63,7 +63,7 @@ export interface LimitedOverview {
 const HUB_REPLY_MS = 1_500;
 
 /** Hubs list and store at least this many clients. A list of this length may be incomplete. */
-const HUB_LIST_MAX = 100;
+export const HUB_LIST_MAX = 100;
 
 /**
  * @param rows the clients that hubs list individually

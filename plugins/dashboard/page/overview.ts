@@ -17,6 +17,8 @@ export interface ClientAtPop {
 export interface ClientRow {
   readonly id: string;
   readonly rule: string;
+  /** The rule's version. */
+  readonly version: string;
   readonly key: string;
   readonly hash: string | null;
   /** The cost that all reporting isolates allowed in the newest window. */
@@ -129,7 +131,7 @@ export const getBusiestAccount = (client: LiveClient | null) =>
 
 function getOwnerCount(client: LiveClient | null): number | undefined {
   const account = getBusiestAccount(client);
-  return account !== undefined && account.epoch > 0 ? account.count : undefined;
+  return account !== undefined && (account.epoch > 0 || account.count > 0) ? account.count : undefined;
 }
 
 const TAG_DIGITS = 16;
@@ -173,6 +175,7 @@ class ClientIdResolver {
 interface ClientDraft {
   readonly id: string;
   readonly rule: string;
+  readonly version: string;
   key: string;
   hash: string | null;
   window: number;
@@ -187,7 +190,7 @@ function collectClients(state: State, resolver: ClientIdResolver, now: number): 
     const id = resolver.getClientId(rule, key, hash);
     const known = drafts.get(id);
     if (known === undefined) {
-      const draft: ClientDraft = { id, rule, key, hash, window: -1, counts: [], news: undefined };
+      const draft: ClientDraft = { id, rule, version, key, hash, window: -1, counts: [], news: undefined };
       drafts.set(id, draft);
       return draft;
     }
@@ -215,7 +218,7 @@ function collectClients(state: State, resolver: ClientIdResolver, now: number): 
 }
 
 function buildClientRow(
-  { id, rule, key, hash, window, counts, news: announcement }: ClientDraft,
+  { id, rule, version, key, hash, window, counts, news: announcement }: ClientDraft,
   now: number,
 ): ClientRow {
   const pops = new Map<string, ClientAtPop>();
@@ -240,6 +243,7 @@ function buildClientRow(
   return {
     id,
     rule,
+    version,
     key,
     hash,
     used,

@@ -1,5 +1,8 @@
 /** Formats phrases about clients so that an on-call engineer can read them at a glance. Pure. */
 import { isConcurrencyLimit } from "../../../shared/algorithms/table.ts";
+import { isForever } from "../../../shared/forever.ts";
+import { formatKey } from "../../../shared/keys/display.ts";
+import type { CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
 import type { LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import { durationMs, formatDuration } from "../../../shared/time.ts";
 import { formatCount } from "./format.ts";
@@ -21,20 +24,12 @@ export function formatCurrentWindow(window: Window): string {
   return unit === undefined ? `in the last ${formatDuration(durationMs(window.windowMs))}` : `this ${unit}`;
 }
 
-/** `20 a minute`, `100 in 10m`, `3 at once`. */
+/** `20 per minute`, `100 per 10m`, `3 at once`. */
 export function formatQuota(rule: Window & Pick<LiveRule, "limit" | "algorithm">): string {
   const { limit, windowMs, algorithm } = rule;
   if (isConcurrencyLimit(algorithm)) return `${formatCount(limit)} at once`;
-  const unit = getWindowUnit(rule);
-  if (unit === undefined) return `${formatCount(limit)} in ${formatDuration(durationMs(windowMs))}`;
-  return `${formatCount(limit)} ${unit === "hour" ? "an" : "a"} ${unit}`;
+  return `${formatCount(limit)} per ${getWindowUnit(rule) ?? formatDuration(durationMs(windowMs))}`;
 }
-
-/** `12 a second`, `8 a minute`. */
-export const formatFrequency = (perSecond: number): string =>
-  perSecond >= 1
-    ? `${formatCount(perSecond)} a second`
-    : `${formatCount(Math.max(1, 60 * perSecond))} a minute`;
 
 export const formatTimes = (number: number): string =>
   number === 1 ? "once" : `${formatCount(number)} times`;
@@ -51,12 +46,41 @@ const timeFormat = new Intl.DateTimeFormat(undefined, {
   hourCycle: "h23",
 });
 const dayFormat = new Intl.DateTimeFormat("en", { weekday: "short" });
-/** `Mon`. */
-export const formatWeekday = (at: number): string => dayFormat.format(at);
+const dateFormat = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+/** `Dec 26`. */
+export const formatDate = (at: number): string => dateFormat.format(at);
 const HALF_DAY_MS = 43_200_000;
+const SIX_DAYS_MS = 12 * HALF_DAY_MS;
+const HALF_YEAR_MS = 365 * HALF_DAY_MS;
 
-/** `23:52`, or `Mon 23:52` if it could be mistaken for today. */
-export const formatTimeOfDay = (at: number, now: number): string =>
-  Math.abs(now - at) < HALF_DAY_MS
-    ? timeFormat.format(at)
-    : `${dayFormat.format(at)} ${timeFormat.format(at)}`;
+/** `23:52`. A time that could be mistaken for today is `Mon 23:52`, `Dec 26 23:52` or `Dec 26, 2031`. */
+export function formatTimeOfDay(at: number, now: number): string {
+  const distanceMs = Math.abs(now - at);
+  if (distanceMs < HALF_DAY_MS) return timeFormat.format(at);
+  if (distanceMs > HALF_YEAR_MS) return `${formatDate(at)}, ${new Date(at).getFullYear()}`;
+  return `${distanceMs < SIX_DAYS_MS ? dayFormat.format(at) : formatDate(at)} ${timeFormat.format(at)}`;
+}
+
+/** `until 23:52`, or `permanently`. */
+export const formatUntil = (until: number, now: number): string =>
+  isForever(until) ? "permanently" : `until ${formatTimeOfDay(until, now)}`;
+
+/** Formats the common attributes of a group: `GET /search · “botnet/1” · ip=203.0.113.*`. */
+export const formatCommonAttributes = ({ path, agent, network, country }: CommonAttributes): string =>
+  [
+    path && formatKey(path),
+    agent && `“${formatKey(agent)}”`,
+    network && formatKey(network),
+    country && formatKey(country),
+  ]
+    .filter(Boolean)
+    .join(" · ");
+
+/** The name that an operator entered, or else the token that was used. */
+export const formatAuthor = ({
+  who,
+  by,
+}: {
+  readonly who?: string | undefined;
+  readonly by: string;
+}): string => formatKey(who ?? (/^[0-9a-f]{8}$/.test(by) ? `token ${by}` : by));

@@ -8,9 +8,9 @@ export function describeHubErrors({ silent }: Pick<State, "silent">): readonly s
   const errors = new Set(Array.from(silent.values()).filter((error) => error !== undefined));
   return Array.from(errors, (error) => {
     const regions = Array.from(silent.keys()).filter((region) => silent.get(region) === error);
-    const message = `Nothing comes from ${formatList(regions)}: Cloudflare says "${error}"`;
+    const message = `No data from ${formatList(regions)}. Cloudflare reports: "${error}"`;
     return FREE_PLAN_EXHAUSTED.test(error)
-      ? `${message} Until midnight UTC nobody can be asked, and each rule's on_failure decides.`
+      ? `${message} Until midnight UTC the Durable Objects are unavailable, and each rule's on_failure decides.`
       : message;
   });
 }

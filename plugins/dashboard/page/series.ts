@@ -26,17 +26,11 @@ export class Series {
   /** The same by region. */
   readonly #ratesByRegion = new Map<string, Map<string, number>>();
   #newest = 0;
-  #backfills = 0;
   readonly #isCounted: (version: string) => boolean;
 
   /** @param isCounted selects the rule versions to include */
   constructor(isCounted: (version: string) => boolean = () => true) {
     this.#isCounted = isCounted;
-  }
-
-  /** Changes with each completed second, and when history is added. */
-  get version(): number {
-    return this.#newest + this.#backfills / 1_000;
   }
 
   /** Adds the requests between two reports of a region. The first report only sets the starting point. */
@@ -87,7 +81,6 @@ export class Series {
           second,
           Float64Array.from(numbers, (number) => number / seconds),
         );
-    this.#backfills += 1;
   }
 
   /** Divides numbers among the seconds of an interval. */
@@ -106,29 +99,22 @@ export class Series {
       if (second <= this.#newest - SERIES_SECONDS) this.#seconds.delete(second);
   }
 
-  /** Requests and denied requests for each recorded minute, by its start. */
-  getMinutes(): ReadonlyMap<number, readonly [requests: number, denied: number]> {
-    const minutes = new Map<number, readonly [number, number]>();
-    for (const [second, bucket] of this.#seconds) {
-      const minute = Math.floor(second / 60) * 60_000;
-      const [requests, denied] = minutes.get(minute) ?? [0, 0];
-      const all = bucket.slice(0, DENIED).reduce((sum, value) => sum + value, 0);
-      minutes.set(minute, [requests + all, denied + (bucket[DENIED] ?? 0)]);
-    }
-    return minutes;
-  }
-
   /**
    * The recorded seconds, oldest first, with a column for each kind of decision. The last second is still
    * running.
    */
-  getColumns(): { readonly seconds: number[]; readonly byDecision: readonly number[][] } {
+  getColumns(): {
+    readonly seconds: number[];
+    readonly byDecision: readonly number[][];
+    readonly denied: number[];
+  } {
     const seconds = Array.from(
       { length: SERIES_SECONDS },
       (_, index) => this.#newest - SERIES_SECONDS + index,
     );
     return {
       seconds,
+      denied: seconds.map((second) => this.#seconds.get(second)?.[DENIED] ?? 0),
       byDecision: DECISIONS.map((_, column) =>
         seconds.map((second) => this.#seconds.get(second)?.[column] ?? 0),
       ),

@@ -86,7 +86,7 @@ async function readConnection(
       // client's rule no longer exists.
       const isRefused = response.status !== 404 || detail === undefined || detail === NOT_FOUND_MESSAGE;
       if ([401, 403, 404].includes(response.status) && isRefused) return REFUSED;
-      return detail ?? `the Worker answered ${response.status}`;
+      return detail ?? `the Worker responded with ${response.status}`;
     }
     const events = new EventStreamReader();
     let isFirst = true;
@@ -103,7 +103,7 @@ async function readConnection(
     }
     return "the stream ended";
   } catch {
-    return connection.signal.aborted ? "nothing came any more" : "the Worker is out of reach";
+    return connection.signal.aborted ? "the stream timed out" : "the Worker is unreachable";
   } finally {
     clearTimeout(watchdog);
     signal.removeEventListener("abort", end);

@@ -1,21 +1,21 @@
 /** Describes how many clients a different limit would have rejected. Pure. */
 import type { DemandSummary } from "../../../shared/protocol/dashboard-stream.ts";
 import { estimateOverLimit } from "./estimate.ts";
-import { formatCount } from "./format.ts";
+import { formatCount, pluralize } from "./format.ts";
 
 /** @param limited the number of clients that are limited now and would also be limited under `limit` */
 export function describeWhatIf(demand: DemandSummary, limit: number, limited: number): string {
   const { over, about: estimated, least: lower, most: upper, isAtLeast } = estimateOverLimit(demand, limit);
-  const sample = `${formatCount(over)} of the ${formatCount(demand.clients)} clients that were counted exactly wanted more.`;
-  const limitedNow = `${formatCount(limited)} ${limited === 1 ? "client is" : "clients are"} limited now. `;
-  if (demand.clients === 0)
-    return `${limited === 0 ? "" : limitedNow}No client was counted exactly in the last 24 hours.`;
+  const sample = `${formatCount(over)} of ${pluralize(demand.clients, "sampled client")} exceeded this limit in the last 24 hours.`;
+  const limitedNow =
+    limited === 0 ? "" : `${pluralize(limited, "client")} ${limited === 1 ? "is" : "are"} limited now. `;
+  if (demand.clients === 0) return `${limitedNow}No clients were sampled in the last 24 hours.`;
   // Clients that have only just arrived are not in the sample yet.
-  if (limited > upper) return `${limitedNow}In the last 24 hours ${sample}`;
+  if (limited > upper) return `${limitedNow}${sample}`;
   if (over === 0 && limited > 0)
-    return `${limitedNow}In the last 24 hours hardly more than ${formatCount(upper)} were: ${sample}`;
+    return `${limitedNow}Probably at most ${pluralize(upper, "client")} would have been rejected. ${sample}`;
   if (over === 0)
-    return `Probably nobody would have been denied, and hardly more than ${formatCount(upper)} clients: ${sample}`;
-  const countText = `${isAtLeast ? "more than" : "about"} ${formatCount(estimated)}`;
-  return `It would have denied ${countText} clients of the last 24 hours, and most likely between ${formatCount(lower)} and ${formatCount(upper)}: ${sample}`;
+    return `Probably no clients would have been rejected, and at most ${formatCount(upper)}. ${sample}`;
+  const countText = `${isAtLeast ? "More than" : "About"} ${pluralize(estimated, "client")}`;
+  return `${countText} would have been rejected, most likely between ${formatCount(lower)} and ${formatCount(upper)}. ${sample}`;
 }

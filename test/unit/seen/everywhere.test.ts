@@ -99,12 +99,19 @@ describe("what was changed by hand and holds", () => {
       enam: [change("unblock", 3), change("override", 0, { seconds: 60, limit: 200 })],
     });
     expect(page.listActiveChanges(T0 + 10)).toMatchObject([
-      {
-        ...{ what: "override", limit: 400, until: T0 + 60_001 },
-        end: { call: "override", body: { rule: "api", key: "5f", by: "hash", limit: null } },
-      },
+      { what: "override", rule: "api", hash: "5f", limit: 400, until: T0 + 60_001 },
     ]);
     expect(page.listActiveChanges(T0 + 60_001)).toEqual([]);
+  });
+
+  it("shows the dashboard's own change before a hub reports it, and only once afterwards", () => {
+    const group = { hash: JSON.stringify({ path: "GET /search" }), key: "", seconds: 3_600, clients: 200 };
+    const page = pageOf({ weur: [] });
+    page.addOwnChange(change("block", 900, group), T0);
+    expect(page.listActiveChanges(T0 + 1_000)).toMatchObject([{ clients: 200 }]);
+    const report = { kind: "limited", region: "weur", clients: [], adrift: [] } as const;
+    page.onMessage({ ...report, at: T0 + 1_500, changes: [change("block", 500, group)] });
+    expect(page.listActiveChanges(T0 + 2_000)).toMatchObject([{ clients: 200, at: T0 + 500 }]);
   });
 
   it("has a group once, with all that were reached by several calls", () => {
@@ -113,8 +120,6 @@ describe("what was changed by hand and holds", () => {
     const page = pageOf({
       weur: [0, 1_000, 2_000].map((at) => change("block", at, { ...group, clients: 200 })),
     });
-    expect(page.listActiveChanges(T0 + 10_000)).toMatchObject([
-      { common, clients: 600, end: { call: "together", body: { what: "unblock", rule: "api", common } } },
-    ]);
+    expect(page.listActiveChanges(T0 + 10_000)).toMatchObject([{ rule: "api", common, clients: 600 }]);
   });
 });

@@ -39,7 +39,7 @@ it("knows where each city of the cluster is, under every name that it goes by", 
 });
 
 const pops = resolvePops(DEFAULT_POPS).map((pop) => ({ ...pop, url: "http://127.0.0.1:1" }));
-const slideOf = (...rules: object[]) => pageInfo(pops, rulesOf(...rules), "t").slide;
+const findDemo = (...rules: object[]) => pageInfo(pops, rulesOf(...rules), "t").demo;
 const SUITS = { name: "a", match: { path: "/a" }, limit: 20, window: "1m", threshold: 4, lease: 0, grace: 0 };
 
 it.each([
@@ -56,18 +56,19 @@ it.each([
   [{ key: ["header:x-api-key"] }],
   [{ match: { path: "/:id" } }],
   [{ match: { path: "/a", headers: { "x-a": "1" } } }],
-])("plays no slide with a rule that has %j, and says what it takes", (part) => {
-  expect(slideOf({ ...SUITS, ...part })).toContain("None of these rules is one");
+])("offers no demo with a rule that has %j, and says what it needs", (part) => {
+  expect(findDemo({ ...SUITS, ...part })).toContain("Add such a rule");
 });
 
-it("plays the slide with the rule of the lowest limit, at a path that it covers", () => {
+it("runs the demo with the rule that has the lowest limit, at a path that it covers", () => {
   const lower = { ...SUITS, name: "b", match: { path: "/b/*", methods: ["POST"] }, limit: 10 };
-  expect(slideOf(SUITS, lower)).toEqual({
+  expect(findDemo(SUITS, lower)).toEqual({
     rule: "b",
     method: "POST",
     path: "/b/",
     isByAddress: true,
     limit: 10,
     threshold: 4,
+    windowMs: 60_000,
   });
 });

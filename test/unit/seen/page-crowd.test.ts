@@ -71,23 +71,27 @@ describe("the headline", () => {
   };
 
   it("says how many, how fast and under which rule", () => {
-    expect(said()).toBe("1,801 clients limited · 12 denied/s · nearly all search");
-    expect(said({ clients: 1_800 }, "search")).toBe("1,800 clients limited · 12 denied/s · by search");
-    expect(said({}, undefined, true)).toBe("1,801 clients were limited · 12 denied/s · nearly all search");
+    expect(said()).toBe("1,801 clients limited · 12 rejected/s · nearly all by search");
+    expect(said({ clients: 1_800 }, "search")).toBe("1,800 clients limited · 12 rejected/s · by search");
+    expect(said({}, undefined, true)).toBe(
+      "1,801 clients were limited · 12 rejected/s · nearly all by search",
+    );
     expect(said({ clients: 8_231, isEstimate: true, rules: [] })).toBe(
-      "About 8,200 clients limited · 12 denied/s",
+      "About 8,200 clients limited · 12 rejected/s",
     );
     expect(said({ clients: 1, rules: [{ rule: "api", clients: 1 }] })).toBe(
-      "1 client limited · 12 denied/s · by api",
+      "1 client limited · 12 rejected/s · by api",
     );
   });
 
   it('says "nobody" only where all regions have said so, and nobody is denied', () => {
     const none = { clients: 0, rules: [] };
-    expect(said({ ...none, deniedPerSecond: 0 })).toBe("Nobody is limited.");
-    expect(said(none)).toBe("12 denied/s · who it is comes in a moment");
-    expect(said({ ...none, deniedPerSecond: 0, isAtLeast: true })).toMatch(/^Nobody is known to be limited/);
-    expect(said({ ...none, clients: undefined as never })).toMatch(/^Asking all regions/);
+    expect(said({ ...none, deniedPerSecond: 0 })).toBe("No clients are limited.");
+    expect(said(none)).toBe("12 rejected/s · identifying the clients…");
+    expect(said({ ...none, deniedPerSecond: 0, isAtLeast: true })).toMatch(
+      /^No limited clients are known, but some regions/,
+    );
+    expect(said({ ...none, clients: undefined as never })).toMatch(/^Loading/);
   });
 });
 
@@ -199,21 +203,21 @@ describe("what an unblock will bring", () => {
   it("is said by the client's pace, with a limit that would do", () => {
     const row = rowOf({});
     const outlook = getForecast(row, NOW);
-    expect(describeDemand(row, NOW)).toBe("asks for about 180 a minute, 100 a minute allowed");
+    expect(describeDemand(row, NOW)).toBe("about 180 per minute");
     expect(outlook && describeForecast(row, outlook)).toBe(
-      "It asks for about 180 a minute and may have 100: at this pace it is limited again after about 33 s.",
+      "This client sends about 180 per minute, and its limit is 100. At this rate it is over the limit again after about 33 s.",
     );
     expect(outlook?.sufficientLimit).toBe(200);
   });
 
   it("is unknown where nobody asks", () => {
-    expect(describeDemand(rowOf({ perSecond: 0, since: NOW - 9_000 }), NOW)).toBe("100 a minute allowed");
+    expect(describeDemand(rowOf({ perSecond: 0, since: NOW - 9_000 }), NOW)).toBe("");
   });
 
   it("is unknown once the client has stopped, though its region has not reported since", () => {
     const row = rowOf({ perSecond: 4, last: NOW });
-    expect(describeDemand(row, NOW + 59_000)).toContain("asks for about");
-    expect(describeDemand(row, NOW + 60_000)).toBe("100 a minute allowed");
+    expect(describeDemand(row, NOW + 59_000)).toMatch(/^about \d+ per minute$/);
+    expect(describeDemand(row, NOW + 60_000)).toBe("");
     expect(getForecast(row, NOW + 60_000)).toBeUndefined();
   });
 
@@ -248,10 +252,12 @@ it("lines keep their places while somebody points at them, and new ones come aft
 
 it("another limit would not have denied nobody, where somebody is denied by the limit of today", () => {
   const demand = { share: 0.01, clients: 250, peaks: [9, 3] };
-  expect(describeWhatIf(demand, 20, 0)).toMatch(/^Probably nobody would have been denied/);
-  expect(describeWhatIf(demand, 20, 3)).toMatch(/^3 clients are limited now\. .* hardly more than 367 were/);
+  expect(describeWhatIf(demand, 20, 0)).toMatch(/^Probably no clients would have been rejected/);
+  expect(describeWhatIf(demand, 20, 3)).toMatch(
+    /^3 clients are limited now\. Probably at most 367 clients would/,
+  );
   expect(describeWhatIf(demand, 20, 1_801)).toBe(
-    "1,801 clients are limited now. In the last 24 hours 0 of the 250 clients that were counted exactly wanted more.",
+    "1,801 clients are limited now. 0 of 250 sampled clients exceeded this limit in the last 24 hours.",
   );
 });
 

@@ -136,10 +136,10 @@ describe("a sentence", () => {
 
   it("says how much of the limit is used, or since when it is denied and until when", () => {
     const state = stateWith(limited("weur", [episode({})]));
-    expect(describeClientStatus(state, [], client, accounts, T0)).toBe("admitted, 12 of 300 this minute");
+    expect(describeClientStatus(state, [], client, accounts, T0)).toBe("allowed, 12 of 300 this minute");
     const rows = listLimitedNow(state, T0 + 12_000).map((row) => ({ ...row, until: T0 + 50_000 }));
     expect(describeClientStatus(state, rows, client, [], T0 + 12_000)).toMatch(
-      /^denied by login since \d\d:\d\d, 10 times; next try in 38 s$/,
+      /^rejected by login 10 times since \d\d:\d\d; can retry in 38 s$/,
     );
   });
 });

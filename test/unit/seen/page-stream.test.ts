@@ -46,7 +46,7 @@ describe("the page's stream", () => {
     });
     expect(await saidOf(() => new Response("oh", { status: 502 }))).toMatchObject({
       kind: "waiting",
-      why: "the Worker answered 502",
+      why: "the Worker responded with 502",
     });
   });
 });

@@ -1,0 +1,117 @@
+/** Executes an operator's actions, and shows their effect without waiting for the hubs to report it. */
+import { formatKey } from "../../../shared/keys/display.ts";
+import { BULK_CHANGE_MAX, type CommonAttributes } from "../../../shared/protocol/bulk-change.ts";
+import { type ActionDuration, changeInBulk, executeAction, type OperatorAction } from "./admin.ts";
+import { formatCount, formatTimeLeft, getErrorMessage, pluralize } from "./format.ts";
+import { formatList } from "./phrases.ts";
+import type { SelectedClient } from "./selected-client.ts";
+import type { Store } from "./store.ts";
+
+/** Clocks may differ by this much. */
+const CLOCK_SLACK_MS = 1_000;
+
+const getAuthor = ({ operator }: Store): { readonly who?: string } =>
+  operator.trim() === "" ? {} : { who: operator.trim() };
+
+/** Converts the fields of a call to those of a manual change. */
+const toChangeFields = <T extends { readonly seconds?: ActionDuration }>({ seconds, ...fields }: T) => ({
+  ...fields,
+  ...(seconds === "forever" ? { forever: true as const } : seconds !== undefined && { seconds }),
+});
+
+function describeAction({ kind, limit }: OperatorAction, name: string): string {
+  if (kind !== "override") return `${kind === "block" ? "Banned" : "Unblocked"} ${name}`;
+  return limit == null
+    ? `Removed the override of ${name}`
+    : `Set the limit of ${name} to ${formatCount(limit)}`;
+}
+
+async function executeOne(store: Store, client: SelectedClient, action: OperatorAction): Promise<number> {
+  const sentAt = store.now;
+  const { kind: what, ...fields } = { ...action, ...getAuthor(store) };
+  const effectiveAt = await executeAction(store.requireAccess(), client, { kind: what, ...fields });
+  const { rule, key, hash } = client;
+  if (hash !== null)
+    store.state.everywhere.addOwnChange(
+      { ...toChangeFields(fields), what, rule, key, hash, at: store.now, by: "you" },
+      sentAt,
+    );
+  return effectiveAt;
+}
+
+/**
+ * Changes one client under one or more rules. Rejects with a message for the operator.
+ * @param getActions returns the actions for a rule, in order. The last action describes the result.
+ */
+export async function changeClient(
+  store: Store,
+  [client, ...others]: readonly [SelectedClient, ...SelectedClient[]],
+  getActions: (rule: string) => readonly [...OperatorAction[], OperatorAction],
+): Promise<void> {
+  const clients = [client, ...others];
+  const results = await Promise.allSettled(
+    clients.map(async (entry) => {
+      let effectiveAt = 0;
+      for (const action of getActions(entry.rule)) effectiveAt = await executeOne(store, entry, action);
+      return effectiveAt;
+    }),
+  );
+  const failures = results.flatMap((result, index) =>
+    result.status === "rejected" ? `${clients[index]?.rule}: ${getErrorMessage(result.reason)}` : [],
+  );
+  const succeeded = results.length - failures.length;
+  if (failures.length > 0)
+    throw new Error(
+      `${succeeded > 0 ? `Done under ${succeeded} of ${results.length} rules. ` : ""}${failures.join("; ")}`,
+    );
+  const effectiveAt = Math.max(
+    ...results.map((result) => (result.status === "fulfilled" ? result.value : 0)),
+  );
+  const delay =
+    effectiveAt <= store.now + CLOCK_SLACK_MS
+      ? ""
+      : ` All locations apply the change within ${formatTimeLeft(effectiveAt, store.now)}.`;
+  const summary = describeAction(getActions(client.rule).at(-1) as OperatorAction, formatKey(client.key));
+  store.update({
+    notice: { text: `${summary} under ${formatList(clients.map(({ rule }) => rule))}.${delay}` },
+  });
+}
+
+export interface GroupAction {
+  readonly what: "block" | "unblock";
+  readonly rule: string;
+  readonly common: CommonAttributes;
+  readonly seconds?: ActionDuration;
+}
+
+/** Bans or unblocks clients in batches. Stops at the first error, because it would affect all further batches. */
+export async function changeGroup(
+  store: Store,
+  action: GroupAction,
+  hashes: readonly string[],
+  onProgress: (done: number) => void,
+): Promise<void> {
+  const { common, ...fields } = { ...action, ...getAuthor(store) };
+  const sentAt = store.now;
+  let reached = 0;
+  const summarize = (): string =>
+    `${action.what === "block" ? "Banned" : "Unblocked"} ${formatCount(reached)} of ${pluralize(hashes.length, "client")} under ${action.rule}.`;
+  for (let from = 0; from < hashes.length; from += BULK_CHANGE_MAX) {
+    onProgress(from);
+    const body = { ...fields, common, keys: hashes.slice(from, from + BULK_CHANGE_MAX) };
+    try {
+      reached += (await changeInBulk(store.requireAccess(), body)).reached;
+    } catch (error) {
+      throw new Error(`${reached === 0 ? "" : `${summarize()} `}${getErrorMessage(error)}`);
+    }
+  }
+  const hash = JSON.stringify(common);
+  store.state.everywhere.addOwnChange(
+    { ...toChangeFields(fields), hash, key: hash, clients: reached, at: store.now, by: "you" },
+    sentAt,
+  );
+  const missed = hashes.length - reached;
+  const hint =
+    missed === 0 ? "" : ` ${pluralize(missed, "client")} could not be reached. It is safe to try again.`;
+  store.update({ notice: { text: `${summarize()}${hint}`, isError: missed > 0 } });
+}

@@ -1,0 +1,154 @@
+/** Builds the rows of the table of clients: the limited clients, and then those nearest to their limit. Pure. */
+import type { ManualChangeView } from "../../../shared/protocol/dashboard-stream.ts";
+import type { ActiveManualChange } from "../logic/global-view.ts";
+import type { OutlierReason } from "../logic/limited-summary.ts";
+import { listManualChanges, UNBLOCKING_CHANGES } from "./denial-history.ts";
+import type { ClientLine, GroupLine, LimitedLine } from "./limited-overview.ts";
+import type { ClientRow, Overview } from "./overview.ts";
+import type { SelectedClient } from "./selected-client.ts";
+import type { State } from "./state.ts";
+
+/** A busy deployment has thousands of clients, and rendering all of them would make the page slow. */
+export const UNLIMITED_ROWS_MAX = 50;
+/** From this fraction of its limit, a client is shown as near the limit. */
+const NEAR_FRACTION = 0.8;
+
+/** In the order of their importance. */
+export const STATUSES = ["over", "banned", "at-limit", "near", "unblocked", "allowed"] as const;
+export type ClientStatus = (typeof STATUSES)[number];
+
+export interface TableRow {
+  readonly id: string;
+  readonly target: { readonly client: SelectedClient } | { readonly group: GroupLine };
+  readonly rule: string;
+  readonly status: ClientStatus;
+  /** For a group of which only a part is banned: the size of that part. */
+  readonly banned?: number;
+  readonly reason?: OutlierReason | undefined;
+  /** The following fields are `undefined` if they are unknown or do not apply. */
+  readonly used?: number | undefined;
+  readonly limit?: number | undefined;
+  readonly rejected?: number | undefined;
+  readonly since?: number | undefined;
+  /** When the client may retry. */
+  readonly until?: number | undefined;
+  readonly pops: readonly string[];
+}
+
+export const getUsedFraction = ({ used, limit }: Pick<TableRow, "used" | "limit">): number | undefined =>
+  used === undefined || limit === undefined ? undefined : limit === 0 ? 1 : Math.min(1, used / limit);
+
+const getId = ({ rule, hash }: { readonly rule: string; readonly hash: string | null }): string =>
+  `${rule} ${hash}`;
+
+interface Changes {
+  readonly latest: ReadonlyMap<string, ManualChangeView>;
+  readonly bans: ReadonlyMap<string, ActiveManualChange>;
+  readonly overrides: ReadonlyMap<string, ActiveManualChange>;
+}
+
+/** Returns the active ban of a group, if there is one. */
+export const findGroupBan = (
+  active: Iterable<ActiveManualChange>,
+  group: Pick<GroupLine, "rule" | "common">,
+): ActiveManualChange | undefined =>
+  Array.from(active).find(
+    ({ what, rule, common }) =>
+      what === "block" &&
+      rule === group.rule &&
+      common !== undefined &&
+      Object.entries(common).every(([name, value]) => group.common[name as keyof typeof common] === value),
+  );
+
+/** @param snapshot the busiest clients; `undefined` for a time in the past, of which only rejections are known */
+export function buildTableRows(
+  state: State,
+  lines: readonly LimitedLine[],
+  snapshot?: Overview,
+): readonly TableRow[] {
+  const active = snapshot === undefined ? [] : state.everywhere.listActiveChanges(snapshot.now);
+  const indexChanges = (kind: string) =>
+    new Map(active.filter(({ what }) => what === kind).map((change) => [getId(change), change]));
+  const newestLast = snapshot === undefined ? [] : listManualChanges(state).toReversed();
+  const changes: Changes = {
+    latest: new Map(newestLast.map((change) => [getId(change), change])),
+    bans: indexChanges("block"),
+    overrides: indexChanges("override"),
+  };
+  const limited = lines.map((line) =>
+    line.kind === "client" ? buildLimitedRow(line, changes) : buildGroupRow(line, changes, state),
+  );
+  if (snapshot === undefined) return limited;
+  const listed = new Set(limited.map(({ id }) => id));
+  const grouped = state.everywhere.listLimitedHashes(snapshot.now);
+  const others = snapshot.clients
+    .filter((client) => !listed.has(getId(client)) && !grouped.has(client.hash ?? ""))
+    .map((client) => buildBusyRow(client, state, changes, snapshot));
+  const nearest = others
+    .map((row) => ({ row, weight: row.status === "banned" ? 2 : (getUsedFraction(row) ?? 0) }))
+    .sort((a, b) => b.weight - a.weight)
+    .slice(0, UNLIMITED_ROWS_MAX);
+  return [...limited, ...nearest.map(({ row }) => row)];
+}
+
+function buildLimitedRow({ id, row, why: reason }: ClientLine, { latest, bans }: Changes): TableRow {
+  const change = latest.get(id);
+  const ban = bans.get(id);
+  const isReleased =
+    change !== undefined && UNBLOCKING_CHANGES.includes(change.what) && change.at >= row.last;
+  const status = ban !== undefined ? "banned" : isReleased ? "unblocked" : "over";
+  const limit = row.quota?.limit;
+  return {
+    ...{ id, target: { client: row }, rule: row.rule, status, reason, limit },
+    used: status === "over" ? limit : undefined,
+    ...{ rejected: row.denied, since: row.since, pops: row.pops.map(([pop]) => pop) },
+    until: status === "unblocked" ? undefined : Math.max(ban?.until ?? 0, row.until) || undefined,
+  };
+}
+
+function buildGroupRow(group: GroupLine, { bans }: Changes, { rules }: State): TableRow {
+  const [rule, ...plans] = [...rules.values()].filter(({ name }) => name === group.rule);
+  const ban = findGroupBan(bans.values(), group);
+  const banned = ban?.clients ?? 0;
+  return {
+    ...{ id: group.id, target: { group }, rule: group.rule, since: group.since, until: ban?.until, pops: [] },
+    status: ban === undefined ? "over" : "banned",
+    ...(ban === undefined && plans.length === 0 && { used: rule?.limit, limit: rule?.limit }),
+    ...(banned > 0 && banned < group.clients && { banned }),
+  };
+}
+
+function buildBusyRow(
+  client: ClientRow,
+  state: State,
+  changes: Changes,
+  { now, chosen }: Overview,
+): TableRow {
+  const id = getId(client);
+  const [change, ban, rule] = [changes.latest.get(id), changes.bans.get(id), state.rules.get(client.version)];
+  // Isolates keep counting what a client used before its counter was reset. Only the owner knows the real count.
+  const isReset =
+    (change?.what === "unblock" || change?.what === "reset") && change.at + (rule?.windowMs ?? 0) > now;
+  const used = isReset && client !== chosen ? undefined : client.used;
+  // Isolates do not report a client's plan, or a limit that code has set.
+  const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
+  const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) ? undefined : rule?.limit;
+  const limit = changes.overrides.get(id)?.limit ?? ruleLimit;
+  const fraction = getUsedFraction({ used, limit }) ?? 0;
+  const isAtLimit = (client.blockedUntil > 0 && !isReset) || fraction >= 1;
+  const usageStatus = isAtLimit
+    ? "at-limit"
+    : fraction >= NEAR_FRACTION
+      ? "near"
+      : isReset
+        ? "unblocked"
+        : "allowed";
+  return {
+    ...{ id: client.hash === null ? client.id : id, target: { client }, rule: client.rule, used, limit },
+    status: ban === undefined ? usageStatus : "banned",
+    ...{
+      until: ban?.until ?? (isAtLimit ? client.blockedUntil || undefined : undefined),
+      pops: client.where,
+    },
+  };
+}

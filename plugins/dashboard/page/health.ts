@@ -1,0 +1,65 @@
+/** Describes the state of the dashboard's connection, and problems of the limiter itself. Pure. */
+import { formatList, formatQuota, formatTimeOfDay } from "./phrases.ts";
+import type { State } from "./state.ts";
+import type { StreamStatus } from "./stream.ts";
+
+/** The stream sends a message every few seconds. After this time without one, the data is shown as stale. */
+const STALE_MS = 8_000;
+/** Streams are replaced regularly. Shorter gaps are not shown. */
+const HANDOVER_MS = 2_500;
+
+export interface StreamHealth {
+  readonly kind: "connecting" | "live" | "stale";
+  readonly label: string;
+  /** Why the data is stale, and what happens next. */
+  readonly problem?: string;
+}
+
+const formatSeconds = (ms: number): string => `${Math.max(1, Math.round(ms / 1_000))} s`;
+
+/**
+ * @param idleMs the time since the last message; `undefined` before the first
+ * @param browserNow the browser's clock
+ */
+export function describeConnection(
+  status: StreamStatus,
+  idleMs: number | undefined,
+  browserNow: number,
+): StreamHealth {
+  const ageNote = idleMs === undefined ? "" : ` The data is ${formatSeconds(idleMs)} old.`;
+  if (status.kind === "refused")
+    return { kind: "stale", label: "Disconnected", problem: "The token was refused. Reload the page." };
+  const isLive = (idleMs ?? Infinity) < (status.kind === "live" ? STALE_MS : HANDOVER_MS);
+  if (isLive) return { kind: "live", label: "Live" };
+  if (status.kind === "waiting") {
+    const retry = `Reconnecting in ${formatSeconds(status.until - browserNow)}.`;
+    return { kind: "stale", label: "Stale", problem: `Connection lost: ${status.why}.${ageNote} ${retry}` };
+  }
+  return status.kind === "live" && idleMs !== undefined
+    ? { kind: "stale", label: "Stale", problem: `The Worker has stopped sending updates.${ageNote}` }
+    : { kind: "connecting", label: "Connecting…" };
+}
+
+/** Returns one message for each rule whose owners are unreachable from some POPs. */
+export function describeOutages(state: State, now: number): readonly string[] {
+  const byRule = new Map<string, { readonly pops: Set<string>; since: number }>();
+  for (const { adrift } of state.limited.values()) {
+    for (const { pop, rule, since } of adrift) {
+      const known = byRule.get(rule) ?? { pops: new Set(), since };
+      known.pops.add(pop);
+      known.since = Math.min(known.since, since);
+      byRule.set(rule, known);
+    }
+  }
+  return Array.from(byRule, ([version, { pops, since }]) => {
+    const rule = state.rules.get(version);
+    const outage = `The Durable Objects of the rule ${rule?.name ?? version} have been unreachable from ${formatList([...pops])} since ${formatTimeOfDay(since, now)}.`;
+    if (rule === undefined) return outage;
+    const fallbackText = {
+      local: `Each isolate there enforces the limit of ${formatQuota(rule)} locally.`,
+      open: "The rule fails open there: requests that need a Durable Object are allowed.",
+      closed: "The rule fails closed there: requests that need a Durable Object get a 503 response.",
+    };
+    return `${outage} ${fallbackText[rule.onFailure ?? "local"]}`;
+  });
+}

@@ -1,0 +1,57 @@
+/** Derives everything that several components show from the dashboard's state, once for each render. Pure. */
+import type { AttributedRuleChange, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
+import type { ActiveManualChange } from "../logic/global-view.ts";
+import { type LimitedRow, listLimitedNow } from "./denial-history.ts";
+import { describeOutages } from "./health.ts";
+import { getCurrentOverview, getPastOverview, type LimitedOverview } from "./limited-overview.ts";
+import { buildOverview, type Overview } from "./overview.ts";
+import { describeHubErrors } from "./refusals.ts";
+import type { SelectedClient } from "./selected-client.ts";
+import type { State } from "./state.ts";
+import { applyChanges } from "./state-updates.ts";
+import type { Span } from "./traffic.ts";
+
+export interface Model {
+  /** The Worker's time, as Unix time in milliseconds. */
+  readonly now: number;
+  /** One entry for each rule name, with the limit that is in effect. */
+  readonly rules: ReadonlyMap<string, LiveRule>;
+  readonly snapshot: Overview;
+  /** The clients that hubs list individually. */
+  readonly limited: readonly LimitedRow[];
+  readonly current: LimitedOverview;
+  /** The limited clients at the selected time, or `current` for the present. */
+  readonly shown: LimitedOverview;
+  readonly activeChanges: readonly ActiveManualChange[];
+  readonly ruleChanges: readonly AttributedRuleChange[];
+  /** Problems of the limiter itself. */
+  readonly problems: readonly string[];
+}
+
+export interface Selection {
+  readonly client: SelectedClient | undefined;
+  readonly ruleFilter: string | undefined;
+  /** The selected bar of the chart. `rejected` is `undefined` while the history is loading. */
+  readonly past: (Span & { readonly rejected: number | undefined }) | undefined;
+}
+
+export function buildModel(state: State, { client, ruleFilter, past }: Selection, now: number): Model {
+  const ruleChanges = applyChanges(state, now);
+  const limited = listLimitedNow(state, now);
+  const current = getCurrentOverview(state, limited, now, ruleFilter);
+  const rules = new Map<string, LiveRule>();
+  for (const rule of state.rules.values())
+    if (!rules.has(rule.name) || rule.plan === undefined) rules.set(rule.name, rule);
+  const shown = past && {
+    ...getPastOverview(state, past.at, past.at + past.lengthMs, ruleFilter),
+    deniedPerSecond: (1_000 * (past.rejected ?? 0)) / past.lengthMs,
+    ...(past.rejected === undefined && { clients: undefined }),
+  };
+  return {
+    ...{ now, rules, limited, current, ruleChanges },
+    shown: shown ?? (state.beganAt === 0 ? { ...current, clients: undefined } : current),
+    snapshot: buildOverview(state, client, now, ruleFilter),
+    activeChanges: state.everywhere.listActiveChanges(now),
+    problems: [...describeHubErrors(state), ...describeOutages(state, now)],
+  };
+}

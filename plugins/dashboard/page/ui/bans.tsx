@@ -1,0 +1,211 @@
+/** The manual bans and overrides in force, each with its author, its end and a button that removes it. */
+import type { VNode } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { isForever } from "../../../../shared/forever.ts";
+import { formatKey } from "../../../../shared/keys/display.ts";
+import type { ListName } from "../../../../shared/protocol/list-entries.ts";
+import { changeClient, changeGroup } from "../actions.ts";
+import { isUnlimited } from "../admin.ts";
+import { addReadableKeys, type BanRow, buildBanRows, fetchList, type LoadedList } from "../ban-list.ts";
+import { formatCount, getErrorMessage, pluralize } from "../format.ts";
+import { formatAuthor, formatCommonAttributes, formatQuota, formatTimeOfDay } from "../phrases.ts";
+import { Card, type Column, Empty, Key, sortRows, Table, useSorting } from "./common.tsx";
+import { useDashboard } from "./context.ts";
+
+const ROWS_MAX = 100;
+/** The list is also loaded whenever the stream reports a change. */
+const POLL_INTERVAL_MS = 30_000;
+
+const TEXTS = {
+  blocks: {
+    ...{ id: "bans", title: "Bans", noun: "ban", what: "block" },
+    hint: "Clients whose requests are all rejected. Automatic bans are listed under Clients.",
+    howTo: "To ban a client, open it under Clients or search for its key, and select Ban.",
+  },
+  overrides: {
+    ...{ id: "overrides", title: "Overrides", noun: "override", what: "override" },
+    hint: "Clients with a limit of their own.",
+    howTo:
+      "To give a client its own limit, open it under Clients or search for its key, and select Override limit.",
+  },
+} as const;
+
+export const BansView = (): VNode => {
+  const { ruleFilter } = useDashboard().store.ui;
+  return (
+    <>
+      <ListCard key={`blocks ${ruleFilter}`} name="blocks" />
+      <ListCard key={`overrides ${ruleFilter}`} name="overrides" />
+    </>
+  );
+};
+
+const describeTarget = ({ target }: BanRow): string =>
+  "client" in target ? formatKey(target.client.key) : pluralize(target.hashes.length, "similar client");
+
+function ListCard({ name }: { readonly name: ListName }): VNode {
+  const { store, model } = useDashboard();
+  const { state, ui } = store;
+  const { id, title, noun, what, hint, howTo } = TEXTS[name];
+  const [sorting, setSorting] = useSorting();
+  const [filter, setFilter] = useState("");
+  const [loaded, setLoaded] = useState<{ readonly list?: LoadedList; readonly error?: string }>({});
+  const changes = model.activeChanges.filter(
+    (change) => change.what === what && (ui.ruleFilter ?? change.rule) === change.rule,
+  );
+  const lastChangeAt = Math.max(0, ...state.everywhere.listChanges().map(({ at }) => at));
+  const pollNumber = Math.floor(model.now / POLL_INTERVAL_MS);
+  useEffect(() => {
+    let isCurrent = true;
+    fetchList(store.requireAccess(), name, ui.ruleFilter).then(
+      (list) => isCurrent && setLoaded({ list }),
+      (error: unknown) => isCurrent && setLoaded({ error: getErrorMessage(error) }),
+    );
+    return () => {
+      isCurrent = false;
+    };
+  }, [store, name, ui.ruleFilter, lastChangeAt, pollNumber]);
+
+  const formatLimit = ({ rule: ruleName, limit = 0 }: BanRow): string => {
+    const rule = model.rules.get(ruleName);
+    if (rule === undefined) return formatCount(limit);
+    return isUnlimited(limit, rule.windowMs) ? "No limit" : formatQuota({ ...rule, limit });
+  };
+  const columns: readonly Column<BanRow>[] = [
+    { name: "Client", class: "grow", getSortValue: describeTarget, render: (row) => <Target row={row} /> },
+    { name: "Rule", getSortValue: ({ rule }) => rule, render: ({ rule }) => rule },
+    ...(name === "overrides"
+      ? [{ name: "Limit", getSortValue: ({ limit }: BanRow) => limit, render: formatLimit }]
+      : []),
+    {
+      name: "Author",
+      getSortValue: ({ author }) => author && formatAuthor(author),
+      render: ({ author }) => author && formatAuthor(author),
+    },
+    {
+      name: "Added",
+      class: "widest",
+      getSortValue: ({ at }) => at,
+      render: ({ at }) => at && formatTimeOfDay(at, model.now),
+    },
+    {
+      name: "Ends",
+      getSortValue: ({ until }) => until,
+      render: ({ until }) => (isForever(until) ? "Never" : formatTimeOfDay(until, model.now)),
+    },
+    ...(state.mayChange
+      ? [{ name: "Action", class: "number", render: (row: BanRow) => <RemoveButton row={row} name={name} /> }]
+      : []),
+  ];
+  const { list, error } = loaded;
+  const all =
+    list === undefined && error === undefined
+      ? undefined
+      : buildBanRows(state, list?.rows, changes, model.now);
+  const needle = filter.trim().toLowerCase();
+  const rows = addReadableKeys(state, all ?? []).filter((row) =>
+    describeTarget(row).toLowerCase().includes(needle),
+  );
+  const filterField = (filter !== "" || (all?.length ?? 0) > 10) && (
+    <input
+      type="search"
+      aria-label={`Filter ${noun}s`}
+      placeholder="Filter by key"
+      value={filter}
+      onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+    />
+  );
+  return (
+    <Card title={title} hint={hint} actions={filterField}>
+      {error && (
+        <div class="card-body">
+          <p class="callout warning">
+            The full list could not be loaded ({error}). Only recent changes are shown, and the dashboard
+            keeps trying.
+          </p>
+        </div>
+      )}
+      {all === undefined ? (
+        <Empty title={`Loading ${noun}s…`} />
+      ) : rows.length === 0 ? (
+        <Empty title={all.length === 0 ? `No ${error ? "recent " : ""}${noun}s` : `No ${noun} matches`}>
+          {all.length > 0
+            ? "Clear the filter to see all entries."
+            : state.mayChange
+              ? howTo
+              : "Sign in with the admin token to add one."}
+        </Empty>
+      ) : (
+        <Table
+          id={id}
+          label={title}
+          columns={columns}
+          rows={sortRows(rows, columns, sorting).slice(0, ROWS_MAX)}
+          sorting={sorting}
+          onSort={setSorting}
+          getKey={(row) => row.id}
+        />
+      )}
+      {(rows.length > ROWS_MAX || list?.isComplete === false) && (
+        <p class="footnote">
+          Showing {Math.min(ROWS_MAX, rows.length)} of {list?.isComplete === false && "more than "}
+          {pluralize(rows.length, noun)}. Filter the list, or get all of it from <code>GET /v1/{name}</code>.
+        </p>
+      )}
+    </Card>
+  );
+}
+
+function Target({ row }: { readonly row: BanRow }): VNode {
+  const { store } = useDashboard();
+  const { target } = row;
+  if ("client" in target)
+    return (
+      <span class="name-cell">
+        <button type="button" class="row-button" onClick={() => store.openClient(target.client)}>
+          <Key text={target.client.key} />
+        </button>
+      </span>
+    );
+  const attributes = formatCommonAttributes(target.common);
+  return (
+    <>
+      <b>{describeTarget(row)}</b>
+      {attributes && <span class="dim"> · {attributes}</span>}
+    </>
+  );
+}
+
+/** Asks for a second click, because a removed entry cannot be restored. */
+function RemoveButton({ row, name }: { readonly row: BanRow; readonly name: ListName }): VNode {
+  const { store } = useDashboard();
+  const [step, setStep] = useState<"Remove" | "Confirm" | "Removing…">("Remove");
+  const { rule, target } = row;
+  const remove = (): Promise<void> =>
+    "client" in target
+      ? changeClient(store, [target.client], () => [
+          name === "blocks" ? { kind: "unblock" } : { kind: "override", limit: null },
+        ])
+      : changeGroup(store, { what: "unblock", rule, common: target.common }, target.hashes, () => undefined);
+  const onClick = (): void => {
+    if (step === "Removing…") return;
+    setStep(step === "Remove" ? "Confirm" : "Removing…");
+    if (step === "Confirm")
+      void remove()
+        .catch((error: unknown) =>
+          store.update({ notice: { text: `Not removed: ${getErrorMessage(error)}`, isError: true } }),
+        )
+        .then(() => setStep("Remove"));
+  };
+  return (
+    <button
+      type="button"
+      class={step === "Confirm" ? "primary danger" : undefined}
+      aria-label={`${step}: ${TEXTS[name].noun} of ${describeTarget(row)} under ${rule}`}
+      onClick={onClick}
+      onBlur={() => step === "Confirm" && setStep("Remove")}
+    >
+      {step}
+    </button>
+  );
+}

@@ -1,0 +1,129 @@
+/** The form for an action on one client: unblock it, ban it or override its limit. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { changeClient } from "../actions.ts";
+import {
+  type ActionDuration,
+  getMaxLimit,
+  LIMIT_MAX,
+  type OperatorAction,
+  type OperatorActionKind,
+} from "../admin.ts";
+import { describeForecast, getForecast } from "../demand.ts";
+import type { LimitedRow } from "../denial-history.ts";
+import { formatCount } from "../format.ts";
+import { formatList } from "../phrases.ts";
+import type { SelectedClient } from "../selected-client.ts";
+import { DURATIONS, ENTRY_DURATIONS, Select } from "./common.tsx";
+import { useDashboard, useTask } from "./context.ts";
+import { ActionForm } from "./panel.tsx";
+
+const LABELS: Readonly<Record<OperatorActionKind, readonly [title: string, hint: string, submit: string]>> = {
+  unblock: ["Unblock this client", "Lifts any ban and resets the client’s counter.", "Unblock client"],
+  block: ["Ban this client", "Rejects every request, whatever the client’s usage.", "Ban client"],
+  override: [
+    "Override the limit",
+    "Applies only to this client. Its usage so far still counts.",
+    "Set limit",
+  ],
+};
+
+interface ClientFormProps {
+  readonly kind: OperatorActionKind;
+  readonly client: SelectedClient;
+  /** Exists while the client is limited. */
+  readonly row: LimitedRow | undefined;
+  /** The client's current limit. */
+  readonly limit: number;
+  /** Switches to another action, or closes the form. */
+  setKind(kind: OperatorActionKind | undefined): void;
+}
+
+export function ClientForm({ kind, client, row, limit: currentLimit, setKind }: ClientFormProps): VNode {
+  const { store, model } = useDashboard();
+  const task = useTask();
+  // The demand changes every second, which must not move the form's buttons or change its numbers.
+  const [forecast] = useState(() => {
+    const expected = row && getForecast(row, model.now);
+    return (
+      row &&
+      expected && {
+        text: describeForecast(row, expected),
+        limit: Math.min(LIMIT_MAX, expected.sufficientLimit),
+      }
+    );
+  });
+  const suggested = forecast !== undefined && forecast.limit > currentLimit ? forecast.limit : undefined;
+  const [limit, setLimit] = useState(String(suggested ?? Math.min(LIMIT_MAX, Math.max(1, 2 * currentLimit))));
+  const [seconds, setSeconds] = useState<ActionDuration>(kind === "unblock" ? 0 : 3_600);
+  const [isAllRules, setAllRules] = useState(false);
+  const others = (client.others ?? []).map(([rule, hash]) => ({ rule, hash, key: hash }));
+  const getActions = (rule: string): readonly [...OperatorAction[], OperatorAction] => {
+    if (kind === "block") return [{ kind, seconds }];
+    if (kind === "override") return [{ kind, seconds, limit: Number(limit) }];
+    const exemption: OperatorAction = {
+      kind: "override",
+      seconds,
+      limit: getMaxLimit(model.rules.get(rule)?.windowMs ?? 1),
+    };
+    return seconds !== 0 ? [exemption, { kind }] : [{ kind }];
+  };
+  const [title, hint, submitLabel] = LABELS[kind];
+  const unblockOptions = [
+    [0, "Apply the normal limit"] as const,
+    ...DURATIONS.map(([value, label]) => [value, `No limit for ${label}`] as const),
+  ];
+  return (
+    <ActionForm
+      {...{ title, hint, submitLabel, task }}
+      isDangerous={kind === "block"}
+      submit={() => changeClient(store, [client, ...(isAllRules ? others : [])], getActions)}
+      onClose={() => setKind(undefined)}
+    >
+      {forecast && kind !== "block" && (
+        <div id="forecast" class="callout">
+          <p>
+            {forecast.text}{" "}
+            {kind === "unblock" && suggested !== undefined && (
+              <button type="button" class="link" onClick={() => setKind("override")}>
+                Raise the limit to {formatCount(suggested)} instead
+              </button>
+            )}
+          </p>
+        </div>
+      )}
+      <div class="fields">
+        {kind === "override" && (
+          <label class="field">
+            New limit
+            <input
+              type="number"
+              min={1}
+              max={LIMIT_MAX}
+              required
+              value={limit}
+              onInput={({ currentTarget }) => setLimit(currentTarget.value)}
+            />
+          </label>
+        )}
+        <Select
+          label={kind === "unblock" ? "Afterwards" : "Duration"}
+          value={seconds}
+          options={kind === "unblock" ? unblockOptions : ENTRY_DURATIONS}
+          onChange={setSeconds}
+        />
+      </div>
+      {others.length > 0 && (
+        <Select
+          label="Apply to"
+          value={isAllRules}
+          options={[
+            [false, `Only ${client.rule}`],
+            [true, `All rules: ${formatList([client, ...others].map(({ rule }) => rule))}`],
+          ]}
+          onChange={setAllRules}
+        />
+      )}
+    </ActionForm>
+  );
+}

@@ -1,0 +1,252 @@
+/** The side panel for one client: its state, the actions on it, its timeline and its counter. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { isForever } from "../../../../shared/forever.ts";
+import { formatKey } from "../../../../shared/keys/display.ts";
+import type { ActiveManualChange } from "../../logic/global-view.ts";
+import { changeClient } from "../actions.ts";
+import { canQueryOwner, isUnlimited, type OperatorActionKind } from "../admin.ts";
+import { describeClientStatus } from "../client-status.ts";
+import { type ClientStatus, getUsedFraction } from "../client-table.ts";
+import { describeDemand } from "../demand.ts";
+import { createQuotaLookup, listDenialPeriods } from "../denial-history.ts";
+import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
+import { getBusiestAccount } from "../overview.ts";
+import { formatAuthor, formatList, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
+import { formatSettings, getSettingFacts } from "../rule-settings.ts";
+import type { SelectedClient } from "../selected-client.ts";
+import { buildTimeline, describeEvent } from "../timeline.ts";
+import { ClientForm } from "./client-form.tsx";
+import { REASONS, STATUS_LABELS, StatusPill } from "./clients.tsx";
+import { ErrorText, Facts, Key, Meter } from "./common.tsx";
+import { type Dashboard, useDashboard, useTask } from "./context.ts";
+import { Panel } from "./panel.tsx";
+
+const POPS_NAMED_MAX = 6;
+const EVENTS_MAX = 50;
+
+const ACTIONS: readonly (readonly [OperatorActionKind, string])[] = [
+  ["unblock", "Unblock"],
+  ["block", "Ban"],
+  ["override", "Override limit"],
+];
+
+/** A client from the page's URL is known only by its hash, until a message contains its readable key. */
+function resolveClient({ store: { state }, model }: Dashboard, client: SelectedClient): SelectedClient {
+  if (client.key !== client.hash && client.others !== undefined) return client;
+  const known = listDenialPeriods(state, new Set([client.hash])).find(({ rule }) => rule === client.rule);
+  const readable = known?.key ?? model.snapshot.chosen?.key ?? state.client?.accounts[0]?.key;
+  const key = client.key === client.hash ? (readable ?? client.key) : client.key;
+  return { ...client, key, others: client.others ?? known?.others ?? [] };
+}
+
+export function ClientPanel({ selected }: { readonly selected: SelectedClient }): VNode {
+  const dashboard = useDashboard();
+  const { store, model } = dashboard;
+  const { state } = store;
+  const { now } = model;
+  const [action, setAction] = useState<OperatorActionKind | undefined>(undefined);
+  const client = resolveClient(dashboard, selected);
+  const isClient = ({ rule, hash }: Pick<SelectedClient, "rule" | "hash">): boolean =>
+    rule === client.rule && hash === client.hash;
+  const row = model.limited.find(isClient);
+  const [ban, override] = ["block", "override"].map((kind) =>
+    model.activeChanges.find((change) => change.what === kind && isClient(change)),
+  );
+  const account = getBusiestAccount(state.client);
+  const quota =
+    row?.quota ?? createQuotaLookup(state, now)({ version: "", rule: client.rule, hash: client.hash });
+  const topUp = account?.topUp ?? 0;
+  // The stream reports a new override before the owner's account does.
+  const baseLimit = override?.limit ?? (account ? account.limit - topUp : quota?.limit);
+  const limit = baseLimit === undefined ? undefined : baseLimit + topUp;
+  const used = account?.count ?? model.snapshot.chosen?.used;
+  const status: ClientStatus =
+    ban || (account?.bannedUntil ?? 0) > now
+      ? "banned"
+      : row
+        ? "over"
+        : (account?.blockedUntil ?? 0) > now
+          ? "at-limit"
+          : "allowed";
+  const isLoading = state.client === null && row === undefined;
+  const sentence = describeClientStatus(state, model.limited, client, state.client?.accounts ?? [], now);
+  const line = model.current.lines.find((entry) => entry.kind === "client" && isClient(entry.row));
+  const reason = line?.kind === "client" && line.why ? REASONS[line.why] : undefined;
+  const pops = row?.pops.map(([pop, denied]) =>
+    row.pops.length > 1 ? `${pop} (${formatCount(denied)})` : pop,
+  );
+  return (
+    <Panel
+      title={<Key text={client.key} />}
+      subtitle={
+        <>
+          {!isLoading && <StatusPill status={status} />} Rule <b>{client.rule}</b>
+        </>
+      }
+    >
+      <div class="summary">
+        <p id="client-status">
+          {isLoading ? "Loading…" : `${sentence.charAt(0).toUpperCase()}${sentence.slice(1)}.`}
+        </p>
+        <Meter
+          fraction={getUsedFraction({ used, limit }) ?? 0}
+          tone={status === "allowed" ? "accent" : STATUS_LABELS[status][1]}
+        />
+      </div>
+      {reason && <p class="callout accent">{reason.join(". ")}</p>}
+      {state.client?.problem && (
+        <p class="callout warning">The counter could not be read: {state.client.problem}</p>
+      )}
+      {override && <OverrideNote client={client} override={override} />}
+      {!canQueryOwner(client) ? (
+        <p class="callout">
+          Only a part of this key is known, because the client is below the threshold. Search for the whole
+          key to act on it.
+        </p>
+      ) : (
+        state.mayChange && (
+          <div class="actions">
+            {ACTIONS.map(([kind, label]) => (
+              <button
+                key={kind}
+                type="button"
+                aria-expanded={action === kind}
+                onClick={() => setAction(action === kind ? undefined : kind)}
+              >
+                {label}
+              </button>
+            ))}
+          </div>
+        )
+      )}
+      {action && (
+        <ClientForm
+          key={action}
+          kind={action}
+          client={client}
+          row={row}
+          limit={baseLimit ?? 1}
+          setKind={setAction}
+        />
+      )}
+      <Facts
+        facts={[
+          [
+            "Usage",
+            used !== undefined && limit !== undefined && `${formatCount(used)} of ${formatCount(limit)}`,
+          ],
+          ["Limit", quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit })],
+          ["Top-ups", account?.topUp && `+${formatCount(account.topUp)} in this period`],
+          ["Plan", account?.plan],
+          [
+            "Resets",
+            account &&
+              account.count > 0 &&
+              account.resetAt > now &&
+              !isForever(account.resetAt) &&
+              formatTimeOfDay(account.resetAt, now),
+          ],
+          ["Request rate", row && describeDemand(row, now)],
+          ["Rejected at", pops && formatList(pops, POPS_NAMED_MAX)],
+          ["Request", row?.about?.path && formatKey(row.about.path)],
+          ["Country", row?.about?.country && formatKey(row.about.country)],
+          ["User agent", row?.about?.agent && formatKey(row.about.agent)],
+        ]}
+      />
+      <Timeline client={client} />
+      <CounterDetails client={client} />
+    </Panel>
+  );
+}
+
+function OverrideNote({
+  client,
+  override,
+}: {
+  readonly client: SelectedClient;
+  readonly override: ActiveManualChange;
+}): VNode {
+  const { store, model } = useDashboard();
+  const task = useTask();
+  const hasNoLimit = isUnlimited(override.limit, model.rules.get(client.rule)?.windowMs ?? 1);
+  const remove = (): Promise<void> =>
+    changeClient(store, [client], () => [{ kind: "override", limit: null }]);
+  return (
+    <>
+      <div id="override" class="callout warning">
+        <p>
+          {hasNoLimit ? "No limit" : `Limit of ${formatCount(override.limit ?? 0)}`}{" "}
+          {formatUntil(override.until, model.now)}, set by {formatAuthor(override)}.
+        </p>
+        {store.state.mayChange && (
+          <button type="button" aria-label="Remove the override" onClick={() => task.run(remove)}>
+            Remove
+          </button>
+        )}
+      </div>
+      <ErrorText text={task.error} />
+    </>
+  );
+}
+
+function Timeline({ client }: { readonly client: SelectedClient }): VNode {
+  const { store, model } = useDashboard();
+  const lines = buildTimeline(store.state, client, model.now).slice(0, EVENTS_MAX);
+  return (
+    <section>
+      <h3>Timeline</h3>
+      {lines.length === 0 && <p class="hint">No rejections or manual changes in the last 7 days.</p>}
+      <ol id="timeline" class="timeline">
+        {lines.map(({ id, kind, when, text }) => (
+          <li key={id} class={kind}>
+            <span>{text}</span>
+            <time>{when}</time>
+          </li>
+        ))}
+      </ol>
+    </section>
+  );
+}
+
+function CounterDetails({ client }: { readonly client: SelectedClient }): VNode {
+  const { store, model } = useDashboard();
+  const { chosen, now } = model.snapshot;
+  const account = getBusiestAccount(store.state.client);
+  const rule = model.rules.get(client.rule) ?? {};
+  const { lent, threshold } = getSettingFacts(rule, chosen, account);
+  const owner = chosen?.claimed || account?.claimed ? (chosen?.claimedBy ?? account?.claimedBy) : undefined;
+  const blockedUntil = Math.max(chosen?.blockedUntil ?? 0, account?.blockedUntil ?? 0);
+  const events = (store.state.client?.story ?? []).slice(-EVENTS_MAX);
+  return (
+    <details open={store.ui.view === "demo" || undefined}>
+      <summary>How this client is counted</summary>
+      <Facts
+        facts={[
+          ["Owner", owner ? `${owner}${account?.busy ? " (under load)" : ""}` : "None, counted locally"],
+          ["Epoch", account?.epoch ? String(account.epoch) : "–"],
+          [
+            "Blocked",
+            isForever(blockedUntil)
+              ? "Permanently"
+              : blockedUntil > now
+                ? `For ${formatTimeLeft(blockedUntil, now)}`
+                : "No",
+          ],
+          ["Block propagation", chosen?.skewMs == null ? "–" : formatApproxDuration(chosen.skewMs)],
+          ["Leased", lent],
+          ["Threshold", threshold],
+          ["Rule settings", formatSettings(rule)],
+        ]}
+      />
+      <ol id="events" class="timeline" aria-label="Events at the owner">
+        {events.map((event, index) => (
+          <li key={`${event.at} ${index}`} class={event.what}>
+            <span>{describeEvent(event)}</span>
+            <time>{formatClock(event.at)}</time>
+          </li>
+        ))}
+      </ol>
+    </details>
+  );
+}

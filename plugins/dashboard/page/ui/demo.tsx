@@ -1,0 +1,222 @@
+/** The demo of the local cluster: three steps, the map, and the decision for each request. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { formatKey } from "../../../../shared/keys/display.ts";
+import type { Cluster } from "../cluster.ts";
+import type { DemoRule } from "../cluster-info.ts";
+import { Demo, type DemoRequest, getLocalCounts } from "../demo.ts";
+import { pluralize } from "../format.ts";
+import { formatQuota } from "../phrases.ts";
+import { Card, type Column, Empty, ErrorText, Icon, Pill, Table } from "./common.tsx";
+import { useDashboard, useTask } from "./context.ts";
+import { buildForwardArcs, type PopBadge, TrafficMap, WorldMap } from "./map.tsx";
+import { DECISION_LABELS, FaultsCard, SendCard, useSender } from "./sandbox.tsx";
+
+const REQUEST_PAUSE_MS = 450;
+
+const formatOrdinal = (number: number): string =>
+  ["first", "second", "third", "fourth"][number - 1] ?? `${number}th`;
+
+export function DemoView(): VNode {
+  const { cluster } = useDashboard().store;
+  return cluster === undefined ? (
+    <Empty title="The demo needs the local cluster">Run npm start.</Empty>
+  ) : (
+    <ClusterDemo cluster={cluster} />
+  );
+}
+
+function ClusterDemo({ cluster }: { readonly cluster: Cluster }): VNode {
+  const { store } = useDashboard();
+  const { demo: rule, pops } = cluster.info;
+  const [demo, setDemo] = useState<Demo | undefined>(undefined);
+  const sender = useSender(cluster);
+  const { client } = store.ui;
+  // The map shows the demo's client, until the user selects another one.
+  const isDemoShown =
+    demo !== undefined && (client === undefined || client.key === `ip=${demo.ip}`) && !sender.hasSent;
+  const demoBadges = pops.map(({ name: pop }): PopBadge => {
+    const allowed = demo?.requests.filter((request) => request.pop === pop && request.isAllowed).length ?? 0;
+    const { owner, claimedAt = [], blockedAt = [] } = demo?.clientState ?? {};
+    return {
+      ...{ pop, weight: allowed, count: String(allowed), label: `${pluralize(allowed, "request")} allowed` },
+      ...{
+        isOwner: owner === pop,
+        isForwarding: claimedAt.includes(pop),
+        isBlocking: blockedAt.includes(pop),
+      },
+    };
+  });
+  const shown =
+    isDemoShown && typeof rule !== "string" && demo.ip
+      ? { rule: rule.rule, key: `ip=${demo.ip}`, hash: null }
+      : client;
+  return (
+    <>
+      {typeof rule === "string" ? (
+        <div class="card">
+          <Empty title="The demo cannot run in this cluster">{rule}</Empty>
+        </div>
+      ) : (
+        <Steps
+          {...{ cluster, rule, demo }}
+          onStart={(started) => {
+            sender.reset();
+            store.update({ client: undefined, panel: undefined });
+            setDemo(started);
+          }}
+        />
+      )}
+      <div class="columns demo-columns">
+        <Card
+          id="demo-map"
+          title="Allowed at each POP"
+          hint={
+            shown
+              ? `Requests of ${formatKey(shown.key)}`
+              : "Requests per second. Select a POP to send it one request."
+          }
+          actions={
+            shown && (
+              <button type="button" onClick={() => store.openClient(shown)}>
+                Inspect client
+              </button>
+            )
+          }
+        >
+          {isDemoShown ? (
+            <WorldMap badges={demoBadges} arcs={buildForwardArcs(demoBadges)} />
+          ) : (
+            <TrafficMap followsClient onPop={sender.sendOne} />
+          )}
+          <ul class="legend map-legend" aria-label="Legend">
+            {[
+              ["", "Counts locally"],
+              ["forwards owns", "Next to the owner"],
+              ["forwards", "Forwards to the owner"],
+              ["blocks", "Rejects locally"],
+            ].map(([kind, label]) => (
+              <li key={label} class={kind}>
+                <span class="shape" />
+                {label}
+              </li>
+            ))}
+          </ul>
+        </Card>
+        <Card title="Decisions" hint="As reported in the cluster’s responses">
+          {demo?.requests.length ? (
+            <Table
+              id="demo-requests"
+              label="Requests of the demo"
+              columns={REQUEST_COLUMNS}
+              rows={demo.requests.map((request, index) => ({ ...request, number: index + 1 }))}
+              getKey={({ number }) => String(number)}
+            />
+          ) : (
+            <Empty title="No requests yet">Start the demo to see how each request is decided.</Empty>
+          )}
+        </Card>
+      </div>
+      <div class="columns">
+        <SendCard sender={sender} />
+        <FaultsCard cluster={cluster} client={shown} />
+      </div>
+    </>
+  );
+}
+
+const REQUEST_COLUMNS: readonly Column<DemoRequest & { readonly number: number }>[] = [
+  { name: "No.", class: "number", render: ({ number }) => number },
+  { name: "POP", render: ({ pop }) => pop },
+  {
+    name: "Result",
+    render: ({ isAllowed }) => (
+      <Pill tone={isAllowed ? "good" : "danger"}>{isAllowed ? "Allowed" : "Rejected"}</Pill>
+    ),
+  },
+  {
+    name: "Decided",
+    class: "grow",
+    render: ({ decision }) => (
+      <span class={decision === "owner" ? "accent" : undefined}>{DECISION_LABELS[decision] ?? decision}</span>
+    ),
+  },
+];
+
+interface StepsProps {
+  readonly cluster: Cluster;
+  readonly rule: DemoRule;
+  readonly demo: Demo | undefined;
+  onStart(demo: Demo): void;
+}
+
+function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
+  const { store } = useDashboard();
+  const task = useTask();
+  const [first, second] = cluster.info.pops.map(({ name }) => name);
+  const [atFirst, atSecond] = getLocalCounts(rule);
+  const steps = [
+    [
+      "POPs count locally",
+      `The client sends ${pluralize(atFirst, "request")} to ${first} and ${atSecond} to ${second}. Both POPs stay below the threshold of ${rule.threshold}, so no request waits.`,
+    ],
+    [
+      `The ${formatOrdinal(rule.threshold)} request claims the client`,
+      `${first} reaches the threshold. A Durable Object near ${first} becomes the owner of the client’s counter, and tells every POP.`,
+    ],
+    [
+      "All POPs forward, then block together",
+      `Every POP now sends the client’s requests to the owner. After ${rule.limit} in total, the owner tells all POPs to reject the client.`,
+    ],
+  ];
+  const done = demo?.results.length ?? 0;
+  const isOver = done === steps.length || task.error !== undefined;
+  const run = (): void =>
+    task.run(() => {
+      if (demo !== undefined && !isOver) return demo.runStep();
+      const pauseMs = matchMedia("(prefers-reduced-motion: reduce)").matches ? 0 : REQUEST_PAUSE_MS;
+      const started = new Demo({ cluster, rule, pauseMs, onChange: () => store.renderNow() });
+      onStart(started);
+      return started.runStep();
+    });
+  const quota = formatQuota({ ...rule, algorithm: "sliding-window" });
+  const label = task.isRunning
+    ? "Sending…"
+    : demo === undefined
+      ? "Start the demo"
+      : isOver
+        ? "Start again"
+        : `Run step ${done + 1}`;
+  return (
+    <Card
+      id="demo"
+      title="One limit across all locations"
+      hint={`This cluster simulates ${cluster.info.pops.length} Cloudflare locations (POPs). The rule ${rule.rule} allows each IP address ${quota}, worldwide.`}
+      actions={
+        <button type="button" class="primary" aria-disabled={task.isRunning} onClick={run}>
+          {label}
+        </button>
+      }
+    >
+      <ol class="steps">
+        {steps.map(([title, text], index) => (
+          <li
+            key={title}
+            class={index < done ? "is-done" : undefined}
+            aria-current={index === done && !isOver ? "step" : undefined}
+          >
+            <h3>
+              <span class="step-number">{index < done ? <Icon name="check" /> : index + 1}</span>
+              {title}
+            </h3>
+            <p class="hint">{text}</p>
+            <p class="result" role="status">
+              {demo?.results[index]}
+            </p>
+          </li>
+        ))}
+      </ol>
+      <ErrorText text={task.error} />
+    </Card>
+  );
+}

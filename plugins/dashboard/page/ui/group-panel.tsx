@@ -1,0 +1,114 @@
+/** The side panel for a group of similar clients, which can be banned or unblocked together. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { formatKey } from "../../../../shared/keys/display.ts";
+import { changeGroup, type GroupAction } from "../actions.ts";
+import type { ActionDuration } from "../admin.ts";
+import { findGroupBan } from "../client-table.ts";
+import { formatCount, pluralize } from "../format.ts";
+import type { GroupLine } from "../limited-overview.ts";
+import { formatAuthor, formatQuota, formatTimeOfDay, formatUntil } from "../phrases.ts";
+import { StatusPill } from "./clients.tsx";
+import { ENTRY_DURATIONS, Facts, Select } from "./common.tsx";
+import { useDashboard, useTask } from "./context.ts";
+import { ActionForm, Panel } from "./panel.tsx";
+
+/** Describes whether the group looks like an attack, or like legitimate clients whose limit is too low. */
+function describeRegulars({ clients, regulars }: GroupLine): string {
+  if (regulars === 0) return "All of these clients are new, which suggests an attack.";
+  const summary = `${formatCount(regulars)} of these clients ${regulars === 1 ? "was" : "were"} allowed for a long time before.`;
+  return regulars > clients / 2 ? `${summary} The limit may be too low.` : summary;
+}
+
+export function GroupPanel({ selected }: { readonly selected: GroupLine }): VNode {
+  const { store, model } = useDashboard();
+  const [action, setAction] = useState<GroupAction["what"] | undefined>(undefined);
+  const line = model.shown.lines.find(({ id }) => id === selected.id);
+  const group = line?.kind === "group" ? line : selected;
+  const { rule, common, clients, since } = group;
+  const ban = findGroupBan(model.activeChanges, group);
+  const quota = model.rules.get(rule);
+  return (
+    <Panel
+      title={pluralize(clients, "similar client")}
+      subtitle={
+        <>
+          {(ban || line) && <StatusPill status={ban ? "banned" : "over"} />} Rule <b>{rule}</b>
+        </>
+      }
+    >
+      <p>{line ? describeRegulars(group) : "This group is no longer listed as limited."}</p>
+      {ban && (
+        <p class="callout warning">
+          {formatAuthor(ban)} banned {pluralize(ban.clients ?? 0, "client")}{" "}
+          {formatUntil(ban.until, model.now)}.
+        </p>
+      )}
+      {store.state.mayChange && (
+        <div class="actions">
+          {(["unblock", "block"] as const).map((what) => (
+            <button
+              key={what}
+              type="button"
+              aria-expanded={action === what}
+              onClick={() => setAction(action === what ? undefined : what)}
+            >
+              {what === "block" ? "Ban all" : "Unblock all"}
+            </button>
+          ))}
+        </div>
+      )}
+      {action && <GroupForm key={action} what={action} group={group} onClose={() => setAction(undefined)} />}
+      <Facts
+        facts={[
+          ["Limited since", formatTimeOfDay(since, model.now)],
+          ["Limit", quota && formatQuota(quota)],
+          ["Request", common.path && formatKey(common.path)],
+          ["User agent", common.agent && formatKey(common.agent)],
+          ["Network", common.network && formatKey(common.network)],
+          ["Country", common.country && formatKey(common.country)],
+        ]}
+      />
+    </Panel>
+  );
+}
+
+interface GroupFormProps {
+  readonly what: GroupAction["what"];
+  readonly group: GroupLine;
+  onClose(): void;
+}
+
+function GroupForm({ what, group: { rule, common, clients }, onClose }: GroupFormProps): VNode {
+  const { store, model } = useDashboard();
+  const task = useTask();
+  const [seconds, setSeconds] = useState<ActionDuration>(3_600);
+  const [done, setDone] = useState(0);
+  // The action applies to the clients that the form has announced, even if the group changes meanwhile.
+  const [hashes] = useState(() => {
+    const { everywhere } = store.state;
+    const individuals = new Set(everywhere.getTotals(model.now).listed.map(({ hash }) => hash));
+    return everywhere.listGroupHashes(rule, common, individuals, model.now);
+  });
+  if (hashes.length === 0) return <p class="callout">None of these clients is limited any more.</p>;
+  const isBan = what === "block";
+  const title = `${isBan ? "Ban" : "Unblock"} ${pluralize(hashes.length, "client")}`;
+  const effect = isBan
+    ? "Rejects every request of these clients."
+    : "Lifts their bans and resets their counters.";
+  const partial =
+    hashes.length < clients
+      ? ` The group has about ${formatCount(clients)} clients, but only these are known individually.`
+      : "";
+  return (
+    <ActionForm
+      {...{ title, task, onClose }}
+      hint={`${effect} Clients with a row of their own are not affected.${partial}`}
+      submitLabel={task.isRunning ? `${formatCount(done)} of ${formatCount(hashes.length)}…` : title}
+      isDangerous={isBan}
+      submit={() => changeGroup(store, { what, rule, common, ...(isBan && { seconds }) }, hashes, setDone)}
+    >
+      {isBan && <Select label="Duration" value={seconds} options={ENTRY_DURATIONS} onChange={setSeconds} />}
+    </ActionForm>
+  );
+}

@@ -1,0 +1,178 @@
+/** The table of rules, with their traffic and temporary changes. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { AttributedRuleChange, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
+import { formatCount, formatPercent } from "../format.ts";
+import { formatQuota } from "../phrases.ts";
+import { formatSettings } from "../rule-settings.ts";
+import { RULES_LOADED_MAX } from "../rule-traffic.ts";
+import { buildBars, RANGES, sumTraffic, type Traffic } from "../traffic.ts";
+import { Card, type Column, Empty, Meter, Pill, sortRows, Table, useSorting } from "./common.tsx";
+import { useDashboard } from "./context.ts";
+import { describeRuleChange, formatTarget, RuleDialog, type RuleDialogRequest } from "./rule-dialog.tsx";
+
+/** The live range has no history by rule, so the table sums the current and the two previous minutes. */
+const RECENT_MINUTES = { ...RANGES["1h"], bars: 3 };
+
+interface RuleTableRow {
+  readonly rule: LiveRule;
+  readonly plans: readonly LiveRule[];
+  readonly changes: readonly AttributedRuleChange[];
+  readonly traffic: Traffic | undefined;
+  readonly limited: number;
+}
+
+const getRejectionRate = ({ traffic }: RuleTableRow): number | undefined =>
+  traffic === undefined || traffic.requests === 0 ? undefined : traffic.rejected / traffic.requests;
+
+export function RulesCard(): VNode {
+  const { store, model } = useDashboard();
+  const { state, past, ui } = store;
+  const [sorting, setSorting] = useSorting();
+  const [dialog, setDialog] = useState<RuleDialogRequest | undefined>(undefined);
+  const range = ui.range === "2m" ? RECENT_MINUTES : RANGES[ui.range];
+  const rules = [...model.rules.values()].filter(
+    ({ name }) => ui.ruleFilter === undefined || name === ui.ruleFilter,
+  );
+  const rows = rules.map((rule): RuleTableRow => {
+    const history = store.getTraffic(rule.name);
+    const bars = history && buildBars(history, range, model.now);
+    return {
+      rule,
+      plans: [...state.rules.values()].filter(({ name, plan }) => name === rule.name && plan !== undefined),
+      changes: model.ruleChanges.filter((change) => change.rule === rule.name),
+      traffic: bars && sumTraffic(past ? bars.filter(({ at }) => at === past.at) : bars),
+      limited: model.shown.rules.find((entry) => entry.rule === rule.name)?.clients ?? 0,
+    };
+  });
+  const columns: readonly Column<RuleTableRow>[] = [
+    {
+      name: "Rule",
+      class: "grow",
+      getSortValue: ({ rule }) => rule.name,
+      render: ({ rule: { excessMax, ...rule } }) => (
+        <>
+          <button
+            type="button"
+            class="link strong"
+            title={rule.guarantee}
+            onClick={() => store.update({ ruleFilter: rule.name })}
+          >
+            {rule.name}
+          </button>{" "}
+          <span class="dim widest settings">{formatSettings(rule)}</span>
+        </>
+      ),
+    },
+    {
+      name: "Limit",
+      render: ({ rule, plans }) => (
+        <span title={plans.map((plan) => `${plan.plan}: ${formatQuota(plan)}`).join("\n") || undefined}>
+          {formatQuota(rule)}
+          {plans.length > 0 && (
+            <span class="dim wide"> · {plans.length === 1 ? "1 plan" : `${plans.length} plans`}</span>
+          )}
+        </span>
+      ),
+    },
+    {
+      name: "Mode",
+      class: "wide",
+      render: ({ rule, changes }) =>
+        changes.some(({ mode, plan }) => mode === "off" && plan === undefined) ? (
+          <Pill tone="warning">Off</Pill>
+        ) : rule.mode === "shadow" ? (
+          <Pill tone="accent">Shadow</Pill>
+        ) : (
+          <Pill tone="neutral">Enforce</Pill>
+        ),
+    },
+    {
+      name: "Threshold",
+      class: "number widest",
+      render: ({ rule }) => `${rule.excessMax === undefined ? "" : "auto ≤ "}${formatCount(rule.threshold)}`,
+    },
+    {
+      name: "Requests",
+      class: "number wide",
+      getSortValue: ({ traffic }) => traffic?.requests,
+      render: ({ traffic }) => traffic && formatCount(traffic.requests),
+    },
+    {
+      name: "Rejected",
+      class: "number",
+      getSortValue: getRejectionRate,
+      render: (row) => {
+        const rate = getRejectionRate(row);
+        return rate === undefined ? undefined : (
+          <span class="usage" title={`${formatCount(row.traffic?.rejected ?? 0)} rejected`}>
+            <Meter fraction={rate} tone="danger" />
+            <span class="percent">{formatPercent(rate)}</span>
+          </span>
+        );
+      },
+    },
+    {
+      name: "Limited",
+      class: "number wide",
+      getSortValue: ({ limited }) => limited,
+      render: ({ limited }) => formatCount(limited),
+    },
+  ];
+  const changes = rows.flatMap((row) => row.changes);
+  const changeButton = state.mayChange && rows.length > 0 && (
+    <button type="button" onClick={() => setDialog({ kind: "limit", rule: ui.ruleFilter })}>
+      Change a rule
+    </button>
+  );
+  return (
+    <Card title="Rules" actions={changeButton}>
+      {changes.length > 0 && (
+        <ul id="rule-changes" aria-label="Temporary changes">
+          {changes.map((change) => (
+            <li key={`${change.id} ${change.ruleVersion}`} class="callout warning">
+              <p>
+                <b>Temporary change:</b> {describeRuleChange(change, state.deployed, model.now)}.
+              </p>
+              {state.mayChange && (
+                <button
+                  type="button"
+                  aria-label={`Revert ${formatTarget(change)}`}
+                  onClick={() => setDialog({ kind: "end", rule: change.rule, plan: change.plan })}
+                >
+                  Revert
+                </button>
+              )}
+            </li>
+          ))}
+        </ul>
+      )}
+      {rows.length > 0 ? (
+        <Table
+          id="rules"
+          label="Rules"
+          columns={columns}
+          rows={sortRows(rows, columns, sorting)}
+          sorting={sorting}
+          onSort={setSorting}
+          getKey={({ rule }) => rule.name}
+          getClass={(row) => (row.changes.length > 0 ? "is-changed" : undefined)}
+        />
+      ) : state.beganAt === 0 ? (
+        <Empty title="Loading rules…" />
+      ) : ui.ruleFilter === undefined ? (
+        <Empty title="No rules">Add a rule to your limiter, and deploy the Worker.</Empty>
+      ) : (
+        <Empty title={`There is no rule named ${ui.ruleFilter}`}>
+          Select “All rules” at the top of the page.
+        </Empty>
+      )}
+      {rows.length > RULES_LOADED_MAX && (
+        <p class="footnote">
+          Traffic is loaded for the first {RULES_LOADED_MAX} rules. Select another rule to load its traffic.
+        </p>
+      )}
+      {dialog && <RuleDialog request={dialog} onClose={() => setDialog(undefined)} />}
+    </Card>
+  );
+}
