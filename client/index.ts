@@ -120,7 +120,12 @@ export interface UsageRequest {
   /** `from` and `to` are dates or times, such as `2026-12-01`. `to` is exclusive. */
   readonly from?: string | undefined;
   readonly to?: string | undefined;
-  readonly by?: "hour" | "day" | "month" | undefined;
+  /** `period` reports the rule's own calendar windows, such as a customer's billing periods. */
+  readonly by?: "hour" | "day" | "month" | "period" | undefined;
+  /** With `by: "period"` and `key`: the anchor that the client's requests have. */
+  readonly anchor?: string | number | undefined;
+  /** With `by: "period"`: any time in the period to report. Defaults to now. */
+  readonly at?: string | number | undefined;
 }
 
 /** A temporary change to a rule, for all of its clients. It replaces the previous change. */
@@ -247,8 +252,13 @@ export class RateLimiterClient {
   }
 
   /** Records usage that happened elsewhere. It does not count against the limit. */
-  async record(rule: string, key: string, amount: number): Promise<Done> {
-    return this.#command("/v1/record", { rule, key, amount });
+  async record(
+    rule: string,
+    key: string,
+    amount: number,
+    { anchor }: Pick<UsageRequest, "anchor"> = {},
+  ): Promise<Done> {
+    return this.#command("/v1/record", { rule, key, amount, anchor });
   }
 
   /**

@@ -45,6 +45,7 @@ export type {
   ReserveOptions,
   RuleName,
 } from "../worker/create-limiter/types.ts";
+export type { UsageOptions, UsageResult } from "../worker/create-limiter/usage-types.ts";
 export type {
   LimitedMessage,
   LimitMessage,

@@ -14,7 +14,7 @@ import {
   runAuditedBatch,
 } from "../plugins/api/change-log.ts";
 import { LimiterApi } from "../plugins/api/limiter-api.ts";
-import type { UsageReport } from "../plugins/api/usage.ts";
+import type { UsageReport } from "../plugins/usage/report.ts";
 import type {
   BlockPage,
   ImportRequest,
@@ -172,6 +172,8 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     readonly from?: string | undefined;
     readonly to?: string | undefined;
     readonly by?: UsageReport["by"] | undefined;
+    readonly anchor?: string | number | undefined;
+    readonly at?: string | number | undefined;
   }): Promise<UsageReport> {
     const { rule, key, ...query } = { ...request };
     return (await this.#createApi()).getUsage(rule, key, query);

@@ -129,7 +129,7 @@ export function getUtcOffset(timeZone: string, at: number): number {
  * Converts a local time to Unix time. A time that occurs twice means its first occurrence. A time that a clock
  * change skips moves forward by the length of the gap.
  */
-function toUnixTime(timeZone: string, local: number): EpochMs {
+export function toUnixTime(timeZone: string, local: number): EpochMs {
   const usingOldOffset = local - getUtcOffset(timeZone, local - DAY);
   const offset = getUtcOffset(timeZone, usingOldOffset);
   return epochMs(getUtcOffset(timeZone, local - offset) === offset ? local - offset : usingOldOffset);

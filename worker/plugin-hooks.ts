@@ -3,6 +3,7 @@
  * is why they need no copies. Users write an `Observer` (`plugin.ts`) instead.
  */
 import type { Env } from "../platform/env.ts";
+import type { ClientCalendar } from "../shared/calendar.ts";
 import type { ClientStore } from "../shared/isolate/clients.ts";
 import type { Decision } from "../shared/isolate/decision.ts";
 import type { Meter } from "../shared/isolate/request-decider.ts";
@@ -12,6 +13,7 @@ import type { KeyHash } from "../shared/protocol/policy.ts";
 import type { CountedRequest } from "../shared/rules/request-key.ts";
 import type { RuleSet } from "../shared/rules/rule-set.ts";
 import type { EpochMs } from "../shared/time.ts";
+import type { UsageResult } from "./create-limiter/usage-types.ts";
 import type { DegradedLog } from "./degraded-log.ts";
 import type { OutboxChannel } from "./hub/outbox.ts";
 import type { KeyLabels } from "./key-labels.ts";
@@ -57,7 +59,20 @@ export interface UsageRecorder extends Meter {
   /** Returns the key that identifies a client in usage records. */
   getUsageKey(ruleIndex: number, key: KeyMessage): string;
   /** Adds usage that a caller reports. */
-  record(ruleIndex: number, key: KeyMessage, label: string | undefined, amount: number, now: EpochMs): void;
+  record(
+    ruleIndex: number,
+    key: KeyMessage,
+    label: string | undefined,
+    amount: number,
+    now: EpochMs,
+    calendar?: ClientCalendar,
+  ): void;
+  /**
+   * Implements `limiter.usage`.
+   * @param located a `LocatedRule`
+   * @param usageKey the result of `getUsageKey` for `key`
+   */
+  read(env: Env, located: object, key: string, usageKey: string, options: object): Promise<UsageResult>;
   /** Starts new parts, because a client was erased at this time. */
   cut(at: number): void;
 }

@@ -19,7 +19,9 @@ KEY limits the report to one client. Pass - to read it from standard input.
 Options:
   --from DATE       the start, such as 2026-12-01 or 2026-12-01T10:00:00Z (default: the start of this month)
   --to DATE         the end, which is not included (default: now)
-  --by PERIOD       hour, day or month, in UTC (default: day)
+  --by PERIOD       hour, day or month in UTC, or "period" for the rule's own calendar window (default: day)
+  --anchor DATE     reports the billing period of a KEY whose requests have this anchor
+  --at DATE         reports the billing period that contains this time (default: now)
   --csv             print CSV, for spreadsheets
 ${formatCommonHelp(READ_TOKENS)}`;
 
@@ -54,10 +56,18 @@ function formatReport({ from, to, differs, usage }: Report): readonly string[] {
 
 export function reportUsage(args: string[], usage: string): Promise<void> {
   const text = { type: "string" } as const;
-  const spec = { ...COMMON_OPTIONS, from: text, to: text, by: text, csv: { type: "boolean" } } as const;
+  const spec = {
+    ...COMMON_OPTIONS,
+    from: text,
+    to: text,
+    by: text,
+    anchor: text,
+    at: text,
+    csv: { type: "boolean" },
+  } as const;
   const { values, positionals } = parseOptions(spec, buildHelp(usage), 2, args);
   const [rule, key] = positionals;
-  const { from, to, by, csv } = values;
+  const { from, to, by, anchor, at, csv } = values;
   if (csv) refuseOthers("csv", { json: values.json });
   return callAndPrint(values, {
     path: "/v1/usage",
@@ -67,6 +77,8 @@ export function reportUsage(args: string[], usage: string): Promise<void> {
       from,
       to,
       by,
+      anchor,
+      at,
     },
     schema: reportSchema,
     format: csv ? formatCsv : formatReport,

@@ -10,7 +10,12 @@ import type { Rule } from "../../shared/rules/rule.ts";
 import { callWithTimeout, sendCommand } from "../../worker/calls/command.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
 import { getAuditorName } from "../accuracy/logic/report.ts";
-import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../usage/logic/collectors.ts";
+import {
+  COLLECTOR_REGIONS,
+  COLLECTORS,
+  getCollectorName,
+  getPeriodStartLog,
+} from "../usage/logic/collectors.ts";
 
 /** Time for a hub's message to reach its isolates. With this wait, usage that follows the response is billed. */
 const CUT_DELIVERY_MS = 100;
@@ -72,6 +77,16 @@ export async function eraseClients(
       (usage.length === 0 ? [] : COLLECTORS).map((collector) =>
         eraseAt("usage", getCollectorName(rule.name, collector), usage, COLLECTOR_REGIONS[collector]),
       ),
+    ),
+  );
+  // These hold a second copy of some of that usage, so they add nothing to the result.
+  await Promise.all(
+    clients.flatMap(({ rule, usage }) =>
+      (usage.length === 0 ? [] : COLLECTORS).map((collector) => {
+        const name = getCollectorName(getPeriodStartLog(rule.name), collector);
+        const object = env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[collector] });
+        return callWithTimeout(name, () => object.forget(usage));
+      }),
     ),
   );
   // Hubs come after collectors: they make isolates start new usage parts, which must be dated after the erasure.

@@ -10,6 +10,7 @@
 
 import type { Env } from "../../platform/env.ts";
 import type { Region } from "../../shared/places/region.ts";
+import { resolveAnchor } from "../../worker/calls/anchor.ts";
 import { parseKey, parseUsageRecord } from "../../worker/calls/limit-request.ts";
 import { NamedKeys } from "../../worker/calls/named-keys.ts";
 import { RequestsApi } from "../../worker/calls/requests-api.ts";
@@ -18,12 +19,13 @@ import { RuleLookup } from "../../worker/calls/rule-names.ts";
 import type { ClientConnection, RuleHost } from "../../worker/limiter.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
 import { createUsageReader } from "../usage/previous-secret.ts";
+import type { UsageReport } from "../usage/report.ts";
 import { AccountsApi } from "./accounts-api.ts";
 import { AdjustmentsApi } from "./adjustments-api.ts";
 import { ClientSearch } from "./client-search.ts";
 import { HubsApi } from "./hubs-api.ts";
 import { ListsApi } from "./lists-api.ts";
-import { fetchUsageReport, parsePeriod, type UsageReport } from "./usage.ts";
+import { fetchUsage } from "./usage.ts";
 
 export class LimiterApi {
   readonly rules: RuleLookup;
@@ -73,24 +75,24 @@ export class LimiterApi {
 
   /**
    * Reports the clients' usage under a rule that records usage.
-   * @param query `from`, `to` and `by`
+   * @param query `from`, `to`, `by`, `anchor` and `at`
    */
   async getUsage(
     rule: string,
     key: string | undefined,
     query: Readonly<Record<string, unknown>>,
   ): Promise<UsageReport> {
-    const { index } = this.rules.getUsageRule(rule);
+    const { index, rule: usageRule } = this.rules.getUsageRule(rule);
     this.#keys.requireUsage(index);
     const client = key === undefined ? undefined : this.#keys.getUsageKey(index, parseKey(key));
-    const period = parsePeriod(query);
     const read = await createUsageReader(this.#env, this.#limiter.locate(index), key);
-    return fetchUsageReport(this.#env, rule, period, client, read);
+    return fetchUsage({ env: this.#env, key: client, read }, usageRule, query);
   }
 
   /** Records usage that happened elsewhere. */
   recordUsage(input: unknown): void {
-    const { rule, key, amount } = parseUsageRecord(input);
-    this.#keys.recordUsage(this.rules.getUsageRule(rule).index, key, amount);
+    const { rule: name, key, amount, anchor } = parseUsageRecord(input);
+    const { index, rule } = this.rules.getUsageRule(name);
+    this.#keys.recordUsage(index, key, amount, resolveAnchor(rule, anchor));
   }
 }

@@ -1,5 +1,6 @@
 /** The schemas that validate query strings. The OpenAPI document is generated from them: run `npm run openapi` after a change. */
 
+import { EXPECTED_ANCHOR } from "../../shared/anchor.ts";
 import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
 import * as v from "../../shared/validator/index.ts";
@@ -8,11 +9,12 @@ import { dropUndefined } from "../../worker/calls/limit-request.ts";
 import { DATE_FORMAT, parseDate } from "./dates.ts";
 import { listQuerySchema } from "./list-schemas.ts";
 
-export const USAGE_PERIODS = ["hour", "day", "month"] as const;
+export const USAGE_PERIODS = ["hour", "day", "month", "period"] as const;
 
 // A parameter that is repeated arrives as a list, which `v.string()` refuses.
 const optionalText = v.exactOptional(v.string());
 const date = v.exactOptional(v.pipe(v.string(), v.transform(parseDate), v.number()));
+const optionalTime = v.exactOptional(v.union([v.string(), v.number()]));
 const unixMs = v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9]+$/), v.transform(Number), v.safeInteger()));
 
 export const claimsQuerySchema = v.object({ rule: optionalText });
@@ -23,6 +25,8 @@ export const usageQuerySchema = v.object({
   rule: v.string(),
   key: optionalText,
   format: v.exactOptional(v.fallback(v.picklist(["json", "csv"]), "json")),
+  anchor: optionalTime,
+  at: optionalTime,
 });
 export const periodQuerySchema = v.object({
   from: date,
@@ -67,9 +71,11 @@ export const parseUsageQuery = /* @__PURE__ */ createParser(usageQuerySchema, {
   rule,
   key,
   format: '"json" or "csv"',
+  anchor: EXPECTED_ANCHOR,
+  at: EXPECTED_ANCHOR,
 });
 export const parsePeriodQuery = /* @__PURE__ */ createParser(periodQuerySchema, {
   from: DATE_FORMAT,
   to: DATE_FORMAT,
-  by: '"hour", "day" or "month"',
+  by: '"hour", "day", "month" or "period"',
 });

@@ -1,55 +1,82 @@
-/**
- * Builds usage reports from a rule's two collectors. The reports are used for billing, so they list the
- * periods on which the collectors disagree.
- */
-
-import type { Env } from "../../platform/env.ts";
-import { withTimeout } from "../../platform/timer.ts";
-import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
+/** Parses the time range of a usage query, and builds the report for `by=period`. */
+import { getCalendarWindow } from "../../shared/calendar.ts";
 import { quote } from "../../shared/quote.ts";
-import { type DurationMs, durationMs, epochMs } from "../../shared/time.ts";
-import { BadRequest, throwIfPluginMissing, Unavailable } from "../../worker/calls/errors.ts";
-import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "../usage/logic/collectors.ts";
-import { OTHERS } from "../usage/logic/others.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { type EpochMs, earlier, epochMs } from "../../shared/time.ts";
+import { BadRequest } from "../../worker/calls/errors.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/parts.ts";
-import { readUnjoined, type UsageReader } from "../usage/previous-secret.ts";
+import { fetchRangeUsage, resolveRange, type UsageSource } from "../usage/periods.ts";
+import {
+  type ClientUsage,
+  fetchUsageReport,
+  formatTime,
+  type Period,
+  type UsageReport,
+} from "../usage/report.ts";
 import { parsePeriodQuery } from "./query-schemas.ts";
 
-const CALL_MAX: DurationMs = durationMs(10_000);
+type UsageParameters = Readonly<Record<string, unknown>>;
 
 /** This is longer than the collectors' retention period. */
 const HOURS_MAX = 401 * 24;
 
-/** One client's usage in one period. */
-export interface ClientUsage {
-  /** The readable key if keys are displayed, or else a hash that identifies the client. */
-  readonly key: string;
-  /** The start of the period, as ISO 8601 in UTC. */
-  readonly from: string;
-  /** The total cost of the allowed requests, after settlement. */
-  readonly admitted: number;
-  readonly denied: number;
+/** The maximum number of periods under `by=period`. Each takes up to six calls to collectors. */
+const PERIODS_MAX = 62;
+
+export function fetchUsage(source: UsageSource, rule: Rule, query: UsageParameters): Promise<UsageReport> {
+  const periodField = ["anchor", "at"].find((name) => query[name] !== undefined);
+  if (query.by === "period" || (query.by === undefined && periodField !== undefined))
+    return fetchUsageByPeriod(source, rule, query);
+  if (periodField !== undefined)
+    throw new BadRequest(
+      `by: expected "period", because the query has "${periodField}", got ${quote(query.by)}`,
+    );
+  return fetchUsageReport(source.env, rule.name, parsePeriod(query), source.key, source.read);
 }
 
-export interface UsageReport {
-  readonly rule: string;
-  readonly by: "hour" | "day" | "month";
-  readonly from: string;
-  /** The end of the reported range, exclusive. */
-  readonly to: string;
-  /**
-   * The start of each period on which the two collectors disagree. Null if only one collector was reachable.
-   */
-  readonly differs: readonly string[] | null;
-  readonly usage: readonly ClientUsage[];
+/** In a URL, Unix time arrives as text. */
+const toTime = (value: unknown): unknown =>
+  typeof value === "string" && /^\d+$/.test(value) ? Number(value) : value;
+
+async function fetchUsageByPeriod(
+  source: UsageSource,
+  rule: Rule,
+  query: UsageParameters,
+): Promise<UsageReport> {
+  if (query.anchor !== undefined && source.key === undefined)
+    throw new BadRequest('key: expected the client that has this "anchor", got nothing');
+  const [anchor, at, from, to] = [query.anchor, query.at, query.from, query.to].map(toTime);
+  const { calendar, start, end } = resolveRange(rule, { anchor, at, from, to }, epochMs(Date.now()));
+  const periods: [start: EpochMs, end: EpochMs][] = [];
+  for (let next = start; next < end; ) {
+    if (periods.length === PERIODS_MAX)
+      throw new BadRequest(`the report has more than ${PERIODS_MAX} periods; choose a shorter range`);
+    const periodEnd = earlier(end, getCalendarWindow(calendar, next).end);
+    periods.push([next, periodEnd]);
+    next = periodEnd;
+  }
+  let usage: readonly ClientUsage[] = [];
+  let differs: string[] | null = [];
+  // One period at a time, so that the size is checked before the rows of all periods are in memory.
+  for (const [periodStart, periodEnd] of periods) {
+    const { clients, agreement } = await fetchRangeUsage(source, rule.name, periodStart, periodEnd);
+    usage = usage.concat(clients);
+    if (usage.length > USAGE_RESULT_ROWS_MAX)
+      throw new BadRequest(
+        `the report has more than ${USAGE_RESULT_ROWS_MAX} rows; choose a shorter range, or one "key"`,
+      );
+    if (agreement === "unknown") differs = null;
+    else if (agreement === "differs") differs?.push(formatTime(periodStart));
+  }
+  return { rule: rule.name, by: "period", from: formatTime(start), to: formatTime(end), differs, usage };
 }
 
 /**
  * Parses `from`, `to` and `by` from a query. Defaults to the current month, by day. Times are rounded down to
  * whole hours.
  */
-export function parsePeriod(query: Readonly<Record<string, unknown>>): Period {
-  const now = new Date();
+export function parsePeriod(query: UsageParameters): Period {
+  const now = new Date(Date.now());
   const {
     from = Date.UTC(now.getUTCFullYear(), now.getUTCMonth()),
     to = now.getTime() + HOUR_MS,
@@ -62,89 +89,5 @@ export function parsePeriod(query: Readonly<Record<string, unknown>>): Period {
   // Clamp the range: collectors keep no older hours, and future hours have no usage.
   const end = Math.min(toEpochHour(epochMs(now.getTime())) + 1, toEpochHour(epochMs(to)));
   const first = Math.max(end - HOURS_MAX, toEpochHour(epochMs(from)));
-  return { from: first, to: Math.max(first + 1, end), by };
+  return { from: first, to: Math.max(first + 1, end), by: by as Period["by"] };
 }
-
-interface Period {
-  readonly from: number;
-  readonly to: number;
-  readonly by: "hour" | "day" | "month";
-}
-
-/** @param key a client's key at the collectors; defaults to all clients */
-export async function fetchUsageReport(
-  env: Env,
-  rule: string,
-  period: Period,
-  key?: string,
-  read: UsageReader = readUnjoined,
-): Promise<UsageReport> {
-  const request = { ...period, ...(key !== undefined && { key }) };
-  const replies = await Promise.all(
-    COLLECTORS.map((which) => {
-      const name = getCollectorName(rule, which);
-      const collector = env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[which] });
-      return withTimeout(
-        read(request, async (query) => collector.usage(query) as never),
-        CALL_MAX,
-      ).catch(throwIfPluginMissing);
-    }),
-  );
-  const rowsByCollector = replies.filter(
-    (reply) => reply !== undefined,
-  ) as unknown as readonly (readonly UsageResultRow[])[];
-  if (replies.includes(null))
-    throw new BadRequest(
-      `the report has more than ${USAGE_RESULT_ROWS_MAX} rows; choose a shorter range, a longer period in "by", or one "key"`,
-    );
-  if (rowsByCollector.length === 0) throw new Unavailable("neither usage collector could be reached");
-  // With too many clients, each collector may have grouped different ones under OTHERS. Their rows cannot be
-  // merged then, so use the collector with the higher total.
-  const hasOverflow = rowsByCollector.some((rows) => rows.some(([client]) => client === OTHERS));
-  const [firstTotal = 0, secondTotal = firstTotal] = rowsByCollector.map((rows) =>
-    rows.reduce((sum, row) => sum + row[2] + row[3], 0),
-  );
-  const differing =
-    hasOverflow && firstTotal === secondTotal ? [] : [...mergeRows(rowsByCollector).differing];
-  const { found } = mergeRows(
-    hasOverflow ? [rowsByCollector[secondTotal > firstTotal ? 1 : 0] ?? []] : rowsByCollector,
-  );
-  return {
-    ...{ rule, by: period.by, from: formatHour(period.from), to: formatHour(period.to) },
-    differs:
-      rowsByCollector.length < COLLECTORS.length
-        ? null
-        : [...differing].sort((a, b) => a - b).map(formatHour),
-    usage: Array.from(found.values(), ({ key, at, admitted, denied }) => ({
-      key,
-      from: formatHour(at),
-      admitted,
-      denied,
-    })),
-  };
-}
-
-function mergeRows(rowsByCollector: readonly (readonly UsageResultRow[])[]) {
-  const differing = new Set<number>();
-  const found = new Map<
-    string,
-    { key: string; at: number; admitted: number; denied: number; times: number }
-  >();
-  for (const [client, at, admitted, denied, label] of rowsByCollector.flat()) {
-    const name = `${at} ${client}`;
-    const existing = found.get(name);
-    if (existing === undefined) found.set(name, { key: label ?? client, at, admitted, denied, times: 1 });
-    else {
-      if (existing.admitted !== admitted || existing.denied !== denied) differing.add(at);
-      // Each collector counts every usage part exactly once, so the one with the lower value has not received
-      // all parts yet.
-      existing.admitted = Math.max(existing.admitted, admitted);
-      existing.denied = Math.max(existing.denied, denied);
-      existing.times += 1;
-    }
-  }
-  for (const { at, times } of found.values()) if (times < rowsByCollector.length) differing.add(at);
-  return { differing, found };
-}
-
-const formatHour = (hour: number): string => new Date(hour * HOUR_MS).toISOString().replace(".000", "");

@@ -1,16 +1,23 @@
 /** Counts client usage under rules with `usage = true`, and buffers it until a collector has stored it. */
 
-import type { RulePart } from "../../shared/isolate/part.ts";
+import type { Env } from "../../platform/env.ts";
+import { type ClientCalendar, getCalendarWindow } from "../../shared/calendar.ts";
+import { getClientWindow, type RulePart } from "../../shared/isolate/part.ts";
 import { hex64 } from "../../shared/keys/hash.ts";
-import { KeyHasher, type KeyMessage } from "../../shared/keys/key.ts";
+import type { KeyHasher, KeyMessage } from "../../shared/keys/key.ts";
 import type { KeyAndCost } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { type DurationMs, durationMs, type EpochMs } from "../../shared/time.ts";
+import type { UsageResult } from "../../worker/create-limiter/usage-types.ts";
+import type { LocatedRule } from "../../worker/limiter.ts";
 import type { UsageRecorder } from "../../worker/plugin-hooks.ts";
+import { createUsageHasher } from "./hasher.ts";
+import { getPeriodStartLog } from "./logic/collectors.ts";
 import type { UsageIdentity } from "./logic/counter-table.ts";
-import { parseUsageAck, parseUsageCut, stringifyRuleParts, USAGE_INTERVAL } from "./logic/parts.ts";
+import { HOUR_MS, parseUsageAck, parseUsageCut, stringifyRuleParts, USAGE_INTERVAL } from "./logic/parts.ts";
 import type { PendingUsage } from "./logic/topic.ts";
 import { type MeteredClient, UsageBuffer } from "./logic/usage-buffer.ts";
+import { readClientUsage } from "./periods.ts";
 
 /**
  * The interval before unacknowledged usage is sent again. The hub itself waits for USAGE_INTERVAL before it
@@ -18,15 +25,18 @@ import { type MeteredClient, UsageBuffer } from "./logic/usage-buffer.ts";
  */
 const RESEND_INTERVAL: DurationMs = durationMs(2 * USAGE_INTERVAL);
 
-/** Hashes by the rule's name, not by its version, so that clients keep their usage if the rule changes. */
-export const createUsageHasher = (secret: Uint32Array, { name }: Pick<Rule, "name">): KeyHasher =>
-  new KeyHasher(secret, `usage.${name}`);
+/** A client whose cost is added later. */
+interface PendingClient {
+  readonly client: MeteredClient;
+  readonly calendar: ClientCalendar | undefined;
+}
 
 export class UsageMeter implements UsageRecorder, PendingUsage {
   readonly #rules: readonly Rule[];
   readonly #hashers: readonly (KeyHasher | undefined)[];
   /** Keyed by rule name. Rules with the same name, such as the plans of one rule, share a buffer. */
-  readonly #buffers: ReadonlyMap<string, UsageBuffer>;
+  readonly #buffers: Map<string, UsageBuffer>;
+  readonly #isolate: string;
   readonly #getLabel: ((request: KeyAndCost, ruleIndex: number) => string) | undefined;
 
   constructor(
@@ -36,21 +46,52 @@ export class UsageMeter implements UsageRecorder, PendingUsage {
     getLabel?: (request: KeyAndCost, ruleIndex: number) => string,
   ) {
     this.#rules = rules;
+    this.#isolate = isolate;
     this.#getLabel = getLabel;
     this.#hashers = rules.map((rule) => (rule.usage === true ? createUsageHasher(secret, rule) : undefined));
     const names = new Set(rules.flatMap(({ usage, name }) => (usage === true ? [name] : [])));
     this.#buffers = new Map(Array.from(names, (name) => [name, new UsageBuffer(isolate)]));
   }
 
-  count(request: KeyAndCost, { index, hi, lo, cost }: RulePart, isAdmitted: boolean, now: EpochMs): void {
-    const buffer = this.#getBuffer(index);
+  count(request: KeyAndCost, part: RulePart, isAdmitted: boolean, now: EpochMs): void {
+    this.#countIn(this.#getBuffer(part.index), request, part, isAdmitted, now);
+    if (part.limits.rule.calendar === undefined) return;
+    const startBuffer = this.#getPeriodStartBuffer(part.index, getClientWindow(part).calendar, now);
+    if (startBuffer !== undefined) this.#countIn(startBuffer, request, part, isAdmitted, now);
+  }
+
+  #countIn(
+    buffer: UsageBuffer,
+    request: KeyAndCost,
+    { index, hi, lo, cost }: RulePart,
+    isAdmitted: boolean,
+    now: EpochMs,
+  ): void {
     const found = buffer.find(hi, lo, now);
     const slot = found < 0 ? buffer.insert(hi, lo, this.#getIdentity(request, index)) : found;
     buffer.add(slot, cost, isAdmitted);
   }
 
-  getUser(request: KeyAndCost, { index, hi, lo }: RulePart): MeteredClient {
-    return { hi, lo, ...this.#getIdentity(request, index) };
+  /** Returns the buffer for `getPeriodStartLog` if the client's period has started within the current hour. */
+  #getPeriodStartBuffer(
+    ruleIndex: number,
+    calendar: ClientCalendar | undefined,
+    now: EpochMs,
+  ): UsageBuffer | undefined {
+    if (calendar === undefined || getCalendarWindow(calendar, now).start <= now - (now % HOUR_MS))
+      return undefined;
+    const name = getPeriodStartLog((this.#rules[ruleIndex] as Rule).name);
+    const buffer = this.#buffers.get(name) ?? new UsageBuffer(this.#isolate);
+    this.#buffers.set(name, buffer);
+    return buffer;
+  }
+
+  getUser(request: KeyAndCost, part: RulePart): PendingClient {
+    const { index, hi, lo } = part;
+    return {
+      client: { hi, lo, ...this.#getIdentity(request, index) },
+      calendar: getClientWindow(part).calendar,
+    };
   }
 
   #getIdentity(request: KeyAndCost, index: number): UsageIdentity {
@@ -65,15 +106,28 @@ export class UsageMeter implements UsageRecorder, PendingUsage {
     return hex64(hasher.hi, hasher.lo);
   }
 
-  add(ruleIndex: number, client: object, cost: number, now: EpochMs): void {
-    this.#getBuffer(ruleIndex).addForClient(client as MeteredClient, cost, now);
+  add(ruleIndex: number, user: object, cost: number, now: EpochMs): void {
+    const { client, calendar } = user as PendingClient;
+    this.#getBuffer(ruleIndex).addForClient(client, cost, now);
+    this.#getPeriodStartBuffer(ruleIndex, calendar, now)?.addForClient(client, cost, now);
   }
 
   /** Adds usage that a caller reports. */
-  record(ruleIndex: number, key: KeyMessage, label: string | undefined, amount: number, now: EpochMs): void {
+  record(
+    ruleIndex: number,
+    key: KeyMessage,
+    label: string | undefined,
+    amount: number,
+    now: EpochMs,
+    calendar: ClientCalendar | undefined = this.#rules[ruleIndex]?.calendar,
+  ): void {
     const name = { key: this.getUsageKey(ruleIndex, key), ...(label !== undefined && { label }) };
     const { hi, lo } = this.#hashers[ruleIndex] as KeyHasher;
-    this.add(ruleIndex, { hi, lo, ...name }, amount, now);
+    this.add(ruleIndex, { client: { hi, lo, ...name }, calendar }, amount, now);
+  }
+
+  read(env: Env, located: object, key: string, usageKey: string, options: object): Promise<UsageResult> {
+    return readClientUsage(env, located as LocatedRule, key, usageKey, options);
   }
 
   #getBuffer = (ruleIndex: number): UsageBuffer =>

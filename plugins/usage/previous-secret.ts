@@ -14,7 +14,7 @@ import { Unavailable } from "../../worker/calls/errors.ts";
 import type { LocatedRule } from "../../worker/limiter.ts";
 import type { UsageRecorder } from "../../worker/plugin-hooks.ts";
 import { deriveSecret } from "../../worker/secret.ts";
-import { createUsageHasher } from "./meter.ts";
+import { createUsageHasher } from "./hasher.ts";
 
 /**
  * Returns the hash key of a secret, or `undefined` if KEY_SECRET_PREVIOUS is not set. Throws `Unavailable` if the secret cannot be read,

@@ -6,12 +6,10 @@
 import type { UsageQuery, UsageResultRow } from "../../shared/protocol/usage-query.ts";
 import type { Database } from "./database.ts";
 import { type HourlyUsage, isHourExpired } from "./logic/ledger.ts";
-import { USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
+import { RETENTION_DAYS, USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import { UsageMonths } from "./usage-months.ts";
 import { type ClientUsageSum, keepTopClients, mergeSums, ResultTooLargeError } from "./usage-sums.ts";
 
-/** Usage is kept for this many days. */
-const RETENTION_DAYS = 400;
 const HOURS_PER_DAY = 24;
 /** A client counts as known if it was active within this many days, today included. */
 const KNOWN_DAYS = 8;

@@ -111,11 +111,14 @@ const usageQuery = {
     rule: "The name of a rule with `usage = true`.",
     key: "Reports only this client.",
     format: "The format of the response. The default is `json`.",
+    anchor:
+      "The anchor that the requests of `key` have. The report then follows that client's billing periods.",
+    at: "Any time in the one period to report. It cannot be combined with `from` or `to`.",
   }),
   ...describeFields(periodQuerySchema, {
     from: "The start, as ISO 8601, an HTTP date or Unix time in milliseconds. The default is the start of this month.",
     to: "The end, which is not included. The default is now.",
-    by: "The length of a period, in UTC.",
+    by: "The length of a period, in UTC. `period` stands for the rule's own calendar window. It is the default if the query has `anchor` or `at`.",
   }),
 };
 const person = "A key such as `ip=203.0.113.9`, or only its value, such as `203.0.113.9`.";
@@ -164,7 +167,12 @@ export const REQUEST_SCHEMAS = {
     }),
   ),
   RecordRequest: v.strictObject(
-    describeFields(usageRecordSchema, { rule, key, amount: "The usage to add." }),
+    describeFields(usageRecordSchema, {
+      rule,
+      key,
+      amount: "The usage to add.",
+      anchor: "The anchor that the client's requests have.",
+    }),
   ),
   TopUpRequest: v.strictObject(
     describeFields(topUpSchema, { ...adjustment, amount: "The quota to add until the current period ends." }),

@@ -266,7 +266,7 @@ const ClientUsage = v.object({
   key,
   from: describe(text, "The start of the period, as ISO 8601."),
   admitted: describe(long, "The cost of the allowed requests."),
-  denied: describe(long, "The number of rejected requests."),
+  denied: describe(long, "The cost of the rejected requests."),
 });
 
 const DenialPeriod = defineObject<DenialPeriodView>({
@@ -333,7 +333,7 @@ export const RESPONSE_SCHEMAS = {
   RecordResult: v.object({ recorded: describe(flag, "Always true.") }),
   UsageResult: v.object({
     rule,
-    by: describe(text, "`hour`, `day` or `month`."),
+    by: describe(text, "`hour`, `day`, `month` or `period`."),
     from: describe(text, "The start of the report, as ISO 8601."),
     to: describe(text, "The end of the report, which is not included."),
     differs: describe(

@@ -152,7 +152,15 @@ it("a built-in plug-in whose hooks throw does not let requests pass", async () =
   const fail = (): never => {
     throw new Error("a bug");
   };
-  const recorder = { count: fail, getUser: fail, add: fail, getUsageKey: fail, record: fail, cut: fail };
+  const recorder = {
+    count: fail,
+    getUser: fail,
+    add: fail,
+    getUsageKey: fail,
+    record: fail,
+    cut: fail,
+    read: fail,
+  };
   const broken: PluginDefinition = {
     ...usage,
     attach: () => ({ onDecision: fail, onOwnerReply: fail, usage: recorder }),

@@ -3,7 +3,7 @@
 import { env } from "cloudflare:workers";
 import { expect, it, vi } from "vitest";
 import { sleep } from "../../platform/timer.ts";
-import { fetchUsageReport, parsePeriod } from "../../plugins/api/usage.ts";
+import { parsePeriod } from "../../plugins/api/usage.ts";
 import { createUsageChannel } from "../../plugins/usage/channel.ts";
 import {
   HOUR_MS,
@@ -14,6 +14,7 @@ import {
   toEpochHour,
 } from "../../plugins/usage/logic/parts.ts";
 import { UsageMeter } from "../../plugins/usage/meter.ts";
+import { fetchUsageReport } from "../../plugins/usage/report.ts";
 import { UsageRelay } from "../../plugins/usage/usage-relay.ts";
 import type { KeyMessage } from "../../shared/keys/key.ts";
 import { KeyExtractor } from "../../shared/rules/request-key.ts";

@@ -85,6 +85,8 @@ export interface UsageRecord {
   readonly rule: string;
   readonly key: string;
   readonly amount: number;
+  /** The client's anchor, so that the usage is billed in the client's current period. */
+  readonly anchor?: string | number | undefined;
 }
 
 /** The input of `settle`: reports the actual cost of a reservation. */

@@ -228,7 +228,7 @@ export class NamedKeys {
   }
 
   /** Records usage that happened elsewhere, regardless of the client's limit. */
-  recordUsage(index: number, key: string, amount: number): void {
+  recordUsage(index: number, key: string, amount: number, calendar?: ClientCalendar): void {
     const located = this.#host.locate(index);
     const { limiter, localIndex } = located;
     const found = limiter.rules[localIndex]?.usage && resolveSuppliedKey(getExtractor(located), key);
@@ -240,6 +240,7 @@ export class NamedKeys {
       limiter.keyLabels.formatLabel(found.text),
       amount,
       now,
+      calendar,
     );
     limiter.flushOutbox(now, this.background);
   }

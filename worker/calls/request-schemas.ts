@@ -30,12 +30,14 @@ const stringUpTo = (max: number) => v.pipe(v.string(), v.minLength(1), v.maxLeng
 const positiveCost = v.pipe(v.number(), v.gtValue(0), v.maxValue(COUNT_MAX));
 const costFrom = (min: number) => v.pipe(v.number(), v.minValue(min), v.maxValue(COUNT_MAX));
 
+const anchorSchema = v.exactOptional(v.union([stringUpTo(64), v.number()]));
+
 export const limitRequestSchema = v.strictObject({
   rule: stringUpTo(128),
   key: stringUpTo(KEY_TEXT_MAX),
   cost: v.exactOptional(positiveCost),
   plan: v.exactOptional(stringUpTo(256)),
-  anchor: v.exactOptional(v.union([stringUpTo(64), v.number()])),
+  anchor: anchorSchema,
   holdMs: v.exactOptional(integerUpTo(HOLD_MS_MAX)),
 });
 
@@ -64,6 +66,7 @@ export const usageRecordSchema = v.strictObject({
   rule: stringUpTo(128),
   key: stringUpTo(KEY_TEXT_MAX),
   amount: integerUpTo(COUNT_MAX),
+  anchor: anchorSchema,
 });
 
 /** A rule's version, a key's hash, and a ticket. */

@@ -44,6 +44,7 @@ import type {
   ReserveOptions,
   WindowOption,
 } from "./types.ts";
+import type { UsageOptions, UsageResult } from "./usage-types.ts";
 
 const COUNT_FIELDS = ["cost", "plan", "limit", "anchor"];
 const PEEK_FIELDS = [...COUNT_FIELDS, "window"];
@@ -83,6 +84,7 @@ export interface Methods {
   listOverrides(options?: ListOptions): Promise<OverridePage>;
   reserve(rule: string, key: Key, options?: ReserveOptions): Promise<LimitReservation>;
   settle(receipt: string, cost?: number): Promise<boolean>;
+  usage(rule: string, key: Key, options?: UsageOptions): Promise<UsageResult>;
 }
 
 export function createMethods(engine: Engine): Methods {
@@ -264,6 +266,17 @@ export function createMethods(engine: Engine): Methods {
           settle,
           cancel: () => settle(0),
         };
+      });
+    },
+
+    async usage(rule, key, options = {}) {
+      checkOptions(options, ["anchor", "at", "from", "to"]);
+      return engine.run(toTarget(rule, key, {}), (session) => {
+        const { env, rules, keys, limiter } = session;
+        const { index } = rules.getUsageRule(rule);
+        const text = resolveRequest(session, rule, key, {}).key;
+        const usageKey = keys.getUsageKey(index, text) as string;
+        return keys.requireUsage(index).read(env, limiter.locate(index), text, usageKey, options);
       });
     },
 

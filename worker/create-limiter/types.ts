@@ -7,6 +7,7 @@ import type { Plugin } from "../plugin.ts";
 import type { Duration, PlanName, RuleDefinitions } from "../rule-types.ts";
 import type { CheckedPlan, MiddlewareOptions } from "./middleware-types.ts";
 import type { AdjustmentResult, LimitReservation, LimitResult } from "./result-types.ts";
+import type { UsageOptions, UsageResult } from "./usage-types.ts";
 
 declare global {
   namespace Cloudflare {
@@ -378,6 +379,15 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    * await limiter.settle(message.body.receipt, tokens);
    */
   settle(receipt: string, cost?: number): Promise<boolean>;
+
+  /**
+   * Returns what a key has used in one period, under a rule with `usage: true`. Pass the same `anchor` as to `limit`, so that the
+   * period is the one that the quota covered. Usage appears after about 20 seconds.
+   *
+   * @example
+   * const { start, end, allowed, final } = await limiter.usage("api", user.id, { anchor: "2026-01-31", at: "2026-12-01" });
+   */
+  usage(rule: keyof Plans & string, key: Key, options?: UsageOptions): Promise<UsageResult>;
 
   /**
    * Puts the named rules in front of a Worker: a handler, a fetch function, or a class that extends `WorkerEntrypoint`. Rejected

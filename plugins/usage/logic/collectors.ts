@@ -19,3 +19,9 @@ export function getPeerCollector(
   const other = id === "a" ? "b" : "a";
   return { name: getCollectorName(rule, other), id: other };
 }
+
+/**
+ * Usage is stored by the hour, but a client's period can start within an hour, for example at 09:30. The usage from 09:30 to 10:00 is
+ * then also sent to a second pair of collectors, under this name. No rule's name contains a slash.
+ */
+export const getPeriodStartLog = (rule: string): string => `${rule}/period-start`;

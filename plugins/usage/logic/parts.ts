@@ -20,6 +20,9 @@ export const ACCEPTS_USAGE_HEADER = "onecount-takes-usage";
 
 export const HOUR_MS = 3_600_000;
 
+/** Usage is kept for this many days. */
+export const RETENTION_DAYS = 400;
+
 /** The key, the allowed cost, the rejected cost, and the readable key if it may be displayed. */
 export type UsagePartRow = readonly [key: string, admitted: number, denied: number, label?: string];
 

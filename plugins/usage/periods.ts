@@ -1,0 +1,150 @@
+/**
+ * Reads usage by a client's calendar windows, such as its billing periods. Collectors store whole hours, and a period can start within
+ * an hour. Isolates then record the rest of that hour a second time (`getPeriodStartLog`), so the hour can be split:
+ *
+ *           start                                       end
+ *    ─┼───────●───────┼──────── … ────────┼──────────────●───────┼─
+ *             └─ add ─┴──────── add whole hours ─────────────────┘
+ *                                                        └ subtract
+ *
+ * What one period subtracts, the next one adds. So consecutive periods never count a request twice, or miss one.
+ */
+import type { Env } from "../../platform/env.ts";
+import { EXPECTED_ANCHOR, parseAnchor } from "../../shared/anchor.ts";
+import { type Calendar, type ClientCalendar, getCalendarWindow, toUnixTime } from "../../shared/calendar.ts";
+import { quote } from "../../shared/quote.ts";
+import type { Rule } from "../../shared/rules/rule.ts";
+import { type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
+import { resolveAnchor } from "../../worker/calls/anchor.ts";
+import { BadRequest } from "../../worker/calls/errors.ts";
+import type { UsageOptions, UsageResult } from "../../worker/create-limiter/usage-types.ts";
+import type { LocatedRule } from "../../worker/limiter.ts";
+import { getPeriodStartLog } from "./logic/collectors.ts";
+import { HOUR_MS, RETENTION_DAYS } from "./logic/parts.ts";
+import { createUsageReader, type UsageReader } from "./previous-secret.ts";
+import { type ClientUsage, fetchUsageReport, formatTime } from "./report.ts";
+
+/** Usage reaches the collectors within about 20 s. This also leaves time for one resend. */
+const ARRIVAL_MAX: DurationMs = durationMs(60_000);
+
+/** The periods of a rule that has no calendar window. */
+const UTC_MONTHS: Calendar = { unit: "month", timeZone: "UTC" };
+
+type RangeOptions = { readonly [Name in keyof UsageOptions]?: unknown };
+
+export interface UsageRange {
+  readonly calendar: ClientCalendar;
+  readonly start: EpochMs;
+  readonly end: EpochMs;
+}
+
+/** Accepts the formats of an anchor. */
+function parseTime(name: string, value: unknown, { timeZone }: Calendar): EpochMs | undefined {
+  if (value === undefined) return undefined;
+  const time = parseAnchor(value, UTC_MONTHS)?.anchor;
+  if (time === undefined) throw new BadRequest(`${name}: expected ${EXPECTED_ANCHOR}, got ${quote(value)}`);
+  const isLocal = typeof value === "string" && !/(?:Z|[+-]\d\d:\d\d)$/.test(value);
+  return isLocal ? toUnixTime(timeZone, time) : epochMs(time);
+}
+
+/** Validates the options of a query. An end of the range that they leave open is the boundary of a period. */
+export function resolveRange(rule: Rule, options: RangeOptions, now: EpochMs): UsageRange {
+  const calendar = resolveAnchor(rule, options.anchor) ?? rule.calendar ?? UTC_MONTHS;
+  const [at, from, to] = (["at", "from", "to"] as const).map((name) =>
+    parseTime(name, options[name], calendar),
+  );
+  if (at !== undefined && (from ?? to) !== undefined)
+    throw new BadRequest('at: cannot be combined with "from" or "to"');
+  const period = getCalendarWindow(calendar, at ?? from ?? (to === undefined ? now : epochMs(to - 1)));
+  const [start, end] = [from ?? period.start, to ?? period.end];
+  if (end <= start)
+    throw new BadRequest(`to: expected a time after "from" (${formatTime(start)}), got ${quote(options.to)}`);
+  // An invoice must not mistake deleted records for a period without usage.
+  if (start < now - RETENTION_DAYS * 24 * HOUR_MS)
+    throw new BadRequest(
+      `usage is kept for ${RETENTION_DAYS} days, but the report would start at ${formatTime(start)}`,
+    );
+  return { calendar, start, end };
+}
+
+/** Whose usage a query reads, and how. */
+export interface UsageSource {
+  readonly env: Env;
+  /** A client's key at the collectors, or `undefined` for all clients. */
+  readonly key: string | undefined;
+  readonly read: UsageReader;
+}
+
+export interface RangeUsage {
+  readonly clients: readonly ClientUsage[];
+  /** Whether the two collectors agree. It is `unknown` if only one was reachable. */
+  readonly agreement: "agrees" | "differs" | "unknown";
+}
+
+/**
+ * Adds up each client's usage in a range. A time within an hour stands for the start of the client's period in that hour, or else for
+ * the end of the hour.
+ */
+export async function fetchRangeUsage(
+  { env, key, read: reader }: UsageSource,
+  rule: string,
+  start: EpochMs,
+  end: EpochMs,
+): Promise<RangeUsage> {
+  // Future hours have no usage. One more is read, because the clock of another isolate may be ahead.
+  const lastHour = Math.ceil(Date.now() / HOUR_MS) + 1;
+  const read = async (log: string, from: number, to: number, sign: number) => ({
+    sign,
+    report:
+      from < Math.min(to, lastHour)
+        ? await fetchUsageReport(env, log, { from, to: Math.min(to, lastHour), by: "month" }, key, reader)
+        : undefined,
+  });
+  const readRestOfHour = (time: EpochMs, sign: number) =>
+    read(getPeriodStartLog(rule), Math.floor(time / HOUR_MS), Math.ceil(time / HOUR_MS), sign);
+  const terms = await Promise.all([
+    read(rule, Math.ceil(start / HOUR_MS), Math.ceil(end / HOUR_MS), 1),
+    readRestOfHour(start, 1),
+    readRestOfHour(end, -1),
+  ]);
+  const sums = new Map<string, [admitted: number, denied: number]>();
+  for (const { sign, report } of terms)
+    for (const row of report?.usage ?? []) {
+      // A row is named by its label if it has one, so the rows of one client can have two names.
+      const name = key === undefined ? row.key : (sums.keys().next().value ?? row.key);
+      const [admitted, denied] = sums.get(name) ?? [0, 0];
+      sums.set(name, [admitted + sign * row.admitted, denied + sign * row.denied]);
+    }
+  // A sum is negative for a moment if the second record of some usage arrives before the first.
+  const clients = Array.from(sums, ([name, [admitted, denied]]) => ({
+    ...{ key: name, from: formatTime(start) },
+    ...{ admitted: Math.max(0, admitted), denied: Math.max(0, denied) },
+  })).filter(({ admitted, denied }) => admitted + denied > 0);
+  const differences = terms.flatMap(({ report }) => (report === undefined ? [] : [report.differs]));
+  const agreement = differences.includes(null)
+    ? "unknown"
+    : differences.some((periods) => periods?.length)
+      ? "differs"
+      : "agrees";
+  return { clients, agreement };
+}
+
+/** Implements `limiter.usage`. */
+export async function readClientUsage(
+  env: Env,
+  located: LocatedRule,
+  key: string,
+  usageKey: string,
+  options: RangeOptions,
+): Promise<UsageResult> {
+  const now = epochMs(Date.now());
+  const rule = located.limiter.rules[located.localIndex] as Rule;
+  const { start, end } = resolveRange(rule, options, now);
+  const source = { env, key: usageKey, read: await createUsageReader(env, located, key) };
+  const { clients, agreement } = await fetchRangeUsage(source, rule.name, start, end);
+  const { admitted = 0, denied = 0 } = clients[0] ?? {};
+  // Until the hour around `end` is over, its two records can be out of step.
+  // Collectors that disagree are no obstacle: the report takes the higher number, from the one that has missed nothing.
+  const final = agreement !== "unknown" && now >= Math.ceil(end / HOUR_MS) * HOUR_MS + ARRIVAL_MAX;
+  return { start, end, allowed: admitted, rejected: denied, final };
+}

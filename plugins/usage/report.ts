@@ -1,0 +1,127 @@
+/**
+ * Builds usage reports from a rule's two collectors. The reports are used for billing, so they list the
+ * periods on which the collectors disagree.
+ */
+import type { Env } from "../../platform/env.ts";
+import { withTimeout } from "../../platform/timer.ts";
+import type { UsageResultRow } from "../../shared/protocol/usage-query.ts";
+import { type DurationMs, durationMs } from "../../shared/time.ts";
+import { BadRequest, throwIfPluginMissing, Unavailable } from "../../worker/calls/errors.ts";
+import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "./logic/collectors.ts";
+import { OTHERS } from "./logic/others.ts";
+import { HOUR_MS, USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
+import { readUnjoined, type UsageReader } from "./previous-secret.ts";
+
+const CALL_MAX: DurationMs = durationMs(10_000);
+
+/** One client's usage in one period. */
+export interface ClientUsage {
+  /** The readable key if keys are displayed, or else a hash that identifies the client. */
+  readonly key: string;
+  /** The start of the period, as ISO 8601 in UTC. */
+  readonly from: string;
+  /** The total cost of the allowed requests, after settlement. */
+  readonly admitted: number;
+  readonly denied: number;
+}
+
+export interface UsageReport {
+  readonly rule: string;
+  /** `period` stands for the rule's own calendar windows. */
+  readonly by: "hour" | "day" | "month" | "period";
+  readonly from: string;
+  /** The end of the reported range, exclusive. */
+  readonly to: string;
+  /**
+   * The start of each period on which the two collectors disagree. Null if only one collector was reachable.
+   */
+  readonly differs: readonly string[] | null;
+  readonly usage: readonly ClientUsage[];
+}
+
+/** A range of hours since the Unix epoch, and the length of the periods into which it is divided. */
+export interface Period {
+  readonly from: number;
+  readonly to: number;
+  readonly by: "hour" | "day" | "month";
+}
+
+/** @param key a client's key at the collectors; defaults to all clients */
+export async function fetchUsageReport(
+  env: Env,
+  rule: string,
+  period: Period,
+  key?: string,
+  read: UsageReader = readUnjoined,
+): Promise<UsageReport> {
+  const request = { ...period, ...(key !== undefined && { key }) };
+  const replies = await Promise.all(
+    COLLECTORS.map((which) => {
+      const name = getCollectorName(rule, which);
+      const collector = env.KEY_OWNER.getByName(name, { locationHint: COLLECTOR_REGIONS[which] });
+      return withTimeout(
+        read(request, async (query) => collector.usage(query) as never),
+        CALL_MAX,
+      ).catch(throwIfPluginMissing);
+    }),
+  );
+  const rowsByCollector = replies.filter(
+    (reply) => reply !== undefined,
+  ) as unknown as readonly (readonly UsageResultRow[])[];
+  if (replies.includes(null))
+    throw new BadRequest(
+      `the report has more than ${USAGE_RESULT_ROWS_MAX} rows; choose a shorter range, a longer period in "by", or one "key"`,
+    );
+  if (rowsByCollector.length === 0) throw new Unavailable("neither usage collector could be reached");
+  // With too many clients, each collector may have grouped different ones under OTHERS. Their rows cannot be
+  // merged then, so use the collector with the higher total.
+  const hasOverflow = rowsByCollector.some((rows) => rows.some(([client]) => client === OTHERS));
+  const [firstTotal = 0, secondTotal = firstTotal] = rowsByCollector.map((rows) =>
+    rows.reduce((sum, row) => sum + row[2] + row[3], 0),
+  );
+  const differing =
+    hasOverflow && firstTotal === secondTotal ? [] : [...mergeRows(rowsByCollector).differing];
+  const { found } = mergeRows(
+    hasOverflow ? [rowsByCollector[secondTotal > firstTotal ? 1 : 0] ?? []] : rowsByCollector,
+  );
+  return {
+    ...{ rule, by: period.by, from: formatHour(period.from), to: formatHour(period.to) },
+    differs:
+      rowsByCollector.length < COLLECTORS.length
+        ? null
+        : [...differing].sort((a, b) => a - b).map(formatHour),
+    usage: Array.from(found.values(), ({ key, at, admitted, denied }) => ({
+      key,
+      from: formatHour(at),
+      admitted,
+      denied,
+    })),
+  };
+}
+
+function mergeRows(rowsByCollector: readonly (readonly UsageResultRow[])[]) {
+  const differing = new Set<number>();
+  const found = new Map<
+    string,
+    { key: string; at: number; admitted: number; denied: number; times: number }
+  >();
+  for (const [client, at, admitted, denied, label] of rowsByCollector.flat()) {
+    const name = `${at} ${client}`;
+    const existing = found.get(name);
+    if (existing === undefined) found.set(name, { key: label ?? client, at, admitted, denied, times: 1 });
+    else {
+      if (existing.admitted !== admitted || existing.denied !== denied) differing.add(at);
+      // Each collector counts every usage part exactly once, so the one with the lower value has not received
+      // all parts yet.
+      existing.admitted = Math.max(existing.admitted, admitted);
+      existing.denied = Math.max(existing.denied, denied);
+      existing.times += 1;
+    }
+  }
+  for (const { at, times } of found.values()) if (times < rowsByCollector.length) differing.add(at);
+  return { differing, found };
+}
+
+export const formatTime = (time: number): string => new Date(time).toISOString().replace(".000", "");
+
+const formatHour = (hour: number): string => formatTime(hour * HOUR_MS);

@@ -1,0 +1,33 @@
+/** The types of `limiter.usage`. */
+
+/** A `Date`, Unix time in milliseconds, or an ISO 8601 date with an optional time. Without an offset, it is in the rule's `time_zone`. */
+type Time = Date | number | string;
+
+/** The options of `limiter.usage`. Without `at`, `from` and `to`, it reports the current period. */
+export interface UsageOptions {
+  /** The anchor that the key's requests have. Without it, periods follow the rule's own calendar. */
+  readonly anchor?: Time | null | undefined;
+  /** Any time in the period to report. It cannot be combined with `from` or `to`. */
+  readonly at?: Time | undefined;
+  /** Starts the report at this time. Pass the `end` of the previous invoice if the key's anchor has changed since. */
+  readonly from?: Time | undefined;
+  /** Ends the report before this time. The default is the end of the period. */
+  readonly to?: Time | undefined;
+}
+
+/** What one key has used in one period. */
+export interface UsageResult {
+  /** The start of the period, as Unix time in milliseconds. */
+  readonly start: number;
+  /** The start of the next period, as Unix time in milliseconds. */
+  readonly end: number;
+  /** The total cost of the allowed requests. */
+  readonly allowed: number;
+  /** The total cost of the rejected requests. */
+  readonly rejected: number;
+  /**
+   * True if you can bill by these numbers: the period is over, its last usage has had time to arrive, and both copies of the records
+   * were read. That takes a minute, or up to an hour more if the period does not end on a full hour of UTC.
+   */
+  readonly final: boolean;
+}
