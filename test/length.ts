@@ -25,6 +25,8 @@ export const LONG_FILES = [
   "cluster/adjustments{,-releases}",
   // Builds the latest release.
   "cluster/periods-releases",
+  // Simulates a year, in about a minute.
+  "cluster/paid-api-year",
   // Runs for 90 s in real time.
   "cluster/production-clock",
   // A sender with a timeout, in real time.
@@ -42,5 +44,5 @@ export const LONG_FILES = [
   // Downloads pnpm, Yarn and Bun.
   "package/package-managers",
   // Further examples and recipes.
-  "package/{binding,guides,jobs,nightly-job,testing}",
+  "package/{binding,guides,jobs,nightly-job,paid-api,testing}",
 ].map((names) => `test/${names}.test.ts`);

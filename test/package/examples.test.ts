@@ -18,6 +18,7 @@ const GUARANTEES = {
     ...["at most 10 in any 1d worldwide", "at most 60 in any 10m"],
   ],
   "model-gateway": ["at most 10000 in any 1m worldwide", "at most 20 in any 1m"],
+  "paid-api": ["at most 1000 in"],
   "nightly-job": ["at most 60 in any 1m worldwide"],
 };
 

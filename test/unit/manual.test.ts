@@ -126,7 +126,8 @@ describe("whoever copies from us", () => {
     for (const page of ["README.md", "docs/guides/proxy.md", "docs/quick-start.md", "examples/README.md"])
       expect([page, read(page)]).toEqual([page, expect.stringContaining("KEY_SECRET")]);
     for (const [file, text] of configurations)
-      if (file.startsWith("examples/")) expect(text).toMatch(/^\[secrets\]\nrequired = \["KEY_SECRET"\]$/m);
+      if (file.startsWith("examples/"))
+        expect(text).toMatch(/^\[secrets\]\nrequired = \["KEY_SECRET"(, "\w+")*\]$/m);
   });
 });
 

@@ -1,0 +1,56 @@
+/** Routes for your own backend: your sign-up form, your customer dashboard and your billing job. */
+import { Hono } from "hono";
+import { bearerAuth } from "hono/bearer-auth";
+import { type AccountRoutes, createKey, findAccount, revokeKey, saveAccount } from "./accounts.js";
+import { buildInvoice } from "./invoice.js";
+import { limiter } from "./limiter.js";
+import { isPlan, PLANS } from "./plans.js";
+
+export const admin = new Hono<AccountRoutes>();
+
+admin.use((c, next) => bearerAuth<AccountRoutes>({ token: c.env.BACKEND_TOKEN })(c, next));
+
+/** Creates an account, or changes its plan. `anchor` is the start of a billing period, and defaults to now. */
+admin.put("/accounts/:id{[\\w-]{1,64}}", async (c) => {
+  const { plan, anchor } = (await c.req.json().catch(() => null)) ?? {};
+  if (!isPlan(plan)) return c.json({ error: `plan: expected one of ${Object.keys(PLANS).join(", ")}.` }, 400);
+  const anchorMs = anchor === undefined ? Date.now() : Date.parse(anchor);
+  if (!(anchorMs >= Date.UTC(2000) && anchorMs <= Date.now()))
+    return c.json({ error: 'anchor: expected a time in the past, such as "2026-01-31T09:30:00Z".' }, 400);
+  const id = c.req.param("id");
+  await saveAccount(c.env.DB, { id, plan, anchor: anchorMs });
+  return c.json(await findAccount(c.env.DB, id));
+});
+
+admin.use("/accounts/:id/*", async (c, next) => {
+  const account = await findAccount(c.env.DB, c.req.param("id"));
+  if (account === null) return c.json({ error: "Unknown account." }, 404);
+  c.set("account", account);
+  await next();
+});
+
+/** To rotate a key, create a new one, and revoke the old one once the customer has switched. */
+admin.post("/accounts/:id/keys", async (c) => c.json(await createKey(c.env.DB, c.get("account").id), 201));
+
+admin.delete("/accounts/:id/keys/:keyId", async (c) =>
+  (await revokeKey(c.env.DB, c.get("account").id, c.req.param("keyId")))
+    ? c.body(null, 204)
+    : c.json({ error: "Unknown key." }, 404),
+);
+
+/** Imports what the customer has used in your previous system during the current period. That amount is not billed again. */
+admin.post("/accounts/:id/import", async (c) => {
+  const { used } = (await c.req.json().catch(() => null)) ?? {};
+  const { id, plan, anchor } = c.get("account");
+  const { remaining } = await limiter.setCount("credits", id, used, {
+    plan,
+    anchor,
+    idempotencyKey: "import",
+  });
+  return c.json({ remaining });
+});
+
+/** `at` is any time in the billing period, such as 2026-12-01. The default is now. */
+admin.get("/accounts/:id/invoice", async (c) =>
+  c.json(await buildInvoice(c.env.DB, c.get("account"), c.req.query("at"))),
+);

@@ -1,0 +1,80 @@
+/** Builds the invoice of one billing period from the account's plans, its top-ups and the usage that Onecount has recorded. */
+import type { Account } from "./accounts.js";
+import { limiter } from "./limiter.js";
+import { CENTS_PER_CREDIT, PLANS, type Plan } from "./plans.js";
+
+export interface InvoiceLine {
+  readonly description: string;
+  /** Absent in the line of a plan's fee. */
+  readonly credits?: number;
+  readonly cents: number;
+}
+
+export interface Invoice {
+  readonly start: Date;
+  readonly end: Date;
+  /** False while usage can still arrive. Charge the customer only for a final invoice. */
+  readonly final: boolean;
+  readonly lines: readonly InvoiceLine[];
+  readonly totalCents: number;
+}
+
+interface PlanChange {
+  readonly plan: Plan;
+  readonly changed_at: number;
+}
+
+/** Lists the plans that the account had in a period, each with its share of the period. */
+async function listPlans(db: D1Database, { id }: Account, start: number, end: number) {
+  const { results } = await db
+    .prepare("SELECT plan, changed_at FROM plan_changes WHERE account_id = ? ORDER BY changed_at, rowid")
+    .bind(id)
+    .all<PlanChange>();
+  const shares = new Map<Plan, number>();
+  for (const [index, { plan, changed_at }] of results.entries()) {
+    const length = Math.min(end, results[index + 1]?.changed_at ?? end) - Math.max(start, changed_at);
+    if (length > 0) shares.set(plan, (shares.get(plan) ?? 0) + length / (end - start));
+  }
+  return Array.from(shares, ([plan, share]) => ({ plan, share }));
+}
+
+async function sumTopUps(db: D1Database, { id }: Account, periodEnd: number): Promise<number> {
+  const row = await db
+    .prepare("SELECT SUM(credits) AS credits FROM top_ups WHERE account_id = ? AND period_end = ?")
+    .bind(id, periodEnd)
+    .first<{ credits: number | null }>();
+  return row?.credits ?? 0;
+}
+
+/** @param at any time in the billing period. The default is now. */
+export async function buildInvoice(db: D1Database, account: Account, at?: string): Promise<Invoice> {
+  const { start, end, allowed, final } = await limiter.usage("credits", account.id, {
+    anchor: account.anchor,
+    at,
+  });
+  const [plans, toppedUp] = await Promise.all([
+    listPlans(db, account, start, end),
+    sumTopUps(db, account, end),
+  ]);
+
+  // The largest plan of the period applies, so that a downgrade does not charge for credits that were included at the time.
+  const included = Math.min(allowed, Math.max(0, ...plans.map(({ plan }) => PLANS[plan].included)));
+  const prepaid = Math.min(allowed - included, toppedUp);
+  const additional = allowed - included - prepaid;
+
+  const lines = [
+    ...plans.map(({ plan, share }) => ({
+      description: `Plan: ${plan}`,
+      cents: Math.round(PLANS[plan].feeCents * share),
+    })),
+    { description: "Included credits", credits: included, cents: 0 },
+    { description: "Credits paid by top-ups", credits: prepaid, cents: 0 },
+    {
+      description: "Additional credits",
+      credits: additional,
+      cents: Math.round(additional * CENTS_PER_CREDIT),
+    },
+  ];
+  const totalCents = lines.reduce((sum, { cents }) => sum + cents, 0);
+  return { start: new Date(start), end: new Date(end), final, lines, totalCents };
+}

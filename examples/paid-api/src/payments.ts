@@ -1,0 +1,76 @@
+/**
+ * Receives the payment provider's webhook, and tops up the account that has paid. The event and its signature have the format of Stripe
+ * Checkout. When you create the checkout session, set `client_reference_id` to the account's id, and `metadata.credits` to the amount.
+ */
+import { Hono } from "hono";
+import { bodyLimit } from "hono/body-limit";
+import { type Env, findAccount } from "./accounts.js";
+import { limiter } from "./limiter.js";
+
+/** An older signature is refused, so that a recorded webhook cannot be replayed later. */
+const SIGNATURE_AGE_MAX_SECONDS = 300;
+
+/** A bank transfer is still unpaid in the first of these events. */
+const PAYMENT_EVENTS = ["checkout.session.completed", "checkout.session.async_payment_succeeded"];
+
+interface PaymentEvent {
+  readonly type: string;
+  readonly data: {
+    readonly object: {
+      readonly id: string;
+      readonly payment_status?: string;
+      readonly client_reference_id?: string | null;
+      readonly metadata?: { readonly credits?: string } | null;
+    };
+  };
+}
+
+/** @param header `t=<Unix time in seconds>,v1=<HMAC-SHA256 of "<t>.<body>">`. While the secret is rotated, it has two `v1`. */
+async function hasValidSignature(header: string, body: string, secret: string): Promise<boolean> {
+  const time = /\bt=(\d+)/.exec(header)?.[1];
+  if (time === undefined || Math.abs(Date.now() / 1_000 - Number(time)) > SIGNATURE_AGE_MAX_SECONDS)
+    return false;
+  const encoder = new TextEncoder();
+  const algorithm = { name: "HMAC", hash: "SHA-256" };
+  const key = await crypto.subtle.importKey("raw", encoder.encode(secret), algorithm, false, ["sign"]);
+  const expected = await crypto.subtle.sign("HMAC", key, encoder.encode(`${time}.${body}`));
+  return Array.from(header.matchAll(/\bv1=([0-9a-f]{64})\b/g)).some(([, hex = ""]) => {
+    const signature = Uint8Array.from(hex.match(/../g) ?? [], (digits) => Number.parseInt(digits, 16));
+    return crypto.subtle.timingSafeEqual(signature, expected);
+  });
+}
+
+export const payments = new Hono<{ Bindings: Env }>();
+
+payments.post("/", bodyLimit({ maxSize: 1_000_000 }), async (c) => {
+  const { DB, WEBHOOK_SECRET } = c.env;
+  const body = await c.req.text();
+  if (!(await hasValidSignature(c.req.header("Stripe-Signature") ?? "", body, WEBHOOK_SECRET)))
+    return c.json({ error: "Invalid signature." }, 400);
+
+  const { type, data } = JSON.parse(body) as PaymentEvent;
+  if (!PAYMENT_EVENTS.includes(type)) return c.json({ applied: false });
+  const { id: paymentId, payment_status, client_reference_id, metadata } = data.object;
+  if (payment_status !== "paid" || metadata?.credits === undefined) return c.json({ applied: false });
+
+  const credits = Number(metadata.credits);
+  const account = await findAccount(DB, client_reference_id ?? "");
+  if (account === null || !Number.isSafeInteger(credits) || credits < 1)
+    return c.json({ error: "The payment has an unknown account or an invalid number of credits." }, 400);
+
+  // Onecount remembers an idempotency key for 35 days. The table also stops an event that is sent again after that.
+  const known = await DB.prepare("SELECT 1 FROM top_ups WHERE payment_id = ?").bind(paymentId).first();
+  if (known !== null) return c.json({ applied: false });
+
+  // If either step fails, the provider sends the event again. Both steps are safe to repeat, even at the same time.
+  const { id, plan, anchor } = account;
+  const { reset, duplicate } = await limiter.topUp("credits", id, credits, {
+    plan,
+    anchor,
+    idempotencyKey: paymentId,
+  });
+  await DB.prepare("INSERT OR IGNORE INTO top_ups VALUES (?, ?, ?, ?)")
+    .bind(paymentId, id, credits, reset)
+    .run();
+  return c.json({ applied: !duplicate });
+});

@@ -1,0 +1,36 @@
+import { expect, it } from "vitest";
+import { readRules } from "../../../loadtest/clients/rules.ts";
+import { epochMs } from "../../../shared/time.ts";
+import { isAdmitted, World } from "./by-hand.ts";
+
+const LIMIT = 1_000;
+const DAY = 86_400_000;
+
+it("a grant to an evicted isolate counts in its own month, and not in the next", () => {
+  const world = new World({ nodes: 2, rules: readRules([{ limit: LIMIT, window: "month", threshold: 1 }]) });
+  world.now = epochMs(Date.parse("2027-10-20T00:00Z"));
+  /** Isolate 0 is evicted, so only the messages of isolate 1 arrive. */
+  const requestAtSurvivor = (cost: number): boolean | undefined => {
+    const request = world.request(1, { cost });
+    for (let passedMs = 0; passedMs < 3_000; passedMs += 20) {
+      for (const message of world.network.splice(0)) if (message.node.index === 1) world.deliver(message);
+      world.tick(20);
+    }
+    return isAdmitted(request);
+  };
+  world.ask(0, { cost: 1 });
+  const granted = world.request(0, { cost: 599 });
+  // The isolate is evicted before it can report that it has spent its grant.
+  for (const _ of ["lease request", "reply"])
+    for (const message of world.network.splice(0)) world.deliver(message);
+  expect(isAdmitted(granted)).toBe(true);
+  world.nodes[0]?.known.clear();
+  // This needs the evicted isolate's lease, so the owner notices the eviction.
+  expect(requestAtSurvivor(400)).toBe(false);
+  expect(world.count()).toBeGreaterThanOrEqual(600);
+
+  world.tick(13 * DAY);
+  expect(requestAtSurvivor(500)).toBe(true);
+  expect(world.count()).toBe(500);
+  expect([requestAtSurvivor(499), requestAtSurvivor(1), requestAtSurvivor(1)]).toEqual([true, true, false]);
+});
