@@ -26,7 +26,7 @@ async function refuses(status: keyof typeof TITLES, call: string, sent: unknown,
 
 const NAME = "expected the name of a rule";
 const KEY = "key: expected a string of 1 to 1024 characters";
-const COST = "cost: expected an integer from 1 to 1000000000";
+const COST = "cost: expected a number above 0 and up to 10000000000000";
 const nested = (depth: number) => `${"[".repeat(depth)}${"]".repeat(depth)}`;
 const A = { rule: "ip", key: "a" };
 
@@ -62,7 +62,7 @@ describe("POST /v1/limit and /v1/peek", () => {
 
 const SECONDS = (most: number) => `seconds: expected an integer from 1 to ${most}`;
 const [BLOCK, OVERRIDE] = ["PUT /v1/blocks/ip/a", "PUT /v1/overrides/ip/a"];
-const LIMIT = "limit: expected an integer from 0 to 1000000000";
+const LIMIT = "limit: expected an integer from 0 to 10000000000000";
 const SEVERAL = { what: "block", rule: "ip", keys: ["0".repeat(32)], common: {}, seconds: 5 };
 
 describe("calls", () => {
@@ -75,8 +75,7 @@ describe("calls", () => {
     [OVERRIDE, "null", "expected an object, got nothing"],
     [OVERRIDE, { limit: 5 }, "got nothing", SECONDS(7_776_000)],
     [OVERRIDE, { limit: null, seconds: 5 }, "got null", LIMIT],
-    // More than an owner can count in whole numbers over so long a window.
-    [OVERRIDE, { limit: 1e9, seconds: 5 }, "1000000000", "expected at most 868749"],
+    [OVERRIDE, { limit: 1e13 + 1, seconds: 5 }, "got 10000000000001", LIMIT],
     [`GET /v1/keys/ip/${"x".repeat(1_025)}`, undefined, KEY],
     ["GET /v1/keys/ip/%", undefined, "the path is not valid percent-encoded UTF-8", "encodeURIComponent"],
     ["PUT /v1/blocks/%c3/a", { seconds: 5 }, "the path is not valid percent-encoded UTF-8"],

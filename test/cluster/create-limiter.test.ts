@@ -173,8 +173,8 @@ describe("limit", () => {
   it.each([
     [["limit", "logn", "k"], 'unknown rule "logn"'],
     [["limit", "login", null], "key: expected a string, a number or a Request"],
-    [["limit", "login", "k", { cost: -1 }], "cost: expected an integer of at least 0 (use refund"],
-    [["limit", "login", "k", { cost: 1.5 }], "cost: expected an integer"],
+    [["limit", "login", "k", { cost: -1 }], "cost: expected a number from 0 to 10000000000000 (use refund"],
+    [["limit", "login", "k", { cost: "1" }], "cost: expected a number"],
     [["limit", "login", "k", { costs: 2 }], 'got "costs"'],
     [["limit", "login", "k", { limit: -1 }], "limit: expected an integer from 0"],
     [["limit", "login", "k", { plan: 5 }], "plan: expected a string"],

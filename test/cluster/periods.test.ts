@@ -32,6 +32,7 @@ const limiter = createLimiter({
     bytes: { limit: ${5 * GB}, window: "day" },
     sliding: { limit: ${MAX}, window: "366d", owners: 2 },
     fixed: { limit: ${MAX}, window: "31d", algorithm: "fixed-window", align: "clock" },
+    metered: { limit: ${MAX}, window: "month", usage: true },
     custom: { limit: 3, window: "30d" },
     tokens: { limit: 3, window: "month" },
     bucket: { limit: 10, window: "30d", algorithm: "token-bucket" },
@@ -273,6 +274,13 @@ describe("large numbers", { concurrent: true }, () => {
     expect(await call("refund", rule, "ann", { cost: MAX - 1 })).toMatchObject({ remaining: MAX - 1 });
   });
 
+  it("usage records add large costs exactly", async () => {
+    for (const cost of [MAX - 2, 1]) await call("limit", "metered", "ann", { cost });
+    await expect
+      .poll(() => call("usage", "metered", "ann"), { timeout: 40_000 })
+      .toMatchObject({ cost: MAX - 1 });
+  }, 60_000);
+
   it("a limit from code or an override can be far above the rule's", async () => {
     expect(await visit("custom", { user: "ann", limit: MAX, cost: 10 })).toMatchObject({
       q: MAX,
@@ -301,6 +309,8 @@ describe("large numbers", { concurrent: true }, () => {
     });
     const override = { rule: "bucket", key: "cat", limit: 1_000_000, seconds: 60 };
     expect(await callApi("override", override)).toMatchObject({ status: 400 });
+    const change = await client.changeRule("bucket", { limit: 1_000_000, seconds: 60 });
+    expect(JSON.stringify(change)).toContain("too large for a window");
   });
 
   it("a middleware rejects a cost that is too large, and logs a limit that is too large", async () => {

@@ -170,7 +170,7 @@ describe.concurrent("a change", () => {
     ["api", { mode: "watch" }, 400, '"shadow" or "off"'],
     ["api", { limit: 1, plan: "pro" }, 400, "has no plan"],
     ["plans", { block_for: "10s" }, 400, "at least the rule's own 1m"],
-    ["team", { limit: 1e9 }, 400, "too large for a window"],
+    ["team", { limit: 1e13 + 1 }, 400, "to 10000000000000"],
   ])("of %s to %j is refused", async (name, body, status, words) => {
     const answer = await change(name, { ...HOUR, ...body });
     expect([answer.status, answer.detail]).toEqual([status, expect.stringContaining(words)]);

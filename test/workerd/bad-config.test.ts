@@ -54,7 +54,7 @@ describe("a limiter", () => {
   ])("limits by the other rules where one has the limit %s", async (limit, found) => {
     expect(await tried({ rules: [{ ...ONE, name: "bad", limit }, ONE] })).toEqual(limited);
     const problem = expect.stringContaining(
-      `rule "bad", limit: expected an integer from 0 to 1000000000, got ${found}`,
+      `rule "bad", limit: expected an integer from 0 to 10000000000000, got ${found}`,
     );
     expect(lines).toEqual([{ problems: [problem], leftOut: ["bad"] }]);
   });

@@ -186,14 +186,16 @@ describe("customerOf", () => {
     expect(logged()).toEqual([]);
   });
 
-  it.each([-1, 1.5, 1e9, Infinity, false])(
+  it.each([-1, 1.5, NaN, Infinity, false])(
     "with the limit %s is logged, and its key holds",
     async (limit) => {
       const logged = faults();
       const site = siteOf({ customerOf: () => ({ key: "ann", limit }) as Customer });
       expect(await passing(site)).toBe(3);
       expect((await site.fetch("/", { ip: "192.0.2.1" })).status).toBe(429);
-      expect(logged()).toEqual([expect.stringContaining(`returned the limit ${limit}, not a plan's name`)]);
+      expect(logged()).toEqual([
+        expect.stringContaining(`returned the limit ${limit}, not an integer from 0`),
+      ]);
     },
   );
 

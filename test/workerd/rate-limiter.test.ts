@@ -164,7 +164,7 @@ describe("what is wrong", () => {
     [
       "a negative cost",
       () => untyped.peek({ rule: "login", key: "a", cost: -1 }),
-      "cost: expected an integer from 1 to 1000000000, got -1",
+      "cost: expected a number above 0 and up to 10000000000000, got -1",
     ],
     [
       "a cost that is no number",
@@ -194,7 +194,7 @@ describe("what is wrong", () => {
     [
       "an override without a limit",
       () => untyped.override("login", "a", { seconds: 5 }),
-      "limit: expected an integer from 0 to 1000000000, got nothing",
+      "limit: expected an integer from 0 to 10000000000000, got nothing",
     ],
     ["no override", () => untyped.override("login", "a"), "expected an object, got nothing"],
     ["claims of an unknown rule", () => untyped.claims("log"), 'unknown rule "log"'],
@@ -241,7 +241,7 @@ describe("what is wrong", () => {
       () => broken.rules(),
     ])
       await expect(call()).rejects.toThrow(
-        'the limiter is not configured: rule "bad", limit: expected an integer from 0 to 1000000000, got -1',
+        'the limiter is not configured: rule "bad", limit: expected an integer from 0 to 10000000000000, got -1',
       );
   });
 });

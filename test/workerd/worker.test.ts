@@ -203,7 +203,7 @@ describe("a Worker that is not configured", () => {
     const config = (await withExports({}, () => buildConfig(bindings))) as ResolvedConfig;
     expect(config.ok ? [] : config.problems).toEqual([
       expect.stringContaining("the class KeyOwner is not declared"),
-      expect.stringContaining('rule "bad", limit: expected an integer from 0 to 1000000000, got -1'),
+      expect.stringContaining('rule "bad", limit: expected an integer from 0 to 10000000000000, got -1'),
       expect.stringContaining('rule "bad", window: expected a duration such as "1h"'),
     ]);
   });

@@ -82,13 +82,13 @@ export class CallbackRunner {
   }
 
   /**
-   * Returns a limit from a callback if the rule can count it. Otherwise this logs an error. A number that is too high then becomes the
+   * Returns a limit from a callback if the rule can count it. Otherwise this logs an error. A finite number that is too high then becomes the
    * highest limit of the rule, because the rule's own limit would reject a customer who has paid for more.
    */
   checkLimit(callback: string, limit: unknown, rule: Rule): number | undefined {
     if (isCountableLimit(limit, rule)) return limit;
     const max = getMaxReplacementLimit(rule);
-    const isTooHigh = typeof limit === "number" && limit > max;
+    const isTooHigh = Number.isFinite(limit) && (limit as number) > max;
     const problem = `returned the limit ${quote(limit)}, not ${describeCountableLimits(rule)}`;
     this.report(callback, isTooHigh ? `${problem}. The limit ${max} applies instead` : problem);
     return isTooHigh ? max : undefined;

@@ -449,7 +449,7 @@ describe("a command", () => {
     ],
     [
       "a limit that no owner can count with",
-      { kind: "override", limit: Math.floor(2 ** 51 / MINUTE) + 1, until: at(1) },
+      { kind: "override", limit: 10 ** 13 + 1, until: at(1) },
       "limit-too-large",
     ],
   ])("refuses %s, and leaves everything as it was", (_what, action, error) => {

@@ -34,7 +34,10 @@ describe("npm run replay refuses", () => {
     ["LOG --thresholds 1,2", "--thresholds requires --virtual"],
     ["LOG --virtual --spreads 1,2", "--spreads requires --thresholds"],
     ["LOG --virtual --thresholds 1 --spreads 1,2 --spread 2", "--spread cannot be used with --spreads"],
-    ["LOG --virtual --thresholds 1,,2", 'up to 32 whole numbers from 1 to 1000000000 or "auto", got "1,,2"'],
+    [
+      "LOG --virtual --thresholds 1,,2",
+      'up to 32 whole numbers from 1 to 10000000000000 or "auto", got "1,,2"',
+    ],
     ["LOG --virtual --thresholds 1 --spreads 0,1", 'up to 32 whole numbers from 1 to 1000, got "0,1"'],
     ["LOG --virtual --thresholds 1 --spreads 1,5", "--spread 5: the cluster has only 4 POPs"],
     ["LOG --spread 3 --pops LHR,TYO", "only 2 POPs (LHR TYO)"],
