@@ -99,7 +99,7 @@ describe("limit", () => {
   it("reports the end of the month for a calendar quota, also if it is unused", async () => {
     const before = Date.now();
     const results = [await call("peek", "api", createKey()), await call("limit", "api", createKey())];
-    expect(results).toMatchObject([{ remaining: 100 }, { remaining: 99, source: "local" }]);
+    expect(results).toMatchObject([{ remaining: 100 }, { remaining: 99, source: "owner" }]);
     for (const { reset } of results) expect([getMonthEnd(before), getMonthEnd(Date.now())]).toContain(reset);
   });
 
@@ -173,7 +173,7 @@ describe("limit", () => {
   it.each([
     [["limit", "logn", "k"], 'unknown rule "logn"'],
     [["limit", "login", null], "key: expected a string, a number or a Request"],
-    [["limit", "login", "k", { cost: -1 }], "cost: expected a number from 0 to 10000000000000 (use refund"],
+    [["limit", "login", "k", { cost: -1 }], "cost: expected a number of at least 0 (use refund"],
     [["limit", "login", "k", { cost: "1" }], "cost: expected a number"],
     [["limit", "login", "k", { costs: 2 }], 'got "costs"'],
     [["limit", "login", "k", { limit: -1 }], "limit: expected an integer from 0"],

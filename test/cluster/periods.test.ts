@@ -277,8 +277,11 @@ describe("large numbers", { concurrent: true }, () => {
   it("usage records add large costs exactly", async () => {
     for (const cost of [MAX - 2, 1]) await call("limit", "metered", "ann", { cost });
     await expect
-      .poll(() => call("usage", "metered", "ann"), { timeout: 40_000 })
-      .toMatchObject({ cost: MAX - 1 });
+      .poll(
+        () => callApi("usage", { rule: "metered", key: "ann", from: "2096-02-01" }).then(JSON.stringify),
+        { timeout: 40_000 },
+      )
+      .toContain(`:${MAX - 1}`);
   }, 60_000);
 
   it("a limit from code or an override can be far above the rule's", async () => {
@@ -302,7 +305,9 @@ describe("large numbers", { concurrent: true }, () => {
   it("a number that cannot be counted is an error", async () => {
     const invalid = (text: string) => ({ code: "invalid-argument", message: expect.stringContaining(text) });
     expect(await call("limit", "custom", "cat", { limit: MAX + 1 })).toEqual(invalid(`to ${MAX}`));
-    expect(await call("limit", "custom", "cat", { cost: MAX + 1 })).toEqual(invalid(`to ${MAX}`));
+    expect(await call("limit", "custom", "cat", { cost: MAX + 1 })).toMatchObject({ reason: "too-large" });
+    const { receipt } = (await call("reserve", "custom", "cat")) as { receipt?: string };
+    expect(await call("settle", receipt, MAX + 1)).toEqual(invalid(`to ${MAX}`));
     expect(await call("limit", "bucket", "cat", { limit: 1_000_000 })).toEqual(invalid("to 868749"));
     expect(await callApi("limit", { rule: "custom", key: "cat", cost: MAX + 1 })).toMatchObject({
       status: 400,

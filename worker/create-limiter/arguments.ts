@@ -6,7 +6,7 @@ import { readCaller } from "../../shared/request/caller.ts";
 import type { TrustedProxies } from "../../shared/request/proxies.ts";
 import { roundCost } from "../../shared/rules/cost.ts";
 import type { KeyExtractor } from "../../shared/rules/request-key.ts";
-import { isTable, LIMIT_MAX, WINDOW_MAX, WINDOW_MIN } from "../../shared/rules/rule-schema.ts";
+import { isTable, WINDOW_MAX, WINDOW_MIN } from "../../shared/rules/rule-schema.ts";
 import { type DurationMs, durationMs, formatDuration, parseDuration } from "../../shared/time.ts";
 import { resolveAnchor } from "../calls/anchor.ts";
 import type { ResolvedRequest } from "../calls/named-keys.ts";
@@ -38,12 +38,19 @@ export function checkOptions(
       throw new LimiterError(code, `${subject}: expected one of ${names.join(", ")}, got ${quote(name)}`);
 }
 
-/** Rounds a fraction up. */
-export function parseCost(cost: unknown, min: 0 | 1): number {
-  if (typeof cost === "number" && cost >= 0 && cost <= LIMIT_MAX && Math.ceil(cost) >= min)
+/**
+ * Rounds a fraction up.
+ * @param max by default a cost of any size is valid, because it may come from a client. Its request is then rejected.
+ */
+export function parseCost(cost: unknown, min: 0 | 1, max?: number): number {
+  if (typeof cost === "number" && cost >= 0 && cost <= (max ?? Number.MAX_VALUE) && Math.ceil(cost) >= min)
     return Math.ceil(cost);
   const hint = typeof cost === "number" && cost < 0 ? " (use refund to give cost back)" : "";
-  throw createArgumentError("cost", `a number from ${min} to ${LIMIT_MAX}${hint}`, cost);
+  throw createArgumentError(
+    "cost",
+    `a number ${max ? `from ${min} to ${max}` : `of at least ${min}`}${hint}`,
+    cost,
+  );
 }
 
 /**

@@ -118,7 +118,7 @@ export function createMethods(engine: Engine): Methods {
   };
 
   const settleIn = async (target: CallTarget, receipt: string, cost: unknown): Promise<boolean> => {
-    const finalCost = cost === undefined ? undefined : parseCost(cost, 0);
+    const finalCost = cost === undefined ? undefined : parseCost(cost, 0, LIMIT_MAX);
     return engine.run(target, (session) => getOperations(session).settle(receipt, finalCost));
   };
 
