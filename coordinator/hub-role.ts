@@ -259,12 +259,11 @@ export class HubRole implements HubCoreMethods {
     this.#host.ctx.acceptWebSocket(server, [WATCH_TAG]);
     const cursor = Number.isSafeInteger(number) && number >= 0 ? number : 0;
     const now = epochMs(Date.now());
-    // An isolate of version 0.1.0 cannot use the tags, and does not ask for them.
-    const listId = query.get("listed");
-    const listed = listId === null ? undefined : this.#lists.getTags(listId, now);
-    const missed = this.#changes
-      .attachToFirstFrame(this.#feed.catchUp(query.get("feed") ?? "", cursor, now), now)
-      .map((frame, index) => (index === 0 && listed !== undefined ? { ...frame, listed } : frame));
+    const frames = this.#changes.attachToFirstFrame(
+      this.#feed.catchUp(query.get("feed") ?? "", cursor, now),
+      now,
+    );
+    const missed = this.#lists.attachToFirstFrame(frames, query.get("listed"), now);
     this.#syncChanges(now);
     const notice = this.#getWatchNotice();
     sendFrames([server], notice === undefined ? missed : [...missed, notice]);

@@ -10,6 +10,7 @@
  *
  * A hub hibernates after 10 idle seconds. The tags are therefore cached in one row, so that waking up does not read every entry.
  */
+import type { HubFrame } from "../shared/hub/feed.ts";
 import type { RetainedAnnouncement } from "../shared/protocol/announcements.ts";
 import type { ListQuery, StoredEntry } from "../shared/protocol/list-entries.ts";
 import { getListTag } from "../shared/protocol/manual-state.ts";
@@ -98,6 +99,15 @@ export class ListStore {
     }
     const { id } = this.#version;
     return id === knownId ? undefined : { id, tags: [...ends.keys()].slice(-LIST_TAGS_MAX) };
+  }
+
+  /**
+   * Adds the tags to the first of a new connection's initial frames.
+   * @param knownId `null` for an isolate of version 0.1.0, which cannot use the tags
+   */
+  attachToFirstFrame(frames: readonly HubFrame[], knownId: string | null, now: EpochMs): readonly HubFrame[] {
+    const listed = knownId !== null && this.getTags(knownId, now);
+    return frames.map((frame, index) => (index === 0 && listed ? { ...frame, listed } : frame));
   }
 
   /** Returns the entries after the cursor that have not ended, in the order of their row names. */

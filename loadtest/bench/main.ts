@@ -21,6 +21,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ bench(context: Context): Pr
   collected: () => import("./collected.ts"),
   rest: () => import("./rest.ts"),
   asks: () => import("./asks.ts"),
+  lists: () => import("./lists.ts"),
   latency: () => import("./latency.ts"),
   throughput: () => import("./throughput.ts"),
   profile: () => import("./profile.ts"),

@@ -2,6 +2,7 @@
 
 import { BlockStore } from "../../coordinator/block-store.ts";
 import { ChangeStore } from "../../coordinator/change-store.ts";
+import { ListStore } from "../../coordinator/list-store.ts";
 import { Feed, type FeedCursor, type HubFrame } from "../../shared/hub/feed.ts";
 import type { Region } from "../../shared/places/region.ts";
 import {
@@ -30,6 +31,7 @@ export class Hub {
   readonly #storage = { kv: new MemoryRows() };
   #feed: Feed;
   #blocks: BlockStore;
+  lists: ListStore;
   #changes = new ChangeStore(this.#storage);
   #spread: SpreadDetector;
   readonly #connections = new Set<Connection>();
@@ -41,6 +43,7 @@ export class Hub {
     this.#spread = new SpreadDetector(region);
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
+    this.lists = new ListStore(this.#storage, clock.now());
   }
 
   /** Takes what an owner says, as bytes or as it is. */
@@ -53,16 +56,18 @@ export class Hub {
     const news = read.value.map((one) => retainAnnouncement(one, now));
     const pause = feed.enqueue(news, now);
     this.#blocks.record(news, now);
+    for (const item of news) if (feed.isNewest(item)) this.lists.record(item, now);
     if (pause !== undefined)
       this.#world.agenda.after(pause, () => {
         if (feed === this.#feed) this.#deliver(this.#connections, feed.flush());
       });
   }
 
-  connect(connection: Connection, { feed, number }: FeedCursor): void {
+  connect(connection: Connection, { feed, number }: FeedCursor, listId = ""): void {
     this.#connections.add(connection);
     const now = this.clock.now();
-    this.#deliver([connection], this.#changes.attachToFirstFrame(this.#feed.catchUp(feed, number, now), now));
+    const frames = this.#changes.attachToFirstFrame(this.#feed.catchUp(feed, number, now), now);
+    this.#deliver([connection], this.lists.attachToFirstFrame(frames, listId, now));
   }
 
   /** Stores a change of a rule, and tells its isolates. */
@@ -102,6 +107,7 @@ export class Hub {
   sleep(): void {
     this.#feed = this.#newFeed();
     this.#blocks = this.#newBlocks();
+    this.lists = new ListStore(this.#storage, this.clock.now());
     this.#changes = new ChangeStore(this.#storage);
     this.#spread = new SpreadDetector(this.#region);
   }

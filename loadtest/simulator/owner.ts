@@ -317,9 +317,11 @@ export class Owner {
   }
 
   #wakeBy(time: EpochMs): void {
-    if (this.#alarmAt !== undefined) return;
+    if (this.#alarmAt !== undefined && this.#alarmAt <= time) return;
     this.#alarmAt = time;
-    this.world.agenda.after(between(this.clock.now(), time), () => this.#alarm());
+    this.world.agenda.after(between(this.clock.now(), time), () => {
+      if (this.#alarmAt === time) this.#alarm();
+    });
   }
 
   #alarm(): void {

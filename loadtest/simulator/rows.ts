@@ -16,7 +16,14 @@ export class MemoryRows implements Kv {
     return this.#rows.delete(name);
   }
 
-  list<T>({ prefix }: { readonly prefix: string }): Iterable<readonly [name: string, value: T]> {
-    return Array.from(this.#rows as Map<string, T>).filter(([name]) => name.startsWith(prefix));
+  list<T>({
+    prefix,
+    startAfter = "",
+    limit,
+  }: Parameters<Kv["list"]>[0]): Iterable<readonly [name: string, value: T]> {
+    return Array.from(this.#rows as Map<string, T>)
+      .filter(([name]) => name.startsWith(prefix) && name > startAfter)
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .slice(0, limit);
   }
 }

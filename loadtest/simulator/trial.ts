@@ -13,6 +13,7 @@ import type { Violation } from "./checks/checker.ts";
 import { command } from "./commander.ts";
 import { HARMLESS, type Tally } from "./faults.ts";
 import { runLimitTrial } from "./limits/trial.ts";
+import { findListViolation } from "./lists.ts";
 import { Mischief } from "./mischief.ts";
 import { runPeriodTrial } from "./periods/trial.ts";
 import { draw, type Plan, type PlanOptions } from "./plan.ts";
@@ -41,6 +42,8 @@ const SETTLING_EVERY = 5;
 const BILLING_EVERY = 6;
 /** One of so many trials also plays its period world. */
 const PERIODS_EVERY = 10;
+/** One of so many trials also plays its list world. */
+const LISTS_EVERY = 4;
 
 /** The share of trials in which rules are changed. */
 const CHANGING = { none: 0, drawn: 1 / 4, all: 1 } as const;
@@ -92,7 +95,7 @@ export function runTrial(options: TrialOptions): TrialResult {
     main.tally.add(other.tally);
     if (other.violation !== undefined) return { ...other, tally: main.tally };
   }
-  return main;
+  return options.seed % LISTS_EVERY === 0 ? { ...main, violation: findListViolation(options.seed) } : main;
 }
 
 function runMainTrial(options: TrialOptions): TrialResult {

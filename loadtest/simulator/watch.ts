@@ -8,6 +8,7 @@ import {
   type WatchEnd,
   WatchSchedule,
 } from "../../shared/hub/watch-schedule.ts";
+import type { ClientStore } from "../../shared/isolate/clients.ts";
 import type { Region } from "../../shared/places/region.ts";
 import { decodeFeed } from "../../shared/protocol/announcements.ts";
 import type { RuleChange } from "../../shared/protocol/change.ts";
@@ -30,11 +31,12 @@ export interface Listener {
     readonly tally: Tally;
     readonly random: () => number;
     hubDistance(place: number, region: Region): number;
-    hub(region: Region): { connect(connection: Connection, place: FeedCursor): void };
+    hub(region: Region): { connect(connection: Connection, place: FeedCursor, listId: string): void };
   };
   readonly links: Links;
   readonly place: number;
   readonly alive: boolean;
+  readonly clients: Pick<ClientStore, "listed" | "listId">;
   now(): EpochMs;
   hear(news: Announcement): void;
   change(changes: readonly RuleChange[]): void;
@@ -160,7 +162,7 @@ export class Watch {
         connection.connected = !links.fromHub.cut;
         if (!connection.connected) return;
         this.#watching.onConnected();
-        world.hub(this.#region).connect(connection, this.#watching.cursor);
+        world.hub(this.#region).connect(connection, this.#watching.cursor, isolate.clients.listId);
         world.agenda.after(Math.max(0, between(isolate.now(), after(until, WATCH_OVERLAP))), () => {
           if (connection.open) ended("expired");
         });
@@ -183,6 +185,10 @@ export class Watch {
     const read = frame instanceof Uint8Array ? decodeFeed(frame) : { value: frame };
     if (!("value" in read)) throw new Error("an isolate cannot read its hub");
     const { value } = read;
+    if (value.listed !== undefined) {
+      isolate.clients.listId = value.listed.id;
+      isolate.clients.listed = new Set(value.listed.tags);
+    }
     if (value.changes !== undefined) isolate.change(value.changes);
     for (const news of value.news) isolate.hear(news);
     if (advanceCursor(this.#watching.cursor, value) === "gap") ended("gap");

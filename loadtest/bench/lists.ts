@@ -1,0 +1,94 @@
+/** How the import and the export of overrides grow with their number, in workerd. */
+import { readdirSync, statSync } from "node:fs";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { RateLimiterClient } from "../../client/index.ts";
+import { LOCAL_TOKEN, startCluster } from "../cluster/cluster.ts";
+import { atMost, type Context, type Outcome, outcome, tabulate } from "./part.ts";
+
+const SIZES = [1_000, 10_000] as const;
+
+/** Linear growth gives a ratio of 10, and quadratic growth one of 100. */
+const RATIO_MAX = 15;
+
+/** A local runtime keeps files open for each object, so the overrides share owners. */
+const RULES = [{ name: "api", match: false, limit: 20, window: "1h", owners: 64 }];
+
+interface Measurement {
+  readonly overrides: number;
+  readonly importMs: number;
+  readonly exportMs: number;
+  /** What the objects store, including their empty databases. */
+  readonly storedBytes: number;
+}
+
+async function exportAll(client: RateLimiterClient): Promise<number> {
+  let [count, cursor] = [0, null as string | null];
+  do {
+    const page = await client.listOverrides({ cursor, limit: 1_000 });
+    if (page.kind === "failed") throw new Error(page.message);
+    count += page.overrides.length;
+    cursor = page.cursor;
+  } while (cursor !== null);
+  return count;
+}
+
+/** Leaves out SQLite's write-ahead logs, whose size depends on when they were last written back. */
+const measureFolder = (folder: string): number =>
+  readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(".sqlite"))
+    .reduce((bytes, name) => bytes + statSync(join(folder, name)).size, 0);
+
+async function measure(count: number): Promise<Measurement> {
+  const storage = await mkdtemp(join(tmpdir(), "onecount-bench-lists-"));
+  const cluster = await startCluster({ rules: RULES, pops: ["LHR"], distance: 0, storage });
+  try {
+    const client = new RateLimiterClient({ url: cluster.url, token: LOCAL_TOKEN, timeoutMs: 60_000 });
+    const create = (length: number) =>
+      Array.from({ length }, (_, index) => ({
+        rule: "api",
+        key: `user-${index}`,
+        limit: 100,
+        until: "forever",
+      }));
+    // This creates the objects, which would otherwise be most of the smaller import's time.
+    await client.importEntries({ overrides: create(300).map((entry) => ({ ...entry, limit: 1 })) });
+    await exportAll(client);
+    const start = performance.now();
+    const result = await client.importEntries({ overrides: create(count) });
+    const imported = performance.now();
+    const exported = await exportAll(client);
+    const exportMs = performance.now() - imported;
+    if (exported !== count)
+      throw new Error(`${exported} of ${count} overrides were exported: ${JSON.stringify(result)}`);
+    await cluster.stop();
+    return { overrides: count, importMs: imported - start, exportMs, storedBytes: measureFolder(storage) };
+  } finally {
+    await cluster.stop();
+    await rm(storage, { recursive: true, force: true });
+  }
+}
+
+export async function bench({ progress }: Context): Promise<Outcome> {
+  const small = await measure(SIZES[0]);
+  progress(0.2);
+  const large = await measure(SIZES[1]);
+  const table = tabulate([small, large], {
+    overrides: ({ overrides }) => overrides.toLocaleString("en-US"),
+    "import, ms": ({ importMs }) => importMs.toFixed(0),
+    "export, ms": ({ exportMs }) => exportMs.toFixed(0),
+    "stored, MB": ({ storedBytes }) => (storedBytes / 1e6).toFixed(1),
+  });
+  const compare = (what: string, field: keyof Measurement) =>
+    atMost(
+      `${what} of 10,000 overrides, at most ${RATIO_MAX} times that of 1,000`,
+      large[field] / small[field],
+      RATIO_MAX,
+    );
+  return outcome([table], { measurements: [small, large] }, [
+    compare("import time", "importMs"),
+    compare("export time", "exportMs"),
+    compare("storage", "storedBytes"),
+  ]);
+}
