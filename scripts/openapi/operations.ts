@@ -272,7 +272,7 @@ const LISTS: readonly Operation[] = [
   {
     ...{ route: "POST /v1/prune", id: "prune", permission: "admin", summary: "Delete inactive entries" },
     description:
-      "Deletes up to 50 inactive bans and 50 inactive overrides. An entry is inactive if its rule was removed or reset, or if KEY_SECRET has changed.",
+      "Deletes up to 50 inactive bans and 50 inactive overrides. An entry is inactive if its rule was removed, if an edit has reset the counters of its rule, or if KEY_SECRET has changed.",
     body: json("PruneRequest", { rule: "login" }),
     result: [json("PruneResult", { removed: 12, complete: true })],
   },

@@ -30,9 +30,10 @@ function formatType(schema: JsonSchema): string {
   if (options !== undefined) return options.map(formatType).join(" or ");
   if (schema.enum !== undefined) return schema.enum.map((value) => `\`${JSON.stringify(value)}\``).join(", ");
   if (items !== undefined)
-    return `list of ${formatType(items)}${formatRange(schema.minItems, schema.maxItems)}`;
+    return `list of ${formatType(items)}${formatRange(schema.minItems ?? 0, schema.maxItems)}`;
   if (values) return `map of ${formatType(values)}`;
-  if (type === "string") return `string${formatRange(schema.minLength, schema.maxLength, " characters")}`;
+  if (type === "string")
+    return `string${formatRange(schema.minLength ?? 0, schema.maxLength, " characters")}`;
   return `${type ?? "any"}${formatRange(schema.minimum ?? schema.exclusiveMinimum, schema.maximum)}`;
 }
 

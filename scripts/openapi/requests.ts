@@ -127,7 +127,7 @@ const entry = {
   rule,
   plan: "Ignored.",
   key: "The client. Without it, the entry needs `hash` and `hashId`.",
-  label: "The masked key of an exported entry.",
+  label: "The `label` of an exported entry.",
   hash: "The hash of an exported entry.",
   hashId:
     "The `hashId` of an exported entry. The hash is used only if KEY_SECRET and the rule's id are the same as in the export.",
@@ -235,7 +235,7 @@ export const QUERIES = {
     cursor: "The `cursor` of the previous page.",
     limit: "The maximum number of entries, from 1 to 1,000. The default is 100.",
     inactive:
-      "With `true`, lists the inactive entries instead. An entry is inactive if its rule was removed or reset, or if KEY_SECRET has changed.",
+      "With `true`, lists the inactive entries instead. An entry is inactive if its rule was removed, if an edit has reset the counters of its rule, or if KEY_SECRET has changed.",
   }),
   history: describeFields(historyQuerySchema, {
     from: "The start, as Unix time in milliseconds.",

@@ -223,7 +223,7 @@ const entry = {
   plan: optional(text, "The plan, if it has its own counter."),
   key: nullableText('The whole key. Null unless the entry was set under `KEY_DISPLAY = "plain"`.'),
   label: nullableText(
-    'The key for display, which may be masked or shortened. Null under `KEY_DISPLAY = "hash"`.',
+    'The key for display. Under `KEY_DISPLAY = "masked"`, its end is replaced by `*`. Null under `KEY_DISPLAY = "hash"`.',
   ),
   hash: describe(text, 'The hash of the key. Pass it with `"by": "hash"` to remove the entry.'),
   hashId: nullableText("Identifies the KEY_SECRET and the rule id that the hash was computed with."),

@@ -159,7 +159,7 @@ describe("a failure", () => {
     ["list", "the token in ONECOUNT_TOKEN is wrong", { ONECOUNT_TOKEN: "wrong" }],
     ["list", "pass --url or set ONECOUNT_URL", { ONECOUNT_URL: "" }],
     ["list --url /_onecount", "--url: expected a URL"],
-    ["list bans", 'expected clients or rules, got "bans"'],
+    ["list bans", 'expected clients, blocks, overrides or rules, got "bans"'],
     [
       "block login a --for 1h",
       "VIEW_TOKEN cannot call this route; use ADMIN_TOKEN",

@@ -49,6 +49,7 @@ const SECRETS = {
   ADMIN_TOKEN: "admin-0123456789abcdef",
   VIEW_TOKEN: "view-0123456789abcdef",
   KEY_SECRET: "keys-0123456789abcdef",
+  KEY_SECRET_PREVIOUS: "older-0123456789abcdef",
   TRUSTED_PROXIES: "header:x-proxy=proxy-0123456789abcdef",
   WARN_URL: "https://hooks.example/path-0123456789abcdef",
   WARN_SECRET: btoa("signing-0123456789abcdef"),
@@ -224,6 +225,32 @@ describe.each(programs)("a %s with secrets in the store", async (program) => {
     await worker.set("KEY_SECRET", "rotated-0123456789abcdef");
     await worker.advanceClock(60_000);
     await vi.waitFor(async () => expect(await hashKey(worker)).not.toBe(before), patiently);
+    // The tests may run in any order.
+    await worker.set("KEY_SECRET");
+    await worker.advanceClock(60_000);
+    await vi.waitFor(async () => expect(await hashKey(worker)).toBe(before), patiently);
+  });
+
+  it("erases a client under the stored KEY_SECRET_PREVIOUS, and fails while that cannot be read", async () => {
+    const switchSecret = async (value: string): Promise<void> => {
+      const before = await hashKey(worker);
+      await worker.set("KEY_SECRET", value);
+      await worker.advanceClock(60_000);
+      await vi.waitFor(async () => expect(await hashKey(worker)).not.toBe(before), patiently);
+    };
+    const forget = () => worker.api(SECRETS.ADMIN_TOKEN, "forget", { key: "former" });
+    await switchSecret(SECRETS.KEY_SECRET_PREVIOUS);
+    await worker.limit("former");
+    await switchSecret(SECRETS.KEY_SECRET);
+
+    await worker.remove("KEY_SECRET_PREVIOUS");
+    expect(await forget()).toEqual({
+      status: 503,
+      text: expect.stringContaining("KEY_SECRET_PREVIOUS could not be read"),
+    });
+    expect(await worker.limit("unaffected")).toMatchObject({ admitted: true, how: "owner" });
+    await worker.set("KEY_SECRET_PREVIOUS");
+    expect(JSON.parse((await forget()).text).found.rules).toEqual(["test"]);
   });
 });
 

@@ -1,5 +1,10 @@
 /** What people do to a client's account by hand. */
+
+import { FOREVER } from "../../../shared/forever.ts";
+import { Feed } from "../../../shared/hub/feed.ts";
 import { LocalLimits } from "../../../shared/isolate/local-limits.ts";
+import { retainAnnouncement } from "../../../shared/protocol/announcements.ts";
+import type { Announcement } from "../../../shared/protocol/messages.ts";
 import { ruleWith } from "./by-hand.ts";
 import "./seed.ts";
 import fc from "fast-check";
@@ -151,6 +156,17 @@ describe("a reset that forgets", () => {
 });
 
 describe("block and unblock", () => {
+  it("a hub accepts an unblock after an inspection, even if the owner has restarted in between", () => {
+    const owner = new OneOwner();
+    const feed = new Feed("feed");
+    const publish = (news: Announcement | undefined, ms: number): boolean =>
+      feed.publish(retainAnnouncement(news as Announcement, at(ms)), at(ms));
+    expect(publish(owner.command({ kind: "block", until: FOREVER }).news, 0)).toBe(true);
+    const survey = owner.restart().accounts.buildSurvey({ rule: owner.rule, key: KEY }, at(20_000));
+    expect(publish(survey, 20_000)).toBe(true);
+    expect(publish(owner.restart().command({ kind: "unblock" }, 40_000).news, 40_000)).toBe(true);
+  });
+
   it("bars a client that nobody asked for: its account is opened, written, and announced without a claim", () => {
     const owner = new OneOwner({ limit: 4 });
     const action = { kind: "block", until: at(90_000) } as const;
