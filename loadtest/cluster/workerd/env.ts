@@ -47,6 +47,7 @@ export interface PopEnv {
       | "forget"
       | "history"
       | "keySecrets"
+      | "announce"
       | "listEntries"
       | "metrics"
       | "moment"

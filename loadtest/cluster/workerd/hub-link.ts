@@ -45,6 +45,11 @@ export class HubLink extends WorkerEntrypoint<CoreEnv, { readonly pop: string }>
     return this.#travel(region, (hub) => hub.claims(...asked));
   }
 
+  /** Only an import sends announcements from a Worker. */
+  announce(region: string, frame: Uint8Array) {
+    return this.#travel(region, (hub) => hub.announce(frame));
+  }
+
   listEntries(region: string, ...asked: Parameters<ClusterRegionHub["listEntries"]>) {
     return this.#travel(region, (hub) => hub.listEntries(...asked));
   }

@@ -121,6 +121,7 @@ function bindingsOf(env: PopEnv): Env {
         return env.HUB_LINK.fetch(request);
       },
       claims: (...asked: Parameters<RegionHub["claims"]>) => env.HUB_LINK.claims(region, ...asked),
+      announce: (frame: Uint8Array) => env.HUB_LINK.announce(region, frame),
       listEntries: (...asked: Parameters<RegionHub["listEntries"]>) =>
         env.HUB_LINK.listEntries(region, ...asked),
       keySecrets: () => env.HUB_LINK.keySecrets(region),
