@@ -81,7 +81,13 @@ it("a block bars a client that nobody has seen, at every POP, without asking its
   expect(await everywhere("/shared", ip)).toEqual(OUT);
   expect(await calls()).toEqual(before);
   const { body } = await callApi(cluster, "GET", "/v1/claims?rule=shared");
-  const claim = { rule: "shared", key: `ip=${ip}`, claimedUntil: null, blockedUntil: expect.any(Number) };
+  const claim = {
+    rule: "shared",
+    key: `ip=${ip}`,
+    claimedUntil: null,
+    blockedUntil: expect.any(Number),
+    bannedUntil: expect.any(Number),
+  };
   expect((body as { claims: object[] }).claims).toContainEqual(claim);
 });
 
