@@ -14,7 +14,7 @@ import {
   runAuditedBatch,
 } from "../plugins/api/change-log.ts";
 import { LimiterApi } from "../plugins/api/limiter-api.ts";
-import type { UsageReport } from "../plugins/usage/report.ts";
+import type { UsageReport } from "../plugins/usage/report-types.ts";
 import type {
   BlockPage,
   ImportRequest,

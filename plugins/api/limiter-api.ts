@@ -19,7 +19,7 @@ import { RuleLookup } from "../../worker/calls/rule-names.ts";
 import type { ClientConnection, RuleHost } from "../../worker/limiter.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
 import { createUsageReader } from "../usage/previous-secret.ts";
-import type { UsageReport } from "../usage/report.ts";
+import type { UsageReport } from "../usage/report-types.ts";
 import { AccountsApi } from "./accounts-api.ts";
 import { AdjustmentsApi } from "./adjustments-api.ts";
 import { ClientSearch } from "./client-search.ts";

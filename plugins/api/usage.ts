@@ -6,13 +6,8 @@ import { type EpochMs, earlier, epochMs } from "../../shared/time.ts";
 import { BadRequest } from "../../worker/calls/errors.ts";
 import { HOUR_MS, toEpochHour, USAGE_RESULT_ROWS_MAX } from "../usage/logic/parts.ts";
 import { fetchRangeUsage, resolveRange, type UsageSource } from "../usage/periods.ts";
-import {
-  type ClientUsage,
-  fetchUsageReport,
-  formatTime,
-  type Period,
-  type UsageReport,
-} from "../usage/report.ts";
+import { fetchUsageReport, formatTime, type Period } from "../usage/report.ts";
+import type { ClientUsage, UsageReport } from "../usage/report-types.ts";
 import { parsePeriodQuery } from "./query-schemas.ts";
 
 type UsageParameters = Readonly<Record<string, unknown>>;

@@ -22,7 +22,8 @@ import type { LocatedRule } from "../../worker/limiter.ts";
 import { getPeriodStartLog } from "./logic/collectors.ts";
 import { HOUR_MS, RETENTION_DAYS } from "./logic/parts.ts";
 import { createUsageReader, type UsageReader } from "./previous-secret.ts";
-import { type ClientUsage, fetchUsageReport, formatTime } from "./report.ts";
+import { fetchUsageReport, formatTime } from "./report.ts";
+import type { ClientUsage } from "./report-types.ts";
 
 /** Usage reaches the collectors within about 20 s. This also leaves time for one resend. */
 const ARRIVAL_MAX: DurationMs = durationMs(60_000);

@@ -11,33 +11,9 @@ import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "./logic/collect
 import { OTHERS } from "./logic/others.ts";
 import { HOUR_MS, USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import { readUnjoined, type UsageReader } from "./previous-secret.ts";
+import type { UsageReport } from "./report-types.ts";
 
 const CALL_MAX: DurationMs = durationMs(10_000);
-
-/** One client's usage in one period. */
-export interface ClientUsage {
-  /** The readable key if keys are displayed, or else a hash that identifies the client. */
-  readonly key: string;
-  /** The start of the period, as ISO 8601 in UTC. */
-  readonly from: string;
-  /** The total cost of the allowed requests, after settlement. */
-  readonly admitted: number;
-  readonly denied: number;
-}
-
-export interface UsageReport {
-  readonly rule: string;
-  /** `period` stands for the rule's own calendar windows. */
-  readonly by: "hour" | "day" | "month" | "period";
-  readonly from: string;
-  /** The end of the reported range, exclusive. */
-  readonly to: string;
-  /**
-   * The start of each period on which the two collectors disagree. Null if only one collector was reachable.
-   */
-  readonly differs: readonly string[] | null;
-  readonly usage: readonly ClientUsage[];
-}
 
 /** A range of hours since the Unix epoch, and the length of the periods into which it is divided. */
 export interface Period {

@@ -1,0 +1,26 @@
+/** The types of a usage report. They are public, so this file imports nothing. */
+
+/** One client's usage in one period. */
+export interface ClientUsage {
+  /** The readable key if keys are displayed, or else a hash that identifies the client. */
+  readonly key: string;
+  /** The start of the period, as ISO 8601 in UTC. */
+  readonly from: string;
+  /** The total cost of the allowed requests, after settlement. */
+  readonly admitted: number;
+  readonly denied: number;
+}
+
+export interface UsageReport {
+  readonly rule: string;
+  /** `period` stands for the rule's own calendar windows. */
+  readonly by: "hour" | "day" | "month" | "period";
+  readonly from: string;
+  /** The end of the reported range, exclusive. */
+  readonly to: string;
+  /**
+   * The start of each period on which the two collectors disagree. Null if only one collector was reachable.
+   */
+  readonly differs: readonly string[] | null;
+  readonly usage: readonly ClientUsage[];
+}
