@@ -1,34 +1,37 @@
-/** `npm run bundle`: builds the deployable Worker as a deploy would, and holds it to its size. */
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+/** `npm run bundle`: bundles the Workers that users deploy, and checks their sizes. */
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fail, parseOptions, runCli } from "../../cli/terminal/run.ts";
-
-/**
- * The cap on the compressed size of the proxy Worker, which has every plug-in. An isolate has to fetch and parse
- * all of it before its first request.
- */
-const GZIP_KIB_MAX = 154;
+import { ROOT } from "../../scripts/entries.ts";
+import { GZIP_KIB_MAX } from "./size-limits.ts";
+import { bundleProject, initProject, installPackage } from "./user-project.ts";
 
 const HELP = `npm run bundle
 
-Builds the Worker with \`wrangler deploy --dry-run\` and fails if it is over ${GZIP_KIB_MAX} KiB compressed.
+Bundles three Workers with \`wrangler deploy --dry-run\`: the projects that \`onecount init\` makes from the packed
+package, with and without --separate-objects, and the repository's proxy Worker. Fails if one is over its size limit.
 `;
 
-await runCli(() => {
+await runCli(async () => {
   parseOptions({}, HELP);
-  const folder = mkdtempSync(join(tmpdir(), "onecount-bundle-"));
+  const folder = await mkdtemp(join(tmpdir(), "onecount-bundle-"));
   try {
-    const printed = execFileSync("wrangler", ["deploy", "--dry-run", "--outdir", folder], {
-      encoding: "utf8",
-      env: { ...process.env, CLOUDFLARE_CF_FETCH_ENABLED: "false", WRANGLER_SEND_METRICS: "false" },
-    });
-    const size = Number(/gzip: ([\d.]+) KiB/.exec(printed)?.[1]);
-    if (!(size > 0)) fail(`wrangler did not say how large the bundle is: ${printed}`);
-    if (size > GZIP_KIB_MAX) fail(`the bundle is ${size} KiB compressed; allowed: ${GZIP_KIB_MAX}`);
-    console.log(`the Worker bundles to ${size} KiB compressed, of ${GZIP_KIB_MAX} allowed`);
+    await installPackage(folder);
+    const separate = await initProject(folder, "separate", "--separate-objects");
+    const workers = [
+      { name: "init", project: await initProject(folder, "init"), max: GZIP_KIB_MAX.init },
+      { name: "init --separate-objects", project: separate, max: GZIP_KIB_MAX.separate },
+      { name: "the proxy Worker", project: ROOT, max: GZIP_KIB_MAX.proxy },
+    ];
+    const tooLarge: string[] = [];
+    for (const { name, project, max } of workers) {
+      const { gzipKib } = await bundleProject(project, join(folder, "out"));
+      console.log(`${name}: ${gzipKib} KiB compressed, of ${max} allowed`);
+      if (gzipKib > max) tooLarge.push(name);
+    }
+    if (tooLarge.length > 0) fail(`over the size limit: ${tooLarge.join(", ")}`);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    await rm(folder, { recursive: true, force: true });
   }
 });

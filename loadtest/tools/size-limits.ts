@@ -2,3 +2,6 @@
 
 /** The targets for the project that `init` makes, with Wrangler's defaults. */
 export const GZIP_KIB_TARGETS = { init: 100, separate: 70 } as const;
+
+/** The sizes that `npm run bundle` enforces. Lower them as the code shrinks. The targets are not met yet. */
+export const GZIP_KIB_MAX = { proxy: 154, init: 118, separate: 90 } as const;

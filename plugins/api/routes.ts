@@ -32,7 +32,7 @@ import { readJsonBody } from "./json-body.ts";
 import { pruneSchema } from "./list-schemas.ts";
 import { openLiveStream } from "./live.ts";
 import { buildMetricsResponse } from "./metrics.ts";
-import openApiText from "./openapi-text.json";
+import { loadOpenApi } from "./openapi-embedded.ts";
 import type { Permission } from "./permissions.ts";
 import { toCallError } from "./problems.ts";
 import {
@@ -69,8 +69,8 @@ function addRoute(
   knownRoutes.push(`${method.toUpperCase()} ${path.replace("+", "")}`);
 }
 
-addRoute("get", "/v1/openapi.json", "any", (_, { prefix }) => ({
-  ...JSON.parse(openApiText),
+addRoute("get", "/v1/openapi.json", "any", async (_, { env, prefix }) => ({
+  ...(await loadOpenApi(env)),
   servers: [{ url: prefix || "/" }],
 }));
 addRoute("get", "/healthz", "any", (_, { api, pop }) => ({

@@ -130,12 +130,19 @@ it("the proxy guide adds a rule that rejects requests as shown", async () => {
   expect(languages(blocks)).toEqual(["toml", "sh", "sh", "text", "sh", "http"]);
   const [rule, start, loop, seen, look, denial] = blocks;
   appendFileSync(join(repository, "wrangler.toml"), `\n${code(rule)}`);
+  const token = "a-token-that-is-long-enough-0123456789";
+  appendFileSync(join(repository, ".dev.vars"), `\nVIEW_TOKEN=${token}\n`);
   const url = await started(repository, start, "--");
   const here = (block: Block | undefined): string => code(block).replace("http://localhost:8787", url);
   expect(await typed(folder, here(loop))).toBe(code(seen).trim());
   const answered = (await typed(folder, here(look))).split("\r\n");
   const withoutTimes = (line: string): string => line.replace(/(t=|r=29|After: )\d+/g, "$1…");
   expect(answered.map(withoutTimes)).toEqual(expect.arrayContaining(lines(denial).map(withoutTimes)));
+  // The aliases in wrangler.toml make the Worker read this document from its static assets.
+  const headers = { Authorization: `Bearer ${token}` };
+  expect(await (await fetch(`${url}/_onecount/v1/openapi.json`, { headers })).json()).toEqual(
+    JSON.parse(readFileSync(join(ROOT, "schema/openapi.json"), "utf8")),
+  );
 });
 
 it("the example of traffic is replayed with the figures that stand beside it", async () => {
