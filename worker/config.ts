@@ -24,7 +24,7 @@ import { findVariableProblems, formatVariableProblem } from "../shared/rules/var
 import { type EpochMs, epochMs } from "../shared/time.ts";
 import { ALLOW_ANY_ORIGIN, type CorsPolicy, findCorsProblems, parseCorsOrigins } from "./cors.ts";
 import { type KeySecrets, loadKeySecrets } from "./key-secrets.ts";
-import { Limiter } from "./limiter.ts";
+import { Limiter, precompileRules } from "./limiter.ts";
 import { writeLog } from "./log.ts";
 import type { WaitUntilContext } from "./owners/wait-until.ts";
 import { loadPlatform, type Platform } from "./platform.ts";
@@ -37,8 +37,6 @@ import { SuspendedLimiter } from "./suspended-limiter.ts";
 import { describeMissingObjects } from "./undeclared.ts";
 
 export type ResolvedConfig = {
-  /** Marks requests that this deployment sends to its origin. */
-  readonly originMark: string;
   /** The bindings that the configuration was built from. */
   readonly bindings: Env;
   readonly plugins: PluginList;
@@ -85,20 +83,10 @@ export type WorkingConfig = Extract<ResolvedConfig, { readonly ok: true }>;
 const selectRawRules = (env: Env, settings: Settings): unknown =>
   settings.rules ?? env.RULES ?? settings.bundled;
 
-/**
- * Returns the mark of this deployment, which is a Durable Object id. All isolates and versions of a Worker
- * get the same id, and no two Workers do, because the platform derives ids from a secret key.
- */
-function getDeploymentMark({ KEY_OWNER }: Env): string {
-  // Without Durable Objects each isolate has its own mark, so a request that comes back to another isolate is
-  // not detected there.
-  return KEY_OWNER?.idFromName?.("this deployment").toString() ?? crypto.randomUUID();
-}
-
 const readIds = (env: Env): ParsedRuleIds => parseRuleIds(env.RULE_IDS, epochMs(Date.now()));
 
 /**
- * Builds the limiter. Call it within a request, because hashing and random numbers are not available in the
+ * Builds the limiter. Call it within a request, because random numbers are not available in the
  * global scope. Each valid rule applies, even if other rules are invalid.
  *
  * If KEY_SECRET or a stored TRUSTED_PROXIES cannot be read, nothing is counted. The default key is public
@@ -148,7 +136,6 @@ export async function buildConfig(
     sample: await deriveSecret("sample", keySecret),
   };
   const common = {
-    originMark: getDeploymentMark(env),
     bindings,
     plugins,
     createInternalLimiter: (ownRules: readonly Rule[], table: TableSize) => {
@@ -197,13 +184,14 @@ export const moduleLoaders: ConfigLoader[] = [];
 function createRuleParser(
   env: Env,
   ids: RuleIds | undefined,
+  names: Map<string, string> = versionNames,
 ): (settings: Settings, isOrdered: boolean) => ParsedRules {
   const stableIds = ids ?? new RuleIds();
   return (settings, isOrdered) =>
     settings.code !== undefined && settings.rules !== undefined
       ? // These rules always have stable ids, and must not change the versions of other rules.
         parseRules(settings.rules, undefined, stableIds)
-      : parseRules(selectRawRules(env, settings), createVersionResolver(versionNames, isOrdered), ids);
+      : parseRules(selectRawRules(env, settings), createVersionResolver(names, isOrdered), ids);
 }
 
 /** How often secrets are read from the Secrets Store again. Isolates that disagree on KEY_SECRET have separate counters. */
@@ -239,6 +227,9 @@ export class ConfigLoader {
   /** The time at which plans merge (`merge_at`) and the rules must be parsed again; see rule-ids.ts. */
   #expiresAt: EpochMs | undefined;
 
+  /** The rules that were parsed during startup, and what they were parsed from. */
+  #prepared: { readonly inputs: readonly unknown[]; readonly parsed: ParsedRules } | undefined;
+
   /** @param preset the plug-ins that run in addition to `settings.plugins` */
   constructor(settings: Settings = {}, preset: readonly Plugin[] = []) {
     this.#settings = settings;
@@ -254,9 +245,33 @@ export class ConfigLoader {
     return (this.#settings.rules ?? env.RULES) !== undefined;
   }
 
+  /** Parses and compiles the rules during startup. The first request uses them if its `env` has the same rules. */
+  prepare(env: Env): void {
+    const { ids } = readIds(env);
+    // These rules depend on the time, which is unknown during startup.
+    if (ids?.expiresAt !== undefined) return;
+    // Requests may come with other rules, whose versions must not depend on these.
+    const parsed = this.#parseRules(env, ids, new Map());
+    this.#prepared = { inputs: this.#listRuleInputs(env), parsed };
+    precompileRules(parsed.rules, env);
+  }
+
+  /** A module with a top-level `await` can still add limiters and middlewares after `prepare`. */
+  #listRuleInputs({ RULES, RULE_IDS }: Env): readonly unknown[] {
+    return [RULES, RULE_IDS, moduleSettings.length, this.#settings.code?.costAfterRules.length];
+  }
+
+  #getRules(env: Env, ids: RuleIds | undefined): ParsedRules {
+    const prepared = this.#prepared;
+    const inputs = this.#listRuleInputs(env);
+    return prepared?.inputs.every((input, index) => input === inputs[index])
+      ? prepared.parsed
+      : this.#parseRules(env, ids);
+  }
+
   /** Parses the rules of all earlier limiters first, because rule versions depend on that order. */
-  #parseRules(env: Env, ids: RuleIds | undefined): ParsedRules {
-    const parse = createRuleParser(env, ids);
+  #parseRules(env: Env, ids: RuleIds | undefined, names?: Map<string, string>): ParsedRules {
+    const parse = createRuleParser(env, ids, names);
     const { code, rules } = this.#settings;
     const position = moduleSettings.indexOf(this.#settings);
     const isOrdered = position >= 0;
@@ -339,7 +354,7 @@ export class ConfigLoader {
     const { ids } = readIds(env);
     const built =
       this.#getReusableConfig(secrets) ??
-      (await buildConfig(env, this.#settings, this.#parseRules(env, ids), secrets, this.#plugins));
+      (await buildConfig(env, this.#settings, this.#getRules(env, ids), secrets, this.#plugins));
     // Another request may have finished in the meantime.
     const existing = this.#getReusableConfig(secrets);
     if (existing !== undefined) return existing;

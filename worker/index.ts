@@ -4,9 +4,12 @@ import { type Env, omitVariables } from "../platform/env.ts";
 import { deployedConfig } from "../presets/deployed-config.ts";
 import { handleRequest } from "../presets/front.ts";
 import type { ResolvedConfig } from "./config.ts";
+import { warmUp } from "./warm-up.ts";
 
 export { KeyOwner, RegionHub } from "../presets/objects.ts";
 export { RateLimiter } from "../presets/service-binding.ts";
+
+warmUp(deployedConfig);
 
 const worker: { fetch(request: Request, env: Env, ctx: ExecutionContext): Response | Promise<Response> } = {
   fetch(request, env, ctx) {

@@ -93,6 +93,16 @@ export interface RuleHost {
   locate(index: number): LocatedRule;
 }
 
+let precompiled:
+  | { readonly rules: readonly Rule[]; readonly enforce: boolean; readonly match: Matcher }
+  | undefined;
+
+/** Compiles the matcher in advance, for a limiter that will get these same rules. */
+export function precompileRules(rules: readonly Rule[], env: Env): void {
+  const enforce = isEnabled(env.ENFORCE, true);
+  precompiled = { rules, enforce, match: compileMatcher(rules, enforce) };
+}
+
 export class Limiter implements RuleHost {
   readonly rules: readonly Rule[];
   /** The request headers that the limiter sets for the origin: those of `tag` actions, and `x-near-limit`. */
@@ -133,8 +143,8 @@ export class Limiter implements RuleHost {
     secrets: DerivedSecrets,
     plugins: LimiterPlugins,
     table?: TableSize,
+    random: Uint32Array = crypto.getRandomValues(new Uint32Array(3)),
   ) {
-    const random = crypto.getRandomValues(new Uint32Array(3));
     const enforce = isEnabled(env.ENFORCE, true);
     this.rules = rules;
     this.#enforce = enforce;
@@ -142,7 +152,10 @@ export class Limiter implements RuleHost {
       ...new Set(rules.flatMap(({ action }) => (action.kind === "tag" ? [action.header] : []))),
       ...(rules.some(({ warnAt }) => warnAt !== undefined) ? [NEAR_LIMIT_HEADER] : []),
     ];
-    this.#match = compileMatcher(rules, enforce);
+    this.#match =
+      precompiled?.rules === rules && precompiled.enforce === enforce
+        ? precompiled.match
+        : compileMatcher(rules, enforce);
     this.noRules = RuleSet.empty(rules, enforce);
     this.isolate = hex64(random[0] ?? 0, random[1] ?? 0);
     this.clients = new ClientStore({

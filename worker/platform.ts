@@ -15,12 +15,20 @@ export interface Platform {
   readonly getBackgroundContext: (ctx: WaitUntilContext) => WaitUntilContext;
 }
 
+let loaded: Platform | undefined;
+
 /**
- * The first request imports the module dynamically, because routers with a limiter are also tested in Node,
+ * The module is imported dynamically, because routers with a limiter are also tested in Node,
  * which has no such module. In Node, and in older runtimes whose module has no `waitUntil`, the execution
  * context runs the background work.
  */
 export async function loadPlatform(): Promise<Platform> {
+  // Only the value is shared, because a request must not await another request's promise.
+  loaded ??= await importPlatform();
+  return loaded;
+}
+
+async function importPlatform(): Promise<Platform> {
   try {
     const { env, exports, waitUntil } = await import("cloudflare:workers");
     return {

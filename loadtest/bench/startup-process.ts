@@ -2,13 +2,13 @@
 import { copyFile, mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { configOf, NO_INTERNET, socket, storage, variables, worker } from "../cluster/config.ts";
+import { configOf, socket, storage, variables, worker } from "../cluster/config.ts";
 import { HOST } from "../cluster/ports.ts";
 import { startWorkerd } from "../cluster/workerd-process.ts";
 import { cpuNanoseconds } from "./cpu.ts";
 import { HttpClient } from "./http-client.ts";
 import { scoped } from "./scope.ts";
-import { FIRST_PATH, type StartupSetup, type StartupWorker } from "./startup-workers.ts";
+import { FIRST_PATH, REDIS_STAND_IN, type StartupSetup, type StartupWorker } from "./startup-workers.ts";
 
 /** The isolates in one process. */
 const COPIES = 20;
@@ -53,6 +53,7 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
     await mkdir(stored);
     await copyFile(measured.file, join(folder, "index.js"));
     await copyFile(setup.objectsFile, join(folder, "objects.js"));
+    await writeFile(join(folder, "redis.js"), REDIS_STAND_IN);
     const names = Array.from({ length: COPIES }, (_, index) => `copy-${index}`);
     const bindings = [...variables(measured.vars), ...(measured.objects === "shared" ? [SHARED_OWNER] : [])];
     const services = [
@@ -61,7 +62,7 @@ export const measureStartup = (setup: StartupSetup, measured: StartupWorker): Pr
         worker(name, "index.js", setup, bindings, measured.objects === "own" ? declareOwner(name) : ""),
       ),
       storage(stored),
-      NO_INTERNET,
+      worker("internet", "redis.js", setup, []),
     ];
     const sockets = names.map((name) => socket(name, `${HOST}:0`, name));
     await writeFile(configFile, configOf(services, sockets));

@@ -1,4 +1,4 @@
-/** The Workers of the cold start benchmark. Each responds with "hello", behind another limiter. */
+/** The Workers of the cold start benchmark. Each responds with "hello", and has its own limiter. */
 import type { Compatibility } from "../cluster/config.ts";
 import { LATEST_RELEASE, releasedSource } from "../tools/released.ts";
 import {
@@ -15,6 +15,7 @@ import type { Scope } from "./scope.ts";
 export const STARTUP_CASES = {
   empty: "no limiter",
   upstash: "Upstash, constructed but not called",
+  "upstash-called": "Upstash, with a call to a stand-in for Redis",
   "hono-rate-limiter": "hono-rate-limiter, with Hono",
   init: "init, 2 rules",
   "init-35": "init, 35 rules",
@@ -60,17 +61,24 @@ const createRule = (index: number): object => ({
 
 const EMPTY = 'export default { fetch: () => new Response("hello\\n") };';
 
-/** Like Upstash's example for Workers, it constructs the client in the handler. It leaves out the call to Redis. */
-const UPSTASH = `import { Ratelimit } from "@upstash/ratelimit";
+/** Like Upstash's example for Workers, it constructs the client in the handler, and then runs `use`. */
+const createUpstashCode = (use: string): string => `import { Ratelimit } from "@upstash/ratelimit";
 import { Redis } from "@upstash/redis/cloudflare";
 const ephemeralCache = new Map();
 export default {
-  fetch(request, env) {
+  async fetch(request, env) {
     const limiter = Ratelimit.slidingWindow(100, "60 s");
-    globalThis.ratelimit = new Ratelimit({ redis: Redis.fromEnv(env), limiter, ephemeralCache });
+    const ratelimit = new Ratelimit({ redis: Redis.fromEnv(env), limiter, ephemeralCache });
+    ${use}
     return new Response("hello\\n");
   },
 };`;
+const UPSTASH = createUpstashCode("globalThis.ratelimit = ratelimit;");
+const UPSTASH_CALLED = createUpstashCode(
+  'if ((await ratelimit.limit("client")).remaining !== 99) throw new Error("the reply was not used");',
+);
+/** Gets every `fetch` of the Workers, and replies as Upstash does to an allowed request. */
+export const REDIS_STAND_IN = "export default { fetch: () => Response.json([{ result: [99, 100] }]) };";
 const UPSTASH_VARS = { UPSTASH_REDIS_REST_URL: "https://redis.invalid", UPSTASH_REDIS_REST_TOKEN: "unused" };
 
 /** Its store sets a timer, which a Worker may do only within a request. */
@@ -109,6 +117,7 @@ export async function buildWorkers(scope: Scope, names: readonly StartupCase[]):
   const builders: Record<StartupCase, () => Promise<Omit<StartupWorker, "name"> | undefined>> = {
     empty: async () => ({ ...(await bundleCode("empty", EMPTY)), vars: {} }),
     upstash: async () => ({ ...(await bundleCode("upstash", UPSTASH)), vars: UPSTASH_VARS }),
+    "upstash-called": async () => ({ ...(await bundleCode("called", UPSTASH_CALLED)), vars: UPSTASH_VARS }),
     "hono-rate-limiter": async () => ({ ...(await bundleCode("hono", HONO_RATE_LIMITER)), vars: {} }),
     init: async () => ({ ...init, ...limited }),
     "init-35": async () => ({ ...init, ...limited, vars: withRules(35) }),

@@ -42,8 +42,8 @@ export const LINKS_MAX: number = HALF_MAX;
  */
 export const SETS = 32_768;
 
-/** The initial number of sets (0.7 MB), and the factor by which the table grows. */
-const INITIAL_SETS = 2_048;
+/** The initial number of sets (45 kB), and the factor by which the table grows. */
+const INITIAL_SETS = 128;
 const GROWTH_FACTOR = 4;
 // Eviction ranks, lowest first: an empty slot, an expired entry, the entry that leaves the lowest floor, and
 // an entry with a record. A pinned entry is never evicted.

@@ -23,6 +23,9 @@ export class KeyHasher {
   readonly #restKey = new Int32Array(2);
   readonly #tag = new Int32Array(2);
   readonly #rest = new Int32Array(2);
+  readonly #version: string;
+  /** It is dropped once the keys are derived. That happens on first use, because a new isolate needs few of its rules. */
+  #secret: Readonly<ArrayLike<number>> | undefined;
 
   /**
    * @param secret at least `SECRET_WORDS` words of 32 bits
@@ -31,8 +34,14 @@ export class KeyHasher {
   constructor(secret: Readonly<ArrayLike<number>>, version: string) {
     if (secret.length < SECRET_WORDS)
       throw new RangeError(`a key secret must have ${SECRET_WORDS} words of 32 bits`);
-    deriveKey(secret, 0, `tag.${version}`, this.#tagKey);
-    deriveKey(secret, 4, `rest.${version}`, this.#restKey);
+    this.#secret = secret;
+    this.#version = version;
+  }
+
+  #deriveKeys(secret: Readonly<ArrayLike<number>>): void {
+    deriveKey(secret, 0, `tag.${this.#version}`, this.#tagKey);
+    deriveKey(secret, 4, `rest.${this.#version}`, this.#restKey);
+    this.#secret = undefined;
   }
 
   /** The first 32 bits of the last computed tag, signed. */
@@ -46,6 +55,7 @@ export class KeyHasher {
 
   /** Computes the 64-bit tag of a key into `hi` and `lo`. Allocates nothing if the key is bytes. */
   tag(key: KeyMessage): void {
+    if (this.#secret !== undefined) this.#deriveKeys(this.#secret);
     halfSipHash64(this.#tagKey[0] ?? 0, this.#tagKey[1] ?? 0, toMessage(key), this.#tag);
   }
 

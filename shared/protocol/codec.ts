@@ -4,6 +4,7 @@
  * or a malformed frame, a reader returns an error instead of guessing. `schema.ts` lists the schema numbers.
  */
 import { Packr } from "msgpackr/pack";
+import { Unpackr } from "msgpackr/unpack";
 import { assert } from "../assert.ts";
 import * as v from "../validator/index.ts";
 import { SCHEMA, SCHEMA_MIN } from "./schema.ts";
@@ -21,7 +22,9 @@ export type Decoded<T> =
  * omitted, and any other undefined value becomes nil.
  */
 const OPTIONS = { useRecords: false, skipValues: [undefined], encodeUndefinedAsNil: true };
-const packr = new Packr(OPTIONS);
+const unpackr = new Unpackr(OPTIONS);
+/** It is created on first use, because that takes 1 ms, and many isolates never send a message. */
+let packr: Packr | undefined;
 
 /**
  * Encodes a row, a command or a report. The lease protocol between isolates, owners and hubs has its own
@@ -38,8 +41,10 @@ export function encode(value: unknown, schema: number = SCHEMA, ...rest: readonl
  * Encodes the envelope that all schemas share. The bytes are copied into their own buffer, because storage
  * would persist the whole of a shared buffer.
  */
-export const encodeEnvelope = (schema: number, value: unknown, ...rest: readonly unknown[]): Uint8Array =>
-  new Uint8Array(packr.pack([schema, value, ...rest]));
+export const encodeEnvelope = (schema: number, value: unknown, ...rest: readonly unknown[]): Uint8Array => {
+  packr ??= new Packr(OPTIONS);
+  return new Uint8Array(packr.pack([schema, value, ...rest]));
+};
 
 interface Envelope {
   readonly schema: number;
@@ -55,7 +60,7 @@ export function decodeEnvelope(bytes: unknown): Envelope | undefined {
   if (!(bytes instanceof Uint8Array)) return undefined;
   try {
     // msgpackr adds a property to the array that it reads, so it gets a separate view.
-    const frame: unknown = packr.unpack(bytes.subarray());
+    const frame: unknown = unpackr.unpack(bytes.subarray());
     if (!Array.isArray(frame)) return undefined;
     const [schema, value, ...rest] = frame as readonly unknown[];
     return typeof schema === "number" && Number.isSafeInteger(schema) ? { schema, value, rest } : undefined;

@@ -50,7 +50,7 @@ const CLASSES = ["presets/objects.ts"];
 
 describe("arrows point towards shared", () => {
   it("the core imports nothing but itself and pure packages, and has nothing asynchronous", () => {
-    const pure = ["shared/", "msgpackr/pack"];
+    const pure = ["shared/", "msgpackr/pack", "msgpackr/unpack"];
     expect(foreign("shared/", (target) => !isIn(target, pure))).toEqual([]);
     const waiting = [...SOURCES].filter(
       ([file, text]) =>

@@ -15,6 +15,7 @@ import { ConfigLoader } from "../config.ts";
 import type { Plugin } from "../plugin.ts";
 import { findRequestHandler, parsePlugins } from "../plugin-list.ts";
 import type { Settings } from "../settings.ts";
+import { warmUp } from "../warm-up.ts";
 import { warnMisplacedOnce } from "./misplaced.ts";
 import { findOptionProblems, type Options } from "./options.ts";
 
@@ -102,6 +103,7 @@ export function createLoaderResolver(
 ): (env: Env) => ConfigLoader {
   // `Date.now()` is 0 while modules are evaluated.
   let loader = Date.now() === 0 ? createLoader(options, preset) : undefined;
+  if (loader !== undefined) warmUp(loader);
   return (env) => {
     loader ??= getCachedLoader(env, options, preset);
     return loader;

@@ -1,0 +1,106 @@
+/** A limiter that is created at module scope does its preparation during startup, without any visible effect. */
+import { fileURLToPath } from "node:url";
+import { expect, it, onTestFinished } from "vitest";
+import { parseRules, type Rule } from "../../shared/rules/rule.ts";
+import { hashShape } from "../../shared/rules/rule-ids.ts";
+import { runWorkers } from "./workers.ts";
+
+const source = (path: string): string =>
+  JSON.stringify(fileURLToPath(new URL(`../../${path}`, import.meta.url)));
+
+const RULE = { name: "api", match: { path: "/**" }, limit: 2, window: "30d", threshold: 1, deadline: "10s" };
+
+/** Starts a Worker whose module ends in `body`. */
+async function start(body: string, variables: object = {}) {
+  const code = `import { createLimiter, withRateLimit } from ${source("presets/core.ts")};
+    export { KeyOwner, RegionHub } from ${source("presets/core.ts")};
+    const RULE = ${JSON.stringify(RULE)};
+    ${body}`;
+  const problems: string[] = [];
+  const { urls, stop } = await runWorkers(
+    { site: { code, variables: { KEY_SECRET: "a secret that is long enough", ...variables } } },
+    { onOutput: (line) => /"event":"(?:claim|block)"/.test(line) || problems.push(line) },
+  );
+  onTestFinished(stop);
+  const send = () => fetch(urls.site ?? "", { headers: { "CF-Connecting-IP": "192.0.2.1" } });
+  return {
+    send,
+    problems,
+    getStatuses: async () => [(await send()).status, (await send()).status, (await send()).status],
+  };
+}
+
+it("the first request parses no rule", async () => {
+  const { send } = await start(`
+    const reads = { startup: 0, requests: 0 };
+    const rule = { ...RULE, get limit() { reads[Date.now() === 0 ? "startup" : "requests"] += 1; return 2; } };
+    export default withRateLimit(() => Response.json(reads), { rules: [rule] });`);
+  const { startup, requests } = (await (await send()).json()) as Record<string, number>;
+  expect(startup).toBeGreaterThan(0);
+  expect(requests).toBe(0);
+});
+
+it("the sample request is not counted or logged, and reaches no callback or observer", async () => {
+  const { send, problems } = await start(
+    `const calls = [];
+     const observer = { name: "log", onDecision: () => void calls.push("observer") };
+     const keyOf = () => void calls.push("keyOf");
+     export default withRateLimit(() => Response.json(calls), { keyOf, plugins: [observer] });`,
+    { RULES: [RULE] },
+  );
+  expect(await (await send()).json()).toEqual(["keyOf", "observer"]);
+  expect([(await send()).status, (await send()).status]).toEqual([200, 429]);
+  expect(problems).toEqual([]);
+});
+
+it("a request whose env has other rules is limited by those", async () => {
+  const { getStatuses } = await start(
+    `const limited = withRateLimit(() => new Response());
+     const RULES = [{ ...RULE, limit: 1 }];
+     export default { fetch: (request, env, ctx) => limited.fetch(request, { ...env, RULES }, ctx) };`,
+    { RULES: [RULE] },
+  );
+  expect(await getStatuses()).toEqual([200, 429, 429]);
+});
+
+it("a request whose env turns enforcement off is not rejected by a deny list", async () => {
+  const { getStatuses, problems } = await start(
+    `const limited = withRateLimit(() => new Response());
+     export default { fetch: (request, env, ctx) => limited.fetch(request, { ...env, ENFORCE: "false" }, ctx) };`,
+    { RULES: [{ ...RULE, deny: ["192.0.2.1"] }] },
+  );
+  expect([await getStatuses(), problems]).toEqual([[200, 200, 200], []]);
+});
+
+it("a middleware that is created after a top-level await still charges by the response", async () => {
+  const { getStatuses } = await start(`
+    const { name, ...api } = RULE;
+    const limiter = createLimiter({ rules: { api } });
+    await import("cloudflare:workers");
+    for (let turn = 0; turn < 100; turn++) await undefined;
+    export default limiter.protect(() => new Response(), { costAfter: () => 2 });`);
+  expect(await getStatuses()).toEqual([200, 429, 429]);
+});
+
+it("plans whose merge_at has passed share a counter, although the time is 0 during startup", async () => {
+  const rule = { ...RULE, limits: { by: "header:x-plan", pro: 2 } };
+  const shape = hashShape(parseRules([rule]).rules[0] as Rule);
+  const entry = {
+    id: `${"a".repeat(16)}.${shape}`,
+    plans: { pro: "b".repeat(16) },
+    merge_at: "2020-01-01T00:00:00Z",
+  };
+  const { getStatuses, problems } = await start(
+    `const limited = withRateLimit(() => new Response());
+     let count = 0;
+     export default {
+       fetch(original, env, ctx) {
+         const request = new Request(original);
+         if (count++ === 2) request.headers.set("x-plan", "pro");
+         return limited.fetch(request, env, ctx);
+       },
+     };`,
+    { RULES: [rule], RULE_IDS: { api: entry } },
+  );
+  expect([await getStatuses(), problems]).toEqual([[200, 200, 429], []]);
+});
