@@ -11,7 +11,7 @@ import { type DurationMs, durationMs, type EpochMs, epochMs, later } from "../..
 import { createMetricsHub } from "../metrics/metrics-hub.ts";
 import { metricsObjects } from "../metrics/object.ts";
 import { Timelines } from "./logic/timelines.ts";
-import { readSecretRecords, recordSecret } from "./secret-rotation.ts";
+import { readSecretRecords, recordSecret } from "./secret-records.ts";
 
 /** How long isolates need to report their clients on request: one polling interval plus a round trip. */
 const REPORT_WAIT: DurationMs = durationMs(POLL_INTERVAL + 300);

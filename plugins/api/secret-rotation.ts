@@ -1,10 +1,4 @@
-/**
- * Notices a rotation of KEY_SECRET, for `onecount check --url`. An isolate that connects to a hub names a fingerprint of its secret. The
- * hub stores the latest two, and `describeRotation` compares them with the Worker's secrets.
- *
- * Workers with different secrets can share hubs. A hub therefore keeps separate records, by the name of the isolate's first rule.
- */
-import type { Kv } from "../../coordinator/kv.ts";
+/** Notices a rotation of KEY_SECRET, for `onecount check --url`. It compares the Worker's secrets with the hubs' records (`secret-records.ts`). */
 import type { Env } from "../../platform/env.ts";
 import { withTimeout } from "../../platform/timer.ts";
 import type { SecretRecord } from "../../shared/hub/secret-record.ts";
@@ -13,25 +7,6 @@ import { REGIONS } from "../../shared/places/region.ts";
 import { COMMAND_TIMEOUT } from "../../shared/protocol/commands.ts";
 import type { SecretRotation } from "../../shared/rules/counter-identity.ts";
 import { loadHashKey } from "../usage/previous-secret.ts";
-
-const ROW = "key-secrets";
-
-/** The most records in one hub. The oldest one is dropped first. */
-const RECORDS_MAX = 64;
-
-export const readSecretRecords = (kv: Kv): readonly SecretRecord[] =>
-  (kv.get(ROW) as readonly SecretRecord[] | undefined) ?? [];
-
-/** @param query the query of an isolate's connection. An isolate of version 0.1.0 names no secret. */
-export function recordSecret(kv: Kv, query: URLSearchParams, now: number): void {
-  const [id, rule] = [query.get("secret"), query.get("rule")];
-  if (id === null || rule === null) return;
-  const records = readSecretRecords(kv);
-  const known = records.find((record) => record.rule === rule);
-  if (known?.id === id) return;
-  const others = records.filter((record) => record !== known);
-  kv.put(ROW, [...others, { rule, id, since: now, previousId: known?.id }].slice(-RECORDS_MAX));
-}
 
 /**
  * Returns the latest rotation, or `undefined` if the hubs have seen only the current secret. A hub that is unreachable or runs version

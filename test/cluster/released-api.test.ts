@@ -44,6 +44,9 @@ const listFields = (value: unknown, path = ""): readonly string[] =>
     ? Object.entries(value).flatMap(([name, field]) => listFields(field, `${path}.${name}`))
     : [`${path}: ${typeof value}`];
 
+/** The routes that the latest release does not have. */
+const NEW_ROUTES = /^\/v1\/(top-up|set-count|refund|blocks|overrides|import|prune)$/;
+
 describe.skipIf(latest === "")("today's API", () => {
   it.each([OLDER_RELEASE, RELEASE, LATEST_RELEASE])("serves the Node client of %s", async (release) => {
     const client = await loadClient(release);
@@ -90,7 +93,7 @@ describe.skipIf(latest === "")("today's API", () => {
     ];
     // The first is new, and the others are no JSON or depend on when reports arrive.
     const operations = listOperations(DOCUMENT).filter(
-      ({ path }) => !/openapi|live|metrics|history|claims/.test(path),
+      ({ path }) => !/openapi|live|metrics|history|claims/.test(path) && !NEW_ROUTES.test(path),
     );
     for (const { method, path, requestBody } of operations) {
       const url = `${path.replace("{rule}", "team").replace("{key}", "ann")}${method === "GET" ? "?rule=mail&to=2020&from=2020" : ""}`;
