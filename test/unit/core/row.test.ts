@@ -52,6 +52,7 @@ describe("the row of an account", () => {
     Object.assign(account, { override: { limit: 9, until: later(1) }, forgivenUntil: epochMs(NOW - 3) });
     Object.assign(account, { former: [{ limit: 7, burst: 8, until: NOW }], commandedAt: epochMs(NOW - 2) });
     account.warnedUntil = later(5);
+    account.banStamp = { by: "code", who: "Anna", at: NOW, hashId: "0123456789abcdef", owners: 2 };
     account.topUp = { amount: 11, at: NOW };
     account.setCount = { amount: 12, at: NOW };
     account.idempotency = [["0123456789abcdef", "top-up", 11, later(13)]];
