@@ -164,9 +164,14 @@ export const getCalendarWindowByIndex = (calendar: ClientCalendar, index: number
   index,
 });
 
+/** One decision asks for the same window several times. */
+let latest: { readonly calendar: ClientCalendar; readonly window: CalendarWindow } | undefined;
+
 /** The window that contains `at`. Throws for an unknown time zone. */
 export function getCalendarWindow(calendar: ClientCalendar, at: EpochMs): CalendarWindow {
-  const window = findWindow(calendar, at);
+  if (latest?.calendar !== calendar || at < latest.window.start || at >= latest.window.end)
+    latest = { calendar, window: findWindow(calendar, at) };
+  const { window } = latest;
   const { since = NEVER } = calendar;
   if (since <= window.start) return window;
   return at < since ? { ...window, end: earlier(window.end, since) } : { ...window, start: since };

@@ -441,7 +441,7 @@ export interface RuleOption {
   /**
    * The longest time that a request holds its slot under a concurrency limit.
    *
-   * Expects a duration such as `"30s"` (from `"1s"` to `"30d"`).
+   * Expects a duration such as `"30s"` (from `"1s"` to `"366d"`).
    *
    * Default: required with `"concurrent"`.
    * @example
@@ -465,10 +465,10 @@ export interface RuleOption {
    */
   readonly burst?: number | undefined;
   /**
-   * How much of the limit one request uses. A request is allowed only if its whole cost fits.
+   * How much of the limit one request uses, rounded up. A request is allowed only if its whole cost fits.
    *
-   * Expects an integer from 1 to the limit (or the burst of a token bucket), or an object with `"by"` and
-   * `"max"`.
+   * Expects a number above 0 and up to the limit (or the burst of a token bucket), or an object with `"by"`
+   * and `"max"`.
    *
    * Default: `1`.
    * @example

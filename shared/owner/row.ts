@@ -28,10 +28,8 @@ import { QUEUE_SLOTS_MAX, type QueueSlot } from "./slot-queue.ts";
 /**
  * The maximum time until an alarm, and the longest retention that an unreadable row may request.
  *
- * No account is retained for more than five windows of 30 days: a token bucket in debt is over the limit for
- * two windows and claimed for one more, and an idle window follows. A block or an override of 90 days is
- * followed by two windows. A later time means that the row is corrupt. Without this cap an unreadable row
- * could stay forever, and the platform refuses alarms after the year 2189.
+ * An account that is retained for longer, such as one with a window of a year, gets another alarm when this one
+ * fires. Without this cap an unreadable row could stay forever, and the platform refuses alarms after the year 2189.
  */
 export const ROW_RETENTION_MAX: DurationMs = durationMs(200 * 86_400_000);
 

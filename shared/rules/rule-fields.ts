@@ -41,7 +41,6 @@ import {
   DEADLINE_MIN,
   durationSchema,
   fractionSchema,
-  HOLD_MAX,
   headerNameSchema,
   hostSchema,
   IPV6_PREFIX_DEFAULT,
@@ -379,8 +378,8 @@ export const algorithm = choiceField(CONFIGURED_ALGORITHM_NAMES, DEFAULT_ALGORIT
  * @example hold_max = "2m"
  */
 export const hold_max = field(
-  v.optional(durationSchema(WINDOW_MIN, HOLD_MAX)),
-  describeDuration(WINDOW_MIN, HOLD_MAX, "30s"),
+  v.optional(durationSchema(WINDOW_MIN, WINDOW_MAX)),
+  describeDuration(WINDOW_MIN, WINDOW_MAX, "30s"),
 );
 
 /**
@@ -421,13 +420,15 @@ export const costHold = field(v.optional(positiveSchema), "an integer from 1 to 
 
 const COST_FIELDS = { by: costBy, max: costMax, hold: costHold };
 
+const fixedCostSchema = v.pipe(v.number(), v.gtValue(0), v.maxValue(LIMIT_MAX), v.transform(Math.ceil));
+
 /**
- * How much of the limit one request uses. A request is allowed only if its whole cost fits.
+ * How much of the limit one request uses, rounded up. A request is allowed only if its whole cost fits.
  * @example cost = 2
  */
 export const cost = field(
-  v.optional(v.union([positiveSchema, table(COST_FIELDS)]), 1),
-  'an integer from 1 to the limit (or the burst of a token bucket), or an object with "by" and "max"',
+  v.optional(v.union([fixedCostSchema, table(COST_FIELDS)]), 1),
+  'a number above 0 and up to the limit (or the burst of a token bucket), or an object with "by" and "max"',
   { fields: COST_FIELDS },
 );
 

@@ -23,8 +23,6 @@ export const RULE_NAME_MAX = 64;
 export const WINDOW_MIN: DurationMs = durationMs(1_000);
 /** A leap year. A client's row is kept for up to three windows. */
 export const WINDOW_MAX: DurationMs = durationMs(366 * 86_400_000);
-/** The upper limit of `hold_max`. An evicted isolate blocks a concurrency slot for this long. */
-export const HOLD_MAX: DurationMs = durationMs(30 * 86_400_000);
 /** Counters are exact below 2^53, which is 900 times this. A client's debt can reach 100 times its limit. */
 export const LIMIT_MAX = 10_000_000_000_000;
 /**

@@ -33,6 +33,7 @@ const limiter = createLimiter({
     sliding: { limit: ${MAX}, window: "366d", owners: 2 },
     fixed: { limit: ${MAX}, window: "31d", algorithm: "fixed-window", align: "clock" },
     metered: { limit: ${MAX}, window: "month", usage: true },
+    priced: { limit: 100, window: "month", cost: 24.5 },
     custom: { limit: 3, window: "30d" },
     tokens: { limit: 3, window: "month" },
     bucket: { limit: 10, window: "30d", algorithm: "token-bucket" },
@@ -338,6 +339,7 @@ describe("a cost of 24.5 counts as 25", { concurrent: true }, () => {
     return callApi("settle", { receipt: decision?.receipt, cost });
   };
   it.each<[string, string, (key: string) => Promise<unknown>]>([
+    ["a rule", "priced", (key) => call("limit", "priced", key)],
     ["an option", "header", (key) => call("limit", "header", key, { cost })],
     [
       "the service binding",

@@ -132,11 +132,12 @@ describe("an answer whose body says what it costs", () => {
     [7, 93],
     [0, 100],
     [50, 50],
-  ])("is charged %i", async (cost, wanted) => {
+    [1.5, 98],
+  ])("is charged %d", async (cost, wanted) => {
     expect(await leftAfter(() => usage(cost))).toBe(wanted);
   });
 
-  it.each([51, -1, 1.5, "7", null, undefined])(
+  it.each([51, -1, 50.5, "7", null, undefined])(
     "is charged the most for %j, which is logged once",
     async (cost) => {
       const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);

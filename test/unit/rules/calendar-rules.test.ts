@@ -84,7 +84,7 @@ describe("it is refused with the reason", () => {
   it("as the time that a call may take", () => {
     const said = { window: undefined, algorithm: "concurrent", hold_max: "day" };
     expect(problemsOf(said)).toEqual([
-      expect.stringContaining('hold_max: expected a duration such as "30s" (from "1s" to "30d"), got "day"'),
+      expect.stringContaining('hold_max: expected a duration such as "30s" (from "1s" to "366d"), got "day"'),
     ]);
   });
 
