@@ -2,6 +2,7 @@
  * The usage since the last part: the counters of all clients in one flat array, with a small hash index. The
  * index stays in the CPU cache, which saves most of the counting time when there are thousands of clients.
  */
+import { capCount } from "./parts.ts";
 
 /** The number of array elements per client. With four, no client spans two CPU cache lines. */
 const WIDTH = 4;
@@ -82,7 +83,7 @@ export class CounterTable {
       if (admitted + denied === 0) continue;
       numbers[offset + ADMITTED] = 0;
       numbers[offset + DENIED] = 0;
-      yield [name, admitted, denied];
+      yield [name, capCount(admitted), capCount(denied)];
     }
   }
 }

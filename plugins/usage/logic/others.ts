@@ -2,7 +2,7 @@
  * Aggregates the clients beyond a cap into one row, because clients can invent any number of keys. The total
  * stays exact.
  */
-import type { UsagePartRow } from "./parts.ts";
+import { capCount, type UsagePartRow } from "./parts.ts";
 
 /** The key of the aggregate row. It cannot collide with a hash. */
 export const OTHERS = "others";
@@ -18,6 +18,6 @@ export function foldIntoOthers(
     if (row[0] !== OTHERS && keepsOwnRow(row[0])) result.push(row);
     else [admitted, denied] = [admitted + row[1], denied + row[2]];
   }
-  if (admitted + denied > 0) result.push([OTHERS, admitted, denied]);
+  if (admitted + denied > 0) result.push([OTHERS, capCount(admitted), capCount(denied)]);
   return result;
 }

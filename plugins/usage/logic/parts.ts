@@ -26,6 +26,12 @@ export const RETENTION_DAYS = 400;
 /** The key, the allowed cost, the rejected cost, and the readable key if it may be displayed. */
 export type UsagePartRow = readonly [key: string, admitted: number, denied: number, label?: string];
 
+/**
+ * Caps a sum for a row. About 900 rejected requests with the largest cost exceed 2^53. A collector would refuse that number, and with it
+ * the usage of all other clients in the part and in every later part.
+ */
+export const capCount = (sum: number): number => Math.min(sum, Number.MAX_SAFE_INTEGER);
+
 export interface UsagePart {
   /** The isolate's id, with a suffix if the isolate has restarted its sequence numbers. */
   readonly source: string;

@@ -4,9 +4,11 @@ import { MemoryDatabase } from "../../../loadtest/simulator/database.ts";
 import { playUsage } from "../../../loadtest/simulator/usage.ts";
 import { seededRandom } from "../../../loadtest/tools/random.ts";
 import { Collector } from "../../../plugins/usage/collector.ts";
-import { HOUR_MS, type UsagePart } from "../../../plugins/usage/logic/parts.ts";
+import { foldIntoOthers } from "../../../plugins/usage/logic/others.ts";
+import { HOUR_MS, parseUsageParts, type UsagePart } from "../../../plugins/usage/logic/parts.ts";
 import { UsageBuffer } from "../../../plugins/usage/logic/usage-buffer.ts";
 import type { UsageResultRow } from "../../../shared/protocol/usage-query.ts";
+import { LIMIT_MAX } from "../../../shared/rules/rule-schema.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { cases, isFull } from "../../length.ts";
 
@@ -286,5 +288,45 @@ describe("made-up keys are counted as others past a bound", () => {
     }
     expect(rows).toBeLessThan(100_100);
     crowd.check(site.collector.read({ from: FRIDAY, to: FRIDAY + 24, by: "month" }));
+  });
+});
+
+describe("costs that add up to more than 2^53", () => {
+  const transmit = (parts: readonly UsagePart[]) => parseUsageParts(JSON.stringify(parts));
+
+  it.each([true, false])(
+    "do not keep other clients' usage from the collectors (allowed: %s)",
+    (isAllowed) => {
+      const [buffer, { collector }] = [new UsageBuffer("isolate"), newSite()];
+      for (let round = 0; round < 1_100; round += 1) {
+        use(buffer, FRIDAY);
+        const found = buffer.find(2, 2, epochMs(FRIDAY * HOUR_MS));
+        const slot = found < 0 ? buffer.insert(2, 2, { key: "large" }) : found;
+        for (let request = 0; request < 1_000; request += 1) buffer.add(slot, LIMIT_MAX, isAllowed);
+        const parts = transmit(buffer.takePartsToSend());
+        expect(parts).toHaveLength(1);
+        collector.ingest(parts, FRIDAY);
+        buffer.acknowledge(round + 1);
+      }
+      // The total is now beyond SQLite's integers too.
+      collector.flush(FRIDAY);
+      for (const by of ["hour", "day", "month"] as const)
+        expect(collector.read({ from: FRIDAY, to: FRIDAY + 2, by }).map(([, , allowed]) => allowed)).toEqual([
+          1_100,
+          isAllowed ? expect.any(Number) : 0,
+        ]);
+    },
+  );
+
+  it("leave the row of the other clients readable", () => {
+    const max = Number.MAX_SAFE_INTEGER;
+    const rows = foldIntoOthers(
+      [
+        ["a", max, max],
+        ["b", max, max],
+      ],
+      () => false,
+    );
+    expect(transmit([{ source: "isolate", seq: 1, hour: FRIDAY, rows }])).toHaveLength(1);
   });
 });
