@@ -194,6 +194,12 @@ function createRuleParser(
       : parseRules(selectRawRules(env, settings), createVersionResolver(names, isOrdered), ids);
 }
 
+/**
+ * Rules that are longer than this as JSON are left to the first request. Thousands of paths or IP addresses can take a second to compile,
+ * and Cloudflare refuses a Worker whose startup takes that long.
+ */
+const PREPARED_LENGTH_MAX = 32_768;
+
 /** How often secrets are read from the Secrets Store again. Isolates that disagree on KEY_SECRET have separate counters. */
 const RELOAD_MS = 60_000;
 /**
@@ -250,6 +256,7 @@ export class ConfigLoader {
     const { ids } = readIds(env);
     // These rules depend on the time, which is unknown during startup.
     if (ids?.expiresAt !== undefined) return;
+    if (JSON.stringify([selectRawRules(env, this.#settings), env.RULES]).length > PREPARED_LENGTH_MAX) return;
     // Requests may come with other rules, whose versions must not depend on these.
     const parsed = this.#parseRules(env, ids, new Map());
     this.#prepared = { inputs: this.#listRuleInputs(env), parsed };

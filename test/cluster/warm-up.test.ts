@@ -1,6 +1,7 @@
 /** A limiter that is created at module scope does its preparation during startup, without any visible effect. */
 import { fileURLToPath } from "node:url";
 import { expect, it, onTestFinished } from "vitest";
+import type { Compatibility } from "../../loadtest/cluster/config.ts";
 import { parseRules, type Rule } from "../../shared/rules/rule.ts";
 import { hashShape } from "../../shared/rules/rule-ids.ts";
 import { runWorkers } from "./workers.ts";
@@ -11,14 +12,20 @@ const source = (path: string): string =>
 const RULE = { name: "api", match: { path: "/**" }, limit: 2, window: "30d", threshold: 1, deadline: "10s" };
 
 /** Starts a Worker whose module ends in `body`. */
-async function start(body: string, variables: object = {}) {
+async function start(body: string, variables: object = {}, compatibility: Partial<Compatibility> = {}) {
   const code = `import { createLimiter, withRateLimit } from ${source("presets/core.ts")};
     export { KeyOwner, RegionHub } from ${source("presets/core.ts")};
     const RULE = ${JSON.stringify(RULE)};
     ${body}`;
   const problems: string[] = [];
   const { urls, stop } = await runWorkers(
-    { site: { code, variables: { KEY_SECRET: "a secret that is long enough", ...variables } } },
+    {
+      site: {
+        code,
+        variables: { KEY_SECRET: "a secret that is long enough", ...variables },
+        ...compatibility,
+      },
+    },
     { onOutput: (line) => /"event":"(?:claim|block)"/.test(line) || problems.push(line) },
   );
   onTestFinished(stop);
@@ -38,6 +45,15 @@ it("the first request parses no rule", async () => {
   const { startup, requests } = (await (await send()).json()) as Record<string, number>;
   expect(startup).toBeGreaterThan(0);
   expect(requests).toBe(0);
+});
+
+it("very large rules are left to the first request, so that they cannot exceed the limit on startup time", async () => {
+  const { send } = await start(`
+    const path = Array.from({ length: 256 }, (_, index) => "/" + String(index).repeat(60) + "/:id");
+    const reads = { startup: 0, requests: 0 };
+    const rule = { ...RULE, get limit() { reads[Date.now() === 0 ? "startup" : "requests"] += 1; return 2; } };
+    export default withRateLimit(() => Response.json(reads), { rules: [rule, { ...RULE, name: "long", match: { path } }] });`);
+  expect(((await (await send()).json()) as Record<string, number>).requests).toBeGreaterThan(0);
 });
 
 it("the sample request is not counted or logged, and reaches no callback or observer", async () => {
@@ -102,5 +118,15 @@ it("plans whose merge_at has passed share a counter, although the time is 0 duri
      };`,
     { RULES: [rule], RULE_IDS: { api: entry } },
   );
+  expect([await getStatuses(), problems]).toEqual([[200, 200, 429], []]);
+});
+
+it.each([
+  { compatibilityDate: "2022-01-31", compatibilityFlags: ["rpc"] },
+  { compatibilityDate: "2024-04-03", compatibilityFlags: ["nodejs_compat"] },
+  { compatibilityFlags: ["disallow_importable_env"] },
+])("a Worker starts and limits with %j", async (compatibility) => {
+  const body = "export default withRateLimit(() => new Response());";
+  const { getStatuses, problems } = await start(body, { RULES: [RULE] }, compatibility);
   expect([await getStatuses(), problems]).toEqual([[200, 200, 429], []]);
 });
