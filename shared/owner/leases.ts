@@ -152,6 +152,16 @@ export class LeaseTable {
   }
 
   /**
+   * Returns the leases that expired long ago and were never returned, unless they are already known to be lost. Their isolates have
+   * almost certainly been evicted, but the owner only finds that out once a request needs the quota.
+   */
+  getAbandonedLeases(now: EpochMs): Spending[] {
+    return [...this.all.values()]
+      .filter(({ unused, until, isLost }) => unused > 0 && !isLost && after(until, MESSAGE_AGE_MAX) <= now)
+      .map((record) => ({ at: getLastUsableAt(record), cost: record.unused }));
+  }
+
+  /**
    * A grant to an unresponsive isolate counts as current usage while it may be spent, and at most until `advance` drops its record. From then on it is dated to
    * its expiry. Returns when the first such record is dropped, and the assumed usage with all of them dated that way.
    * Returns `undefined` if there is no such grant.

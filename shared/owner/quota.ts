@@ -123,6 +123,8 @@ export function getUsedQuota(
   const { leases, slots } = account;
   const quota = getQuota(account);
   const others = [...leases.getAssumedUsage(now, true, except), ...leases.queue.getReservedUsage(now)];
+  // Otherwise an account page would show quota that an evicted isolate may have spent, and that no request can get.
+  if (except === undefined) others.push(...leases.getAbandonedLeases(now));
   const resetAt = getAlgorithm(quota).whenAtMost(0, slots, others, quota, now);
   return { cost: countUsage(account, others, now), resetAt };
 }

@@ -120,7 +120,9 @@ it("a year of the paid API agrees with an independent ledger", { timeout: TIMEOU
     const deploy = DEPLOYS[edits.length];
     const isDeployDue = deploy !== undefined && time > START + (edits.length + 1) * 75 * DAY;
     // A plan change could make the lost leases larger than a sixteenth of the current limit.
-    if (isDeployDue && changing === undefined) {
+    // In the hour after a boundary, the lost usage could be missing from either of two invoices.
+    const isMidPeriod = customers.every(({ period }) => time > period.start + 60 * MINUTE);
+    if (isDeployDue && changing === undefined && isMidPeriod) {
       if (!deploy.isAbrupt) for (const customer of customers) await customer.returnLeases();
       edits.push(deploy.edit);
       await deployment.deploy(edits);

@@ -1,6 +1,6 @@
 /** One customer of the deployed example. Each action is written into the customer's ledger, and checked against it. */
 import { createHmac } from "node:crypto";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { type Deployment, POPS, SECRETS } from "./deployment.ts";
 import { Ledger, type Period, type Plan } from "./ledger.ts";
 
@@ -26,6 +26,11 @@ export interface World {
 const POLL = { timeout: 30_000, interval: 10 };
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+
+function expectBetween(value: number, min: number, max: number, label: string): void {
+  expect(value, label).toBeGreaterThanOrEqual(min);
+  expect(value, label).toBeLessThanOrEqual(max);
+}
 
 async function callAdmin<Result>(
   { deployment }: World,
@@ -187,17 +192,22 @@ export class Customer {
     return { remaining: Number(remaining), limit: Number(limit), reset, billed };
   }
 
-  /** Waits until the account page shows exactly what the ledger has. */
+  /** Waits until the account page shows what the ledger has. */
   async checkPage(): Promise<void> {
-    const { allowed, lostUsage, end } = this.period;
-    await expect
-      .poll(() => this.#readPage(), { ...POLL, message: this.#label })
-      .toEqual({
-        remaining: Math.max(0, this.remaining),
-        limit: this.#limit,
-        reset: end - (end % 1_000),
-        billed: allowed - lostUsage,
-      });
+    const { period } = this;
+    const { allowed, lostUsage, end } = period;
+    const page = await vi.waitFor(async () => {
+      const { remaining, limit, reset, billed } = await this.#readPage();
+      expect([remaining, limit, reset], this.#label).toEqual([
+        Math.max(0, this.remaining),
+        this.#limit,
+        end - (end % 1_000),
+      ]);
+      // Usage that only one collector had stored before a deploy reaches the other one later.
+      expectBetween(billed, allowed - lostUsage, allowed, `billed: ${this.#label}`);
+      return { billed };
+    }, POLL);
+    period.lostUsage = allowed - page.billed;
     this.#unconfirmed = 0;
   }
 
@@ -211,13 +221,12 @@ export class Customer {
 
   /**
    * Measures what the eviction of all isolates has lost, and checks that against the documented maximum: a sixteenth of the limit in
-   * leases, and the usage of the last seconds. The ledger then has the loss, so all later checks are exact again.
+   * leases, and the usage of the last seconds. Later checks allow only the loss that was measured.
    */
   async measureLoss(): Promise<void> {
     const { period } = this;
     const lostUsage = period.allowed - period.lostUsage - (await this.#readPage()).billed;
-    expect(lostUsage, `lost usage: ${this.#label}`).toBeGreaterThanOrEqual(0);
-    expect(lostUsage, `lost usage: ${this.#label}`).toBeLessThanOrEqual(this.#unconfirmed);
+    expectBetween(lostUsage, 0, this.#unconfirmed, `lost usage: ${this.#label}`);
     period.lostUsage += lostUsage;
     // An owner notices lost leases only when a request needs them. So the customer uses up the quota, in ever smaller requests.
     const leasedMax = Math.floor(this.#limit / 16);

@@ -34,3 +34,17 @@ it("a grant to an evicted isolate counts in its own month, and not in the next",
   expect(world.count()).toBe(500);
   expect([requestAtSurvivor(499), requestAtSurvivor(1), requestAtSurvivor(1)]).toEqual([true, true, false]);
 });
+
+it("the counter includes the lease of an evicted isolate before any request needs it", () => {
+  const world = new World({ nodes: 1, rules: readRules([{ limit: LIMIT, window: "month", threshold: 1 }]) });
+  world.now = epochMs(Date.parse("2027-10-20T00:00Z"));
+  for (const _ of [1, 2]) world.ask(0, { cost: 1 });
+  const leased = world.account().leases.totalLeased;
+  expect(leased).toBeGreaterThan(0);
+  world.nodes[0]?.known.clear();
+  expect(world.count()).toBe(2);
+  world.tick(DAY);
+  expect(world.count()).toBe(2 + leased);
+  world.tick(12 * DAY);
+  expect(world.count()).toBe(0);
+});
