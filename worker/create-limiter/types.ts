@@ -52,6 +52,12 @@ export interface LimiterOptions<Rules = Record<string, Record<string, unknown>>>
 /** Maps the name of each rule to the names of its plans. */
 export type RulePlanNames = { readonly [rule: string]: string };
 
+/**
+ * Improves the error for a misspelled rule name in place of a middleware's options. Strings have a method called `anchor`, as the
+ * options do, so without a literal type beside the options the compiler would not quote the name.
+ */
+export type RuleNameHint = "the name of a rule";
+
 type VariableRule = Cloudflare.Env extends { readonly RULES?: infer List }
   ? List extends readonly (infer Rule)[]
     ? Rule
@@ -417,6 +423,8 @@ export interface OnecountLimiter<Plans extends RulePlanNames = RulePlanNames> {
    */
   protect<Env = Cloudflare.Env, Handler = unknown, const Plan extends AnyPlan = Plans[keyof Plans]>(
     handler: Handler & AppHandlerInput<Env>,
-    options?: MiddlewareOptions<keyof Plans & string, Request, Env, CheckedPlan<Plan, Plans[keyof Plans]>>,
+    options?:
+      | RuleNameHint
+      | MiddlewareOptions<keyof Plans & string, Request, Env, CheckedPlan<Plan, Plans[keyof Plans]>>,
   ): WrappedHandler<Handler, Env>;
 }

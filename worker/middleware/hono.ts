@@ -1,6 +1,6 @@
 import type { Context, Env as HonoEnv, MiddlewareHandler } from "hono";
 import type { CheckedPlan, MiddlewareOptions } from "../create-limiter/middleware-types.ts";
-import type { OnecountLimiter, RulePlanNames } from "../create-limiter/types.ts";
+import type { OnecountLimiter, RuleNameHint, RulePlanNames } from "../create-limiter/types.ts";
 import { createMiddleware } from "./from-options.ts";
 import { createHonoMiddleware } from "./hono-adapter.ts";
 import type { PerRuleOptions } from "./options.ts";
@@ -69,12 +69,14 @@ export function rateLimit<
   const Plan extends string | null | undefined = Plans[keyof Plans],
 >(
   limiter: OnecountLimiter<Plans>,
-  options?: MiddlewareOptions<
-    keyof Plans & string,
-    Context<E>,
-    E["Bindings"],
-    CheckedPlan<Plan, Plans[keyof Plans]>
-  >,
+  options?:
+    | RuleNameHint
+    | MiddlewareOptions<
+        keyof Plans & string,
+        Context<E>,
+        E["Bindings"],
+        CheckedPlan<Plan, Plans[keyof Plans]>
+      >,
 ): MiddlewareHandler<E>;
 export function rateLimit(limiter: unknown, ...args: unknown[]): MiddlewareHandler {
   return createHonoMiddleware(createRoute(limiter, args));

@@ -1,6 +1,6 @@
 import type { IRequest, RequestHandler, ResponseHandler } from "itty-router";
 import type { CheckedPlan, MiddlewareOptions } from "../create-limiter/middleware-types.ts";
-import type { OnecountLimiter, RulePlanNames } from "../create-limiter/types.ts";
+import type { OnecountLimiter, RuleNameHint, RulePlanNames } from "../create-limiter/types.ts";
 import type { Plugin } from "../plugin.ts";
 import { RequestContext } from "../request-context.ts";
 import { releaseSlots } from "../settle.ts";
@@ -50,7 +50,9 @@ export function rateLimit<
   const Plan extends string | null | undefined = Plans[keyof Plans],
 >(
   limiter: OnecountLimiter<Plans>,
-  options?: MiddlewareOptions<keyof Plans & string, IRequest, Env, CheckedPlan<Plan, Plans[keyof Plans]>>,
+  options?:
+    | RuleNameHint
+    | MiddlewareOptions<keyof Plans & string, IRequest, Env, CheckedPlan<Plan, Plans[keyof Plans]>>,
 ): IttyMiddleware;
 /**
  * Rate limiting for the itty-router 5 routers that have stages, `AutoRouter` and `Router`:
