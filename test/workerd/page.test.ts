@@ -53,7 +53,7 @@ describe("with a token set and its files bound", () => {
     const worker = await freshWorker({ RULES, ADMIN_TOKEN });
     const { headers } = await worker.fetch("/_onecount/live/");
     const policy = headers.get("Content-Security-Policy") ?? "";
-    expect(/sandbox ([\w -]+)/.exec(policy)?.[1]).toBe("allow-scripts allow-forms");
+    expect(/sandbox ([\w -]+)/.exec(policy)?.[1]).toBe("allow-scripts allow-forms allow-downloads");
     // With one a browser shows nothing of a page in a sandbox.
     expect(headers.get("Cross-Origin-Opener-Policy")).toBeNull();
     const asked = { Origin: "null", "Access-Control-Request-Method": "PUT" };

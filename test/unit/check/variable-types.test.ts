@@ -22,7 +22,14 @@ const store = (...names: string[]) => ({
   secrets_store_secrets: names.map((binding) => ({ binding, store_id: "store", secret_name: binding })),
 });
 const TOKENS = ["ADMIN_TOKEN", "VIEW_TOKEN", "COUNT_TOKEN"].flatMap((name) => [name, `${name}_NEXT`]);
-const SECRETS = ["KEY_SECRET", ...TOKENS, "WARN_URL", "WARN_SECRET", "TRUSTED_PROXIES"];
+const SECRETS = [
+  "KEY_SECRET",
+  "KEY_SECRET_PREVIOUS",
+  ...TOKENS,
+  "WARN_URL",
+  "WARN_SECRET",
+  "TRUSTED_PROXIES",
+];
 
 describe("secrets in the Secrets Store", () => {
   it("are not reported as missing", () => {
