@@ -140,7 +140,7 @@ export class OwnerRole implements OwnerMethods {
   }
 
   async #processRequests(calls: readonly LeaseCall[]): Promise<void> {
-    for (const name of this.#accounts.findUnloaded(calls.map(({ request }) => request))) this.#load(name);
+    this.#loadAccounts(calls.map(({ request }) => request));
     const now = epochMs(Date.now());
     const effects = this.#accounts.handleLeaseRequests(calls, now);
     if (effects === "stale") return this.#abort();
@@ -162,9 +162,12 @@ export class OwnerRole implements OwnerMethods {
         await this.#handleSlotCommand(command.value, command.value.action),
         command.schema,
       );
-    for (const name of this.#accounts.findUnloaded([command.value])) this.#load(name);
-    if (this.#accounts.needsSurvey(command.value, epochMs(Date.now())))
+    this.#loadAccounts([command.value]);
+    if (this.#accounts.needsSurvey(command.value, epochMs(Date.now()))) {
       await this.#surveys.add([command.value]);
+      // Other clients may have evicted the account from memory. An empty account would then replace its row.
+      this.#loadAccounts([command.value]);
+    }
     const now = epochMs(Date.now());
     const effects = this.#accounts.executeCommand(command.value, now);
     const { reply } = effects;
@@ -197,7 +200,7 @@ export class OwnerRole implements OwnerMethods {
    */
   async #handleSlotCommand(command: Command, action: QueueAction): Promise<CommandReply> {
     const execute = async (slotAction: QueueAction): Promise<CommandReply> => {
-      for (const name of this.#accounts.findUnloaded([command])) this.#load(name);
+      this.#loadAccounts([command]);
       const now = epochMs(Date.now());
       const { reply, ...effects } = this.#accounts.executeCommand({ ...command, action: slotAction }, now);
       await this.#applyEffects(effects, now);
@@ -294,7 +297,7 @@ export class OwnerRole implements OwnerMethods {
 
   /** A survey states the whole account. Resolves to false if a hub missed it. */
   #announceSurveys(clients: readonly SurveyTarget[]): Promise<boolean> {
-    for (const name of this.#accounts.findUnloaded(clients)) this.#load(name);
+    this.#loadAccounts(clients);
     const now = epochMs(Date.now());
     const uniqueClients = new Map(clients.map((client) => [getAccountName(client), client]));
     return this.#announcer.announce(
@@ -333,6 +336,10 @@ export class OwnerRole implements OwnerMethods {
   *#listRows(): Iterable<readonly [name: string, row: unknown]> {
     for (const [rowName, row] of this.#ctx.storage.kv.list({ prefix: ROW_PREFIX }))
       yield [rowName.slice(ROW_PREFIX.length), row];
+  }
+
+  #loadAccounts(clients: readonly SurveyTarget[]): void {
+    for (const name of this.#accounts.findUnloaded(clients)) this.#load(name);
   }
 
   #load(name: string): void {
