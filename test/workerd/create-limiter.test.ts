@@ -250,6 +250,11 @@ describe("while the Secrets Store cannot be read", () => {
     await expect(limiter.peek("open", "k")).rejects.toMatchObject({ code: "unavailable" });
   });
 
+  it("limit rejects nothing with ENFORCE = false", async () => {
+    const limiter = createLimiter({ rules, env: createEnv({ KEY_SECRET, ENFORCE: "false" }) });
+    expect((await limiter.limit("closed", "k")).success).toBe(true);
+  });
+
   it("limit rejects with FAIL_CLOSED_ON_BAD_CONFIG", async () => {
     const limiter = createLimiter({
       rules,

@@ -2,7 +2,7 @@
  * The state behind a limiter object: its validated rules, and the loader of its configuration. Its methods and all of its middlewares
  * use this one loader, so they share their counters, leases and hub connection.
  */
-import { type Env, isEnabled } from "../../platform/env.ts";
+import type { Env } from "../../platform/env.ts";
 import { HEADER_STYLES } from "../../shared/headers.ts";
 import { quote } from "../../shared/quote.ts";
 import {
@@ -145,7 +145,7 @@ export class Engine {
   async run<Result>(
     { rules, window, request, message }: CallTarget,
     operate: (session: CallSession, name: string) => Promise<Result>,
-    fallBack?: (rules: readonly [Rule, ...Rule[]], failsClosed: boolean) => Result,
+    fallBack?: (rules: readonly [Rule, ...Rule[]], env: Env) => Result,
   ): Promise<Result> {
     const env = (this.bindings ?? (platform ?? { ambient: await loadAmbient() }).ambient?.env ?? {}) as Env;
     const base = this.getLoader(env);
@@ -159,8 +159,7 @@ export class Engine {
       const [first, ...others] = names.flatMap(
         (wanted) => limiter?.rules.find((rule) => rule.name === wanted) ?? [],
       );
-      if (first !== undefined && fallBack !== undefined)
-        return fallBack([first, ...others], isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false));
+      if (first !== undefined && fallBack !== undefined) return fallBack([first, ...others], env);
       const code = limiter === undefined ? "invalid-config" : "unavailable";
       throw new LimiterError(code, `The limiter is not configured: ${problems.join("; ")}`);
     }

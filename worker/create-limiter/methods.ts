@@ -1,5 +1,6 @@
 /** The methods of a limiter that name a rule and a key. They validate their arguments, and call the operations in `calls/`. */
 
+import type { Env } from "../../platform/env.ts";
 import { sleep } from "../../platform/timer.ts";
 import { FOREVER } from "../../shared/forever.ts";
 import type { Client } from "../../shared/isolate/client.ts";
@@ -92,7 +93,7 @@ export function createMethods(engine: Engine): Methods {
   const run = async <Result extends LimitResult>(
     target: CallTarget,
     operate: (session: CallSession, name: string) => Promise<Result>,
-    fallBack?: (rules: readonly [Rule, ...Rule[]], failsClosed: boolean) => Result,
+    fallBack?: (rules: readonly [Rule, ...Rule[]], env: Env) => Result,
   ): Promise<Result> => {
     const result = await engine.run(target, operate, fallBack);
     if (target.window === undefined) return result;
@@ -346,7 +347,7 @@ async function countRequests(
 const peekFree = (session: CallSession, request: ResolvedRequest): Promise<LimitResult> =>
   peekRequest(session, request).catch((error: unknown) => {
     if (!(error instanceof Unavailable)) throw error;
-    return fromFailure([request.rule], false);
+    return fromFailure([request.rule], { ...session.env, FAIL_CLOSED_ON_BAD_CONFIG: false });
   });
 
 async function peekRequest(session: CallSession, request: ResolvedRequest): Promise<LimitResult> {

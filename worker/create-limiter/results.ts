@@ -1,4 +1,5 @@
 /** Converts decisions and owners' replies to `LimitResult`. */
+import { type Env, isEnabled } from "../../platform/env.ts";
 import type { ClientCalendar } from "../../shared/calendar.ts";
 import type { Decision, Quota } from "../../shared/isolate/decision.ts";
 import type { DecisionSource } from "../../shared/isolate/decision-source.ts";
@@ -91,8 +92,10 @@ export function fromLimitDecision(decision: LimitDecision, rule: Rule): LimitRes
 }
 
 /** Decides a request that could not be counted at all. It is allowed, unless one of its rules fails closed. */
-export function fromFailure(rules: readonly [Rule, ...Rule[]], failsClosed: boolean): LimitResult {
-  const closed = rules.find((rule) => isEnforced(rule) && (failsClosed || rule.onFailure === "closed"));
+export function fromFailure(rules: readonly [Rule, ...Rule[]], env: Env): LimitResult {
+  const failsClosed = isEnabled(env.FAIL_CLOSED_ON_BAD_CONFIG, false);
+  const enforced = isEnabled(env.ENFORCE, true) ? rules.filter(isEnforced) : [];
+  const closed = enforced.find((rule) => failsClosed || rule.onFailure === "closed");
   const rule = closed ?? rules[0];
   const rejection = closed && { admitted: false, reason: "unavailable" as const, retryAfterSeconds: 1 };
   return fromLimitDecision(
