@@ -15,13 +15,19 @@ import { sleep, withTimeout } from "../platform/timer.ts";
 import { BLOCK_TTL } from "../shared/isolate/blocks.ts";
 import { Accounts, getAccountName, type LeaseCall, type OwnerEffects } from "../shared/owner/accounts.ts";
 import type { AccountEvent } from "../shared/owner/announcements.ts";
-import { isReleaseAction } from "../shared/owner/commands.ts";
+import { isInspection, isReleaseAction } from "../shared/owner/commands.ts";
+import { addPassiveReports } from "../shared/owner/inspection.ts";
 import { isQueueAction, type QueueAction } from "../shared/owner/queue-commands.ts";
 import type { CommandResult } from "../shared/protocol/command-result.ts";
 import type { Command, CommandReply } from "../shared/protocol/commands.ts";
 import { decodeCommand, encodeCommandReply } from "../shared/protocol/commands.ts";
 import { decodeLeaseRequests, encodeRefusal, encodeReply } from "../shared/protocol/lease-codec.ts";
-import { type Announcement, type LeaseReply, REVOKE_TIMEOUT } from "../shared/protocol/messages.ts";
+import {
+  type Announcement,
+  type LeaseReply,
+  type LeaseRequest,
+  REVOKE_TIMEOUT,
+} from "../shared/protocol/messages.ts";
 import { SCHEMA, SCHEMA_MIN } from "../shared/protocol/schema.ts";
 import {
   after,
@@ -85,7 +91,7 @@ async function waitForDelivery(sent: Promise<boolean>): Promise<boolean> {
   return (await withTimeout(delivered, SURVEY_TIMEOUT)) ?? false;
 }
 
-type SurveyTarget = Pick<Command, "rule" | "key">;
+type SurveyTarget = Pick<Command, "rule" | "key"> & Partial<Pick<Command, "action">>;
 
 export class OwnerRole implements OwnerMethods {
   /** Accounts are loaded from storage on first use. */
@@ -101,6 +107,8 @@ export class OwnerRole implements OwnerMethods {
   #serveAt: EpochMs = NEVER;
   /** Batches the clients for the next survey of local allowance usage. */
   readonly #surveys = new Batcher<SurveyTarget>((clients) => this.#survey(clients), SURVEY_MIN_INTERVAL);
+  /** For each running inspection: the latest passive report of each isolate, and the account's name. */
+  readonly #inspections = new Map<Map<string, LeaseRequest>, string>();
   readonly #journal = new Journal();
   readonly #ctx: DurableObjectState;
   readonly #env: Env;
@@ -127,6 +135,13 @@ export class OwnerRole implements OwnerMethods {
   async ask(frame: Uint8Array): Promise<Uint8Array> {
     const decoded = decodeLeaseRequests(frame);
     if (!decoded.ok) return encodeRefusal(decoded.error);
+    const [first] = decoded.value;
+    // A passive request is never batched with others.
+    if (first?.passive) {
+      for (const [reports, name] of this.#inspections)
+        if (name === getAccountName(first)) reports.set(first.source, first);
+      return encodeReply([{ kind: "replaced", seq: first.seq }]);
+    }
     const calls = decoded.value.map((request) => {
       this.#lastCallId += 1;
       return { request, call: this.#lastCallId };
@@ -163,14 +178,18 @@ export class OwnerRole implements OwnerMethods {
         command.schema,
       );
     this.#loadAccounts([command.value]);
+    const name = getAccountName(command.value);
+    const reports = new Map<string, LeaseRequest>();
     if (this.#accounts.needsSurvey(command.value, epochMs(Date.now()))) {
-      await this.#surveys.add([command.value]);
+      if (isInspection(command.value.action)) this.#inspections.set(reports, name);
+      await this.#surveys.add([command.value]).finally(() => this.#inspections.delete(reports));
       // Other clients may have evicted the account from memory. An empty account would then replace its row.
       this.#loadAccounts([command.value]);
     }
     const now = epochMs(Date.now());
     const effects = this.#accounts.executeCommand(command.value, now);
-    const { reply } = effects;
+    const row = reports.size > 0 && this.#ctx.storage.kv.get(ROW_PREFIX + name);
+    const reply = addPassiveReports(effects.reply, command.value, row, [...reports.values()], now);
     const { action, returnsNews } = command.value;
     const setsEntry =
       "result" in reply && (action.kind === "block" || (action.kind === "override" && !action.byCode));
@@ -179,8 +198,7 @@ export class OwnerRole implements OwnerMethods {
       setsEntry && effects.announcements.length === 0
         ? [this.#accounts.buildSurvey(command.value, now)]
         : effects.announcements;
-    if (action.kind === "reset" && action.forget)
-      this.#ctx.storage.kv.delete(WARNING_PREFIX + getAccountName(command.value));
+    if (action.kind === "reset" && action.forget) this.#ctx.storage.kv.delete(WARNING_PREFIX + name);
     await this.#applyEffects({ ...effects, announcements: [] }, now);
     if (returnsNews && setsEntry)
       return encodeCommandReply({ ...reply, news: announcements }, command.schema);
@@ -299,7 +317,11 @@ export class OwnerRole implements OwnerMethods {
   #announceSurveys(clients: readonly SurveyTarget[]): Promise<boolean> {
     this.#loadAccounts(clients);
     const now = epochMs(Date.now());
-    const uniqueClients = new Map(clients.map((client) => [getAccountName(client), client]));
+    // The last survey of a client is sent. An ordinary survey also serves an inspection, but a passive one serves nothing else.
+    const ordered = clients.toSorted(
+      (a, b) => Number(isInspection(b.action)) - Number(isInspection(a.action)),
+    );
+    const uniqueClients = new Map(ordered.map((client) => [getAccountName(client), client]));
     return this.#announcer.announce(
       Array.from(uniqueClients.values(), (client) => this.#accounts.buildSurvey(client, now)),
     );

@@ -358,7 +358,7 @@ export class ClientStore {
     if (client === undefined) return undefined;
     const delayMs = durationMs(Math.floor(REPORT_JITTER_MAX * jitter));
     client.lease.onAnnouncement(announcement, announcement.recall.includes(client.source), delayMs, now);
-    return client.sender.getNextActionAt(now) === NEVER ? undefined : client;
+    return client.sender.getNextActionAt(now) === NEVER && !announcement.passive ? undefined : client;
   }
 
   /** Records whether the client with this hash has a manual ban or override. */

@@ -616,6 +616,11 @@ export class LeaseState {
     this.#isOnce = false;
     this.#isReservedReported = kept > 0;
     this.blocks.expireOwnerVersion(now);
+    return this.getUsage(now, kept, refill);
+  }
+
+  /** Returns the usage part of a lease request, and changes nothing. */
+  getUsage(now: EpochMs, kept = 0, refill = false): UsageSnapshot {
     return {
       epochSeen: this.blocks.epoch,
       spent: this.#spent,
@@ -720,7 +725,10 @@ export class LeaseState {
     }
     // Report if the local allowance covered more than the owner knows of. The owner knows of everything up to
     // `#ceiling` while the lease lasts, and only of `#confirmed` after that.
-    else if (this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed))
+    else if (
+      !announcement.passive &&
+      this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed)
+    )
       this.#scheduleReport(after(now, delayMs));
   }
 }

@@ -23,6 +23,7 @@ import {
   createsAccount,
   inspectAccount,
   inspectMissingAccount,
+  isInspection,
   needsSurvey,
 } from "./commands.ts";
 import {
@@ -169,7 +170,9 @@ export class Accounts {
       epoch: 0,
       version: now,
     };
-    return addRecall(buildSurvey(account, now), account, client.action);
+    const survey = addRecall(buildSurvey(account, now), account, client.action);
+    // Ordinary reports could make the owner claim the client. A claimed client is counted by the owner anyway.
+    return isInspection(client.action) && survey.claimedMs === 0 ? { ...survey, passive: true } : survey;
   }
 
   /** Executes a command. A command that leaves nothing to store does not create an account. */

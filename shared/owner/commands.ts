@@ -186,6 +186,10 @@ export const addRecall = (
     ? { ...announcement, recall: [...leases.all.keys()] }
     : announcement;
 
+/** Whether an action only reads an account for display. */
+export const isInspection = (action?: CommandAction): boolean =>
+  action?.kind === "peek" && action.cost === undefined;
+
 /** Whether an action lets the client in again, whatever blocked it before. */
 export const isReleaseAction = ({ kind }: CommandAction): boolean => kind === "reset" || kind === "unblock";
 

@@ -134,6 +134,8 @@ const leaseRequestSchema = v.object({
    * `creditMs` or sends a new lease request, so the owner can count the grant as spent by then.
    */
   once: flag,
+  /** The request only shows the isolate's usage to an inspection. It changes no state in the isolate or in the owner. */
+  passive: flag,
   /**
    * A request has waited as long as it may for quota that is reserved for others. The owner should reject it
    * instead of waiting for that quota to be released.
@@ -259,8 +261,10 @@ const announcementSchema = v.object({
    * a client that stays within its limit would be rejected wherever this announcement arrives late.
    */
   undenied: flag,
-  /** Asks every isolate to report its usage, for example because an operator is inspecting the client. */
+  /** Asks every isolate to report its usage, for example before a counter is reset. */
   tell: flag,
+  /** An operator is inspecting a client that is not claimed. Isolates reply to `tell` with a passive lease request. */
+  passive: flag,
   sources: v.optional(count),
   /** A command has lifted a block or reset the counter. */
   released: flag,

@@ -50,6 +50,8 @@ it("tells of a client what its POPs and its owner know, and of an owner that die
   const hash = news.findLast((one) => one.key === `ip=${ip}`)?.hash ?? "";
 
   await cluster.fault({ kill: "owner", rule: "slide", key: `ip=${ip}` });
+  // A restarted owner announces its new epoch with its first change of the account. An inspection changes nothing.
+  await callApi(cluster, "POST", "/v1/block", { rule: "slide", key: `ip=${ip}`, seconds: 60 });
   expect((await tells("moved")).accounts).toMatchObject([{ epoch: 2 }]);
   await page.stop();
   // The same client by the hash that it is shown by.

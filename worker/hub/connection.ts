@@ -225,7 +225,9 @@ export class HubConnection {
     for (const announcement of frame.value.news) {
       if (announcement.released === true) this.#handlers.onUnblock(announcement.key, now);
       const client = this.#clients.onAnnouncement(announcement, now, Math.random());
-      if (client !== undefined) this.#owners.flush(client, ctx);
+      if (client === undefined) continue;
+      if (announcement.passive) this.#owners.sendPassive(client, ctx);
+      this.#owners.flush(client, ctx);
     }
     this.#handlers.onAnnouncements(frame.value.news.length);
     return advanceCursor(this.#schedule.cursor, frame.value);

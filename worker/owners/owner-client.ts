@@ -47,6 +47,13 @@ export class OwnerClient {
       ctx.waitUntil(this.#runSendLoop(client, { since: now, background: ctx, onAttemptEnd: () => {} }));
   }
 
+  /** Shows a client's usage to its owner for an inspection, without changing how the client is counted. */
+  sendPassive({ rule, key, sender }: Client, ctx: WaitUntilContext): void {
+    const now = epochMs(Date.now());
+    if (canCall(ctx, now))
+      ctx.waitUntil(this.#transport.send(getOwnerName(rule, key), sender.startCall(now, true), ctx));
+  }
+
   async #runSendLoop(client: Client, context: SendLoopContext): Promise<void> {
     const { sender } = client;
     const { background } = context;

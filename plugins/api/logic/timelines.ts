@@ -52,6 +52,8 @@ export class Timelines {
 
   /** Records an announcement, unless a newer one is known. */
   recordAnnouncement(announcement: RetainedAnnouncement, now: EpochMs): void {
+    // An inspection is not an event in the client's history.
+    if (announcement.passive) return;
     const timeline = this.#touch(`${announcement.ruleVersion}.${getTagDigits(announcement.key)}`);
     const isExpired = later(timeline.claimedUntil, timeline.blockedUntil) <= now;
     const { epoch, version } = announcement;
