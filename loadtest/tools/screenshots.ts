@@ -156,7 +156,7 @@ async function captureAll(browser: Browser, page: Page, folder: string, traffic:
     const [columns, height] = look === "phone" ? [VIEWS.length, 1_700] : [2, 680];
     const style = `body { display: grid; grid-template-columns: repeat(${columns}, 1fr); gap: 10px; margin: 0; background: #888 }
       div { max-height: ${height}px; overflow: hidden } img { width: 100% }`;
-    await sheet.setContent(`<style>${style}</style>${tags.join("")}`);
+    await sheet.setContent(`<!doctype html><style>${style}</style>${tags.join("")}`);
     await sheet.screenshot({ path: join(folder, `sheet-${traffic}-${look}.png`), fullPage: true });
     await sheet.close();
   }

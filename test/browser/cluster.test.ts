@@ -115,7 +115,7 @@ describeInBrowser("the demo", { shuffle: false }, () => {
     const callsBefore = await countCalls();
     const { result, decisions } = await runStep("Start the demo", 1);
     expect(decisions).toEqual(["LHR", "CDG", "LHR", "CDG", "LHR"].map((pop) => `${pop} allowed credit`));
-    expect(result).toBe("5 of 5 requests were decided locally. The client has no owner yet.");
+    expect(result).toBe("5 of 5 requests were decided locally. No Durable Object counts the client yet.");
     expect(await countCalls()).toEqual(callsBefore);
     expect(await listPops(page, ".forwards, .owns, .blocks")).toEqual([]);
   });

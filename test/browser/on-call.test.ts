@@ -309,6 +309,12 @@ describeInBrowser("bans and overrides", AT_ONCE, () => {
     await row.getByRole("button", { name: /^Confirm/ }).click();
     await page.getByText("No bans").waitFor();
     await test.expect.poll(() => ask(here, ["TYO"], "/", SCRAPER), { timeout: 60_000 }).toEqual([200]);
+
+    // An exemption is an override with the highest possible limit.
+    await search(page, SCRAPER, /: allowed/);
+    await act(page, "Unblock", (form) => form.getByLabel("Afterwards").selectOption("No limit for 1 hour"));
+    await waitForText(getCell(page.locator("#overrides tbody tr"), "Limit"), "No limit");
+    await waitForText(getFact(page, "Limit"), "No limit");
     expect(wrongs).toEqual([]);
   });
 });

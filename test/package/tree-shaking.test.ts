@@ -60,6 +60,23 @@ it.each([
   expect(sources.some((source) => source.startsWith("worker/create-limiter/"))).toBe(expected);
 });
 
+it.each([
+  ['export * from "onecount";', false],
+  ['export * from "onecount/worker";', false],
+  ['export * from "onecount/core"; export * from "onecount/api"; export * from "onecount/metrics";', false],
+  ['export { dashboardObjects } from "onecount/dashboard";', false],
+  ['export { dashboard } from "onecount/dashboard";', true],
+])("a Worker with `%s` contains the dashboard's page: %s", async (contents, expected) => {
+  const { outputFiles } = await build({
+    stdin: { contents, resolveDir: inject("projects") },
+    external: ["cloudflare:workers"],
+    ...{ bundle: true, format: "esm", write: false },
+  });
+  // One text each from the page's document, style sheet and script.
+  const texts = ["Onecount dashboard", ".sidebar{", "Sign in to the dashboard"];
+  expect(texts.map((text) => outputFiles[0]?.text.includes(text))).toEqual(texts.map(() => expected));
+});
+
 it("a bundler that keeps names finds few in the package, and errors and Durable Objects have theirs", async () => {
   const { outputFiles } = await build({
     stdin: { contents: 'export * from "onecount/core";', resolveDir: inject("projects") },

@@ -1,10 +1,13 @@
 /** The dashboard's calls to the HTTP API. */
 
+import { findAlgorithm } from "../../../shared/algorithms/table.ts";
 import type {
   AttributedRuleChange,
   BulkChangeResult,
   FoundClient,
+  LiveRule,
 } from "../../../shared/protocol/dashboard-stream.ts";
+import { LIMIT_MAX, LIMIT_TIMES_WINDOW_MAX } from "../../../shared/rules/rule-schema.ts";
 import type { SelectedClient } from "./selected-client.ts";
 
 /** The base URL and the token of the API. */
@@ -45,15 +48,13 @@ export const canQueryOwner = ({ key, hash }: SelectedClient): boolean => hash !=
 
 export type OperatorActionKind = "unblock" | "block" | "override";
 
-/** The largest product of limit and window (in ms) that an owner can count. */
-const LIMIT_TIMES_WINDOW_MAX = 2 ** 51;
-export const LIMIT_MAX = 1e9;
-
-/** Returns the highest possible limit, which in practice means no limit. */
-export const getMaxLimit = (windowMs: number): number =>
-  Math.min(LIMIT_MAX, Math.floor(LIMIT_TIMES_WINDOW_MAX / windowMs));
-export const isUnlimited = (limit: number | null | undefined, windowMs: number): boolean =>
-  (limit ?? 0) >= getMaxLimit(windowMs);
+/** Returns a rule's highest possible limit, which in practice means no limit. */
+export const getMaxLimit = (rule: LiveRule | undefined): number =>
+  rule !== undefined && findAlgorithm(rule.algorithm)?.refillsEvenly
+    ? Math.floor(LIMIT_TIMES_WINDOW_MAX / rule.windowMs)
+    : LIMIT_MAX;
+export const isUnlimited = (limit: number | null | undefined, rule: LiveRule | undefined): boolean =>
+  (limit ?? 0) >= getMaxLimit(rule);
 
 /** In seconds. */
 export type ActionDuration = number | "forever";

@@ -38,6 +38,12 @@ export interface TableRow {
 export const getUsedFraction = ({ used, limit }: Pick<TableRow, "used" | "limit">): number | undefined =>
   used === undefined || limit === undefined ? undefined : limit === 0 ? 1 : Math.min(1, used / limit);
 
+/** The status of a client that is neither limited nor banned. */
+export function getUsageStatus(usage: Pick<TableRow, "used" | "limit">, isBlocked: boolean): ClientStatus {
+  const fraction = getUsedFraction(usage) ?? 0;
+  return isBlocked || fraction >= 1 ? "at-limit" : fraction >= NEAR_FRACTION ? "near" : "allowed";
+}
+
 const getId = ({ rule, hash }: { readonly rule: string; readonly hash: string | null }): string =>
   `${rule} ${hash}`;
 
@@ -134,20 +140,12 @@ function buildBusyRow(
   const hasPlans = state.deployed.some(({ version, variantId }) => version === client.version && variantId);
   const ruleLimit = hasPlans || client.used > (rule?.limit ?? 0) ? undefined : rule?.limit;
   const limit = changes.overrides.get(id)?.limit ?? ruleLimit;
-  const fraction = getUsedFraction({ used, limit }) ?? 0;
-  const isAtLimit = (client.blockedUntil > 0 && !isReset) || fraction >= 1;
-  const usageStatus = isAtLimit
-    ? "at-limit"
-    : fraction >= NEAR_FRACTION
-      ? "near"
-      : isReset
-        ? "unblocked"
-        : "allowed";
+  const usageStatus = getUsageStatus({ used, limit }, client.blockedUntil > 0 && !isReset);
   return {
     ...{ id: client.hash === null ? client.id : id, target: { client }, rule: client.rule, used, limit },
-    status: ban === undefined ? usageStatus : "banned",
+    status: ban !== undefined ? "banned" : isReset && usageStatus === "allowed" ? "unblocked" : usageStatus,
     ...{
-      until: ban?.until ?? (isAtLimit ? client.blockedUntil || undefined : undefined),
+      until: ban?.until ?? (usageStatus === "at-limit" ? client.blockedUntil || undefined : undefined),
       pops: client.where,
     },
   };

@@ -50,6 +50,4 @@ export interface SendTrafficResult {
   readonly denied: number;
   /** The number of requests for each kind of decision in `x-onecount`. */
   readonly decisions: Readonly<Record<string, number>>;
-  /** For the last request: the seconds until the window ends or quota is restored, by rule. */
-  readonly resetSeconds: Readonly<Record<string, number>>;
 }

@@ -8,14 +8,10 @@
  * Every result that the demo shows is derived from the cluster's responses and state, and none is scripted.
  */
 import type { Cluster, ClusterClientState } from "./cluster.ts";
-import type { DemoRule, SendTrafficResult } from "./cluster-info.ts";
+import type { DemoRule } from "./cluster-info.ts";
 import { pluralize } from "./format.ts";
 import { formatList } from "./phrases.ts";
 
-/** The maximum number of IP addresses to try in search of one whose window lasts long enough. */
-const IP_ATTEMPTS_MAX = 400;
-/** The client's window must last for at least this fraction of its length. */
-const WINDOW_LEFT_FRACTION = 2 / 3;
 /** The maximum number of checks for whether an announcement has reached all POPs. */
 const POLLS_MAX = 60;
 const POLL_MS = 250;
@@ -48,8 +44,8 @@ export const getLocalCounts = ({ threshold }: DemoRule): readonly [number, numbe
 
 export class Demo {
   readonly requests: DemoRequest[] = [];
-  /** The client's IP address, from the first request on. */
-  ip: string | undefined;
+  /** The client's IP address. */
+  readonly ip: string = createTestIp();
   clientState: ClusterClientState = { claimedAt: [], blockedAt: [], owner: undefined, count: 0 };
   /** The result of each completed step. */
   readonly results: string[] = [];
@@ -76,14 +72,14 @@ export class Demo {
     const [first = "", second = ""] = this.#pops;
     const [atFirst, atSecond] = getLocalCounts(this.#options.rule);
     await this.#options.cluster.wake();
-    await this.#findNewClient(first);
+    await this.#send(1, first);
     for (let index = 1; index <= atFirst; index += 1) {
       if (index <= atSecond) await this.#send(1, second);
       if (index < atFirst) await this.#send(1, first);
     }
     const { owner } = await this.#waitFor(() => true);
     const ownerText =
-      owner === undefined ? "The client has no owner yet." : `${owner} has claimed the client.`;
+      owner === undefined ? "No Durable Object counts the client yet." : `${owner} has claimed the client.`;
     return `${this.#count(1, "credit")} of ${pluralize(this.requests.length, "request")} were decided locally. ${ownerText}`;
   }
 
@@ -116,30 +112,14 @@ export class Demo {
     return this.requests.filter((request) => request.step === step && request.decision === decision).length;
   }
 
-  /** Sends the first request of a client whose window has just begun. Each key's windows begin at a different time. */
-  async #findNewClient(pop: string): Promise<void> {
-    const { rule, windowMs } = this.#options.rule;
-    for (let tried = 0; tried < IP_ATTEMPTS_MAX; tried += 1) {
-      const ip = createTestIp();
-      const result = await this.#post(pop, ip);
-      if (result.admitted === 0 || 1_000 * (result.resetSeconds[rule] ?? 0) < WINDOW_LEFT_FRACTION * windowMs)
-        continue;
-      this.ip = ip;
-      return this.#record(1, pop, result);
-    }
-    throw new Error("No client was found whose window lasts long enough. Start the demo again.");
-  }
-
-  #post(pop: string, ip: string): Promise<SendTrafficResult> {
-    const { path, method } = this.#options.rule;
-    return this.#options.cluster.send({ pop, ip, path, method });
-  }
-
   async #send(step: DemoStep, pop: string): Promise<void> {
-    await this.#record(step, pop, await this.#post(pop, this.ip ?? ""));
-  }
-
-  async #record(step: DemoStep, pop: string, { admitted, decisions }: SendTrafficResult): Promise<void> {
+    const { cluster, rule } = this.#options;
+    const { admitted, decisions } = await cluster.send({
+      pop,
+      ip: this.ip,
+      path: rule.path,
+      method: rule.method,
+    });
     const [decision = "unlimited"] = Object.keys(decisions);
     this.requests.push({ step, pop, decision, isAllowed: admitted > 0 });
     this.#options.onChange();

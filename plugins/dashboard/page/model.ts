@@ -1,4 +1,4 @@
-/** Derives everything that several components show from the dashboard's state, once for each render. Pure. */
+/** Derives everything that several components show from the dashboard's state, once for each render. */
 import type { AttributedRuleChange, LiveRule } from "../../../shared/protocol/dashboard-stream.ts";
 import type { ActiveManualChange } from "../logic/global-view.ts";
 import { type LimitedRow, listLimitedNow } from "./denial-history.ts";
@@ -37,6 +37,7 @@ export interface Selection {
 
 export function buildModel(state: State, { client, ruleFilter, past }: Selection, now: number): Model {
   const ruleChanges = applyChanges(state, now);
+  state.series.advanceTo(now);
   const limited = listLimitedNow(state, now);
   const current = getCurrentOverview(state, limited, now, ruleFilter);
   const rules = new Map<string, LiveRule>();

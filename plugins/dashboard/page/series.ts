@@ -3,6 +3,8 @@ import { type Counts, OUTCOMES } from "../../../shared/protocol/dashboard-stream
 
 /** The number of seconds to keep. */
 export const SERIES_SECONDS = 120;
+/** A region with traffic reports at least this often. */
+const REPORT_DELAY_MS = 3_000;
 export const DECISIONS = ["credit", "owner", "blocked", "degraded"] as const;
 export type DecisionKind = (typeof DECISIONS)[number];
 
@@ -25,6 +27,8 @@ export class Series {
   readonly rates = new Map<string, number>();
   /** The same by region. */
   readonly #ratesByRegion = new Map<string, Map<string, number>>();
+  /** When each region last reported. */
+  readonly #reportedAt = new Map<string, number>();
   #newest = 0;
   readonly #isCounted: (version: string) => boolean;
 
@@ -33,10 +37,21 @@ export class Series {
     this.#isCounted = isCounted;
   }
 
+  /** Hubs send no counts while there are no requests. Without this, the last rates would be shown forever. */
+  advanceTo(now: number): void {
+    this.#newest = Math.max(this.#newest, Math.floor((now - REPORT_DELAY_MS) / 1_000));
+    for (const [region, at] of this.#reportedAt) {
+      if (now - at <= REPORT_DELAY_MS) continue;
+      this.#reportedAt.delete(region);
+      for (const pop of this.#ratesByRegion.get(region)?.keys() ?? []) this.#setRate(region, pop, 0);
+    }
+  }
+
   /** Adds the requests between two reports of a region. The first report only sets the starting point. */
   add(before: Counts | undefined, counts: Counts): void {
     this.#newest = Math.max(this.#newest, Math.floor(counts.at / 1_000));
     if (before === undefined || counts.at <= before.at) return;
+    this.#reportedAt.set(counts.region, counts.at);
     const sum = new Float64Array(COLUMNS);
     const old = new Map(before.pops.map((pop) => [pop.pop, pop]));
     for (const { pop, rules } of counts.pops) {

@@ -22,7 +22,7 @@ export interface TimelineLine {
 /** Returns one line for each of the client's denial periods and manual changes under all rules, newest first. */
 export function buildTimeline(state: State, client: SelectedClient, now: number): readonly TimelineLine[] {
   const hashes = new Set([client.hash, ...(client.others ?? []).map(([, hash]) => hash)]);
-  const windows = new Map(state.deployed.map(({ name, windowMs }) => [name, windowMs]));
+  const rules = new Map(state.deployed.map((rule) => [rule.name, rule]));
   const rejections = listDenialPeriods(state, hashes).map(
     ({ id, rule, since, last, denied, pops }): TimelineLine => {
       const [from, to] = [formatTimeOfDay(since, now), formatTimeOfDay(last, now)];
@@ -46,7 +46,7 @@ export function buildTimeline(state: State, client: SelectedClient, now: number)
           kind: change.what === "block" ? "banned" : "released",
           when: formatTimeOfDay(change.at, now),
         },
-        text: describeChange(change, isUnlimited(change.limit, windows.get(change.rule) ?? 1)),
+        text: describeChange(change, isUnlimited(change.limit, rules.get(change.rule))),
       }),
     );
   return [...rejections, ...changes].sort((a, b) => b.at - a.at);

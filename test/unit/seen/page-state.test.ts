@@ -140,6 +140,18 @@ describe("requests a second", () => {
   const seconds = (state: State, decision: number): readonly number[] =>
     (state.series.getColumns().byDecision[decision] ?? []).filter((value) => value > 0);
 
+  it("drop to zero when the reports stop", () => {
+    const state = stateOf();
+    applyMessage(state, counts(NOW, { LHR: [0, 100, 0, 0, 0, 0, 0, 0] }));
+    applyMessage(state, counts(NOW + 2_000, { LHR: [0, 120, 0, 0, 0, 0, 0, 0] }));
+    const getRates = (now: number) => {
+      state.series.advanceTo(now);
+      return [state.series.getTotals(5).all, state.series.rates.get("LHR")];
+    };
+    expect(getRates(NOW + 3_000)).toEqual([20, 10]);
+    expect(getRates(NOW + 12_000)).toEqual([0, 0]);
+  });
+
   it("are the growth of counts, shared out over the time in between", () => {
     const state = stateOf();
     applyMessage(state, counts(NOW, { LHR: [0, 100, 0, 0, 0, 0, 0, 0] }));

@@ -1,6 +1,6 @@
 /** The manual bans and overrides in force, each with its author, its end and a button that removes it. */
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { isForever } from "../../../../shared/forever.ts";
 import { formatKey } from "../../../../shared/keys/display.ts";
 import type { ListName } from "../../../../shared/protocol/list-entries.ts";
@@ -43,33 +43,45 @@ export const BansView = (): VNode => {
 const describeTarget = ({ target }: BanRow): string =>
   "client" in target ? formatKey(target.client.key) : pluralize(target.hashes.length, "similar client");
 
+/** Loads a list, and loads it again after a change. Code can ban clients constantly, so loads never overlap. */
+function useList(name: ListName): { readonly list?: LoadedList; readonly error?: string } {
+  const { store, model } = useDashboard();
+  const [loaded, setLoaded] = useState<{ readonly list?: LoadedList; readonly error?: string }>({});
+  const last = useRef({ version: "", nextAt: 0 }).current;
+  const lastChangeAt = Math.max(0, ...store.state.everywhere.listChanges().map(({ at }) => at));
+  const version = `${lastChangeAt} ${Math.floor(model.now / POLL_INTERVAL_MS)}`;
+  // This runs after every render, and the dashboard renders at least once a second.
+  useEffect(() => {
+    const startedAt = performance.now();
+    if (version === last.version || startedAt < last.nextAt) return;
+    Object.assign(last, { version, nextAt: Infinity });
+    void fetchList(store.requireAccess(), name, store.ui.ruleFilter)
+      .then(
+        (list) => setLoaded({ list }),
+        (error: unknown) => setLoaded({ error: getErrorMessage(error) }),
+      )
+      .then(() => {
+        // A long list is loaded less often.
+        last.nextAt = startedAt + 2 * (performance.now() - startedAt);
+      });
+  });
+  return loaded;
+}
+
 function ListCard({ name }: { readonly name: ListName }): VNode {
   const { store, model } = useDashboard();
   const { state, ui } = store;
   const { id, title, noun, what, hint, howTo } = TEXTS[name];
   const [sorting, setSorting] = useSorting();
   const [filter, setFilter] = useState("");
-  const [loaded, setLoaded] = useState<{ readonly list?: LoadedList; readonly error?: string }>({});
+  const { list, error } = useList(name);
   const changes = model.activeChanges.filter(
     (change) => change.what === what && (ui.ruleFilter ?? change.rule) === change.rule,
   );
-  const lastChangeAt = Math.max(0, ...state.everywhere.listChanges().map(({ at }) => at));
-  const pollNumber = Math.floor(model.now / POLL_INTERVAL_MS);
-  useEffect(() => {
-    let isCurrent = true;
-    fetchList(store.requireAccess(), name, ui.ruleFilter).then(
-      (list) => isCurrent && setLoaded({ list }),
-      (error: unknown) => isCurrent && setLoaded({ error: getErrorMessage(error) }),
-    );
-    return () => {
-      isCurrent = false;
-    };
-  }, [store, name, ui.ruleFilter, lastChangeAt, pollNumber]);
-
   const formatLimit = ({ rule: ruleName, limit = 0 }: BanRow): string => {
     const rule = model.rules.get(ruleName);
     if (rule === undefined) return formatCount(limit);
-    return isUnlimited(limit, rule.windowMs) ? "No limit" : formatQuota({ ...rule, limit });
+    return isUnlimited(limit, rule) ? "No limit" : formatQuota({ ...rule, limit });
   };
   const columns: readonly Column<BanRow>[] = [
     { name: "Client", class: "grow", getSortValue: describeTarget, render: (row) => <Target row={row} /> },
@@ -97,7 +109,6 @@ function ListCard({ name }: { readonly name: ListName }): VNode {
       ? [{ name: "Action", class: "number", render: (row: BanRow) => <RemoveButton row={row} name={name} /> }]
       : []),
   ];
-  const { list, error } = loaded;
   const all =
     list === undefined && error === undefined
       ? undefined

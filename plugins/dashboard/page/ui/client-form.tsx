@@ -1,14 +1,9 @@
 /** The form for an action on one client: unblock it, ban it or override its limit. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
 import { changeClient } from "../actions.ts";
-import {
-  type ActionDuration,
-  getMaxLimit,
-  LIMIT_MAX,
-  type OperatorAction,
-  type OperatorActionKind,
-} from "../admin.ts";
+import { type ActionDuration, getMaxLimit, type OperatorAction, type OperatorActionKind } from "../admin.ts";
 import { describeForecast, getForecast } from "../demand.ts";
 import type { LimitedRow } from "../denial-history.ts";
 import { formatCount } from "../format.ts";
@@ -64,7 +59,7 @@ export function ClientForm({ kind, client, row, limit: currentLimit, setKind }: 
     const exemption: OperatorAction = {
       kind: "override",
       seconds,
-      limit: getMaxLimit(model.rules.get(rule)?.windowMs ?? 1),
+      limit: getMaxLimit(model.rules.get(rule)),
     };
     return seconds !== 0 ? [exemption, { kind }] : [{ kind }];
   };

@@ -7,7 +7,7 @@ import type { ActiveManualChange } from "../../logic/global-view.ts";
 import { changeClient } from "../actions.ts";
 import { canQueryOwner, isUnlimited, type OperatorActionKind } from "../admin.ts";
 import { describeClientStatus } from "../client-status.ts";
-import { type ClientStatus, getUsedFraction } from "../client-table.ts";
+import { type ClientStatus, getUsageStatus, getUsedFraction } from "../client-table.ts";
 import { describeDemand } from "../demand.ts";
 import { createQuotaLookup, listDenialPeriods } from "../denial-history.ts";
 import { formatApproxDuration, formatClock, formatCount, formatTimeLeft } from "../format.ts";
@@ -66,15 +66,13 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
       ? "banned"
       : row
         ? "over"
-        : (account?.blockedUntil ?? 0) > now
-          ? "at-limit"
-          : "allowed";
+        : getUsageStatus({ used, limit }, (account?.blockedUntil ?? 0) > now);
   const isLoading = state.client === null && row === undefined;
   const sentence = describeClientStatus(state, model.limited, client, state.client?.accounts ?? [], now);
   const line = model.current.lines.find((entry) => entry.kind === "client" && isClient(entry.row));
   const reason = line?.kind === "client" && line.why ? REASONS[line.why] : undefined;
   const pops = row?.pops.map(([pop, denied]) =>
-    row.pops.length > 1 ? `${pop} (${formatCount(denied)})` : pop,
+    row.pops.length > 1 ? `${pop}\u00a0(${formatCount(denied)})` : pop,
   );
   return (
     <Panel
@@ -136,11 +134,16 @@ export function ClientPanel({ selected }: { readonly selected: SelectedClient })
             "Usage",
             used !== undefined && limit !== undefined && `${formatCount(used)} of ${formatCount(limit)}`,
           ],
-          ["Limit", quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit })],
+          [
+            "Limit",
+            isUnlimited(baseLimit, quota)
+              ? "No limit"
+              : quota && formatQuota({ ...quota, limit: baseLimit ?? quota.limit }),
+          ],
           ["Top-ups", account?.topUp && `+${formatCount(account.topUp)} in this period`],
           ["Plan", account?.plan],
           [
-            "Resets",
+            "Fully resets",
             account &&
               account.count > 0 &&
               account.resetAt > now &&
@@ -169,7 +172,7 @@ function OverrideNote({
 }): VNode {
   const { store, model } = useDashboard();
   const task = useTask();
-  const hasNoLimit = isUnlimited(override.limit, model.rules.get(client.rule)?.windowMs ?? 1);
+  const hasNoLimit = isUnlimited(override.limit, model.rules.get(client.rule));
   const remove = (): Promise<void> =>
     changeClient(store, [client], () => [{ kind: "override", limit: null }]);
   return (

@@ -48,9 +48,7 @@ function ClusterDemo({ cluster }: { readonly cluster: Cluster }): VNode {
     };
   });
   const shown =
-    isDemoShown && typeof rule !== "string" && demo.ip
-      ? { rule: rule.rule, key: `ip=${demo.ip}`, hash: null }
-      : client;
+    isDemoShown && typeof rule !== "string" ? { rule: rule.rule, key: `ip=${demo.ip}`, hash: null } : client;
   return (
     <>
       {typeof rule === "string" ? (
@@ -191,7 +189,7 @@ function Steps({ cluster, rule, demo, onStart }: StepsProps): VNode {
     <Card
       id="demo"
       title="One limit across all locations"
-      hint={`This cluster simulates ${cluster.info.pops.length} Cloudflare locations (POPs). The rule ${rule.rule} allows each IP address ${quota}, worldwide.`}
+      hint={`This cluster simulates ${cluster.info.pops.length} Cloudflare locations (POPs). The limit is ${quota} for each IP address, across all POPs together.`}
       actions={
         <button type="button" class="primary" aria-disabled={task.isRunning} onClick={run}>
           {label}

@@ -10,7 +10,7 @@ import { useDashboard, useWidth } from "./context.ts";
 /** The maximum number of badges. Above it, only the busiest POPs get one, and the others are dots. */
 const BADGES_MAX = { wide: 24, narrow: 8 };
 /** The minimum horizontal and vertical distance between badges in pixels. */
-const BADGE_SPACING = { x: 42, y: 54 };
+const BADGE_SPACING = { x: 52, y: 58 };
 const NARROW_PX = 480;
 /** The maximum number of arcs for all clients. The arcs with the most clients are drawn. */
 const FLOWS_MAX = 40;

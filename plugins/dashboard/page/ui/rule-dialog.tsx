@@ -2,8 +2,9 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { AttributedRuleChange, LiveRule } from "../../../../shared/protocol/dashboard-stream.ts";
+import { LIMIT_MAX } from "../../../../shared/rules/rule-schema.ts";
 import { formatDuration } from "../../../../shared/time.ts";
-import { changeRule, LIMIT_MAX, type UnconfirmedRuleChange } from "../admin.ts";
+import { changeRule, type UnconfirmedRuleChange } from "../admin.ts";
 import { formatCount, pluralize } from "../format.ts";
 import { formatAuthor, formatQuota, formatTimeOfDay } from "../phrases.ts";
 import { getRuleKey } from "../state.ts";
