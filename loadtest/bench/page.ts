@@ -69,7 +69,7 @@ async function watch(page: Page, url: string, progress: Progress): Promise<Watch
   })`);
   await page.fill("#token", PAGE_TOKEN);
   await page.keyboard.press("Enter");
-  await page.locator("#clients .who").first().click();
+  await page.locator("#clients tr:not(.is-group) .who").first().click();
   await page.waitForSelector("#events li", { state: "attached" });
   progress(0.2);
   // As text: what runs in a page has other types than what runs here.
