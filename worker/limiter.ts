@@ -203,7 +203,7 @@ export class Limiter implements RuleHost {
         onRuleChanges: (...args) => this.#applyRuleChanges(...args),
       },
       // Hubs notice a rotation of KEY_SECRET by these.
-      `&secret=${getSecretId(secrets.keys)}&rule=${rules[0]?.name}`,
+      `&secret=${getSecretId(secrets.keys)}&rule=${encodeURIComponent(rules[0]?.name ?? "")}`,
     );
   }
 

@@ -11,6 +11,8 @@ export const IMPORT_ENTRIES_MAX = 100;
 const { rule, key, who } = clientSchema.entries;
 const nullish = <Output>(schema: v.Schema<Output>) => v.exactOptional(v.nullable(schema));
 const unixMs = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+/** The range of `Date`. Lists and exports format this time. */
+const creationTime = v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(8.64e15));
 
 export const listQuerySchema = v.object({
   rule: v.exactOptional(v.string()),
@@ -29,7 +31,7 @@ export const blockEntrySchema = v.strictObject({
   until: v.union([unixMs, v.string()]),
   by: nullish(who.wrapped),
   who: nullish(who.wrapped),
-  at: nullish(unixMs),
+  at: nullish(creationTime),
 });
 export const overrideEntrySchema = v.strictObject({
   ...blockEntrySchema.entries,

@@ -195,3 +195,23 @@ describe.each(["plain", "hash"])("a rotation of KEY_SECRET under KEY_DISPLAY = %
     await worker.stop();
   });
 });
+
+it("notices a rotation of KEY_SECRET if the rule's name has characters that are special in a URL", async () => {
+  const options = { rules: [{ ...RULE, name: "a+b&c#d" }], storage: await createStorage(), isolates: 1 };
+  for (const KEY_SECRET of ["first", "second"]) {
+    const worker = await deploy({ ...options, variables: { KEY_SECRET } });
+    await worker.takeConnectedIsolate();
+    const { rotation } = (await worker.api("rules?details")).body.details;
+    expect(rotation?.previous).toBe(KEY_SECRET === "first" ? undefined : "missing");
+    await worker.stop();
+  }
+});
+
+it("refuses to import a time of creation that no export could show", async () => {
+  const worker = await deploy({ rules: [RULE] });
+  const blocks = [{ rule: "api", key: "eve", until: "forever", at: Number.MAX_SAFE_INTEGER }];
+  const { failed } = (await worker.api("import", { blocks })).body;
+  expect((await worker.runCli(["export"])).code).toBe(0);
+  expect(failed).toMatchObject([{ message: expect.stringMatching(/^at: expected/) }]);
+  await worker.stop();
+});
