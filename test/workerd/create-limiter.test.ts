@@ -81,40 +81,6 @@ describe("at startup", () => {
   });
 });
 
-describe("a rule without match, beside one with match", () => {
-  const login = { ...rule, match: { path: "/login" } } as const;
-
-  async function collectWarnings(createHandler: () => Parameters<typeof fetchOf>[0]): Promise<unknown[]> {
-    const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
-    const site = freshSite((...args) => fetchOf(createHandler())(...args), { RULES: undefined });
-    for (const _ of [1, 2]) expect((await site.fetch("/")).status).toBe(200);
-    const events = warn.mock.calls.map(([line]) => JSON.parse(line));
-    warn.mockRestore();
-    return events.filter(({ event }) => event === "misplaced-limiter");
-  }
-
-  it("is logged once if no middleware applies it", async () => {
-    expect(
-      await collectWarnings(() => createLimiter({ rules: { login, site: rule } }).protect(handler)),
-    ).toMatchObject([{ problem: expect.stringContaining('the rules that have no "match": site.') }]);
-  });
-
-  it("is not logged if it has match: false", async () => {
-    const rules = { login, site: { ...rule, match: false } } as const;
-    expect(await collectWarnings(() => createLimiter({ rules }).protect(handler))).toEqual([]);
-  });
-
-  it("is not logged if a later middleware names it", async () => {
-    const createHandler = () => {
-      const limiter = createLimiter({ rules: { login, site: rule } });
-      const worker = limiter.protect(handler);
-      rateLimit(limiter, "site");
-      return worker;
-    };
-    expect(await collectWarnings(createHandler)).toEqual([]);
-  });
-});
-
 describe("the variable RULES", () => {
   const RULES = [{ name: "site", ...rule, threshold: 1 }];
 

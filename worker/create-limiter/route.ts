@@ -18,7 +18,6 @@ import {
   settleAll,
 } from "../middleware/callback-runner.ts";
 import { Middleware, type MiddlewareCallbacks } from "../middleware/middleware.ts";
-import { warnMisplacedOnce } from "../middleware/misplaced.ts";
 import { type Denied, findOptionProblems } from "../middleware/options.ts";
 import { type CallbackOverride, createRuleOverrides } from "../middleware/rule-overrides.ts";
 import { getConfiguredName, type RuleSelection } from "../middleware/rule-selection.ts";
@@ -38,12 +37,6 @@ type RouteOptions<Env, Context> = MiddlewareOptions<string, Context, Env>;
 const createConfigError = (message: string): LimiterError =>
   new LimiterError("invalid-config", `Rate limit middleware: ${message}`);
 
-/** For each limiter, the rules in code that have no `match` and that no middleware names. */
-const unappliedRules = new WeakMap<Engine, Set<string>>();
-
-const listUnmatchedRules = ({ definitions }: Engine): readonly string[] =>
-  Object.keys(definitions).filter((name) => definitions[name]?.match === undefined);
-
 /**
  * Throws if the arguments are invalid.
  * @param args the rule names, the options, or both
@@ -60,16 +53,13 @@ export function createRouteMiddleware<Env, Context>(
   const chargedRules = listed.filter((name) => options.rules?.[name]?.costAfter !== undefined);
   const allRules = selection.keepsOthers ? [EVERY_RULE] : selection.named;
   engine.chargeByResponse(options.costAfter === undefined ? chargedRules : allRules);
-  const unapplied = unappliedRules.get(engine) ?? new Set(listUnmatchedRules(engine));
-  unappliedRules.set(engine, unapplied);
-  for (const name of selection.named) unapplied.delete(name);
   const { getLoader, serve, bindings } = engine;
   return new Middleware({
     getLoader,
     serve,
     bindings,
     loadAmbient,
-    callbacks: new RouteCallbacks(selection, options, unapplied),
+    callbacks: new RouteCallbacks(selection, options),
   });
 }
 
@@ -103,10 +93,9 @@ function selectByName(names: unknown, listed: readonly string[]): RuleSelection 
 }
 
 /** Applying every rule without `match` would put a login limit on the whole site. Applying none would limit nothing. */
-function selectByMatch(engine: Engine, listed: readonly string[]): RuleSelection {
-  const { definitions } = engine;
+function selectByMatch({ definitions }: Engine, listed: readonly string[]): RuleSelection {
   const names = Object.keys(definitions);
-  const unmatched = listUnmatchedRules(engine);
+  const unmatched = names.filter((name) => definitions[name]?.match === undefined);
   const named = names.length === 1 ? [...unmatched, ...listed] : listed;
   if (named.length === 0 && unmatched.length > 0 && !names.some((name) => definitions[name]?.match))
     throw createConfigError(
@@ -121,13 +110,10 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
   readonly #selection: RuleSelection;
   readonly #options: RouteOptions<Env, Context>;
   readonly #runner: CallbackRunner;
-  /** Middlewares that are created later remove their rules from this set. */
-  readonly #unapplied: ReadonlySet<string>;
   #hasCheckedNames = false;
 
-  constructor(selection: RuleSelection, options: RouteOptions<Env, Context>, unapplied: ReadonlySet<string>) {
+  constructor(selection: RuleSelection, options: RouteOptions<Env, Context>) {
     this.#selection = selection;
-    this.#unapplied = unapplied;
     this.#options = options;
     this.#runner = new CallbackRunner(options);
   }
@@ -199,12 +185,6 @@ class RouteCallbacks<Env, Context> implements MiddlewareCallbacks<Env, Context> 
           `a middleware names the unknown rule ${quote(name)}; the rules are ${[...names].join(", ")}`,
       );
     if (problems.length > 0) writeLog("error", () => ({ event: "bad-config", problems }));
-    if (this.#selection.keepsOthers && this.#unapplied.size > 0)
-      warnMisplacedOnce(
-        rules,
-        `no middleware applies the rules that have no "match": ${[...this.#unapplied].join(", ")}. ` +
-          'Give each a "match", or pass its name to a middleware. If only methods such as limit() use it, set "match: false"',
-      );
   }
 
   #resolveOverride(
