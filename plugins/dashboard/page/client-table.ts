@@ -87,9 +87,16 @@ export function buildTableRows(
   if (snapshot === undefined) return limited;
   const listed = new Set(limited.map(({ id }) => id));
   const grouped = state.everywhere.listLimitedHashes(snapshot.now);
-  const others = snapshot.clients
-    .filter((client) => !listed.has(getId(client)) && !grouped.has(client.hash ?? ""))
-    .map((client) => buildBusyRow(client, state, changes, snapshot));
+  // Clients come busiest first, so only the first ones of each rule can be the nearest to its limit.
+  const taken = new Map<string, number>();
+  const others: TableRow[] = [];
+  for (const client of snapshot.clients) {
+    const [id, count] = [getId(client), taken.get(client.version) ?? 0];
+    if (count >= UNLIMITED_ROWS_MAX && !changes.latest.has(id)) continue;
+    if (listed.has(id) || grouped.has(client.hash ?? "")) continue;
+    taken.set(client.version, count + 1);
+    others.push(buildBusyRow(client, state, changes, snapshot));
+  }
   const nearest = others
     .map((row) => ({ row, weight: row.status === "banned" ? 2 : (getUsedFraction(row) ?? 0) }))
     .sort((a, b) => b.weight - a.weight)

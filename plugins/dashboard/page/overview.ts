@@ -101,6 +101,7 @@ export function buildOverview(
   const selectedId = selected && resolver.getClientId(selected.rule, selected.key, selected.hash);
   const all = Array.from(drafts.values(), (draft): ClientRow => {
     const row = buildClientRow(draft, now);
+    if (row.id !== selectedId && !deniedAt.has(row.id)) return row;
     const where = [...new Set([...row.where, ...(deniedAt.get(row.id) ?? [])])];
     // If the owner was queried, its count replaces the sum over the isolates.
     const ownerCount = row.id === selectedId ? getOwnerCount(state.client) : undefined;
