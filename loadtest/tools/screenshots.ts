@@ -195,7 +195,10 @@ await runCli(async () => {
       seconds: 604_800,
       who: "Sam",
     });
-    await captureAll(browser, page, folder, "attack");
+    // The bots keep trying while the screenshots are taken.
+    const retries = createAttack(0).slice(0, 4);
+    const timer = setInterval(() => void traffic.send(retries).catch(() => undefined), 1_000);
+    await captureAll(browser, page, folder, "attack").finally(() => clearInterval(timer));
     console.log(`The screenshots are in ${folder}`);
   } finally {
     await browser.close();
