@@ -45,7 +45,9 @@ const formatField = (
 ): readonly string[] => [
   `\`${name}${isRequired ? "" : "?"}\``,
   formatType(schema),
-  schema.default === undefined ? description : `${description} The default is \`${schema.default}\`.`,
+  schema.default === undefined || description.includes("default")
+    ? description
+    : `${description} The default is \`${schema.default}\`.`,
 ];
 
 function formatContent(subject: string, content: ContentMap = {}): readonly string[] {

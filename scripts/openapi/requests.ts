@@ -118,7 +118,7 @@ const usageQuery = {
   ...describeFields(periodQuerySchema, {
     from: "The start, as ISO 8601, an HTTP date or Unix time in milliseconds. The default is the start of this month.",
     to: "The end, which is not included. The default is now.",
-    by: "The length of a period, in UTC. `period` stands for the rule's own calendar window. It is the default if the query has `anchor` or `at`.",
+    by: "How much time each row covers: an `hour`, `day` or `month` in UTC, or one `period` of the rule's calendar window. With `anchor` or `at`, the default is `period`. Without them, it is `day`.",
   }),
 };
 const person = "A key such as `ip=203.0.113.9`, or only its value, such as `203.0.113.9`.";

@@ -131,12 +131,15 @@ const Account = defineObject<Omit<AccountState, "none" | "duplicate" | "remainin
     long,
     "After `reset` or `unblock`, the time from which all isolates allow the client again.",
   ),
-  claimed: describe(flag, "True if any isolate has reported the client, or if the client has an override."),
+  claimed: describe(
+    flag,
+    "Despite its name, this is true even before the client is claimed: as soon as one isolate has reported the client, or if it has an override.",
+  ),
   claimedBy: describe(text, "The POP that contacted the owner first."),
   lent: optional(long, "The quota that isolates hold as leases. It is not included in `count`."),
   sources: describe(integer, "How many isolates have recently reported the client."),
   busy: optional(flag, "Whether the owner is under high load."),
-  window: describe(long, "The number of the current window."),
+  window: describe(long, "The index of the current window, counted from 1970. For debugging."),
   epoch: describe(
     long,
     "A number that increases each time the owner loads its record of the key. It is 0 if the owner has no record.",
@@ -149,7 +152,7 @@ const accounts = list(
 );
 
 const CalendarWindow = defineObject<Calendar>({
-  unit: describe(text, "`day` or `month`."),
+  unit: describe(text, "`hour`, `day`, `week`, `month` or `year`."),
   timeZone: describe(text, "An IANA time zone."),
 });
 
@@ -302,7 +305,7 @@ const RegionHistory = defineObject<HistoryView>({
 });
 const RegionDecisions = list(
   v.array(v.unknown()),
-  "Returned if the call has the parameter `at`. Each row holds a POP, the `version` of a rule, the number of decisions for each value of `how`, and the number of rejections.",
+  "Returned if the call has the parameter `at`. Each row is `[pop, rule, credit, owner, blocked, degraded, rejected]`. The first four numbers count the decisions with that value of `how`, and the last counts all rejections.",
 );
 
 const problem = {
