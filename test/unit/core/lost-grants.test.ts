@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { readRules } from "../../../loadtest/clients/rules.ts";
 import { epochMs } from "../../../shared/time.ts";
 import { isAdmitted, World } from "./by-hand.ts";
@@ -47,4 +47,55 @@ it("the counter includes the lease of an evicted isolate before any request need
   expect(world.count()).toBe(2 + leased);
   world.tick(12 * DAY);
   expect(world.count()).toBe(0);
+});
+
+describe("a grant from the end of a month", () => {
+  const MIDNIGHT = Date.parse("2027-11-01T00:00Z");
+  const RULE = { limit: LIMIT, window: "month", threshold: 1, lease: 0, deadline: "10s" };
+
+  /** Isolate 0 has been granted 600, and the reply is still on its way. */
+  function grantBeforeMidnight(beforeMs: number, fields: object = {}) {
+    const world = new World({ nodes: 2, rules: readRules([{ ...RULE, ...fields }]) });
+    world.now = epochMs(MIDNIGHT - 3_600_000);
+    world.answer(world.ask(0), false);
+    world.pass(3_600_000 - beforeMs);
+    const request = world.request(0, { cost: 600 });
+    for (const message of world.network.splice(0)) world.deliver(message);
+    return { world, request };
+  }
+
+  /** Only the messages of isolate 1 arrive. */
+  function requestElsewhere(world: World, cost: number): boolean | undefined {
+    const request = world.request(1, { cost });
+    for (let passedMs = 0; passedMs < 3_000; passedMs += 20) {
+      for (const message of world.network.splice(0)) if (message.node.index === 1) world.deliver(message);
+      world.tick(20);
+    }
+    return isAdmitted(request);
+  }
+
+  it("counts in the next month, because a slow reply lets the isolate spend it there", () => {
+    const { world, request } = grantBeforeMidnight(100);
+    const replies = world.network.splice(0);
+    world.tick(200);
+    for (const reply of replies) world.deliver(reply);
+    expect([isAdmitted(request), request.decidedAt > MIDNIGHT]).toEqual([true, true]);
+    expect([requestElsewhere(world, 401), requestElsewhere(world, 400)]).toEqual([false, true]);
+  });
+
+  it("counts in the next month, because a slow response is charged there", () => {
+    const { world, request } = grantBeforeMidnight(100_000, { count: { status: [200] } });
+    for (const reply of world.network.splice(0)) world.deliver(reply);
+    world.now = epochMs(MIDNIGHT + 1_000);
+    expect(requestElsewhere(world, 401)).toBe(false);
+    world.answer(request, true);
+    world.pass(60_000);
+    expect(world.count()).toBe(600);
+  });
+
+  it("does not count in the next month if it was made 2.5 minutes before", () => {
+    const { world } = grantBeforeMidnight(150_000);
+    world.now = epochMs(MIDNIGHT);
+    expect(requestElsewhere(world, LIMIT)).toBe(true);
+  });
 });
