@@ -22,7 +22,7 @@ import type { LocatedRule } from "../../worker/limiter.ts";
 import { getPeriodStartLog } from "./logic/collectors.ts";
 import { HOUR_MS, RETENTION_DAYS } from "./logic/parts.ts";
 import { createUsageReader, type UsageReader } from "./previous-secret.ts";
-import { fetchUsageReport, formatTime } from "./report.ts";
+import { fetchHashedUsageReport, formatTime } from "./report.ts";
 import type { ClientUsage } from "./report-types.ts";
 
 /** Usage reaches the collectors within about 20 s. This also leaves time for one resend. */
@@ -98,7 +98,13 @@ export async function fetchRangeUsage(
     sign,
     report:
       from < Math.min(to, lastHour)
-        ? await fetchUsageReport(env, log, { from, to: Math.min(to, lastHour), by: "month" }, key, reader)
+        ? await fetchHashedUsageReport(
+            env,
+            log,
+            { from, to: Math.min(to, lastHour), by: "month" },
+            key,
+            reader,
+          )
         : undefined,
   });
   const readRestOfHour = (time: EpochMs, sign: number) =>
@@ -108,16 +114,14 @@ export async function fetchRangeUsage(
     readRestOfHour(start, 1),
     readRestOfHour(end, -1),
   ]);
-  const sums = new Map<string, [admitted: number, denied: number]>();
+  const sums = new Map<string, [name: string, admitted: number, denied: number]>();
   for (const { sign, report } of terms)
     for (const row of report?.usage ?? []) {
-      // A row is named by its label if it has one, so the rows of one client can have two names.
-      const name = key === undefined ? row.key : (sums.keys().next().value ?? row.key);
-      const [admitted, denied] = sums.get(name) ?? [0, 0];
-      sums.set(name, [admitted + sign * row.admitted, denied + sign * row.denied]);
+      const [name, admitted, denied] = sums.get(row.hash) ?? [row.key, 0, 0];
+      sums.set(row.hash, [name, admitted + sign * row.admitted, denied + sign * row.denied]);
     }
   // A sum is negative for a moment if the second record of some usage arrives before the first.
-  const clients = Array.from(sums, ([name, [admitted, denied]]) => ({
+  const clients = Array.from(sums.values(), ([name, admitted, denied]) => ({
     ...{ key: name, from: formatTime(start) },
     ...{ admitted: Math.max(0, admitted), denied: Math.max(0, denied) },
   })).filter(({ admitted, denied }) => admitted + denied > 0);

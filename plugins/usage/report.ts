@@ -11,7 +11,7 @@ import { COLLECTOR_REGIONS, COLLECTORS, getCollectorName } from "./logic/collect
 import { OTHERS } from "./logic/others.ts";
 import { HOUR_MS, USAGE_RESULT_ROWS_MAX } from "./logic/parts.ts";
 import { readUnjoined, type UsageReader } from "./previous-secret.ts";
-import type { UsageReport } from "./report-types.ts";
+import type { ClientUsage, UsageReport } from "./report-types.ts";
 
 const CALL_MAX: DurationMs = durationMs(10_000);
 
@@ -22,14 +22,26 @@ export interface Period {
   readonly by: "hour" | "day" | "month";
 }
 
-/** @param key a client's key at the collectors; defaults to all clients */
+/** A report whose rows also have the client's hash. Several clients can have the same masked or shortened `key`. */
+interface HashedUsageReport extends UsageReport {
+  readonly usage: readonly (ClientUsage & { readonly hash: string })[];
+}
+
 export async function fetchUsageReport(
+  ...args: Parameters<typeof fetchHashedUsageReport>
+): Promise<UsageReport> {
+  const report = await fetchHashedUsageReport(...args);
+  return { ...report, usage: report.usage.map(({ hash, ...row }) => row) };
+}
+
+/** @param key a client's key at the collectors; defaults to all clients */
+export async function fetchHashedUsageReport(
   env: Env,
   rule: string,
   period: Period,
   key?: string,
   read: UsageReader = readUnjoined,
-): Promise<UsageReport> {
+): Promise<HashedUsageReport> {
   const request = { ...period, ...(key !== undefined && { key }) };
   const replies = await Promise.all(
     COLLECTORS.map((which) => {
@@ -66,7 +78,8 @@ export async function fetchUsageReport(
       rowsByCollector.length < COLLECTORS.length
         ? null
         : [...differing].sort((a, b) => a - b).map(formatHour),
-    usage: Array.from(found.values(), ({ key, at, admitted, denied }) => ({
+    usage: Array.from(found.values(), ({ hash, key, at, admitted, denied }) => ({
+      hash,
       key,
       from: formatHour(at),
       admitted,
@@ -79,12 +92,13 @@ function mergeRows(rowsByCollector: readonly (readonly UsageResultRow[])[]) {
   const differing = new Set<number>();
   const found = new Map<
     string,
-    { key: string; at: number; admitted: number; denied: number; times: number }
+    { hash: string; key: string; at: number; admitted: number; denied: number; times: number }
   >();
   for (const [client, at, admitted, denied, label] of rowsByCollector.flat()) {
     const name = `${at} ${client}`;
     const existing = found.get(name);
-    if (existing === undefined) found.set(name, { key: label ?? client, at, admitted, denied, times: 1 });
+    if (existing === undefined)
+      found.set(name, { hash: client, key: label ?? client, at, admitted, denied, times: 1 });
     else {
       if (existing.admitted !== admitted || existing.denied !== denied) differing.add(at);
       // Each collector counts every usage part exactly once, so the one with the lower value has not received

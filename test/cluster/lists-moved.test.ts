@@ -176,6 +176,8 @@ describe.each(["plain", "hash"])("a rotation of KEY_SECRET under KEY_DISPLAY = %
 
     worker = await start("second", "first");
     expect(await readUsage("&key=ann")).toEqual([7]);
+    const period = { from: Date.now() - 86_400_000, to: Date.now() + 86_400_000 };
+    expect(await worker.call("usage", "api", "ann", period)).toMatchObject({ allowed: 7, rejected: 0 });
     // Without a key, nothing connects the two hashes.
     expect(await readUsage()).toEqual(KEY_DISPLAY === "plain" ? [1, 7] : [1, 3, 4]);
     expect(await check()).toContain("Usage reports and forget also use KEY_SECRET_PREVIOUS");
@@ -215,3 +217,19 @@ it("refuses to import a time of creation that no export could show", async () =>
   expect(failed).toMatchObject([{ message: expect.stringMatching(/^at: expected/) }]);
   await worker.stop();
 });
+
+it("a usage report by period keeps customers apart whose masked keys look the same", async () => {
+  const worker = await deploy({ rules: [{ ...RULE, usage: true }], variables: { KEY_DISPLAY: "masked" } });
+  // The middle of a month, so that all requests fall into one period.
+  await worker.setState({ aheadMs: Date.UTC(2096, 0, 15) - Date.now() });
+  await worker.countAllowed("api", "sk_ann", 3);
+  await worker.countAllowed("api", "sk_bob", 1);
+  const readLines = async (by: string): Promise<string[]> =>
+    (await worker.api(`usage?rule=api&by=${by}`)).body.usage
+      .map(({ key, admitted }: { key: string; admitted: number }) => `${key} ${admitted}`)
+      .sort();
+  const lines = ["key=sk* 1", "key=sk* 3"];
+  await expect.poll(() => readLines("month"), { timeout: 90_000 }).toEqual(lines);
+  expect(await readLines("period")).toEqual(lines);
+  await worker.stop();
+}, 120_000);
