@@ -34,6 +34,7 @@ const limiter = createLimiter({
     fixed: { limit: ${MAX}, window: "31d", algorithm: "fixed-window", align: "clock" },
     metered: { limit: ${MAX}, window: "month", usage: true },
     priced: { limit: 100, window: "month", cost: 24.5 },
+    listed: { limit: 3, window: "30d" },
     custom: { limit: 3, window: "30d" },
     tokens: { limit: 3, window: "month" },
     bucket: { limit: 10, window: "30d", algorithm: "token-bucket" },
@@ -356,6 +357,31 @@ describe("a cost of 24.5 counts as 25", { concurrent: true }, () => {
     await expect
       .poll(async () => (await call("peek", rule, key, { limit: 100 })).remaining, { timeout: 20_000 })
       .toBe(75);
+  });
+});
+
+it("the service binding lists bans and overrides page by page, and imports them", async () => {
+  type Page = { blocks: object[]; overrides: { limit: number }[]; cursor: string | null };
+  const callBinding = (method: string, request: object) => post("B", "/binding", [method, request]);
+  const list = async (method: string, options: object = {}) =>
+    (await callBinding(method, { rule: "listed", ...options })) as unknown as Page;
+  const entry = { rule: "listed", until: "forever" };
+  const entries = {
+    blocks: [{ ...entry, key: "eve" }],
+    overrides: [1, 2, 3].map((limit) => ({ ...entry, key: `user-${limit}`, limit })),
+  };
+  expect(await callBinding("importEntries", entries)).toEqual({ imported: 4, expired: 0, failed: [] });
+  await expect
+    .poll(() => list("listBlocks"), { timeout: 20_000 })
+    .toMatchObject({ blocks: [{ ...entry, by: "service-binding" }], cursor: null });
+  await expect.poll(async () => (await list("listOverrides")).overrides, { timeout: 20_000 }).toHaveLength(3);
+  const first = await list("listOverrides", { limit: 2 });
+  const second = await list("listOverrides", { limit: 2, cursor: first.cursor });
+  expect([first.overrides.length, second.cursor]).toEqual([2, null]);
+  expect([...first.overrides, ...second.overrides].map(({ limit }) => limit).sort()).toEqual([1, 2, 3]);
+  expect(await callBinding("importEntries", first)).toEqual({ imported: 2, expired: 0, failed: [] });
+  expect(await list("listBlocks", { cursor: "x" })).toMatchObject({
+    message: expect.stringContaining("cursor: expected"),
   });
 });
 
