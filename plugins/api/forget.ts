@@ -34,7 +34,7 @@ export interface ForgetResult {
   readonly rules: readonly string[];
   /** The number of denials and manual changes in the hubs' history. */
   readonly history: number;
-  /** The number of days with recorded usage, at one collector or both. */
+  /** The number of days with recorded usage, added up over the rules. */
   readonly usage: number;
   /** The number of observations that were stored to measure accuracy. */
   readonly accuracy: number;
@@ -51,7 +51,8 @@ export async function eraseClients(
   otherHashes: readonly string[] = [],
 ): Promise<ForgetResult> {
   const rules = new Set<string>();
-  const found = { history: 0, usage: 0, accuracy: 0 };
+  // `a` and `b` are the two collectors, which store the same days.
+  const found = { history: 0, accuracy: 0, a: 0, b: 0 };
   await Promise.all(
     clients.flatMap(({ rule, keys }) =>
       keys.map(async (key) => {
@@ -75,7 +76,7 @@ export async function eraseClients(
   await Promise.all(
     clients.flatMap(({ rule, usage }) =>
       (usage.length === 0 ? [] : COLLECTORS).map((collector) =>
-        eraseAt("usage", getCollectorName(rule.name, collector), usage, COLLECTOR_REGIONS[collector]),
+        eraseAt(collector, getCollectorName(rule.name, collector), usage, COLLECTOR_REGIONS[collector]),
       ),
     ),
   );
@@ -102,5 +103,6 @@ export async function eraseClients(
     ),
   ]);
   if (clients.some(({ usage }) => usage.length > 0)) await sleep(CUT_DELIVERY_MS);
-  return { rules: [...rules], ...found };
+  const { history, accuracy, a, b } = found;
+  return { rules: [...rules], history, usage: Math.max(a, b), accuracy };
 }

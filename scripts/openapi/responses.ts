@@ -257,7 +257,7 @@ const Match = defineObject<FoundClient>({
 const ErasedData = v.object({
   rules: list(text, "The rules under which an owner had a record of the client."),
   history: describe(integer, "The number of entries in the history."),
-  usage: describe(integer, "The number of days with usage."),
+  usage: describe(integer, "The number of days with usage, added up over the rules."),
   accuracy: describe(integer, "The number of records that were kept to measure the limiter's accuracy."),
 });
 const UnreachedRule = v.object({

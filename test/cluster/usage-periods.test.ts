@@ -1,5 +1,8 @@
 /** Usage can be read by the periods that a quota follows, also where a period starts within an hour. */
+import { execFile } from "node:child_process";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { expect, it, vi } from "vitest";
 import { limiting } from "../../loadtest/cluster/bundle.ts";
 import { ENTRIES, ROOT } from "../../scripts/entries.ts";
@@ -72,6 +75,14 @@ const getUsage = (rule: string, key: string, options: UsageOptions = {}) =>
 const query = (text: string): Promise<Response> =>
   fetch(`${site}/_onecount/v1/usage?${text}`, { headers: { Authorization: `Bearer ${ADMIN_TOKEN}` } });
 
+/** Returns the lines that the command `usage` prints. */
+async function runUsageCommand(...args: string[]): Promise<string[]> {
+  const env = { ONECOUNT_URL: `${site}/_onecount`, ONECOUNT_TOKEN: ADMIN_TOKEN };
+  const command = [join(ROOT, "cli/main.ts"), "usage", ...args];
+  const { stdout } = await promisify(execFile)(process.execPath, command, { env, cwd: tmpdir() });
+  return stdout.trim().split(/\r?\n/);
+}
+
 const expectAllowed = (rule: string, key: string, options: UsageOptions, allowed: number): Promise<void> =>
   expect.poll(() => getUsage(rule, key, options), POLL).toMatchObject({ allowed });
 
@@ -85,7 +96,7 @@ async function spend(time: string, rule: string, key: string, cost: number, tota
   return reset;
 }
 
-it("an anchor on the 31st with a time of day splits the hour of each boundary, in code and in the HTTP API", async () => {
+it("an anchor on the 31st with a time of day splits the hour of each boundary, in code, the HTTP API and the CLI", async () => {
   const anchor = "2095-10-31T09:30:07Z";
   const [january, february, march] = ["2096-01-31T09:30:07Z", "2096-02-29T09:30:07Z", "2096-03-31T09:30:07Z"];
   await spend("2096-01-31T09:15:00Z", "api", "ann", 1, 1, anchor);
@@ -120,11 +131,24 @@ it("an anchor on the 31st with a time of day splits the hour of each boundary, i
     `key=ann,${january},320,0`,
     `key=ann,${february},4,997`,
   ]);
+  expect(await runUsageCommand("api", "ann", "--anchor", anchor)).toContain(
+    `From ${february} to ${march}: 4 allowed, 997 rejected.`,
+  );
+  expect(await runUsageCommand("api", "ann", "--anchor", anchor, "--at", "2096-02-10", "--csv")).toEqual([
+    "key,from,admitted,denied",
+    `key=ann,${january},320,0`,
+  ]);
+  expect(await runUsageCommand("api", "--at", "2096-01-10")).toContain(
+    "From 2096-01-01T00:00:00Z to 2096-02-01T00:00:00Z: 21 allowed, 0 rejected.",
+  );
+  await expect(runUsageCommand("api", "ann", "--anchor", "soon")).rejects.toMatchObject({
+    stderr: expect.stringContaining("anchor: expected"),
+  });
   // Reports in UTC count nothing twice.
   expect(await (await query("rule=api&from=2096-01&by=month")).json()).toMatchObject({
     usage: [{ admitted: 21 }, { admitted: 304 }],
   });
-});
+}, 120_000);
 
 it("a month in a time zone with a half-hour offset is exact for all clients", async () => {
   await spend("2096-03-31T18:15:00Z", "india", "bob", 5, 5);
@@ -149,7 +173,10 @@ it("costs from a response and recorded usage follow the anchor, and forget erase
   await post("/_onecount/v1/record", { rule: "tokens", key: "dan", amount: 400, anchor });
   await expectAllowed("tokens", "dan", { anchor }, 430);
   await expectAllowed("tokens", "dan", { anchor, at: "2096-04-01" }, 0);
-  expect(await post("/_onecount/v1/forget", { key: "dan" })).toMatchObject({ complete: true });
+  expect(await post("/_onecount/v1/forget", { key: "dan" })).toMatchObject({
+    complete: true,
+    found: { usage: 1 },
+  });
   await expectAllowed("tokens", "dan", { anchor }, 0);
 });
 
