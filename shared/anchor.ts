@@ -11,8 +11,9 @@ export const EXPECTED_ANCHOR =
 const ANCHOR_MIN = Date.UTC(1980);
 const ANCHOR_END = Date.UTC(2200);
 
-/** SQL databases put a space before the time. */
-const ISO_DATE = /^((\d{4})-(\d\d)-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|[+-]\d\d:\d\d)?)?$/;
+/** SQL databases put a space before the time, and PostgreSQL omits the minutes of an offset. */
+const ISO_DATE =
+  /^((\d{4})-(\d\d)-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|([+-]\d\d)(?::?(\d\d))?)?)?$/;
 
 /**
  * Returns the calendar of a client with this anchor, or `undefined` if the anchor is invalid. A string without `Z` or an offset
@@ -20,11 +21,11 @@ const ISO_DATE = /^((\d{4})-(\d\d)-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)
  */
 export function parseAnchor(value: unknown, { unit, timeZone }: Calendar): ClientCalendar | undefined {
   let time = value instanceof Date || typeof value === "number" ? Math.floor(Number(value)) : Number.NaN;
-  const [, date, year, month, clock = "00:00", offset] =
+  const [, date, year, month, clock = "00:00", offset, hours, minutes = "00"] =
     (typeof value === "string" && ISO_DATE.exec(value)) || [];
   // `Date.parse` moves 31 February into March.
   if (date !== undefined && Date.parse(date) < Date.UTC(Number(year), Number(month)))
-    time = Date.parse(`${date}T${clock}${offset ?? "Z"}`);
+    time = Date.parse(`${date}T${clock}${hours ? `${hours}:${minutes}` : "Z"}`);
   if (!(time >= ANCHOR_MIN && time < ANCHOR_END)) return undefined;
   const isLocal = date !== undefined && offset === undefined;
   return { unit, timeZone, anchor: isLocal ? time : time + getUtcOffset(timeZone, time) };

@@ -35,7 +35,9 @@ export function quote(value: unknown): string {
   if (Array.isArray(value)) return value.length === 0 ? "an empty list" : `a list of ${value.length}`;
   if (value === undefined) return "nothing";
   if (typeof value === "function") return "a function";
-  if (typeof value === "object" && value !== null) return value instanceof Date ? "a date" : "an object";
+  if (value instanceof Date) return `a date (${value.toJSON() ?? "invalid"})`;
+  if (typeof value === "object" && value !== null) return "an object";
+  if (typeof value === "bigint") return `${value}n`;
   if (typeof value !== "string") return String(value);
   const truncated = value.length > QUOTED_MAX ? `${value.slice(0, QUOTED_MAX)}…` : value;
   return escapeUnsafe(JSON.stringify(truncated));

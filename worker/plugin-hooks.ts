@@ -70,9 +70,8 @@ export interface UsageRecorder extends Meter {
   /**
    * Implements `limiter.usage`.
    * @param located a `LocatedRule`
-   * @param usageKey the result of `getUsageKey` for `key`
    */
-  read(env: Env, located: object, key: string, usageKey: string, options: object): Promise<UsageResult>;
+  read(env: Env, located: object, key: string, options: object): Promise<UsageResult>;
   /** Starts new parts, because a client was erased at this time. */
   cut(at: number): void;
 }

@@ -21,8 +21,8 @@ export async function* decodeText(bytes: AsyncIterable<Buffer>): AsyncGenerator<
   else yield decoder.decode();
 }
 
-/** Without a byte-order mark, UTF-16 is recognized by its zero bytes, because a log starts with ASCII. */
-function detectEncoding(head: Buffer): "utf-8" | "utf-16le" | "utf-16be" {
+/** Without a byte-order mark, UTF-16 is recognized by its zero bytes, because a log or a JSON file starts with ASCII. */
+export function detectEncoding(head: Buffer): "utf-8" | "utf-16le" | "utf-16be" {
   const [a, b, c, d] = head;
   if ((a === 0xff && b === 0xfe) || (a !== 0 && b === 0 && c !== 0 && d === 0)) return "utf-16le";
   if ((a === 0xfe && b === 0xff) || (a === 0 && b !== 0 && c === 0 && d !== 0)) return "utf-16be";

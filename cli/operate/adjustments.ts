@@ -65,7 +65,7 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
         key: readKey(key),
         [field]: parseIntegerOption(name, requireArgument(amount, name), min, LIMIT_MAX),
         plan: values.plan,
-        anchor: values.anchor,
+        anchor: /^\d+$/.test(values.anchor ?? "") ? Number(values.anchor) : values.anchor,
         idempotencyKey: values["idempotency-key"],
         who: getOperatorName(values.who),
       },

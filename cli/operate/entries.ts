@@ -1,10 +1,12 @@
 /** The commands for the lists of manual bans and overrides: `list blocks`, `list overrides`, `export`, `import` and `prune`. */
 import { readFileSync } from "node:fs";
+import { TextDecoder } from "node:util";
 import * as v from "valibot";
 import { buildListPath, importInBatches, type ListRequest } from "../../client/lists.ts";
 import type { ImportRequest, ListName } from "../../shared/protocol/list-entries.ts";
 import { PAGE_SIZE_MAX } from "../../shared/protocol/list-entries.ts";
 import { quote } from "../../shared/quote.ts";
+import { detectEncoding } from "../logs/text.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { formatJson } from "../terminal/json.ts";
 import { fail, formatFileError, parseOptions } from "../terminal/run.ts";
@@ -106,18 +108,30 @@ const fileSchema = v.strictObject({
   cursor: v.optional(text),
 });
 
+/** In Windows PowerShell, `export > FILE` writes UTF-16. */
+function readText(file: string): string {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(file === "-" ? 0 : file);
+  } catch (error) {
+    fail(formatFileError(file, error));
+  }
+  try {
+    // With a replacement character in its key, an entry would apply to another client.
+    return new TextDecoder(detectEncoding(bytes), { fatal: true }).decode(bytes);
+  } catch {
+    fail(`${quote(file)} is not valid UTF-8 or UTF-16; save it as UTF-8`);
+  }
+}
+
 /** The Worker validates the entries, so that it can report each bad one. */
 function readFile(file: string): ImportRequest {
+  const source = readText(file);
   let json: unknown;
   try {
-    // PowerShell writes a byte order mark.
-    json = JSON.parse(readFileSync(file === "-" ? 0 : file, "utf8").replace(/^\uFEFF/, ""));
+    json = JSON.parse(source);
   } catch (error) {
-    fail(
-      error instanceof SyntaxError
-        ? `${quote(file)} is not valid JSON: ${quote(error.message)}`
-        : formatFileError(file, error),
-    );
+    fail(`${quote(file)} is not valid JSON: ${quote((error as SyntaxError).message)}`);
   }
   const parsed = v.safeParse(fileSchema, json);
   if (!parsed.success || (parsed.output.blocks ?? parsed.output.overrides) === undefined)

@@ -36,15 +36,18 @@ export class AdjustmentsApi {
     const { index, rule } = this.#rules.resolve(client);
     const { key, plan } = client;
     const cost = type === "refund" ? roundCost(rule.cost * Math.ceil(amount)) : amount;
+    // An operator may have copied the key from a list or a report. Otherwise `key=bob` would adjust another client than bob.
+    const displayed = this.#keys.find(index, key, false);
     const request = {
       index,
       rule,
       key,
+      isLookup: displayed !== undefined,
       cost,
       calendar: resolveAnchor(rule, client.anchor),
       limit: plan === undefined ? undefined : ("rule" as const),
     };
-    const { hash } = this.#keys.find(index, key, true) as NamedKey;
+    const { hash } = displayed ?? (this.#keys.find(index, key, true) as NamedKey);
     const entry = { by, ...(who && { who }), what: type, rule: rule.name, key: hash, amount };
     try {
       const decision = await this.#operations.adjust(request, type, idempotencyKey);

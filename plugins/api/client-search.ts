@@ -14,7 +14,7 @@ import { BadRequest } from "../../worker/calls/errors.ts";
 import type { NamedKey } from "../../worker/calls/named-key.ts";
 import type { NamedKeys } from "../../worker/calls/named-keys.ts";
 import type { RuleHost } from "../../worker/limiter.ts";
-import { loadHashKey } from "../usage/previous-secret.ts";
+import { findUsageKey, loadHashKey } from "../usage/previous-secret.ts";
 import type { AccountsApi } from "./accounts-api.ts";
 import { eraseClients, type ForgetResult } from "./forget.ts";
 import { addPreviousKeys, eraseInactiveEntries } from "./forget-earlier.ts";
@@ -110,7 +110,10 @@ export class ClientSearch {
         ...PREFLIGHT_PREFIXES.map((prefix) => prefix + candidate),
       ]);
       const keys = texts.flatMap((candidate) => this.#keys.find(index, candidate, false) ?? []);
-      const usage = texts.flatMap((candidate) => this.#keys.getUsageKey(index, candidate) ?? []);
+      const usage = (rule.usage === true ? texts : []).flatMap((candidate) => {
+        this.#keys.requireUsage(index);
+        return findUsageKey(this.#host.locate(index), candidate) ?? [];
+      });
       return { rule, keys, usage: [...new Set(usage)], resolved: this.#resolveKeys(index, [text, ...texts]) };
     });
     if (clients.every(({ keys }) => keys.length === 0))

@@ -18,7 +18,7 @@ import type { Claim } from "../../worker/calls/results.ts";
 import { RuleLookup } from "../../worker/calls/rule-names.ts";
 import type { ClientConnection, RuleHost } from "../../worker/limiter.ts";
 import type { WaitUntilContext } from "../../worker/owners/wait-until.ts";
-import { createUsageReader } from "../usage/previous-secret.ts";
+import { createUsageReader, findUsageKey } from "../usage/previous-secret.ts";
 import type { UsageReport } from "../usage/report-types.ts";
 import { AccountsApi } from "./accounts-api.ts";
 import { AdjustmentsApi } from "./adjustments-api.ts";
@@ -84,8 +84,9 @@ export class LimiterApi {
   ): Promise<UsageReport> {
     const { index, rule: usageRule } = this.rules.getUsageRule(rule);
     this.#keys.requireUsage(index);
-    const client = key === undefined ? undefined : this.#keys.getUsageKey(index, parseKey(key));
-    const read = await createUsageReader(this.#env, this.#limiter.locate(index), key);
+    const located = this.#limiter.locate(index);
+    const client = key === undefined ? undefined : findUsageKey(located, parseKey(key));
+    const read = await createUsageReader(this.#env, located, key);
     return fetchUsage({ env: this.#env, key: client, read }, usageRule, query);
   }
 

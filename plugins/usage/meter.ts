@@ -126,8 +126,8 @@ export class UsageMeter implements UsageRecorder, PendingUsage {
     this.add(ruleIndex, { client: { hi, lo, ...name }, calendar }, amount, now);
   }
 
-  read(env: Env, located: object, key: string, usageKey: string, options: object): Promise<UsageResult> {
-    return readClientUsage(env, located as LocatedRule, key, usageKey, options);
+  read(env: Env, located: object, key: string, options: object): Promise<UsageResult> {
+    return readClientUsage(env, located as LocatedRule, key, options);
   }
 
   #getBuffer = (ruleIndex: number): UsageBuffer =>

@@ -13,7 +13,9 @@ import type { Env } from "../../platform/env.ts";
 import { EXPECTED_ANCHOR, parseAnchor } from "../../shared/anchor.ts";
 import { type Calendar, type ClientCalendar, getCalendarWindow, toUnixTime } from "../../shared/calendar.ts";
 import { quote } from "../../shared/quote.ts";
+import type { KeyExtractor } from "../../shared/rules/request-key.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
+import { type ResolvedKey, resolveSuppliedKey } from "../../shared/rules/supplied-key.ts";
 import { type DurationMs, durationMs, type EpochMs, epochMs } from "../../shared/time.ts";
 import { resolveAnchor } from "../../worker/calls/anchor.ts";
 import { BadRequest } from "../../worker/calls/errors.ts";
@@ -21,7 +23,7 @@ import type { UsageOptions, UsageResult } from "../../worker/create-limiter/usag
 import type { LocatedRule } from "../../worker/limiter.ts";
 import { getPeriodStartLog } from "./logic/collectors.ts";
 import { HOUR_MS, RETENTION_DAYS } from "./logic/parts.ts";
-import { createUsageReader, type UsageReader } from "./previous-secret.ts";
+import { createUsageReader, findUsageKey, type UsageReader } from "./previous-secret.ts";
 import { fetchHashedUsageReport, formatTime } from "./report.ts";
 import type { ClientUsage } from "./report-types.ts";
 
@@ -44,7 +46,8 @@ function parseTime(name: string, value: unknown, { timeZone }: Calendar): EpochM
   if (value === undefined) return undefined;
   const time = parseAnchor(value, UTC_MONTHS)?.anchor;
   if (time === undefined) throw new BadRequest(`${name}: expected ${EXPECTED_ANCHOR}, got ${quote(value)}`);
-  const isLocal = typeof value === "string" && !/(?:Z|[+-]\d\d:\d\d)$/.test(value);
+  // An offset follows the time of day, which has a colon.
+  const isLocal = typeof value === "string" && !/:.*[Z+-]/.test(value);
   return isLocal ? toUnixTime(timeZone, time) : epochMs(time);
 }
 
@@ -139,13 +142,17 @@ export async function readClientUsage(
   env: Env,
   located: LocatedRule,
   key: string,
-  usageKey: string,
   options: RangeOptions,
 ): Promise<UsageResult> {
   const now = epochMs(Date.now());
   const rule = located.limiter.rules[located.localIndex] as Rule;
   const { start, end } = resolveRange(rule, options, now);
-  const source = { env, key: usageKey, read: await createUsageReader(env, located, key) };
+  // The key means what it means in `limiter.limit`. Otherwise a client named `key=bob` would be billed for bob's usage.
+  const { text } = resolveSuppliedKey(
+    located.limiter.keyExtractors[located.localIndex] as KeyExtractor,
+    key,
+  ) as ResolvedKey;
+  const source = { env, key: findUsageKey(located, text), read: await createUsageReader(env, located, text) };
   const { clients, agreement } = await fetchRangeUsage(source, rule.name, start, end);
   const { admitted = 0, denied = 0 } = clients[0] ?? {};
   // Until the hour around `end` is over, its two records can be out of step.

@@ -34,6 +34,17 @@ export async function loadHashKey(
 export const hashUsageKey = (secret: Uint32Array, rule: Rule, key: KeyMessage): string =>
   getTagDigits(createUsageHasher(secret, rule).hash(key));
 
+/**
+ * Returns the key under which collectors store a client's usage now, or `undefined` for an empty text.
+ * @param located a rule that records usage, in a limiter that has the plug-in
+ * @param text the client, in the form of `resolveLookupKey` or `resolveSuppliedKey`
+ */
+export function findUsageKey({ limiter, localIndex }: LocatedRule, text: string): string | undefined {
+  const extractor = limiter.keyExtractors[localIndex] as KeyExtractor;
+  const found = resolveLookupKey(extractor, text) ?? resolveSuppliedKey(extractor, text);
+  return found && (limiter.usage as UsageRecorder).getUsageKey(localIndex, found.key);
+}
+
 type Rows = readonly UsageResultRow[] | null;
 
 /** Queries one collector. The result is `null` if it has too many rows. */

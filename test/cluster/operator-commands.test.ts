@@ -32,7 +32,7 @@ const ONECOUNT_URL = `${cluster.pops[0]?.url}/_onecount/`;
 const patiently = { timeout: 90_000, interval: 200 };
 
 /** @param line the arguments, separated by blanks */
-const run = (line: string, variables: object = {}, input = "") =>
+const run = (line: string, variables: object = {}, input: string | Buffer = "") =>
   new Promise<{ code: unknown; stdout: string; stderr: string }>((resolve) => {
     const env = { ONECOUNT_URL, ONECOUNT_TOKEN: LOCAL_TOKEN, ...variables };
     const child = execFile(process.execPath, [CLI, ...line.split(" ")], { env }, (error, stdout, stderr) =>
@@ -113,6 +113,27 @@ it("tops up a quota once, sets a count and refunds", async () => {
   expect(Math.abs(accounts[0].periodStart - Date.parse(anchor))).toBeLessThan(1_000);
   expect(await getError("top-up yearly acme 0")).toContain("AMOUNT");
   expect(await getError("top-up login acme 5")).toContain("has no period for a top-up");
+});
+
+it("adjusts the client whose key `inspect` shows, and takes an anchor as Unix time", async () => {
+  const anchor = Date.now() - 86_400_000;
+  await print(`set-count yearly a&b 300 --anchor ${anchor}`);
+  const { accounts } = JSON.parse((await run("inspect yearly a&b --json")).stdout);
+  const [{ key, periodStart }] = accounts;
+  expect([key, periodStart]).toEqual(["key=a%26b", anchor]);
+  expect(await print(`top-up yearly ${key} 50`)).toContain("yearly 1,050 750 ");
+  expect(await print(`refund yearly ${key} 10`)).toContain("yearly 1,050 760 ");
+  expect(await print(`set-count yearly ${key} 7`)).toContain("yearly 1,050 1,043 ");
+  expect(await print("inspect yearly a&b")).toContain(" 7 1,050 50 ");
+});
+
+it("imports UTF-16 as Windows PowerShell writes it, and refuses a file that would change a key", async () => {
+  const file = JSON.stringify({ overrides: [{ rule: "yearly", key: "müller", limit: 9, until: "forever" }] });
+  expect(await getError("import -", {}, Buffer.from(file, "latin1"))).toContain("save it as UTF-8");
+  const utf16 = Buffer.from(`\uFEFF${file}`, "utf16le");
+  for (const bytes of [utf16, Buffer.from(utf16).swap16(), Buffer.from(`\uFEFF${file}`)])
+    expect(await print("import -", {}, bytes)).toMatch(/^1 imported/);
+  expect(await print("inspect yearly müller")).toMatch(/ 0 9 not blocked forever/);
 });
 
 it("changes a rule, asks before it replaces a colleague's change, and ends it", async () => {

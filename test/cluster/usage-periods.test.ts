@@ -37,6 +37,10 @@ const code = `
     async fetch(request, env, ctx) {
       const [, route, name] = new URL(request.url).pathname.split("/");
       if (route === "clock") return Response.json(setTestClock(Number(name)) ?? null);
+      if (route === "mistakes") {
+        const mistakes = [{ anchor: new Date(1_769_817_600) }, { anchor: new Date("never") }, { limit: 5n }];
+        return Response.json(await Promise.all(mistakes.map((options) => limiter.limit("api", "a", options).catch(({ message }) => message))));
+      }
       if (route !== "call") return site.fetch(request, env, ctx);
       return Response.json(await limiter[name](...(await request.json())).catch(({ code, message }) => ({ code, message })));
     },
@@ -156,6 +160,7 @@ it("a month in a time zone with a half-hour offset is exact for all clients", as
   await spend("2096-03-31T18:50:00Z", "india", "cho", 7, 7);
   // A date without an offset is in the rule's time zone.
   expect(await getUsage("india", "bob", { at: "2096-03-31T23:59" })).toMatchObject({ allowed: 5 });
+  expect(await getUsage("india", "bob", { at: "2096-03-31 18:31:00+00" })).toMatchObject({ allowed: 60 });
   const { usage } = (await (await query("rule=india&by=period&from=2096-03-01&to=2096-05-01")).json()) as {
     usage: object[];
   };
@@ -226,5 +231,21 @@ it.each([
   expect([response.status, await response.json()]).toMatchObject([
     400,
     { detail: expect.stringContaining(problem) },
+  ]);
+});
+
+it("a client whose id is the displayed key of another client has its own usage", async () => {
+  await spend("2096-12-10T12:00:00Z", "api", "zoe", 70, 70);
+  await call("limit", "api", "key=zoe", { cost: 2 });
+  await expect.poll(async () => (await query("rule=api&by=period")).text(), POLL).toContain("key=key=zoe");
+  expect(await getUsage("api", "key=zoe")).toMatchObject({ allowed: 2 });
+});
+
+it("an error shows why a Date or a bigint is refused", async () => {
+  const response = await fetch(`${site}/mistakes`);
+  expect(await response.json()).toEqual([
+    expect.stringMatching(/^anchor: .* from 1980 to 2199, got a date \(1970-01-21T11:36:57.600Z\)$/),
+    expect.stringMatching(/^anchor: .* got a date \(invalid\)$/),
+    expect.stringMatching(/^limit: expected an integer .* got 5n$/),
   ]);
 });

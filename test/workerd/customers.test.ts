@@ -186,7 +186,13 @@ describe("customerOf", () => {
     expect(logged()).toEqual([]);
   });
 
-  it.each([-1, 1.5, NaN, Infinity, false])(
+  it("with a fractional limit is logged, and gets the next integer", async () => {
+    const logged = faults();
+    expect(await passing(siteOf({ customerOf: () => ({ key: "ann", limit: 4.5 }) }))).toBe(5);
+    expect(logged()).toEqual([expect.stringContaining("The limit 5 applies instead")]);
+  });
+
+  it.each([-1, -0.5, NaN, Infinity, false])(
     "with the limit %s is logged, and its key holds",
     async (limit) => {
       const logged = faults();

@@ -46,6 +46,8 @@ export interface NamedRequest {
 /** A request whose rule name and plan have been resolved to a rule. */
 export interface ResolvedRequest extends NamedRequest {
   readonly rule: Rule;
+  /** True if the key may be in the form in which it is displayed, such as `key=bob`. `find` must have accepted it as such. */
+  readonly isLookup?: boolean;
 }
 
 export class NamedKeys {
@@ -199,18 +201,6 @@ export class NamedKeys {
     const { limiter, localIndex } = this.#host.locate(index);
     const { hi, lo } = parseTag(hash);
     return limiter.clients.refund(localIndex, hi, lo, cost, epochMs(Date.now()));
-  }
-
-  /**
-   * Returns the key under which collectors store a client's usage. `undefined` if the key is invalid or the
-   * rule records no usage.
-   */
-  getUsageKey(index: number, key: string): string | undefined {
-    if (this.#host.rules[index]?.usage !== true) return undefined;
-    const located = this.#host.locate(index);
-    const extractor = getExtractor(located);
-    const found = resolveLookupKey(extractor, key) ?? resolveSuppliedKey(extractor, key);
-    return found && this.requireUsage(index).getUsageKey(located.localIndex, found.key);
   }
 
   /** Returns the usage recorder of a rule that records usage. Throws if the plug-in is missing. */

@@ -41,8 +41,8 @@ export class Operations {
     this.#keys = keys;
   }
 
-  #resolveKey({ index, key, limit, calendar }: ResolvedRequest): NamedKey {
-    return this.#keys.find(index, key, true, limit, calendar) as NamedKey;
+  #resolveKey({ index, key, limit, calendar, isLookup }: ResolvedRequest): NamedKey {
+    return this.#keys.find(index, key, !isLookup, limit, calendar) as NamedKey;
   }
 
   /** Sends a command, and counts it towards the calls of the current request. */

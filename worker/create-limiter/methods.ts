@@ -276,8 +276,7 @@ export function createMethods(engine: Engine): Methods {
         const { env, rules, keys, limiter } = session;
         const { index } = rules.getUsageRule(rule);
         const text = resolveRequest(session, rule, key, {}).key;
-        const usageKey = keys.getUsageKey(index, text) as string;
-        return keys.requireUsage(index).read(env, limiter.locate(index), text, usageKey, options);
+        return keys.requireUsage(index).read(env, limiter.locate(index), text, options);
       });
     },
 

@@ -82,16 +82,18 @@ export class CallbackRunner {
   }
 
   /**
-   * Returns a limit from a callback if the rule can count it. Otherwise this logs an error. A finite number that is too high then becomes the
-   * highest limit of the rule, because the rule's own limit would reject a customer who has paid for more.
+   * Returns a limit from a callback if the rule can count it. Otherwise this logs an error. A fraction is then rounded up, and a finite number
+   * that is too high becomes the highest limit of the rule, because the rule's own limit would reject a customer who has paid for more.
    */
   checkLimit(callback: string, limit: unknown, rule: Rule): number | undefined {
     if (isCountableLimit(limit, rule)) return limit;
-    const max = getMaxReplacementLimit(rule);
-    const isTooHigh = Number.isFinite(limit) && (limit as number) > max;
+    const nearest =
+      Number.isFinite(limit) && (limit as number) > 0
+        ? Math.min(Math.ceil(limit as number), getMaxReplacementLimit(rule))
+        : undefined;
     const problem = `returned the limit ${quote(limit)}, not ${describeCountableLimits(rule)}`;
-    this.report(callback, isTooHigh ? `${problem}. The limit ${max} applies instead` : problem);
-    return isTooHigh ? max : undefined;
+    this.report(callback, nearest ? `${problem}. The limit ${nearest} applies instead` : problem);
+    return nearest;
   }
 
   /** Returns the rule's calendar with an anchor from a callback. An invalid anchor is logged, and the client keeps the one that it has. */

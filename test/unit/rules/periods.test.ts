@@ -158,6 +158,8 @@ describe("an anchor", () => {
   it("means the same local time in every form", () => {
     const instant = "2026-07-30T22:00:00Z";
     const forms = [new Date(instant), Date.parse(instant) + 0.5, instant, "2026-07-30T18:00:00.000000-04:00"];
+    // PostgreSQL prints the first offset, and `strftime` the second.
+    forms.push("2026-07-30 22:00:00+00", "2026-07-31T03:30:00+0530", "2026-07-30 18:00-04");
     for (const form of [...forms, "2026-07-31", "2026-07-31T00:00", "2026-07-31 00:00:00"])
       expect(parse(form), String(form)).toBe(Date.UTC(2026, 6, 31));
   });
@@ -169,6 +171,8 @@ describe("an anchor", () => {
       "2026-04-31",
       "2026-13-01",
       "2026-01-31T25:00",
+      "2026-01-31T10:00+01:",
+      "2026-01-31T10:00+25",
       "31.01.2026",
       "1769817600000",
       "1979-12-31",

@@ -58,7 +58,7 @@ describe("a problem names the rule, the field, what was found and what is allowe
     [{ key: many(9).map((name) => `header:${name}`) }, "login|key|a list of 9"],
     [{ key: ["query:a\u0000"] }, 'login|key|"query:a\\u0000"'],
     [{ match: "/login" }, 'login|match|"/login"'],
-    [{ match: new Date(0) }, "login|match|a date"],
+    [{ match: new Date(0) }, "login|match|a date (1970-01-01T00:00:00.000Z)"],
     [{ match: { path: [] } }, "login|match.path|an empty list"],
     [{ match: { path: ["/a", "/a"] } }, "login|match.path|a list of 2"],
     [{ match: { methods: ["GET", "put"] } }, 'login|match.methods|"put"'],
