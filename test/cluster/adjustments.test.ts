@@ -196,6 +196,18 @@ describe("the other entry points", { concurrent: true }, () => {
     ]);
   });
 
+  it("keep the limit that the client's requests have, if a refund states none", async () => {
+    await call("limit", "api", "own-limit", { limit: 900, cost: 500 });
+    expect(await call("refund", "api", "own-limit", { cost: 5, idempotencyKey: "job-4" })).toMatchObject({
+      ...{ limit: 900, remaining: 405 },
+    });
+    expect(await call("refund", "api", "own-limit", { cost: 5 })).toMatchObject({
+      limit: 900,
+      remaining: 410,
+    });
+    expect(await createClient().limit({ rule: "api", key: "own-limit" })).toMatchObject({ kind: "admitted" });
+  });
+
   it("accept the header Idempotency-Key", async () => {
     const headers = { Authorization: `Bearer ${ADMIN_TOKEN}`, "Idempotency-Key": "job-3" };
     for (const duplicate of [false, true]) {

@@ -129,12 +129,14 @@ export function createMethods(engine: Engine): Methods {
       checkOptions(options, ADJUSTMENT_FIELDS);
       if (!Number.isInteger(amount) || amount < min || amount > LIMIT_MAX)
         throw createArgumentError(argument, `an integer from ${min} to ${LIMIT_MAX}`, amount);
-      return run(toTarget(rule, key, options), (session, name) => {
-        const request = resolveRequest(session, name, key, options);
-        // A payment webhook may not know the client's plan, and must not replace it with the default.
-        const limit = (options.plan ?? options.limit) == null ? undefined : request.limit;
-        return adjustRequest(session, { ...request, cost: amount, limit }, type, options);
-      });
+      return run(toTarget(rule, key, options), (session, name) =>
+        adjustRequest(
+          session,
+          { ...resolveRequest(session, name, key, options), cost: amount },
+          type,
+          options,
+        ),
+      );
     };
 
   const remove =
@@ -358,9 +360,10 @@ async function adjustRequest(
   session: CallSession,
   request: ResolvedRequest,
   type: Adjustment["type"],
-  { idempotencyKey }: RefundOptions,
+  options: RefundOptions,
 ): Promise<AdjustmentResult> {
   const { index, rule, key, cost, limit = "rule", calendar } = request;
+  const { idempotencyKey } = options;
   if (idempotencyKey !== undefined && !isIdempotencyKey(idempotencyKey))
     throw createArgumentError(
       "idempotencyKey",
@@ -368,7 +371,9 @@ async function adjustRequest(
       idempotencyKey,
     );
   if (type === "refund" && cost === 0) return { ...(await peekRequest(session, request)), duplicate: false };
-  const decision = await getOperations(session).adjust(request, type, idempotencyKey);
+  // A payment webhook or a failed job may not know the client's limit, and must not replace it with the default.
+  const stated = (options.plan ?? options.limit) == null ? undefined : limit;
+  const decision = await getOperations(session).adjust({ ...request, limit: stated }, type, idempotencyKey);
   const { duplicate } = decision;
   if (decision.how === "owner") {
     forgetRejection(session, session.keys.find(index, key, true) as NamedKey);
