@@ -171,12 +171,26 @@ export class RateLimiter extends WorkerEntrypoint<Env> {
     readonly key?: string | undefined;
     readonly from?: string | undefined;
     readonly to?: string | undefined;
-    readonly by?: UsageReport["by"] | undefined;
+    readonly by?: "hour" | "day" | "month" | undefined;
+  }): Promise<UsageReport<"hour" | "day" | "month">> {
+    const { rule, key, ...query } = { ...request };
+    // Only `anchor` and `at`, which this request lacks, make a report by period.
+    return (await (await this.#createApi()).getUsage(rule, key, query)) as UsageReport<
+      "hour" | "day" | "month"
+    >;
+  }
+
+  /** Returns the clients' usage for each period of the rule's calendar window. Defaults to the current period. */
+  async usageByPeriod(request: {
+    readonly rule: string;
+    readonly key?: string | undefined;
     readonly anchor?: string | number | undefined;
     readonly at?: string | number | undefined;
+    readonly from?: string | undefined;
+    readonly to?: string | undefined;
   }): Promise<UsageReport> {
     const { rule, key, ...query } = { ...request };
-    return (await this.#createApi()).getUsage(rule, key, query);
+    return (await this.#createApi()).getUsage(rule, key, { ...query, by: "period" });
   }
 
   async rules(): Promise<readonly RuleSummary[]> {

@@ -11,10 +11,10 @@ export interface ClientUsage {
   readonly denied: number;
 }
 
-export interface UsageReport {
+export interface UsageReport<By = "hour" | "day" | "month" | "period"> {
   readonly rule: string;
   /** `period` stands for the rule's own calendar windows. */
-  readonly by: "hour" | "day" | "month" | "period";
+  readonly by: By;
   readonly from: string;
   /** The end of the reported range, exclusive. */
   readonly to: string;

@@ -47,7 +47,7 @@ const by = "Set it to `hash` if `key` holds the hash of a key instead of the key
 const cost = "How many requests this one counts as. The default is 1. A fraction is rounded up.";
 const plan = "The client's plan, for a rule with plans.";
 const anchor =
-  "An ISO date, an ISO date and time, or Unix time in milliseconds, on which one of the client's periods starts. The rule needs a calendar window. Without it, the client keeps its anchor.";
+  "The start of the client's subscription, as an ISO date or Unix time in milliseconds. With `2026-03-15`, a monthly quota resets on the 15th. The default is the value that you last passed for this client. Only for rules with a calendar window.";
 const counted = { rule, key, cost, plan, anchor };
 
 const LimitRequest = v.strictObject(

@@ -40,6 +40,18 @@ describe("an optional field that is undefined", () => {
     expect(await binding.usage(period)).toMatchObject({ rule: "test", by: "day" });
   });
 
+  it("is ignored in the service binding's usage reports", async () => {
+    const binding = await createBinding({ RULES: [ruleOf({ limit: 20, window: "month", usage: true })] });
+    // Programs written for 0.1.0 rely on this type.
+    const by: "hour" | "day" | "month" = (await binding.usage(period)).by;
+    expect(by).toBe("day");
+    const anchored = { ...request, anchor: "2026-01-15", at: undefined };
+    expect(await binding.usageByPeriod(anchored)).toMatchObject({
+      by: "period",
+      from: expect.stringMatching(/-15T00:00:00Z$/),
+    });
+  });
+
   it("is ignored by the Node client", async () => {
     const client = clientAt(await freshWorker({ RULES, ADMIN_TOKEN }), ADMIN_TOKEN);
     expect(await client.limit({ ...unset, all: undefined })).toMatchObject({ remaining: 19 });
