@@ -260,7 +260,7 @@ export interface RateRuleFields extends CommonRuleFields {
    * Expects `"auto"` or an integer from 1 to the limit.
    *
    * Default: 4, but at most the limit or burst. In `createLimiter`, 1 if the limit is 10 or less, or if the
-   * window is a calendar day, week, month or year..
+   * window is a calendar day, week, month or year. Also 1 for a rule that queues requests..
    * @example
    * ```ts
    * { threshold: 4 }

@@ -32,7 +32,7 @@ const world = (
 export const WORLDS: readonly WorldSpec[] = [
   world(
     "return",
-    "Limit 3 with `lease = 0`; the client returns later",
+    "Limit 3 with `lease = 0`. After the four requests, the client returns once more.",
     [1, 4, 0],
     each(silent(3, { lease: 0 })),
     { encore: true },
@@ -46,7 +46,7 @@ export const WORLDS: readonly WorldSpec[] = [
   ),
   world(
     "edges",
-    "Sliding window, fixed window and token bucket. The clock also stops 1 ms before each event.",
+    "Sliding window, fixed window and token bucket. The clock also jumps to 1 ms before each event.",
     [2, 2, 1],
     each(exact(1), exact(1, FIXED), exact(1, BUCKET), exact(4, FIXED)),
     { edges: true },
@@ -107,7 +107,7 @@ export const WORLDS: readonly WorldSpec[] = [
   world("silent", "Limits 2 and 3 with a local allowance", [3, 4, 1], each(silent(2), silent(3), grace(3))),
   world(
     "midway",
-    "Exact limit 3 and inexact limit 2. The clock also stops halfway through a window.",
+    "Exact limit 3 and inexact limit 2. The clock also jumps to the middle of a window.",
     [2, 3, 2],
     each(exact(3), silent(2)),
     {

@@ -66,7 +66,7 @@ const Decision = defineObject<HttpDecision>({
   limit,
   remaining: optional(
     long,
-    `${remainingText} Absent in shadow mode. Also absent in a window over two minutes, until the isolate has contacted the owner.`,
+    `${remainingText} Absent in shadow mode. It can also be absent in a window over two minutes, until the isolate has contacted the owner.`,
   ),
   reset,
   retryAfter: describe(
@@ -177,7 +177,7 @@ const Rule = defineObject<RuleSummary>({
   spread: optional(text, setting("spread")),
   usage: optional(flag, setting("usage")),
   guarantee: describe(text, "A description of the maximum overshoot."),
-  version: describe(text, "The id of the rule's counters."),
+  version: describe(text, "The rule's id, under which its counters are stored."),
   variantId: optional(text, "The plan's own id, if the rule's plans share one `version`."),
 });
 

@@ -318,6 +318,7 @@ export const time_zone = field(
  * many isolates see the rule's busiest clients.
  * @default {@link THRESHOLD_DEFAULT}, but at most the limit or burst. In `createLimiter`, 1 if the limit is
  * 10 or less, or if the window is a calendar day, week, month or year.
+ * Also 1 for a rule that queues requests.
  * @example threshold = 4
  */
 export const threshold = field(
