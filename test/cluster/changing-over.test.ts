@@ -42,7 +42,7 @@ const HONO_ROWS = Object.keys(HONO).map((option) => {
   if (row === undefined) throw new Error(`the page does not say what becomes of ${option}`);
   return row;
 });
-const CALLS = tableOf(upstash, "Upstash", "In a Worker", "With the client");
+const CALLS = tableOf(upstash, "Upstash", "In a Worker", "With `RateLimiterClient`");
 const LIMITS = tableOf(upstash, "Algorithm", "Rule");
 
 /** What every site answers: what it is asked for. */
