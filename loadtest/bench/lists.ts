@@ -1,10 +1,13 @@
 /** How the import and the export of overrides grow with their number, in workerd. */
+import { execFile } from "node:child_process";
 import { readdirSync, statSync } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { RateLimiterClient } from "../../client/index.ts";
 import { LOCAL_TOKEN, startCluster } from "../cluster/cluster.ts";
+import { Heaps } from "../cluster/heap.ts";
 import { atMost, type Context, type Outcome, outcome, tabulate } from "./part.ts";
 
 const SIZES = [1_000, 10_000] as const;
@@ -21,6 +24,36 @@ interface Measurement {
   readonly exportMs: number;
   /** What the objects store, including their empty databases. */
   readonly storedBytes: number;
+}
+
+interface MemoryUse {
+  /** The growth of the heaps of the Worker and all objects, after garbage collection. */
+  readonly workerBytes: number;
+  /** The CLI's peak resident memory, above that of an export without entries. */
+  readonly cliImportBytes: number;
+  readonly cliExportBytes: number;
+}
+
+const create = (length: number) =>
+  Array.from({ length }, (_, index) => ({ rule: "api", key: `user-${index}`, limit: 100, until: "forever" }));
+
+const CLI = join(import.meta.dirname, "../../cli/main.ts");
+const PRINT_PEAK_MEMORY =
+  'data:text/javascript,process.on("exit", () => console.error(1024 * process.resourceUsage().maxRSS))';
+
+async function runCli(url: string, ...args: string[]): Promise<{ stdout: string; peakBytes: number }> {
+  const { stdout, stderr } = await promisify(execFile)(
+    process.execPath,
+    ["--import", PRINT_PEAK_MEMORY, CLI, ...args],
+    { env: { ONECOUNT_URL: url, ONECOUNT_TOKEN: LOCAL_TOKEN }, maxBuffer: 2 ** 26, cwd: tmpdir() },
+  );
+  return { stdout, peakBytes: Number(stderr.trim().split("\n").at(-1)) };
+}
+
+async function measureHeaps(inspectorUrl = ""): Promise<number> {
+  const heaps = await Heaps.open(inspectorUrl);
+  const readings = await heaps.read().finally(() => heaps.close());
+  return readings.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 async function exportAll(client: RateLimiterClient): Promise<number> {
@@ -45,13 +78,6 @@ async function measure(count: number): Promise<Measurement> {
   const cluster = await startCluster({ rules: RULES, pops: ["LHR"], distance: 0, storage });
   try {
     const client = new RateLimiterClient({ url: cluster.url, token: LOCAL_TOKEN, timeoutMs: 60_000 });
-    const create = (length: number) =>
-      Array.from({ length }, (_, index) => ({
-        rule: "api",
-        key: `user-${index}`,
-        limit: 100,
-        until: "forever",
-      }));
     // This creates the objects, which would otherwise be most of the smaller import's time.
     await client.importEntries({ overrides: create(300).map((entry) => ({ ...entry, limit: 1 })) });
     await exportAll(client);
@@ -70,17 +96,45 @@ async function measure(count: number): Promise<Measurement> {
   }
 }
 
+/** Uses a cluster of its own, so that the inspector cannot affect the other measurements. */
+async function measureMemory(count: number): Promise<MemoryUse> {
+  const cluster = await startCluster({ rules: RULES, pops: ["LHR"], distance: 0, inspector: true });
+  const folder = await mkdtemp(join(tmpdir(), "onecount-bench-lists-"));
+  try {
+    const file = join(folder, "overrides.json");
+    await writeFile(file, JSON.stringify({ overrides: create(count) }));
+    const idleCli = await runCli(cluster.url, "export");
+    const idleHeapBytes = await measureHeaps(cluster.inspectorUrl);
+    const imported = await runCli(cluster.url, "import", file);
+    const heapBytes = await measureHeaps(cluster.inspectorUrl);
+    const exported = await runCli(cluster.url, "export");
+    const { length } = JSON.parse(exported.stdout).overrides;
+    if (length !== count) throw new Error(`the CLI exported ${length} of ${count} overrides`);
+    return {
+      workerBytes: Math.max(heapBytes, await measureHeaps(cluster.inspectorUrl)) - idleHeapBytes,
+      cliImportBytes: imported.peakBytes - idleCli.peakBytes,
+      cliExportBytes: exported.peakBytes - idleCli.peakBytes,
+    };
+  } finally {
+    await cluster.stop();
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
 export async function bench({ progress }: Context): Promise<Outcome> {
-  const small = await measure(SIZES[0]);
+  const small = { ...(await measure(SIZES[0])), ...(await measureMemory(SIZES[0])) };
   progress(0.2);
-  const large = await measure(SIZES[1]);
+  const large = { ...(await measure(SIZES[1])), ...(await measureMemory(SIZES[1])) };
   const table = tabulate([small, large], {
     overrides: ({ overrides }) => overrides.toLocaleString("en-US"),
     "import, ms": ({ importMs }) => importMs.toFixed(0),
     "export, ms": ({ exportMs }) => exportMs.toFixed(0),
     "stored, MB": ({ storedBytes }) => (storedBytes / 1e6).toFixed(1),
+    "Worker and objects, MB": ({ workerBytes }) => (workerBytes / 1e6).toFixed(1),
+    "CLI import, MB": ({ cliImportBytes }) => (cliImportBytes / 1e6).toFixed(1),
+    "CLI export, MB": ({ cliExportBytes }) => (cliExportBytes / 1e6).toFixed(1),
   });
-  const compare = (what: string, field: keyof Measurement) =>
+  const compare = (what: string, field: keyof (Measurement & MemoryUse)) =>
     atMost(
       `${what} of 10,000 overrides, at most ${RATIO_MAX} times that of 1,000`,
       large[field] / small[field],
@@ -90,5 +144,8 @@ export async function bench({ progress }: Context): Promise<Outcome> {
     compare("import time", "importMs"),
     compare("export time", "exportMs"),
     compare("storage", "storedBytes"),
+    compare("Worker memory", "workerBytes"),
+    compare("CLI import memory", "cliImportBytes"),
+    compare("CLI export memory", "cliExportBytes"),
   ]);
 }
