@@ -88,8 +88,8 @@ export interface HubExtension extends HubObserver, Partial<HubPluginMethods> {
 
 /** A role that objects of `KeyOwner` have instead of being owners. */
 export interface PluginRole extends Partial<AuditorMethods>, Partial<CollectorMethods> {
-  /** Deletes a client's data. Returns the number of deleted entries. */
-  deleteClient(name: string): number;
+  /** Deletes a client's data under all of its names. Returns the number of deleted entries. */
+  deleteClient(names: readonly string[]): number;
   /** Handles the alarm. Returns false if the object has no data of this role, so that the owner handles it. */
   handleAlarm(): Promise<boolean>;
 }

@@ -72,9 +72,7 @@ export class ObjectRoles {
     const role = this.findRole(plugin);
     if (role === undefined)
       return hasPluginData(this.#host.ctx.storage, plugin) ? this.plugins.throwMissing(plugin) : 0;
-    let deleted = 0;
-    for (const name of names) deleted += role.deleteClient(name);
-    return deleted;
+    return role.deleteClient(names);
   }
 
   /** Handles a hub's alarm. Skips the name check, because an object woken by an alarm may not know its name. */

@@ -14,7 +14,7 @@ function createAuditorRole({ ctx, alarm }: ObjectHost): PluginRole {
       return isReadable;
     },
     accuracy: () => store.getStats(epochMs(Date.now())) ?? null,
-    deleteClient: (tag) => store.deleteClient(tag),
+    deleteClient: (tags) => tags.reduce((deleted, tag) => deleted + store.deleteClient(tag), 0),
     async handleAlarm() {
       const expiresAt = store.getExpiry();
       const isRetained = expiresAt > epochMs(Date.now());

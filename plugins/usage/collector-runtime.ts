@@ -68,8 +68,8 @@ export class CollectorRuntime {
     }));
   }
 
-  /** Deletes a client's usage. Returns the number of days deleted. */
-  deleteClient(key: string): number {
+  /** Deletes a client's usage. Returns the deleted days. */
+  deleteClient(key: string): readonly number[] {
     this.#erasedClients.add([key], epochMs(Date.now()));
     return this.#collector.deleteClient(key, getCurrentHour());
   }

@@ -188,8 +188,8 @@ export class Collector {
     if (done > 0) this.#database.exec("DELETE FROM usage_journal WHERE number <= ?", done);
   }
 
-  /** Deletes a client's usage everywhere. Returns the number of days deleted. */
-  deleteClient(key: string, hour: number): number {
+  /** Deletes a client's usage everywhere. Returns the deleted days. */
+  deleteClient(key: string, hour: number): readonly number[] {
     const state = this.#open();
     this.#flush(state, hour);
     this.#database.exec(

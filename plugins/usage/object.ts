@@ -63,12 +63,12 @@ function createCollectorRole({ ctx, env, alarm }: ObjectHost): PluginRole {
     },
     usageSince: (through) => collector.getMissingParts(through),
     usage: (query) => collector.read(query),
-    deleteClient(key) {
+    deleteClient(keys) {
       // The erasure leaves a record. If this collector never gets any usage, only the alarm removes that record.
       storeName({ ctx, env });
       if (!alarm.isSet) writeRollbackGuard();
       ctx.waitUntil(alarm.ensure(after(epochMs(Date.now()), USAGE_FLUSH_INTERVAL)));
-      return collector.deleteClient(key);
+      return new Set(keys.flatMap((key) => collector.deleteClient(key))).size;
     },
     async handleAlarm() {
       if (!collector.isCollector) return false;

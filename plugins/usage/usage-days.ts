@@ -90,12 +90,12 @@ export class UsageDays {
     return this.#firstUnsummedDay;
   }
 
-  /** Returns the number of days that were deleted. */
-  deleteClient(key: string, hour: number): number {
+  /** Returns the days that were deleted. */
+  deleteClient(key: string, hour: number): readonly number[] {
     this.#months.deleteClient(key);
     const days = listLastDays(Math.floor(hour / HOURS_PER_DAY), RETENTION_DAYS + 1);
-    return [...this.#database.exec(`DELETE FROM usage WHERE day IN (${days}) AND key = ? RETURNING day`, key)]
-      .length;
+    const query = `DELETE FROM usage WHERE day IN (${days}) AND key = ? RETURNING day`;
+    return Array.from(this.#database.exec(query, key), ({ day }) => Number(day));
   }
 
   get isEmpty(): boolean {

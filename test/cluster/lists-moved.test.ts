@@ -182,9 +182,10 @@ describe.each(["plain", "hash"])("a rotation of KEY_SECRET under KEY_DISPLAY = %
     expect(await readUsage()).toEqual(KEY_DISPLAY === "plain" ? [1, 7] : [1, 3, 4]);
     expect(await check()).toContain("Usage reports and forget also use KEY_SECRET_PREVIOUS");
     expect(await worker.list("overrides", "inactive=true")).toHaveLength(1);
+    const days = (await worker.api(`usage?rule=api&key=ann&from=${period.from}&by=day`)).body.usage.length;
     expect((await worker.api("forget", { key: "ann" })).body).toMatchObject({
       complete: true,
-      found: { rules: ["api"] },
+      found: { rules: ["api"], usage: days },
     });
     expect(await readUsage()).toEqual([1]);
     expect(await worker.list("overrides", "inactive=true")).toEqual([]);
