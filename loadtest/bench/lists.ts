@@ -1,9 +1,10 @@
 /** How the import and the export of overrides grow with their number, in workerd. */
 import { execFile } from "node:child_process";
-import { readdirSync, statSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { promisify } from "node:util";
 import { RateLimiterClient } from "../../client/index.ts";
 import { LOCAL_TOKEN, startCluster } from "../cluster/cluster.ts";
@@ -67,11 +68,19 @@ async function exportAll(client: RateLimiterClient): Promise<number> {
   return count;
 }
 
-/** Leaves out SQLite's write-ahead logs, whose size depends on when they were last written back. */
+/** A database file lacks the pages that are still in its write-ahead log, so this asks SQLite for the size. */
+function measureDatabase(file: string): number {
+  const database = new DatabaseSync(file);
+  const query = "SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size";
+  const bytes = Number(database.prepare(query).get()?.bytes);
+  database.close();
+  return bytes;
+}
+
 const measureFolder = (folder: string): number =>
   readdirSync(folder, { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".sqlite"))
-    .reduce((bytes, name) => bytes + statSync(join(folder, name)).size, 0);
+    .reduce((bytes, name) => bytes + measureDatabase(join(folder, name)), 0);
 
 async function measure(count: number): Promise<Measurement> {
   const storage = await mkdtemp(join(tmpdir(), "onecount-bench-lists-"));
