@@ -90,3 +90,17 @@ export function appendLine(text: string | undefined, line: string): string {
   const lineEnd = detectLineEnding(text);
   return text.endsWith("\n") ? text + line + lineEnd : text + lineEnd + line;
 }
+
+/**
+ * Explains how to set the deployed secret. The user must see the value, because a rotation needs the old one.
+ * @param flags appended to Wrangler's command, with a leading space
+ */
+export const formatSecretStep = (flags: string, env?: string): string =>
+  env === undefined
+    ? `Set a secret for hashing client keys. The first command prints one, and the second asks you to paste it.
+    Keep a copy, because Cloudflare never shows it again, and you need the old value to rotate it.
+      openssl rand -hex 32
+      npx wrangler secret put ${SECRET_NAME}${flags}`
+    : `For the environment ${env}, print a secret, paste it, and keep a copy:
+      openssl rand -hex 32
+      npx wrangler secret put ${SECRET_NAME}${flags} --env ${env}`;

@@ -9,7 +9,7 @@ import { tryParseFile } from "./code.ts";
 import { buildWranglerDev } from "./dev.ts";
 import { planModule } from "./entries.ts";
 import { readTextIfExists } from "./files.ts";
-import { planKeySecret } from "./key-secret.ts";
+import { formatSecretStep, planKeySecret } from "./key-secret.ts";
 import { LEAN_ENTRY } from "./new-entry.ts";
 import type { InitPlan } from "./project.ts";
 import { refuse } from "./refusal.ts";
@@ -53,7 +53,7 @@ env: { RULES: { type: "json", value: ${JSON.stringify([buildDemoRule(), ...rules
     dev: buildWranglerDev(" --experimental-new-config"),
     demoPath: text.includes(DEMO_PATH) ? DEMO_PATH : undefined,
     shadowRules: [],
-    deploySteps: ["Set a secret for hashing client keys: npx wrangler secret put KEY_SECRET --name NAME"],
+    deploySteps: [formatSecretStep(" --name NAME")],
   };
 }
 

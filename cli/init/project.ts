@@ -23,7 +23,7 @@ import { buildWranglerDev, type DevServer, detectBuildTool } from "./dev.ts";
 import { editConfig } from "./edit-config.ts";
 import { choosePackageEntry, type EntryPlan, planEntries } from "./entries.ts";
 import { type FileChange, readTextIfExists } from "./files.ts";
-import { planKeySecret, type SecretPlan } from "./key-secret.ts";
+import { formatSecretStep, planKeySecret, type SecretPlan } from "./key-secret.ts";
 import { quoteForShell } from "./locate.ts";
 import { LEAN_ENTRY } from "./new-entry.ts";
 import { scaffoldProject } from "./new-project.ts";
@@ -334,14 +334,7 @@ function planSecret(
       steps: [],
       note: "Your Worker already reads KEY_SECRET. Onecount hashes client keys with it too.",
     };
-  const steps = scopes
-    .filter((scope) => !hasKeySecret(scope))
-    .map(({ env }) => {
-      const command = `openssl rand -hex 32 | npx wrangler secret put KEY_SECRET${flag}`;
-      return env === undefined
-        ? `Set a secret for hashing client keys: ${command}`
-        : `For the environment ${env}: ${command} --env ${env}`;
-    });
+  const steps = scopes.filter((scope) => !hasKeySecret(scope)).map(({ env }) => formatSecretStep(flag, env));
   if (scopes[0] !== undefined && hasKeySecret(scopes[0])) return { changes: [], steps };
   const isPublished = readScopes(site?.config ?? config).some(
     ({ assets }) =>

@@ -91,7 +91,7 @@ export default withRateLimit({
     expect(read(".gitignore")).toBe(".dev.vars*\n");
     expect(stdout).toContain("first Durable Object. Such a Worker has no preview URLs");
     expect(stdout).toMatch(/run `npx wrangler dev`, .*\n.*seq 7.* http:\/\/localhost:8787\/onecount-demo;/);
-    expect(stdout).toContain("npx wrangler secret put KEY_SECRET\n");
+    expect(stdout).toMatch(/Keep a copy.*\n +openssl rand -hex 32\n +npx wrangler secret put KEY_SECRET\n/);
 
     const before = all();
     expect(await init()).toMatchObject({ status: 0, stdout: expect.stringMatching(/^Nothing to change/) });
