@@ -20,7 +20,8 @@ export const formatKey = (text: string): string =>
 
 /**
  * Masks a key: `ip=203.0.113.9` becomes `ip=203.0.113.*`, and `ip=2001:db8:1:2::/64` becomes `ip=2001:db8:*`.
- * Other values keep their first two characters, as in `header:x-api-key=se*`.
+ * Other values keep their first two characters, as in `header:x-api-key=se*`. A value of one or two
+ * characters keeps none.
  */
 export const maskKey = (text: string): string => text.split("&").map(maskPart).join("&");
 
@@ -29,6 +30,6 @@ function maskPart(text: string): string {
   if (v4 !== null) return `${v4[1]}.*`;
   const v6 = /^(ip=[0-9a-f]*:[0-9a-f]*):/.exec(text);
   if (v6 !== null) return `${v6[1]}:*`;
-  const named = /^((?:header|cookie|query):[^=]*|key)=(..).*$/su.exec(text);
-  return named === null ? text : `${named[1]}=${named[2]}*`;
+  const named = /^((?:header|cookie|query):[^=]*|key)=(..(?=.))?./su.exec(text);
+  return named === null ? text : `${named[1]}=${named[2] ?? ""}*`;
 }

@@ -15,6 +15,11 @@ describe("KEY_DISPLAY", () => {
     ["ip=2001:db8::/64", "ip=2001:db8:*"],
     ["ip=fe80::/64", "ip=fe80::*"],
     ["ip=unknown", "ip=unknown"],
+    ["key=7", "key=*"],
+    ["key=42", "key=*"],
+    ["key=😀😀", "key=*"],
+    ["key=421", "key=42*"],
+    ["header:x-user=al&cookie:id=b&query:q=", "header:x-user=*&cookie:id=*&query:q="],
   ])("masks %s as %s", (key, masked) => {
     expect(maskKey(key)).toBe(masked);
   });
