@@ -7,6 +7,7 @@
  * The bindings and variables that the limiter reads. Use it as `interface Env extends RateLimitEnv { … }`.
  */
 export type { Env as RateLimitEnv } from "../platform/env.ts";
+export type { Anchor } from "../shared/anchor.ts";
 export type { HeaderStyle } from "../shared/headers.ts";
 export type {
   BlockEntry,

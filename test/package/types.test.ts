@@ -77,7 +77,8 @@ describe("a Worker's project", () => {
   it("has its bindings in RateLimitEnv, or none of them in a part of it", () => {
     const folder = projectOf("bindings", {
       "env.ts": `
-        import type { KeyOwner, RateLimitEnv } from "onecount";
+        import type { Anchor, KeyOwner, RateLimitEnv } from "onecount";
+        export const anchors: Anchor[] = [new Date(0), 0, "2026-01-31"];
         declare global { namespace Cloudflare { interface Env extends RateLimitEnv { readonly MINE: string } } }
         interface Bound { KEY_OWNER: DurableObjectNamespace<KeyOwner>; REGION_HUB: DurableObjectNamespace }
         export const bound = (env: RateLimitEnv): Bound => env;
