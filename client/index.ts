@@ -251,7 +251,7 @@ export class RateLimiterClient {
     return response.kind === "failed" ? response : parseUsage(response.json);
   }
 
-  /** Records usage that happened elsewhere. It does not count against the limit. */
+  /** Records usage that happened elsewhere. It does not count against the limit. A fraction is rounded up. */
   async record(
     rule: string,
     key: string,

@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
 import { parseOptions } from "../terminal/run.ts";
 import { parseIntegerOption } from "../terminal/values.ts";
-import { readKey, requireArgument } from "./arguments.ts";
+import { parseAnchorOption, readKey, requireArgument } from "./arguments.ts";
 import {
   COMMON_OPTIONS,
   callAndPrint,
@@ -65,7 +65,7 @@ ${formatCommonHelp("ADMIN_TOKEN")}`;
         key: readKey(key),
         [field]: parseIntegerOption(name, requireArgument(amount, name), min, LIMIT_MAX),
         plan: values.plan,
-        anchor: /^\d+$/.test(values.anchor ?? "") ? Number(values.anchor) : values.anchor,
+        anchor: parseAnchorOption(values.anchor),
         idempotencyKey: values["idempotency-key"],
         who: getOperatorName(values.who),
       },

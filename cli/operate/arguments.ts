@@ -37,3 +37,7 @@ export function refuseOthers(name: string, others: Readonly<Record<string, unkno
   const other = Object.keys(others).find((option) => others[option] !== undefined);
   if (other !== undefined) fail(`--${name} cannot be combined with --${other}`);
 }
+
+/** Parses `--anchor`, which is Unix time in milliseconds or a date. The API validates the value. */
+export const parseAnchorOption = (text: string | undefined): string | number | undefined =>
+  /^\d+$/.test(text ?? "") ? Number(text) : text;

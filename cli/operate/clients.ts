@@ -3,7 +3,14 @@ import * as v from "valibot";
 import { BLOCK_SECONDS_MAX, OVERRIDE_SECONDS_MAX } from "../../worker/calls/request-schemas.ts";
 import { formatNumber } from "../terminal/columns.ts";
 import { fail, parseOptions } from "../terminal/run.ts";
-import { parseLimit, parseSecondsOrForever, readKey, refuseOthers, requireArgument } from "./arguments.ts";
+import {
+  parseAnchorOption,
+  parseLimit,
+  parseSecondsOrForever,
+  readKey,
+  refuseOthers,
+  requireArgument,
+} from "./arguments.ts";
 import {
   COMMON_OPTIONS,
   type CommonValues,
@@ -145,9 +152,14 @@ export function unblock(args: string[], usage: string): Promise<void> {
 }
 
 export function reset(args: string[], usage: string): Promise<void> {
-  const help = buildChangeHelp(`${usage} RULE KEY`, "Resets a client's counter, and lifts any ban.");
-  const command = parseOptions(CHANGE_OPTIONS, help, 2, args);
-  return changeClient(command, "reset", {}, "The counter is reset.", "The client had no counter.");
+  const help = buildChangeHelp(
+    `${usage} RULE KEY`,
+    "Resets a client's counter, and lifts any ban.",
+    "  --anchor DATE     moves the client's periods, so that one starts on this date, such as 2026-01-31",
+  );
+  const command = parseOptions({ ...CHANGE_OPTIONS, anchor: { type: "string" } }, help, 2, args);
+  const anchor = parseAnchorOption(command.values.anchor);
+  return changeClient(command, "reset", { anchor }, "The counter is reset.", "The client had no counter.");
 }
 
 export function override(args: string[], usage: string): Promise<void> {

@@ -4,6 +4,7 @@
  */
 
 import type { Env } from "../../platform/env.ts";
+import type { ClientCalendar } from "../../shared/calendar.ts";
 import { FOREVER } from "../../shared/forever.ts";
 import { getTagDigits } from "../../shared/keys/key.ts";
 import type { CommandAction } from "../../shared/protocol/commands.ts";
@@ -11,6 +12,7 @@ import { quote } from "../../shared/quote.ts";
 import { getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { after, durationMs, epochMs, formatDuration } from "../../shared/time.ts";
+import { resolveAnchor } from "../../worker/calls/anchor.ts";
 import { sendCommand } from "../../worker/calls/command.ts";
 import { BadRequest, Unavailable } from "../../worker/calls/errors.ts";
 import {
@@ -57,9 +59,10 @@ export class AccountsApi {
       );
   }
 
-  /** Resets the key's counter and lifts its block. */
-  reset(rule: string, key: string, byHash = false): Promise<readonly AccountState[]> {
-    return this.#sendToOwners(rule, key, { kind: "reset" }, byHash);
+  /** Resets the key's counter and lifts its block. With an anchor, it also starts that anchor's period. */
+  async reset(rule: string, key: string, byHash = false, anchor?: unknown): Promise<readonly AccountState[]> {
+    const calendar = resolveAnchor(this.#rules.listByName(rule)[0].rule, anchor);
+    return this.#sendToOwners(rule, key, { kind: "reset" }, byHash, undefined, calendar);
   }
 
   /**
@@ -124,13 +127,15 @@ export class AccountsApi {
     action: CommandAction,
     byHash: boolean,
     author?: Author,
+    calendar?: ClientCalendar,
   ): Promise<readonly AccountState[]> {
     const rules = this.#rules.listCounters(name);
     for (const { rule } of rules) assertOverrideFits(rule, action);
     const results = await Promise.allSettled(
       rules.map(async (counter) => {
         const plan = counter.rule.plan?.name;
-        const result = await sendCommand(this.#env, counter.rule, this.#resolveKey(counter, key, byHash), {
+        const named = { ...this.#resolveKey(counter, key, byHash), ...(calendar && { calendar }) };
+        const result = await sendCommand(this.#env, counter.rule, named, {
           ...action,
           ...(author && { stamp: this.#keys.createStamp(counter.index, author.by, author.who) }),
         });

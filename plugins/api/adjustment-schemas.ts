@@ -1,4 +1,4 @@
-/** Validates top-ups, set counts and refunds. The OpenAPI document is generated from these schemas. */
+/** Validates top-ups, set counts, refunds and resets. The OpenAPI document is generated from these schemas. */
 
 import { type Adjustment, IDEMPOTENCY_KEY_LENGTH_MAX } from "../../shared/protocol/commands.ts";
 import { LIMIT_MAX } from "../../shared/rules/rule-schema.ts";
@@ -22,6 +22,14 @@ const options = {
 export const topUpSchema = v.strictObject({ rule, key, amount: amountFrom(1), ...options });
 export const setCountSchema = v.strictObject({ rule, key, count: amountFrom(0), ...options });
 export const refundSchema = v.strictObject({ rule, key, cost, ...options });
+export const resetSchema = v.strictObject({ ...clientSchema.entries, anchor });
+
+/**
+ * Parses the header `Idempotency-Key`. The IETF draft defines its value as a structured-field string, such as
+ * `"abc"`. Many clients omit the quotes, so any other value is the key itself.
+ */
+export const parseIdempotencyHeader = (value: string): string =>
+  /^"((?:[^"\\]|\\["\\])*)"$/.exec(value)?.[1]?.replace(/\\(.)/g, "$1") ?? value;
 
 const EXPECTED = {
   amount: `an integer from 1 to ${LIMIT_MAX}`,

@@ -10,6 +10,7 @@
 
 import type { Env } from "../../platform/env.ts";
 import type { Region } from "../../shared/places/region.ts";
+import { roundCost } from "../../shared/rules/cost.ts";
 import { resolveAnchor } from "../../worker/calls/anchor.ts";
 import { parseKey, parseUsageRecord } from "../../worker/calls/limit-request.ts";
 import { NamedKeys } from "../../worker/calls/named-keys.ts";
@@ -94,6 +95,6 @@ export class LimiterApi {
   recordUsage(input: unknown): void {
     const { rule: name, key, amount, anchor } = parseUsageRecord(input);
     const { index, rule } = this.rules.getUsageRule(name);
-    this.#keys.recordUsage(index, key, amount, resolveAnchor(rule, anchor));
+    this.#keys.recordUsage(index, key, roundCost(amount), resolveAnchor(rule, anchor));
   }
 }

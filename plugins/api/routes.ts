@@ -21,6 +21,7 @@ import {
 import { summarizeRules } from "../../worker/calls/rule-summaries.ts";
 import { hasPlugin } from "../../worker/plugin-list.ts";
 import { fetchAccuracy } from "./accuracy.ts";
+import { parseIdempotencyHeader, resetSchema } from "./adjustment-schemas.ts";
 import type { ApiCall } from "./api-call.ts";
 import { authorizeCounting, authorizeRoute, authorizeSettlement } from "./authorize.ts";
 import { pickLoggedFields, runAudited, runAuditedBatch, writeAuditLog } from "./change-log.ts";
@@ -130,7 +131,8 @@ for (const type of ["top-up", "set-count", "refund"] as const)
   addRoute("post", `/v1/${type}`, "admin", async (request, { api, by }) => {
     const body = await readJsonBody(request);
     const header = request.headers.get("Idempotency-Key");
-    const input = header !== null && isTable(body) ? { idempotencyKey: header, ...body } : body;
+    const input =
+      header !== null && isTable(body) ? { idempotencyKey: parseIdempotencyHeader(header), ...body } : body;
     const { duplicate, ...decision } = await api.adjustments.adjust(type, input, by);
     return { decision: toHttpDecision(decision, api.rules), duplicate };
   });
@@ -179,7 +181,9 @@ const createChangeAction =
       () =>
         what === "block" || what === "override"
           ? api.accounts[what](rule, key, params, { by, ...(who && { who }) }, byHash)
-          : api.accounts[what](rule, key, byHash),
+          : what === "reset"
+            ? api.accounts.reset(rule, key, byHash, isTable(params) ? params.anchor : undefined)
+            : api.accounts.unblock(rule, key, byHash),
       (change, displayKey) => api.hubs.publishChange(change, displayKey),
     );
     const found = accounts.filter((account) => account.found !== undefined);
@@ -217,10 +221,14 @@ addRoute("post", "/v1/forget", "admin", async (request, { api, by }) => {
     throw error;
   }
 });
-for (const [what, action] of Object.entries({ inspect, reset, unblock }))
+for (const [what, action] of Object.entries({ inspect, unblock }))
   addRoute("post", `/v1/${what}`, action === inspect ? "view" : "admin", async (request, call) =>
     action(parseClientSelector(await readJsonBody(request)), undefined, call),
   );
+addRoute("post", "/v1/reset", "admin", async (request, call) => {
+  const { anchor, ...client } = parseInput(resetSchema, await readJsonBody(request));
+  return reset(parseClientSelector(client), { anchor }, call);
+});
 addRoute("post", "/v1/block", "admin", async (request, call) => {
   const { client, order } = parseClientCommand(await readJsonBody(request));
   return block(client, order, call);

@@ -189,7 +189,7 @@ const CLIENTS: readonly Operation[] = [
   {
     ...{ route: "POST /v1/reset", id: "reset", permission: "admin", summary: "Reset a client's counter" },
     description: "Sets the counter to 0, and lifts any ban. Overrides and top-ups stay.",
-    body: json("ClientRequest", CLIENT),
+    body: json("ResetRequest", CLIENT),
     result: showAccount({ count: 0 }, true),
   },
   {

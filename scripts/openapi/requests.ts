@@ -1,7 +1,12 @@
 /** The request bodies and query strings of the HTTP API: the Worker's own validators, with a description of each field. */
 
 import * as v from "valibot";
-import { refundSchema, setCountSchema, topUpSchema } from "../../plugins/api/adjustment-schemas.ts";
+import {
+  refundSchema,
+  resetSchema,
+  setCountSchema,
+  topUpSchema,
+} from "../../plugins/api/adjustment-schemas.ts";
 import {
   blockEntrySchema,
   importSchema,
@@ -170,7 +175,7 @@ export const REQUEST_SCHEMAS = {
     describeFields(usageRecordSchema, {
       rule,
       key,
-      amount: "The usage to add.",
+      amount: "The usage to add. A fraction is rounded up.",
       anchor: "The anchor that the client's requests have.",
     }),
   ),
@@ -185,6 +190,16 @@ export const REQUEST_SCHEMAS = {
   ),
   UsageRequest: v.object(usageQuery),
   ClientRequest: v.strictObject(client),
+  ResetRequest: v.strictObject(
+    describeFields(resetSchema, {
+      rule,
+      key,
+      by,
+      who,
+      anchor:
+        "The client's new anchor, as an ISO date or Unix time in milliseconds. It applies immediately. Without it, the client keeps its anchor.",
+    }),
+  ),
   BlockRequest: v.strictObject({ ...client, ...block }),
   OverrideBody: v.union([OverrideRequest, OverrideRemoval]),
   ...{ OverrideRequest, OverrideRemoval },

@@ -176,6 +176,10 @@ const Rule = defineObject<RuleSummary>({
   strict: optional(v.number(), "Present if the rule sets `strict`. Ignore the number."),
   spread: optional(text, setting("spread")),
   usage: optional(flag, setting("usage")),
+  maxOverride: optional(
+    long,
+    "The highest limit that an override can have. Set only if a token bucket's `burst` lowers that maximum.",
+  ),
   guarantee: describe(text, "A description of the maximum overshoot."),
   version: describe(text, "The rule's id, under which its counters are stored."),
   variantId: optional(text, "The plan's own id, if the rule's plans share one `version`."),

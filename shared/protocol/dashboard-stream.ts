@@ -33,6 +33,8 @@ export interface LiveRule extends RuleSettings {
   readonly name: string;
   readonly plan?: string;
   readonly limit: number;
+  /** The highest limit that an override can have. Set only if a token bucket's `burst` lowers that maximum. */
+  readonly maxOverride?: number;
   readonly windowMs: number;
   readonly threshold: number;
   readonly algorithm: string;

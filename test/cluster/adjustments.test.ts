@@ -216,6 +216,18 @@ describe("the other entry points", { concurrent: true }, () => {
     }
   });
 
+  it.each([
+    ['"job-4"', "job-4"],
+    ['"a\\"b\\\\c"', 'a"b\\c'],
+    ['"unclosed', '"unclosed'],
+  ])("treat the header Idempotency-Key: %s as the field %j", async (header, idempotencyKey) => {
+    const headers = { Authorization: `Bearer ${ADMIN_TOKEN}`, "Idempotency-Key": header };
+    const request = { rule: "api", key: "quoted" };
+    const response = await post("ORD", "/_onecount/v1/refund", request, headers);
+    expect(await response.json()).toMatchObject({ duplicate: false });
+    expect(await createClient().refund({ ...request, idempotencyKey })).toMatchObject({ isDuplicate: true });
+  });
+
   it.each(["topUp", "setCount", "refund"] as const)("refuse %s with COUNT_TOKEN", async (method) => {
     const outcome = await createClient(COUNT_TOKEN)[method]({ rule: "api", key: "ida" } as never);
     expect(outcome).toMatchObject({ kind: "failed", reason: "unauthorized" });

@@ -3,6 +3,8 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, vi } from "vitest";
 import { LOCAL_TOKEN } from "../../loadtest/cluster/cluster.ts";
+import { getMaxLimit as getExemptionLimit } from "../../plugins/dashboard/page/admin.ts";
+import type { LiveRule } from "../../shared/protocol/dashboard-stream.ts";
 import { serve } from "../unit/server.ts";
 import { callApi } from "./api-client.ts";
 import { send } from "./client.ts";
@@ -22,6 +24,7 @@ const RULES = [
     usage: true,
   },
   { ...exact, name: "yearly", match: false, limit: 1_000, window: "year" },
+  { name: "bursty", match: false, algorithm: "token-bucket", limit: 10, burst: 50, window: "1h" },
 ];
 const lines: string[] = [];
 const cluster = await ownCluster({
@@ -127,6 +130,26 @@ it("adjusts the client whose key `inspect` shows, and takes an anchor as Unix ti
   expect(await print("inspect yearly a&b")).toContain(" 7 1,050 50 ");
 });
 
+it("resets a counter and starts the period of a new anchor", async () => {
+  const [before, anchor] = [Date.now() - 2 * 86_400_000, Date.now() - 86_400_000];
+  await print(`set-count yearly renewed 300 --anchor ${before}`);
+  for (const option of [`--anchor ${new Date(anchor).toISOString()}`, `--anchor ${anchor}`, "--who Ann"]) {
+    const { accounts } = JSON.parse((await run(`reset yearly renewed --json ${option}`)).stdout);
+    expect(accounts).toMatchObject([{ count: 0, periodStart: anchor }]);
+  }
+  expect(await getError("reset yearly renewed --anchor soon")).toContain("anchor: expected");
+  expect(await getError("reset team renewed --anchor 2026-01-31")).toContain("anchor: expected");
+});
+
+it("accepts the dashboard's exemption under a token bucket with a large burst", async () => {
+  const { rules } = (await callApi(cluster, "GET", "/v1/rules")).body as { rules: LiveRule[] };
+  const limit = getExemptionLimit(rules.find(({ name }) => name === "bursty"));
+  const override = (limit: number) =>
+    callApi(cluster, "POST", "/v1/override", { rule: "bursty", key: "ann", limit, seconds: 60 });
+  expect(await override(limit)).toMatchObject({ status: 200 });
+  expect(await override(limit + 1)).toMatchObject({ status: 400 });
+});
+
 it("imports UTF-16 as Windows PowerShell writes it, and refuses a file that would change a key", async () => {
   const file = JSON.stringify({ overrides: [{ rule: "yearly", key: "müller", limit: 9, until: "forever" }] });
   expect(await getError("import -", {}, Buffer.from(file, "latin1"))).toContain("save it as UTF-8");
@@ -141,7 +164,7 @@ it("changes a rule, asks before it replaces a colleague's change, and ends it", 
     "The rule is changed.\n\nRULE PLAN LIMIT BLOCK FOR UNTIL BY\nteam pro 70 10m TIME Anna\n",
   );
   expect(await print("list rules")).toMatch(
-    /^team pro 9,000 30d sliding-window enforce\nyearly [^\n]*\n\nTemporary changes:.*Anna\n$/ms,
+    /^team pro 9,000 30d sliding-window enforce\nyearly [^\n]*\nbursty [^\n]*\n\nTemporary changes:.*Anna\n$/ms,
   );
   const command = "change team --mode shadow --for 1h --who Ben";
   const [, confirm] =
@@ -155,7 +178,10 @@ it("changes a rule, asks before it replaces a colleague's change, and ends it", 
 
 it("reports usage, and escapes a key that would control the terminal", { timeout: 120_000 }, async () => {
   const key = "x\u001b[2J\r\ny\u202e";
-  await callApi(cluster, "POST", "/v1/record", { rule: "team", key, amount: 1_234 });
+  const record = (amount: number) => callApi(cluster, "POST", "/v1/record", { rule: "team", key, amount });
+  expect(await record(0)).toMatchObject({ status: 400 });
+  // A fraction is rounded up.
+  expect(await record(1_233.2)).toMatchObject({ status: 200 });
   await vi.waitUntil(
     async () =>
       JSON.stringify((await callApi(cluster, "GET", "/v1/usage?rule=team&from=0")).body).includes("1234"),

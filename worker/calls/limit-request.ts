@@ -84,6 +84,7 @@ export interface TurnRequest extends LimitRequest {
 export interface UsageRecord {
   readonly rule: string;
   readonly key: string;
+  /** A fraction is rounded up. */
   readonly amount: number;
   /** The client's anchor, so that the usage is billed in the client's current period. */
   readonly anchor?: string | number | undefined;
@@ -167,7 +168,7 @@ const EXPECTED: Expectations = {
   block_for: 'a duration from "1s" to "30d"',
   mode: '"shadow" or "off"',
   confirm: "true, or the number from the 409 response",
-  amount: describeRange(1, COUNT_MAX),
+  amount: `a number above 0 and up to ${COUNT_MAX}`,
 };
 const REFUNDABLE_COST: Expectations = { cost: `${EXPECTED.cost}, or a negative one for a refund` };
 

@@ -65,7 +65,7 @@ export const batchSchema = v.strictObject({ requests: listSchema });
 export const usageRecordSchema = v.strictObject({
   rule: stringUpTo(128),
   key: stringUpTo(KEY_TEXT_MAX),
-  amount: integerUpTo(COUNT_MAX),
+  amount: positiveCost,
   anchor: anchorSchema,
 });
 

@@ -1,11 +1,18 @@
 /** Describes rules for the HTTP API, the dashboard and the service binding. */
 import { toConfiguredAlgorithm } from "../../shared/algorithms/table.ts";
+import { getMaxLimit, getMaxReplacementLimit } from "../../shared/rules/capacity.ts";
 import { explainBound } from "../../shared/rules/guarantee.ts";
 import type { Rule } from "../../shared/rules/rule.ts";
 import { getVariantId } from "../../shared/rules/variant-id.ts";
 import { getWindowAlignment } from "../../shared/rules/window-alignment.ts";
 import { epochMs } from "../../shared/time.ts";
 import type { RuleSummary } from "./results.ts";
+
+/** An override applies to all plans of a rule, so it must fit each of them. */
+function describeMaxOverride(rule: Rule, rules: readonly Rule[]): Pick<RuleSummary, "maxOverride"> {
+  const maxOverride = Math.min(...rules.filter(({ name }) => name === rule.name).map(getMaxReplacementLimit));
+  return maxOverride < getMaxLimit(rule, rule.window) ? { maxOverride } : {};
+}
 
 export function summarizeRules(rules: readonly Rule[]): readonly RuleSummary[] {
   return rules.map((rule) => ({
@@ -14,6 +21,7 @@ export function summarizeRules(rules: readonly Rule[]): readonly RuleSummary[] {
     ...(rule.sharesId === true && { variantId: getVariantId(rule) }),
     ...(rule.plan?.name !== undefined && { plan: rule.plan.name }),
     limit: rule.limit,
+    ...describeMaxOverride(rule, rules),
     windowMs: getWindowAlignment(rule, 0, epochMs(Date.now())).lengthMs,
     calendar: rule.calendar,
     // An automatic threshold starts at its highest value, which is the one displayed.

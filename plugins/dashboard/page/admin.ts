@@ -50,9 +50,10 @@ export type OperatorActionKind = "unblock" | "block" | "override";
 
 /** Returns a rule's highest possible limit, which in practice means no limit. */
 export const getMaxLimit = (rule: LiveRule | undefined): number =>
-  rule !== undefined && findAlgorithm(rule.algorithm)?.refillsEvenly
+  rule?.maxOverride ??
+  (rule !== undefined && findAlgorithm(rule.algorithm)?.refillsEvenly
     ? Math.floor(LIMIT_TIMES_WINDOW_MAX / rule.windowMs)
-    : LIMIT_MAX;
+    : LIMIT_MAX);
 export const isUnlimited = (limit: number | null | undefined, rule: LiveRule | undefined): boolean =>
   (limit ?? 0) >= getMaxLimit(rule);
 
