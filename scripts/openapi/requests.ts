@@ -137,7 +137,7 @@ const entry = {
   hashId:
     "The `hashId` of an exported entry. The hash is used only if KEY_SECRET and the rule's id are the same as in the export.",
   until: "The end: `forever`, Unix time in milliseconds, or a time in ISO 8601.",
-  by: "What set the entry. The default is the id of your token.",
+  by: "What set the entry. The default is the start of your token's SHA-256 hash.",
   who: "The author of the entry.",
   at: "When the entry was set. The default is now.",
 };

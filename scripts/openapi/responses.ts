@@ -209,7 +209,7 @@ const Rotation = defineObject<SecretRotation>({
 const Deployment = defineObject<DeploymentDetails>({
   limiters: list(
     v.record(text, v.unknown()),
-    "The counter ids of each limiter, for `onecount check` and `onecount ids`.",
+    "The rule ids of each limiter, for `onecount check` and `onecount ids`.",
   ),
   jurisdiction: optional(text, "The variable JURISDICTION."),
   missingSecrets: list(text, "The secrets that the Worker needs and lacks."),
@@ -236,7 +236,7 @@ const entry = {
   hashId: nullableText("Identifies the KEY_SECRET and the rule id that the hash was computed with."),
   until: describe(v.union([long, v.literal("forever")]), "When the entry ends."),
   by: nullableText(
-    "What set the entry: `code`, `service-binding` or the id of a token. Null if version 0.1.0 set it.",
+    "What set the entry: `code`, `service-binding` or the start of an API token's SHA-256 hash. Null if version 0.1.0 set it.",
   ),
   who: nullableText("The name that the author gave."),
   at: describe(v.nullable(long), "When the entry was set."),
