@@ -182,7 +182,10 @@ const Rule = defineObject<RuleSummary>({
   ),
   guarantee: describe(text, "A description of the maximum overshoot."),
   version: describe(text, "The rule's id, under which its counters are stored."),
-  variantId: optional(text, "The plan's own id, if the rule's plans share one `version`."),
+  variantId: optional(
+    text,
+    "An id that tells this plan from the rule's other plans, which have the same `version`.",
+  ),
 });
 
 const RuleChange = defineObject<AttributedRuleChange>({
@@ -194,7 +197,10 @@ const RuleChange = defineObject<AttributedRuleChange>({
   who: optional(text, "The name that the operator gave."),
   by: describe(text, "The start of the SHA-256 hash of the token that made the change."),
   id: describe(long, "A later change has a higher id."),
-  ruleVersion: describe(text, "The `variantId` or `version` of the rule."),
+  ruleVersion: describe(
+    text,
+    "Identifies what was changed: the `variantId` of the plan if it has one, and otherwise the `version` of the rule.",
+  ),
   keptUntil: describe(
     long,
     "When hubs delete their record of the change. That is later than `until` if the change replaced a longer one.",

@@ -530,8 +530,8 @@ export const owners = field(
 );
 
 /**
- * What happens while the key's Durable Object is unreachable. With `"local"`, each isolate enforces the limit
- * on its own. `"open"` allows every request, and `"closed"` responds with 503.
+ * What happens to requests that need the key's Durable Object while it is unreachable. With `"local"`, each
+ * isolate enforces the limit on its own. `"open"` allows those requests, and `"closed"` responds with 503.
  * @example on_failure = "closed"
  */
 export const on_failure = choiceField(["local", "open", "closed"], "local");
