@@ -254,7 +254,7 @@ export const QUERIES = {
   }),
   history: describeFields(historyQuerySchema, {
     from: "The start, as Unix time in milliseconds.",
-    at: "The start of one minute or hour, as Unix time in milliseconds. The response then has the decisions of that period instead of the history.",
+    at: "Selects one entry of `minutes` by its start time, or an entry of `hours` if no minute starts then. The response then has the request counts of that entry for each POP and rule.",
     rule: oneRule,
   }),
   live: {

@@ -87,7 +87,7 @@ it("the next request sends the usage that a cancelled request left behind", asyn
   const hub = { usage: vi.fn(async () => "") };
   const objects = { REGION_HUB: { getByName: () => hub } };
   const outbox = new Outbox(objects as never, [createUsageChannel(objects as never, usage)]);
-  usage.add(0, { hi: 1, lo: 2, key: "0000000100000002" }, 7, now());
+  usage.add(0, { client: { hi: 1, lo: 2, key: "0000000100000002" } }, 7, now());
   outbox.ensureFlushing("weur", now(), BACKGROUND);
   await cancelRequests();
   await vi.advanceTimersByTimeAsync(SILENCE_MS);

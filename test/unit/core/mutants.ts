@@ -193,8 +193,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       edit(
         "isolate/lease-state.ts",
-        "else if (this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed))",
-        "else if (now < 0)",
+        "this.#spent > (this.#leaseUntil > now && !isReportRequested ? this.#ceiling : this.#confirmed)",
+        "now < 0",
       ),
       edit("isolate/lease-state.ts", "return this.claimedUntil > now || this.#recent", "return this.#recent"),
     ],
