@@ -288,7 +288,8 @@ function collectEffects(steps: readonly CompletedStep[], now: EpochMs): OwnerEff
     const retainUntil = getAccountExpiry(account, now);
     rows.set(name, encodeRow(account, now, retainUntil));
     account.epochUnwritten = false;
-    alarmAt = later(alarmAt, retainUntil);
+    // An idle account's row is expired as soon as it is written. It must not trigger an immediate scan of all rows.
+    alarmAt = later(alarmAt, retainUntil > now ? retainUntil : after(now, SWEEP_INTERVAL));
   }
   return {
     rows,

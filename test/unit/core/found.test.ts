@@ -24,6 +24,7 @@ it.each([
     8_003_266,
     "a reservation that is released during a lease request does not become a lease under a lower limit",
   ],
+  [190, "a row that has expired when it is written is still deleted"],
 ])("in world %i %s", (seed) => {
   expect(runTrial({ seed, ...DRAWN }).violation).toBeUndefined();
 });
