@@ -344,7 +344,7 @@ const MONITORING: readonly Operation[] = [
   {
     ...{ route: "GET /v1/live", id: "streamEvents", permission: "view", summary: "Stream events" },
     description:
-      "Sends the dashboard's Server-Sent Events for up to 10 minutes. Each event is a JSON object with a `kind`.",
+      "Sends the dashboard's Server-Sent Events for up to 10 minutes. The events are meant for the dashboard. The sample shows a keep-alive event.",
     ...{ query: QUERIES.live, result: liveResult, errors: [501] },
   },
   {

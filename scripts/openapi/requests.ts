@@ -254,7 +254,7 @@ export const QUERIES = {
   }),
   history: describeFields(historyQuerySchema, {
     from: "The start, as Unix time in milliseconds.",
-    at: "Selects one entry of `minutes` by its start time, or an entry of `hours` if no minute starts then. The response then has the request counts of that entry for each POP and rule.",
+    at: "Without `at`, the response has totals by minute and by hour. Pass the start time of one of them to get its counts for each POP and rule. If a minute and an hour both start then, you get the minute.",
     rule: oneRule,
   }),
   live: {
