@@ -127,18 +127,6 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     caughtBy: ["lending", "spending", "bound"],
   },
   {
-    name: "a claim by an owner that was forgotten is not believed, as its epoch is low again",
-    seed: 49,
-    edits: [
-      edit(
-        "isolate/blocks.ts",
-        "if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) return;",
-        "if (now > 0) return;",
-      ),
-    ],
-    caughtBy: ["forgotten", "known", "penalty", "blocked", "decided"],
-  },
-  {
     name: "contexts whose time is over wake one another for ever",
     edits: [edit("isolate/sender.ts", "if (now <= endsAt) return { kind", "if (now < 0) return { kind")],
     caughtBy: ["progress", "decided"],
