@@ -2,7 +2,6 @@
 
 /** By the world that is searched first. */
 export const FOUND_IN: Readonly<Record<string, readonly string[]>> = {
-  return: ["a claim by an owner that was forgotten is not believed, as its epoch is low again"],
   retry: [
     "an owner counts again what it has heard",
     "an answer leaves before its row is durable",

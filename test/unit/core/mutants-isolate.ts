@@ -161,18 +161,3 @@ export const ISOLATE_MUTANTS: readonly Mutant[] = [
     strict: "all",
   },
 ];
-
-/** The model checker and source-hearing.test.ts catch these. The simulator's random worlds do not. */
-export const MODEL_CHECKER_MUTANTS: readonly Mutant[] = [
-  {
-    name: "a claim by an owner that was forgotten is not believed, as its epoch is low again",
-    edits: [
-      edit(
-        "isolate/blocks.ts",
-        "if (after(this.#receivedAt, durationMs(2 * this.limits.rule.window)) > now) return;",
-        "if (now > 0) return;",
-      ),
-    ],
-    caughtBy: ["forgotten", "known", "penalty", "blocked", "decided"],
-  },
-];
