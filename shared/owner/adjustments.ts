@@ -49,7 +49,8 @@ export function applyAdjustment(account: Account, adjustment: Adjustment, now: E
 function applyTopUp(account: Account, amount: number, now: EpochMs): void {
   const { slots, policy, topUp } = account;
   account.topUp = { amount: (topUp?.amount ?? 0) + amount, at: later(now, topUp?.at ?? now) };
-  // Debt counts in this period and again in the period that it is dated to. The top-up pays it now, so it is charged anew.
+  // Usage above the limit was carried over to later periods. Charge it again under the raised limit, so that
+  // the top-up covers it and only the rest is carried over.
   const end = getPeriodEnd(policy, now);
   const debt = slots.reduce((sum, { at, cost }) => (at < end ? sum : sum + cost), 0);
   account.slots = slots.filter(({ at }) => at < end);
