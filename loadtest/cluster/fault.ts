@@ -18,7 +18,8 @@ export type Fault =
   | { readonly kind: "kill-hub"; readonly region: Region }
   | { readonly kind: "cut"; readonly link: LinkName }
   | { readonly kind: "delay"; readonly link: LinkName; readonly delayMs: number }
-  | { readonly kind: "next"; readonly link: LinkName; readonly next: NextCall }
+  /** With `only`, the fault waits for the next call that bans a client, and other calls pass. */
+  | { readonly kind: "next"; readonly link: LinkName; readonly next: NextCall; readonly only?: "block" }
   /** Without a POP it is all clocks, also those of the objects. */
   | { readonly kind: "skew"; readonly pop?: string; readonly skewMs: number }
   | { readonly kind: "heal" };
@@ -41,7 +42,7 @@ const FIELDS: Readonly<Record<string, readonly string[]>> = {
   kill: ["kill", "rule", "key", "region"],
   cut: ["cut"],
   delayMs: ["delayMs", "link"],
-  next: ["next", "link"],
+  next: ["next", "link", "only"],
   skewMs: ["skewMs", "pop"],
   heal: ["heal"],
 };
@@ -133,7 +134,9 @@ function parseNext(fields: ReadonlyMap<string, unknown>, pops: readonly string[]
   const link = parseLink("link", fields.get("link"), pops);
   if (typeof link === "string") return bad(link);
   if (link[1] !== "owner") return bad('"link" ends at "hub"; calls go to owners: [POP, "owner"]');
-  return { ok: true, fault: { kind: "next", link, next } };
+  const only = fields.get("only");
+  if (only !== undefined && only !== "block") return bad(`"only" is ${show(only)}; allowed: "block"`);
+  return { ok: true, fault: { kind: "next", link, next, ...(only && { only }) } };
 }
 
 function parseSkew(fields: ReadonlyMap<string, unknown>, pops: readonly string[]): ParsedFault {

@@ -123,16 +123,12 @@ describe("the API of a POP that is cut off from owners and hub", () => {
   it.each(["overloaded", "reset", "lost"])(
     "hears 503 of an owner that is %s, and may say it again",
     async (next) => {
-      let ip = "";
+      const ip = newAddress();
       const block = () => callApi(cluster, "PUT", keyPath("blocks", "closed", ip), { seconds: 600 });
-      // The fault hits the link's next call, which can be a background retry from an earlier test.
-      const failed = await until("the fault to hit the ban", async () => {
-        ip = newAddress();
-        await cluster.fault({ next, link: ["LHR", "owner"] });
-        const response = await block();
-        return response.status !== 200 && response;
-      });
-      expect(failed.status).toBe(503);
+      await cluster.fault({ next, link: ["LHR", "owner"], only: "block" });
+      // Other calls over the same link, such as retries from an earlier test, must not use up the fault.
+      await send(cluster, "LHR", "/exact", newAddress());
+      expect((await block()).status).toBe(503);
       expect(await block()).toMatchObject({ status: 200, body: { accounts: [{ count: 0 }] } });
       expect((await send(cluster, "CDG", "/closed", ip)).status).toBe(429);
     },

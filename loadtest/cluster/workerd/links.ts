@@ -22,6 +22,8 @@ export class Link {
   delayMs = 0;
   /** What becomes of the next call. */
   #next: NextCall | undefined;
+  /** If set, only a command of this kind triggers `#next`. */
+  #only: string | undefined;
   readonly name: string;
 
   constructor(name: string) {
@@ -40,12 +42,14 @@ export class Link {
     this.#next = undefined;
   }
 
-  arm(next: NextCall): void {
+  arm(next: NextCall, only?: string): void {
     this.#next = next;
+    this.#only = only;
   }
 
   /** A call sets out. What becomes of it; undefined for nothing special. */
-  disarm(): NextCall | undefined {
+  disarm(commandKind?: string): NextCall | undefined {
+    if (this.#only !== undefined && this.#only !== commandKind) return undefined;
     const next = this.#next;
     this.#next = undefined;
     return next;

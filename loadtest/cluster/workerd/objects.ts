@@ -4,6 +4,7 @@
  */
 import { KeyOwner, RegionHub } from "../../../presets/objects.ts";
 import { REGIONS } from "../../../shared/places/region.ts";
+import { decodeCommand } from "../../../shared/protocol/commands.ts";
 import type { AccuracyStats } from "../../../shared/protocol/dashboard-stream.ts";
 import { type CoreEnv, OVERLOADED } from "./env.ts";
 import { Exchange, type Link, LinkError, linkOf } from "./links.ts";
@@ -54,7 +55,8 @@ export class ClusterKeyOwner extends KeyOwner {
 
   /** `command` from a POP, the same way. */
   commandFrom(pop: string, frame: Uint8Array): Promise<Uint8Array> {
-    return this.#travel(pop, () => this.command(frame));
+    const command = decodeCommand(frame);
+    return this.#travel(pop, () => this.command(frame), command.ok ? command.value.action.kind : undefined);
   }
 
   /** `observe` from a POP. Reports of sampled keys are no Asks: no fault that waits for one strikes them. */
@@ -77,11 +79,11 @@ export class ClusterKeyOwner extends KeyOwner {
     return answer;
   }
 
-  async #travel<T>(pop: string, call: () => Promise<T>): Promise<T> {
+  async #travel<T>(pop: string, call: () => Promise<T>, commandKind?: string): Promise<T> {
     const owner = nameOf(this.ctx);
     const link = linkOf([pop, "owner"]);
     const exchange = new Exchange(link);
-    const fate = link.disarm();
+    const fate = link.disarm(commandKind);
     await exchange.travelOrHang(toOwnerMs(pop, owner));
     if (fate === "overloaded") throw new Error(OVERLOADED);
     const place = placeOwner(owner, pop);

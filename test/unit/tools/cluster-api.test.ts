@@ -46,6 +46,7 @@ describe("POST /api/fault", () => {
     ['{"delayMs":-1,"link":["LHR","hub"]}', '"delayMs" is -1; allowed: a number from 0 to 60000'],
     ['{"delayMs":1}', '"link" is nothing'],
     ['{"next":"late","link":["LHR","owner"]}', '"next" is "late"; allowed: "lost", "overloaded", "reset"'],
+    ['{"next":"lost","link":["LHR","owner"],"only":"ask"}', '"only" is "ask"; allowed: "block"'],
     ['{"next":"lost","link":["LHR","hub"]}', '"link" ends at "hub"; calls go to owners'],
     ['{"skewMs":1e9,"pop":"LHR"}', '"skewMs" is 1000000000; allowed: a number from -60000 to 60000'],
     ['{"skewMs":1,"pop":"CDG"}', '"pop" is "CDG"; allowed: LHR, TYO'],
